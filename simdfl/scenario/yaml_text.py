@@ -56,7 +56,7 @@ class ScenarioLoader(yaml.SafeLoader):
         super().__init__(stream)
         self._depth = 0
 
-    def compose_node(self, parent: yaml.Node | None, index: Any) -> yaml.Node | None:
+    def compose_node(self, parent: yaml.Node | None, index: Any) -> Any:
         """Compose one node, refusing anchors, aliases and excessive depth."""
         event = self.peek_event()
         line = event.start_mark.line + 1 if event.start_mark else 1

@@ -6,7 +6,7 @@ invalid one bans its dealer at once. Peers need no other way to get the transcri
 calls.
 
 ``python -m contracts_model.gas_table`` has the price. Sharings are LDEI's, which the contract
-``vyper/pvss_bls12381.vy`` verifies.
+``tests/evm/contracts/pvss_bls12381.vy`` verifies.
 """
 
 from __future__ import annotations

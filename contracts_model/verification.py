@@ -1,9 +1,10 @@
 """Gas of verifying sharings on chain, exact to the unit, in closed form.
 
-The contract is ``vyper/pvss_bls12381.vy``. Every method here gives the execution gas of one accepted call to it:
-precompiles by their tariff, hashing and copying by the word, memory by its highest address, and the other opcodes
-as one constant a call and one a round of each loop, measured once on the execution specifications. Branches do
-not depend on data, so nothing else matters: tests compare with the specifications, for many sizes and inputs.
+The contract is ``tests/evm/contracts/pvss_bls12381.vy``. Every method here gives the execution gas of one
+accepted call to it: precompiles by their tariff, hashing and copying by the word, memory by its highest address,
+and the other opcodes as one constant a call and one a round of each loop, measured once on the execution
+specifications. Branches do not depend on data, so nothing else matters: tests compare with the specifications,
+for many sizes and inputs.
 
 What it leaves out: the transaction, its calldata, access to the verifier's account (2,600 or 100) and what the
 caller does. Constants belong to Vyper 0.4.3, optimised for gas, for the Prague instruction set;

@@ -9,14 +9,13 @@ from typing import Any
 
 import eels
 
-import contracts_model
 from simdfl.crypto import dleq
 from simdfl.crypto.groups import Point, get_group
 from simdfl.crypto.keys import derive_secret_key, public_key
 from simdfl.crypto.sharing import SHARINGS, opening
 from simdfl.crypto.sharing.polynomial import evaluate
 
-SOURCE = Path(contracts_model.__file__).parent / "vyper" / "pvss_bls12381.vy"
+SOURCE = Path(__file__).parent / "contracts" / "pvss_bls12381.vy"
 GROUP = get_group("bls12_381")
 CONTEXT = b"job digest, output and dealer in forty-eight byte"[:48]
 SEED = b"\x07" * 32

@@ -20,7 +20,7 @@ from contracts_model.runtime import Logged, Mask
 from contracts_model.storage import Mapping, mask_of
 from simdfl.crypto.groups import curve
 
-SOURCES = Path(__file__).parents[2] / "contracts_model" / "vyper"
+SOURCES = Path(__file__).parent / "contracts"
 REHEARSAL = Path(__file__).parent / "rehearsal.vy"
 NAMES = ("treasury", "registry", "beacon", "ledger", "court", "rewards")
 ANCHORED = ("treasury", "anchor")

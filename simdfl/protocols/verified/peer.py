@@ -232,7 +232,7 @@ class Member(Peer):
         seated, randomness = self.history.seated, self.history.randomness.get(self.newest_step, b"")
         name = digest("simdfl/turns", randomness, repr(task).encode())
         order = self.job.verdicts.get(
-            ("turns", name),
+            ("turns", name, frozenset(seated)),
             lambda: sorted(seated, key=lambda peer: digest("simdfl/turn", name, peer.to_bytes(4, "little"))),
         )
         place = order.index(self.index) if self.index in order else len(order)

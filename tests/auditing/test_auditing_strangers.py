@@ -30,7 +30,7 @@ from simdfl.peers.powers import Powers
 from simdfl.protocols.verified.algorithm import VerifiedPeer
 from simdfl.protocols.verified.beacon import Beacon, DealtEpoch
 from simdfl.protocols.verified.preparation import Preparation
-from simdfl.results.publication import signed_call, write_lines
+from simdfl.results.publication import write_lines
 from simdfl.simulation import World
 
 Dealt = dict[int, DealtEpoch]
@@ -71,28 +71,25 @@ def test_a_shortened_chain_with_its_own_weights(forger: Forger, run_folder: Path
     assert "this copy of the chain has another head than the one that you gave" in found(outcome)
 
 
-def test_an_earlier_end_of_a_job_that_most_have_left(tmp_path: Path) -> None:
-    """Those who stayed called the deadlines. The same calls, some steps earlier, end the job there."""
-    left = ("faults=[{name: crash, count: 5, start_step: 3}]", "contracts.assumed_byzantine=2")
-    result = run_once(*left)
-    forger = Forger(publish(tmp_path / "run", result), tmp_path / "forged")
+def test_one_member_ends_a_copy_early(forger: Forger) -> None:
+    """It leaves out all that came after a step, and ends one overdue phase after the other."""
+    result = run_once()
     agreed = [block.number for block in result.blocks for event in block.events if event.name == "StateAgreed"]
-    calls = [call for block in result.blocks for call in block.receipts]
-    waited = next(call.sender for call in reversed(calls) if call.function == "advance")
+    cut, calls = agreed[3], [call for block in result.blocks for call in block.receipts]
+    made = sum(call.sender == result.terms.members[0] and call.block <= cut for call in calls)
+    advance = next(call.calldata for call in calls if call.function == "advance")
+    later = [signed(forger.folder, 0, made + more, "ledger", advance) for more in range(4)]
 
     def change(lines: Lines) -> None:
-        cut = agreed[-1] - 1
-        later = [signed_call(call).hex() for call in calls if call.block > cut and call.sender == waited]
         time_s = lines[cut]["header"][1]
         lines[cut:] = [
             {"header": [cut + late, time_s + 1000 * late, 0], "calls": [call]}
             for late, call in enumerate(later, 1)
         ]
 
-    forger.blocks(change)
-    show_state(forger.folder, len(agreed) - 2)
-    outcome = audit(forger.folder)
-    assert (found(outcome), outcome.verdict) == ([], "not derived")
+    show_state(forger.folder, 3)
+    outcome = audit(forger.blocks(change))
+    assert (outcome.is_aborted, found(outcome), outcome.verdict) == (True, [], "not derived")
     assert audit(forger.folder, head=result.blocks[-1].hash.hex()).verdict == "violation"
 
 

@@ -13,6 +13,7 @@ from contracts_model.court import Court, Kind
 from contracts_model.ledger import StepLedger, Work
 from contracts_model.registry import Registry
 from contracts_model.rewards import Rewards, payout_digest
+from contracts_model.runtime import require
 from contracts_model.storage import members
 from contracts_model.treasury import Treasury
 
@@ -28,6 +29,15 @@ def attack(without: Callable[[pytest.MonkeyPatch], None] | None = None) -> Calla
         return play
 
     return register
+
+
+def allow(module: str, *refused: str) -> Callable[[pytest.MonkeyPatch], None]:
+    """Return how to let a contract take the calls that it refuses for these reasons."""
+
+    def changed(condition: object, reason: str) -> None:
+        require(condition or reason in refused, reason)
+
+    return lambda patch: patch.setattr(f"contracts_model.{module}.require", changed)
 
 
 # ---- sealed before opened
@@ -69,7 +79,7 @@ def a_liar_gives_up_its_seat_rather_than_open_the_output_that_names_it():
     assert twin.draws() == stage.draws()
 
 
-@attack()
+@attack(without=allow("ledger", "not in the commit phase of this step"))
 def a_candidate_computes_only_when_nobody_will_look():
     stage = Stage(7, latecomers=(6,), probation_steps=1, steps=6).until_step(0)
     stage.register(6)
@@ -133,7 +143,17 @@ def a_liar_takes_its_deposit_while_its_case_is_heard():
     assert stage.last("Banned")["slashed"] == DEPOSIT
 
 
-@attack()
+def spare_who_is_not_at_work(patch: pytest.MonkeyPatch) -> None:
+    ban = Registry.ban
+
+    def changed(registry, ctx, peer, *why):
+        if peer not in registry.resting:
+            ban(registry, ctx, peer, *why)
+
+    patch.setattr(Registry, "ban", changed)
+
+
+@attack(without=spare_who_is_not_at_work)
 def a_liar_poisons_a_step_and_misses_the_next_deadline():
     """It rests, it is checked all the same, and its deposit waits."""
     stage = Stage(9, steps=6).until_step(1)
@@ -194,7 +214,7 @@ def judges_join_after_the_step_that_they_judge():
     assert stage.peers("Hearing", "judges") == [0, 1, 2, 3, 4, 5]
 
 
-@attack()
+@attack(without=allow("registry", "the founders register first"))
 def late_members_take_the_seats_of_founders():
     stage = Stage(8, latecomers=(6, 7), probation_steps=1).fund()
     for late in (6, 7):
@@ -280,7 +300,18 @@ def one_slow_link_costs_two_peers_their_seats():
     assert not stage.events("Rests")
 
 
-@attack()
+def look_at_all_cases_when_a_step_opens(patch: pytest.MonkeyPatch) -> None:
+    open_step = StepLedger._open_step
+
+    def changed(ledger, ctx):
+        for number in range(ledger.court.n_cases):
+            ledger.court.judges[number + 1].mask()
+        open_step(ledger, ctx)
+
+    patch.setattr(StepLedger, "_open_step", changed)
+
+
+@attack(without=look_at_all_cases_when_a_step_opens)
 def many_cases_make_the_last_opening_run_out_of_gas():
     spent = []
     for cases in (0, 8):

@@ -27,7 +27,7 @@ from simdfl.peers.powers import Powers
 
 NO_DECISION = {"acts_freely", "goal", "learns_secrets", "learns_key", "shared_notes", "accomplices", "joins_in"}
 AMOUNTS = (1, 10, 1000)
-WAITS_S = (1.0, 5.0, 30.0, 1000.0)
+WAITS_S = (1.0, 5.0, 30.0, 60.0, 1000.0)
 MOST_ODD = 300
 """Of so many odd contents of a message the player takes one."""
 Overheard = Mapping[str, Sequence[Message]]

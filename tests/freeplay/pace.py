@@ -11,8 +11,8 @@ from contracts_model import Event, Phase, Terms, Withheld
 from contracts_model.terms import PATIENCE
 
 ACTS = ("Committed", "Attested", "Revealed")
-LONG_PHASES = 3
-"""So many phases a window may a liar draw out: one of a step, and both of the next, until its rest begins."""
+LONG_PHASES = {Phase.COMMIT: 1, Phase.REVEAL: 2, Phase.RECOVER: 1}
+"""So many phases of each kind a liar may draw out in a window: its rest begins only with the next lock."""
 
 
 @dataclass
@@ -35,8 +35,8 @@ class Pace:
     def __init__(self, terms: Terms, liars: Collection[int]) -> None:
         self.terms, self.n_liars = terms, len(liars)
         self.now: Stretch | None = None
-        self.long: list[int] = []
-        """Rounds of the phases that took too long."""
+        self.long: dict[int, list[int]] = {phase: [] for phase in LONG_PHASES}
+        """By phase, the rounds in which it took too long."""
 
     def see(self, event: Event, time_s: int) -> None:
         """Take note of an event, and of the time of its block.
@@ -56,11 +56,12 @@ class Pace:
                 self.now = None  # it waits for the dealings of the next epoch, and that is nobody's fault
             return
         if self.now is not None and self._is_long(self.now, time_s):
-            self.long.append(self.now.round)
-            recent = sum(other + self.terms.window > self.now.round for other in self.long)
-            if recent > LONG_PHASES * self.n_liars:
-                what = f"{self.n_liars} liars draw out more than {LONG_PHASES} phases each"
-                raise Violation("L3", what, f"those of rounds {self.long}")
+            long = self.long[self.now.phase]
+            long.append(self.now.round)
+            recent = sum(other + self.terms.window > self.now.round for other in long)
+            if recent > LONG_PHASES[self.now.phase] * self.n_liars:
+                what = f"{self.n_liars} liars draw out {Phase(self.now.phase).name} too often"
+                raise Violation("L3", what, f"in rounds {long}")
         repeats = Phase.COMMIT <= phase <= Phase.RECOVER
         self.now = Stretch(phase, round, time_s, deadline_s, []) if repeats else None
 

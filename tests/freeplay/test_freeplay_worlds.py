@@ -128,11 +128,38 @@ def test_five_hundred_folders_find_nothing(first: int) -> None:
 # ---- the tester is tested
 
 
-@pytest.mark.slow
-def test_it_finds_messages_that_fill_the_slots_of_others(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Without the rule that bytes must fit what their maker has posted."""
+def take_any_bytes(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Take gradients that do not fit what their maker has posted."""
     monkeypatch.setattr(Exchange, "_fits", lambda self, step, maker, message: True)
-    assert search(whole_world, range(60), most_tries=0) is not None
+
+
+def wait_for_anybody(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Let the contracts take no note of who is late."""
+    monkeypatch.setattr(StepLedger, "_keep_time", lambda *late: None)
+
+
+def clip_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Let peers and audit take the plain mean of all gradients."""
+    for module in (job, learning):
+        monkeypatch.setattr(module, "clip_to_same_bits", lambda rows, radius: clip_to_same_bits(rows, math.inf))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("switch_off", "rules", "plays"),
+    [
+        (take_any_bytes, {"broken", "S1", "S4", "A1", "U2"}, 60),
+        (wait_for_anybody, {"L3"}, 400),
+        (clip_nothing, {"S4"}, 100),
+    ],
+)
+def test_without_a_rule_it_finds_an_attack(
+    monkeypatch: pytest.MonkeyPatch, switch_off: Callable[[pytest.MonkeyPatch], None], rules: set[str], plays: int
+) -> None:
+    switch_off(monkeypatch)
+    finding = search(whole_world, range(plays), most_tries=0)
+    assert finding is not None
+    assert finding.rule in rules
 
 
 def test_it_finds_an_audit_that_forgives(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -163,7 +190,7 @@ def test_it_finds_judges_that_disagree(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_it_finds_steps_that_are_not_clipped(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(job, "clip_to_same_bits", lambda rows, radius: clip_to_same_bits(rows, math.inf))
+    clip_nothing(monkeypatch)
     assert broken_rule(whole_world, LIES) == "S4"
 
 
@@ -171,7 +198,7 @@ def test_it_finds_liars_that_are_always_late(monkeypatch: pytest.MonkeyPatch) ->
     """With contracts that take no note of it."""
     monkeypatch.setattr(FreePeer, "delay_s", lambda self, turn: 60.0)
     assert broken_rule(whole_world, SMALL) == ""
-    monkeypatch.setattr(StepLedger, "_keep_time", lambda *late: None)
+    wait_for_anybody(monkeypatch)
     assert broken_rule(whole_world, SMALL) == "L3"
 
 

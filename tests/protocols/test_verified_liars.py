@@ -9,6 +9,7 @@ import numpy as np
 import pytest
 from small_runs import SOON, attack, build_small, events, reasons, removed, run_small, weights_agree
 
+from contracts_model import Phase
 from contracts_model.court import Kind
 from contracts_model.draw import is_canary
 from simdfl.network import Message, Traffic
@@ -177,20 +178,22 @@ class Forger(Byzantine):
     def acts_freely(self, powers: Powers) -> Any:
         """Fill every slot that there is, in every block."""
         everybody = [peer for peer in range(10) if peer != powers.index]
-        for step in range(40):
-            for victim in everybody:
+        while powers.contracts["ledger"].phase() < Phase.DONE:
+            present = powers.contracts["ledger"].step()
+            for step, victim in itertools.product((present, present + 1), everybody):
                 for topic in ("GRADIENT", "DEALING", "STATE", "SHARE", "BLOCK:chain", "SHOWN BATCH"):
                     content: Any = Gradient(np.full(650, 1e6, np.float32).tobytes())
-                    powers.send(everybody, topic, step // 2, content, sender=victim)
-                    powers.send(everybody, topic, step // 2, b"junk", sender=victim)
+                    powers.send(everybody, topic, step, content, sender=victim)
+                    powers.send(everybody, topic, step, b"junk", sender=victim)
             yield powers.next_block()
 
 
 def test_forged_messages_take_nobodys_slot() -> None:
     world, result = run_small("adversaries=[{name: 'test_verified_liars:Forger', count: 1}]")
-    honest, _ = run_small()
+    honest, undisturbed = run_small()
     assert (result.completed, result.removals) == (True, [])
     assert weights_agree(world, result)
+    assert np.array_equal(result.params, undisturbed.params)
     assert [f["counted"] for f in events(world, "Counted")] == [f["counted"] for f in events(honest, "Counted")]
 
 

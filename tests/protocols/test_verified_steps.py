@@ -11,6 +11,8 @@ import pytest
 from small_runs import attack, build_small, events, removed, run_small, weights_agree
 
 from contracts_model import Phase
+from simdfl.chain.block import event_json
+from simdfl.crypto.hashing import sha256
 from simdfl.learning.gradients import GradientEngine
 from simdfl.protocols.verified.beacon import DealtEpoch
 from simdfl.simulation import RunResult, World
@@ -154,6 +156,26 @@ def test_what_a_small_run_costs_is_known_to_the_byte() -> None:
     assert {row["function"]: row["gas"] for row in result.calls if row["function"] in gas} == {
         name: pytest.approx(used, rel=0.002) for name, used in gas.items()
     }
+
+
+def test_a_run_with_liars_has_a_known_digest(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Any change of what happens on chain, or when, shows here. If it is meant, say so in the changelog.
+
+    The digest is that of simdfl 0.1.0 with the random numbers of NumPy 2.4. It leaves out what depends on the
+    last bits of gradients, and the run names no processor: so it is the same on all of them.
+    """
+    monkeypatch.setattr("simdfl.simulation.manifest.arithmetic_class", lambda *anything: {})
+    liars = "adversaries=[{name: sign_flip, count: 2, start_step: 2}, {name: withhold_reveal, count: 1}]"
+    _, result = run_small("protocol.steps=10", "beacon.group=bls12_381", liars)
+    told = [
+        (block.timestamp_s, event.name, event_json(event.fields | {"root": b"", "state": b""}))
+        for block in result.blocks
+        for event in block.events
+        if event.name != "Refunded"
+    ]
+    assert {row["kind"] for row in result.removals} == {"banned", "unseated"}
+    assert sha256(repr(told).encode()).hex()[:16] == "9395f3a0e9cc13d9"
+    assert result.loss == pytest.approx(1.82726, rel=1e-4)
 
 
 def test_bans_reach_the_stakes_on_the_base_chain() -> None:

@@ -1,69 +1,57 @@
-"""Limits of time and memory for commands that read what a stranger may have written."""
+"""Limits of time and memory for commands that read what a stranger may have written.
+
+A stranger's files can ask for any size, and compiled code can hold up a whole process or end it without a word.
+So the command runs in a process of its own, and this one watches it.
+"""
 
 from __future__ import annotations
 
 import os
-import resource
 import signal
-import sys
-import threading
 import time
-from collections.abc import Iterator
-from contextlib import contextmanager
-from pathlib import Path
+from contextlib import suppress
 
-from simdfl.errors import UserError
+import psutil
 
 UNUSABLE = 2
 GIGABYTE = 1e9
-MAXRSS_BYTES = 1 if sys.platform == "darwin" else 1024
+LOOKS_EVERY_S = 0.01
 LONGEST_ALARM_S = 1e9
 GRACE = 1.5
 """Who does not end by itself, because a single step takes too long, is ended after so many times the budget."""
 
 
-@contextmanager
-def within_budget(what: str, time_s: float, memory_gb: float) -> Iterator[None]:
-    """End this process when it needs more than it may: a stranger's files can ask for any size.
+def go_on_watched(what: str, time_s: float, memory_gb: float) -> None:
+    """Return in a copy of this process, which must have no threads yet; the original ends when the copy does.
 
-    A thread does so, and says `what` needs more. While compiled code lets no thread run, only the system's alarm
-    can.
+    It ends the copy if that needs more than it may, and says so in a sentence that begins with `what`.
     """
-    if time_s <= 0 or memory_gb <= 0:
-        raise UserError("--time and --memory take numbers above 0")
-    done = threading.Event()
-    signal.alarm(int(min(LONGEST_ALARM_S, GRACE * time_s)) + 2)
-    threading.Thread(target=_guard, args=(what, done, time_s, memory_gb), daemon=True).start()
-    try:
-        yield
-    finally:
-        signal.alarm(0)
-        done.set()
+    copy = os.fork()
+    if not copy:
+        signal.signal(signal.SIGINT, signal.SIG_IGN)  # the original passes it on
+        signal.alarm(int(min(LONGEST_ALARM_S, GRACE * time_s)) + 5)  # if somebody kills the original
+        return
+    for interrupt in (signal.SIGINT, signal.SIGTERM):
+        signal.signal(interrupt, lambda number, frame: os.kill(copy, signal.SIGTERM))
+    outcome = _watch(copy, time_s, memory_gb)
+    if isinstance(outcome, str):
+        print(f"\n{what} {outcome}", flush=True)
+    os._exit(UNUSABLE if isinstance(outcome, str) else outcome)
 
 
-def _guard(what: str, done: threading.Event, time_s: float, memory_gb: float) -> None:
-    until_s = time.monotonic() + GRACE * time_s
-    while time.monotonic() < until_s:
-        if _most_bytes() > memory_gb * GIGABYTE:
-            _give_up(f"{what} needs more than {memory_gb:g} GB of memory; allow more with --memory")
-        if done.wait(0.05):
-            return
-    _give_up(f"{what} needs more than {time_s:g} seconds; allow more with --time")
-
-
-def _most_bytes() -> int:
-    """Return the most memory that this process has had.
-
-    What the system reports of a process can be that of the one that has started it, as of a large notebook. Linux
-    tells them apart.
-    """
-    try:
-        status = Path("/proc/self/status").read_text()
-        return int(status.partition("VmHWM:")[2].split()[0]) * 1024
-    except (OSError, IndexError, ValueError):
-        return resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * MAXRSS_BYTES
-
-
-def _give_up(sentence: str) -> None:
-    print(f"\n{sentence}", flush=True)
-    os._exit(UNUSABLE)
+def _watch(copy: int, time_s: float, memory_gb: float) -> int | str:
+    """Wait until a process has ended; return its exit status, or why it has none."""
+    process, until_s, reason = psutil.Process(copy), time.monotonic() + GRACE * time_s, ""
+    while not (ended := os.waitpid(copy, os.WNOHANG))[0]:
+        with suppress(psutil.NoSuchProcess):
+            if process.memory_info().rss > memory_gb * GIGABYTE:
+                reason = f"needs more than {memory_gb:g} GB of memory; allow more with --memory"
+            elif time.monotonic() > until_s:
+                reason = f"needs more than {time_s:g} seconds; allow more with --time"
+            if reason:
+                process.kill()
+        time.sleep(LOOKS_EVERY_S)
+    status = os.waitstatus_to_exitcode(ended[1])
+    if status >= 0:
+        return status
+    return reason or f"was ended by signal {-status}: the folder may ask for more than any machine can do"

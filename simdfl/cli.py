@@ -36,7 +36,10 @@ TRACES = {"full": "output.trace=full", "perfetto": "output.perfetto=true"}
 
 
 def main(argv: list[str] | None = None) -> int:
-    """Run a command; return the exit status."""
+    """Run a command; return the exit status.
+
+    Without `argv` it is the command of this process. Only then are there limits of time and memory.
+    """
     # To look for plugins, pydantic would read the metadata of all installed packages.
     os.environ.setdefault("PYDANTIC_DISABLE_PLUGINS", "__all__")
     # Else a file in the working folder, maybe a stranger's, tells numba where it finds machine code.
@@ -46,6 +49,12 @@ def main(argv: list[str] | None = None) -> int:
     try:
         arguments = make_parser().parse_args(argv)
         interrupted = arguments.interrupted
+        if arguments.limited and not (arguments.time > 0 and arguments.memory > 0):
+            raise UserError("--time and --memory take numbers above 0")
+        if arguments.limited and argv is None:
+            from simdfl.budget import go_on_watched
+
+            go_on_watched(arguments.limited, arguments.time, arguments.memory)
         command: Callable[[argparse.Namespace], int] = arguments.command
         return command(arguments)
     except UserError as error:
@@ -97,7 +106,7 @@ def make_parser() -> Parser:
 def _add(commands: Any, name: str, command: Callable[..., int], what: str, kept: str = "") -> Parser:
     """Add a command; `kept` says what an interrupt leaves behind."""
     parser: Parser = commands.add_parser(name, help=what, description=what)
-    parser.set_defaults(command=command, interrupted=f"; {kept}" if kept else "")
+    parser.set_defaults(command=command, interrupted=f"; {kept}" if kept else "", limited="")
     return parser
 
 
@@ -297,7 +306,9 @@ def _check_workers(workers: int | None) -> None:
 # simdfl report, simdfl replay
 
 
-def _add_budget(parser: argparse.ArgumentParser) -> None:
+def _add_budget(parser: argparse.ArgumentParser, what: str) -> None:
+    """Add limits of time and memory; `what` begins the sentence which says that a command needs more."""
+    parser.set_defaults(limited=what)
     parser.add_argument(
         "--time", type=float, default=3600, metavar="SECONDS", help="stop after this time (default 3600)"
     )
@@ -310,18 +321,16 @@ def _add_report(commands: Any) -> None:
     parser = _add(commands, "report", report, "Write a report about a run or a sweep, as one HTML page.")
     parser.add_argument("folder", type=Path, help="folder of a run or of a sweep")
     parser.add_argument("--out", type=Path, metavar="FILE", help="the page (default: FOLDER/report.html)")
-    _add_budget(parser)
+    _add_budget(parser, "simdfl: the report")
 
 
 def report(arguments: argparse.Namespace) -> int:
     """Write a report."""
     # Elsewhere, as matplotlib follows and prints what a file in the working folder says.
     with held(signal.SIGINT, signal.SIGTERM), chdir("/"):
-        from simdfl.budget import within_budget
         from simdfl.results.report.write import write_report
     page = arguments.out or arguments.folder / "report.html"
-    with within_budget("simdfl: the report", arguments.time, arguments.memory):
-        write_report(arguments.folder, page)
+    write_report(arguments.folder, page)
     print(printable(f"The report is {page}; figures and data are in {page.with_suffix('') / 'figures'}"))
     return DONE
 
@@ -344,19 +353,17 @@ def _add_replay(commands: Any) -> None:
         default="",
         help="show a second run next to it: a baseline's name, or a run folder",
     )
-    _add_budget(parser)
+    _add_budget(parser, "simdfl: the replay")
 
 
 def replay(arguments: argparse.Namespace) -> int:
     """Write a replay."""
     first, last = parse_steps(arguments.steps)
     with held(signal.SIGINT, signal.SIGTERM):
-        from simdfl.budget import within_budget
         from simdfl.results.replay.write import write_page
         from simdfl.units import format_bytes
     page = arguments.out or arguments.folder / "replay.html"
-    with within_budget("simdfl: the replay", arguments.time, arguments.memory):
-        size_bytes = write_page(arguments.folder, page, first, last, arguments.beside)
+    size_bytes = write_page(arguments.folder, page, first, last, arguments.beside)
     print(printable(f"The replay is {page} ({format_bytes(size_bytes)}); open it in a browser"))
     return DONE
 
@@ -399,7 +406,7 @@ def _add_audit(commands: Any) -> None:
     parser.add_argument(
         "--coin", type=int, help="seed that decides which steps are checked (default: a random one)"
     )
-    _add_budget(parser)
+    _add_budget(parser, "NOT DERIVED: the audit")
     parser.add_argument("--json", type=Path, metavar="FILE", help="write the report as JSON")
     parser.add_argument(
         "--certify",
@@ -429,7 +436,7 @@ def _add_verify_certificate(commands: Any) -> None:
     parser.add_argument(
         "--auditor", default="", metavar="ADDRESS", help="check that it was signed by this address"
     )
-    _add_budget(parser)
+    _add_budget(parser, "NOT DERIVED: the audit")
 
 
 def verify(arguments: argparse.Namespace) -> int:

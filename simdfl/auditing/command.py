@@ -13,7 +13,6 @@ from pathlib import Path
 from simdfl.auditing.certificate import certify, read_certificate, read_key
 from simdfl.auditing.inspection import Outcome, Request, inspect
 from simdfl.auditing.report import CANNOT_BE_PREVENTED, as_record, as_text, percent, premises, quality_of
-from simdfl.budget import within_budget
 from simdfl.errors import UserError
 from simdfl.folders import write_whole
 from simdfl.rng import fresh_seed
@@ -29,7 +28,7 @@ def audit_folder(arguments: Namespace) -> int:
     coin = fresh_seed() if arguments.coin is None else arguments.coin
     steps = arguments.steps or Request.steps
     request = Request(arguments.folder, arguments.level, steps, coin, arguments.head)
-    outcome = _inspect_guarded(request, arguments)
+    outcome = _inspect_in_time(request, arguments)
     print(as_text(outcome), end="")
     folder = Path(os.path.abspath(arguments.folder))
     if arguments.json is not None:
@@ -42,10 +41,10 @@ def audit_folder(arguments: Namespace) -> int:
     return outcome.exit_status
 
 
-def _inspect_guarded(request: Request, arguments: Namespace) -> Outcome:
-    """Audit within the time and the memory that the user allows."""
+def _inspect_in_time(request: Request, arguments: Namespace) -> Outcome:
+    """Audit, and say what is left when the time is over that the user allows."""
     request = replace(request, until_s=time.monotonic() + arguments.time)
-    with within_budget("NOT DERIVED: the audit", arguments.time, arguments.memory), _Bar() as bar:
+    with _Bar() as bar:
         return inspect(request, bar.show)
 
 
@@ -71,7 +70,7 @@ def verify_certificate(arguments: Namespace) -> int:
     print("What no audit can show:", *CANNOT_BE_PREVENTED, sep="\n  ")
     if arguments.folder is None:
         return 0
-    outcome = _inspect_guarded(Request(arguments.folder, head=statement["head"]), arguments)
+    outcome = _inspect_in_time(Request(arguments.folder, head=statement["head"]), arguments)
     if not outcome.weights and not outcome.findings.violations:
         raise UserError(f"the folder cannot be compared with its certificate: {outcome.findings.not_derived[0]}")
     heads = outcome.head, outcome.channel, outcome.weights
@@ -84,7 +83,7 @@ def verify_certificate(arguments: Namespace) -> int:
 def _write(path: Path, text: str) -> None:
     """Write a file in place of a link, too: in or beside a stranger's folder, one can lead to another file."""
     try:
-        if path.is_relative_to("/dev"):  # such as /dev/stdout
+        if str(path.parent) in ("/dev", "/dev/fd"):  # such as /dev/stdout
             path.write_text(text, encoding="utf-8")
         else:
             write_whole(path, text.encode())

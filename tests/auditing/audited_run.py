@@ -22,7 +22,7 @@ from simdfl.auditing.inspection import Outcome, Request, inspect
 from simdfl.auditing.learning import set_up
 from simdfl.auditing.published import open_published
 from simdfl.auditing.reading import read_lines
-from simdfl.budget import GIGABYTE, MAXRSS_BYTES
+from simdfl.budget import GIGABYTE
 from simdfl.crypto.encoding import Writer
 from simdfl.crypto.hashing import digest
 from simdfl.crypto.signatures import Keypair
@@ -41,11 +41,12 @@ contracts: {deal_s: 22}
 learning: {dataset: {name: synthetic}, model: {name: logistic}, evaluate_every: 6}
 """
 COIN = 11
+MAXRSS_BYTES = 1 if sys.platform == "darwin" else 1024
 _PROGRAM = f"""
 import simdfl, sys
 simdfl.__version__ = {simdfl.__version__!r}
 from simdfl.cli import main
-sys.exit(main(sys.argv[1:]))
+sys.exit(main())
 """
 SIMDFL = "-c", _PROGRAM
 """Lets Python run ``simdfl`` with the version that tests have."""

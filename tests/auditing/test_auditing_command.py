@@ -6,7 +6,6 @@ import json
 import signal
 import subprocess
 import sys
-import threading
 import time
 from pathlib import Path
 from typing import Any
@@ -48,15 +47,6 @@ def test_a_mistyped_request_is_no_finding(
     assert not capsys.readouterr().out
 
 
-def test_what_bounds_an_audit_ends_with_it(run_folder: Path) -> None:
-    """Its thread would end this process later, for what others do here."""
-    before = set(threading.enumerate())
-    assert main(["audit", str(run_folder), "--time", "3600"]) == 0
-    for thread in set(threading.enumerate()) - before:
-        thread.join(10.0)
-        assert not thread.is_alive()
-
-
 def test_who_starts_an_audit_may_have_more_memory_than_that_may_need(run_folder: Path) -> None:
     """A notebook with a large model started one, and it ended at once."""
     script = (
@@ -67,15 +57,39 @@ def test_who_starts_an_audit_may_have_more_memory_than_that_may_need(run_folder:
     assert subprocess.run(command, timeout=100).returncode == 0
 
 
-def test_an_audit_ends_in_time_whatever_holds_it_up(run_folder: Path) -> None:
-    """Compiled code, such as that of regular expressions, can let no other thread run."""
+def audit_that_does(what: str, run_folder: Path, *words: str) -> subprocess.Popen[str]:
+    """Start an audit that does something else than to look at the folder."""
     script = (
-        "import re, sys; from simdfl.auditing import command; from simdfl.cli import main;"
-        "command.inspect = lambda *arguments: re.match('(a*)*b', 40 * 'a');"
-        "main(['audit', sys.argv[1], '--time', '1'])"
+        "import os, re, sys, time; from simdfl.auditing import command; from simdfl.cli import main;"
+        f"command.inspect = lambda *arguments: (print('begun', flush=True), {what}); sys.exit(main())"
     )
-    ended = subprocess.run([sys.executable, "-c", script, str(run_folder)], timeout=100)
-    assert ended.returncode == -signal.SIGALRM
+    command = [sys.executable, "-c", script, "audit", str(run_folder), *words]
+    return subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+
+
+@pytest.mark.parametrize(
+    ("what", "limit", "said"),
+    [
+        ("re.match('(a*)*b', 40 * 'a')", ("--time", "0.5"), "--time"),
+        ("re.sub('x', '', 200_000_000 * 'xab')", ("--memory", "1"), "--memory"),
+        ("os.abort()", (), "signal"),
+    ],
+)
+def test_an_audit_ends_with_a_word_whatever_compiled_code_does(
+    what: str, limit: tuple[str, ...], said: str, run_folder: Path
+) -> None:
+    """It can let no other thread run, or end the process, as the compiler does at arrays of impossible sizes."""
+    process = audit_that_does(what, run_folder, *limit)
+    last = process.communicate(timeout=100)[0].splitlines()[-1]
+    assert (process.returncode, last.startswith("NOT DERIVED"), said in last) == (2, True, True)
+
+
+@pytest.mark.parametrize("interrupt", [signal.SIGINT, signal.SIGTERM])
+def test_an_audit_can_be_interrupted(interrupt: signal.Signals, run_folder: Path) -> None:
+    process = audit_that_does("time.sleep(1000)", run_folder)
+    assert process.stdout.readline() == "begun\n"
+    process.send_signal(interrupt)
+    assert (process.communicate(timeout=100)[0], process.returncode) == ("simdfl: interrupted\n", 130)
 
 
 def test_a_certificate_says_what_nobody_can_prevent(
@@ -220,3 +234,14 @@ def test_what_a_folder_that_is_not_clean_shows(run_folder: Path, tmp_path: Path)
         assert main(["audit", str(folder), "--json", str(tmp_path / "a.json")]) == status
         assert set(json.loads((tmp_path / "a.json").read_text())["shows"].values()) == {"nothing"}
         (folder / "manifest.json").unlink(missing_ok=True)
+
+
+def test_a_link_below_dev_is_not_followed(run_folder: Path, tmp_path: Path) -> None:
+    """Every path that begins with /dev was written through links, as for a folder in /dev/shm."""
+    key, mine = tmp_path / "my.key", tmp_path / "mine.txt"
+    key.write_text("11" * 32)
+    mine.write_text("mine")
+    (tmp_path / "run.certificate.json").symlink_to(mine)
+    target = f"/dev/..{tmp_path}/run.certificate.json"
+    assert main(["audit", str(run_folder), "--certify", str(key), "--certificate", target]) == 0
+    assert mine.read_text() == "mine"

@@ -2,9 +2,10 @@
 
 Under the anchoring policy ``epoch`` the steps do not wait for a blockchain. Calls are gossiped;
 in every round the next peer of the roster gossips a block of those that it has heard of; everybody executes it
-and sends the proposer a signed vote; the proposer gossips the certificate, and on that peers act. A block stands
-only on a certified one, so with an honest majority and timely messages there is one history. What it lacks: it
-stops when more than half are gone or the network is split, and a proposer may leave calls out for some seconds.
+and sends the proposer a signed vote; the proposer gossips the certificate, and on that peers act. A block comes
+with the certificate of the one before, so with an honest majority and timely messages there is one history, and
+nobody can hide it. What it lacks: it stops when more than half are gone or the network is split, and a proposer
+may leave calls out for some seconds.
 
 Messages are those of a linear-communication BFT protocol (HotStuff, Yin et al., PODC 2019, section 4) with a
 quorum of more than (n + b) / 2, which needs synchrony (Abraham et al., *Sync HotStuff*, S&P 2020). View changes
@@ -16,7 +17,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 from contracts_model.formats import message_digest
@@ -204,10 +205,9 @@ class PeerChannel(Blockchain):
 
         Else liars could make all blocks for a while, and leave out others' secrets until these are due.
         """
-        roster, liars = self.roster(), self._liars()
-        willing = len(set(roster) - self._heard[transaction.signature]) + liars
+        willing = len(set(self.roster()) - self._heard[transaction.signature]) + self._liars()
         is_old = self.env.now >= self._arrived_s.get(transaction.signature, self.env.now) + SETTLE_S
-        return is_old and 2 * willing <= len(roster) + liars
+        return is_old and willing < self._quorum()
 
     def _maker(self, header: Header) -> int:
         """Return the leader of the round: it was drawn by the roster's turn."""
@@ -228,9 +228,9 @@ class PeerChannel(Blockchain):
         self._gossip(proposed, self._leader)
 
     def _gossip(self, proposed: _Round, leader: int) -> None:
-        """Gossip a block from its leader, who votes for it first."""
-        block = proposed.block
-        size = BLOCK_HEADER_BYTES + SIGNATURE_BYTES + HASH_BYTES * len(block.receipts)
+        """Gossip a block with the certificate of the one before, from its leader, who votes for it first."""
+        block, certificate_bytes = proposed.block, HASH_BYTES + SIGNATURE_BYTES * self._quorum()
+        size = BLOCK_HEADER_BYTES + SIGNATURE_BYTES + HASH_BYTES * len(block.receipts) + certificate_bytes
         self._network.broadcast(Message("PROPOSAL", block.number, leader, block, size, Traffic.CHAIN))
         self.count(block.number, leader, leader)
 
@@ -249,21 +249,21 @@ class PeerChannel(Blockchain):
             self.count(number, message.sender, collector)
 
     def count(self, number: int, voter: int, collector: int) -> None:
-        """Count a vote that has reached its proposer; with more than (n + b) / 2, gossip the certificate.
-
-        With half of them a lying leader would get two different blocks certified.
-        """
+        """Count a vote that has reached its proposer; with enough of them, gossip the certificate."""
         current = self._rounds.get(number)
         if current is None or current.leader != collector:
             return
-        roster = self.roster()
         current.voters.add(voter)
-        votes = len(current.voters & set(roster))
-        if 2 * votes > len(roster) + self._liars():
+        votes = len(current.voters & set(self.roster()))
+        if votes >= self._quorum():
             current.certified, current.leader = True, None
             size = HASH_BYTES + SIGNATURE_BYTES * votes
             certificate = Message("CERTIFICATE", number, collector, current.block, size, Traffic.CHAIN)
             self._network.broadcast(certificate)
+
+    def _quorum(self) -> int:
+        """Return how many votes a block needs: with half of all, a lying leader would get two certified."""
+        return (len(self.roster()) + self._liars()) // 2 + 1
 
     def _liars(self) -> int:
         """Return how many liars may be left."""
@@ -301,6 +301,9 @@ class ChannelClient(ChainClient):
         self._take_blocks("CERTIFICATE")
 
     def _vote(self, number: int, sender: int, message: Message) -> None:
+        """Vote for a block, and act on the one before: else liars could make all blocks, and show none."""
+        if number > 1:
+            self._receive(number - 1, sender, replace(message, content=self._chain.blocks[number - 2]))
         leader = self._chain.leader_of(number)
         if leader is not None and self.peer in self._chain.roster() and self.peer != leader:
             body = message.content.hash

@@ -287,7 +287,7 @@ def test_the_last_anchor_comes_although_peers_were_offline_when_it_was_signed() 
 
 def test_the_anchor_of_an_epoch_comes_although_peers_were_offline_when_it_was_signed() -> None:
     """Without anchors for long enough, all stakes are paid back: those of the banned too, and no rewards."""
-    short = ("beacon.epoch_outputs=20", "protocol.steps=32", "contracts.commit_s=10")
+    short = ("beacon.epoch_outputs=20", "protocol.steps=32", "contracts.commit_s=30")
     world = build_small(playing(Mute, 3), *CHANNEL, *short)
     assert world.chains is not None
     assert world.chains.base is not None
@@ -556,24 +556,21 @@ class Censor(Quiet):
             yield powers.sleep(1.0)
 
 
-def test_liars_that_show_certificates_only_to_each_other_do_not_make_all_blocks() -> None:
-    """They left out the secrets of honest peers until the deadline, who lost their seats and paid for it."""
-    size = ("peers.count=16", "contracts.assumed_byzantine=4", "protocol.steps=6")
-    world = build_small(playing(Censor, 4), *CHANNEL, *size, seed=3)
-    chain: Any = world.chain
-    liars, broadcast, hidden = set(range(16)) - world.honest, world.network.broadcast, {}
+@pytest.mark.parametrize(("peers", "count", "seed"), [(16, 4, 3), (6, 1, 1)])
+def test_liars_that_show_certificates_only_to_each_other_do_not_make_all_blocks(
+    peers: int, count: int, seed: int
+) -> None:
+    """Honest peers voted for all their blocks and heard of none, until all deadlines were over."""
+    size = (f"peers.count={peers}", f"contracts.assumed_byzantine={count}", "protocol.steps=6")
+    world = build_small(playing(Censor, count), *CHANNEL, *size, seed=seed)
+    liars, broadcast = set(range(peers)) - world.honest, world.network.broadcast
 
     def tell_accomplices(message: Message, *hops: Any) -> None:
-        """Show a certificate to others only with the next block, which stands on it."""
-        if message.sender in liars and message.topic == "CERTIFICATE" and message.step == len(chain.blocks):
-            hidden[message.step] = message
+        if message.sender in liars and message.topic == "CERTIFICATE":
             for liar in liars:
                 world.network.send(message, liar)
-            return
-        if message.sender in liars and message.topic == "PROPOSAL":
-            for number in sorted(hidden):
-                broadcast(hidden.pop(number))
-        broadcast(message, *hops)
+        else:
+            broadcast(message, *hops)
 
     world.network.broadcast = tell_accomplices  # type: ignore[method-assign]
     assert world.run().completed

@@ -38,4 +38,4 @@ beacon:
 contracts:
   probation_steps: 5
   deal_s: 30
-  commit_s: 30
+  commit_s: 40

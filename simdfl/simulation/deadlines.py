@@ -45,6 +45,11 @@ MORE_SPARE_BLOCKS = 17
 BUSY = {"step": 1.5, "epoch": 2.0}
 """By anchoring policy, so many times as long a message takes as over a free line: answers take a third of it, and
 calls in the peers' own channel a sixth."""
+CROWDING = 3
+"""So many times as long it takes to get what few peers have, if most others ask for it, and liars for other
+things."""
+MOST_ASKED = 10
+"""So many peers one may have to ask for a gradient, one after the other, until one has it and gives it."""
 BLOCKS_PER_STEP = 2
 VOTE_GAS, VOTE_BYTES = 80_000, 250
 """Of a judge's vote."""
@@ -163,16 +168,18 @@ def dealing(world: World, chain: ChainProfile) -> Need:
 def committing(world: World, chain: ChainProfile) -> Need:
     """Return the need of committing to a gradient, or to what one has found on somebody else's.
 
-    Liars can send theirs to just so many peers that they count. All others must get them before they can go on,
-    from peers that use only a part of their lines for it.
+    Liars can send theirs to just so many peers that they count. All others must get them before they can go on.
+    They ask one peer after the other, and these use only a part of their lines for answers.
     """
     liars = assumed_liars(world.scenario, world.scenario.peers.count)
-    work_s = ANSWERING_SHARE * liars * sending_s(world)
+    work_s = CROWDING * ANSWERING_SHARE * liars * sending_s(world)
     work_s += (busy(world) * showing_s(world, 1) + computing_s(world)) / WAITING_SHARE
-    need = phase(chain, "to get missing gradients and compute one", work_s, full_of_votes(world, chain))
-    # What a suspect shows may have to wait until its line has sent somebody else all weights.
+    asking_s, full = min(liars + 2, MOST_ASKED) * chain.pause_s / WAITING_SHARE, full_of_votes(world, chain)
+    need = phase(chain, "to get missing gradients and compute one", work_s + asking_s, full)
+    # The spare blocks leave time to ask. What a suspect shows may have to wait behind all weights.
     weights_s = sending_s(world, world.training.state_bytes(world.training.genesis))
-    return need._replace(ample_s=need.ample_s + weights_s / WAITING_SHARE)
+    ample_s = need.ample_s - 2 * asking_s + weights_s / WAITING_SHARE
+    return need._replace(ample_s=max(need.least_s, ample_s))
 
 
 def revealing(world: World, chain: ChainProfile) -> Need:

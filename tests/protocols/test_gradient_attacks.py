@@ -259,6 +259,73 @@ def test_who_has_asked_for_nothing_for_long_does_not_come_before_all_others() ->
     assert not events(world, "Rests")
 
 
+class LastMoment(Byzantine):
+    """Send one's gradient to just so many that it counts, when they are about to stop waiting."""
+
+    def acts_freely(self, powers: Powers) -> Any:
+        """Answer nobody, and ask for three gradients and two sets of weights whenever a step opens."""
+        peer: Any = powers._peer
+        send, liars, self.history = peer.exchange.send, self.coalition.members, peer.history
+        sending_s = 8.0 * peer.job.training.message_bytes() / peer.network.conditions.up_bps.min()
+        inboxes = self.coalition.notes.setdefault("inboxes", [])
+
+        def send_late(record: Any, gradient: Any) -> Any:
+            began_s = powers.now_s
+            yield peer.inbox.collect("GRADIENT", record.step, 2 * len(liars) + 1)
+            ends_s = min(peer.latest_s(), began_s + 3 * max(powers.now_s - began_s, peer.chain.pause_s))
+            copies = len(self._holders(record.step)) + 1.5
+            yield powers.sleep(max(0.0, ends_s - copies * sending_s - 0.7 - powers.now_s))
+            send(record, gradient)
+            for inbox in inboxes:  # accomplices share all that they know
+                inbox.deliver(
+                    "GRADIENT", record.step, peer.index, peer.inbox.peek("GRADIENT", record.step)[peer.index]
+                )
+
+        inboxes.append(peer.inbox)
+        peer.inbox.listen("WANT", lambda *asked: None)
+        peer.exchange.send = lambda record, gradient: peer.also(send_late(record, gradient))
+        while True:
+            opened = [
+                event.fields["step"] for event in (yield powers.next_block()).events if event.name == "StepOpened"
+            ]
+            for step in (step - 1 for step in opened if step):
+                honest = [maker for maker in self.history.posted[step] if maker not in liars]
+                wanted = [("STATE?", step, None), ("STATE?", max(0, step - 1), None)]
+                for whom, what in product(
+                    self._holders(step), wanted + [("WANT", step, one) for one in honest[:3]]
+                ):
+                    ask(powers, whom, *what)
+
+    def _holders(self, step: int) -> list[int]:
+        dealers, liars = self.history.dealers[step + 1], self.coalition.members
+        needed = len(dealers) // 2 + 1 - len(liars.intersection(dealers))
+        return [peer for peer in dealers if peer not in liars][:needed]
+
+    def sends_part(self, turn: Turn, receiver: int) -> bool:
+        """Send to just enough."""
+        return receiver in self._holders(turn.step)
+
+    def names_missing(self, turn: Turn, missing: Any) -> Any:
+        """Have got all."""
+        return []
+
+
+@pytest.mark.parametrize(
+    "more",
+    [
+        ("contracts.commit_s=40",),
+        ("learning.nominal_parameters=25000000", "network.uplink_mbps=100", "network.downlink_mbps=100"),
+    ],
+    ids=["the shortest deadline", "large gradients"],
+)
+def test_who_gets_gradients_to_few_in_the_last_moment_makes_nobody_rest(more: tuple[str, ...]) -> None:
+    """Nine honest peers had to get five gradients each from six others, and the deadline left too little time."""
+    usual = ("contracts.assumed_byzantine=null", "contracts.deal_s=null", "beacon.epoch_outputs=16")
+    world, result = run_small(playing(LastMoment, 5), "peers.count=20", "protocol.steps=10", *usual, *more)
+    assert result.completed
+    assert not {peer for fields in events(world, "Rests") for peer in read_mask(fields["peers"])} & world.honest
+
+
 class Silent(Byzantine):
     """Send one's gradient to nobody."""
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+from dataclasses import replace
 from typing import Any
 
 import numpy as np
@@ -245,6 +246,19 @@ def test_who_has_just_got_something_is_answered_last(monkeypatch: pytest.MonkeyP
         requests.answer(asker, Message("STATE", step, 0, None, 1000, Traffic.GRADIENT))
     world.env.run(until=10.0)
     assert answered == [1, 2, 1, 1]
+
+
+def test_nobody_gets_anything_again_while_others_wait_for_the_first_time(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Judges that asked for the same again and again took two thirds of a suspect's time from the others."""
+    world = build_small()
+    answered = note_answers(world, monkeypatch)
+    requests, weights = Requests(world.peers[0]), Message("STATE", 0, 0, None, 10**6, Traffic.GRADIENT)
+    requests.answer(1, weights)
+    for step in (1, 2, 3):
+        requests.answer(2, replace(weights, step=step), step=7)
+    requests.answer(1, weights)
+    world.env.run(until=100.0)
+    assert answered == [1, 2, 2, 2, 1]
 
 
 def test_leaving_saves_no_liar_that_was_drawn() -> None:

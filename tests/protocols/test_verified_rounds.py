@@ -8,7 +8,7 @@ import pytest
 from small_runs import SOON, attack, build_small, events, playing, removed, run_small, weights_agree
 
 from contracts_model import Phase
-from contracts_model.formats import remainder_hash
+from contracts_model.formats import read_mask, remainder_hash
 from simdfl.crypto.hashing import digest
 from simdfl.errors import UserError
 from simdfl.learning.sampling import batch_indices
@@ -69,8 +69,9 @@ def test_validators_wait_as_long_as_a_slow_uplink_needs():
 def test_validators_do_not_miss_their_deadline_while_they_wait_for_a_liar():
     """Else they rest in its place, and lose their seats when that happens again."""
     hides = (attack("refuse_to_show", 2), "protocol.validators=4", "contracts.assumed_byzantine=2")
-    world, _ = run_small(*ROUNDS, TOP_K, *SLOW_UPLINKS, *hides, "contracts.commit_s=181", "protocol.steps=8")
-    assert {fields["reason"] for fields in events(world, "Rests")} == {"a gradient was not shown"}
+    world, _ = run_small(*ROUNDS, TOP_K, *SLOW_UPLINKS, *hides, "contracts.commit_s=287", "protocol.steps=8")
+    rests = [fields for fields in events(world, "Rests") if world.honest.intersection(read_mask(fields["peers"]))]
+    assert {fields["reason"] for fields in rests} == {"a gradient was not shown"}
 
 
 def test_a_validator_waits_for_a_suspect_only_while_it_can_still_look():

@@ -1,8 +1,9 @@
 """How one peer asks another for what it lacks, and gets it.
 
 A request is short and its answer can be long. So nobody asks in another's name, and answers take only a part of a
-line: else a single liar could fill the lines of all others. Nor does a short answer wait for long ones, and who
-has just got something comes last: else a single liar could keep others from what they need in time.
+line: else a single liar could fill the lines of all others. Nor does a short answer wait for long ones, who has
+just got something comes last, and nobody gets anything a second time while others wait for the first: else a
+single liar could keep others from what they need in time.
 """
 
 from __future__ import annotations
@@ -20,6 +21,10 @@ ASKED_BY = (int, str, type(None))
 ANSWERING_SHARE = 3
 """Gradients, weights and dealings that others lack take one part in so many of a peer's line."""
 Queue = tuple[str, int | None]
+Name = tuple[str, int, int]
+"""Topic, step and maker of an answer."""
+AGAIN: Queue = ("again", None)
+"""Where answers wait that their askers have been sent before: they may have been offline for long."""
 
 
 class Requests:
@@ -35,10 +40,12 @@ class Requests:
 
     def __init__(self, peer: Member, share: int = ANSWERING_SHARE) -> None:
         self._peer, self._share = peer, share
-        self._waiting: dict[Queue, dict[int, dict[tuple[int, int], Message]]] = defaultdict(dict)
+        self._waiting: dict[Queue, dict[int, dict[Name, Message]]] = defaultdict(dict)
         """By queue and asker, the answers that it will get. A queue is kept until its last one has left."""
         self._served_s: dict[int, float] = defaultdict(float)
         """When each asker has got something last."""
+        self._sent: set[tuple[int, Name]] = set()
+        """Who has been sent what."""
 
     def ask(self, whom: int, topic: str, answer: str, step: int, what: int | str | None = None) -> None:
         """Ask a peer for something that comes on the topic `answer`.
@@ -76,24 +83,30 @@ class Requests:
 
         It waits only for answers on the same topic, and for those about the same `step` if there is one.
         """
-        queue = message.topic, step
+        name = message.topic, message.step, message.sender
+        queue = AGAIN if (asker, name) in self._sent else (message.topic, step)
         is_free = queue not in self._waiting
-        self._waiting[queue].setdefault(asker, {})[message.step, message.sender] = message
+        self._waiting[queue].setdefault(asker, {})[name] = message
         if is_free:
             self._send_next(queue)
 
     def _send_next(self, queue: Queue) -> None:
         """Send one answer that its asker still needs, and the next one later."""
-        peer, waiting = self._peer, self._waiting[queue]
+        peer, waiting, first_times = self._peer, self._waiting[queue], len(self._waiting.keys() - {AGAIN})
+        if queue == AGAIN and first_times:
+            peer.env.at(peer.env.now + peer.chain.pause_s, lambda: self._send_next(queue))
+            return
         while waiting:
             asker = min(waiting, key=self._served_s.__getitem__)
-            message = waiting[asker].pop(next(iter(waiting[asker])))
+            name = next(iter(waiting[asker]))
+            message = waiting[asker].pop(name)
             if not waiting[asker]:
                 del waiting[asker]
             if peer.network.send(message, asker, source=peer.index):
                 self._served_s[asker] = peer.env.now
+                self._sent.add((asker, name))
                 sending_s = 8.0 * message.size_bytes / float(peer.network.conditions.up_bps[peer.index])
-                pause_s = self._share * len(self._waiting) * sending_s
+                pause_s = self._share * max(1, first_times) * sending_s
                 peer.env.at(peer.env.now + pause_s, lambda: self._send_next(queue))
                 return
         del self._waiting[queue]

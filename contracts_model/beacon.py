@@ -15,7 +15,9 @@ from __future__ import annotations
 from typing import Protocol
 
 from contracts_model.abi import Bytes, Bytes32, Bytes32s, BytesList, Uint, Uints
-from contracts_model.formats import dealing_context, dealing_leaf, mask_bytes, read_words
+from contracts_model.formats import WORD_BYTES, dealing_context, dealing_leaf, mask_bytes, read_words
+from contracts_model.host import Host
+from contracts_model.merkle import verify_path
 from contracts_model.registry import Registry
 from contracts_model.runtime import Context, Contract, external, linked, require
 from contracts_model.storage import Machine, Mapping, PeerSet, PeerSets, Variable, in_more_than, members
@@ -154,21 +156,35 @@ class Beacon(Contract):
             ctx.open_path(root, leaf, position, len(self.terms.outputs_of(epoch)), path), "not in the posted root"
         )
 
+    def has_dealt(
+        self, host: Host, output: int, dealer: int, secret: int, digest: bytes, commitment: bytes, path: Bytes32s
+    ) -> bool:
+        """Return whether a dealer could open this secret for an output (a view): the arguments are `reveal`'s."""
+        epoch, position = divmod(output, self.terms.epoch_outputs)
+        leaf = dealing_leaf(dealing_context(self.terms.run, output, dealer), digest, commitment)
+        size = len(self.terms.outputs_of(epoch))
+        is_posted = len(digest) == WORD_BYTES and verify_path(
+            self.roots[epoch, dealer], leaf, position, size, path
+        )
+        return is_posted and host.check_opening(self.place_of(output, dealer)[0], commitment, secret)
+
     # ---- locking and opening
 
     @linked
     def checked_at_s(self, ctx: Context) -> int:
         """Return when the dealings of the next epoch have been checked: it does not begin before.
 
-        If half of those whose dealings count may be liars, the others get another chance: somebody may have
-        filled all blocks. Who wants to end the job has to go on paying.
+        If more are missing than there can be liars, or half of those that count may be liars', the others get
+        another chance: somebody may have filled all blocks. Who wants to choose the dealers has to go on paying.
         """
         epoch, now_s, deal_s = self.dealing - 1, ctx.timestamp_s, self.terms.deal_s
         if now_s >= self.since_s + deal_s:
             liars = self.registry.liars()
             dealers = self._count_dealers(ctx, epoch, liars)
             self.dealt[epoch].write(dealers)
-            if dealers.bit_count() <= 2 * liars and self.chances[epoch] < MOST_CHANCES:
+            missing = self.registry.seated_peers() & ~dealers
+            are_too_few = dealers.bit_count() <= 2 * liars or missing.bit_count() > self.terms.byzantine
+            if are_too_few and self.chances[epoch] < MOST_CHANCES:
                 self.chances[epoch] += 1
                 self.since_s = now_s
                 self.log(ctx, "DealingReopened", epoch=epoch, until=now_s + deal_s // 2)
@@ -183,10 +199,13 @@ class Beacon(Contract):
     def lock(self, ctx: Context, output: int, acted: int, at_work: int, liars: int) -> int:
         """Fix whose secrets make an output: those who acted in this step. Return them as a bit mask.
 
-        Who missed it has nothing to open, unless only liars might be left.
+        Who missed it has nothing to open, unless only liars might be left. Then all open who are at work, and if
+        that is still so, also those who rest.
         """
         dealt = self.dealt[output // self.terms.epoch_outputs].mask()
         dealers = dealt & acted if (dealt & acted).bit_count() > liars else dealt & at_work
+        if dealers.bit_count() <= liars:
+            dealers |= dealt & self.registry.seated_peers()
         self.next = output + 1
         self.sum = 0
         self.recovered = 0

@@ -4,6 +4,8 @@ Whoever says that a gradient is wrong, or that a validator did not look, opens a
 its deposit. All who had a seat in the step in question judge, the parties too. If more than half of them agree
 who is wrong, that one loses its deposit. If they do not until the time is over, nobody loses anything.
 
+A gradient that was drawn is checked in any case: if its validator says nothing, all judges look at it.
+
 Some of what judges need only the suspect can show. If it does not, nobody can tell whether it hides something
 or is offline. So it loses its seat, and the case waits with its deposit until it has shown enough of them what
 they need. Whoever hides what convicts it never gets its deposit back.
@@ -26,8 +28,8 @@ from contracts_model.terms import Finding, Phase, Terms
 HEARINGS = 2
 """When the first one ends, judges can know whether the error was planted. The second gives them time to vote."""
 VERDICTS = (Finding.GUILTY, Finding.NOT_GUILTY, Finding.NEITHER)
-VOTE_GAS = 45_000
-"""What a vote costs at least."""
+VOTE_GAS, CHECK_GAS = 45_000, 150_000
+"""What it costs at least to vote, and to ask for a check."""
 
 
 class Kind(IntEnum):
@@ -50,7 +52,7 @@ class Case(NamedTuple):
     step: int
     suspect: int
     accuser: int
-    """-1: nobody accuses, but the suspect has shown its validator nothing."""
+    """-1: nobody accuses, but the suspect's validator was shown nothing, or has said nothing."""
     hearing: int = 0
     """1 or 2."""
     deadline_s: int = 0
@@ -79,14 +81,28 @@ class Court(Contract):
 
     @external
     def accuse(self, ctx: Context, kind: Uint, step: Uint, suspect: Uint) -> None:
-        """Accuse a peer, with one's whole deposit behind it; one case at a time."""
+        """Accuse a peer, with one's whole deposit behind it; one case at a time.
+
+        While a peer is in another case, only its validator can accuse it of a wrong gradient. A hearing leaves a
+        suspect the time to show its judges one gradient, not one for every liar.
+        """
         accuser = self.registry.member(ctx)
         require(kind in list(Kind), "unknown kind of case")
         require(suspect < self.terms.n_peers and suspect != accuser, "no such suspect")
         require(self.registry.treasury.has_whole_deposit(accuser), "the sender's deposit is not whole")
         require(not self.accuses[accuser], "the sender's last case is open")
         require(not self.about[kind, step, suspect], "there is such a case already")
+        require(kind == Kind.CANARY or not self.open_cases[suspect], "the suspect is in another case")
         self.accuses[accuser] = self._open(ctx, Case(int(kind), step, suspect, accuser))
+
+    @external
+    def check(self, ctx: Context, step: Uint, suspect: Uint) -> None:
+        """Have all judges check a gradient whose validator has said nothing; who asks for that risks nothing."""
+        self.registry.member(ctx)
+        require(suspect < self.terms.n_peers and self.ledger.is_unchecked(step, suspect), "no check is missing")
+        require(not self.about[int(Kind.GRADIENT), step, suspect], "there is such a case already")
+        if self._open(ctx, Case(int(Kind.GRADIENT), step, suspect, -1)):
+            self.registry.treasury.refund(ctx, CHECK_GAS)
 
     @linked
     def report(self, ctx: Context, step: int, suspect: int, validator: int) -> None:

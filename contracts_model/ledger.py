@@ -72,7 +72,8 @@ class StepLedger(Contract):
     probes = PeerSet()  # who has made a gradient on probation in this step
     makers = PeerSets()  # step (in a ring) -> who made a gradient, and can be checked
     doubted = PeerSet()  # contributors whose gradient somebody did not get
-    missed_by = Mapping()  # contributor -> how many did not get its gradient
+    missed_by = Mapping(keys=2)  # round, contributor -> how many did not get its gradient
+    unchecked = PeerSets()  # step -> whose gradient was drawn for a validator that has said nothing
     states = Mapping(keys=2)  # step, digest of weights -> votes
     work = Mapping(empty=None)  # peer -> Work
     court: _Court
@@ -113,6 +114,19 @@ class StepLedger(Contract):
     def made_gradient(self, step: int, peer: int) -> bool:
         """Return whether a peer made a gradient in a recent step."""
         return peer in self.makers[self._place(step)]
+
+    @linked
+    def is_unchecked(self, step: int, peer: int) -> bool:
+        """Return whether a gradient was drawn for a validator that has said nothing."""
+        return peer in self.unchecked[step]
+
+    def deciders(self) -> int:
+        """Return who had a seat when this step was locked, and is not banned (a view): most of them are honest.
+
+        Of those who have one now that is not sure, as honest peers may have lost theirs since.
+        """
+        then = self.seated[self._place(self.step())].mask() & ~self.registry.banned_peers()
+        return then or self.registry.seated_peers()
 
     def _place(self, step: int) -> int:
         """Return where a step is kept while it can be disputed."""
@@ -174,9 +188,13 @@ class StepLedger(Contract):
             self.court.report(ctx, checked, suspect, validator)
         elif finding == Finding.NOT_SHOWN:  # nobody can tell whose fault it is: both rest, and the judges look
             self.court.report(ctx, checked, suspect, -1)
-            if suspect in self.contributors:  # who is on probation cannot rest, so its validator need not, either
-                self._rest(ctx, 1 << validator | 1 << suspect, "a gradient was not shown")
+            self._rest(ctx, self._with_suspect(validator), "a gradient was not shown")
         self._end_commit_if_complete(ctx)
+
+    def _with_suspect(self, validator: int) -> int:
+        """Return a validator and its suspect as a bit mask; nobody if the suspect, on probation, cannot rest."""
+        suspect: int = self.draws[validator].suspect
+        return 1 << validator | 1 << suspect if suspect in self.contributors else 0
 
     def _act(self, ctx: Context, step: int, state: bytes) -> int:
         """Take the caller's one act in this step; return who it is."""
@@ -221,9 +239,17 @@ class StepLedger(Contract):
     def _end_commit(self, ctx: Context) -> None:
         clock = self.clock
         if clock.round > self.terms.steps:
+            self._note_unchecked(ctx, clock, self.awaited.mask())
             self._enter(ctx, Phase.DONE, self.terms.vote_s)
         else:
             self._lock_when_dealt(ctx)
+
+    def _note_unchecked(self, ctx: Context, clock: Clock, silent: int) -> None:
+        """Leave to the court what silent validators had to check: a liar may have filled their lines."""
+        suspects = mask_of(self.draws[peer].suspect for peer in members(silent & self.validators.mask()))
+        if suspects:
+            self.unchecked[clock.round - 2].write(suspects)
+            self.log(ctx, "Unchecked", step=clock.round - 2, suspects=mask_bytes(suspects))
 
     def _lock_when_dealt(self, ctx: Context) -> None:
         """Lock the next output, but wait if it begins an epoch that has not been dealt, or not checked."""
@@ -242,6 +268,7 @@ class StepLedger(Contract):
         clock = self.clock
         output, at_work, silent = clock.round, self.at_work.mask(), self.awaited.mask()
         if silent:
+            self._note_unchecked(ctx, clock, silent)
             self.registry.miss_deadline(ctx, silent, output, "no commitment")
         if output % self.terms.epoch_outputs == 0:
             self.beacon.begin_epoch(ctx, output)
@@ -279,8 +306,6 @@ class StepLedger(Contract):
     # ---- REVEAL and RECOVER
 
     def _begin_reveal(self, ctx: Context, workers: int, liars: int) -> None:
-        for peer in members(self.doubted.mask()):
-            self.missed_by[peer] = 0
         self.doubted.write(0)
         silent = workers - self.beacon.closed()
         self._enter(ctx, Phase.REVEAL, self.terms.reveal_s, workers=workers, silent=silent, liars=liars)
@@ -291,7 +316,7 @@ class StepLedger(Contract):
         clock = self.clock
         doubted = missing & self.contributors.mask() if missing else 0
         for contributor in members(doubted):
-            self.missed_by[contributor] += 1
+            self.missed_by[clock.round, contributor] += 1
             self.doubted.add(contributor)
         self._keep_time(ctx, clock, peer, clock.workers - clock.silent - left)
         if not left:
@@ -355,7 +380,7 @@ class StepLedger(Contract):
         """
         contributors, openers = self.contributors.mask(), clock.workers - clock.silent
         doubted, needed = members(self.doubted.mask()), max(clock.workers, 2 * clock.liars)
-        unseen = mask_of(peer for peer in doubted if 2 * (openers - self.missed_by[peer]) <= needed)
+        unseen = mask_of(peer for peer in doubted if 2 * (openers - self.missed_by[clock.round, peer]) <= needed)
         can_tell = 2 * openers > needed  # else too few have said what they have got
         counted = contributors & ~unseen if can_tell else 0
         if counted.bit_count() <= 2 * clock.liars:
@@ -397,13 +422,17 @@ class StepLedger(Contract):
             self.end_recovery(ctx)
 
     def _keep_time(self, ctx: Context, clock: Clock, peer: int, acted: int) -> None:
-        """Let the first 2b + 1 set the pace; who needs much longer, and more than half of the time, rests."""
+        """Let the first 2b + 1 set the pace; who needs much longer, and more than half of the time, rests.
+
+        A validator may have had to wait for what its suspect must show: then both rest.
+        """
         took_s = ctx.timestamp_s - clock.began_s
         if not clock.pace_s:
             if acted > 2 * clock.liars:  # a ban may have taken the place of an act
                 self.clock = clock._replace(pace_s=max(1, took_s))
         elif 2 * took_s > clock.deadline_s - clock.began_s and took_s > PATIENCE * clock.pace_s:
-            self._rest(ctx, 1 << peer, "late")
+            may_have_waited = self.terms.shows and clock.phase == Phase.COMMIT and peer in self.validators
+            self._rest(ctx, self._with_suspect(peer) if may_have_waited else 1 << peer, "late")
 
     def _rest(self, ctx: Context, peers: int, reason: str) -> None:
         """Send peers to rest for a window that begins with the next lock."""

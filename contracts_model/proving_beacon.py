@@ -25,7 +25,7 @@ class ProvingBeacon(Beacon):
 
     @external
     def prove(self, ctx: Context, output: Uint, transcript: Bytes, commitment: Bytes, path: Bytes32s) -> None:
-        """Prove one's next dealing of an epoch, in their order, until the epoch begins."""
+        """Prove one's next dealing of an epoch, in their order, before its output is locked."""
         dealer = self.registry.may_deal(ctx)
         require(output >= self.next, "this output is locked already")
         epoch, position = divmod(output, self.terms.epoch_outputs)

@@ -53,6 +53,8 @@ class Facts:
         """How many secrets others had to put together, by output."""
         self.attested: dict[tuple[int, int], tuple[int, int]] = {}
         """By checked step and suspect: the validator, and what it found in the step after."""
+        self.unchecked: set[tuple[int, int]] = set()
+        """Steps and suspects whose validators have said nothing."""
         self.cases: dict[int, Case] = {}
         self.verdicts: dict[int, int] = {}
         self.registered: set[int] = set()
@@ -84,6 +86,8 @@ class Facts:
                 self.recovered[f["output"]] += 1
             case "Attested":
                 self.attested[f["checked"], f["suspect"]] = f["validator"], f["finding"]
+            case "Unchecked":
+                self.unchecked |= {(f["step"], suspect) for suspect in read_mask(f["suspects"])}
             case "Accused":
                 number, step, suspect = f["case"], f["step"], f["suspect"]
                 was_drawn = Draw(f["accuser"], suspect, step) in self.steps[step + 1].draws
@@ -108,9 +112,9 @@ class Facts:
         return self.secrets.get(place, self.lots.get(place))
 
     def was_accused(self, step: int, maker: int) -> bool:
-        """Return whether a validator found fault with a gradient."""
+        """Return whether a validator found fault with a gradient, or has left it to the court."""
         _, found = self.attested.get((step, maker), (-1, Finding.NOT_GUILTY))
-        return found != Finding.NOT_GUILTY
+        return found != Finding.NOT_GUILTY or (step, maker) in self.unchecked
 
     def was_caught(self, step: int, maker: int) -> bool:
         """Return whether a validator found fault with a gradient, and its maker went for good, however late."""

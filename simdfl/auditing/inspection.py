@@ -73,6 +73,11 @@ class Outcome:
     wrong: list[WrongGradient] = field(default_factory=list)
 
     @property
+    def is_real(self) -> bool:
+        """Whether the folder's chain is the real one: the auditor has given its head."""
+        return bool(self.head) and self.request.head.lower().removeprefix("0x") == self.head
+
+    @property
     def verdict(self) -> str:
         """``clean``, ``violation``, or ``not derived``, if something that the level asks for could not be."""
         if self.findings.violations:
@@ -152,6 +157,11 @@ def _execute(published: Published, outcome: Outcome, progress: Progress) -> Fact
             "whether the job really ended so early, or with so few peers: anybody can leave calls out of a copy "
             "of its chain. Give the real chain's head by --head"
         )
+    elif outcome.request.level < 2 and facts.newest_agreed >= 0 and not _is_named_by_many(published.terms, facts):
+        findings.leave_open(
+            "whether an honest peer has named the weights: no more peers have than there can be liars. "
+            "Level 2 computes them again"
+        )
     findings.derived["outputs and draws"] += sum(bool(step.randomness) for step in facts.steps.values())
     findings.derived["agreed states"] += sum(bool(step.agreed) for step in facts.steps.values())
     outcome.head = chain.head.hex()
@@ -159,8 +169,8 @@ def _execute(published: Published, outcome: Outcome, progress: Progress) -> Fact
         outcome.channel = outcome.head
         outcome.head = _check_anchors(published, outcome, history, facts.registered)
     if outcome.request.head:
-        same = outcome.request.head.lower().removeprefix("0x") == outcome.head
-        findings.require("head", same, "this copy of the chain has another head than the one that you gave")
+        otherwise = "this copy of the chain has another head than the one that you gave"
+        findings.require("head", outcome.is_real, otherwise)
     return facts
 
 
@@ -170,7 +180,12 @@ def _has_honest_end(terms: Terms, facts: Facts) -> bool:
     The contracts see to it that most peers at work are honest, but they take everybody for a liar that is banned.
     And who leaves calls out of a copy, or brings them into another order, can have honest peers banned there.
     """
-    end = facts.steps.get(terms.steps, Step())
+    return facts.newest_agreed == terms.steps and _is_named_by_many(terms, facts)
+
+
+def _is_named_by_many(terms: Terms, facts: Facts) -> bool:
+    """Return whether more peers have named the newest weights than there can be liars."""
+    end = facts.steps.get(facts.newest_agreed, Step())
     return end.named[end.agreed] > terms.byzantine
 
 
@@ -193,7 +208,7 @@ class Books(NamedTuple):
 def _books(job: Job) -> Books:
     funds_wei = FUNDS_WEI - job.terms.deposit_wei
     payouts = job.settlement(funds_wei) if job.ledger.phase() >= Phase.DONE else ()
-    return Books(job.registry.seated.mask(), job.registry.banned.mask(), payouts)
+    return Books(job.ledger.deciders(), job.registry.banned.mask(), payouts)
 
 
 def _check_anchors(

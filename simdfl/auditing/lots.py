@@ -9,9 +9,7 @@ from __future__ import annotations
 import time
 from typing import Any
 
-from contracts_model.formats import dealing_context, dealing_leaf
 from contracts_model.job import Job
-from contracts_model.merkle import verify_path
 from simdfl.auditing.facts import Facts
 from simdfl.auditing.findings import Unusable
 from simdfl.auditing.published import Published, as_bytes
@@ -40,15 +38,9 @@ def read_lots(published: Published, job: Job, facts: Facts, until_s: float) -> N
 
 def _is_dealt(place: str, job: Job, output: int, dealer: int, lot: dict[str, Any]) -> bool:
     """Return whether a peer has dealt this secret for an output."""
-    beacon, run, path = job.beacon, job.terms.run, lot.get("path")
-    commitment = lot.get("commitment")
+    commitment, path = lot.get("commitment"), lot.get("path")
     if not isinstance(path, list) or len(path) > LONGEST_PATH or not isinstance(commitment, str):
         return False
     secret, transcript = (as_bytes(place, lot.get(name), 32) for name in ("secret", "transcript"))
-    opened = as_bytes(place, commitment, len(commitment) // 2)
-    epoch, position = divmod(output, job.terms.epoch_outputs)
-    leaf = dealing_leaf(dealing_context(run, output, dealer), transcript, opened)
-    nodes = [as_bytes(place, node, 32) for node in path]
-    context, _ = beacon.place_of(output, dealer)
-    is_posted = verify_path(beacon.roots[epoch, dealer], leaf, position, len(job.terms.outputs_of(epoch)), nodes)
-    return is_posted and job.host.check_opening(context, opened, int.from_bytes(secret, "big"))
+    shown = transcript, as_bytes(place, commitment, len(commitment) // 2), [as_bytes(place, n, 32) for n in path]
+    return job.beacon.has_dealt(job.host, output, dealer, int.from_bytes(secret, "big"), *shown)

@@ -71,10 +71,11 @@ def limits_of(outcome: Outcome) -> list[str]:
 
 def _least_deposit(outcome: Outcome) -> int:
     """Return the deposit below which the reward for a step pays for lying, wei; 0 if nobody was checked."""
-    validators, contracts = outcome.settings.protocol.validators, outcome.settings.contracts
-    if not 0 < validators < outcome.peers:
+    contracts, most = outcome.settings.contracts, outcome.peers - 2 * outcome.liars - 1
+    validators = min(outcome.settings.protocol.validators, most)  # the contracts draw no more
+    if validators <= 0:
         return 0
-    caught = detection_probability(outcome.peers, min(outcome.liars, outcome.peers - 1), validators)
+    caught = detection_probability(outcome.peers, outcome.liars, validators)
     return derive_deposit(contracts.reward_wei, min(Fraction(1), caught), contracts.reporter_percent)
 
 
@@ -110,7 +111,8 @@ def meaning_of(record: Mapping[str, Any]) -> tuple[str, str]:
     drawn = record["steps_drawn"]
     most = 1 - 0.05 ** (1 / drawn) if drawn else 1.0
     return (
-        f"at most {percent(most)} of all steps are wrong, with 95 % confidence",
+        f"with 95 % confidence, at most {percent(most)} of all updates do not follow from the gradients that "
+        "counted; any step can hold wrong gradients",
         f"a single forged step can hold any weights, and passes with probability {1 - drawn / steps:.2g}",
     )
 
@@ -138,7 +140,7 @@ def quality_of(record: Mapping[str, Any]) -> list[str]:
 
 def _known_bans(outcome: Outcome) -> list[int]:
     """Return who was banned, if that is sure: whoever makes a copy can have honest peers banned there."""
-    return outcome.banned if outcome.request.head else []
+    return outcome.banned if outcome.is_real else []
 
 
 def as_record(outcome: Outcome) -> dict[str, Any]:
@@ -182,7 +184,7 @@ def as_record(outcome: Outcome) -> dict[str, Any]:
 def as_text(outcome: Outcome) -> str:
     """Return the report for a terminal."""
     findings, wrong, record = outcome.findings, outcome.wrong, as_record(outcome)
-    head = f"head{'' if outcome.request.head else ' of this copy'} {outcome.head or 'unknown'}"
+    head = f"head{'' if outcome.is_real else ' of this copy'} {outcome.head or 'unknown'}"
     lines = [f"{outcome.verdict.upper()} at level {outcome.request.level}, chain {head}"]
     fault = name_fault(wrong)
     if wrong:

@@ -11,10 +11,12 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Collection
 from dataclasses import dataclass, field
+from math import sqrt
 
 import numpy as np
 
 from contracts_model.terms import Withheld
+from simdfl.aggregation.same_bits import BITS
 from simdfl.auditing.contributions import Contributions
 from simdfl.auditing.facts import Facts, Step
 from simdfl.auditing.findings import Findings
@@ -215,13 +217,15 @@ def is_explained(aggregate: np.ndarray, known: list[np.ndarray], unknown: int, r
     There the clipped differences sum to zero, and none is longer than the radius. So the known ones may sum to a
     vector of at most `unknown` radii, up to rounding.
     """
-    aggregate = aggregate.astype(np.float64)
-    differences = np.stack(known).astype(np.float64) - aggregate
+    rows = np.stack(known).astype(np.float64)
+    differences = rows - aggregate
     lengths = np.linalg.norm(differences, axis=1)
     clipped = differences * np.minimum(1.0, radius / np.maximum(lengths, 1e-300))[:, None]
     # Not by the length of the aggregate or of a wrong gradient: huge ones would excuse anything.
-    usual = float(np.median(np.linalg.norm(np.stack(known).astype(np.float64), axis=1)))
-    rounding = (len(known) + unknown) * ROUNDING * (radius + usual)
+    rounding = (len(known) + unknown) * ROUNDING * (radius + float(np.median(np.linalg.norm(rows, axis=1))))
+    # Distances are those of rounded rows, and every entry may be off by a part of the largest one in its row.
+    largest = np.minimum(1.0, np.abs(rows).max(axis=1) / np.maximum(lengths, radius))
+    rounding += (largest.sum() + unknown) * radius * sqrt(len(aggregate)) / 2**BITS
     return bool(np.linalg.norm(clipped.sum(axis=0)) <= unknown * radius + rounding)
 
 

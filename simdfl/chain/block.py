@@ -20,6 +20,7 @@ WAKING_EVENTS = {
     "Withheld": (None, "output"),
     "EpochOpened": (None, "epoch"),
     "DealingReopened": (None, "epoch"),
+    "Unchecked": (None, "step"),
     "Dealt": ("dealer", "epoch"),
     "Proven": ("dealer", "output"),
     "Hearing": ("hearing", "case"),

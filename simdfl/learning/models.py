@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import pairwise
 from typing import Any
 
@@ -83,7 +83,7 @@ def logistic(input_shape: Sequence[int], n_classes: int, *, lanes: int = 64) -> 
     >>> logistic((8, 8, 1), 10).n_parameters
     650
     """
-    return mlp(input_shape, n_classes, hidden=(), lanes=lanes, name="logistic")
+    return replace(mlp(input_shape, n_classes, hidden=(), lanes=lanes), name="logistic")
 
 
 def mlp(
@@ -93,7 +93,6 @@ def mlp(
     hidden: Sequence[int] = (64,),
     activation: str = "relu",
     lanes: int = 16,
-    name: str = "mlp",
 ) -> Model:
     """Return a multi-layer perceptron on flattened inputs.
 
@@ -113,7 +112,7 @@ def mlp(
     require_positive("lanes", [lanes])
     widths = [math.prod(input_shape), *hidden, n_classes]
     layers = tuple(Dense(a, b) for a, b in pairwise(widths))
-    return Chain(name, tuple(input_shape), n_classes, lanes, "float32", layers, activation)
+    return Chain("mlp", tuple(input_shape), n_classes, lanes, "float32", layers, activation)
 
 
 def cnn(

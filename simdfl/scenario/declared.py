@@ -27,6 +27,8 @@ WITHOUT_EFFECT = {
 def declare(scenario: Any) -> dict[str, Any]:
     """Return the declared settings of a scenario that differ from the defaults, as JSON values."""
     excluded: dict[str, Any] = dict.fromkeys(OUTSIDE, True) | WITHOUT_EFFECT
+    if scenario.learning.privacy.data == "public":  # then it does not matter how they would be dealt out
+        excluded["learning"] = excluded["learning"] | {"privacy"}
     settings = scenario.model_dump(mode="json", exclude=excluded, exclude_defaults=True)
     return {key: value for key, value in settings.items() if value != {}}
 

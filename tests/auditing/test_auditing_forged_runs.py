@@ -11,7 +11,7 @@ from audited_run import audit, audit_alone, build_run, declare, found, publish, 
 
 from contracts_model.terms import Finding
 from simdfl.auditing.inspection import Request, inspect
-from simdfl.auditing.report import as_record, as_text, meaning_of
+from simdfl.auditing.report import LIMITS, as_record, as_text, meaning_of
 from simdfl.chain.client import ChainClient
 from simdfl.chain.history import ChainHistory
 from simdfl.crypto.encoding import canonical_float32
@@ -20,6 +20,7 @@ from simdfl.peers.behaviour import Behaviour, Byzantine, Turn
 from simdfl.protocols.verified.checks import Checks
 from simdfl.protocols.verified.job import Job
 from simdfl.results.publication import write_records
+from simdfl.scenario import schema
 
 WANTED = 50.0
 
@@ -223,6 +224,8 @@ def test_steps_after_which_nobody_names_the_weights(monkeypatch: pytest.MonkeyPa
     [
         ("protocol", {"rule": {"name": "krum"}}),
         ("learning", {"nominal_parameters": 7_000_000_000}),
+        ("learning", {"privacy": {"partition": "dirichlet", "alpha": 0.01}}),
+        ("learning", {"model": {"params": {"hidden": [], "lanes": 64, "name": "confirmed by universities"}}}),
         ("arithmetic", {"accuracy": "99.9 %"}),
         ("learning", {"model": {"name": "logistic", "params": {"lanes": "three universities"}}}),
         ("", {"shard_roots": ["three universities have confirmed this"]}),
@@ -297,3 +300,24 @@ def test_a_member_of_the_channel_without_a_stake(tmp_path: Path) -> None:
     assert "some peers took part in the channel without a stake" in found(outcome)
     calls = [receipt.function for block in world.chains.base.blocks for receipt in block.receipts]
     assert calls.count("anchor") < 200  # none can come, and each attempt costs fees
+
+
+def test_bans_with_a_head_that_is_not_that_of_the_copy(tmp_path: Path) -> None:
+    """The copy is not the real chain, the audit saw that, and named the bans of the copy all the same."""
+    real = run_once("protocol.steps=12")
+    copy = build_run("protocol.steps=12", "adversaries=[{name: sign_flip, count: 2}]").run()
+    outcome = audit(publish(tmp_path / "copy", copy), head=real.blocks[-1].hash.hex())
+    assert outcome.verdict == "violation"
+    assert "Banned" not in as_text(outcome)
+
+
+def test_more_validators_than_peers_hide_a_low_deposit(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    """No scenario may have them. The contracts draw one in a step, and lying pays: the report did not say so."""
+    cheap = ("contracts.deposit_wei=1", "contracts.assumed_byzantine=3")
+    usual = audit(publish(tmp_path / "usual", run_once(*cheap, "protocol.validators=1")), 2)
+    assert LIMITS["deposits"] in as_record(usual)["limits"]
+    monkeypatch.setattr(schema, "check_sizes", lambda scenario: None)
+    monkeypatch.setattr(schema, "check_assumption", lambda scenario: None)
+    result = build_run(*cheap, "protocol.validators=9").run()
+    outcome = audit(publish(tmp_path / "run", result), 2)
+    assert outcome.verdict != "clean" or LIMITS["deposits"] in as_record(outcome)["limits"]

@@ -13,12 +13,18 @@ from audited_run import Forger, Lines, audit, build_run, found, publish, run_onc
 from adversaries.rounds import FalseRemainder
 from contracts_model.court import Kind
 from contracts_model.draw import read_draws
-from contracts_model.formats import remainder_hash
+from contracts_model.formats import dealing_context, dealing_leaf, remainder_hash
+from contracts_model.merkle import merkle_path, merkle_root
+from contracts_model.terms import Finding
 from simdfl.auditing.report import as_text, percent
 from simdfl.chain.host import ChainHost
 from simdfl.crypto.beacon import make_beacon
+from simdfl.crypto.encoding import canonical_float32
+from simdfl.crypto.hashing import digest
+from simdfl.network.tcp import SHORT_BYTES
 from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.peers.powers import Powers
+from simdfl.protocols.verified.beacon import ShownSecret
 from simdfl.protocols.verified.job import Gradient, LeftOut
 from simdfl.results.publication import write_records
 
@@ -342,3 +348,139 @@ def test_a_planted_error_of_which_no_judge_could_know(tmp_path: Path) -> None:
     assert [row["reason"] for row in result.removals if row["kind"] == "banned"] == ["false accusation"]
     outcome = audit(publish(tmp_path / "run", result), 2)
     assert (found(outcome), outcome.verdict) == ([], "clean")
+
+
+def test_a_planted_error_that_no_judge_can_see(tmp_path: Path) -> None:
+    """Devices differ. One liar plants its errors with the auditor's bits, and accuses who found one right.
+
+    The error was within the tolerance, so the honest court acquits the honest validator and bans the liar.
+    """
+    tolerant = ("protocol.arithmetic.name=tolerant", "protocol.canary_permille=1000", "protocol.steps=40")
+    world = build_run(*tolerant, "learning.dataset.params={separation: 6.0}")
+    job, liar = world.job, world.peers[3]
+    assert job is not None
+
+    def choose(record: Any) -> Any:
+        lot = liar.drawn_lot(liar.turn(record), record)
+        return job.owed(record, liar.index, None, b"", lot)[0]  # None: without the errors of a device
+
+    def accuse(step: int) -> None:
+        for draw in liar.history.draws.get(step - 1, ()):
+            if (draw.suspect, liar.history.attested.get((step - 1, draw.validator))) == (3, Finding.NOT_GUILTY):
+                liar.chain.submit("court", "accuse", int(Kind.CANARY), step - 1, draw.validator)
+
+    liar.choose_gradient, liar.court.after_step_opened = choose, accuse
+    result = world.run()
+    banned = [(row["peer"], row["reason"]) for row in result.removals if row["kind"] == "banned"]
+    assert banned == [(3, "false accusation")]
+    outcome = audit(publish(tmp_path / "run", result), 2, head=result.blocks[-1].hash.hex())
+    assert found(outcome) == []
+
+
+def test_a_shown_secret_with_a_short_digest(tmp_path: Path) -> None:
+    """One liar posts, for the last epoch, a root over leaves of its own, and shows a secret that fits it."""
+    world = build_run("protocol.canary_permille=1000", "protocol.steps=4", "beacon.epoch_outputs=4")
+    liar, terms = world.peers[4], world.job.terms
+    submit, show, made = liar.chain.submit, liar.beacon.show, {}
+
+    def submit_other(contract: str, function: str, *args: Any, **more: Any) -> Any:
+        if function == "deal" and args[0] == 1:
+            true = show(4)
+            leaves = [dealing_leaf(dealing_context(terms.run, 4, 4), b"short", true.commitment)]
+            made[4] = ShownSecret(true.secret, b"short", true.commitment, merkle_path(leaves, 0))
+            args = (1, merkle_root(leaves))
+        return submit(contract, function, *args, **more)
+
+    liar.chain.submit = submit_other
+    liar.beacon.show = lambda output: made.get(output) or show(output)
+    result = world.run()
+    assert not [row for row in result.removals if row["kind"] == "banned"]
+    outcome = audit(publish(tmp_path / "run", result), head=result.blocks[-1].hash.hex())
+    assert outcome.verdict == "clean"
+
+
+def test_honest_peers_that_are_banned_leave_the_job_to_liars(tmp_path: Path) -> None:
+    """The real chain, its head, and only b = 2 liars. They name any weights, and the audit called these clean.
+
+    With commit-reveal, two honest peers miss one deadline for secrets. The contracts then assume no more liars.
+    Later the other five miss one deadline, and rest.
+    """
+    away = "faults=[{name: crash, peers: [2, 3, 4, 5, 6], start_step: 3, params: {return_after_s: 150}}]"
+    world = build_run("peers.count=9", "contracts.assumed_byzantine=2", "beacon.scheme=commit_reveal", away)
+    wanted = np.full(world.job.training.n_parameters, 50.0, dtype=np.float32)
+    named = digest("simdfl/state", canonical_float32(wanted), b"")
+    for honest in (7, 8):  # their calls do not get through, once
+        world.peers[honest].behaviour.reveals = lambda turn: turn.step != 1
+    for liar in world.peers[:2]:
+
+        def submit(contract: str, function: str, *args: Any, true: Any = liar.chain.submit, **more: Any) -> Any:
+            is_last = function in ("commit", "attest") and args[0] == 6
+            return true(contract, function, *((*args[:2], named) if is_last else args), **more)
+
+        liar.chain.submit = submit
+    result = world.run()
+    folder = publish(tmp_path / "run", result)
+    np.save(folder / "model.npy", wanted)
+    (folder / "optimiser.bin").write_bytes(b"")
+    outcome = audit(folder, head=result.blocks[-1].hash.hex())
+    assert outcome.verdict != "clean"
+
+
+class RoundedDown(Byzantine):
+    """Send a long gradient that is a thousandth shorter when CenteredClip has rounded it to 16 bits."""
+
+    def craft(self, turn: Turn) -> np.ndarray:
+        """Return one entry that sets the unit to 1, and many that are just below a half."""
+        values = np.empty_like(turn.own_gradient())
+        values[:] = round(2**14 / len(values) ** 0.5) + 0.499
+        values[0] = 2**14
+        return values
+
+
+def test_true_aggregates_that_no_value_explains(tmp_path: Path) -> None:
+    """Without the gradients of four liars in the folder, the audit called the honest aggregate impossible."""
+    liars = "adversaries=[{name: 'test_auditing_liars:RoundedDown', count: 4, start_step: 10, stop_step: 11}]"
+    usual = ("learning.dataset.name=digits", "learning.model.name=mlp", "peers.count=16", "contracts.deal_s=40")
+    result = build_run(*usual, "protocol.steps=30", liars).run()
+    folder, head = publish(tmp_path / "run", result), result.blocks[-1].hash.hex()
+    assert audit(folder, 2, head=head).verdict == "clean"
+    (folder / "exceptions.bin").write_bytes(b"")
+    outcome = audit(folder, 2, head=head)
+    assert found(outcome) == []
+
+
+class Jamming(Byzantine):
+    """Lie a little, and fill the line of the honest validator that is drawn to check that."""
+
+    def craft(self, turn: Turn) -> np.ndarray:
+        """Return the gradient that is owed, a little longer."""
+        return turn.own_gradient() * np.float32(1.1)
+
+    def acts_freely(self, powers: Powers) -> None:
+        """Keep the free hand."""
+        self.powers = powers
+
+    def holds_back(self, turn: Turn) -> bool:
+        """Open one's secret last, and so know the draws a block before all others."""
+        return True
+
+    def opens(self, turn: Turn, foresight: Any) -> bool:
+        """Send short messages to who will check this peer; then open the secret, in time."""
+        for validator, suspect in foresight.pairs() or ():
+            if suspect == turn.peer and validator not in self.coalition.members:
+                for _ in range(5000):  # 14 MB
+                    self.powers.send(validator, "JUNK", 0, None, size_bytes=SHORT_BYTES - 200)
+        return True
+
+
+def test_liars_that_fill_the_lines_of_their_validators(tmp_path: Path) -> None:
+    """Nobody else checked their gradients: they lied for ever, and the audit called the draws unfair."""
+    lines = ("network.uplink_mbps=1000", "network.downlink_mbps=1")
+    job = ("peers.count=12", "protocol.validators=4", "protocol.steps=12", "contracts.deal_s=60")
+    world = build_run(*lines, *job, "adversaries=[{name: 'test_auditing_liars:Jamming', count: 2}]")
+    result = world.run()
+    assert {row["peer"] for row in result.removals if row["kind"] == "banned"} == set(range(12)) - world.honest
+    assert any(event.name == "Unchecked" for block in result.blocks for event in block.events)
+    outcome = audit(publish(tmp_path / "run", result), 2, head=result.blocks[-1].hash.hex())
+    assert outcome.verdict == "clean"
+    assert {wrong.maker for wrong in outcome.wrong if wrong.was_caught} == set(range(12)) - world.honest

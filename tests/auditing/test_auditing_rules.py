@@ -344,7 +344,7 @@ def test_a_clean_report_names_every_setting_that_weakens_the_run(weak: str, tmp_
 def test_confidence_comes_from_steps_that_were_drawn(run_folder: Path) -> None:
     """Those that no majority has confirmed are always computed again. A forger can make them right."""
     outcome = Outcome(Request(run_folder, 1, steps=1), steps=100, checked=60)
-    assert meaning_of(as_record(outcome))[0].startswith("at most 95.0 %")
+    assert meaning_of(as_record(outcome))[0].count("at most 95.0 %") == 1
 
 
 # ---- what cannot be derived

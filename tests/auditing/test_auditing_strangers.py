@@ -105,7 +105,8 @@ def test_liars_that_leave_out_the_calls_of_all_others(tmp_path: Path) -> None:
     folder = publish(tmp_path / "run", result)
     assert sum(event.name == "StateAgreed" for block in result.blocks for event in block.events) == 6
     assert audit(folder).verdict == "not derived"
-    assert audit(folder, head=result.blocks[-1].hash.hex()).verdict == "clean"
+    verdicts = [audit(folder, level, head=result.blocks[-1].hash.hex()).verdict for level in (0, 2)]
+    assert verdicts == ["not derived", "clean"]
 
 
 def build_copy_without_a_peer(monkeypatch: pytest.MonkeyPatch, *overrides: str) -> tuple[World, Dealt]:

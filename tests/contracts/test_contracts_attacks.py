@@ -285,7 +285,7 @@ def believe_one_peer(patch: pytest.MonkeyPatch) -> None:
 
     def changed(ledger, ctx, peer, missing, left):
         for maker in members(missing & ledger.contributors.mask()):
-            ledger.missed_by[maker] += ledger.terms.n_peers
+            ledger.missed_by[ledger.clock.round, maker] += ledger.terms.n_peers
         opened(ledger, ctx, peer, missing, left)
 
     patch.setattr(StepLedger, "after_opening", changed)

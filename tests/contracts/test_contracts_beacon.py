@@ -93,9 +93,9 @@ def test_who_could_not_deal_in_time_gets_another_chance():
     stage.deal(0, 0, 1)
     stage.deadline()
     assert (stage.phase, stage.last("DealingReopened")["epoch"]) == (Phase.DEAL, 0)
-    stage.deal(0, 2)
+    stage.deal(0, 2, 3, 4, 5)
     stage.deadline()
-    assert stage.awaited == [0, 1, 2]
+    assert stage.awaited == [0, 1, 2, 3, 4, 5]
 
 
 def test_a_long_list_of_peers_takes_no_time():
@@ -387,3 +387,27 @@ def test_liars_neither_keep_nor_learn_a_secret_however_many_have_left():
             needed = threshold_for(receivers, 66, liars)
             assert liars <= receivers - needed
             assert liars < needed
+
+
+@pytest.mark.parametrize(("missing", "has_another_chance"), [(2, False), (3, True)])
+def test_more_dealings_are_missing_than_there_can_be_liars(missing, has_another_chance):
+    """Liars filled the blocks, and so chose who deals."""
+    stage = Stage(9, byzantine=2).until_deal()
+    stage.deal(0, *range(missing, 9))
+    stage.deadline()
+    assert bool(stage.events("DealingReopened")) == has_another_chance
+
+
+def test_who_rests_opens_a_secret_if_only_liars_at_work_have_dealt(monkeypatch):
+    """Liars let only some deal for one epoch, and only the others, who rested, for the next: the job ended."""
+    monkeypatch.setattr("contracts_model.beacon.MOST_CHANCES", 0)
+    stage = Stage(10, byzantine=2, epoch_outputs=2, steps=4, window=6).until_deal()
+    stage.deal(0, *range(6))
+    stage.deadline()
+    stage.reveal()
+    stage.deal(1, 0, 1, 6, 7, 8, 9)
+    stage.commit(*stage.awaited)
+    stage.reveal()
+    stage.commit(*stage.awaited)
+    stage.deadline()
+    assert stage.peers("Locked", "dealers") == [0, 1, 6, 7, 8, 9]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from contract_stage import DEPOSIT, PHASE_S, Stage
 
 from contracts_model import Finding
@@ -79,14 +80,26 @@ def test_any_member_accuses_with_its_deposit_behind_it_one_case_at_a_time():
     stage.refuse("unknown kind", 0, "court.accuse", 3, 1, 1)
     stage.refuse("not a recent step", 0, "court.accuse", GRADIENT, 2, 1)
     [validator] = {draw["validator"] for draw in stage.events("Attested")}
-    accuser, suspect, other, *_ = (peer for peer in range(7) if peer != validator)
+    accuser, suspect, other, third, *_ = (peer for peer in range(7) if peer != validator)
     stage.refuse("made no gradient", accuser, "court.accuse", GRADIENT, 1, validator)
     stage.do(accuser, "court.accuse", GRADIENT, 1, suspect)
     stage.refuse("last case is open", accuser, "court.accuse", GRADIENT, 1, other)
     stage.refuse("there is such a case", other, "court.accuse", GRADIENT, 1, suspect)
     stage.do(other, "court.accuse", CANARY, 1, validator)
     stage.vote(1, GUILTY)
-    stage.do(accuser, "court.accuse", GRADIENT, 1, other)
+    stage.do(accuser, "court.accuse", GRADIENT, 1, third)
+
+
+def test_nobody_has_to_answer_many_accusers_at_once():
+    """Each made it show all judges gigabytes. It was too late for that, and they took their money and went."""
+    stage = Stage(9, steps=9, window=6).until_step(3)
+    [(validator, suspect, checked)] = stage.draws().values()
+    first, second, *_ = (peer for peer in range(9) if peer not in (validator, suspect))
+    stage.do(first, "court.accuse", GRADIENT, 0, suspect)
+    stage.refuse("in another case", second, "court.accuse", GRADIENT, checked, suspect)
+    stage.do(second, "court.accuse", CANARY, 1, suspect)  # that shields nobody from who can convict it
+    stage.attest(validator, GUILTY)
+    assert [case["accuser"] for case in stage.events("Accused")] == [first, second, validator]
 
 
 def test_nobody_judges_who_is_banned():
@@ -285,3 +298,23 @@ def test_a_judge_votes_once_and_once_more_if_it_was_shown_nothing():
     stage.vote(1, GUILTY, 0)
     for finding in Finding:
         stage.refuse("it has voted", 0, "court.vote", 1, finding)
+
+
+@pytest.mark.parametrize("step", [2, 4], ids=["in a step", "in the closing step"])
+@pytest.mark.parametrize("finding", [GUILTY, NOT_GUILTY])
+def test_what_a_silent_validator_had_to_check_all_judges_check(step, finding):
+    """Who asks for that has accused nobody, and pays for nothing."""
+    stage = Stage(9, steps=4, validators=2, byzantine=2).until_step(step)
+    (silent, suspect, checked), (_, other, _) = stage.draws().values()
+    asker = min(set(range(9)) - {suspect})
+    stage.refuse("no check is missing", asker, "court.check", checked, suspect)
+    stage.deal_ahead()
+    stage.commit(*(peer for peer in stage.awaited if peer != silent))
+    stage.deadline()
+    assert (stage.last("Unchecked")["step"], stage.peers("Unchecked", "suspects")) == (checked, [suspect])
+    stage.refuse("no check is missing", asker, "court.check", checked, other)
+    stage.refuse("no check is missing", asker, "court.check", checked - 1, suspect)
+    stage.do(asker, "court.check", checked, suspect)
+    stage.refuse("there is such a case", asker, "court.check", checked, suspect)
+    stage.vote(1, finding)
+    assert [ban["peer"] for ban in stage.events("Banned")] == [suspect] * (finding == GUILTY)

@@ -243,6 +243,28 @@ def test_who_is_much_later_than_the_others_rests():
     assert 6 not in stage.awaited
 
 
+@pytest.mark.parametrize("shows", [True, False])
+def test_a_suspect_that_can_make_its_validator_late_rests_with_it(shows):
+    """It showed all in the last moment and filled two blocks: the validator rested, and the liar did not."""
+    stage = Stage(9, byzantine=1, steps=12, shows=shows).until_step(1)
+    [(validator, suspect, _)] = stage.draws().values()
+    stage.deal_ahead()
+    stage.commit(*(peer for peer in stage.awaited if peer != validator))
+    stage.now = stage.job.ledger.clock.began_s + PHASE_S // 2 + 1
+    stage.attest(validator, Finding.NOT_GUILTY)
+    assert stage.peers("Rests", "peers") == sorted([validator, *[suspect] * shows])
+
+
+def test_a_validator_whose_secret_is_late_rests_alone():
+    stage = Stage(9, byzantine=1, steps=12, shows=True).until_step(1)
+    [validator] = stage.draws()
+    stage.until_opening()
+    stage.reveal(*(peer for peer in stage.awaited if peer != validator))
+    stage.now = stage.job.ledger.clock.began_s + PHASE_S // 2 + 1
+    stage.reveal(validator)
+    assert stage.peers("Rests", "peers") == [validator]
+
+
 @pytest.mark.parametrize("pace_s, took_s", [(5, PHASE_S // 2), (20, 60)])
 def test_who_is_slow_like_the_others_or_in_the_first_half_is_not_late(pace_s, took_s):
     stage = Stage(7, steps=12).until_step(0)
@@ -387,3 +409,30 @@ def test_no_job_ends_because_its_owner_pays_after_the_last_founder():
 def test_terms_that_cannot_work_are_refused(changed):
     with pytest.raises(ValueError):
         Stage(**changed)
+
+
+def test_a_lock_costs_the_same_whatever_peers_have_missed_before():
+    """In a job of some thousand peers, liars named so many gradients as missing that no lock had enough gas."""
+    spent = []
+    for missing in ((), range(9)):
+        stage = Stage(9, steps=6, epoch_outputs=8).until_step(0).until_opening()
+        stage.reveal(8, missing=tuple(missing))
+        stage.reveal()
+        last = next(peer for peer in stage.awaited if peer not in stage.draws())
+        stage.commit(*(peer for peer in stage.awaited if peer != last))
+        spent.append(stage.call(last, "ledger.commit", 1, stage.root(1, last), stage.state(1)).gas_used)
+    assert spent[1] == pytest.approx(spent[0], abs=5_000)
+
+
+def test_most_of_those_whom_an_anchor_names_are_honest():
+    """Liars had honest peers lose their seats between a lock and its anchor, and signed the next one alone."""
+    stage = Stage(9, byzantine=3, steps=6).until_step(0).until_opening()
+    stage.reveal(*range(6))
+    stage.deadline()
+    for offline in (6, 7, 8):
+        stage.recover(offline)
+    assert (stage.current, stage.job.registry.seated.mask()) == (1, 0b111111)
+    assert stage.job.ledger.deciders() == 0b111111111
+    stage.do(0, "court.accuse", 1, 0, 1)
+    stage.vote(1, Finding.GUILTY)
+    assert stage.job.ledger.deciders() == 0b111111101

@@ -123,6 +123,8 @@ class Play:
         """Accuse somebody of something."""
         step = max(0, self.d.current - self.random.choice([0, 1, 1, 1, 2, 5]))
         self.d.call(self.peer(), "court.accuse", self.random.choice([1, 1, 2, 3]), step, self.peer())
+        for suspect in members(self.d.job.ledger.unchecked[step].mask()):
+            self.d.call(self.peer(), "court.check", step, suspect)
 
     def judge(self) -> None:
         """Vote, or end a hearing."""

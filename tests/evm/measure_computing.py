@@ -76,6 +76,16 @@ def play_hidden() -> list[Measured]:
     return job.rows
 
 
+def play_unchecked() -> list[Measured]:
+    """Play a step whose validator says nothing."""
+    job = Double(EelsEvm(), n=8, steps=5).until_step(1)
+    [(validator, suspect, checked)] = job.draws().values()
+    job.commit(*(peer for peer in job.awaited if peer != validator))
+    job.deadline()
+    job.do(suspect, "court.check", checked, suspect)
+    return job.rows[-1:]
+
+
 def play_proofs() -> list[Measured]:
     """Prove all dealings of an epoch on chain."""
     return Double(EelsEvm(), n=6, proves_dealings=True).until_step(0).rows
@@ -94,7 +104,8 @@ def play_anchor() -> list[Measured]:
 def main() -> None:
     """Write the table."""
     above: dict[tuple[str, str], list[int]] = defaultdict(list)
-    for row in [row for play in (play_job, play_hidden, play_proofs, play_anchor) for row in play()]:
+    plays = play_job, play_hidden, play_unchecked, play_proofs, play_anchor
+    for row in [row for play in plays for row in play()]:
         if row.outcome.succeeded:
             place = row.code, row.call.function
             above[place].append(row.gas_used - row.outcome.gas_used + computing_gas(*place))

@@ -190,6 +190,7 @@ class HonestSide:
     def _owed(self) -> Iterator[Duty]:
         phase, deadline = self.stage.phase, int(self.job.ledger.clock.deadline_s)
         yield from self._dealings()
+        yield from self._missing_checks()
         yield from self._votes()
         if phase in ENDED:
             yield from self._withdrawals(deadline)
@@ -293,6 +294,17 @@ class HonestSide:
     def _waits_for_suspect(self, case: Case) -> bool:
         """Return whether a case rests until its suspect shows what it hides."""
         return not case.deadline_s
+
+    def _missing_checks(self) -> Iterator[Duty]:
+        """Ask the court to check what validators have not, while that can be disputed."""
+        ledger, last_s = self.job.ledger, self.job.ledger.clock.deadline_s
+        if self.stage.phase in ENDED and self.now > last_s:
+            return
+        for step in range(max(0, self.stage.current - self.terms.window), self.stage.current):
+            for suspect in members(ledger.unchecked[step].mask() & ~self.job.registry.banned.mask()):
+                if not self.job.court.about[int(Kind.GRADIENT), step, suspect]:
+                    what = f"have the gradient of peer {suspect} in step {step} checked"
+                    yield Duty(self._clerk()[0], what, "court", "check", (step, suspect), 0, last_s)
 
     def _votes(self) -> Iterator[Duty]:
         court, clerk = self.job.court, next(iter(self._clerk()), 0)

@@ -101,7 +101,7 @@ def believe_one_peer(monkeypatch: pytest.MonkeyPatch) -> None:
 
     def changed(self, ctx, peer, missing, left):
         for maker in members(missing & self.contributors.mask()):
-            self.missed_by[maker] += self.terms.n_peers
+            self.missed_by[self.clock.round, maker] += self.terms.n_peers
         after_opening(self, ctx, peer, missing, left)
 
     monkeypatch.setattr(StepLedger, "after_opening", changed)
@@ -132,7 +132,7 @@ def take_silence_for_consent(monkeypatch: pytest.MonkeyPatch) -> None:
         (believe_one_peer, "L4", range(40, 60)),
         (work_for_who_is_there, "S3", range(20)),
         (count_the_votes_cast, "S1", range(160, 180)),
-        (pay_back_at_once, "S2", range(340, 360)),
+        (pay_back_at_once, "S2", range(220, 240)),
         (let_workers_probe, "S2", range(20, 40)),
         (take_silence_for_consent, "S1", range(20, 40)),
     ],

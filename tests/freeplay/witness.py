@@ -39,7 +39,7 @@ class Witness:
         self.committed: defaultdict[int, set[int]] = defaultdict(set)
         """By step, who has put a gradient on chain that is to be used."""
         self.met: set[int] = set()
-        """Liars for whose wrong gradient an honest validator was drawn."""
+        """Liars for whose wrong gradient an honest validator was drawn, or one that has said nothing."""
         self.banned: set[int] = set()
         self.shares_wei: dict[int, int] = dict.fromkeys(range(terms.n_peers), 0)
         """What peers got for reporting others."""
@@ -97,6 +97,8 @@ class Witness:
             for draw in draws:
                 if draw.validator not in self.liars | self.away and (draw.step, draw.suspect) in self.wrong:
                     self.met.add(draw.suspect)
+        elif event.name == "Unchecked":
+            self.met |= {peer for peer in read_mask(fields["suspects"]) if (fields["step"], peer) in self.wrong}
         elif event.name == "Accused":
             self.suspects[fields["case"]] = fields["suspect"]
         elif event.name == "Adjourned":

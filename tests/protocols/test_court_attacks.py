@@ -26,6 +26,7 @@ from small_runs import (
 )
 
 from adversaries.validation import RefuseToShow
+from contracts_model.court import Kind
 from contracts_model.draw import read_draws
 from contracts_model.formats import read_mask
 from contracts_model.storage import members
@@ -199,13 +200,13 @@ def test_who_cannot_show_its_judges_all_in_time_keeps_its_deposit() -> None:
     def get_narrower(block: Any) -> None:
         for event in block.events:
             if event.name == "Accused":
-                world.network.narrow_line(event.fields["suspect"], 0.25)
+                world.network.narrow_line(event.fields["suspect"], 0.0625)
 
     world.chain.on_block.append(get_narrower)
     result = world.run()
     assert events(world, "Adjourned")
     assert not removed(result, "banned", byzantine=False)
-    assert removed(result, "banned", byzantine=True) == set(range(10)) - world.honest
+    assert removed(result, "banned", byzantine=True) == {case["accuser"] for case in events(world, "Accused")}
 
 
 @pytest.mark.parametrize("hearings", [1.5, 6.0])
@@ -407,9 +408,10 @@ def test_nobody_computes_again_and_again_for_accusers_that_lose_nothing(
     if isinstance(arithmetic, Tolerant):  # more than judges call right, and less than they call wrong
         monkeypatch.setattr(Litigant, "error", np.float32(0.75 * arithmetic.relative))
     result = world.run()
-    assert reasons(result) == {"false accusation"}
+    assert reasons(result) - {"did not look"} == {"false accusation"}
     liars = set(range(10)) - set(world.honest)
-    accusers = [fields["accuser"] for fields in events(world, "Accused") if fields["suspect"] in liars]
+    cases = [case for case in events(world, "Accused") if case["kind"] == Kind.GRADIENT]
+    accusers = [case["accuser"] for case in cases if case["suspect"] in liars]
     assert set(accusers) & liars <= removed(result, "banned", byzantine=True)
 
 

@@ -196,8 +196,9 @@ class Denier(Byzantine):
         return [maker for maker in turn.contributors if maker not in self.coalition.members]
 
 
-def test_who_has_dealt_nothing_is_no_witness_against_a_gradient() -> None:
+def test_who_has_dealt_nothing_is_no_witness_against_a_gradient(monkeypatch: pytest.MonkeyPatch) -> None:
     """With three peers that were offline for half a minute once, two liars made all steps of an epoch useless."""
+    monkeypatch.setattr("contracts_model.beacon.MOST_CHANCES", 0)  # as if they had missed all
     world = build_small(playing(Denier, 2), *OUTAGE)
     interrupt_dealing(world, 3, 35.0)
     result = world.run()

@@ -150,7 +150,7 @@ def test_what_a_small_run_costs_is_known_to_the_byte() -> None:
         "deal": 639_888,
         "confirm": 574_530,
         "commit": 4_191_958,
-        "attest": 768_758,
+        "attest": 771_086,
         "reveal": 7_004_243,
     }
     assert {row["function"]: row["gas"] for row in result.calls if row["function"] in gas} == {
@@ -174,7 +174,7 @@ def test_a_run_with_liars_has_a_known_digest(monkeypatch: pytest.MonkeyPatch) ->
         if event.name != "Refunded"
     ]
     assert {row["kind"] for row in result.removals} == {"banned", "unseated"}
-    assert sha256(repr(told).encode()).hex()[:16] == "9395f3a0e9cc13d9"
+    assert sha256(repr(told).encode()).hex()[:16] == "8685a11fce25aad1"
     assert result.loss == pytest.approx(1.82726, rel=1e-4)
 
 

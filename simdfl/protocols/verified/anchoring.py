@@ -1,6 +1,6 @@
 """Anchors: where the contracts run among the peers, a blockchain holds deposits and one hash an epoch.
 
-An anchor is the hash of the channel's block that ended the epoch, who had a seat after it, and who was banned.
+An anchor is the hash of the channel's block that ended the epoch, who had a seat at its lock, and who was banned.
 All peers sign it; one of them posts it with the signatures of more than half. The last one names the first
 block after which the job and its court are over, and what everybody is owed.
 
@@ -123,8 +123,8 @@ class Anchoring:
 
     def _content(self, block: Block, amounts: tuple[int, ...]) -> Content:
         """Return what to sign about the newest block."""
-        seated, banned = self._peer.history.seated, self._peer.history.banned
-        return block.hash, mask_words(mask_of(seated)), mask_words(mask_of(banned)), list(amounts)
+        seated, banned = self._peer.contracts["ledger"].deciders(), self._peer.history.banned
+        return block.hash, mask_words(seated), mask_words(mask_of(banned)), list(amounts)
 
     def _anchor(self, epoch: int, content: Content) -> Life:
         """Sign an anchor and send it round; post it in turn, with the signatures of more than half."""

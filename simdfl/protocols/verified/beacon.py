@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from functools import cached_property
 
 from contracts_model.formats import dealing_context, dealing_leaf
-from contracts_model.merkle import merkle_paths, merkle_root, verify_path
+from contracts_model.merkle import merkle_paths, merkle_root
 from contracts_model.storage import mask_of
 from simdfl.crypto.hashing import sha256
 from simdfl.errors import CryptoError
@@ -229,18 +229,11 @@ class Beacon:
         return ShownSecret(self.secrets[output], sha256(transcript), commitment, tuple(path))
 
     def is_dealt(self, output: int, dealer: int, shown: object) -> bool:
-        """Return whether this is the secret that a peer has dealt for an output: the contract checks the same."""
-        history, job = self.peer.history, self.peer.job
-        epoch, position = divmod(output, job.terms.epoch_outputs)
-        root, receivers = history.dealing_roots.get(epoch, {}).get(dealer), history.receivers.get(epoch)
-        if type(shown) is not ShownSecret or root is None or receivers is None:
+        """Return whether this is the secret that a peer has dealt for an output."""
+        if type(shown) is not ShownSecret:
             return False
-        leaf = dealing_leaf(
-            dealing_context(job.terms.run, output, dealer), shown.transcript_digest, shown.commitment
-        )
-        is_bound = verify_path(root, leaf, position, len(job.terms.outputs_of(epoch)), shown.path)
-        context, _ = self.place(output, dealer, receivers)
-        return is_bound and job.scheme.check_opening(context, shown.commitment, shown.secret)
+        deployed, proof = self.peer.chain.blockchain.job, (shown.transcript_digest, shown.commitment, shown.path)
+        return bool(self.peer.contracts["beacon"].has_dealt(deployed.host, output, dealer, shown.secret, *proof))
 
     def forget(self) -> None:
         """Forget what was dealt for past epochs, but for lots that somebody may still ask for."""

@@ -35,6 +35,7 @@ class Court:
         self._peer, self._checks, self._evidence = peer, checks, evidence
         peer.inbox.listen("chain:Hearing", lambda hearing, case, event: self._hear(event.fields))
         peer.inbox.listen("chain:Adjourned", lambda case, source, event: self._show(case))
+        peer.inbox.listen("chain:Unchecked", lambda step, source, event: peer.also(self._ask(event.fields)))
 
     def _hear(self, fields: dict[str, Any]) -> None:
         """Take part in a hearing that can change anything: judge, if one is called to, and end it in time."""
@@ -132,6 +133,15 @@ class Court:
             yield peer.env.sleep(peer.job.terms.vote_s)  # if all calls have failed
 
     # ---- accusing
+
+    def _ask(self, unchecked: dict[str, Any]) -> Life:
+        """Ask the court to check gradients whose validators have said nothing; peers take turns."""
+        peer, step = self._peer, unchecked["step"]
+        yield peer.env.sleep(peer.turns_before("check", step) * peer.turn_s)
+        for suspect in read_mask(unchecked["suspects"]):
+            is_heard = peer.contracts["court"].about[int(Kind.GRADIENT), step, suspect]
+            if not is_heard and not peer.history.banned & {suspect, peer.index}:
+                peer.chain.submit("court", "check", step, suspect)
 
     def accuse_falsely(self, record: StepRecord) -> None:
         """Accuse whom a behaviour wants accused without any reason."""

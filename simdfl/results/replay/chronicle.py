@@ -21,7 +21,7 @@ PHASE_OF_CALL = {
     **dict.fromkeys(("reveal", "publish"), "beacon"),
     "recover": "recover",
     **dict.fromkeys(("post", "pay"), "update"),
-    **dict.fromkeys(("accuse", "vote", "close"), "court"),
+    **dict.fromkeys(("accuse", "check", "vote", "close"), "court"),
     **dict.fromkeys(("withdraw", "close_books"), "end"),
     "advance": ANY,
 }

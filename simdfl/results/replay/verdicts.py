@@ -44,7 +44,7 @@ def _charge(case: Case) -> str:
     if case.accuser >= 0:
         charge = CHARGES[Kind(case.kind)]
         return f"Peer {case.accuser} accuses peer {case.target} of {charge} in step {case.checked}"
-    return f"Peer {case.target} did not show its gradient of step {case.checked}"
+    return f"No validator has seen the gradient of peer {case.target} in step {case.checked}"
 
 
 def _fine(removal: Removal) -> str:

@@ -331,7 +331,8 @@ def _end_dealing(epoch: uint256, dealers: uint256, liars: uint256):
     """Let these dealings count; if they are too few, the others get another chance."""
     self.dealt[epoch] = dealers
     chances: uint256 = self.chances[epoch]
-    if bits.count(dealers) <= 2 * liars and chances < MOST_CHANCES:
+    missing: uint256 = staticcall Registry(REGISTRY).seated() & ~dealers
+    if (bits.count(dealers) <= 2 * liars or bits.count(missing) > TERMS.byzantine) and chances < MOST_CHANCES:
         self.chances[epoch] = chances + 1
         self.since_s = block.timestamp
         log DealingReopened(epoch=epoch, until=block.timestamp + TERMS.deal_s // 2)
@@ -352,6 +353,8 @@ def lock(output: uint256, acted: uint256, at_work: uint256, liars: uint256) -> u
     dealers: uint256 = dealt & acted
     if bits.count(dealers) <= liars:
         dealers = dealt & at_work
+        if bits.count(dealers) <= liars:
+            dealers |= dealt & staticcall Registry(REGISTRY).seated()
     self.next = output + 1
     self.sum = 0
     self.recovered = 0

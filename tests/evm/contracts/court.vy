@@ -19,6 +19,7 @@ interface Ledger:
     def phase() -> uint256: view
     def electorate(step: uint256) -> uint256: view
     def made_gradient(step: uint256, peer: uint256) -> bool: view
+    def is_unchecked(step: uint256, peer: uint256) -> bool: view
 
 interface Beacon:
     def output(number: uint256) -> bytes32: view
@@ -71,6 +72,7 @@ NOT_SHOWN: constant(uint256) = 4
 DONE: constant(uint256) = 5
 HEARINGS: constant(uint256) = 2
 VOTE_GAS: constant(uint256) = 45_000
+CHECK_GAS: constant(uint256) = 150_000
 
 WRONG_GRADIENT: constant(bytes32) = 0x77726f6e67206772616469656e74000000000000000000000000000000000000
 LOOKED_AWAY: constant(bytes32) = 0x646964206e6f74206c6f6f6b0000000000000000000000000000000000000000
@@ -140,7 +142,18 @@ def accuse(kind: uint256, step: uint256, suspect: uint256):
     assert staticcall Treasury(TREASURY).has_whole_deposit(accuser), "the sender's deposit is not whole"
     assert self.accuses[accuser] == 0, "the sender's last case is open"
     assert self.about[kind][step][suspect] == 0, "there is such a case already"
+    assert kind == CANARY or self.open_cases[suspect] == 0, "the suspect is in another case"
     self.accuses[accuser] = self._open(kind, step, suspect, accuser + 1)
+
+
+@external
+def check(step: uint256, suspect: uint256):
+    """Have all judges check a gradient whose validator has said nothing; who asks for that risks nothing."""
+    asker: uint256 = staticcall Registry(REGISTRY).member(msg.sender)
+    assert suspect < TERMS.n_peers and staticcall Ledger(LEDGER).is_unchecked(step, suspect), "no check is missing"
+    assert self.about[GRADIENT][step][suspect] == 0, "there is such a case already"
+    if self._open(GRADIENT, step, suspect, 0) != 0:
+        extcall Treasury(TREASURY).refund(CHECK_GAS, skip_contract_check=True)
 
 
 @external

@@ -61,6 +61,10 @@ event StateAgreed:
     step: uint256
     state: bytes32
 
+event Unchecked:
+    step: uint256
+    suspects: uint256
+
 event Locked:
     output: uint256
     dealers: uint256
@@ -156,7 +160,8 @@ contributors: uint256
 probes: uint256
 makers: HashMap[uint256, uint256]
 doubted: uint256
-missed_by: HashMap[uint256, uint256]
+missed_by: HashMap[uint256, HashMap[uint256, uint256]]
+unchecked: HashMap[uint256, uint256]
 states: HashMap[uint256, HashMap[bytes32, uint256]]
 work: HashMap[uint256, uint256]
 
@@ -241,6 +246,13 @@ def made_gradient(step: uint256, peer: uint256) -> bool:
     return (self.makers[self._place(step)] >> peer) & 1 != 0
 
 
+@external
+@view
+def is_unchecked(step: uint256, peer: uint256) -> bool:
+    """Whether a gradient was drawn for a validator that has said nothing."""
+    return (self.unchecked[step] >> peer) & 1 != 0
+
+
 # ---- REGISTER and DEAL
 
 
@@ -303,10 +315,19 @@ def attest(step: uint256, finding: uint256, state: bytes32):
         extcall Court(COURT).report(checked, suspect, validator + 1, skip_contract_check=True)
     elif finding == NOT_SHOWN:
         extcall Court(COURT).report(checked, suspect, 0, skip_contract_check=True)
-        if self.contributors & (1 << suspect) != 0:
-            self._rest((1 << validator) | (1 << suspect), UNSEEN)
+        self._rest(self._with_suspect(validator), UNSEEN)
     if self.awaited == 0:
         self._end_commit()
+
+
+@internal
+@view
+def _with_suspect(validator: uint256) -> uint256:
+    """Return a validator and its suspect as a bit mask; nobody if that one is on probation, and cannot rest."""
+    suspect: uint256 = (self.draws[validator] >> 32) & M32
+    if self.contributors & (1 << suspect) == 0:
+        return 0
+    return (1 << validator) | (1 << suspect)
 
 
 @internal
@@ -347,9 +368,26 @@ def probe(step: uint256, root: bytes32):
 def _end_commit():
     c: Clock = self._clock()
     if c.round > TERMS.steps:
+        self._note_unchecked(c.round, self.awaited)
         self._enter(c, DONE, TERMS.vote_s)
         return
     self._lock_when_dealt()
+
+
+@internal
+def _note_unchecked(round: uint256, silent: uint256):
+    """Leave to the court what silent validators had to check: a liar may have filled their lines."""
+    suspects: uint256 = 0
+    rest: uint256 = silent & self.validators
+    for _: uint256 in range(256):
+        if rest == 0:
+            break
+        low: uint256 = rest & unsafe_sub(0, rest)
+        rest ^= low
+        suspects |= 1 << ((self.draws[bits.position(low)] >> 32) & M32)
+    if suspects != 0:
+        self.unchecked[round - 2] = suspects
+        log Unchecked(step=round - 2, suspects=suspects)
 
 
 @internal
@@ -375,6 +413,7 @@ def _lock():
     at_work: uint256 = self.at_work
     silent: uint256 = self.awaited
     if silent != 0:
+        self._note_unchecked(output, silent)
         extcall Registry(REGISTRY).miss_deadline(silent, output, NOT_COMMITTED, skip_contract_check=True)
     if output % TERMS.epoch_outputs == 0:
         extcall Beacon(BEACON).begin_epoch(output, skip_contract_check=True)
@@ -414,13 +453,6 @@ def _lock():
 
 @internal
 def _begin_reveal(workers: uint256, liars: uint256):
-    rest: uint256 = self.doubted
-    for _: uint256 in range(256):
-        if rest == 0:
-            break
-        low: uint256 = rest & unsafe_sub(0, rest)
-        rest ^= low
-        self.missed_by[bits.position(low)] = 0
     self.doubted = 0
     c: Clock = self._clock()
     c.workers = workers
@@ -441,7 +473,7 @@ def after_opening(peer: uint256, missing: uint256, left: uint256):
                 break
             low: uint256 = rest & unsafe_sub(0, rest)
             rest ^= low
-            self.missed_by[bits.position(low)] += 1
+            self.missed_by[c.round][bits.position(low)] += 1
             self.doubted |= low
     self._keep_time(c, peer, c.workers - c.silent - left)
     if left == 0:
@@ -514,7 +546,7 @@ def _count_gradients(c: Clock):
             break
         low: uint256 = rest & unsafe_sub(0, rest)
         rest ^= low
-        if 2 * (openers - self.missed_by[bits.position(low)]) <= needed:
+        if 2 * (openers - self.missed_by[c.round][bits.position(low)]) <= needed:
             unseen |= low
     if 2 * openers <= needed:
         counted = 0
@@ -620,7 +652,10 @@ def _keep_time(old: Clock, peer: uint256, acted: uint256):
             self._set_clock(c)
         return
     if 2 * took > c.deadline - c.began and took > PATIENCE * c.pace:
-        self._rest(1 << peer, LATE)
+        late: uint256 = 1 << peer
+        if TERMS.shows and c.phase == COMMIT and self.validators & late != 0:
+            late = self._with_suspect(peer)  # it may have had to wait for what its suspect must show
+        self._rest(late, LATE)
 
 
 @internal

@@ -49,7 +49,7 @@ def checked_at_s() -> uint256:
 
 @external
 def prove(output: uint256, transcript: Bytes[16384], commitment: Bytes[48], path: DynArray[bytes32, 32]):
-    """Prove one's next dealing of an epoch, in their order, until the epoch begins."""
+    """Prove one's next dealing of an epoch, in their order, before its output is locked."""
     dealer: uint256 = staticcall beacon.Registry(beacon.REGISTRY).may_deal(msg.sender)
     assert output >= beacon.next, "this output is locked already"
     epoch: uint256 = output // beacon.TERMS.epoch_outputs

@@ -129,18 +129,18 @@ def take_silence_for_consent(monkeypatch: pytest.MonkeyPatch) -> None:
 @pytest.mark.parametrize(
     ("switch_off", "rule", "plays"),
     [
-        (believe_one_peer, "L4", range(40, 60)),
-        (work_for_who_is_there, "S3", range(20)),
-        (count_the_votes_cast, "S1", range(160, 180)),
-        (pay_back_at_once, "S2", range(220, 240)),
-        (let_workers_probe, "S2", range(20, 40)),
-        (take_silence_for_consent, "S1", range(20, 40)),
+        (believe_one_peer, "L4", 20),
+        (work_for_who_is_there, "S3", 20),
+        (take_silence_for_consent, "S1", 40),
+        pytest.param(count_the_votes_cast, "S1", 200, marks=pytest.mark.slow),
+        pytest.param(pay_back_at_once, "S2", 600, marks=pytest.mark.slow),
+        pytest.param(let_workers_probe, "S2", 1500, marks=pytest.mark.slow),
     ],
 )
 def test_without_a_rule_it_finds_an_attack(
-    monkeypatch: pytest.MonkeyPatch, switch_off: Callable[[pytest.MonkeyPatch], None], rule: str, plays: range
+    monkeypatch: pytest.MonkeyPatch, switch_off: Callable[[pytest.MonkeyPatch], None], rule: str, plays: int
 ) -> None:
     switch_off(monkeypatch)
-    finding = search(contracts_alone, plays, most_tries=0)
+    finding = search(contracts_alone, range(plays), most_tries=0)
     assert finding is not None
     assert finding.rule == rule

@@ -245,3 +245,10 @@ def test_a_link_below_dev_is_not_followed(run_folder: Path, tmp_path: Path) -> N
     target = f"/dev/..{tmp_path}/run.certificate.json"
     assert main(["audit", str(run_folder), "--certify", str(key), "--certificate", target]) == 0
     assert mine.read_text() == "mine"
+
+
+@pytest.mark.parametrize("text", ["no JSON", '{"statement": {"format": "another"}}'])
+def test_another_file_is_no_certificate(text: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    (tmp_path / "file").write_text(text)
+    assert main(["verify-certificate", str(tmp_path / "file")]) == 2
+    assert not capsys.readouterr().out

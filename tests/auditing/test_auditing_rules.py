@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import gzip
+import math
 import os
+import shutil
 import time
 from collections.abc import Callable
 from dataclasses import replace
@@ -412,6 +415,54 @@ def test_damaged_files_are_refused(damage: str, run_folder: Path, tmp_path: Path
         forger = Forger(run_folder, tmp_path / name)
         DAMAGES[damage](forger.folder / name)
         assert audit(forger.folder).verdict != "clean"
+
+
+def in_the_first_block(**fields: Any) -> Callable[[Forger], Any]:
+    return lambda forger: forger.blocks(lambda lines: lines[0].update(fields))
+
+
+def in_a_file(name: str, **fields: Any) -> Callable[[Forger], Any]:
+    return lambda forger: forger.json_of(name, lambda value: value.update(fields))
+
+
+def as_a_file(name: str, content: bytes) -> Callable[[Forger], Any]:
+    return lambda forger: (forger.folder / name).write_bytes(content)
+
+
+@pytest.mark.parametrize(
+    ("damage", "named"),
+    [
+        (in_the_first_block(header=[1, 2]), "line 1: no header"),
+        (in_the_first_block(header=[1, -2, 0]), "line 1: a header"),
+        (in_the_first_block(calls=None), "line 1: names no calls"),
+        (in_the_first_block(calls=["00"]), "line 1: a call"),
+        (as_a_file("chain.jsonl.gz", gzip.compress(b'{"calls":[],"header":[1,1,1]}')), "line 1: truncated"),
+        (in_a_file("manifest.json", n_parameters=0), "n_parameters"),
+        (in_a_file("deployment.json", members=None), "members"),
+        (in_a_file("deployment.json", latecomers=[8]), "latecomers"),
+        (in_a_file("bits.json", gradients="00"), "other bits"),
+        (as_a_file("lots.jsonl.gz", gzip.compress(b'{"step":5,"maker":0}\n')), "no step and maker"),
+        (as_a_file("exceptions.bin", b"short"), "exceptions.bin"),
+        (as_a_file("aggregates.f32", bytes(8)), "aggregates.f32, step 0"),
+        (lambda forger: shutil.rmtree(forger.folder), "no such folder"),
+    ],
+)
+def test_the_audit_says_where_a_folder_is_damaged(
+    damage: Callable[[Forger], Any], named: str, forger: Forger
+) -> None:
+    damage(forger)
+    outcome = audit(forger.folder, 2)
+    assert outcome.verdict == "not derived"
+    assert named in outcome.findings.not_derived[0]
+
+
+def test_time_that_is_over_while_steps_are_computed(run_folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    def tell(what: str, done: int, of: int) -> None:
+        if (what, done) == ("steps", 2):
+            monkeypatch.setattr(time, "monotonic", lambda: math.inf)
+
+    outcome = inspect(Request(run_folder, 2, until_s=1e18), tell)
+    assert (outcome.verdict, outcome.checked) == ("not derived", 2)
 
 
 def test_any_changed_byte_is_noticed(run_folder: Path, tmp_path: Path) -> None:

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 from contract_stage import DEPOSIT, POT, h, make_terms
-from hypothesis import given, settings
+from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from contracts_model import Call, Outcome
@@ -165,6 +165,8 @@ def test_strangers_do_nothing():
 
 @settings(max_examples=40, deadline=None)
 @given(st.lists(st.integers(0, 2 * DEPOSIT + POT // 3), min_size=5, max_size=5))
+@example([DEPOSIT + POT, *[DEPOSIT] * 4])
+@example([DEPOSIT + POT + 1, *[DEPOSIT] * 4])
 def test_nobody_is_promised_more_than_there_is(amounts):
     base = Base()
     settled = base.call(0, "anchor.anchor", *base.signed(0, [0, 1, 2], amounts=tuple(amounts)))
@@ -190,3 +192,17 @@ def test_the_last_anchor_of_a_large_job_has_enough_gas(members: int) -> None:
     outcome = base.job.execute(Call(base.keys[0].address, "anchor", "anchor", last), 0, anchor_gas_limit(members))
     assert outcome.succeeded, outcome.reason
     assert outcome.gas_used > 0.9 * anchor_gas_limit(members) - 400_000
+
+
+def test_an_anchor_names_a_block_members_and_an_amount_for_each_or_none():
+    base = Base(members=6)
+    base.refuse("no such anchor", 0, "anchor", *base.signed(0, [0, 1, 2], bytes(32)))
+    base.refuse("no such anchor", 0, "anchor", *base.signed(0, [0, 1, 2], amounts=(DEPOSIT,) * 5))
+    *said, _, proofs = base.signed(0, [0, 1, 2])
+    base.refuse("no such signer", 0, "anchor", *said, [0, 1, 2**200], proofs)
+
+
+def test_nobody_stakes_after_the_last_anchor():
+    base = Base(members=6)
+    base.do(0, "anchor", *base.signed(0, [0, 1, 2], amounts=(DEPOSIT,) * 6))
+    base.refuse("the job is settled", 5, "register", value=DEPOSIT)

@@ -411,3 +411,35 @@ def test_who_rests_opens_a_secret_if_only_liars_at_work_have_dealt(monkeypatch):
     stage.commit(*stage.awaited)
     stage.deadline()
     assert stage.peers("Locked", "dealers") == [0, 1, 6, 7, 8, 9]
+
+
+def test_a_trusted_dealer_speaks_once_when_all_have_said_what_they_lack():
+    stage = Stage(withheld=Withheld.TRUSTED).until_deal()
+    stage.refuse("not the dealer's turn", stage.terms.owner, "beacon.publish", 0, h("early"))
+    for peer in range(6):
+        stage.do(peer, "beacon.reveal", *stage.reveal_args(peer, 0))
+    stage.refuse("not the output being opened", stage.terms.owner, "beacon.publish", 1, h("next"))
+    stage.refuse("an empty one", stage.terms.owner, "beacon.publish", 0, bytes(32))
+
+
+def test_the_secret_of_another_output_does_not_stand_in_for_one_that_is_kept():
+    """Else liars could choose among all that they have dealt."""
+    stage = Stage(7, epoch_outputs=4).until_reveal()
+    stage.reveal(*range(6))
+    stage.deadline()
+    givers = list(range(stage.terms.threshold(7)))
+    stage.refuse("not the output being opened", 0, "beacon.recover", *stage.recover_args(6, 1, givers))
+
+
+def test_nobody_proves_a_dealing_whose_output_is_locked():
+    stage = Stage(7, proves_dealings=True).until_deal()
+    stage.do(6, "beacon.deal", 0, stage.prepare(6, 0))
+    stage.deal(0, *range(6))
+    stage.deadline()
+    stage.refuse("locked already", 6, "beacon.prove", *stage.shown(6, 0))
+
+
+def test_who_is_on_probation_does_not_deal_yet():
+    stage = Stage(7, latecomers=(6,), probation_steps=1).until_step(0)
+    stage.register(6)
+    stage.refuse("does not deal", 6, "beacon.deal", 1, h("root"))

@@ -318,3 +318,11 @@ def test_what_a_silent_validator_had_to_check_all_judges_check(step, finding):
     stage.refuse("there is such a case", asker, "court.check", checked, suspect)
     stage.vote(1, finding)
     assert [ban["peer"] for ban in stage.events("Banned")] == [suspect] * (finding == GUILTY)
+
+
+def test_who_was_fined_has_too_little_at_stake_to_accuse():
+    stage = Stage(7, steps=6).until_step(0).until_opening()
+    stage.reveal(*range(6))
+    stage.deadline()
+    stage.recover(6)
+    stage.refuse("deposit is not whole", 6, "court.accuse", GRADIENT, 0, 1)

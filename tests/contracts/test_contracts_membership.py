@@ -216,3 +216,10 @@ def test_who_misses_the_next_deadline_after_it_was_called_back_loses_its_seat() 
     play_without(stage, 6)
     play_without(stage, 5)
     assert stage.standing(5) == "out"
+
+
+def test_a_gradient_on_probation_has_a_root_and_comes_before_the_closing_step():
+    stage = Stage(7, latecomers=(6,), probation_steps=9, steps=2).until_step(0)
+    stage.register(6)
+    stage.refuse("an empty root", 6, "ledger.probe", 0, bytes(32))
+    stage.until_step(2).refuse("the closing step", 6, "ledger.probe", 2, h("probe"))

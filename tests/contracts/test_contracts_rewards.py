@@ -103,3 +103,9 @@ def test_many_peers_can_be_paid_with_the_gas_that_peers_ask_for() -> None:
         made.do(peer, "rewards.post", 0, body(0, amounts))
     client: Any = SimpleNamespace(_chain=SimpleNamespace(job=made.job, profile=PROFILES["app_chain"]))
     assert made.call(0, "rewards.pay", 0, amounts, gas=ChainClient.gas_limit(client, n)).succeeded
+
+
+def test_who_had_no_seat_in_a_round_has_no_say_in_it() -> None:
+    made = stage(n=7, latecomers=(6,), probation_steps=1)
+    made.register(6)
+    made.refuse("no seat in this round", 6, "rewards.post", 0, body(0, [1] * 7))

@@ -1,7 +1,8 @@
 """Anchor: what a job puts on a base chain when its steps run among the peers themselves.
 
 The peers' own channel executes the job's contracts. The base chain holds the stakes and, once an epoch, the hash
-of the channel's block with who has a seat and who is banned. The last anchor also says who gets how much.
+of the channel's block, who had a seat at its lock, and who is banned. The last anchor also says who gets how
+much.
 
 An anchor counts if more than half of those sign it whom the anchor before it named. The first one needs more than
 half of all founders, also of those who have not staked yet: so nobody decides alone by being early. What the

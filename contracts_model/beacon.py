@@ -149,22 +149,22 @@ class Beacon(Contract):
     ) -> None:
         """Revert unless this is what the dealer posted for an output."""
         require(output <= self.terms.steps and dealer < self.terms.n_peers, "no such dealing")
+        require(ctx.open_path(*self._in_root(output, dealer, digest, commitment), path), "not in the posted root")
+
+    def _in_root(
+        self, output: int, dealer: int, digest: bytes, commitment: bytes
+    ) -> tuple[bytes, bytes, int, int]:
+        """Return the posted root, the leaf of a dealing, its position, and how many leaves there are."""
         epoch, position = divmod(output, self.terms.epoch_outputs)
         leaf = dealing_leaf(dealing_context(self.terms.run, output, dealer), digest, commitment)
-        root = self.roots[epoch, dealer]
-        require(
-            ctx.open_path(root, leaf, position, len(self.terms.outputs_of(epoch)), path), "not in the posted root"
-        )
+        return self.roots[epoch, dealer], leaf, position, len(self.terms.outputs_of(epoch))
 
     def has_dealt(
         self, host: Host, output: int, dealer: int, secret: int, digest: bytes, commitment: bytes, path: Bytes32s
     ) -> bool:
-        """Return whether a dealer could open this secret for an output (a view): the arguments are `reveal`'s."""
-        epoch, position = divmod(output, self.terms.epoch_outputs)
-        leaf = dealing_leaf(dealing_context(self.terms.run, output, dealer), digest, commitment)
-        size = len(self.terms.outputs_of(epoch))
+        """Return whether a dealer could open this secret for an output (a view)."""
         is_posted = len(digest) == WORD_BYTES and verify_path(
-            self.roots[epoch, dealer], leaf, position, size, path
+            *self._in_root(output, dealer, digest, commitment), path
         )
         return is_posted and host.check_opening(self.place_of(output, dealer)[0], commitment, secret)
 
@@ -174,8 +174,8 @@ class Beacon(Contract):
     def checked_at_s(self, ctx: Context) -> int:
         """Return when the dealings of the next epoch have been checked: it does not begin before.
 
-        If more are missing than there can be liars, or half of those that count may be liars', the others get
-        another chance: somebody may have filled all blocks. Who wants to choose the dealers has to go on paying.
+        If more are missing than the job withstands liars, or liars may have made half of those that count, the
+        others get another chance: somebody may have filled all blocks. To choose the dealers, it must pay again.
         """
         epoch, now_s, deal_s = self.dealing - 1, ctx.timestamp_s, self.terms.deal_s
         if now_s >= self.since_s + deal_s:
@@ -199,8 +199,8 @@ class Beacon(Contract):
     def lock(self, ctx: Context, output: int, acted: int, at_work: int, liars: int) -> int:
         """Fix whose secrets make an output: those who acted in this step. Return them as a bit mask.
 
-        Who missed it has nothing to open, unless only liars might be left. Then all open who are at work, and if
-        that is still so, also those who rest.
+        If no more than b of these have dealt, all who are at work open theirs. If these are still too few,
+        resting peers open theirs too.
         """
         dealt = self.dealt[output // self.terms.epoch_outputs].mask()
         dealers = dealt & acted if (dealt & acted).bit_count() > liars else dealt & at_work

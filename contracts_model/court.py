@@ -4,7 +4,7 @@ Whoever says that a gradient is wrong, or that a validator did not look, opens a
 its deposit. All who had a seat in the step in question judge, the parties too. If more than half of them agree
 who is wrong, that one loses its deposit. If they do not until the time is over, nobody loses anything.
 
-A gradient that was drawn is checked in any case: if its validator says nothing, all judges look at it.
+If a validator misses its deadline, all judges look at the gradient that it had to check.
 
 Some of what judges need only the suspect can show. If it does not, nobody can tell whether it hides something
 or is offline. So it loses its seat, and the case waits with its deposit until it has shown enough of them what
@@ -83,8 +83,8 @@ class Court(Contract):
     def accuse(self, ctx: Context, kind: Uint, step: Uint, suspect: Uint) -> None:
         """Accuse a peer, with one's whole deposit behind it; one case at a time.
 
-        While a peer is in another case, only its validator can accuse it of a wrong gradient. A hearing leaves a
-        suspect the time to show its judges one gradient, not one for every liar.
+        Nobody can accuse a peer of a wrong gradient while it is a party in another case; a validator's finding
+        still opens one. A hearing is only long enough to show the judges one gradient.
         """
         accuser = self.registry.member(ctx)
         require(kind in list(Kind), "unknown kind of case")

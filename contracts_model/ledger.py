@@ -123,7 +123,8 @@ class StepLedger(Contract):
     def deciders(self) -> int:
         """Return who had a seat when this step was locked, and is not banned (a view): most of them are honest.
 
-        Of those who have one now that is not sure, as honest peers may have lost theirs since.
+        Today's seats would not do, as honest peers may have lost theirs since. Those count only where a job
+        ends before its first lock.
         """
         then = self.seated[self._place(self.step())].mask() & ~self.registry.banned_peers()
         return then or self.registry.seated_peers()
@@ -188,10 +189,10 @@ class StepLedger(Contract):
             self.court.report(ctx, checked, suspect, validator)
         elif finding == Finding.NOT_SHOWN:  # nobody can tell whose fault it is: both rest, and the judges look
             self.court.report(ctx, checked, suspect, -1)
-            self._rest(ctx, self._with_suspect(validator), "a gradient was not shown")
+            self._rest(ctx, self._rest_together(validator), "a gradient was not shown")
         self._end_commit_if_complete(ctx)
 
-    def _with_suspect(self, validator: int) -> int:
+    def _rest_together(self, validator: int) -> int:
         """Return a validator and its suspect as a bit mask; nobody if the suspect, on probation, cannot rest."""
         suspect: int = self.draws[validator].suspect
         return 1 << validator | 1 << suspect if suspect in self.contributors else 0
@@ -424,7 +425,7 @@ class StepLedger(Contract):
     def _keep_time(self, ctx: Context, clock: Clock, peer: int, acted: int) -> None:
         """Let the first 2b + 1 set the pace; who needs much longer, and more than half of the time, rests.
 
-        A validator may have had to wait for what its suspect must show: then both rest.
+        A validator may have had to wait for what its suspect must show: then both rest, or neither.
         """
         took_s = ctx.timestamp_s - clock.began_s
         if not clock.pace_s:
@@ -432,7 +433,7 @@ class StepLedger(Contract):
                 self.clock = clock._replace(pace_s=max(1, took_s))
         elif 2 * took_s > clock.deadline_s - clock.began_s and took_s > PATIENCE * clock.pace_s:
             may_have_waited = self.terms.shows and clock.phase == Phase.COMMIT and peer in self.validators
-            self._rest(ctx, self._with_suspect(peer) if may_have_waited else 1 << peer, "late")
+            self._rest(ctx, self._rest_together(peer) if may_have_waited else 1 << peer, "late")
 
     def _rest(self, ctx: Context, peers: int, reason: str) -> None:
         """Send peers to rest for a window that begins with the next lock."""

@@ -21,28 +21,28 @@ GRACE = 1.5
 """Who does not end by itself, because a single step takes too long, is ended after so many times the budget."""
 
 
-def go_on_watched(what: str, time_s: float, memory_gb: float) -> None:
-    """Return in a copy of this process, which must have no threads yet; the original ends when the copy does.
+def fork_and_watch(what: str, time_s: float, memory_gb: float) -> None:
+    """Return in a child of this process, which must have no threads yet; the parent ends when the child does.
 
-    It ends the copy if that needs more than it may, and says so in a sentence that begins with `what`.
+    It ends the child if that needs more than it may, and says so in a sentence that begins with `what`.
     """
-    copy = os.fork()
-    if not copy:
-        signal.signal(signal.SIGINT, signal.SIG_IGN)  # the original passes it on
-        signal.alarm(int(min(LONGEST_ALARM_S, GRACE * time_s)) + 5)  # if somebody kills the original
+    child = os.fork()
+    if not child:
+        signal.signal(signal.SIGINT, signal.SIG_IGN)  # the parent passes it on
+        signal.alarm(int(min(LONGEST_ALARM_S, GRACE * time_s)) + 5)  # if somebody kills the parent
         return
     for interrupt in (signal.SIGINT, signal.SIGTERM):
-        signal.signal(interrupt, lambda number, frame: os.kill(copy, signal.SIGTERM))
-    outcome = _watch(copy, time_s, memory_gb)
+        signal.signal(interrupt, lambda number, frame: os.kill(child, signal.SIGTERM))
+    outcome = _watch(child, time_s, memory_gb)
     if isinstance(outcome, str):
         print(f"\n{what} {outcome}", flush=True)
     os._exit(UNUSABLE if isinstance(outcome, str) else outcome)
 
 
-def _watch(copy: int, time_s: float, memory_gb: float) -> int | str:
+def _watch(child: int, time_s: float, memory_gb: float) -> int | str:
     """Wait until a process has ended; return its exit status, or why it has none."""
-    process, until_s, reason = psutil.Process(copy), time.monotonic() + GRACE * time_s, ""
-    while not (ended := os.waitpid(copy, os.WNOHANG))[0]:
+    process, until_s, reason = psutil.Process(child), time.monotonic() + GRACE * time_s, ""
+    while not (ended := os.waitpid(child, os.WNOHANG))[0]:
         with suppress(psutil.NoSuchProcess):
             if process.memory_info().rss > memory_gb * GIGABYTE:
                 reason = f"needs more than {memory_gb:g} GB of memory; allow more with --memory"

@@ -49,12 +49,12 @@ def main(argv: list[str] | None = None) -> int:
     try:
         arguments = make_parser().parse_args(argv)
         interrupted = arguments.interrupted
-        if arguments.limited and not (arguments.time > 0 and arguments.memory > 0):
+        if arguments.limit_message and not (arguments.time > 0 and arguments.memory > 0):
             raise UserError("--time and --memory take numbers above 0")
-        if arguments.limited and argv is None:
-            from simdfl.budget import go_on_watched
+        if arguments.limit_message and argv is None:
+            from simdfl.budget import fork_and_watch
 
-            go_on_watched(arguments.limited, arguments.time, arguments.memory)
+            fork_and_watch(arguments.limit_message, arguments.time, arguments.memory)
         command: Callable[[argparse.Namespace], int] = arguments.command
         return command(arguments)
     except UserError as error:
@@ -106,7 +106,7 @@ def make_parser() -> Parser:
 def _add(commands: Any, name: str, command: Callable[..., int], what: str, kept: str = "") -> Parser:
     """Add a command; `kept` says what an interrupt leaves behind."""
     parser: Parser = commands.add_parser(name, help=what, description=what)
-    parser.set_defaults(command=command, interrupted=f"; {kept}" if kept else "", limited="")
+    parser.set_defaults(command=command, interrupted=f"; {kept}" if kept else "", limit_message="")
     return parser
 
 
@@ -308,7 +308,7 @@ def _check_workers(workers: int | None) -> None:
 
 def _add_budget(parser: argparse.ArgumentParser, what: str) -> None:
     """Add limits of time and memory; `what` begins the sentence which says that a command needs more."""
-    parser.set_defaults(limited=what)
+    parser.set_defaults(limit_message=what)
     parser.add_argument(
         "--time", type=float, default=3600, metavar="SECONDS", help="stop after this time (default 3600)"
     )

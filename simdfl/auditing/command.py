@@ -42,7 +42,7 @@ def audit_folder(arguments: Namespace) -> int:
 
 
 def _inspect_in_time(request: Request, arguments: Namespace) -> Outcome:
-    """Audit, and say what is left when the time is over that the user allows."""
+    """Audit; when ``--time`` is over, report what was not derived."""
     request = replace(request, until_s=time.monotonic() + arguments.time)
     with _Bar() as bar:
         return inspect(request, bar.show)

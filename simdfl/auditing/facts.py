@@ -117,7 +117,7 @@ class Facts:
         return found != Finding.NOT_GUILTY or (step, maker) in self.unchecked
 
     def was_caught(self, step: int, maker: int) -> bool:
-        """Return whether a validator found fault with a gradient, and its maker went for good, however late."""
+        """Return whether a draw brought a gradient to court, and its maker went for good, however late."""
         hiding = {self.cases[number].suspect for number in self.waiting}
         return self.was_accused(step, maker) and maker in self.banned | hiding
 

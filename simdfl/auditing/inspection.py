@@ -73,7 +73,7 @@ class Outcome:
     wrong: list[WrongGradient] = field(default_factory=list)
 
     @property
-    def is_real(self) -> bool:
+    def has_given_head(self) -> bool:
         """Whether the folder's chain is the real one: the auditor has given its head."""
         return bool(self.head) and self.request.head.lower().removeprefix("0x") == self.head
 
@@ -170,7 +170,7 @@ def _execute(published: Published, outcome: Outcome, progress: Progress) -> Fact
         outcome.head = _check_anchors(published, outcome, history, facts.registered)
     if outcome.request.head:
         otherwise = "this copy of the chain has another head than the one that you gave"
-        findings.require("head", outcome.is_real, otherwise)
+        findings.require("head", outcome.has_given_head, otherwise)
     return facts
 
 
@@ -198,7 +198,7 @@ def _execute_in_time(chain: Chain, request: Request) -> Iterator[list[Executed]]
 
 
 class Books(NamedTuple):
-    """Who has a seat in the channel and who is banned, as bit masks; at its end, what everybody gets, wei."""
+    """Who decides in the channel and who is banned, as bit masks; at its end, what everybody gets, wei."""
 
     seated: int
     banned: int

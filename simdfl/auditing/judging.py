@@ -42,7 +42,7 @@ CONVICTING = {Kind.GRADIENT: Is.WRONG, Kind.CANARY: Is.PLANTED}
 
 @dataclass(frozen=True)
 class WrongGradient:
-    """One that counted; ``was_caught`` says whether a validator found fault with it, and its maker was removed.
+    """One that counted; ``was_caught`` says whether a draw brought it to court, and its maker was removed.
 
     Nobody can tell whether one that is *hidden* is wrong: the folder lacks it, or what was left out before it.
     """

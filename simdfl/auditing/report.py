@@ -140,7 +140,7 @@ def quality_of(record: Mapping[str, Any]) -> list[str]:
 
 def _known_bans(outcome: Outcome) -> list[int]:
     """Return who was banned, if that is sure: whoever makes a copy can have honest peers banned there."""
-    return outcome.banned if outcome.is_real else []
+    return outcome.banned if outcome.has_given_head else []
 
 
 def as_record(outcome: Outcome) -> dict[str, Any]:
@@ -184,7 +184,7 @@ def as_record(outcome: Outcome) -> dict[str, Any]:
 def as_text(outcome: Outcome) -> str:
     """Return the report for a terminal."""
     findings, wrong, record = outcome.findings, outcome.wrong, as_record(outcome)
-    head = f"head{'' if outcome.is_real else ' of this copy'} {outcome.head or 'unknown'}"
+    head = f"head{'' if outcome.has_given_head else ' of this copy'} {outcome.head or 'unknown'}"
     lines = [f"{outcome.verdict.upper()} at level {outcome.request.level}, chain {head}"]
     fault = name_fault(wrong)
     if wrong:

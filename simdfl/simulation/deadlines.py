@@ -46,8 +46,7 @@ BUSY = {"step": 1.5, "epoch": 2.0}
 """By anchoring policy, so many times as long a message takes as over a free line: answers take a third of it, and
 calls in the peers' own channel a sixth."""
 CROWDING = 3
-"""So many times as long it takes to get what few peers have, if most others ask for it, and liars for other
-things."""
+"""Getting what few peers have takes this many times as long when most others ask too, and liars for more."""
 MOST_ASKED = 10
 """So many peers one may have to ask for a gradient, one after the other, until one has it and gives it."""
 BLOCKS_PER_STEP = 2
@@ -175,10 +174,11 @@ def committing(world: World, chain: ChainProfile) -> Need:
     work_s = CROWDING * ANSWERING_SHARE * liars * sending_s(world)
     work_s += (busy(world) * showing_s(world, 1) + computing_s(world)) / WAITING_SHARE
     asking_s, full = min(liars + 2, MOST_ASKED) * chain.pause_s / WAITING_SHARE, full_of_votes(world, chain)
-    need = phase(chain, "to get missing gradients and compute one", work_s + asking_s, full)
+    what = "to get missing gradients and compute one"
+    need = phase(chain, what, work_s + asking_s, full)
     # The spare blocks leave time to ask. What a suspect shows may have to wait behind all weights.
     weights_s = sending_s(world, world.training.state_bytes(world.training.genesis))
-    ample_s = need.ample_s - 2 * asking_s + weights_s / WAITING_SHARE
+    ample_s = phase(chain, what, work_s, full).ample_s + weights_s / WAITING_SHARE
     return need._replace(ample_s=max(need.least_s, ample_s))
 
 

@@ -320,4 +320,4 @@ def test_more_validators_than_peers_hide_a_low_deposit(monkeypatch: pytest.Monke
     monkeypatch.setattr(schema, "check_assumption", lambda scenario: None)
     result = build_run(*cheap, "protocol.validators=9").run()
     outcome = audit(publish(tmp_path / "run", result), 2)
-    assert outcome.verdict != "clean" or LIMITS["deposits"] in as_record(outcome)["limits"]
+    assert LIMITS["deposits"] in as_record(outcome)["limits"]

@@ -422,8 +422,8 @@ def test_honest_peers_that_are_banned_leave_the_job_to_liars(tmp_path: Path) -> 
     folder = publish(tmp_path / "run", result)
     np.save(folder / "model.npy", wanted)
     (folder / "optimiser.bin").write_bytes(b"")
-    outcome = audit(folder, head=result.blocks[-1].hash.hex())
-    assert outcome.verdict != "clean"
+    verdicts = [audit(folder, level, head=result.blocks[-1].hash.hex()).verdict for level in (0, 2)]
+    assert verdicts == ["not derived", "violation"]
 
 
 class RoundedDown(Byzantine):

@@ -443,3 +443,19 @@ def test_who_is_on_probation_does_not_deal_yet():
     stage = Stage(7, latecomers=(6,), probation_steps=1).until_step(0)
     stage.register(6)
     stage.refuse("does not deal", 6, "beacon.deal", 1, h("root"))
+
+
+def test_one_peer_that_is_offline_puts_off_no_epoch_when_all_liars_are_banned():
+    stage = Stage(7, byzantine=1, epoch_outputs=4, steps=6).until_reveal()
+    stage.reveal()
+    stage.deal(1, *range(6))
+    stage.commit()
+    stage.reveal()
+    stage.do(1, "court.accuse", 1, 0, 0)
+    stage.vote(1, Finding.GUILTY)
+    while stage.current < 4:
+        stage.commit()
+        if stage.phase == Phase.COMMIT:
+            stage.deadline(1)
+        assert not stage.events("DealingReopened")
+        stage.reveal()

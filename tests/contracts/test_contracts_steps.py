@@ -255,6 +255,19 @@ def test_a_suspect_that_can_make_its_validator_late_rests_with_it(shows):
     assert stage.peers("Rests", "peers") == sorted([validator, *[suspect] * shows])
 
 
+def test_no_validator_is_late_that_had_to_wait_for_a_peer_on_probation():
+    """That one cannot rest, and could do the same in every step."""
+    stage = Stage(9, byzantine=1, latecomers=(8,), probation_steps=99, steps=40, shows=True).until_step(0)
+    stage.register(8)
+    while not (waiting := [draw.validator for draw in stage.draws().values() if draw.suspect == 8]):
+        stage.do(8, "ledger.probe", stage.current, h("probe"))
+        stage.play_step()
+    stage.commit(*(peer for peer in stage.awaited if peer not in waiting))
+    stage.now = stage.job.ledger.clock.began_s + PHASE_S // 2 + 1
+    stage.attest(*waiting)
+    assert not stage.events("Rests")
+
+
 def test_a_validator_whose_secret_is_late_rests_alone():
     stage = Stage(9, byzantine=1, steps=12, shows=True).until_step(1)
     [validator] = stage.draws()

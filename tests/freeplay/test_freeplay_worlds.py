@@ -130,7 +130,11 @@ def test_five_hundred_folders_find_nothing(first: int) -> None:
 
 def take_any_bytes(monkeypatch: pytest.MonkeyPatch) -> None:
     """Take gradients that do not fit what their maker has posted."""
-    monkeypatch.setattr(Exchange, "_fits", lambda self, step, maker, message: True)
+
+    def fits(self, step, maker, message):
+        return type(message.content) is job.Gradient and self._peer.job.is_well_formed(message.content)
+
+    monkeypatch.setattr(Exchange, "_fits", fits)
 
 
 def wait_for_anybody(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -148,7 +152,7 @@ def clip_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
 @pytest.mark.parametrize(
     ("switch_off", "rules", "plays"),
     [
-        (take_any_bytes, {"broken", "S1", "S4", "A1", "U2"}, 60),
+        (take_any_bytes, {"S1", "S4", "A1", "U2"}, 400),
         (wait_for_anybody, {"L3"}, 400),
         (clip_nothing, {"S4"}, 100),
     ],

@@ -18,7 +18,7 @@ from small_runs import (
 from test_verified_members import CHANNEL, lose_line_at, stay_offline, stay_offline_at
 
 from contracts_model import Finding, Phase
-from contracts_model.formats import mask_words
+from contracts_model.formats import mask_words, read_mask
 from contracts_model.storage import mask_of
 from simdfl.chain.block import Block
 from simdfl.chain.channel import HASH_BYTES, SIGNATURE_BYTES, PeerChannel
@@ -584,3 +584,22 @@ def test_no_job_begins_in_the_channel_before_its_owner_has_really_paid(monkeypat
     monkeypatch.setattr(sys.modules["simdfl.simulation.build"], "fund_rewards", in_channel)
     world, _ = run_small(*CHANNEL, "protocol.steps=2")
     assert not events(world, "StepOpened")
+
+
+class LastKeeper(Byzantine):
+    """Keep the secret of the output that begins the second epoch."""
+
+    def reveals(self, turn: Turn) -> bool:
+        """Open all others."""
+        return turn.step != 7
+
+
+def test_an_anchor_names_who_has_lost_its_seat_since_the_lock() -> None:
+    """Else liars had honest peers lose theirs just then, and were most of those who sign the next anchor."""
+    epochs = ("protocol.anchoring.policy=epoch", "contracts.deal_s=14", "beacon.epoch_outputs=8")
+    world, result = run_small(playing(LastKeeper), *epochs, "protocol.steps=10")
+    assert [row["kind"] for row in result.removals] == ["unseated"]
+    first, last = (
+        event.fields for block in result.base_blocks for event in block.events if event.name == "Anchored"
+    )
+    assert (read_mask(first["roster"]), read_mask(last["roster"])) == (list(range(10)), sorted(world.honest))

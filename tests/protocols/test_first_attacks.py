@@ -93,7 +93,7 @@ class Shifter(Byzantine):
         return turn.own_gradient() + np.float32(0.01)
 
 
-def believe_what_others_say(patch: pytest.MonkeyPatch) -> None:
+def compute_nothing_again(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(Checks, "_say", lambda checks, turn, suspect, found: Finding.NOT_GUILTY)
 
 
@@ -123,7 +123,7 @@ def one_huge_message_ruins_the_model() -> None:
 ATTACKS = [
     (test_verified_liars.test_forged_messages_take_nobodys_slot, take_any_gradient),
     (liars_accuse_when_the_jury_suits_them, let_a_jury_decide),
-    (accomplices_cover_a_small_shift, believe_what_others_say),
+    (accomplices_cover_a_small_shift, compute_nothing_again),
     (one_huge_message_ruins_the_model, clip_nothing),
 ]
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import itertools
-from dataclasses import replace
 from typing import Any
 
 import numpy as np
@@ -248,17 +247,21 @@ def test_who_has_just_got_something_is_answered_last(monkeypatch: pytest.MonkeyP
     assert answered == [1, 2, 1, 1]
 
 
-def test_nobody_gets_anything_again_while_others_wait_for_the_first_time(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Judges that asked for the same again and again took two thirds of a suspect's time from the others."""
+def test_who_asks_for_the_same_again_gets_a_fifth_of_the_time(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Judges that did so took two thirds of a suspect's time. But a peer may also have been offline."""
     world = build_small()
     answered = note_answers(world, monkeypatch)
-    requests, weights = Requests(world.peers[0]), Message("STATE", 0, 0, None, 10**6, Traffic.GRADIENT)
-    requests.answer(1, weights)
-    for step in (1, 2, 3):
-        requests.answer(2, replace(weights, step=step), step=7)
-    requests.answer(1, weights)
+    requests = Requests(world.peers[0])
+    weights = [Message("STATE", step, 0, None, 10**5, Traffic.GRADIENT) for step in range(40)]
+    for message in weights:
+        requests.answer(1, message)
     world.env.run(until=100.0)
-    assert answered == [1, 2, 2, 2, 1]
+    del answered[:]
+    for message in weights:
+        requests.answer(2, message)
+        requests.answer(1, message)
+    world.env.run(until=200.0)
+    assert (answered[:50].count(1), len(answered)) == (pytest.approx(10, abs=1), 80)
 
 
 def test_leaving_saves_no_liar_that_was_drawn() -> None:

@@ -26,7 +26,7 @@ from simdfl.protocols.verified.peer import Member
 
 ANCHOR_BYTES = 96
 Content = tuple[bytes, list[int], list[int], list[int]]
-"""Hash of a block, seated peers, banned peers, amounts in wei."""
+"""Hash of a block, who must sign the next anchor, banned peers, amounts in wei."""
 
 
 def anchor_gas_limit(n_peers: int) -> int:
@@ -123,8 +123,8 @@ class Anchoring:
 
     def _content(self, block: Block, amounts: tuple[int, ...]) -> Content:
         """Return what to sign about the newest block."""
-        seated, banned = self._peer.contracts["ledger"].deciders(), self._peer.history.banned
-        return block.hash, mask_words(seated), mask_words(mask_of(banned)), list(amounts)
+        deciders, banned = self._peer.contracts["ledger"].deciders(), self._peer.history.banned
+        return block.hash, mask_words(deciders), mask_words(mask_of(banned)), list(amounts)
 
     def _anchor(self, epoch: int, content: Content) -> Life:
         """Sign an anchor and send it round; post it in turn, with the signatures of more than half."""
@@ -145,7 +145,7 @@ class Anchoring:
     def _signatures(self, epoch: int, body: bytes) -> Life:
         """Collect signatures on one anchor; return none if they do not come.
 
-        More than half of those must sign whom the last anchor named as seated: the contract knows no others.
+        More than half of those must sign whom the last anchor has named: the contract knows no others.
         """
         peer = self._peer
         roster = set(members(self._contract.roster.mask()))

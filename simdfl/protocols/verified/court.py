@@ -35,7 +35,9 @@ class Court:
         self._peer, self._checks, self._evidence = peer, checks, evidence
         peer.inbox.listen("chain:Hearing", lambda hearing, case, event: self._hear(event.fields))
         peer.inbox.listen("chain:Adjourned", lambda case, source, event: self._show(case))
-        peer.inbox.listen("chain:Unchecked", lambda step, source, event: peer.also(self._ask(event.fields)))
+        peer.inbox.listen(
+            "chain:Unchecked", lambda step, source, event: peer.also(self._ask_for_checks(event.fields))
+        )
 
     def _hear(self, fields: dict[str, Any]) -> None:
         """Take part in a hearing that can change anything: judge, if one is called to, and end it in time."""
@@ -134,7 +136,7 @@ class Court:
 
     # ---- accusing
 
-    def _ask(self, unchecked: dict[str, Any]) -> Life:
+    def _ask_for_checks(self, unchecked: dict[str, Any]) -> Life:
         """Ask the court to check gradients whose validators have said nothing; peers take turns."""
         peer, step = self._peer, unchecked["step"]
         yield peer.env.sleep(peer.turns_before("check", step) * peer.turn_s)

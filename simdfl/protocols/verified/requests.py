@@ -1,9 +1,10 @@
 """How one peer asks another for what it lacks, and gets it.
 
 A request is short and its answer can be long. So nobody asks in another's name, and answers take only a part of a
-line: else a single liar could fill the lines of all others. Nor does a short answer wait for long ones, who has
-just got something comes last, and nobody gets anything a second time while others wait for the first: else a
-single liar could keep others from what they need in time.
+line: else a single liar could fill the lines of all others.
+
+Nor can a liar keep others from what they need in time. A short answer does not wait for long ones. A peer that
+has just got something comes last. What a peer has been sent before takes only a small part of the time.
 """
 
 from __future__ import annotations
@@ -25,6 +26,8 @@ Name = tuple[str, int, int]
 """Topic, step and maker of an answer."""
 AGAIN: Queue = ("again", None)
 """Where answers wait that their askers have been sent before: they may have been offline for long."""
+AGAIN_WEIGHT = 0.25
+"""That queue gets this part of the time that each of the others gets."""
 
 
 class Requests:
@@ -92,10 +95,7 @@ class Requests:
 
     def _send_next(self, queue: Queue) -> None:
         """Send one answer that its asker still needs, and the next one later."""
-        peer, waiting, first_times = self._peer, self._waiting[queue], len(self._waiting.keys() - {AGAIN})
-        if queue == AGAIN and first_times:
-            peer.env.at(peer.env.now + peer.chain.pause_s, lambda: self._send_next(queue))
-            return
+        peer, waiting = self._peer, self._waiting[queue]
         while waiting:
             asker = min(waiting, key=self._served_s.__getitem__)
             name = next(iter(waiting[asker]))
@@ -106,10 +106,14 @@ class Requests:
                 self._served_s[asker] = peer.env.now
                 self._sent.add((asker, name))
                 sending_s = 8.0 * message.size_bytes / float(peer.network.conditions.up_bps[peer.index])
-                pause_s = self._share * max(1, first_times) * sending_s
+                pause_s = self._share * sending_s * sum(map(_weight, self._waiting)) / _weight(queue)
                 peer.env.at(peer.env.now + pause_s, lambda: self._send_next(queue))
                 return
         del self._waiting[queue]
+
+
+def _weight(queue: Queue) -> float:
+    return AGAIN_WEIGHT if queue == AGAIN else 1.0
 
 
 def _digest(whom: int, what: object) -> bytes:

@@ -315,14 +315,14 @@ def attest(step: uint256, finding: uint256, state: bytes32):
         extcall Court(COURT).report(checked, suspect, validator + 1, skip_contract_check=True)
     elif finding == NOT_SHOWN:
         extcall Court(COURT).report(checked, suspect, 0, skip_contract_check=True)
-        self._rest(self._with_suspect(validator), UNSEEN)
+        self._rest(self._rest_together(validator), UNSEEN)
     if self.awaited == 0:
         self._end_commit()
 
 
 @internal
 @view
-def _with_suspect(validator: uint256) -> uint256:
+def _rest_together(validator: uint256) -> uint256:
     """Return a validator and its suspect as a bit mask; nobody if that one is on probation, and cannot rest."""
     suspect: uint256 = (self.draws[validator] >> 32) & M32
     if self.contributors & (1 << suspect) == 0:
@@ -654,7 +654,7 @@ def _keep_time(old: Clock, peer: uint256, acted: uint256):
     if 2 * took > c.deadline - c.began and took > PATIENCE * c.pace:
         late: uint256 = 1 << peer
         if TERMS.shows and c.phase == COMMIT and self.validators & late != 0:
-            late = self._with_suspect(peer)  # it may have had to wait for what its suspect must show
+            late = self._rest_together(peer)  # it may have had to wait for what its suspect must show
         self._rest(late, LATE)
 
 

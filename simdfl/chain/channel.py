@@ -10,7 +10,7 @@ may leave calls out for some seconds.
 Messages are those of a linear-communication BFT protocol (HotStuff, Yin et al., PODC 2019, section 4) with a
 quorum of more than (n + b) / 2, which needs synchrony (Abraham et al., *Sync HotStuff*, S&P 2020). View changes
 are as simple as can be: a silent proposer's round passes without a block, and if the certificate of a block does
-not come, the next peer gossips that block again and collects the votes.
+not come, all send their votes to all, and each peer makes a certificate for itself.
 """
 
 from __future__ import annotations
@@ -78,12 +78,11 @@ class _Round:
     """A block on its way to its certificate."""
 
     block: Block
-    leader: int | None
-    """Who collects the votes, until it has enough."""
     since_s: float
     tries: int = 0
-    """How often somebody else has begun to collect the votes. Every second one has longer."""
-    voters: set[int] = field(default_factory=set)
+    """How often all have begun to collect the votes. Every second time they have longer."""
+    votes: dict[int, set[int]] = field(default_factory=dict)
+    """Who collects the votes until it has enough, and whose it has."""
     certified: bool = False
 
 
@@ -166,22 +165,21 @@ class PeerChannel(Blockchain):
                 self._take(Found(self.env.now, leader))
 
     def _take_over(self, leader: int) -> None:
-        """Let somebody else collect the votes on the last block, if this peer has no certificate for long.
+        """Let all collect the votes on the last block, if this peer has no certificate for long.
 
-        Its proposer may have fallen silent before or after it had enough of them. All who wait take turns, one
-        after the other: the first honest one ends the wait.
+        Its proposer may have fallen silent before or after it had enough of them. If one peer collected them
+        after the other, liars could be several of these.
         """
         last = self._rounds.get(len(self.blocks))
         if last is None or self._has_last(leader) or self._network.is_down(leader):
             return
         if self.env.now - last.since_s >= SETTLE_S * (1 + last.tries // 2):
-            waiting = [
-                peer for peer in self.roster() if not (self._has_last(peer) or self._network.is_down(peer))
-            ]
+            online = [peer for peer in self.clients if not self._network.is_down(peer)]
             last.tries += 1
-            last.leader = waiting[(last.block.number + last.tries) % len(waiting)]
-            last.since_s, last.voters = self.env.now, set()
-            self._gossip(last, last.leader)
+            last.since_s, last.votes = self.env.now, {peer: set() for peer in online if not self._has_last(peer)}
+            self._gossip(last.block, leader)  # for those who have missed it
+            for peer in online:
+                self.clients[peer].vote(last.block)
 
     def _has_last(self, peer: int) -> bool:
         """Return whether a peer has the last block with its certificate."""
@@ -224,15 +222,16 @@ class PeerChannel(Blockchain):
         for receipt in block.receipts:
             self._heard.pop(receipt.signature, None)
         self._rounds.pop(block.number - 2, None)
-        proposed = self._rounds[block.number] = _Round(block, self._leader, self.env.now)
-        self._gossip(proposed, self._leader)
+        self._rounds[block.number] = _Round(block, self.env.now, votes={self._leader: set()})
+        self._gossip(block, self._leader)
 
-    def _gossip(self, proposed: _Round, leader: int) -> None:
-        """Gossip a block with the certificate of the one before, from its leader, who votes for it first."""
-        block, certificate_bytes = proposed.block, HASH_BYTES + SIGNATURE_BYTES * self._quorum()
+    def _gossip(self, block: Block, leader: int) -> None:
+        """Gossip a block with the certificate of the one before, from a leader, who takes it first."""
+        certificate_bytes = HASH_BYTES + SIGNATURE_BYTES * self._quorum()
         size = BLOCK_HEADER_BYTES + SIGNATURE_BYTES + HASH_BYTES * len(block.receipts) + certificate_bytes
-        self._network.broadcast(Message("PROPOSAL", block.number, leader, block, size, Traffic.CHAIN))
-        self.count(block.number, leader, leader)
+        proposal = Message("PROPOSAL", block.number, leader, block, size, Traffic.CHAIN)
+        self._network.broadcast(proposal)
+        self.clients[leader].take_proposal(block.number, leader, proposal)
 
     def before(self, number: int) -> int:
         """Return the block before `number`: all are sent."""
@@ -249,17 +248,21 @@ class PeerChannel(Blockchain):
             self.count(number, message.sender, collector)
 
     def count(self, number: int, voter: int, collector: int) -> None:
-        """Count a vote that has reached its proposer; with enough of them, gossip the certificate."""
+        """Count a vote that has reached a collector; with enough of them, it has a certificate."""
         current = self._rounds.get(number)
-        if current is None or current.leader != collector:
+        if current is None or collector not in current.votes:
             return
-        current.voters.add(voter)
-        votes = len(current.voters & set(self.roster()))
+        current.votes[collector].add(voter)
+        votes = len(current.votes[collector] & set(self.roster()))
         if votes >= self._quorum():
-            current.certified, current.leader = True, None
+            current.certified = True
+            del current.votes[collector]
             size = HASH_BYTES + SIGNATURE_BYTES * votes
             certificate = Message("CERTIFICATE", number, collector, current.block, size, Traffic.CHAIN)
-            self._network.broadcast(certificate)
+            if current.tries:  # all others make their own
+                self._network.send_each(certificate, [collector])
+            else:
+                self._network.broadcast(certificate)
 
     def _quorum(self) -> int:
         """Return how many votes a block needs: with half of all, a lying leader would get two certified."""
@@ -270,10 +273,10 @@ class PeerChannel(Blockchain):
         registry: Any = self.job.contracts["registry"]
         return int(registry.liars())
 
-    def leader_of(self, number: int) -> int | None:
-        """Return who collects the votes on a block now, if anybody does."""
+    def collectors(self, number: int) -> list[int]:
+        """Return who collects the votes on a block now."""
         current = self._rounds.get(number)
-        return None if current is None else current.leader
+        return [] if current is None else list(current.votes)
 
     def _is_certified(self, number: int) -> bool:
         current = self._rounds.get(number)
@@ -288,6 +291,8 @@ class ChannelClient(ChainClient):
     """One peer's access to the channel: it relays, executes and votes, and acts on certified blocks."""
 
     _chain: PeerChannel
+    _proposed = 0
+    """The newest block that somebody has proposed to this peer."""
 
     def _listen(self) -> None:
         self._chain.clients[self.peer] = self
@@ -296,20 +301,26 @@ class ChannelClient(ChainClient):
             "PROPOSAL", lambda number, sender, message: self._chain.proposes(number, message.content)
         )
         self._inbox.listen("TX", lambda step, sender, message: self._chain.hear(self.peer, message.content))
-        self._inbox.listen("PROPOSAL", self._vote)
+        self._inbox.listen("PROPOSAL", self.take_proposal)
         self._inbox.listen("VOTE", lambda number, sender, message: self._chain.hear_vote(message, self.peer))
         self._take_blocks("CERTIFICATE")
 
-    def _vote(self, number: int, sender: int, message: Message) -> None:
-        """Vote for a block, and act on the one before: else liars could make all blocks, and show none."""
-        if number > 1:
-            self._receive(number - 1, sender, replace(message, content=self._chain.blocks[number - 2]))
-        leader = self._chain.leader_of(number)
-        if leader is not None and self.peer in self._chain.roster() and self.peer != leader:
-            body = message.content.hash
-            signature = self.keypair.sign(vote_digest(self._chain.job.terms.run, number, body))
-            vote = Message("VOTE", number, self.peer, None, HASH_BYTES, Traffic.CHAIN, body, signature)
-            self._network.send(vote, leader)
+    def take_proposal(self, number: int, sender: int, message: Message) -> None:
+        """Vote for a new block, and act on the one before: else liars could make all blocks, and show none."""
+        if number > self._proposed:
+            self._proposed = number
+            if number > 1:
+                self._receive(number - 1, sender, replace(message, content=self._chain.blocks[number - 2]))
+            self.vote(message.content)
+
+    def vote(self, block: Block) -> None:
+        """Send all who collect votes on a block one's own, if one has that block."""
+        number, collectors = block.number, self._chain.collectors(block.number)
+        if collectors and number == self._proposed and self.peer in self._chain.roster():
+            signature = self.keypair.sign(vote_digest(self._chain.job.terms.run, number, block.hash))
+            vote = Message("VOTE", number, self.peer, None, HASH_BYTES, Traffic.CHAIN, block.hash, signature)
+            self._network.send_each(vote, [peer for peer in collectors if peer != self.peer])
+            self._chain.count(number, self.peer, self.peer)
 
     def _receive(self, step: int, sender: int, message: Message) -> None:
         """Act on blocks; ask for one that does not come: all who could pass it on may have been offline."""

@@ -21,7 +21,7 @@ from contracts_model import Finding, Phase
 from contracts_model.formats import mask_words, read_mask
 from contracts_model.storage import mask_of
 from simdfl.chain.block import Block
-from simdfl.chain.channel import HASH_BYTES, SIGNATURE_BYTES, PeerChannel
+from simdfl.chain.channel import HASH_BYTES, SETTLE_S, SIGNATURE_BYTES, PeerChannel
 from simdfl.chain.history import ChainHistory
 from simdfl.errors import UserError
 from simdfl.network import Message
@@ -372,7 +372,7 @@ def test_a_block_whose_maker_is_offline_for_a_second_is_not_late() -> None:
     makers: list[int] = []
 
     def connect(is_down: bool) -> None:
-        makers.append(chain.leader_of(len(chain.blocks)) if is_down else makers[0])
+        makers.append(chain.collectors(len(chain.blocks))[0] if is_down else makers[0])
         world.network.set_down(makers[0], is_down)
 
     def interrupt(block: Block) -> None:
@@ -407,8 +407,8 @@ def test_who_was_offline_when_a_block_was_proposed_votes_for_it_when_it_is_back(
     def interrupt(proposed: Any, leader: int) -> None:
         """Take one line for a second when somebody asks for votes on a block with secrets."""
         gossip(proposed, leader)
-        if any(event.name == "Revealed" for event in proposed.block.events) and len(proposals) < 12:
-            proposals.append(proposed.block.number)
+        if any(event.name == "Revealed" for event in proposed.events) and len(proposals) < 12:
+            proposals.append(proposed.number)
             victim = next(peer for peer in world.honest if peer != leader)
             world.network.set_down(victim, True)
             world.env.at(world.env.now + 1.0, lambda: world.network.set_down(victim, False))
@@ -473,7 +473,35 @@ def test_who_keeps_the_votes_on_a_block_does_not_stop_the_channel() -> None:
     chain.count = keep
     world.env.at(200.0, lambda: None if events(world, "StateAgreed") else pytest.fail("the channel stands still"))
     result = world.run()
+    assert (len(keepers), result.completed, result.removals) == (5, True, [])
+    assert {peer for fields in events(world, "Rests") for peer in read_mask(fields["peers"])} <= keepers
+
+
+def test_liars_that_choose_who_collects_the_votes_do_not_stop_the_channel() -> None:
+    """Some of them were offline for a moment, so that the turn was always a liar's, until a deadline was over."""
+    channel = ("protocol.anchoring.policy=epoch", "contracts.deal_s=60", "beacon.epoch_outputs=64")
+    world = build_small(*channel, "peers.count=20", "contracts.assumed_byzantine=5", "protocol.steps=2")
+    chain: Any = world.chain
+    count, keepers, times_s = chain.count, set(), []
+
+    def keep(number: int, voter: int, collector: int) -> None:
+        """Of one block, let the first five that collect votes together keep them: liars are always so lucky."""
+        if any(
+            event.name == "Output" and event.fields["output"] == 1 for event in chain.blocks[number - 1].events
+        ):
+            times_s.append(world.env.now)
+            if collector in chain.collectors(number)[:5]:
+                keepers.add(collector)
+                return
+        count(number, voter, collector)
+
+    chain.count = keep
+    world.env.at(
+        300.0, lambda: None if events(world, "Committed")[20:] else pytest.fail("the channel stands still")
+    )
+    result = world.run()
     assert keepers
+    assert max(times_s) - min(times_s) < SETTLE_S + 1.0
     assert (result.completed, result.removals, events(world, "Rests")) == (True, [], [])
 
 

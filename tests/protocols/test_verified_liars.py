@@ -264,6 +264,20 @@ def test_who_asks_for_the_same_again_gets_a_fifth_of_the_time(monkeypatch: pytes
     assert (answered[:50].count(1), len(answered)) == (pytest.approx(10, abs=1), 80)
 
 
+def test_a_short_answer_slows_long_ones_down_only_while_it_is_sent(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Liars asked for some bytes just before each gradient left: the next one then waited twice as long."""
+    world = build_small()
+    answered = note_answers(world, monkeypatch)
+    requests = Requests(world.peers[0])
+    pause_s = 3 * 8.0 * 10**6 / world.network.conditions.up_bps[0]
+    for step in range(20):
+        requests.answer(2, Message("DEALING", step, 0, None, 100, Traffic.BEACON))
+    for step in range(20):
+        requests.answer(1, Message("STATE", step, 0, None, 10**6, Traffic.GRADIENT))
+    world.env.run(until=1.5 * pause_s)
+    assert answered == [1, 1]
+
+
 def test_leaving_saves_no_liar_that_was_drawn() -> None:
     world, result = run_small("adversaries=[{name: 'test_verified_liars:Leaver', count: 2}]", "protocol.steps=24")
     liars = set(range(10)) - world.honest

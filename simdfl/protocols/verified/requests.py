@@ -47,8 +47,12 @@ class Requests:
         """By queue and asker, the answers that it will get. A queue is kept until its last one has left."""
         self._served_s: dict[int, float] = defaultdict(float)
         """When each asker has got something last."""
-        self._sent: set[tuple[int, Name]] = set()
-        """Who has been sent what."""
+        self._sent_s: dict[tuple[int, Name], float] = {}
+        """Who has been sent what, and until when it may be on its way."""
+        self._pauses_s: dict[Queue, float] = {}
+        """How long each queue would have to wait for its next answer if it were the only one."""
+        self._counted_s = 0.0
+        self._alarms = 0
 
     def ask(self, whom: int, topic: str, answer: str, step: int, what: int | str | None = None) -> None:
         """Ask a peer for something that comes on the topic `answer`.
@@ -87,7 +91,9 @@ class Requests:
         It waits only for answers on the same topic, and for those about the same `step` if there is one.
         """
         name = message.topic, message.step, message.sender
-        queue = AGAIN if (asker, name) in self._sent else (message.topic, step)
+        if self._peer.env.now < self._sent_s.get((asker, name), 0.0):
+            return
+        queue = AGAIN if (asker, name) in self._sent_s else (message.topic, step)
         is_free = queue not in self._waiting
         self._waiting[queue].setdefault(asker, {})[name] = message
         if is_free:
@@ -104,12 +110,40 @@ class Requests:
                 del waiting[asker]
             if peer.network.send(message, asker, source=peer.index):
                 self._served_s[asker] = peer.env.now
-                self._sent.add((asker, name))
                 sending_s = 8.0 * message.size_bytes / float(peer.network.conditions.up_bps[peer.index])
-                pause_s = self._share * sending_s * sum(map(_weight, self._waiting)) / _weight(queue)
-                peer.env.at(peer.env.now + pause_s, lambda: self._send_next(queue))
-                return
-        del self._waiting[queue]
+                self._count_down()
+                self._pauses_s[queue] = self._share * sending_s
+                self._sent_s[asker, name] = peer.env.now + self._pauses_s[queue]
+                break
+        else:
+            del self._waiting[queue]
+        self._set_alarm()
+
+    def _count_down(self) -> None:
+        """Share the time that has passed among the queues that wait: a short answer soon takes none of it."""
+        now_s = self._peer.env.now
+        for queue in self._pauses_s:
+            self._pauses_s[queue] -= (now_s - self._counted_s) * self._speed(queue)
+        self._counted_s = now_s
+
+    def _speed(self, queue: Queue) -> float:
+        return _weight(queue) / sum(map(_weight, self._pauses_s))
+
+    def _set_alarm(self) -> None:
+        """Go on with the queue whose pause ends first, unless another answer is sent before that."""
+        self._count_down()
+        left_s = {queue: pause_s / self._speed(queue) for queue, pause_s in self._pauses_s.items()}
+        alarm = self._alarms = self._alarms + 1
+
+        def go_on() -> None:
+            if alarm == self._alarms:
+                self._count_down()
+                del self._pauses_s[first]
+                self._send_next(first)
+
+        if left_s:
+            first = min(left_s, key=left_s.__getitem__)
+            self._peer.env.at(self._peer.env.now + max(0.0, left_s[first]), go_on)
 
 
 def _weight(queue: Queue) -> float:

@@ -15,6 +15,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from contracts_model.abi import Bytes32, BytesList, Uint, Uints
+from contracts_model.beacon import MOST_CHANCES
 from contracts_model.deployment import Deployment
 from contracts_model.formats import mask_bytes, message_digest, read_words
 from contracts_model.runtime import WORD_BYTES, Context, Contract, external, payable, require
@@ -40,8 +41,8 @@ def anchor_body(
 
 def anchor_window_s(terms: Terms) -> int:
     """Return how long the base chain waits for the next anchor: twice an epoch that uses every deadline."""
-    step_s = terms.commit_s + terms.reveal_s + terms.recover_s
-    return 2 * (terms.register_s + terms.deal_s + terms.epoch_outputs * step_s + terms.court_s)
+    step_s, dealing_s = terms.commit_s + terms.reveal_s + terms.recover_s, (1 + MOST_CHANCES) * terms.deal_s
+    return 2 * (terms.register_s + dealing_s + terms.epoch_outputs * step_s + terms.court_s)
 
 
 class Anchor(Contract):

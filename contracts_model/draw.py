@@ -106,12 +106,15 @@ def count_checks(validators: int, makers: int, contributors: int, at_work: int, 
     """Return how many gradients are checked after a step.
 
     The more are on probation, the more: else they would make it less likely that a contributor is checked. But
-    most of those who still contribute must be honest.
+    most of those who still contribute must be honest. And no validator is checked itself, so more than half of
+    those at work would check fewer.
 
     >>> [count_checks(2, makers, 18, 20, 5) for makers in (18, 20, 36)], count_checks(2, 36, 18, 14, 5)
     ([2, 3, 4], 3)
+    >>> count_checks(6, 29, 14, 20, 1)
+    10
     """
-    return min(-(-validators * makers // max(1, contributors)), at_work - 2 * liars - 1)
+    return min(-(-validators * makers // max(1, contributors)), at_work - 2 * liars - 1, at_work // 2)
 
 
 def drawing_gas(listed: int, drawn: int) -> int:

@@ -49,7 +49,7 @@ class Commitments(Beacon):
             self.awaited.write(0)
         if self.terms.bans_silence and withheld.bit_count() <= liars:
             for peer in members(withheld):
-                self.registry.ban(ctx, peer, KEPT_SECRET, -1)
+                self.registry.ban_absent(ctx, peer, KEPT_SECRET)
         return Phase.COMMIT if self.dealers - withheld.bit_count() > liars else Phase.ABORTED
 
 

@@ -79,7 +79,7 @@ class Registry(Contract):
     probes = Mapping()  # peer -> gradients made on probation
     admitted = PeerSet()  # to the epoch that is being dealt
     banned = PeerSet()
-    known = PeerSet()  # who has, or had, a seat
+    known = PeerSet()  # who has, or had, a seat, and was not banned for being absent
     newcomers = Variable()  # how many of them came later than the founders
     ledger: _Ledger
     court: _Court
@@ -213,7 +213,7 @@ class Registry(Contract):
 
     @linked
     def liars(self) -> int:
-        """Return b: every ban took a liar, and every newcomer may be one, up to the most that were assumed."""
+        """Return b: a ban for a lie takes a liar, and every newcomer may be one, up to the most assumed."""
         bans = (self.known.mask() & self.banned.mask()).bit_count()
         return min(max(0, self.terms.byzantine + self.newcomers - bans), self.terms.byzantine)
 
@@ -269,6 +269,13 @@ class Registry(Contract):
         amount = self.treasury.slash(peer, 1, self.addresses[reporter] if reporter >= 0 else b"")
         self.log(ctx, "Banned", peer=peer, reason=reason, slashed=amount, reporter=reporter)
         self.ledger.after_ban(ctx, peer)
+
+    @linked
+    def ban_absent(self, ctx: Context, peer: int, reason: str) -> None:
+        """Ban a peer that may only have been offline: as many liars are assumed as before."""
+        if peer not in self.banned:
+            self.known.discard(peer)
+            self.ban(ctx, peer, reason, -1)
 
     # ---- who is who
 

@@ -6,12 +6,12 @@ from hashlib import sha256
 from typing import Any
 
 import pytest
-from contract_stage import DEPOSIT, POT, h, make_terms
+from contract_stage import DEPOSIT, POT, Stage, h, make_terms
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from contracts_model import Call, Outcome
-from contracts_model.anchor import ANCHOR_TOPIC, AnchorJob, anchor_body
+from contracts_model import Call, Outcome, Phase
+from contracts_model.anchor import ANCHOR_TOPIC, AnchorJob, anchor_body, anchor_window_s
 from contracts_model.formats import mask_words, message_digest
 from contracts_model.storage import mask_of
 from simdfl.chain.host import ChainHost
@@ -206,3 +206,11 @@ def test_nobody_stakes_after_the_last_anchor():
     base = Base(members=6)
     base.do(0, "anchor", *base.signed(0, [0, 1, 2], amounts=(DEPOSIT,) * 6))
     base.refuse("the job is settled", 5, "register", value=DEPOSIT)
+
+
+def test_the_base_chain_waits_for_an_epoch_whose_dealing_begins_anew_again_and_again():
+    """Liars that dealt nothing put off the first anchor until it was too late, and got their stakes back."""
+    stage = Stage(9, deal_s=10_000).until_deal()
+    while stage.phase == Phase.DEAL:
+        stage.deadline()
+    assert 2 * stage.now < anchor_window_s(stage.terms)

@@ -459,3 +459,11 @@ def test_one_peer_that_is_offline_puts_off_no_epoch_when_all_liars_are_banned():
             stage.deadline(1)
         assert not stage.events("DealingReopened")
         stage.reveal()
+
+
+def test_who_is_banned_for_a_secret_that_did_not_come_may_have_been_honest():
+    """Two honest peers were taken for the two liars, who then had the say in a job that went on with too few."""
+    stage = Stage(9, byzantine=2, withheld=Withheld.SKIP, bans_silence=True).until_step(0).until_opening()
+    stage.reveal(*range(7))
+    stage.deadline()
+    assert (stage.standing(7), stage.standing(8), stage.job.registry.liars()) == ("banned", "banned", 2)

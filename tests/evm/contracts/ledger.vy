@@ -572,7 +572,8 @@ def _draw(c: Clock, randomness: bytes32, at_work: uint256) -> DynArray[uint256, 
     step: uint256 = c.round - 1
     makers: uint256 = self.makers[self._place(step)]
     contributors: uint256 = max(1, bits.count(self.contributors))
-    spare: uint256 = bits.count(at_work) - 2 * c.liars - 1
+    working: uint256 = bits.count(at_work)
+    spare: uint256 = min(working - 2 * c.liars - 1, working // 2)
     count: uint256 = min((TERMS.validators * bits.count(makers) + contributors - 1) // contributors, spare)
     pool: uint256[256] = empty(uint256[256])
     size: uint256 = 0

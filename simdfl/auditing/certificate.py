@@ -39,7 +39,7 @@ def read_key(path: Path) -> Keypair:
             return Keypair(bytes.fromhex(text))
     except (OSError, ValueError):
         pass
-    raise UserError(f"{path}: holds no key; make one with 'openssl rand -hex 32 > {path}'")
+    raise UserError(f"{path}: holds no key; 'openssl rand -hex 32' prints one, which you save in a new file")
 
 
 def certify(outcome: Outcome, key: Keypair) -> dict[str, Any]:
@@ -66,7 +66,7 @@ def read_certificate(path: Path) -> tuple[str, dict[str, Any]]:
         found = parse_json(path.name, read_bytes(path.parent, path.name, MAX_JSON_BYTES))
     except Unusable as error:
         raise Unusable(
-            f"{path}: holds no certificate; give one that 'simdfl audit --certify' has written"
+            f"{path}: is missing, or holds no certificate; give one that 'simdfl audit --certify' has written"
         ) from error
     statement = found.get("statement")
     if not isinstance(statement, dict) or statement.get("format") != FORMAT:

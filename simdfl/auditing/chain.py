@@ -68,15 +68,15 @@ class Chain:
             selector = host.keccak256(f"{function}({','.join(types)})".encode())[:SELECTOR_BYTES]
             self._functions[contract, selector] = function, types
         self._nonces: dict[bytes, int] = {}
-        self._time_s = 0
+        self.time_s = 0
         self.id = self.head = digest("simdfl/chain", name.encode(), terms.run)
 
     def blocks(self) -> Iterator[tuple[Header, list[Executed]]]:
         """Execute block after block; ``head`` is the hash of the last one."""
         for number, (header, calls) in enumerate(self._published.blocks(self.name), 1):
-            in_order = header.number == number and header.time_s >= self._time_s
+            in_order = header.number == number and header.time_s >= self.time_s
             self._findings.require("blocks", in_order, f"block {number} of {self.name} is out of order")
-            self._time_s = header.time_s
+            self.time_s = header.time_s
             executed = [self._execute(header, call) for call in calls]
             numbers = [value.to_bytes(16, "little") for value in (*header[:3], *header.more)]
             receipts = [_receipt_hash(call, outcome) for call, outcome in zip(calls, executed)]

@@ -9,6 +9,7 @@ import time
 from argparse import Namespace
 from dataclasses import replace
 from pathlib import Path
+from typing import Any
 
 from simdfl.auditing.certificate import certify, read_certificate, read_key
 from simdfl.auditing.inspection import Outcome, Request, inspect
@@ -24,21 +25,41 @@ def audit_folder(arguments: Namespace) -> int:
         raise UserError("--steps: takes a number above 0, together with --level 1")
     if arguments.head and not re.fullmatch(r"(0x)?[0-9a-fA-F]{64}", arguments.head):
         raise UserError("--head: this is no hash of a block; it has 64 hexadecimal digits")
+    if arguments.certificate is not None and arguments.certify is None:
+        raise UserError("--certificate: says where to write one; give the key that signs it with --certify")
     key = None if arguments.certify is None else read_key(arguments.certify)
+    folder = Path(os.path.abspath(arguments.folder))
+    target = arguments.certificate or folder.with_name(f"{folder.name}.certificate.json")
+    if key is not None:
+        _check_target(target, arguments.level)
     coin = fresh_seed() if arguments.coin is None else arguments.coin
     steps = arguments.steps or Request.steps
     request = Request(arguments.folder, arguments.level, steps, coin, arguments.head)
     outcome = _inspect_in_time(request, arguments)
     print(as_text(outcome), end="")
-    folder = Path(os.path.abspath(arguments.folder))
     if arguments.json is not None:
         _write(arguments.json, json.dumps(as_record(outcome), indent=2) + "\n")
-    if key is not None and not outcome.exit_status:
-        target = arguments.certificate or folder.with_name(f"{folder.name}.certificate.json")
+    if key is not None and outcome.exit_status:
+        print("No certificate was written: only a clean run gets one.")
+    elif key is not None:
         text = json.dumps(certify(outcome, key), indent=2, sort_keys=True) + "\n"
         _write(target, text)
         print(f"Certificate: {str(target)!r}, signed by {key.address.hex()}")
     return outcome.exit_status
+
+
+def _check_target(target: Path, level: int) -> None:
+    """Refuse to write a certificate over any file but a certificate that says no more."""
+    if target.is_symlink() or not target.is_file():
+        return
+    try:
+        may_go = read_certificate(target)[1]["level"] <= level
+    except UserError:
+        may_go = False
+    if not may_go:
+        raise UserError(
+            f"{target}: is no certificate, or one of a higher level; name a new file with --certificate"
+        )
 
 
 def _inspect_in_time(request: Request, arguments: Namespace) -> Outcome:
@@ -50,9 +71,18 @@ def _inspect_in_time(request: Request, arguments: Namespace) -> Outcome:
 
 def verify_certificate(arguments: Namespace) -> int:
     """Verify a certificate and say what it states; return the exit status."""
+    if arguments.auditor and not re.fullmatch(r"(0x)?[0-9a-fA-F]{40}", arguments.auditor):
+        raise UserError("--auditor: this is no address; it has 40 hexadecimal digits, and --certify prints it")
     auditor, statement = read_certificate(arguments.file)
     if arguments.auditor and arguments.auditor.lower().removeprefix("0x") != auditor:
         raise UserError(f"the certificate is signed by {auditor}, not by the expected auditor")
+    if arguments.folder is None:
+        print("No model was compared with this certificate; give its run folder with --folder.")
+    elif _is_certified(statement, arguments):
+        print("Chain and weights of this folder are the certified ones.")
+    else:
+        print("Chain and weights of this folder are NOT the certified ones.")
+        return 1
     print(f"Signed by {auditor}: clean at level {statement['level']}")
     if not arguments.auditor:
         print("Anybody can sign one. Ask an auditor whom you trust for its address, and give that by --auditor.")
@@ -68,16 +98,17 @@ def verify_certificate(arguments: Namespace) -> int:
     for limit in statement["limits"]:
         print(f"Of this run: {limit}.")
     print("What no audit can show:", *CANNOT_BE_PREVENTED, sep="\n  ")
-    if arguments.folder is None:
-        return 0
+    return 0
+
+
+def _is_certified(statement: dict[str, Any], arguments: Namespace) -> bool:
+    """Return whether the folder has the chain and the weights that a certificate names."""
     outcome = _inspect_in_time(Request(arguments.folder, head=statement["head"]), arguments)
     if not outcome.weights and not outcome.findings.violations:
         raise UserError(f"the folder cannot be compared with its certificate: {outcome.findings.not_derived[0]}")
     heads = outcome.head, outcome.channel, outcome.weights
     named = statement["head"], statement.get("channel_head"), statement["weights"]
-    same = not outcome.findings.violations and heads == named
-    print(f"Chain and weights of this folder are {'' if same else 'NOT '}the certified ones.")
-    return 0 if same else 1
+    return not outcome.findings.violations and heads == named
 
 
 def _write(path: Path, text: str) -> None:

@@ -49,8 +49,8 @@ class Facts:
         """What a dealer opened on chain, by output and dealer."""
         self.lots: dict[tuple[int, int], int] = {}
         """Other secrets, by output and dealer: the folder has them, and no judge had to know them."""
-        self.recovered: Counter[int] = Counter()
-        """How many secrets others had to put together, by output."""
+        self.most_withheld = 0
+        """For how many secrets of one output others had to send their parts, at most."""
         self.attested: dict[tuple[int, int], tuple[int, int]] = {}
         """By checked step and suspect: the validator, and what it found in the step after."""
         self.unchecked: set[tuple[int, int]] = set()
@@ -82,8 +82,8 @@ class Facts:
                 self.steps[f["step"]].counted = read_mask(f["counted"])
             case "Revealed":
                 self.secrets[f["output"], f["dealer"]] = f["secret"]
-            case "Recovered":
-                self.recovered[f["output"]] += 1
+            case "Withheld":
+                self.most_withheld = max(self.most_withheld, len(read_mask(f["dealers"])))
             case "Attested":
                 self.attested[f["checked"], f["suspect"]] = f["validator"], f["finding"]
             case "Unchecked":

@@ -11,13 +11,15 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
+from contracts_model.anchor import AnchorJob
 from contracts_model.formats import read_words
 from contracts_model.job import Job
+from contracts_model.storage import members
 from contracts_model.terms import Phase, Terms
 from simdfl.auditing.chain import FUNDS_WEI, Chain, Executed
 from simdfl.auditing.facts import Facts, Step
 from simdfl.auditing.findings import Findings, Unusable
-from simdfl.auditing.judging import Quality, WrongGradient
+from simdfl.auditing.judging import TOO_MANY_LIARS, Quality, WrongGradient
 from simdfl.auditing.lots import read_lots
 from simdfl.auditing.published import Published, open_published, state_digest
 from simdfl.auditing.reading import read_bytes, read_weights
@@ -112,7 +114,6 @@ def _inspect(outcome: Outcome, progress: Progress) -> None:
     outcome.run, outcome.liars = terms.run.hex(), terms.byzantine
     outcome.settings = published.settings
     facts = _execute(published, outcome, progress)
-    outcome.banned = sorted(facts.banned)
     outcome.peers = len({peer for step in facts.steps.values() for peer in step.at_work})
     newest = facts.newest_agreed
     counted = [facts.steps[step].counted for step in facts.trained if step < newest]  # others change no weights
@@ -146,7 +147,7 @@ def _execute(published: Published, outcome: Outcome, progress: Progress) -> Fact
             facts.record(event)
         progress("calls", len(facts.trained), published.terms.steps)
         if published.is_anchored:
-            history[chain.head] = _books(chain.job)
+            history[chain.head] = _books(chain.job, chain.time_s, facts)
     read_lots(published, chain.job, facts, outcome.request.until_s)
     phase = chain.job.ledger.phase()
     outcome.is_aborted = phase == Phase.ABORTED
@@ -162,9 +163,11 @@ def _execute(published: Published, outcome: Outcome, progress: Progress) -> Fact
             "whether an honest peer has named the weights: no more peers have than there can be liars. "
             "Level 2 computes them again"
         )
+    if len(facts.proven_liars) > published.terms.byzantine:
+        findings.leave_open(TOO_MANY_LIARS)
     findings.derived["outputs and draws"] += sum(bool(step.randomness) for step in facts.steps.values())
     findings.derived["agreed states"] += sum(bool(step.agreed) for step in facts.steps.values())
-    outcome.head = chain.head.hex()
+    outcome.head, outcome.banned = chain.head.hex(), sorted(facts.banned)
     if published.is_anchored:
         outcome.channel = outcome.head
         outcome.head = _check_anchors(published, outcome, history, facts.registered)
@@ -205,9 +208,11 @@ class Books(NamedTuple):
     payouts: tuple[int, ...]
 
 
-def _books(job: Job) -> Books:
-    funds_wei = FUNDS_WEI - job.terms.deposit_wei
-    payouts = job.settlement(funds_wei) if job.ledger.phase() >= Phase.DONE else ()
+def _books(job: Job, time_s: int, facts: Facts) -> Books:
+    """Return the books after a block. Nothing is paid while anybody can accuse, or a case is being heard."""
+    is_heard = facts.cases.keys() - facts.verdicts.keys() - facts.waiting
+    is_over = job.ledger.phase() >= Phase.DONE and time_s > job.ledger.clock.deadline_s and not is_heard
+    payouts = job.settlement(FUNDS_WEI - job.terms.deposit_wei) if is_over else ()
     return Books(job.ledger.deciders(), job.registry.banned.mask(), payouts)
 
 
@@ -216,7 +221,8 @@ def _check_anchors(
 ) -> str:
     """Execute the base chain: its anchors must say of the channel what is true there. Return its head.
 
-    Who has `registered` in the channel must have a stake.
+    Who has `registered` in the channel must have a stake. Who is banned the last anchor says: the head that an
+    auditor gives vouches for this chain alone.
     """
     findings = outcome.findings
     base = Chain(published, "base", findings)
@@ -238,6 +244,8 @@ def _check_anchors(
     if not names_end:
         findings.leave_open("how the channel ended: no anchor names its end, so the peers alone vouch for it")
     findings.require("anchors", registered <= staked, "some peers took part in the channel without a stake")
+    assert isinstance(base.job, AnchorJob)
+    outcome.banned = list(members(base.job.anchor.banned.mask()))
     return base.head.hex()
 
 

@@ -19,6 +19,7 @@ from simdfl.auditing.findings import Findings
 LUCK = 1e-6
 """Fair draws that miss more wrong gradients than this chance allows were not fair."""
 HALF = 0.5
+TOO_MANY_LIARS = "whether checks and verdicts were fair: more peers have lied than the job withstands"
 MOST_CATCHES = 3
 """So often a liar can be caught before an honest court has decided, if that need not wait for it."""
 
@@ -164,7 +165,7 @@ def judge_exceptions(
             f"{question}, as since one of the {fault} gradients, the model has lost half of what it knew"
         )
     if len({gradient.maker for gradient in wrong} | facts.proven_liars) > liars:
-        findings.leave_open("all that rests on others: more peers have lied than the job withstands")
+        findings.leave_open(TOO_MANY_LIARS)
     chances = [(gradient, _chance_to_meet(facts, gradient.step, liars)) for gradient in wrong]
     drawn = [(gradient, chance) for gradient, chance in chances if chance]
     if not drawn:
@@ -187,13 +188,15 @@ def judge_exceptions(
 def _chance_to_meet(facts: Facts, step: int, liars: int) -> float:
     """Return how probably an honest validator was drawn for a wrong gradient of this step.
 
-    If many are banned, fewer liars are left: the contracts see to it that most of those at work are honest.
+    A maker is checked only if it is not drawn as a validator itself; those on probation never are. If many are
+    banned, fewer liars are left: the contracts see to it that most of those at work are honest.
     """
     makers, following = facts.steps[step].roots, facts.steps.get(step + 1)
     if following is None or len(following.at_work) < 2:
         return 0.0
-    n = len(following.at_work)
-    return len(following.draws) / len(makers) * max(n - liars, n // 2 + 1) / (n - 1)
+    n, drawn = len(following.at_work), len(following.draws)
+    checkable = len(makers) - drawn / n * len(makers.keys() & following.at_work)
+    return (1 - drawn / n) * min(1.0, drawn / max(checkable, 1.0)) * max(n - liars, n // 2 + 1) / (n - 1)
 
 
 def could_be_luck(wrong: int, met: int, chance: float) -> bool:

@@ -175,6 +175,8 @@ def open_published(folder: Path) -> Published:
         terms = make_terms(settings, run, owner, addresses, late)
     except (ArithmeticError, UserError, ValueError) as error:
         raise Unusable("manifest.json and deployment.json: declare no job that can be deployed") from error
+    if 2 * terms.validators >= terms.n_peers:  # validators are not checked, so more of them check no more
+        raise Unusable("manifest.json: declares half of the peers or more as validators, which no job may have")
     if settings.protocol.name != "verified":
         raise Unusable("manifest.json: declares another protocol than 'verified', which alone can be audited")
     return Published(folder, manifest, settings, terms)

@@ -14,6 +14,7 @@ from simdfl.auditing.judging import name_fault
 from simdfl.units import format_wei
 
 NOT_CHECKED = "Not checked: the summary, report and tables in the folder. Nobody has signed them."
+ONLY_LATER = " Levels 1 and 2 also check the published updates and gradients."
 SHOWN = 10
 """Violations and exceptions that the text lists; the JSON has more."""
 HIDDEN = " (hidden: what would show whether it is wrong is not here)"
@@ -33,7 +34,7 @@ LIMITS = {
     "commit_reveal": "whoever opened last could choose between two outputs, at the price of its deposit",
     "randao": "whoever opened last chose between two outputs in every step",
     "ideal": "a trusted dealer chose every random output",
-    "toy group": "its random outputs come from a toy group: anybody could know them early",
+    "toy group": "its secrets were not encrypted (beacon.group: ideal): anybody could know random outputs early",
     "threshold": "less than a third of the peers together could read random outputs early",
     "validators": "nobody checked gradients",
     "clipping": "gradients were hardly clipped, so a single one could move the weights anywhere",
@@ -131,11 +132,10 @@ def quality_of(record: Mapping[str, Any]) -> list[str]:
     tested = record["tested"]
     if tested is None:
         return []
-    before = (
-        f", and at best {percent(tested['right_before'])} before a wrong gradient" if record["exceptions"] else ""
-    )
-    right = f"{percent(tested['right'])} of {tested['records']:,d} test records{before}"
-    return [f"The model gives right answers to {right}. A back door would not show there."]
+    best = percent(tested["right_before"])
+    before = f"Its best result just before a wrong gradient was {best}. " if record["exceptions"] else ""
+    right = f"{percent(tested['right'])} of {tested['records']:,d} test records"
+    return [f"The model gives right answers to {right}. {before}A back door would not show there."]
 
 
 def _known_bans(outcome: Outcome) -> list[int]:
@@ -213,9 +213,9 @@ def as_text(outcome: Outcome) -> str:
         lines += ["", f"{fault.capitalize()} gradients:"]
         lines += [f"  step {one.step}, peer {one.maker}{HIDDEN * one.is_hidden}" for one in wrong[:SHOWN]]
         if len(wrong) > SHOWN:
-            lines.append(f"  and {len(wrong) - SHOWN} more")
+            lines.append(f"  and {len(wrong) - SHOWN} more, which --json lists")
     if outcome.verdict == "clean":
-        lines += ["", *premises(record), NOT_CHECKED]
+        lines += ["", *premises(record), NOT_CHECKED + ONLY_LATER * (outcome.request.level == 0)]
         lines += [f"Of this run: {limit}." for limit in limits_of(outcome)]
         if not outcome.request.head:
             lines.append(

@@ -85,7 +85,8 @@ class Steps:
                     findings.leave_open(f"steps from {step} on: the time was over; allow more with --time")
                     return training
                 found, state = facts.steps[step], training.last
-                self._check_state(step)
+                if not self._check_state(step):
+                    return training  # with other weights, all later gradients would seem wrong
                 makers = self._who_matters(found) if step in chosen or not found.counted else ()
                 gradients = self._contributions.look_at(state, step, {*makers, *needed.get(step, ())})
                 lies = self._note_lies(step, makers)
@@ -124,13 +125,12 @@ class Steps:
     def _has_fair_draws(self) -> bool:
         """Return whether nobody could foresee or choose who is checked, if no more peers lied than assumed.
 
-        Who puts a secret together also knows those that are packed with it: if that happened to all honest ones,
-        liars knew the next outputs.
+        Who has the parts of a secret also knows those that are packed with it: if that happened to all honest
+        ones, liars knew the next outputs.
         """
         terms = self._published.terms
         is_secret = self._published.settings.beacon.group != "ideal"
-        most_recovered = max(self._facts.recovered.values(), default=0)
-        were_open_early = terms.can_pack and most_recovered > terms.byzantine
+        were_open_early = terms.can_pack and self._facts.most_withheld > terms.byzantine
         return is_secret and not were_open_early and terms.withheld != Withheld.SKIP
 
     def _test(self) -> Quality:
@@ -141,13 +141,14 @@ class Steps:
         guessed = float(np.unique(answers, return_counts=True)[1].max() / answers.size)
         return Quality(len(answers), right, max(self._right_before_lies, default=right), guessed)
 
-    def _check_state(self, step: int) -> None:
-        """Compare the weights at the beginning of a step with those that a majority named."""
+    def _check_state(self, step: int) -> bool:
+        """Return whether the weights at the beginning of a step are those that a majority named, if one did."""
         agreed = self._facts.steps[step].agreed if step in self._facts.steps else b""
-        if agreed:
-            same = self._learning.digest(self._training.last) == agreed
-            otherwise = "the updates in aggregates.f32 do not lead to the weights that a majority named"
-            self._findings.require("updates", same, otherwise, step)
+        if not agreed:
+            return True
+        same = self._learning.digest(self._training.last) == agreed
+        otherwise = "the updates in aggregates.f32 do not lead to the weights that a majority named"
+        return self._findings.require("updates", same, otherwise, step)
 
     # ---- one step
 
@@ -197,7 +198,9 @@ class Steps:
             findings.require("aggregates", is_explained(aggregate, rows, unknown, radius), otherwise, step)
         instead = self._contributions.instead
         right = [instead.get(maker, gradients[maker]) for maker in gradients if maker not in wrong]
-        return self._learning.aggregate(right) if right and (wrong or instead) else aggregate
+        if not (wrong or instead):
+            return aggregate
+        return self._learning.aggregate(right) if right else np.zeros_like(aggregate)
 
     def _measure_effect(self, state: State, aggregate: np.ndarray, instead: np.ndarray) -> None:
         """Make a step from `state` also without what was wrong in it, or in those before."""

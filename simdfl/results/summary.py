@@ -37,7 +37,15 @@ def print_summary(console: Console, tables: RunTables) -> None:
         print_sheet(console, shortened(sheet))
     for sentence in sentences(tables):
         console.print(sentence, markup=False, highlight=False)
-    console.print(f"Trace digest {tables.about(tables.main)['trace_digest']}", soft_wrap=True)
+    for line in _hashes(tables):
+        console.print(line, soft_wrap=True)
+
+
+def _hashes(tables: RunTables) -> list[str]:
+    """Return what names the run, and the real chain's head, which an audit takes with ``--head``."""
+    about = tables.about(tables.main)
+    head = [f"Chain head   {about['head']}"] if about.get("head") else []
+    return [f"Trace digest {about['trace_digest']}", *head]
 
 
 def _fits(console: Console, widths: list[int]) -> bool:
@@ -120,5 +128,5 @@ def summary_html(tables: RunTables) -> str:
         name=tables.title,
         about=headline(tables),
         sheets=[shortened(sheet) for sheet in summary_sheets(tables)],
-        sentences=[*sentences(tables), f"Trace digest {tables.about(tables.main)['trace_digest']}"],
+        sentences=[*sentences(tables), *_hashes(tables)],
     )

@@ -101,7 +101,7 @@ class RunTables:
         return [row for row in self.tables[table].to_pylist() if row["run"] == run]
 
     def about(self, run: str) -> dict[str, Any]:
-        """Return a run's ``protocol``, ``outcome``, ``trace_digest``, ``setting`` and ``figures``."""
+        """Return a run's ``protocol``, ``outcome``, ``trace_digest``, ``head``, ``setting`` and ``figures``."""
         found: dict[str, Any] = self.provenance["runs"][run]
         return found
 
@@ -188,6 +188,7 @@ def _provenance(loaded: Loaded, results: dict[str, RunResult], wall_s: float) ->
                 "protocol": result.protocol,
                 "outcome": result.outcome,
                 "trace_digest": result.trace_digest,
+                "head": "".join(block.hash.hex() for block in (result.base_blocks or result.blocks)[-1:]),
                 "trace_events": result.trace_events,
                 "setting": setting_of(scenarios[name]),
                 "figures": {key: _plain(value) for key, value in (result.summary | run_figures(result)).items()},

@@ -96,7 +96,7 @@ def _shown_gradients(
 def _is_as_long_as_others(job: Job, shown: LeftOut) -> bool:
     """Return whether a remainder has the usual length, and so has the path to its root."""
     usual = merkle_path([b""] * len(job.lengths), 1)
-    return job.training.packing.is_remainder(shown.content) and len(shown.path) == len(usual)
+    return job.training.packing.is_remainder(shown.content) and [*map(len, shown.path)] == [*map(len, usual)]
 
 
 def _is_owed(job: Job, record: StepRecord, maker: int, gradient: Gradient, before: bytes) -> bool:

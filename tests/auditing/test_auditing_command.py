@@ -30,7 +30,7 @@ def test_the_first_line_names_verdict_level_and_head(
     assert main(["audit", str(run_folder), "--head", f"0x{head}"]) == 0
     said = capsys.readouterr().out
     assert said.splitlines()[0] == f"CLEAN at level 0, chain head {head}"
-    assert "Of this run: its random outputs come from a toy group" in said
+    assert "Of this run: its secrets were not encrypted" in said
     assert main(["audit", str(run_folder)]) == 0
     assert "chain head of this copy" in capsys.readouterr().out.splitlines()[0]
     assert main(["audit", str(run_folder), "--head", "12" * 32]) == 1
@@ -106,7 +106,7 @@ def test_a_certificate_says_what_nobody_can_prevent(
     assert "computed again: 0 of 6" in said
     assert "has not compared" in said
     certified = said[said.index("Signed by") :]
-    assert "Of this run: its random outputs come from a toy group" in certified  # not only the auditor is told
+    assert "Of this run: its secrets were not encrypted" in certified  # not only the auditor is told
     assert all(sentence in certified for sentence in premises(as_record(audit(run_folder))))
     address = Keypair(bytes.fromhex("11" * 32)).address.hex()
     assert main(["verify-certificate", str(certificate), "--auditor", address]) == 0
@@ -114,6 +114,7 @@ def test_a_certificate_says_what_nobody_can_prevent(
     forger = Forger(run_folder, tmp_path / "other")
     forger.bytes_of("model.npy", lambda data: data.__setitem__(-1, data[-1] ^ 1))
     assert main(["verify-certificate", str(certificate), "--folder", str(forger.folder)]) == 1
+    assert "clean" not in capsys.readouterr().out  # that was the first line, and the warning the fifteenth
     assert main(["audit", str(forger.folder), *words]) == 1  # a violation is not certified
     found = json.loads(certificate.read_text())
     found["statement"]["level"] = 2
@@ -252,3 +253,17 @@ def test_another_file_is_no_certificate(text: str, tmp_path: Path, capsys: pytes
     (tmp_path / "file").write_text(text)
     assert main(["verify-certificate", str(tmp_path / "file")]) == 2
     assert not capsys.readouterr().out
+
+
+def test_a_certificate_replaces_no_key_and_no_better_one(run_folder: Path, tmp_path: Path) -> None:
+    key, certificate = tmp_path / "my.key", tmp_path / "certificate.json"
+    key.write_text("11" * 32)
+
+    def certify(level: int, target: Path) -> int:
+        words = ["--level", str(level), "--certify", str(key), "--certificate", str(target)]
+        return main(["audit", str(run_folder), *words])
+
+    assert (certify(0, key), key.read_text()) == (2, "11" * 32)
+    assert [certify(level, certificate) for level in (0, 1, 1, 0)] == [0, 0, 0, 2]
+    assert json.loads(certificate.read_text())["statement"]["level"] == 1
+    assert main(["audit", str(run_folder), "--certificate", str(certificate)]) == 2

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -9,7 +10,7 @@ import numpy as np
 import pytest
 from audited_run import audit, audit_alone, build_run, declare, found, publish, run_once
 
-from contracts_model.terms import Finding
+from contracts_model.terms import Finding, Phase
 from simdfl.auditing.inspection import Request, inspect
 from simdfl.auditing.report import LIMITS, as_record, as_text, meaning_of
 from simdfl.chain.client import ChainClient
@@ -17,6 +18,7 @@ from simdfl.chain.history import ChainHistory
 from simdfl.crypto.encoding import canonical_float32
 from simdfl.crypto.hashing import digest
 from simdfl.peers.behaviour import Behaviour, Byzantine, Turn
+from simdfl.protocols.verified.anchoring import Anchoring
 from simdfl.protocols.verified.checks import Checks
 from simdfl.protocols.verified.job import Job
 from simdfl.results.publication import write_records
@@ -140,7 +142,8 @@ def test_wrong_verdicts(finding: Finding, monkeypatch: pytest.MonkeyPatch, tmp_p
     liar = "false_attestation" if finding == Finding.GUILTY else "sign_flip"
     result = build_run("protocol.steps=12", f"adversaries=[{{name: {liar}, count: 2, start_step: 6}}]").run()
     folder = publish(tmp_path / "run", result)
-    assert audit(folder).verdict == "clean"
+    outcome = audit(folder)  # it sees only that more were banned than the job withstands
+    assert (found(outcome), outcome.verdict) == ([], "not derived")
     outcome = audit(folder, 1, steps=1)
     assert any("which was right" in what for what in found(outcome))
     (folder / "exceptions.bin").write_bytes(b"")  # what shows that a gradient was wrong
@@ -311,13 +314,38 @@ def test_bans_with_a_head_that_is_not_that_of_the_copy(tmp_path: Path) -> None:
     assert "Banned" not in as_text(outcome)
 
 
-def test_more_validators_than_peers_hide_a_low_deposit(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    """No scenario may have them. The contracts draw one in a step, and lying pays: the report did not say so."""
-    cheap = ("contracts.deposit_wei=1", "contracts.assumed_byzantine=3")
-    usual = audit(publish(tmp_path / "usual", run_once(*cheap, "protocol.validators=1")), 2)
-    assert LIMITS["deposits"] in as_record(usual)["limits"]
+def test_many_validators_hide_a_low_deposit(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    """The contracts draw fewer than are declared, and lying pays: the report did not say so."""
     monkeypatch.setattr(schema, "check_sizes", lambda scenario: None)
     monkeypatch.setattr(schema, "check_assumption", lambda scenario: None)
-    result = build_run(*cheap, "protocol.validators=9").run()
-    outcome = audit(publish(tmp_path / "run", result), 2)
-    assert LIMITS["deposits"] in as_record(outcome)["limits"]
+    cheap = (f"contracts.deposit_wei={5 * 10**15}", "contracts.assumed_byzantine=3")
+    three, four = (build_run(*cheap, f"protocol.validators={count}").run() for count in (3, 4))
+    assert LIMITS["deposits"] in as_record(audit(publish(tmp_path / "three", three)))["limits"]
+    assert audit(publish(tmp_path / "four", four)).verdict == "not derived"
+
+
+def test_a_last_anchor_before_the_court_has_ended(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    """Its signers settled when the last step was over: who was a party in an open case then got nothing."""
+    note = Anchoring._note
+
+    def note_early(self: Anchoring, block: Any) -> None:
+        if not self._last and block.receipts and self._peer.contracts["ledger"].clock.phase >= Phase.DONE:
+            self._last = block.number
+            self._contents[block.number] = self._content(block, self._peer.job.settlement())
+        note(self, block)
+
+    monkeypatch.setattr(Anchoring, "_note", note_early)
+    outcome = audit(publish(tmp_path / "run", build_run("protocol.anchoring.policy=epoch").run()))
+    assert found(outcome) == ["anchor 0 pays other amounts than the channel's contracts"]
+
+
+def test_bans_in_a_forged_channel_under_the_real_head(tmp_path: Path) -> None:
+    """The head is that of the base chain, which says nothing of this channel: the report named its bans."""
+    channel = ("protocol.anchoring.policy=epoch", "protocol.steps=12")
+    real, other = run_once(*channel), build_run(*channel, "adversaries=[{name: sign_flip, count: 2}]").run()
+    assert other.removals
+    folder = publish(tmp_path / "copy", replace(other, base_blocks=real.base_blocks))
+    assert as_record(audit(folder, head=real.base_blocks[-1].hash.hex()))["banned"] == []
+    folder = publish(tmp_path / "other", other)
+    banned = as_record(audit(folder, head=other.base_blocks[-1].hash.hex()))["banned"]
+    assert banned == sorted(row["peer"] for row in other.removals)

@@ -15,6 +15,7 @@ from contracts_model.court import Kind
 from contracts_model.draw import read_draws
 from contracts_model.formats import dealing_context, dealing_leaf, remainder_hash
 from contracts_model.merkle import merkle_path, merkle_root
+from contracts_model.registry import Registry
 from contracts_model.terms import Finding
 from simdfl.auditing.report import as_text, percent
 from simdfl.chain.host import ChainHost
@@ -399,12 +400,15 @@ def test_a_shown_secret_with_a_short_digest(tmp_path: Path) -> None:
     assert outcome.verdict == "clean"
 
 
-def test_honest_peers_that_are_banned_leave_the_job_to_liars(tmp_path: Path) -> None:
+def test_honest_peers_that_are_banned_leave_the_job_to_liars(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
     """The real chain, its head, and only b = 2 liars. They name any weights, and the audit called these clean.
 
-    With commit-reveal, two honest peers miss one deadline for secrets. The contracts then assume no more liars.
-    Later the other five miss one deadline, and rest.
+    With commit-reveal, two honest peers miss one deadline for secrets, and the contracts took them for the liars.
+    Later the other five miss one deadline, and rest. An audit need not rely on the contracts' count.
     """
+    monkeypatch.setattr(Registry, "ban_absent", lambda registry, *ban: registry.ban(*ban, -1))
     away = "faults=[{name: crash, peers: [2, 3, 4, 5, 6], start_step: 3, params: {return_after_s: 150}}]"
     world = build_run("peers.count=9", "contracts.assumed_byzantine=2", "beacon.scheme=commit_reveal", away)
     wanted = np.full(world.job.training.n_parameters, 50.0, dtype=np.float32)
@@ -484,3 +488,20 @@ def test_liars_that_fill_the_lines_of_their_validators(tmp_path: Path) -> None:
     outcome = audit(publish(tmp_path / "run", result), 2, head=result.blocks[-1].hash.hex())
     assert outcome.verdict == "clean"
     assert {wrong.maker for wrong in outcome.wrong if wrong.was_caught} == set(range(12)) - world.honest
+
+
+def test_a_remainder_with_a_short_node_in_its_path(tmp_path: Path) -> None:
+    """Who published a run counted the nodes, and did not measure them: nobody could read any remainder."""
+    world = build_run("learning.compression={name: top_k, params: {chunk: 16, keep: 2}}")
+    liar = world.peers[4]
+    honest = liar.bind_left_out
+
+    def bind(turn: Turn, gradient: Any, left_out: bytes) -> Any:
+        gradient = honest(turn, gradient, left_out)
+        if turn.step == 5:  # the last one, which nobody needs
+            liar.left_out[turn.step] = LeftOut(left_out, (b"short",))
+        return gradient
+
+    liar.bind_left_out = bind
+    outcome = audit(publish(tmp_path / "run", world.run()), 2)
+    assert outcome.verdict == "clean"

@@ -137,7 +137,6 @@ def test_anchors_say_what_was_true_after_their_block(monkeypatch: pytest.MonkeyP
     liar = "adversaries=[{name: sign_flip, count: 1, start_step: 13}]"
     settings = ("protocol.anchoring.policy=epoch", "protocol.steps=30", "beacon.epoch_outputs=12", liar)
     outcome = audit(publish(tmp_path / "run", build_run(*settings).run()))
-    assert outcome.banned
     assert "names other members" in found(outcome)[0]
 
 
@@ -250,6 +249,17 @@ def test_draws_that_meet_only_who_is_on_probation_excuse_nothing() -> None:
         step.draws = [draw._replace(suspect=draw.suspect + 18) for draw in step.draws]
     judge_exceptions(facts, [WrongGradient(step, 2, False) for step in range(250)], 0.0, 8, findings)
     assert findings.violations
+
+
+def test_a_contributor_is_checked_more_seldom_where_many_are_on_probation() -> None:
+    """Then it is often a validator itself. The audit expected it to be met nearly always, and saw a violation."""
+    findings, facts = Findings(), Facts()
+    makers = dict.fromkeys((*range(10), *range(20, 25)), b"")
+    for step in range(21):
+        draws = [Draw(10 + number, maker, step - 1) for number, maker in enumerate(list(makers)[5:])]
+        facts.steps[step] = Step(at_work=list(range(20)), draws=draws, roots=makers)
+    judge_exceptions(facts, [WrongGradient(step, 0, False) for step in range(15)], 0.0, 1, findings)
+    assert not findings.violations
 
 
 def test_in_the_first_step_nobody_validates_and_more_can_be_missed() -> None:
@@ -481,10 +491,12 @@ def test_any_changed_byte_is_noticed(run_folder: Path, tmp_path: Path) -> None:
 def test_draws_are_not_fair_when_the_secrets_of_honest_peers_were_put_together(
     recovered: int, is_fair: bool
 ) -> None:
-    """One dealing holds the secrets of several outputs: liars knew these before they chose where to lie."""
+    """One dealing holds the secrets of several outputs: liars knew these before they chose where to lie.
+
+    The parts travel also if their dealers are back in time, and open their secrets themselves.
+    """
     steps, facts = Steps.__new__(Steps), Facts()
-    for dealer in range(recovered):
-        facts.record(Event("beacon", "Recovered", {"output": 3, "dealer": dealer}))
+    facts.record(Event("beacon", "Withheld", {"output": 3, "dealers": bytes([2**recovered - 1])}))
     terms = SimpleNamespace(can_pack=True, byzantine=2, withheld=Withheld.RECOVER)
     declared: Any = SimpleNamespace(beacon=SimpleNamespace(group="bls12_381"))
     published: Any = SimpleNamespace(terms=terms, settings=declared)

@@ -17,6 +17,7 @@ from audited_run import Forger, Lines, audit, audit_alone, build_run, found, pub
 
 from contracts_model.court import Kind
 from contracts_model.deployment import Call
+from contracts_model.registry import Registry
 from contracts_model.terms import Phase
 from simdfl.auditing.chain import Chain
 from simdfl.auditing.published import open_published
@@ -93,11 +94,13 @@ def test_one_member_ends_a_copy_early(forger: Forger) -> None:
     assert audit(forger.folder, head=result.blocks[-1].hash.hex()).verdict == "violation"
 
 
-def test_liars_that_leave_out_the_calls_of_all_others(tmp_path: Path) -> None:
+def test_liars_that_leave_out_the_calls_of_all_others(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     """Their copy of the chain is that of a run in which the others were offline.
 
-    With commit-reveal, honest peers whose secrets are left out are banned, and count as liars.
+    With commit-reveal, honest peers whose secrets are left out are banned. An audit must not rely on it that
+    the contracts do not count them as liars.
     """
+    monkeypatch.setattr(Registry, "ban_absent", lambda registry, *ban: registry.ban(*ban, -1))
     absent = "adversaries=[{name: withhold_reveal, count: 2, start_step: 1}]"
     others = "faults=[{name: crash, count: 5, start_step: 2}]"
     settings = ("peers.count=9", "contracts.assumed_byzantine=2", "beacon.scheme=commit_reveal", absent, others)

@@ -45,6 +45,7 @@ def test_main_facts_are_told() -> None:
     first = text.strip().splitlines()[0]
     assert first == "small: 6 steps, 10 peers, 3 of them Byzantine (sign_flip from step 0), seed 4; completed"
     assert f"Trace digest {main.trace_digest}" in text
+    assert main.blocks[-1].hash.hex() in text
 
 
 def test_every_run_is_told_with_its_attack_and_accuracy() -> None:

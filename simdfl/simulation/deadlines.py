@@ -168,17 +168,18 @@ def committing(world: World, chain: ChainProfile) -> Need:
     """Return the need of committing to a gradient, or to what one has found on somebody else's.
 
     Liars can send theirs to just so many peers that they count. All others must get them before they can go on.
-    They ask one peer after the other, and these use only a part of their lines for answers.
+    They ask one peer after the other, and these use only a part of their lines for answers. And a peer's
+    commitment may wait behind its call to recover a secret.
     """
     liars = assumed_liars(world.scenario, world.scenario.peers.count)
     work_s = CROWDING * ANSWERING_SHARE * liars * sending_s(world)
     work_s += (busy(world) * showing_s(world, 1) + computing_s(world)) / WAITING_SHARE
     asking_s, full = min(liars + 2, MOST_ASKED) * chain.pause_s / WAITING_SHARE, full_of_votes(world, chain)
-    what = "to get missing gradients and compute one"
-    need = phase(chain, what, work_s + asking_s, full)
+    what, size_bytes = "to get missing gradients and compute one", CALL_BYTES + recovery_bytes(world.scenario)
+    need = phase(chain, what, work_s + asking_s, full, size_bytes=size_bytes)
     # The spare blocks leave time to ask. What a suspect shows may have to wait behind all weights.
     weights_s = sending_s(world, world.training.state_bytes(world.training.genesis))
-    ample_s = phase(chain, what, work_s, full).ample_s + weights_s / WAITING_SHARE
+    ample_s = phase(chain, what, work_s, full, size_bytes=size_bytes).ample_s + weights_s / WAITING_SHARE
     return need._replace(ample_s=max(need.least_s, ample_s))
 
 
@@ -203,8 +204,13 @@ def recovering(world: World, chain: ChainProfile) -> Need:
     _, recovery_gas = sharing_gas(scenario)
     full = full_of_votes(world, chain) + 2 * full_blocks(world, chain, recovery_gas)
     calls = assumed_liars(scenario, scenario.peers.count) + 1
-    size_bytes = calls * (CALL_BYTES + sharing_bytes(scenario) + SHARE_BYTES * sharing_threshold(scenario))
+    size_bytes = calls * recovery_bytes(scenario)
     return phase(chain, "to recover the secrets of all liars", 0.0, full, MORE_SPARE_BLOCKS, size_bytes)
+
+
+def recovery_bytes(scenario: Scenario) -> int:
+    """Return how long a call is that recovers a secret."""
+    return CALL_BYTES + sharing_bytes(scenario) + SHARE_BYTES * sharing_threshold(scenario)
 
 
 def hearing(world: World, chain: ChainProfile) -> Need:

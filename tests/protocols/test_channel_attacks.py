@@ -9,6 +9,7 @@ from typing import Any
 import numpy as np
 import pytest
 from small_runs import (
+    attack,
     build_small,
     events,
     playing,
@@ -631,3 +632,13 @@ def test_an_anchor_names_who_has_lost_its_seat_since_the_lock() -> None:
         event.fields for block in result.base_blocks for event in block.events if event.name == "Anchored"
     )
     assert (read_mask(first["roster"]), read_mask(last["roster"])) == (list(range(10)), sorted(world.honest))
+
+
+def test_no_commitment_waits_behind_many_calls_that_recover_secrets() -> None:
+    """Each took seconds to pass on, so every peer made all of them, and then missed its next deadlines."""
+    narrow = ("network.uplink_mbps=0.3", "network.downlink_mbps=0.3", "protocol.anchoring.policy=epoch")
+    job = ("peers.count=20", "contracts={}", "protocol.steps=4", "beacon.epoch_outputs=16")
+    world, result = run_small(*narrow, *job, attack("withhold_reveal", 5))
+    assert (result.completed, len(removed(result, "unseated", byzantine=True))) == (True, 5)
+    assert not {peer for fields in events(world, "Rests") for peer in read_mask(fields["peers"])} & world.honest
+    assert sum(row["calls"] for row in result.calls if row["function"] == "recover") <= 15

@@ -8,7 +8,7 @@ from typing import Any
 import numpy as np
 from simpy.events import Event
 
-from contracts_model import Phase
+from contracts_model import Call, Phase
 from contracts_model.formats import remainder_hash
 from simdfl.chain.blockchain import Blockchain
 from simdfl.chain.channel import make_client
@@ -72,6 +72,8 @@ class Member(Peer):
         """Steps on which this peer judges just now; others may close the case before it has finished."""
         self.ahead_s = 0.0
         """How long this peer has computed before the block that opened the step counted."""
+        self._calls_until_s = 0.0
+        """Until when this peer's last long call is being passed on."""
         self.foresight: Callable[[int], ForesightSource]
         self.phase: tuple[int, int, float] = (0, 0, float("inf"))
         """Phase, round and deadline in the newest block that this peer has."""
@@ -250,11 +252,19 @@ class Member(Peer):
 
         Liars can make many of these calls necessary at once, and few fit into a block. So the one with this
         `number` waits for the blocks of those before it: else honest peers would bid against each other.
+
+        In the peers' own channel such a long call takes long to pass on, and its sender's next ones wait behind
+        it. So turns are longer there, and a peer makes no second one before the first has left.
         """
-        in_a_block = max(1, self.chain.blockchain.profile.gas_limit // gas_limit)
-        begins_s = number // in_a_block * self.chain.block_time_s
-        yield self.env.sleep(begins_s + self.turns_before(function, number) * self.turn_s)
+        chain = self.chain.blockchain
+        size_bytes = len(chain.job.calldata(Call(self.keypair.address, "beacon", function, args)))
+        sending_s = 8.0 * size_bytes / chain.profile.calls_bps
+        begins_s = number // max(1, chain.profile.gas_limit // gas_limit) * self.chain.block_time_s
+        yield self.env.sleep(begins_s + self.turns_before(function, number) * (self.turn_s + sending_s))
+        while self.env.now < self._calls_until_s:
+            yield self.env.until_time(self._calls_until_s)
         if is_needed() and not self.over.triggered:
+            self._calls_until_s = self.env.now + sending_s
             self.chain.submit("beacon", function, *args, gas_limit=gas_limit)
 
     def happens(self, event: str, slot: int, need: int | Collection[int] = 1) -> Life:

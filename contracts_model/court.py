@@ -113,7 +113,7 @@ class Court(Contract):
     def _open(self, ctx: Context, case: Case) -> int:
         """Open a case and return its number, or 0 if the suspect is banned: it has nothing left to lose."""
         number, banned = int(self.n_cases) + 1, self.registry.banned_peers()
-        if banned >> case.suspect & 1:
+        if (banned | self.registry.absent_peers()) >> case.suspect & 1:
             return 0
         electorate = self.ledger.electorate(ctx, case.step) & ~banned
         if case.kind == Kind.GRADIENT:

@@ -17,14 +17,15 @@ def detection_probability(n: int, b: int, validators: int) -> Fraction:
     """Return the probability that one wrong gradient is checked by an honest validator.
 
     m of n peers validate, so its maker contributes with n - m others and is a target with probability m / (n -
-    m); its validator is one of the n - 1 others, of whom n - b are honest.
+    m); its validator is one of the n - 1 others, of whom n - b are honest. Where nearly half validate, the chance
+    is only that of not being drawn as a validator itself, (n - m) / n.
 
     >>> float(detection_probability(16, 7, 1))
     0.04
     """
     if not validators:
         return Fraction(0)
-    return Fraction(validators, n - validators) * Fraction(n - b, n - 1)
+    return min(Fraction(validators, n - validators), Fraction(n - validators, n)) * Fraction(n - b, n - 1)
 
 
 def canary_probability(n: int, b: int, canary_permille: int) -> Fraction:

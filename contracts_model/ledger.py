@@ -351,7 +351,7 @@ class StepLedger(Contract):
         draws = self._draw(ctx, clock, randomness, at_work) if step else []
         validators, banned = mask_of(draw.validator for draw in draws), self.registry.banned_peers()
         self.validators.write(validators)
-        self.awaited.write(at_work & ~banned)
+        self.awaited.write(at_work & ~banned & ~self.registry.absent_peers())
         self.log(
             ctx,
             "StepOpened",
@@ -485,7 +485,7 @@ class StepLedger(Contract):
         The court gets its time before: the pot pays back what votes cost. What it gets later can be sent again.
         If nobody has registered, nobody can end the job either.
         """
-        clock, banned = self.clock, self.registry.banned_peers()
+        clock, banned = self.clock, self.registry.banned_peers() | self.registry.absent_peers()
         ended_s = clock.deadline_s + self.terms.court_s
         is_over = clock.phase >= Phase.DONE or clock.phase == Phase.REGISTER
         require(is_over and ctx.timestamp_s > ended_s, "the job or its court may go on")

@@ -79,7 +79,8 @@ class Registry(Contract):
     probes = Mapping()  # peer -> gradients made on probation
     admitted = PeerSet()  # to the epoch that is being dealt
     banned = PeerSet()
-    known = PeerSet()  # who has, or had, a seat, and was not banned for being absent
+    absent = PeerSet()  # who of these is banned for a kept secret, and may only have been offline
+    known = PeerSet()  # who has, or had, a seat
     newcomers = Variable()  # how many of them came later than the founders
     ledger: _Ledger
     court: _Court
@@ -214,7 +215,7 @@ class Registry(Contract):
     @linked
     def liars(self) -> int:
         """Return b: a ban for a lie takes a liar, and every newcomer may be one, up to the most assumed."""
-        bans = (self.known.mask() & self.banned.mask()).bit_count()
+        bans = (self.known.mask() & self.banned_peers()).bit_count()
         return min(max(0, self.terms.byzantine + self.newcomers - bans), self.terms.byzantine)
 
     @linked
@@ -272,9 +273,9 @@ class Registry(Contract):
 
     @linked
     def ban_absent(self, ctx: Context, peer: int, reason: str) -> None:
-        """Ban a peer that may only have been offline: as many liars are assumed as before."""
+        """Ban a peer that may only have been offline: it counts for no liar less, and lowers no majority."""
         if peer not in self.banned:
-            self.known.discard(peer)
+            self.absent.add(peer)
             self.ban(ctx, peer, reason, -1)
 
     # ---- who is who
@@ -306,8 +307,12 @@ class Registry(Contract):
 
     @linked
     def banned_peers(self) -> int:
-        """Return the banned as a bit mask."""
-        return self.banned.mask()
+        """Return who is banned for a lie, as a bit mask: majorities are counted without these alone."""
+        return self.banned.mask() & ~self.absent_peers()
+
+    def absent_peers(self) -> int:
+        """Return who is banned for a kept secret, as a bit mask."""
+        return self.absent.mask() if self.terms.bans_silence else 0
 
     @linked
     def address_of(self, peer: int) -> bytes:

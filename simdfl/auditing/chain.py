@@ -68,6 +68,7 @@ class Chain:
             selector = host.keccak256(f"{function}({','.join(types)})".encode())[:SELECTOR_BYTES]
             self._functions[contract, selector] = function, types
         self._nonces: dict[bytes, int] = {}
+        self._is_channel = published.is_anchored and name == "chain"
         self.time_s = 0
         self.id = self.head = digest("simdfl/chain", name.encode(), terms.run)
 
@@ -76,6 +77,10 @@ class Chain:
         for number, (header, calls) in enumerate(self._published.blocks(self.name), 1):
             in_order = header.number == number and header.time_s >= self.time_s
             self._findings.require("blocks", in_order, f"block {number} of {self.name} is out of order")
+            if self._is_channel:  # else the pot would pay back gas that nobody has paid for
+                self._findings.require(
+                    "blocks", not header.base_fee_wei, f"block {number} of the channel has a fee"
+                )
             self.time_s = header.time_s
             executed = [self._execute(header, call) for call in calls]
             numbers = [value.to_bytes(16, "little") for value in (*header[:3], *header.more)]

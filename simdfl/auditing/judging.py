@@ -178,7 +178,13 @@ def judge_exceptions(
     accused = sum(facts.was_accused(gradient.step, gradient.maker) for gradient, _ in drawn)
     otherwise = f"{caught} of {len(drawn)} {fault} gradients were caught: fair draws catch more"
     had_slow_court = could_be_luck(len(drawn), accused, mean)
-    is_excused = had_slow_court or any(gradient.is_hidden for gradient in wrong) or not has_fair_draws
+    makers = {gradient.maker for gradient in wrong}
+    # Who sends its lies to few can let just those count that nobody checks.
+    could_choose = any(
+        makers & step.roots.keys() - {*step.counted} for step in facts.steps.values() if step.counted
+    )
+    is_unfair = could_choose or not has_fair_draws
+    is_excused = had_slow_court or any(gradient.is_hidden for gradient in wrong) or is_unfair
     if lucky or not is_excused:
         findings.require("limits of wrong gradients", lucky, otherwise)
     else:  # judges may have been offline, or somebody has deleted what shows that these gradients are right

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from fractions import Fraction
 from math import inf, isfinite
 from typing import Any
 
@@ -77,7 +76,7 @@ def _least_deposit(outcome: Outcome) -> int:
     if validators <= 0:
         return 0
     caught = detection_probability(outcome.peers, outcome.liars, validators)
-    return derive_deposit(contracts.reward_wei, min(Fraction(1), caught), contracts.reporter_percent)
+    return derive_deposit(contracts.reward_wei, caught, contracts.reporter_percent)
 
 
 def percent(share: float) -> str:

@@ -98,6 +98,13 @@ def test_members_cannot_be_exchanged(change: Callable[[dict[str, Any]], Any], fo
 # ---- anchors
 
 
+def test_blocks_of_a_channel_have_no_fee(tmp_path: Path) -> None:
+    """With one, the pot paid peers for their calls, out of what belongs to the owner."""
+    forger = Forger(publish(tmp_path / "run", run_once("protocol.anchoring.policy=epoch")), tmp_path / "copy")
+    outcome = audit(forger.blocks(lambda lines: lines[2]["header"].__setitem__(2, 7)))
+    assert "block 3 of the channel has a fee" in found(outcome)
+
+
 def test_a_channel_without_anchors(tmp_path: Path) -> None:
     """Its peers may be gone, so that is no violation."""
     result = run_once("protocol.anchoring.policy=epoch")
@@ -222,6 +229,16 @@ def test_luck_has_a_limit(wrong: int, met: int, is_luck: bool) -> None:
     gradients = [WrongGradient(step, 2 + step % 8, step < met) for step in range(wrong)]
     judge_exceptions(facts, gradients, 0.0, 8, findings)
     assert (not findings.violations) == is_luck
+
+
+@pytest.mark.parametrize(("left_out", "is_violation"), [(2, False), (3, True)])
+def test_liars_can_let_only_those_lies_count_that_nobody_checks(left_out: int, is_violation: bool) -> None:
+    """They say last which gradients they lack, when they know the draws: the audit called that a violation."""
+    findings, facts = Findings(), drawn_steps(251)
+    for number, step in facts.steps.items():
+        step.counted = [maker for maker in step.roots if (number, maker) != (250, left_out)]
+    judge_exceptions(facts, [WrongGradient(step, 2, False) for step in range(250)], 0.0, 8, findings)
+    assert (bool(findings.violations), bool(findings.not_derived)) == (is_violation, not is_violation)
 
 
 def test_a_step_with_fewer_checks_excuses_nothing_in_the_others() -> None:

@@ -463,7 +463,13 @@ def test_one_peer_that_is_offline_puts_off_no_epoch_when_all_liars_are_banned():
 
 def test_who_is_banned_for_a_secret_that_did_not_come_may_have_been_honest():
     """Two honest peers were taken for the two liars, who then had the say in a job that went on with too few."""
-    stage = Stage(9, byzantine=2, withheld=Withheld.SKIP, bans_silence=True).until_step(0).until_opening()
+    commit_reveal = {"withheld": Withheld.SKIP, "bans_silence": True, "epoch_outputs": 8}
+    stage = Stage(9, byzantine=2, **commit_reveal).until_step(0).until_opening()
     stage.reveal(*range(7))
     stage.deadline()
     assert (stage.standing(7), stage.standing(8), stage.job.registry.liars()) == ("banned", "banned", 2)
+    assert stage.job.ledger.deciders() == 0b111111111
+    stage.commit(*stage.awaited[:4])
+    assert stage.last("StateAgreed")["step"] == 0  # four are most of seven, but not of the nine that were locked
+    stage.commit()
+    assert (stage.last("StateAgreed")["step"], stage.peers("Locked", "at_work")) == (1, list(range(7)))

@@ -11,6 +11,7 @@ from hypothesis import strategies as st
 from scipy.stats import chi2
 
 from contracts_model.draw import draw_validators, is_canary
+from contracts_model.incentives import detection_probability
 
 ALPHA = 1e-6
 
@@ -63,3 +64,12 @@ def test_planted_errors_cannot_be_arranged_when_secrets_are_dealt():
     secret = next(s for s in range(10**4) if is_canary(bytes(32), randomness(1), 3, s, 100))
     hits = sum(is_canary(bytes(32), randomness(k), 3, secret, 100) for k in range(2, 2002))
     assert abs(hits / 2000 - 0.1) < sqrt(log(2 / ALPHA) / (2 * 2000))
+
+
+@pytest.mark.parametrize("validators", [2, 9])
+def test_a_gradient_is_checked_as_often_as_the_formula_says(validators):
+    """Validators are not checked, so nine of 20 check only half of the others. Four standard errors."""
+    makers, steps = range(validators, 20), 4000
+    draws = (draw_validators(step.to_bytes(32, "big"), range(20), makers, 0, validators) for step in range(steps))
+    checked = sum(draw.suspect == 19 for drawn in draws for draw in drawn)
+    assert checked / steps == pytest.approx(float(detection_probability(20, 1, validators)), abs=0.032)

@@ -223,3 +223,23 @@ def test_a_gradient_on_probation_has_a_root_and_comes_before_the_closing_step():
     stage.register(6)
     stage.refuse("an empty root", 6, "ledger.probe", 0, bytes(32))
     stage.until_step(2).refuse("the closing step", 6, "ledger.probe", 2, h("probe"))
+
+
+def test_nobody_joins_before_the_first_step_or_after_the_last():
+    stage = Stage(7, latecomers=(6,), probation_steps=1, steps=2).until_deal()
+    stage.refuse("nobody can join now", 6, "registry.register", *stage.registration(6), value=DEPOSIT)
+    stage.deal(0)
+    stage.deadline()
+    stage.reveal()
+    stage.until_done().refuse(
+        "nobody can join now", 6, "registry.register", *stage.registration(6), value=DEPOSIT
+    )
+
+
+def test_who_was_on_probation_can_be_checked_before_it_takes_its_deposit():
+    stage = Stage(7, latecomers=(6,), probation_steps=9, steps=9, window=2).until_step(5)
+    stage.register(6)
+    stage.refuse("not in the commit phase of this step", 6, "ledger.probe", 4, h("probe"))
+    stage.do(6, "ledger.probe", 5, h("probe"))
+    stage.do(6, "registry.leave")
+    stage.play_step().refuse("can still be disputed", 6, "ledger.withdraw")

@@ -449,3 +449,47 @@ def test_most_of_those_whom_an_anchor_names_are_honest():
     stage.do(0, "court.accuse", 1, 0, 1)
     stage.vote(1, Finding.GUILTY)
     assert stage.job.ledger.deciders() == 0b111111101
+
+
+def test_a_validator_that_acts_last_ends_the_phase():
+    stage = Stage(7, steps=6, epoch_outputs=8).until_step(1)
+    [validator] = stage.draws()
+    stage.commit(*(peer for peer in stage.awaited if peer != validator))
+    stage.attest(validator)
+    assert stage.phase == Phase.REVEAL
+
+
+def test_nobody_waits_for_who_is_banned_while_secrets_open():
+    stage = Stage(7, steps=6, epoch_outputs=8).until_step(1).until_opening()
+    stage.do(1, "court.accuse", 1, 0, 0)
+    stage.vote(1, Finding.GUILTY)
+    stage.reveal()
+    assert stage.awaited == list(range(1, 7))
+
+
+def test_nobody_rests_for_a_missing_gradient_if_few_have_said_what_they_got():
+    """Those few may be liars."""
+    stage = Stage(9, byzantine=2, steps=6, epoch_outputs=8).until_step(0).until_opening()
+    stage.reveal(7, 8, missing=(0,))
+    stage.deadline()
+    stage.reveal()
+    assert (stage.peers("Counted", "counted"), stage.events("Rests")) == ([], [])
+
+
+def test_strangers_end_no_phase():
+    stage = Stage(7).until_step(0)
+    stage.now += PHASE_S + 1
+    stage.refuse("not registered", stage.terms.owner, "ledger.advance")
+
+
+def test_who_ends_a_phase_gets_gas_back():
+    stage = Stage(7, base_fee_wei=1, epoch_outputs=8).until_step(0)
+    del stage.refunds[:]
+    stage.play_step()
+    assert [where for where, *_ in stage.refunds] == ["ledger.commit", "beacon.reveal"]
+
+
+def test_one_can_accuse_while_a_deadline_is_overdue():
+    stage = Stage(7, steps=6).until_step(1)
+    stage.now += PHASE_S + 1
+    assert "Accused" in stage.do(1, "court.accuse", 1, 0, 0)

@@ -58,7 +58,12 @@ class Counting(Classroom):
         self.gas: dict[str, list[int]] = defaultdict(list)
         with contextlib.redirect_stdout(io.StringIO()):
             super().__init__(
-                peers, PricedHost(), withheld=Withheld.RECOVER, validators=max(1, peers // 8), steps=8
+                peers,
+                PricedHost(),
+                withheld=Withheld.RECOVER,
+                bans_silence=False,
+                validators=max(1, peers // 8),
+                steps=8,
             )
 
     def call(self, who: int | bytes, where: str, *args: object, value: int = 0) -> Outcome:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+from functools import partial
 from typing import Any
 
 import numpy as np
@@ -276,6 +277,20 @@ def test_a_short_answer_slows_long_ones_down_only_while_it_is_sent(monkeypatch: 
         requests.answer(1, Message("STATE", step, 0, None, 10**6, Traffic.GRADIENT))
     world.env.run(until=1.5 * pause_s)
     assert answered == [1, 1]
+
+
+def test_who_has_got_something_short_does_not_come_last_for_long_answers(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A liar repeated a peer's signed request for a dealing again and again: that peer got no gradients."""
+    world = build_small()
+    answered = note_answers(world, monkeypatch)
+    requests = Requests(world.peers[0])
+    world.env.run(until=1.0)
+    for asker, step in ((1, 0), (1, 1), (1, 2), (2, 0)):
+        requests.answer(asker, Message("STATE", step, 0, None, 10**6, Traffic.GRADIENT))
+    for tick in range(101, 300):
+        world.env.at(tick / 100, partial(requests.answer, 2, Message("DEALING", 0, 0, None, 10, Traffic.BEACON)))
+    world.env.run(until=100.0)
+    assert answered == [1, 2, 1, 1]
 
 
 def test_leaving_saves_no_liar_that_was_drawn() -> None:

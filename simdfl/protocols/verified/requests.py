@@ -45,8 +45,8 @@ class Requests:
         self._peer, self._share = peer, share
         self._waiting: dict[Queue, dict[int, dict[Name, Message]]] = defaultdict(dict)
         """By queue and asker, the answers that it will get. A queue is kept until its last one has left."""
-        self._served_s: dict[int, float] = defaultdict(float)
-        """When each asker has got something last."""
+        self._served_s: dict[Queue, dict[int, float]] = defaultdict(lambda: defaultdict(float))
+        """By queue, when each asker has got something from it last."""
         self._sent_s: dict[tuple[int, Name], float] = {}
         """Who has been sent what, and until when it may be on its way."""
         self._pauses_s: dict[Queue, float] = {}
@@ -101,15 +101,15 @@ class Requests:
 
     def _send_next(self, queue: Queue) -> None:
         """Send one answer that its asker still needs, and the next one later."""
-        peer, waiting = self._peer, self._waiting[queue]
+        peer, waiting, served_s = self._peer, self._waiting[queue], self._served_s[queue]
         while waiting:
-            asker = min(waiting, key=self._served_s.__getitem__)
+            asker = min(waiting, key=served_s.__getitem__)
             name = next(iter(waiting[asker]))
             message = waiting[asker].pop(name)
             if not waiting[asker]:
                 del waiting[asker]
             if peer.network.send(message, asker, source=peer.index):
-                self._served_s[asker] = peer.env.now
+                served_s[asker] = peer.env.now
                 sending_s = 8.0 * message.size_bytes / float(peer.network.conditions.up_bps[peer.index])
                 self._count_down()
                 self._pauses_s[queue] = self._share * sending_s

@@ -26,6 +26,7 @@ from simdfl.chain.block import Block
 from simdfl.chain.blockchain import BLOCK_HEADER_BYTES, Blockchain, is_call
 from simdfl.chain.client import ChainClient
 from simdfl.chain.forks import Header
+from simdfl.chain.mempool import Precedence
 from simdfl.chain.profiles import ChainProfile
 from simdfl.chain.sources import Found, Slots
 from simdfl.chain.transaction import Transaction
@@ -197,6 +198,14 @@ class PeerChannel(Blockchain):
                 has_paid = True
         was_heard = self._leader in self._heard[transaction.signature]
         return has_paid and (self._is_overdue(transaction) or (was_heard and super()._includes(transaction)))
+
+    def _precedence(self, header: Header) -> Precedence:
+        """Return the order of a block: nobody votes for one that ends a phase or a hearing before other calls.
+
+        Liars can hold the channel up while honest peers are offline. What has waited is then still in time.
+        """
+        chosen = super()._precedence(header)
+        return lambda waiting, tip_wei: (waiting.call.function in ("advance", "close"), *chosen(waiting, tip_wei))
 
     def _is_overdue(self, transaction: Transaction) -> bool:
         """Return whether no block without this call can get enough votes: too many have heard of it for long.

@@ -642,3 +642,35 @@ def test_no_commitment_waits_behind_many_calls_that_recover_secrets() -> None:
     assert (result.completed, len(removed(result, "unseated", byzantine=True))) == (True, 5)
     assert not {peer for fields in events(world, "Rests") for peer in read_mask(fields["peers"])} & world.honest
     assert sum(row["calls"] for row in result.calls if row["function"] == "recover") <= 15
+
+
+class Staller(Byzantine):
+    """Vote for no block from when most secrets are open until their deadline, and then end the phase first."""
+
+    def sends_part(self, turn: Turn, receiver: int) -> bool:
+        """Let five peers open their secrets a second later than all others."""
+        honest = [peer for peer in turn.roster if peer not in self.coalition.members]
+        return turn.step != 3 or receiver not in honest[:5]
+
+    def acts_freely(self, powers: Powers) -> Any:
+        """Wait for the lock of output 4."""
+        client: Any = powers._client
+        while 4 not in client.history.dealers:
+            block = yield powers.next_block()
+        vote, until_s = client.vote, powers.contracts["ledger"].clock.deadline_s + 1
+        client.vote = lambda new: vote(new) if new.number <= block.number or powers.now_s > until_s else None
+        while not (yield powers.next_block()).receipts:  # the first one with calls gets no certificate
+            pass
+        while len(powers.open_secrets(4)) < len(client.history.dealers[4]) - 5:
+            yield powers.sleep(0.02)
+        powers.call("ledger", "advance")
+
+
+def test_who_holds_up_the_channel_while_some_are_offline_costs_no_other_peer_money() -> None:
+    """Without the votes of liars no block came, and a deadline passed: five secrets that waited were too late."""
+    job = ("protocol.anchoring.policy=epoch", "peers.count=20", "contracts={}", "beacon.epoch_outputs=16")
+    offline = "faults=[{name: crash, count: 3, start_step: 1}]"
+    world, _ = run_small(playing(Staller, 5), *job, "protocol.steps=5", offline)
+    opened_s = [block.timestamp_s for block in world.chain.blocks for e in block.events if e.name == "StepOpened"]
+    assert opened_s[4] - opened_s[3] > world.job.terms.reveal_s
+    assert not events(world, "Fined")

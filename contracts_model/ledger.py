@@ -193,9 +193,13 @@ class StepLedger(Contract):
         self._end_commit_if_complete(ctx)
 
     def _rest_together(self, validator: int) -> int:
-        """Return a validator and its suspect as a bit mask; nobody if the suspect, on probation, cannot rest."""
+        """Return a validator and its suspect as a bit mask; nobody if the suspect rests, or is on probation.
+
+        Else one liar could make several honest peers rest.
+        """
         suspect: int = self.draws[validator].suspect
-        return 1 << validator | 1 << suspect if suspect in self.contributors else 0
+        can_rest = suspect in self.contributors and not self.registry.is_resting(suspect)
+        return 1 << validator | 1 << suspect if can_rest else 0
 
     def _act(self, ctx: Context, step: int, state: bytes) -> int:
         """Take the caller's one act in this step; return who it is."""

@@ -301,6 +301,11 @@ class Registry(Contract):
         return peer in self.seated or peer in self.candidates
 
     @linked
+    def is_resting(self, peer: int) -> bool:
+        """Return whether a peer rests, or will from the next lock on."""
+        return peer in self.resting
+
+    @linked
     def seated_peers(self) -> int:
         """Return who has a seat, as a bit mask."""
         return self.seated.mask()

@@ -4,8 +4,8 @@ Under the anchoring policy ``epoch`` the steps do not wait for a blockchain. Cal
 in every round the next peer of the roster gossips a block of those that it has heard of; everybody executes it
 and sends the proposer a signed vote; the proposer gossips the certificate, and on that peers act. A block comes
 with the certificate of the one before, so with an honest majority and timely messages there is one history, and
-nobody can hide it. What it lacks: it stops when more than half are gone or the network is split, and a proposer
-may leave calls out for some seconds.
+nobody can hide it. What it lacks: it stops when too few vote or the network is split, and a proposer may leave
+calls out for some seconds. Liars can stop it when at most 2 b honest peers have a seat and are online.
 
 Messages are those of a linear-communication BFT protocol (HotStuff, Yin et al., PODC 2019, section 4) with a
 quorum of more than (n + b) / 2, which needs synchrony (Abraham et al., *Sync HotStuff*, S&P 2020). View changes

@@ -268,6 +268,18 @@ def test_no_validator_is_late_that_had_to_wait_for_a_peer_on_probation():
     assert not stage.events("Rests")
 
 
+def test_a_liar_that_rests_makes_no_second_peer_rest():
+    """Its last gradient can still be drawn, and it showed that validator nothing either."""
+    stage = Stage(9, byzantine=1, steps=12, shows=True).until_step(0).until_opening()
+    twin = stage.copy()
+    twin.reveal()
+    [(validator, suspect, _)] = twin.draws().values()
+    stage.reveal(missing=(suspect,))
+    stage.attest(validator, Finding.NOT_SHOWN)
+    assert (stage.standing(suspect), stage.standing(validator)) == ("resting", "seated")
+    assert stage.last("Accused")["suspect"] == suspect
+
+
 def test_a_validator_whose_secret_is_late_rests_alone():
     stage = Stage(9, byzantine=1, steps=12, shows=True).until_step(1)
     [validator] = stage.draws()

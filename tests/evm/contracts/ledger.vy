@@ -12,6 +12,7 @@ interface Treasury:
     def pay_out(peer: uint256, account: address, due: uint256) -> uint256: nonpayable
 
 interface Registry:
+    def is_resting(peer: uint256) -> bool: view
     def member(account: address) -> uint256: view
     def is_there(peer: uint256) -> bool: view
     def banned_peers() -> uint256: view
@@ -323,9 +324,9 @@ def attest(step: uint256, finding: uint256, state: bytes32):
 @internal
 @view
 def _rest_together(validator: uint256) -> uint256:
-    """Return a validator and its suspect as a bit mask; nobody if that one is on probation, and cannot rest."""
+    """Return a validator and its suspect as a bit mask; nobody if the suspect rests, or is on probation."""
     suspect: uint256 = (self.draws[validator] >> 32) & M32
-    if self.contributors & (1 << suspect) == 0:
+    if self.contributors & (1 << suspect) == 0 or staticcall Registry(REGISTRY).is_resting(suspect):
         return 0
     return (1 << validator) | (1 << suspect)
 

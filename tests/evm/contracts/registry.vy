@@ -404,6 +404,13 @@ def number(account: address) -> uint256:
 
 @external
 @view
+def is_resting(peer: uint256) -> bool:
+    """Whether a peer rests, or will from the next lock on."""
+    return (self.resting >> peer) & 1 != 0
+
+
+@external
+@view
 def is_there(peer: uint256) -> bool:
     """Whether a peer has a seat or is on probation."""
     return (self.seated | self.candidates) & (1 << peer) != 0

@@ -84,6 +84,15 @@ def test_an_audit_ends_with_a_word_whatever_compiled_code_does(
     assert (process.returncode, last.startswith("NOT DERIVED"), said in last) == (2, True, True)
 
 
+def test_an_audit_is_ended_at_the_memory_that_it_is_allowed(run_folder: Path) -> None:
+    grows = "[(b'x' * 10**8, print(tenths, flush=True), time.sleep(0.05)) for tenths in range(1, 30)]"
+    *_, tenths, _, last = (
+        audit_that_does(grows, run_folder, "--memory", "1").communicate(timeout=100)[0].splitlines()
+    )
+    assert "--memory" in last
+    assert 4 <= int(tenths) <= 15
+
+
 @pytest.mark.parametrize("interrupt", [signal.SIGINT, signal.SIGTERM])
 def test_an_audit_can_be_interrupted(interrupt: signal.Signals, run_folder: Path) -> None:
     process = audit_that_does("time.sleep(1000)", run_folder)

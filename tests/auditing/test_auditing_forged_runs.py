@@ -339,6 +339,29 @@ def test_a_last_anchor_before_the_court_has_ended(monkeypatch: pytest.MonkeyPatc
     assert found(outcome) == ["anchor 0 pays other amounts than the channel's contracts"]
 
 
+class LastMinute(Byzantine):
+    """Accuse so late that the case is open when nobody can accuse any more."""
+
+    def acts_freely(self, powers: Any) -> Any:
+        """Wait for the end, and then until the last moment."""
+        ledger = powers.contracts["ledger"]
+        while ledger.phase() < Phase.DONE:
+            yield powers.next_block()
+        yield powers.sleep(ledger.clock.deadline_s - powers.now_s - 1.0)
+        victim = next(peer for peer in range(8) if peer != powers.index and ledger.made_gradient(5, peer))
+        powers.call("court", "accuse", 1, 5, victim)
+        yield powers.sleep(1.5)
+        powers.call("treasury", "fund")
+
+
+def test_a_last_anchor_while_a_case_is_being_heard(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    monkeypatch.setattr(ChainHistory, "is_court_busy", False)
+    monkeypatch.setattr(Behaviour, "votes", lambda self, *arguments: None)
+    liar = f"adversaries=[{{name: '{__name__}:LastMinute', count: 1}}]"
+    outcome = audit(publish(tmp_path / "run", build_run("protocol.anchoring.policy=epoch", liar).run()), level=0)
+    assert "anchor 0 pays other amounts than the channel's contracts" in found(outcome)
+
+
 def test_bans_in_a_forged_channel_under_the_real_head(tmp_path: Path) -> None:
     """The head is that of the base chain, which says nothing of this channel: the report named its bans."""
     channel = ("protocol.anchoring.policy=epoch", "protocol.steps=12")

@@ -304,7 +304,7 @@ def test_a_judge_votes_once_and_once_more_if_it_was_shown_nothing():
 @pytest.mark.parametrize("finding", [GUILTY, NOT_GUILTY])
 def test_what_a_silent_validator_had_to_check_all_judges_check(step, finding):
     """Who asks for that has accused nobody, and pays for nothing."""
-    stage = Stage(9, steps=4, validators=2, byzantine=2).until_step(step)
+    stage = Stage(9, base_fee_wei=1, steps=4, validators=2, byzantine=2).until_step(step)
     (silent, suspect, checked), (_, other, _) = stage.draws().values()
     asker = min(set(range(9)) - {suspect})
     stage.refuse("no check is missing", asker, "court.check", checked, suspect)
@@ -315,6 +315,8 @@ def test_what_a_silent_validator_had_to_check_all_judges_check(step, finding):
     stage.refuse("no check is missing", asker, "court.check", checked, other)
     stage.refuse("no check is missing", asker, "court.check", checked - 1, suspect)
     stage.do(asker, "court.check", checked, suspect)
+    where, gas, refund = stage.refunds[-1]
+    assert (where, gas / 2 < refund <= gas) == ("court.check", True)
     stage.refuse("there is such a case", asker, "court.check", checked, suspect)
     stage.vote(1, finding)
     assert [ban["peer"] for ban in stage.events("Banned")] == [suspect] * (finding == GUILTY)

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import sys
+from collections import defaultdict
 from dataclasses import replace
+from itertools import pairwise
 from typing import Any
 
 import numpy as np
@@ -18,16 +20,18 @@ from small_runs import (
 )
 from test_verified_members import CHANNEL, lose_line_at, stay_offline, stay_offline_at
 
-from contracts_model import Finding, Phase
+from contracts_model import Call, Finding, Phase
 from contracts_model.formats import mask_words, read_mask
 from contracts_model.storage import mask_of
 from simdfl.chain.block import Block
-from simdfl.chain.channel import HASH_BYTES, SETTLE_S, SIGNATURE_BYTES, PeerChannel
+from simdfl.chain.channel import BLOCK_HEADER_BYTES, HASH_BYTES, SETTLE_S, SIGNATURE_BYTES, PeerChannel
+from simdfl.chain.client import ChainClient
 from simdfl.chain.history import ChainHistory
 from simdfl.errors import UserError
 from simdfl.network import Message
 from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.peers.powers import Powers
+from simdfl.protocols.verified.peer import Member
 from simdfl.simulation import World, chains
 
 
@@ -342,17 +346,22 @@ class Inventor(Byzantine):
 def test_nobody_votes_for_a_block_that_a_liar_has_made_up() -> None:
     channel = ("protocol.anchoring.policy=epoch", "contracts.deal_s=14", "beacon.epoch_outputs=14")
     world = build_small(playing(Inventor), *channel, "protocol.steps=2")
-    voted, signatures = set(), set()
+    voted, signatures, proposals = set(), set(), []
 
     def overhear(time_s: float, target: int, message: Message) -> None:
         if message.topic == "VOTE":
             voted.add(message.digest)
         elif message.topic == "CERTIFICATE":
             signatures.add((message.size_bytes - HASH_BYTES) // SIGNATURE_BYTES)
+        elif message.topic == "PROPOSAL" and message.sender in world.honest:
+            proposals.append(message.size_bytes - HASH_BYTES * len(message.content.receipts))
 
     world.network.transport.on_delivery = overhear
     assert world.run().completed
     assert world.chain is not None
+    assert min(proposals) > BLOCK_HEADER_BYTES + 7 * SIGNATURE_BYTES, (
+        "it carries the certificate of the block before"
+    )
     assert voted <= {block.hash for block in world.chain.blocks}
     assert signatures == {7}, "three liars and half of the seven others could sign two different blocks"
 
@@ -642,6 +651,27 @@ def test_no_commitment_waits_behind_many_calls_that_recover_secrets() -> None:
     assert (result.completed, len(removed(result, "unseated", byzantine=True))) == (True, 5)
     assert not {peer for fields in events(world, "Rests") for peer in read_mask(fields["peers"])} & world.honest
     assert sum(row["calls"] for row in result.calls if row["function"] == "recover") <= 15
+
+
+def test_a_peer_makes_no_second_long_call_before_the_first_has_left(monkeypatch: pytest.MonkeyPatch) -> None:
+    made: dict[int, list[tuple[float, float]]] = defaultdict(list)
+    narrow = ("network.uplink_mbps=0.3", "network.downlink_mbps=0.3", "protocol.anchoring.policy=epoch")
+    world = build_small(*narrow, "contracts={}", "protocol.steps=4", attack("withhold_reveal", 3))
+    submit = ChainClient.submit
+
+    def note(client: ChainClient, contract: str, function: str, *args: Any, **options: Any) -> Any:
+        if function == "recover":
+            size_bytes = len(client.blockchain.job.calldata(Call(bytes(20), contract, function, args)))
+            made[id(client)].append((world.env.now, 8 * size_bytes / client.blockchain.profile.calls_bps))
+        return submit(client, contract, function, *args, **options)
+
+    monkeypatch.setattr(ChainClient, "submit", note)
+    monkeypatch.setattr(Member, "turns_before", lambda *arguments: 0)
+    world.run()
+    rooms_s = [
+        next_s - at_s - takes_s for calls in made.values() for (at_s, takes_s), (next_s, _) in pairwise(calls)
+    ]
+    assert min(rooms_s) > -1e-6
 
 
 class Staller(Byzantine):

@@ -197,6 +197,11 @@ class Blockchain(Actor):
             yield self.env.until_time(found.at_s)
             self._take(found)
 
+    @property
+    def stopped_s(self) -> float:
+        """How long the clock of the blocks has stood still so far: only that of the peers' own channel does."""
+        return 0.0
+
     def _take(self, found: Found) -> None:
         """Put a block into the tree, and execute those that no fork can undo any more."""
         if self._forced and found.at_s >= self._forced[0][0] and self.tree.head.number:
@@ -211,11 +216,12 @@ class Blockchain(Actor):
 
     def _produce(self, header: Header) -> None:
         """Execute a block, with the calls that its maker had."""
-        number, timestamp_s, base_fee_wei = header.number, int(header.at_s), self.base_fee_wei
+        number, clock_s, base_fee_wei = header.number, header.at_s - self.stopped_s, self.base_fee_wei
+        timestamp_s = int(clock_s)
         self._proposer = self._maker(header)
         self._let_expire(header.at_s)
         receipts = self.execution.execute(
-            number, header.at_s, header.arrivals, self._includes, self._precedence(header)
+            number, clock_s, header.arrivals, self._includes, self._precedence(header)
         )
         leader = header.maker if self.profile.timing.elects else None
         self._note_barriers(receipts)

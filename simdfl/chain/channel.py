@@ -7,10 +7,14 @@ with the certificate of the one before, so with an honest majority and timely me
 nobody can hide it. What it lacks: it stops when too few vote or the network is split, and a proposer may leave
 calls out for some seconds. Liars can stop it when at most 2 b honest peers have a seat and are online.
 
+No deadline passes while liars hold a block up. A peer votes only for a block whose time is not later than that of
+the one before, plus a second, plus the time for which it has had that one. So the clock of the blocks stands
+still from a second after a block until a quorum has it.
+
 Messages are those of a linear-communication BFT protocol (HotStuff, Yin et al., PODC 2019, section 4) with a
 quorum of more than (n + b) / 2, which needs synchrony (Abraham et al., *Sync HotStuff*, S&P 2020). View changes
 are as simple as can be: a silent proposer's round passes without a block, and if the certificate of a block does
-not come, all send their votes to all, and each peer makes a certificate for itself.
+not come to some peers, all send them their votes, and each of them makes a certificate for itself.
 """
 
 from __future__ import annotations
@@ -18,6 +22,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
+from math import inf
 from typing import Any
 
 from contracts_model.formats import message_digest
@@ -26,7 +31,6 @@ from simdfl.chain.block import Block
 from simdfl.chain.blockchain import BLOCK_HEADER_BYTES, Blockchain, is_call
 from simdfl.chain.client import ChainClient
 from simdfl.chain.forks import Header
-from simdfl.chain.mempool import Precedence
 from simdfl.chain.profiles import ChainProfile
 from simdfl.chain.sources import Found, Slots
 from simdfl.chain.transaction import Transaction
@@ -40,6 +44,8 @@ HASH_BYTES = 32
 SIGNATURE_BYTES = 65
 SETTLE_S = 3.0
 """A call's way through gossip, block, votes and certificate takes no longer, as a rule."""
+USUAL_S = 1.0
+"""For so long after a block the clock goes on, even if few peers have its certificate."""
 CALLS_SHARE = 6
 """The calls of all liars take one part in so many of a line, at most."""
 KEPT_S = 1.0
@@ -85,6 +91,8 @@ class _Round:
     votes: dict[int, set[int]] = field(default_factory=dict)
     """Who collects the votes until it has enough, and whose it has."""
     certified: bool = False
+    holders: set[int] = field(default_factory=set)
+    """Who has the block with its certificate."""
 
 
 class PeerChannel(Blockchain):
@@ -103,6 +111,10 @@ class PeerChannel(Blockchain):
         """By peer, until when its part is used."""
         self._rounds: dict[int, _Round] = {}
         self._leader = 0
+        self._stood_s = 0.0
+        """How long the clock has stood still, without the present stop."""
+        self._stops_s = inf
+        """When it stops, or has stopped, unless a quorum has the last block."""
         super().__init__(*args, **more)
 
     def _connect(self) -> None:
@@ -131,6 +143,25 @@ class PeerChannel(Blockchain):
     def _is_valid(self, transaction: Transaction) -> bool:
         """Take no call that offers a fee: its sender would get less by the last anchor than the contracts say."""
         return not transaction.max_fee_wei and super()._is_valid(transaction)
+
+    # ---- the clock
+
+    @property
+    def stopped_s(self) -> float:
+        """How long the clock of the blocks has stood still so far."""
+        return self._stood_s + max(0.0, self.env.now - self._stops_s)
+
+    def _run_clock(self, until_s: float) -> None:
+        """Let the clock go on until then."""
+        self._stood_s, self._stops_s = self.stopped_s, until_s
+
+    def note_holder(self, number: int, peer: int) -> None:
+        """Note that a peer has a certified block; when a quorum has the last one, the clock goes on."""
+        if number == len(self.blocks) and self._stops_s < inf:
+            holders = self._rounds[number].holders
+            holders.add(peer)
+            if len(holders & set(self.roster())) >= self._quorum():
+                self._run_clock(inf)
 
     # ---- rounds
 
@@ -166,18 +197,19 @@ class PeerChannel(Blockchain):
                 self._take(Found(self.env.now, leader))
 
     def _take_over(self, leader: int) -> None:
-        """Let all collect the votes on the last block, if this peer has no certificate for long.
+        """Let all who have had no certificate of the last block for long collect the votes on it.
 
-        Its proposer may have fallen silent before or after it had enough of them. If one peer collected them
-        after the other, liars could be several of these.
+        Its proposer may have fallen silent before or after it had enough of them, or have left some peers out. If
+        one peer collected them after the other, liars could be several of these.
         """
         last = self._rounds.get(len(self.blocks))
-        if last is None or self._has_last(leader) or self._network.is_down(leader):
+        if last is None or self.env.now - last.since_s < SETTLE_S * (1 + last.tries // 2):
             return
-        if self.env.now - last.since_s >= SETTLE_S * (1 + last.tries // 2):
-            online = [peer for peer in self.clients if not self._network.is_down(peer)]
+        online = [peer for peer in self.clients if not self._network.is_down(peer)]
+        lacking = [peer for peer in online if not self._has_last(peer)]
+        if lacking and leader in online:
             last.tries += 1
-            last.since_s, last.votes = self.env.now, {peer: set() for peer in online if not self._has_last(peer)}
+            last.since_s, last.votes = self.env.now, {peer: set() for peer in lacking}
             self._gossip(last.block, leader)  # for those who have missed it
             for peer in online:
                 self.clients[peer].vote(last.block)
@@ -198,14 +230,6 @@ class PeerChannel(Blockchain):
                 has_paid = True
         was_heard = self._leader in self._heard[transaction.signature]
         return has_paid and (self._is_overdue(transaction) or (was_heard and super()._includes(transaction)))
-
-    def _precedence(self, header: Header) -> Precedence:
-        """Return the order of a block: nobody votes for one that ends a phase or a hearing before other calls.
-
-        Liars can hold the channel up while honest peers are offline. What has waited is then still in time.
-        """
-        chosen = super()._precedence(header)
-        return lambda waiting, tip_wei: (waiting.call.function in ("advance", "close"), *chosen(waiting, tip_wei))
 
     def _is_overdue(self, transaction: Transaction) -> bool:
         """Return whether no block without this call can get enough votes: too many have heard of it for long.
@@ -232,11 +256,12 @@ class PeerChannel(Blockchain):
             self._heard.pop(receipt.signature, None)
         self._rounds.pop(block.number - 2, None)
         self._rounds[block.number] = _Round(block, self.env.now, votes={self._leader: set()})
+        self._run_clock(self.env.now + USUAL_S)
         self._gossip(block, self._leader)
 
     def _gossip(self, block: Block, leader: int) -> None:
         """Gossip a block with the certificate of the one before, from a leader, who takes it first."""
-        certificate_bytes = HASH_BYTES + SIGNATURE_BYTES * self._quorum()
+        certificate_bytes = self.certificate(block, leader).payload_bytes
         size = BLOCK_HEADER_BYTES + SIGNATURE_BYTES + HASH_BYTES * len(block.receipts) + certificate_bytes
         proposal = Message("PROPOSAL", block.number, leader, block, size, Traffic.CHAIN)
         self._network.broadcast(proposal)
@@ -262,16 +287,19 @@ class PeerChannel(Blockchain):
         if current is None or collector not in current.votes:
             return
         current.votes[collector].add(voter)
-        votes = len(current.votes[collector] & set(self.roster()))
-        if votes >= self._quorum():
+        if len(current.votes[collector] & set(self.roster())) >= self._quorum():
             current.certified = True
             del current.votes[collector]
-            size = HASH_BYTES + SIGNATURE_BYTES * votes
-            certificate = Message("CERTIFICATE", number, collector, current.block, size, Traffic.CHAIN)
+            certificate = self.certificate(current.block, collector)
             if current.tries:  # all others make their own
                 self._network.send_each(certificate, [collector])
             else:
                 self._network.broadcast(certificate)
+
+    def certificate(self, block: Block, sender: int) -> Message:
+        """Return the message that shows the votes of a quorum on a block."""
+        size = HASH_BYTES + SIGNATURE_BYTES * self._quorum()
+        return Message("CERTIFICATE", block.number, sender, block, size, Traffic.CHAIN)
 
     def _quorum(self) -> int:
         """Return how many votes a block needs: with half of all, a lying leader would get two certified."""
@@ -323,8 +351,14 @@ class ChannelClient(ChainClient):
             self.vote(message.content)
 
     def vote(self, block: Block) -> None:
-        """Send all who collect votes on a block one's own, if one has that block."""
+        """Send all who collect votes on a block one's own, if one has that block.
+
+        Who has its certificate shows that to its neighbours among them: liars need not vote a second time.
+        """
         number, collectors = block.number, self._chain.collectors(block.number)
+        if self.head == number:
+            near = [peer for peer in self._network.neighbours(self.peer) if peer in collectors]
+            self._network.send_each(self._chain.certificate(block, self.peer), near)
         if collectors and number == self._proposed and self.peer in self._chain.roster():
             signature = self.keypair.sign(vote_digest(self._chain.job.terms.run, number, block.hash))
             vote = Message("VOTE", number, self.peer, None, HASH_BYTES, Traffic.CHAIN, block.hash, signature)
@@ -337,6 +371,11 @@ class ChannelClient(ChainClient):
         env, head = self._chain.env, self.head
         if self._early:
             env.at(env.now + self.pause_s, lambda: self._fetch() if self.head == head else None)
+
+    def _act_on(self, block: Block) -> None:
+        """Take the events of a block."""
+        self._chain.note_holder(block.number, self.peer)
+        super()._act_on(block)
 
     def _fetch(self) -> None:
         """Fetch the certified blocks after one's head from neighbours that are online, one after the other."""

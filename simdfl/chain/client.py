@@ -13,6 +13,7 @@ from simdfl.chain.transaction import Transaction
 from simdfl.crypto.signatures import Keypair
 from simdfl.errors import UserError
 from simdfl.kernel import Inbox
+from simdfl.kernel.actor import Life
 from simdfl.network import Message, Network, Traffic
 
 DEFAULT_GAS_LIMIT = 1_500_000
@@ -117,6 +118,18 @@ class ChainClient(Account):
     def confirmation_s(self) -> float:
         """Seconds from a block until it counts, as a rule."""
         return self._chain.profile.confirmations * self.block_time_s
+
+    def when_s(self, timestamp_s: float) -> float:
+        """Return when the clock of the blocks shows this time, unless it stops before that."""
+        return timestamp_s + self._chain.stopped_s
+
+    def sleep(self, seconds: float) -> Life:
+        """Let so many seconds pass on the clock of the blocks."""
+        chain, stopped_s = self._chain, self._chain.stopped_s
+        yield chain.env.sleep(max(0.0, seconds))
+        while chain.stopped_s > stopped_s:
+            seconds, stopped_s = chain.stopped_s - stopped_s, chain.stopped_s
+            yield chain.env.sleep(max(seconds, self.block_time_s))
 
     def submit(
         self,

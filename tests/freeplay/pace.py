@@ -40,8 +40,6 @@ class Pace:
         """By phase, the rounds in which it took too long."""
         self.rests: dict[int, int] = {}
         """By peer, until which step it was sent to rest."""
-        self.all_are_back = False
-        """Whether so few were left that nobody could rest: then a liar can be late again."""
 
     def see(self, event: Event, time_s: int) -> None:
         """Take note of an event, and of the time of its block.
@@ -57,7 +55,9 @@ class Pace:
             self.rests |= dict.fromkeys(read_mask(event.fields["peers"]), event.fields["until"])
         if event.name == "Locked":
             at_work, output = read_mask(event.fields["at_work"]), event.fields["output"]
-            self.all_are_back |= any(self.rests.get(peer, 0) > output for peer in at_work)
+            if any(self.rests.get(peer, 0) > output for peer in at_work):
+                # Too many rested, so all were called back: liars can be late again.
+                self.long = {phase: [] for phase in LONG_PHASES}
         if event.name != "Phase" or self.terms.withheld == Withheld.SKIP:
             return  # there, a liar may be silent in every step
         phase, round, deadline_s = (event.fields[name] for name in ("phase", "round", "deadline"))
@@ -69,7 +69,7 @@ class Pace:
             long = self.long[self.now.phase]
             long.append(self.now.round)
             recent = sum(other + self.terms.window > self.now.round for other in long)
-            if recent > LONG_PHASES[self.now.phase] * self.n_liars and not self.all_are_back:
+            if recent > LONG_PHASES[self.now.phase] * self.n_liars:
                 what = f"{self.n_liars} liars draw out {Phase(self.now.phase).name} too often"
                 raise Violation("L3", what, f"in rounds {long}")
         repeats = Phase.COMMIT <= phase <= Phase.RECOVER

@@ -124,11 +124,11 @@ class Court:
         It does not end before everybody can know whether the error was planted.
         """
         peer, number = self._peer, case["case"]
-        yield peer.env.sleep(max(0.0, float(hearing["deadline"]) - peer.env.now))
+        yield from peer.chain.sleep(peer.chain.when_s(hearing["deadline"]) - peer.env.now)
         lots_open = case["step"] + 2
         if peer.newest_step < lots_open:
             yield from peer.happens("StepOpened", lots_open)
-        yield peer.env.sleep(peer.tick_s + peer.turns_before("close", number) * peer.turn_s)
+        yield from peer.chain.sleep(peer.tick_s + peer.turns_before("close", number) * peer.turn_s)
         cases = peer.contracts["court"].cases
         while (held := cases[number]) is not None and held.deadline_s == hearing["deadline"]:
             peer.chain.submit("court", "close", number)

@@ -175,7 +175,7 @@ class Membership:
                 yield from peer.happens("StepOpened", self._last_step())
             is_done = peer.over.triggered
             if is_done:
-                yield peer.env.sleep(terms.vote_s + max(peer.tick_s, peer.chain.answer_s))
+                yield from peer.chain.sleep(terms.vote_s + max(peer.tick_s, peer.chain.answer_s))
             while is_done and (peer.history.is_court_busy or peer.history.is_party(peer.index)):
                 yield peer.env.sleep(terms.vote_s)
             if is_done or not peer.history.is_party(peer.index):

@@ -57,7 +57,7 @@ class Opening:
     def _open_last(self, output: int, record: StepRecord, missing: list[int]) -> Life:
         """Wait until all others have opened, then open or not: the attack on a beacon that can be bent."""
         peer, foresight = self._peer, self._peer.foresight(output)
-        latest_s = peer.phase[2] - HOLD_BLOCKS * peer.chain.block_time_s
+        latest_s = peer.chain.when_s(peer.phase[2]) - HOLD_BLOCKS * peer.chain.block_time_s
         while peer.env.now < latest_s and not foresight.others_have_opened():
             yield peer.env.sleep(peer.chain.block_time_s / 2)
         if output not in peer.history.randomness and peer.behaviour.opens(peer.turn(record), foresight):

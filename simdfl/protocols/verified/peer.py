@@ -202,10 +202,12 @@ class Member(Peer):
         def wait() -> None:
             if is_present():
                 wait_s = self.tick_s + self.turns_before("advance", *phase[:2]) * self.turn_s
-                self.env.at(self.env.now + wait_s, call)
+                self.env.at(max(self.env.now, self.chain.when_s(phase[2])) + wait_s, call)
 
         def call() -> None:
-            if is_present():
+            if self.env.now < self.chain.when_s(phase[2] + 1.0):  # the clock has stood still
+                wait()
+            elif is_present():
                 self.chain.submit("ledger", "advance")
                 self.env.at(self.env.now + self.job.terms.vote_s, call)  # if all calls have failed
 
@@ -292,7 +294,7 @@ class Member(Peer):
         """
         (phase, _, deadline_s), terms = self.phase, self.job.terms
         lasts_s = {Phase.COMMIT: terms.commit_s, Phase.REVEAL: terms.reveal_s}.get(Phase(phase), terms.recover_s)
-        return deadline_s - (1.0 - WAITING_SHARE) * lasts_s - self.chain.inclusion_s
+        return self.chain.when_s(deadline_s) - (1.0 - WAITING_SHARE) * lasts_s - self.chain.inclusion_s
 
     # ---- what a behaviour may look at
 

@@ -143,18 +143,23 @@ class Preparation:
 
     def _closes_s(self, epoch: int) -> float:
         """Return when the dealings of an epoch must have come."""
-        return float(self._peer.history.dealing_ends.get(epoch, -inf)) + self._peer.chain.answer_s
+        chain = self._peer.chain
+        return chain.when_s(self._peer.history.dealing_ends.get(epoch, -inf)) + chain.answer_s
 
     def _check(self, epoch: int, receivers: list[int]) -> Life:
         """Check what all others deal, and tell the contract what is right: nothing else counts."""
         peer, job, beacon = self._peer, self._peer.job, self._beacon
         closed_s, posted, asked = self._closes_s(epoch), peer.history.dealing_roots[epoch], set[int]()
-        for until_s in ((peer.env.now + closed_s) / 2, closed_s):
-            yield peer.inbox.collect("DEALING", epoch, receivers, until_s)
+        times_s, stopped_s = [(peer.env.now + closed_s) / 2, closed_s], peer.chain.blockchain.stopped_s
+        while times_s:
+            got = yield peer.inbox.collect("DEALING", epoch, receivers, times_s.pop(0))
             # A liar may have sent them to few, who could not recover its secrets alone.
             for dealer in peer.shuffled(posted.keys() - asked, epoch):
                 peer.also(beacon.get(epoch, dealer, closed_s + job.terms.deal_s))
             asked |= posted.keys()
+            if not times_s and not got.complete and (lost_s := peer.chain.blockchain.stopped_s - stopped_s):
+                stopped_s, closed_s = peer.chain.blockchain.stopped_s, peer.env.now + max(lost_s, peer.tick_s)
+                times_s.append(closed_s)  # the channel's clock has stood still
         each = job.scheme.verify_exponentiations(len(receivers), job.terms.threshold(len(receivers)))
         yield peer.spend("beacon", each * beacon.sharings(epoch) * len(receivers) * peer.device.group_exp_s)
         wrong = {dealer: place for dealer in posted if (place := self._find_wrong(epoch, dealer)) is not None}

@@ -60,7 +60,7 @@ class Recovery:
         """
         peer = self._peer
         if len(dealers) > peer.liars:
-            yield peer.env.sleep(max(0.0, peer.latest_s() - peer.env.now))
+            yield from peer.chain.sleep(peer.latest_s() - peer.env.now)
         for dealer in peer.shuffled(dealers, output):
             peer.also(self._recover(dealers.index(dealer), output, dealer))
 
@@ -77,7 +77,7 @@ class Recovery:
         receivers = peer.history.receivers[epoch]
         if peer.index not in receivers or peer.index == dealer or not is_kept():
             return
-        yield from beacon.get(epoch, dealer, peer.phase[2])
+        yield from beacon.get(epoch, dealer, peer.chain.when_s(peer.phase[2]))
         setting, dealt = beacon.setting(output, dealer), beacon.dealt_by(dealer, epoch)
         if setting is None or dealt is None:
             return

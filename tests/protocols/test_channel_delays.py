@@ -9,6 +9,8 @@ from small_runs import build_small, events, playing, run_small
 
 from contracts_model import Phase
 from contracts_model.formats import read_mask
+from simdfl.chain.block import Block
+from simdfl.chain.channel import ChannelClient
 from simdfl.network import Message
 from simdfl.peers.behaviour import Byzantine
 from simdfl.peers.powers import Powers
@@ -211,11 +213,11 @@ class Locker(Byzantine):
         return turn.step not in PLAN["silent"]
 
 
-def run_lockers(steps: int, seed: int, locked: set[int], silent: set[int]) -> Any:
-    """Return a world that has run: all are online, and liars sit wherever chance has put them."""
+def run_lockers(steps: int, seed: int, locked: set[int], silent: set[int], *more: str, liar: Any = Locker) -> Any:
+    """Return a world that has run: liars sit wherever chance has put them."""
     PLAN.clear()
     PLAN.update(steps=locked, silent=silent)
-    world = default_channel(f"protocol.steps={steps}", playing(Locker, 4), seed=seed)
+    world = default_channel(f"protocol.steps={steps}", playing(liar, 4), *more, seed=seed)
     liars, broadcast = set(range(16)) - world.honest, world.network.broadcast
 
     def leave_some_out(message: Message, *hops: Any) -> None:
@@ -249,17 +251,21 @@ def test_who_keeps_certificates_from_some_peers_does_not_stop_the_training() -> 
     assert all(counted)
 
 
-class Holder(Byzantine):
-    """Make a call after an event, and vote for the next block that is proposed only 40 s later."""
+class Stingy(Locker):
+    """Vote for no block a second time, and show nobody its certificate."""
 
     def acts_freely(self, powers: Powers) -> Any:
-        """Wait for the event."""
+        """Do so from the start."""
         client: Any = powers._client
-        while not any(PLAN["after"](event) for event in (yield powers.next_block()).events):
-            pass
-        vote, until_s = client.vote, powers.now_s + 40.0
-        client.vote = lambda new: vote(new) if powers.now_s > until_s else None
-        powers.call("treasury", "fund")
+        vote = client.vote
+        client.vote = lambda block: vote(block) if client.head < block.number else None
+        yield from super().acts_freely(powers)
+
+
+def test_who_lacks_a_certificate_gets_it_although_too_few_vote_again() -> None:
+    world = run_lockers(6, 1, {3}, set(), "faults=[{name: crash, count: 2, start_step: 1}]", liar=Stingy)
+    rested = {peer for fields in events(world, "Rests") for peer in read_mask(fields["peers"])}
+    assert len(rested & world.honest) == 2
 
 
 MOMENTS = {
@@ -270,13 +276,29 @@ MOMENTS = {
 
 
 @pytest.mark.parametrize("moment", MOMENTS)
-def test_a_job_goes_on_where_it_was_held_up(moment: str) -> None:
-    PLAN.update(after=MOMENTS[moment])
-    job = ("protocol.anchoring.policy=epoch", "peers.count=16", "contracts={}", "beacon.epoch_outputs=8")
-    away = f"faults=[{{name: crash, count: 2, start_step: {11 if moment == 'the end' else 1}}}]"
-    world, result = run_small(playing(Holder, 4), *job, "protocol.steps=12", away)
-    assert (result.completed, world.chain.stopped_s > 30.0) == (True, True)
-    assert len({peer for fields in events(world, "Rests") for peer in read_mask(fields["peers"])}) == 2
-    paid = [event for block in result.base_blocks for event in block.events if event.name == "Withdrawn"]
-    assert len(paid) == 14
-    assert world.chain.blocks[-1].timestamp_s > world.chain.job.ledger.clock.deadline_s
+def test_a_job_goes_on_where_it_was_held_up(moment: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The block after that moment has one call, and no votes for longer than any deadline."""
+    job = ("protocol.anchoring.policy=epoch", "contracts={}", "beacon.epoch_outputs=8", "protocol.steps=12")
+    world, vote, held = build_small(*job), ChannelClient.vote, {}
+    channel = world.chain
+
+    def hold_next(block: Block) -> None:
+        if any(map(MOMENTS[moment], block.events)):
+            held[block.number + 1] = world.env.now + 300.0
+            channel.clients[0].submit("treasury", "fund")
+
+    def vote_late(client: ChannelClient, block: Block) -> None:
+        if world.env.now > held.get(block.number, 0.0):
+            vote(client, block)
+
+    channel.on_block.append(hold_next)
+    monkeypatch.setattr(ChannelClient, "vote", vote_late)
+    includes = channel._includes
+    monkeypatch.setattr(
+        channel,
+        "_includes",
+        lambda call: includes(call) and (len(channel.blocks) + 1 not in held or call.call.function == "fund"),
+    )
+    assert (world.run().completed, channel.stopped_s > 250.0) == (True, True)
+    assert not events(world, "Rests") + events(world, "DealingReopened")
+    assert len(events(world, "Withdrawn")) == 10

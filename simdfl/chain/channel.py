@@ -90,6 +90,8 @@ class _Round:
     """How often all have begun to collect the votes. Every second time they have longer."""
     votes: dict[int, set[int]] = field(default_factory=dict)
     """Who collects the votes until it has enough, and whose it has."""
+    asked: list[int] = field(default_factory=list)
+    """Who has still to vote again: one that is offline does so when it is back."""
     certified: bool = False
     holders: set[int] = field(default_factory=set)
     """Who has the block with its certificate."""
@@ -110,6 +112,8 @@ class PeerChannel(Blockchain):
         self._posted_s: dict[int, float] = defaultdict(float)
         """By peer, until when its part is used."""
         self._rounds: dict[int, _Round] = {}
+        self.is_liar: Callable[[int], bool] = lambda peer: False
+        """Whether a peer votes for blocks that leave calls out."""
         self._leader = 0
         self._stood_s = 0.0
         """How long the clock has stood still, without the present stop."""
@@ -203,16 +207,19 @@ class PeerChannel(Blockchain):
         one peer collected them after the other, liars could be several of these.
         """
         last = self._rounds.get(len(self.blocks))
-        if last is None or self.env.now - last.since_s < SETTLE_S * (1 + last.tries // 2):
+        if last is None:
             return
-        online = [peer for peer in self.clients if not self._network.is_down(peer)]
-        lacking = [peer for peer in online if not self._has_last(peer)]
-        if lacking and leader in online:
-            last.tries += 1
-            last.since_s, last.votes = self.env.now, {peer: set() for peer in lacking}
-            self._gossip(last.block, leader)  # for those who have missed it
-            for peer in online:
-                self.clients[peer].vote(last.block)
+        if self.env.now - last.since_s >= SETTLE_S * (1 + last.tries // 2) and not self._network.is_down(leader):
+            lacking = [peer for peer in self.clients if not (self._network.is_down(peer) or self._has_last(peer))]
+            if lacking:
+                last.tries += 1
+                last.since_s, last.asked = self.env.now, list(self.clients)
+                last.votes = {peer: last.votes.get(peer, set()) for peer in lacking}
+                self._gossip(last.block, leader)  # for those who have missed it
+        online = [peer for peer in last.asked if not self._network.is_down(peer)]
+        last.asked = [peer for peer in last.asked if peer not in online]
+        for peer in online:
+            self.clients[peer].vote(last.block)
 
     def _has_last(self, peer: int) -> bool:
         """Return whether a peer has the last block with its certificate."""
@@ -234,11 +241,14 @@ class PeerChannel(Blockchain):
     def _is_overdue(self, transaction: Transaction) -> bool:
         """Return whether no block without this call can get enough votes: too many have heard of it for long.
 
-        Else liars could make all blocks for a while, and leave out others' secrets until these are due.
+        Else liars could make all blocks for a while, and leave out others' secrets until these are due. Liars
+        vote for such a block whatever they have heard.
         """
-        willing = len(set(self.roster()) - self._heard[transaction.signature]) + self._liars()
-        is_old = self.env.now >= self._arrived_s.get(transaction.signature, self.env.now) + SETTLE_S
-        return is_old and willing < self._quorum()
+        if self.env.now < self._arrived_s.get(transaction.signature, self.env.now) + SETTLE_S:
+            return False
+        heard = self._heard[transaction.signature]
+        willing = sum(peer not in heard or self.is_liar(peer) for peer in self.roster())
+        return willing < self._quorum()
 
     def _maker(self, header: Header) -> int:
         """Return the leader of the round: it was drawn by the roster's turn."""
@@ -351,19 +361,21 @@ class ChannelClient(ChainClient):
             self.vote(message.content)
 
     def vote(self, block: Block) -> None:
-        """Send all who collect votes on a block one's own, if one has that block.
-
-        Who has its certificate shows that to its neighbours among them: liars need not vote a second time.
-        """
+        """Send all who collect votes on a block one's own, if one has that block."""
         number, collectors = block.number, self._chain.collectors(block.number)
         if self.head == number:
-            near = [peer for peer in self._network.neighbours(self.peer) if peer in collectors]
-            self._network.send_each(self._chain.certificate(block, self.peer), near)
+            self._show_certificate(block)
         if collectors and number == self._proposed and self.peer in self._chain.roster():
             signature = self.keypair.sign(vote_digest(self._chain.job.terms.run, number, block.hash))
             vote = Message("VOTE", number, self.peer, None, HASH_BYTES, Traffic.CHAIN, block.hash, signature)
             self._network.send_each(vote, [peer for peer in collectors if peer != self.peer])
             self._chain.count(number, self.peer, self.peer)
+
+    def _show_certificate(self, block: Block) -> None:
+        """Show a block's certificate to the neighbours that still collect votes on it: liars need not vote."""
+        collectors = self._chain.collectors(block.number)
+        if near := [peer for peer in self._network.neighbours(self.peer) if peer in collectors]:
+            self._network.send_each(self._chain.certificate(block, self.peer), near)
 
     def _receive(self, step: int, sender: int, message: Message) -> None:
         """Act on blocks; ask for one that does not come: all who could pass it on may have been offline."""
@@ -375,6 +387,7 @@ class ChannelClient(ChainClient):
     def _act_on(self, block: Block) -> None:
         """Take the events of a block."""
         self._chain.note_holder(block.number, self.peer)
+        self._show_certificate(block)
         super()._act_on(block)
 
     def _fetch(self) -> None:

@@ -125,11 +125,11 @@ class ChainClient(Account):
 
     def sleep(self, seconds: float) -> Life:
         """Let so many seconds pass on the clock of the blocks."""
-        chain, stopped_s = self._chain, self._chain.stopped_s
-        yield chain.env.sleep(max(0.0, seconds))
-        while chain.stopped_s > stopped_s:
-            seconds, stopped_s = chain.stopped_s - stopped_s, chain.stopped_s
-            yield chain.env.sleep(max(seconds, self.block_time_s))
+        chain, env, stopped_s = self._chain, self._chain.env, self._chain.stopped_s
+        ends_s = env.now + seconds
+        yield env.sleep(max(0.0, seconds))
+        while chain.stopped_s > stopped_s and (left_s := ends_s + chain.stopped_s - stopped_s - env.now) > 0.0:
+            yield env.sleep(max(left_s, self.block_time_s))
 
     def submit(
         self,

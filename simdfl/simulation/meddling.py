@@ -10,6 +10,7 @@ from typing import Any
 
 from contracts_model.deployment import Deployment
 from simdfl.chain.blockchain import Blockchain
+from simdfl.chain.channel import PeerChannel
 from simdfl.chain.leaders import leader_policy
 from simdfl.chain.proposer import ProposerPolicy
 from simdfl.chain.sources import SharedSequencer
@@ -46,6 +47,8 @@ def let_peers_meddle(world: World) -> None:
     let_relays_meddle(world)
     if world.chain is None:
         return
+    if isinstance(world.chain, PeerChannel):
+        world.chain.is_liar = lambda peer: bool(world.peers[peer].behaviour.accomplices())
     behaviours = [peer.behaviour for peer in world.peers]
     addresses = [peer.keypair.address for peer in world.peers]
     proposes = overrides(behaviours, "includes", "front_runs", "puts_last")

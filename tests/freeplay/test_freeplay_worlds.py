@@ -153,7 +153,7 @@ def clip_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
     ("switch_off", "rules", "plays"),
     [
         (take_any_bytes, {"S1", "S4", "A1", "U2"}, 400),
-        (wait_for_anybody, {"L3"}, 400),
+        (wait_for_anybody, {"L3"}, 800),
         (clip_nothing, {"S4"}, 100),
     ],
 )

@@ -153,13 +153,15 @@ class Preparation:
         times_s, stopped_s = [(peer.env.now + closed_s) / 2, closed_s], peer.chain.blockchain.stopped_s
         while times_s:
             got = yield peer.inbox.collect("DEALING", epoch, receivers, times_s.pop(0))
+            until_s = closed_s + (peer.chain.blockchain.stopped_s - stopped_s)
             # A liar may have sent them to few, who could not recover its secrets alone.
             for dealer in peer.shuffled(posted.keys() - asked, epoch):
-                peer.also(beacon.get(epoch, dealer, closed_s + job.terms.deal_s))
+                peer.also(beacon.get(epoch, dealer, until_s + job.terms.deal_s))
             asked |= posted.keys()
-            if not times_s and not got.complete and (lost_s := peer.chain.blockchain.stopped_s - stopped_s):
-                stopped_s, closed_s = peer.chain.blockchain.stopped_s, peer.env.now + max(lost_s, peer.tick_s)
-                times_s.append(closed_s)  # the channel's clock has stood still
+            if (
+                not times_s and not got.complete and until_s > max(closed_s, peer.env.now)
+            ):  # the clock has stopped
+                times_s.append(max(until_s, peer.env.now + peer.chain.block_time_s))
         each = job.scheme.verify_exponentiations(len(receivers), job.terms.threshold(len(receivers)))
         yield peer.spend("beacon", each * beacon.sharings(epoch) * len(receivers) * peer.device.group_exp_s)
         wrong = {dealer: place for dealer in posted if (place := self._find_wrong(epoch, dealer)) is not None}

@@ -196,3 +196,51 @@ def run_deaf(seed: int) -> Any:
 def test_liars_that_take_no_notice_of_a_secret_cannot_leave_it_out() -> None:
     world, _ = run_deaf(seed=1)
     assert not events(world, "Fined")
+
+
+class Blinker(Byzantine):
+    """From step 3 on vote for no block, and certify none."""
+
+    def acts_freely(self, powers: Powers) -> Any:
+        client: Any = powers._client
+        while 3 not in client.history.randomness:
+            yield powers.next_block()
+        client.vote = lambda block: None
+        PLAN["is_on"] = True
+
+
+def run_blinkers(n: int, liars: int, victims: int, seed: int = 1) -> Any:
+    """Liars interrupt honest lines for 0.2 s whenever all are about to collect votes: they know that time."""
+    PLAN.clear()
+    PLAN.update(is_on=False, blinks=0)
+    world = default_channel(f"peers.count={n}", "protocol.steps=8", playing(Blinker, liars), seed=seed)
+    chain, network, env, bad = world.chain, world.network, world.env, liars_of(world)
+    broadcast = network.broadcast
+
+    def keep(message: Message, *hops: Any) -> None:
+        if not (PLAN["is_on"] and message.sender in bad and message.topic == "CERTIFICATE"):
+            broadcast(message, *hops)
+
+    def blink() -> None:
+        env.at(env.now + 0.5, blink)
+        last, due_s = chain._rounds.get(len(chain.blocks)), round(2 * env.now + 0.2) / 2
+        if PLAN["is_on"] and not last.certified and due_s - last.since_s >= 3.0 * (1 + last.tries // 2):
+            leader = chain.roster()[round(2 * due_s) % len(chain.roster())]
+            PLAN["blinks"] += 1
+            for peer in sorted(world.honest - {leader})[:victims]:
+                network.set_down(peer, True)
+                env.at(env.now + 0.2, lambda peer=peer: network.set_down(peer, False))
+
+    count = chain.count
+    chain.count = lambda number, voter, collector: (
+        None if PLAN["is_on"] and collector in bad else count(number, voter, collector)
+    )
+    network.broadcast = keep
+    env.at(0.4, blink)
+    return world, world.run()
+
+
+def test_short_interruptions_do_not_stop_the_channel_for_good() -> None:
+    world, result = run_blinkers(16, 4, 2)
+    assert result.completed
+    assert world.chains.base.job.anchor.is_settled

@@ -107,10 +107,7 @@ class VerifiedPeer(Member):
             self.also(self.preparation.run())
             self.also(self.opening.open_first())
             yield from self.train()
-            if anchored is None:
-                yield from self.membership.withdraw()
-            else:  # the channel may stand still for good
-                yield self.also(self.membership.withdraw()) | anchored
+            yield from self.membership.withdraw()
         if anchored is not None and not self.has_crashed:
             yield anchored
 

@@ -195,12 +195,12 @@ class PeerChannel(Blockchain):
             yield self.env.until_time(number * self.profile.block_time_s)
             roster = self.roster()
             leader = roster[number % len(roster)]
-            self._take_over(leader)
+            self._take_over()
             if len(self.mempool) and self._has_last(leader) and not self._network.is_down(leader):
                 self._leader = leader
                 self._take(Found(self.env.now, leader))
 
-    def _take_over(self, leader: int) -> None:
+    def _take_over(self) -> None:
         """Let all who have had no certificate of the last block for long collect the votes on it.
 
         Its proposer may have fallen silent before or after it had enough of them, or have left some peers out. If
@@ -209,13 +209,16 @@ class PeerChannel(Blockchain):
         last = self._rounds.get(len(self.blocks))
         if last is None:
             return
-        if self.env.now - last.since_s >= SETTLE_S * (1 + last.tries // 2) and not self._network.is_down(leader):
-            lacking = [peer for peer in self.clients if not (self._network.is_down(peer) or self._has_last(peer))]
-            if lacking:
+        if self.env.now - last.since_s >= SETTLE_S * (1 + last.tries // 2):
+            online = [peer for peer in self.clients if not self._network.is_down(peer)]
+            if not all(map(self._has_last, online)):
                 last.tries += 1
                 last.since_s, last.asked = self.env.now, list(self.clients)
-                last.votes = {peer: last.votes.get(peer, set()) for peer in lacking}
-                self._gossip(last.block, leader)  # for those who have missed it
+                last.votes = {
+                    peer: last.votes.get(peer, set()) for peer in self.clients if not self._has_last(peer)
+                }
+                # For those who have missed it; each time from the next peer, so soon from an honest one.
+                self._gossip(last.block, online[(last.block.number + last.tries) % len(online)])
         online = [peer for peer in last.asked if not self._network.is_down(peer)]
         last.asked = [peer for peer in last.asked if peer not in online]
         for peer in online:
@@ -359,6 +362,13 @@ class ChannelClient(ChainClient):
             if number > 1:
                 self._receive(number - 1, sender, replace(message, content=self._chain.blocks[number - 2]))
             self.vote(message.content)
+            self._chain.env.at(self._chain.env.now + USUAL_S, lambda: self._pass_on(message))
+
+    def _pass_on(self, proposal: Message) -> None:
+        """Send a block to the neighbours that have not had it: a liar may have sent it straight to a quorum."""
+        for peer in self._network.neighbours(self.peer):
+            if self._chain.clients[peer]._proposed < proposal.step and not self._network.is_down(peer):
+                self._network.send(proposal, peer, source=self.peer)
 
     def vote(self, block: Block) -> None:
         """Send all who collect votes on a block one's own, if one has that block."""

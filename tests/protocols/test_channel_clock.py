@@ -321,32 +321,6 @@ def test_a_block_that_nobody_is_shown_does_not_stop_the_channel(n: int, liars: l
     assert result.completed, f"stood still for {world.chain.stopped_s:.0f} s"
 
 
-def run_patient_blinkers(seed: int, hold_s: float = 20.0) -> Any:
-    """As `Patient`; and the victims' lines are interrupted for 0.2 s when all begin to collect votes."""
-    PLAN.clear()
-    PLAN.update(hold_s=hold_s)
-    world = default_channel("peers.count=20", "protocol.steps=6", playing(Patient, 5), AWAY, seed=seed)
-    chain, network, env = world.chain, world.network, world.env
-
-    def blink() -> None:
-        env.at(env.now + 0.5, blink)
-        last, due_s = chain._rounds.get(len(chain.blocks)), round(2 * env.now + 0.2) / 2
-        if "victims" in PLAN and not last.certified and due_s - last.since_s >= 3.0 * (1 + last.tries // 2):
-            leader = chain.roster()[round(2 * due_s) % len(chain.roster())]
-            for peer in set(PLAN["victims"]) - {leader}:
-                network.set_down(peer, True)
-                env.at(env.now + 0.2, lambda peer=peer: network.set_down(peer, False))
-
-    env.at(0.4, blink)
-    assert world.run().completed
-    return world
-
-
-def test_who_was_offline_for_a_moment_is_shown_the_certificate_too() -> None:
-    world = run_patient_blinkers(1)
-    assert not rested(world) & set(PLAN["victims"])
-
-
 class Ender(Eclipser):
     """And help to recover no secret."""
 
@@ -403,3 +377,54 @@ def run_sleepers(n: int, liars: list[int], victims: list[int], seed: int = 1) ->
 
     world.network.broadcast = leave_some_out
     return world, world.run()
+
+
+class Sleeper(Byzantine):
+    """The first liar makes the block with a lock; the others are offline in their turns, three seconds later."""
+
+    def names_missing(self, turn: Any, missing: Any) -> Any:
+        return PLAN["victims"] if turn.step == 3 else missing
+
+    def acts_freely(self, powers: Powers) -> Any:
+        client: Any = powers._client
+        submit, n, env = client.submit, powers.deployment.terms.n_peers, powers._peer.env
+
+        def last(contract: str, function: str, *args: Any, **more: Any) -> None:
+            at_s = powers.now_s
+            if function in ("commit", "attest") and args[0] == 3 and powers.index == min(self.coalition.members):
+                number = int(2 * at_s) + 6
+                at_s = (number + (powers.index - number) % n) / 2 - 0.01
+            env.at(at_s, lambda: submit(contract, function, *args, **more))
+
+        client.submit = last
+        while 4 not in client.history.dealers:
+            yield powers.next_block()
+        turn_s = (powers.index - min(self.coalition.members)) / 2
+        if turn_s:
+            yield powers.sleep(turn_s - 0.05)
+            powers._peer.network.set_down(powers.index, True)
+            yield powers.sleep(0.1)
+            powers._peer.network.set_down(powers.index, False)
+
+
+def run_sleepers(n: int, liars: list[int], victims: list[int], seed: int = 1) -> Any:
+    """Nothing is hidden but one certificate; and no block is made while the victims lack it."""
+    PLAN.clear()
+    PLAN.update(victims=victims)
+    world = default_channel(f"peers.count={n}", "protocol.steps=6", seated_at(Sleeper, liars), seed=seed)
+    broadcast = world.network.broadcast
+
+    def leave_some_out(message: Message, *hops: Any) -> None:
+        is_mine = message.sender in liars and message.topic == "CERTIFICATE"
+        if is_mine and any(e.name == "Locked" and e.fields["output"] == 4 for e in message.content.events):
+            world.network.send_each(message, [peer for peer in range(n) if peer not in victims])
+        else:
+            broadcast(message, *hops)
+
+    world.network.broadcast = leave_some_out
+    return world, world.run()
+
+
+def test_liars_that_are_offline_in_their_turns_make_nobody_rest() -> None:
+    world, _ = run_sleepers(32, [0, *range(6, 14)], [1, 2, 3, 4, 5])
+    assert not rested(world) & world.honest

@@ -14,7 +14,8 @@ still from a second after a block until a quorum has it.
 Messages are those of a linear-communication BFT protocol (HotStuff, Yin et al., PODC 2019, section 4) with a
 quorum of more than (n + b) / 2, which needs synchrony (Abraham et al., *Sync HotStuff*, S&P 2020). View changes
 are as simple as can be: a silent proposer's round passes without a block, and if the certificate of a block does
-not come to some peers, all send them their votes, and each of them makes a certificate for itself.
+not come to some peers, all send them their votes, and each of them makes a certificate for itself. A block that
+its proposer hides is shown by another peer, where a real protocol would replace it with one of that peer.
 """
 
 from __future__ import annotations

@@ -158,9 +158,8 @@ class Preparation:
             for dealer in peer.shuffled(posted.keys() - asked, epoch):
                 peer.also(beacon.get(epoch, dealer, until_s + job.terms.deal_s))
             asked |= posted.keys()
-            if (
-                not times_s and not got.complete and until_s > max(closed_s, peer.env.now)
-            ):  # the clock has stopped
+            clock_is_behind = until_s > max(closed_s, peer.env.now)
+            if clock_is_behind and not times_s and not got.complete:
                 times_s.append(max(until_s, peer.env.now + peer.chain.block_time_s))
         each = job.scheme.verify_exponentiations(len(receivers), job.terms.threshold(len(receivers)))
         yield peer.spend("beacon", each * beacon.sharings(epoch) * len(receivers) * peer.device.group_exp_s)

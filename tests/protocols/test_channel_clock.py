@@ -377,3 +377,8 @@ def run_sleepers(n: int, liars: list[int], victims: list[int], seed: int = 1) ->
 
     world.network.broadcast = leave_some_out
     return world, world.run()
+
+
+def test_liars_that_are_offline_in_their_turns_make_nobody_rest() -> None:
+    world, _ = run_sleepers(32, [0, *range(6, 14)], [1, 2, 3, 4, 5])
+    assert not rested(world) & world.honest

@@ -62,7 +62,7 @@ class Pace:
             return  # there, a liar may be silent in every step
         phase, round, deadline_s = (event.fields[name] for name in ("phase", "round", "deadline"))
         if self.now is not None and (self.now.phase, self.now.round) == (phase, round):
-            if deadline_s > self.now.deadline_s:
+            if deadline_s > time_s:
                 self.now = None  # it waits for the dealings of the next epoch, and that is nobody's fault
             return
         if self.now is not None and self._is_long(self.now, time_s):

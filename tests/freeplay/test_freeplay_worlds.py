@@ -206,6 +206,16 @@ def test_it_finds_liars_that_are_always_late(monkeypatch: pytest.MonkeyPatch) ->
     assert broken_rule(whole_world, SMALL) == "L3"
 
 
+def test_it_blames_nobody_when_a_step_waits_for_the_next_dealings() -> None:
+    short_epochs: Rows = {
+        "setting: steps": (44,),
+        "setting: outputs of an epoch": (1,),
+        "setting: chain": (2,),
+        "setting: honest peers that may be offline for long": (1,),
+    }
+    assert broken_rule(whole_world, short_epochs) == ""
+
+
 def test_it_finds_a_job_that_does_not_end(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(worlds, "LONGEST_S", 10)
     assert broken_rule(whole_world, {}) == "L1"

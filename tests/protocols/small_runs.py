@@ -108,3 +108,24 @@ STRETCHES = (
     "learning.local_steps={count: 6, stretches: 3, optimiser: {name: sgd, learning_rate: 0.05}}",
     "learning.optimiser={name: sgd, learning_rate: 1}",
 )
+
+
+def seated_at(liar: type[Byzantine], peers: list[int]) -> str:
+    """Return the override for liars that play a class, and are these peers."""
+    return f"adversaries=[{{name: '{liar.__module__}:{liar.__name__}', peers: {peers}}}]"
+
+
+def liars_of(world: World) -> set[int]:
+    """Return who is not honest."""
+    return set(range(world.scenario.peers.count)) - world.honest
+
+
+def rested(world: World) -> set[int]:
+    """Return who was ever sent to rest."""
+    return {peer for fields in events(world, "Rests") for peer in read_mask(fields["peers"])}
+
+
+def default_channel(*more: str, seed: int = 1) -> Any:
+    """Return a world with default settings, but for the channel, and for the cheap group and model."""
+    cheap = ("protocol.anchoring.policy=epoch", "beacon.group=ideal", "learning.model.name=logistic")
+    return build(loads("name: x", "x", (*cheap, *more), seed=seed).scenario)

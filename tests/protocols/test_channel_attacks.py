@@ -14,8 +14,10 @@ from small_runs import (
     attack,
     build_small,
     events,
+    liars_of,
     playing,
     removed,
+    rested,
     run_small,
 )
 from test_verified_members import CHANNEL, lose_line_at, stay_offline, stay_offline_at
@@ -484,7 +486,7 @@ def test_who_keeps_the_votes_on_a_block_does_not_stop_the_channel() -> None:
     world.env.at(200.0, lambda: None if events(world, "StateAgreed") else pytest.fail("the channel stands still"))
     result = world.run()
     assert (len(keepers), result.completed, result.removals) == (5, True, [])
-    assert {peer for fields in events(world, "Rests") for peer in read_mask(fields["peers"])} <= keepers
+    assert rested(world) <= keepers
 
 
 def test_liars_that_choose_who_collects_the_votes_do_not_stop_the_channel() -> None:
@@ -601,7 +603,7 @@ def test_liars_that_show_certificates_only_to_each_other_do_not_make_all_blocks(
     """Honest peers voted for all their blocks and heard of none, until all deadlines were over."""
     size = (f"peers.count={peers}", f"contracts.assumed_byzantine={count}", "protocol.steps=6")
     world = build_small(playing(Censor, count), *CHANNEL, *size, seed=seed)
-    liars, broadcast = set(range(peers)) - world.honest, world.network.broadcast
+    liars, broadcast = liars_of(world), world.network.broadcast
 
     def tell_accomplices(message: Message, *hops: Any) -> None:
         if message.sender in liars and message.topic == "CERTIFICATE":
@@ -649,7 +651,7 @@ def test_no_commitment_waits_behind_many_calls_that_recover_secrets() -> None:
     job = ("peers.count=20", "contracts={}", "protocol.steps=4", "beacon.epoch_outputs=16")
     world, result = run_small(*narrow, *job, attack("withhold_reveal", 5))
     assert (result.completed, len(removed(result, "unseated", byzantine=True))) == (True, 5)
-    assert not {peer for fields in events(world, "Rests") for peer in read_mask(fields["peers"])} & world.honest
+    assert not rested(world) & world.honest
     assert sum(row["calls"] for row in result.calls if row["function"] == "recover") <= 15
 
 

@@ -5,25 +5,15 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from small_runs import events, playing
-from test_channel_delays import default_channel
+from small_runs import default_channel, events, liars_of, playing, rested, seated_at
 
 from contracts_model import Phase
-from contracts_model.formats import read_mask
 from simdfl.network import Message
 from simdfl.peers.behaviour import Byzantine
 from simdfl.peers.powers import Powers
 
 PLAN: dict[str, Any] = {}
 """What the liars of a test have agreed on."""
-
-
-def liars_of(world: Any) -> set[int]:
-    return set(range(world.job.terms.n_peers)) - world.honest
-
-
-def rested(world: Any) -> set[int]:
-    return {peer for fields in events(world, "Rests") for peer in read_mask(fields["peers"])}
 
 
 class Ticker(Byzantine):
@@ -50,7 +40,7 @@ class Ticker(Byzantine):
 def run_tickers(n: int, liars: list[int], epoch: int, steps: int, seed: int = 1) -> Any:
     PLAN.clear()
     PLAN.update(is_on=False, epoch=epoch)
-    ticker = f"adversaries=[{{name: '{__name__}:Ticker', peers: {liars}}}]"
+    ticker = seated_at(Ticker, liars)
     world = default_channel(f"peers.count={n}", f"protocol.steps={steps}", ticker, seed=seed)
     broadcast, submit = world.network.broadcast, world.chain.clients[liars[0]].submit
 
@@ -245,10 +235,6 @@ def test_short_interruptions_do_not_stop_the_channel_for_good() -> None:
     world, result = run_blinkers(16, 4, 2)
     assert result.completed
     assert world.chains.base.job.anchor.is_settled
-
-
-def seated_at(liar: type, liars: list[int]) -> str:
-    return f"adversaries=[{{name: '{__name__}:{liar.__name__}', peers: {liars}}}]"
 
 
 class Eclipser(Byzantine):

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from small_runs import build_small, events, playing, run_small
+from small_runs import build_small, default_channel, events, liars_of, playing, rested, run_small, seated_at
 
 from contracts_model import Phase
 from contracts_model.formats import read_mask
@@ -14,8 +14,6 @@ from simdfl.chain.channel import ChannelClient
 from simdfl.network import Message
 from simdfl.peers.behaviour import Byzantine
 from simdfl.peers.powers import Powers
-from simdfl.scenario import loads
-from simdfl.simulation import build
 
 
 class LateVoter(Byzantine):
@@ -56,7 +54,7 @@ def test_who_holds_up_the_block_with_the_lock_costs_no_online_peer_money(
 
 def conspire(world: Any, plan: Any) -> None:
     """Let liars make only the calls of their plan, and show certificates only to whom they like."""
-    liars, broadcast = set(range(world.job.terms.n_peers)) - world.honest, world.network.broadcast
+    liars, broadcast = liars_of(world), world.network.broadcast
 
     def tell_accomplices(message: Message, *hops: Any) -> None:
         if message.sender in liars and message.topic == "CERTIFICATE" and plan["is_on"]:
@@ -122,12 +120,6 @@ class Relay(Byzantine):
         PLAN["is_on"] = False
 
 
-def default_channel(*more: str, seed: int = 1) -> Any:
-    """Return a world with default settings, but for the channel, and for the cheap group and model."""
-    cheap = ("protocol.anchoring.policy=epoch", "beacon.group=ideal", "learning.model.name=logistic")
-    return build(loads("name: x", "x", (*cheap, *more), seed=seed).scenario)
-
-
 OF_16 = [(3.0, "tell"), (4.0, "block"), (7.0, "block"), (20.0, "block"), (23.0, "block"), (24.0, "advance")]
 OF_24 = [(3.5, "block"), (6.5, "block"), (22.5, "block"), (24.0, "advance")]
 
@@ -138,7 +130,7 @@ OF_24 = [(3.5, "block"), (6.5, "block"), (22.5, "block"), (24.0, "advance")]
 def test_liars_do_not_end_a_job_in_the_channel_while_all_are_online(peers: int, liars: Any, moves: Any) -> None:
     PLAN.clear()
     PLAN.update(is_on=False, first=1, moves=moves, lead_s=0.065)
-    relay = f"adversaries=[{{name: '{__name__}:Relay', peers: {liars}}}]"
+    relay = seated_at(Relay, liars)
     world = default_channel(f"peers.count={peers}", "protocol.steps=20", relay)
     assert world.job.terms.byzantine == len(liars)
     conspire(world, PLAN)
@@ -174,7 +166,7 @@ def test_who_holds_up_two_blocks_learns_no_later_secrets() -> None:
     job = ("protocol.anchoring.policy=epoch", "peers.count=20", "contracts={}", "beacon.epoch_outputs=16")
     away = "faults=[{name: crash, count: 3, start_step: 1}]"
     world = build_small(playing(Seer, 5), *job, "protocol.steps=8", away)
-    liars, shares = set(range(20)) - world.honest, {}
+    liars, shares = liars_of(world), {}
 
     def overhear(time_s: float, target: int, message: Message) -> None:
         if message.topic == "SHARE" and target in liars and message.sender not in liars:
@@ -218,7 +210,7 @@ def run_lockers(steps: int, seed: int, locked: set[int], silent: set[int], *more
     PLAN.clear()
     PLAN.update(steps=locked, silent=silent)
     world = default_channel(f"protocol.steps={steps}", playing(liar, 4), *more, seed=seed)
-    liars, broadcast = set(range(16)) - world.honest, world.network.broadcast
+    liars, broadcast = liars_of(world), world.network.broadcast
 
     def leave_some_out(message: Message, *hops: Any) -> None:
         is_mine = message.sender in liars and message.topic == "CERTIFICATE"
@@ -240,8 +232,7 @@ def run_lockers(steps: int, seed: int, locked: set[int], silent: set[int], *more
 @pytest.mark.parametrize("seed", [1, 2])
 def test_who_keeps_a_certificate_from_some_peers_does_not_make_them_rest(seed: int) -> None:
     world = run_lockers(6, seed, {2}, set())
-    rested = {peer for fields in events(world, "Rests") for peer in read_mask(fields["peers"])}
-    assert not rested & world.honest
+    assert not rested(world) & world.honest
 
 
 def test_who_keeps_certificates_from_some_peers_does_not_stop_the_training() -> None:
@@ -264,8 +255,7 @@ class Stingy(Locker):
 
 def test_who_lacks_a_certificate_gets_it_although_too_few_vote_again() -> None:
     world = run_lockers(6, 1, {3}, set(), "faults=[{name: crash, count: 2, start_step: 1}]", liar=Stingy)
-    rested = {peer for fields in events(world, "Rests") for peer in read_mask(fields["peers"])}
-    assert len(rested & world.honest) == 2
+    assert len(rested(world) & world.honest) == 2
 
 
 MOMENTS = {

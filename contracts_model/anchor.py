@@ -24,6 +24,8 @@ from contracts_model.terms import Terms
 from contracts_model.treasury import Treasury
 
 ANCHOR_TOPIC = b"ANCHOR"
+SLOWEST_CLOCK = 5
+"""While enough honest peers are online, liars cannot make the channel's clock so many times slower."""
 
 
 def anchor_body(
@@ -40,9 +42,9 @@ def anchor_body(
 
 
 def anchor_window_s(terms: Terms) -> int:
-    """Return how long the base chain waits for the next anchor: twice an epoch that uses every deadline."""
+    """Return how long the base chain waits for the next anchor: for a slow epoch that uses every deadline."""
     step_s, dealing_s = terms.commit_s + terms.reveal_s + terms.recover_s, (1 + MOST_CHANCES) * terms.deal_s
-    return 2 * (terms.register_s + dealing_s + terms.epoch_outputs * step_s + terms.court_s)
+    return SLOWEST_CLOCK * (terms.register_s + dealing_s + terms.epoch_outputs * step_s + terms.court_s)
 
 
 class Anchor(Contract):

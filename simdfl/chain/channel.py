@@ -21,7 +21,8 @@ its proposer hides is shown by another peer, where a real protocol would replace
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable
+from collections.abc import Callable, Mapping, Sequence
+from copy import deepcopy
 from dataclasses import dataclass, field, replace
 from math import inf
 from typing import Any
@@ -113,14 +114,15 @@ class PeerChannel(Blockchain):
         self._posted_s: dict[int, float] = defaultdict(float)
         """By peer, until when its part is used."""
         self._rounds: dict[int, _Round] = {}
-        self.is_liar: Callable[[int], bool] = lambda peer: False
-        """Whether a peer votes for blocks that leave calls out."""
+        self.liars: Mapping[int, Any] = {}
+        """Their behaviours. They vote for blocks that leave calls out, and choose whom they send what."""
         self._leader = 0
         self._stood_s = 0.0
         """How long the clock has stood still, without the present stop."""
         self._stops_s = inf
         """When it stops, or has stopped, unless a quorum has the last block."""
         super().__init__(*args, **more)
+        self._seat()
 
     def _connect(self) -> None:
         """Listen nowhere: every peer is its own entry point."""
@@ -165,19 +167,25 @@ class PeerChannel(Blockchain):
         if number == len(self.blocks) and self._stops_s < inf:
             holders = self._rounds[number].holders
             holders.add(peer)
-            if len(holders & set(self.roster())) >= self._quorum():
+            if self._is_quorum(holders):
                 self._run_clock(inf)
 
     # ---- rounds
 
     def roster(self) -> list[int]:
-        """Return who makes and certifies blocks: who is seated; while peers register, everybody.
+        """Return who makes and certifies blocks."""
+        return self._roster
 
-        Else the first to register would decide alone whether anybody else can.
+    def _seat(self) -> None:
+        """Work out the roster and its quorum after a block.
+
+        While peers register it is everybody: else the first would decide alone whether anybody else can. If half
+        of all were a quorum, a lying leader would get two blocks certified.
         """
-        ledger: Any = self.job.contracts["ledger"]
-        seated = [] if ledger.phase() == Phase.REGISTER else sorted(self.history.seated)
-        return seated or list(range(self._network.n_peers))
+        contracts: Any = self.job.contracts
+        seated = [] if contracts["ledger"].phase() == Phase.REGISTER else sorted(self.history.seated)
+        self._roster = seated or list(range(self._network.n_peers))
+        self._quorum = (len(self._roster) + int(contracts["registry"].liars())) // 2 + 1
 
     def has_made(self, block: object) -> bool:
         """Return whether this is a certified block."""
@@ -197,7 +205,11 @@ class PeerChannel(Blockchain):
             roster = self.roster()
             leader = roster[number % len(roster)]
             self._take_over()
-            if len(self.mempool) and self._has_last(leader) and not self._network.is_down(leader):
+            if self._network.is_down(leader):
+                continue
+            if not self._has_last(leader):
+                self._show_hidden_block(leader)
+            elif len(self.mempool):
                 self._leader = leader
                 self._take(Found(self.env.now, leader))
 
@@ -218,12 +230,20 @@ class PeerChannel(Blockchain):
                 last.votes = {
                     peer: last.votes.get(peer, set()) for peer in self.clients if not self._has_last(peer)
                 }
-                # For those who have missed it; each time from the next peer, so soon from an honest one.
-                self._gossip(last.block, online[(last.block.number + last.tries) % len(online)])
         online = [peer for peer in last.asked if not self._network.is_down(peer)]
         last.asked = [peer for peer in last.asked if peer not in online]
         for peer in online:
             self.clients[peer].vote(last.block)
+            self.clients[peer].pass_on()
+
+    def _show_hidden_block(self, leader: int) -> None:
+        """Let a leader that has heard of no block for long propose one: else a liar could hide one for ever.
+
+        It proposes the hidden one, as the contracts have run that already.
+        """
+        last = self._rounds[len(self.blocks)]
+        if last.tries and self.clients[leader].proposed < last.block.number:
+            self._gossip(last.block, leader)
 
     def _has_last(self, peer: int) -> bool:
         """Return whether a peer has the last block with its certificate."""
@@ -251,8 +271,8 @@ class PeerChannel(Blockchain):
         if self.env.now < self._arrived_s.get(transaction.signature, self.env.now) + SETTLE_S:
             return False
         heard = self._heard[transaction.signature]
-        willing = sum(peer not in heard or self.is_liar(peer) for peer in self.roster())
-        return willing < self._quorum()
+        willing = sum(peer not in heard or peer in self.liars for peer in self.roster())
+        return willing < self._quorum
 
     def _maker(self, header: Header) -> int:
         """Return the leader of the round: it was drawn by the roster's turn."""
@@ -266,6 +286,7 @@ class PeerChannel(Blockchain):
             self._times_s.pop()
             self.tree.drop()
             return
+        self._seat()
         for receipt in block.receipts:
             self._heard.pop(receipt.signature, None)
         self._rounds.pop(block.number - 2, None)
@@ -278,7 +299,7 @@ class PeerChannel(Blockchain):
         certificate_bytes = self.certificate(block, leader).payload_bytes
         size = BLOCK_HEADER_BYTES + SIGNATURE_BYTES + HASH_BYTES * len(block.receipts) + certificate_bytes
         proposal = Message("PROPOSAL", block.number, leader, block, size, Traffic.CHAIN)
-        self._network.broadcast(proposal)
+        self.clients[leader].gossip("shows_block", proposal)
         self.clients[leader].take_proposal(block.number, leader, proposal)
 
     def before(self, number: int) -> int:
@@ -301,28 +322,22 @@ class PeerChannel(Blockchain):
         if current is None or collector not in current.votes:
             return
         current.votes[collector].add(voter)
-        if len(current.votes[collector] & set(self.roster())) >= self._quorum():
+        if self._is_quorum(current.votes[collector]):
             current.certified = True
             del current.votes[collector]
             certificate = self.certificate(current.block, collector)
             if current.tries:  # all others make their own
                 self._network.send_each(certificate, [collector])
             else:
-                self._network.broadcast(certificate)
+                self.clients[collector].gossip("shows_certificate", certificate)
 
     def certificate(self, block: Block, sender: int) -> Message:
         """Return the message that shows the votes of a quorum on a block."""
-        size = HASH_BYTES + SIGNATURE_BYTES * self._quorum()
+        size = HASH_BYTES + SIGNATURE_BYTES * self._quorum
         return Message("CERTIFICATE", block.number, sender, block, size, Traffic.CHAIN)
 
-    def _quorum(self) -> int:
-        """Return how many votes a block needs: with half of all, a lying leader would get two certified."""
-        return (len(self.roster()) + self._liars()) // 2 + 1
-
-    def _liars(self) -> int:
-        """Return how many liars may be left."""
-        registry: Any = self.job.contracts["registry"]
-        return int(registry.liars())
+    def _is_quorum(self, peers: set[int]) -> bool:
+        return len(peers.intersection(self._roster)) >= self._quorum
 
     def collectors(self, number: int) -> list[int]:
         """Return who collects the votes on a block now."""
@@ -333,17 +348,20 @@ class PeerChannel(Blockchain):
         current = self._rounds.get(number)
         return current is None or current.certified
 
-    def missed(self, head: int) -> list[Block]:
-        """Return the certified blocks after `head`."""
-        return [block for block in self.blocks[head:] if self._is_certified(block.number)]
-
 
 class ChannelClient(ChainClient):
     """One peer's access to the channel: it relays, executes and votes, and acts on certified blocks."""
 
     _chain: PeerChannel
-    _proposed = 0
-    """The newest block that somebody has proposed to this peer."""
+    _proposal: Message | None = None
+    """The newest one that has reached this peer."""
+    _asks_s = 0.0
+    """When it asks its neighbours for blocks that it lacks, or has asked."""
+
+    @property
+    def proposed(self) -> int:
+        """The number of the newest block that somebody has proposed to this peer."""
+        return 0 if self._proposal is None else self._proposal.step
 
     def _listen(self) -> None:
         self._chain.clients[self.peer] = self
@@ -356,44 +374,81 @@ class ChannelClient(ChainClient):
         self._inbox.listen("VOTE", lambda number, sender, message: self._chain.hear_vote(message, self.peer))
         self._take_blocks("CERTIFICATE")
 
+    def whom(self, decision: str, block: Block, peers: Sequence[int]) -> Sequence[int]:
+        """Return to whom of these peers one sends something about a block: a liar decides that."""
+        liar = self._chain.liars.get(self.peer)
+        if liar is None or not peers:
+            return peers
+        chosen = set(getattr(liar, decision)(max(self.history.randomness, default=0), deepcopy(block), [*peers]))
+        return [peer for peer in peers if peer in chosen]
+
+    def gossip(self, decision: str, message: Message) -> None:
+        """Gossip a block or its certificate. A liar may send it straight to some, so that nobody relays it."""
+        others = [peer for peer in self._chain.clients if peer != self.peer]
+        chosen = self.whom(decision, message.content, others)
+        if chosen == others:
+            self._network.broadcast(message)
+        else:
+            self._network.send_each(message, [self.peer, *chosen])
+
     def take_proposal(self, number: int, sender: int, message: Message) -> None:
         """Vote for a new block, and act on the one before: else liars could make all blocks, and show none."""
-        if number > self._proposed:
-            self._proposed = number
+        if number > self.proposed:
+            self._proposal = message
             if number > 1:
                 self._receive(number - 1, sender, replace(message, content=self._chain.blocks[number - 2]))
             self.vote(message.content)
-            self._chain.env.at(self._chain.env.now + USUAL_S, lambda: self._pass_on(message))
+            self._chain.env.at(self._chain.env.now + USUAL_S, lambda: self.pass_on(message))
 
-    def _pass_on(self, proposal: Message) -> None:
-        """Send a block to the neighbours that have not had it: a liar may have sent it straight to a quorum."""
-        for peer in self._network.neighbours(self.peer):
-            if self._chain.clients[peer]._proposed < proposal.step and not self._network.is_down(peer):
-                self._network.send(proposal, peer, source=self.peer)
+    def pass_on(self, proposal: Message | None = None) -> None:
+        """Send a block, by default the newest, to the neighbours that have not had it.
+
+        They may have been offline, or a liar may have sent it straight to a quorum.
+        """
+        proposal = proposal or self._proposal
+        if proposal is None:
+            return
+        lacking = [
+            peer for peer in self._online_neighbours() if self._chain.clients[peer].proposed < proposal.step
+        ]
+        for peer in self.whom("shows_block", proposal.content, lacking):
+            self._network.send(proposal, peer, source=self.peer)
+
+    def _online_neighbours(self) -> list[int]:
+        return [peer for peer in self._network.neighbours(self.peer) if not self._network.is_down(peer)]
 
     def vote(self, block: Block) -> None:
         """Send all who collect votes on a block one's own, if one has that block."""
         number, collectors = block.number, self._chain.collectors(block.number)
         if self.head == number:
             self._show_certificate(block)
-        if collectors and number == self._proposed and self.peer in self._chain.roster():
+        if collectors and number == self.proposed and self.peer in self._chain.roster():
             signature = self.keypair.sign(vote_digest(self._chain.job.terms.run, number, block.hash))
             vote = Message("VOTE", number, self.peer, None, HASH_BYTES, Traffic.CHAIN, block.hash, signature)
-            self._network.send_each(vote, [peer for peer in collectors if peer != self.peer])
+            others = [peer for peer in collectors if peer != self.peer]
+            self._network.send_each(vote, self.whom("sends_vote", block, others))
             self._chain.count(number, self.peer, self.peer)
 
     def _show_certificate(self, block: Block) -> None:
         """Show a block's certificate to the neighbours that still collect votes on it: liars need not vote."""
         collectors = self._chain.collectors(block.number)
-        if near := [peer for peer in self._network.neighbours(self.peer) if peer in collectors]:
-            self._network.send_each(self._chain.certificate(block, self.peer), near)
+        near = [peer for peer in self._network.neighbours(self.peer) if peer in collectors]
+        self._network.send_each(
+            self._chain.certificate(block, self.peer), self.whom("shows_certificate", block, near)
+        )
 
     def _receive(self, step: int, sender: int, message: Message) -> None:
         """Act on blocks; ask for one that does not come: all who could pass it on may have been offline."""
         super()._receive(step, sender, message)
-        env, head = self._chain.env, self.head
-        if self._early:
-            env.at(env.now + self.pause_s, lambda: self._fetch() if self.head == head else None)
+        env = self._chain.env
+        if self._early and env.now >= self._asks_s:
+            self._asks_s = env.now + self.pause_s
+            env.at(self._asks_s, self._ask_all)
+
+    def _ask_all(self) -> None:
+        """Ask all neighbours for the blocks that one still lacks: a single one may be a liar."""
+        for neighbour in self._online_neighbours():
+            self._ask(neighbour, max(self._early, default=1) - 1)
 
     def _act_on(self, block: Block) -> None:
         """Take the events of a block."""
@@ -402,16 +457,19 @@ class ChannelClient(ChainClient):
         super()._act_on(block)
 
     def _fetch(self) -> None:
-        """Fetch the certified blocks after one's head from neighbours that are online, one after the other."""
-        neighbours = [peer for peer in self._network.neighbours(self.peer) if not self._network.is_down(peer)]
-        if not neighbours:
-            return  # one asks again when the next block has come
-        neighbour = neighbours[self._fetched % len(neighbours)]
-        self._fetched += 1
-        for block in self._chain.missed(self.head):
+        """Ask a neighbour for the blocks that one has missed, each time another one."""
+        if neighbours := self._online_neighbours():
+            self._ask(neighbours[self._fetched % len(neighbours)], len(self._chain.blocks))
+            self._fetched += 1
+
+    def _ask(self, neighbour: int, last: int) -> None:
+        """Get from a neighbour what it has of the blocks between one's head and the last one."""
+        giver = self._chain.clients[neighbour]
+        for block in self._chain.blocks[self.head : min(last, giver.head)]:
             size = BLOCK_HEADER_BYTES + HASH_BYTES * len(block.receipts)
             copy = Message("CERTIFICATE", block.number, neighbour, block, size, Traffic.CHAIN)
-            self._network.send_each(copy, [self.peer])  # it takes long ones too, as it has asked for them
+            # This peer takes long ones too, as it has asked for them.
+            self._network.send_each(copy, giver.whom("shows_certificate", block, [self.peer]))
 
 
 def make_client(peer: int, keypair: Keypair, chain: Blockchain, network: Network, inbox: Inbox) -> ChainClient:

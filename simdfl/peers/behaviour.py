@@ -14,6 +14,7 @@ from typing import Any, ClassVar, Protocol
 import numpy as np
 from simpy.events import Event
 
+from simdfl.chain.block import Block
 from simdfl.learning.poison import Poison
 from simdfl.memo import Memo
 from simdfl.peers.powers import Powers
@@ -329,6 +330,18 @@ class Behaviour:
     def puts_last(self, step: int, sender: int, function: str) -> bool:
         """Return, as a block's proposer, whether to put a peer's call behind all others."""
         return False
+
+    def shows_block(self, step: int, block: Block, peers: Sequence[int]) -> Sequence[int]:
+        """Return, in the peers' own channel, whom to show a block that one proposes or passes on."""
+        return peers
+
+    def sends_vote(self, step: int, block: Block, peers: Sequence[int]) -> Sequence[int]:
+        """Return whom to send one's vote on a block of the channel, given who collects votes."""
+        return peers
+
+    def shows_certificate(self, step: int, block: Block, peers: Sequence[int]) -> Sequence[int]:
+        """Return whom to show that a block of the channel has got enough votes."""
+        return peers
 
     def anchors(self, epoch: int, content: tuple[Any, ...]) -> tuple[Any, ...]:
         """Return the anchor (block hash, seated, banned, payouts) to sign for an epoch, given the right one."""

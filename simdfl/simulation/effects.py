@@ -25,7 +25,7 @@ EVERYWHERE = frozenset(PROTOCOLS)
 
 CONTRACTS_ASK = (
     *("plants", "shows", "claims_unshown", "returns", "evades", "joins_in", "values_contributions"),
-    *("includes", "front_runs", "puts_last", "anchors"),
+    *("includes", "front_runs", "puts_last", "shows_block", "sends_vote", "shows_certificate", "anchors"),
     *("deals_late", "transcript", "disputes", "opened_share"),
 )
 """Decisions about stakes, seats, blocks and sharings, which exist on a chain alone."""

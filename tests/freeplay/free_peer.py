@@ -21,6 +21,7 @@ from small_runs import ask
 from tape import Row
 
 from contracts_model import Outcome
+from simdfl.chain.block import Block
 from simdfl.network import Message
 from simdfl.peers.behaviour import Behaviour, Byzantine, Turn
 from simdfl.peers.powers import Powers
@@ -53,6 +54,13 @@ def changed(answer: Any, kind: str, row: Row, turn: Turn | None) -> Any:
     return answer
 
 
+def some_of(peers: Sequence[int], liars: frozenset[int], row: Row) -> list[int]:
+    """Return whom to send something of the peers' own channel: nobody, accomplices, or all but some others."""
+    choice, first, count = row.pick(3), row.pick(10), 1 + row.pick(3)
+    left_out = range(first, first + count) if choice == 2 else peers
+    return [peer for peer in peers if choice and (peer in liars or peer not in left_out)]
+
+
 def _other_vector(vector: np.ndarray, row: Row, turn: Turn | None) -> np.ndarray:
     choice = row.pick(5)
     if choice == 1:
@@ -82,7 +90,8 @@ def _free(name: str, honest: Callable[..., Any]) -> Callable[..., Any]:
         row = self.row(moment, name)
         if not row.pick(2):
             return answer
-        other = changed(answer, kind, row, turn)
+        is_in_channel = any(isinstance(arg, Block) for arg in args)
+        other = some_of(answer, self.accomplices(), row) if is_in_channel else changed(answer, kind, row, turn)
         if name in ("gradient", "leaves_out") and turn is not None and not np.array_equal(other, answer):
             self.lied.add((turn.step, self.index))
         if other is not answer:

@@ -1,22 +1,257 @@
-"""Liars that make use of the clock of the peers' own channel, which stands still while they hold a block up."""
+"""Liars that hold up blocks of the peers' own channel, whose clock stands still then."""
 
 from __future__ import annotations
 
-from typing import Any
+from collections.abc import Sequence
+from itertools import pairwise
+from typing import Any, cast
 
 import pytest
-from small_runs import default_channel, events, liars_of, playing, rested, seated_at
+from channel_liars import PLAN, Secretive, agree, locks, until_own_turn
+from small_runs import (
+    build_small,
+    default_channel,
+    events,
+    liars_of,
+    playing,
+    rested,
+    run_small,
+    seated_at,
+)
 
 from contracts_model import Phase
+from contracts_model.anchor import SLOWEST_CLOCK
+from simdfl.chain.block import Block
+from simdfl.chain.channel import (
+    SETTLE_S,
+    USUAL_S,
+    ChannelClient,
+)
 from simdfl.network import Message
-from simdfl.peers.behaviour import Byzantine
+from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.peers.powers import Powers
 
-PLAN: dict[str, Any] = {}
-"""What the liars of a test have agreed on."""
+AWAY = "faults=[{name: crash, count: 3, start_step: 1}]"
 
 
-class Ticker(Byzantine):
+class Staller(Byzantine):
+    """Vote for no block from when most secrets are open until their deadline, and then end the phase first."""
+
+    def sends_part(self, turn: Turn, receiver: int) -> bool:
+        """Let five peers open their secrets a second later than all others."""
+        honest = [peer for peer in turn.roster if peer not in self.coalition.members]
+        return turn.step != 3 or receiver not in honest[:5]
+
+    def acts_freely(self, powers: Powers) -> Any:
+        """Wait for the lock of output 4."""
+        client: Any = powers._client
+        while 4 not in client.history.dealers:
+            block = yield powers.next_block()
+        vote, until_s = client.vote, powers.contracts["ledger"].clock.deadline_s + 1
+        client.vote = lambda new: vote(new) if new.number <= block.number or powers.now_s > until_s else None
+        while not (yield powers.next_block()).receipts:  # the first one with calls gets no certificate
+            pass
+        while len(powers.open_secrets(4)) < len(client.history.dealers[4]) - 5:
+            yield powers.sleep(0.02)
+        powers.call("ledger", "advance")
+
+
+def test_who_holds_up_the_channel_while_some_are_offline_costs_no_other_peer_money() -> None:
+    """Without the votes of liars no block came, and a deadline passed: five secrets that waited were too late."""
+    job = ("protocol.anchoring.policy=epoch", "peers.count=20", "contracts={}", "beacon.epoch_outputs=16")
+    offline = "faults=[{name: crash, count: 3, start_step: 1}]"
+    world, _ = run_small(playing(Staller, 5), *job, "protocol.steps=5", offline)
+    assert world.chain.stopped_s > world.job.terms.reveal_s - 5
+    assert not events(world, "Fined")
+
+
+class LateVoter(Byzantine):
+    """Vote for the block with a lock only after the deadline for secrets, just before a liar's turn."""
+
+    def includes(self, step: int, sender: int, function: str) -> bool:
+        """Leave out five secrets: they have waited for less than 3 s."""
+        return not (step == 3 and function == "reveal" and sender in self.coalition.notes.get("victims", ()))
+
+    def acts_freely(self, powers: Powers) -> Any:
+        client: Any = powers._client
+        while 4 not in client.history.dealers:
+            block = yield powers.next_block()
+        liars = self.coalition.members
+        self.coalition.notes["victims"] = [p for p in client.history.dealers[4] if p not in liars][: len(liars)]
+        vote, client.vote = client.vote, lambda new: None  # its own vote
+        roster, number = sorted(client.history.seated), 2 * (powers.contracts["ledger"].clock.deadline_s + 2)
+        while roster[number % len(roster)] not in liars:
+            number += 1
+        yield powers.sleep(number / 2 - 0.5 - powers.now_s)
+        client.vote = vote
+        vote(client.blockchain.blocks[block.number - 1])
+        yield powers.sleep(0.48)
+        if powers.index == roster[number % len(roster)]:
+            powers.call("ledger", "advance")
+
+
+@pytest.mark.parametrize(("peers", "liars", "offline"), [(20, 5, 3), (16, 4, 2)])
+def test_who_holds_up_the_block_with_the_lock_costs_no_online_peer_money(
+    peers: int, liars: int, offline: int
+) -> None:
+    job = ("protocol.anchoring.policy=epoch", f"peers.count={peers}", "contracts={}", "beacon.epoch_outputs=16")
+    away = f"faults=[{{name: crash, count: {offline}, start_step: 1}}]"
+    world, _ = run_small(playing(LateVoter, liars), *job, "protocol.steps=6", away, seed=2)
+    assert not events(world, "Fined")
+    assert world.chain.stopped_s > world.job.terms.reveal_s
+
+
+def conspire(world: Any, plan: Any) -> None:
+    """Let liars make only the blocks of their plan."""
+    liars, take = liars_of(world), world.chain._take
+
+    def propose(found: Any) -> None:
+        """A liar whose turn it is makes no block, unless the plan has one."""
+        if found.maker not in liars or not plan["is_on"] or found.at_s == plan["due_s"]:
+            take(found)
+
+    world.chain._take = propose
+
+
+class Relay(Secretive):
+    """Whenever dealing begins, make three blocks, each just before others would collect its votes."""
+
+    def includes(self, step: int, sender: int, function: str) -> bool:
+        return not PLAN["is_on"] or sender in self.coalition.members or function == PLAN.get("move")
+
+    def acts_freely(self, powers: Powers) -> Any:
+        client: Any = powers._client
+        n, submit, held = powers.deployment.terms.n_peers, client.submit, []
+        first = PLAN["first"]
+        # Nothing but the plan: the first liar registers last, in a block of its own.
+        client.submit = lambda contract, function, *args, **more: (
+            held.append((args, more)) if function == "register" else None
+        )
+
+        def at(time_s: float) -> Any:
+            return powers.sleep(max(0.0, time_s - 0.01 - powers.now_s))
+
+        def is_mine(time_s: float) -> bool:
+            return round(2 * time_s) % n == powers.index
+
+        yield powers.sleep(3.0)
+        t0 = (first + 2 * n) / 2
+        if powers.index == first:
+            yield at(t0)
+            PLAN.update(is_on=True, due_s=t0)
+        submit("registry", "register", *held[0][0], **held[0][1])
+        while powers.contracts["ledger"].phase() < Phase.COMMIT:
+            for after_s, move in PLAN["moves"]:
+                yield at(t0 + after_s - PLAN["lead_s"] * (move == "tell"))
+                if move == "tell" and powers.index == first:  # so this honest leader lets nobody collect votes
+                    certificate = client.blockchain.certificate(client.blockchain.blocks[-1], first)
+                    powers._peer.network.send(certificate, round(2 * (t0 + after_s)) % n)
+                elif move != "tell" and is_mine(t0 + after_s):
+                    PLAN.update(due_s=t0 + after_s, move=move)
+                    submit(*(("ledger", "advance") if move == "advance" else ("treasury", "fund")))
+            t0 += PLAN["moves"][-1][0]
+        PLAN["is_on"] = False
+
+
+OF_16 = [(3.0, "tell"), (4.0, "block"), (7.0, "block"), (20.0, "block"), (23.0, "block"), (24.0, "advance")]
+
+
+OF_24 = [(3.5, "block"), (6.5, "block"), (22.5, "block"), (24.0, "advance")]
+
+
+@pytest.mark.parametrize(
+    ("peers", "liars", "moves"), [(16, [1, 8, 9, 15], OF_16), (24, [1, 7, 8, 14, 20, 21, 22], OF_24)]
+)
+def test_liars_do_not_end_a_job_in_the_channel_while_all_are_online(peers: int, liars: Any, moves: Any) -> None:
+    agree(is_on=False, first=1, moves=moves, lead_s=0.065)
+    relay = seated_at(Relay, liars)
+    world = default_channel(f"peers.count={peers}", "protocol.steps=20", relay)
+    assert world.job.terms.byzantine == len(liars)
+    conspire(world, PLAN)
+    assert world.run().completed
+
+
+class Seer(Byzantine):
+    """Hold up the block with a lock, and then the one that says that all honest secrets are missing."""
+
+    def includes(self, step: int, sender: int, function: str) -> bool:
+        return not (step == 3 and function == "reveal" and sender not in self.coalition.members)
+
+    def acts_freely(self, powers: Powers) -> Any:
+        client: Any = powers._client
+        ledger: Any = powers.contracts["ledger"]
+        while 4 not in client.history.dealers:
+            block = yield powers.next_block()
+        vote, client.vote = client.vote, lambda new: None
+        roster, number = sorted(client.history.seated), 2 * (ledger.clock.deadline_s + 2)
+        while roster[number % len(roster)] not in self.coalition.members:
+            number += 1
+        yield powers.sleep(number / 2 - 0.5 - powers.now_s)
+        vote(client.blockchain.blocks[block.number - 1])
+        yield powers.sleep(0.48)
+        if powers.index == roster[number % len(roster)]:
+            powers.call("ledger", "advance")
+        yield powers.sleep(powers.deployment.terms.recover_s / 2 + 2.05)
+        client.vote = vote
+        vote(client.blockchain.blocks[-1])
+
+
+def test_who_holds_up_two_blocks_learns_no_later_secrets() -> None:
+    job = ("protocol.anchoring.policy=epoch", "peers.count=20", "contracts={}", "beacon.epoch_outputs=16")
+    away = "faults=[{name: crash, count: 3, start_step: 1}]"
+    world = build_small(playing(Seer, 5), *job, "protocol.steps=8", away)
+    liars, shares = liars_of(world), {}
+
+    def overhear(time_s: float, target: int, message: Message) -> None:
+        if message.topic == "SHARE" and target in liars and message.sender not in liars:
+            shares.setdefault(divmod(message.step, 20), set()).add(message.sender)
+
+    world.network.transport.on_delivery = overhear
+    assert world.run().completed
+    terms, history = world.job.terms, world.chain.history
+    known = {dealer for (_, dealer), who in shares.items() if len(who) + len(liars) >= terms.threshold(20)}
+    served = range(5, terms.packing(20))  # one sharing has the secrets of outputs 0 to 7
+    foreseen = [output for output in served if set(history.dealers[output]) <= known | liars]
+    assert not foreseen
+
+
+MOMENTS = {
+    "dealing": lambda event: event.name == "EpochOpened" and event.fields["epoch"] == 1,
+    "committing": lambda event: event.name == "StepOpened" and event.fields["step"] == 3,
+    "the end": lambda event: event.name == "Phase" and event.fields["phase"] == Phase.DONE,
+}
+
+
+@pytest.mark.parametrize("moment", MOMENTS)
+def test_a_job_goes_on_where_it_was_held_up(moment: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The block after that moment has one call, and no votes for longer than any deadline."""
+    job = ("protocol.anchoring.policy=epoch", "contracts={}", "beacon.epoch_outputs=8", "protocol.steps=12")
+    world, vote, held = build_small(*job), ChannelClient.vote, {}
+    channel = world.chain
+
+    def hold_next(block: Block) -> None:
+        if any(map(MOMENTS[moment], block.events)):
+            held[block.number + 1] = world.env.now + 300.0
+            channel.clients[0].submit("treasury", "fund")
+
+    def vote_late(client: ChannelClient, block: Block) -> None:
+        if world.env.now > held.get(block.number, 0.0):
+            vote(client, block)
+
+    channel.on_block.append(hold_next)
+    monkeypatch.setattr(ChannelClient, "vote", vote_late)
+    includes = channel._includes
+    monkeypatch.setattr(
+        channel,
+        "_includes",
+        lambda call: includes(call) and (len(channel.blocks) + 1 not in held or call.call.function == "fund"),
+    )
+    assert (world.run().completed, channel.stopped_s > 250.0) == (True, True)
+    assert not events(world, "Rests") + events(world, "DealingReopened")
+    assert len(events(world, "Withdrawn")) == 10
+
+
+class Ticker(Secretive):
     """When the time for dealing ends, make a block in each of one's turns; only accomplices get certificates."""
 
     def acts_freely(self, powers: Powers) -> Any:
@@ -27,10 +262,7 @@ class Ticker(Byzantine):
         yield powers.sleep(max(0.0, client.when_s(client.history.dealing_ends[epoch]) - 10.0 - powers.now_s))
         PLAN["is_on"] = True
         while epoch * powers.deployment.terms.epoch_outputs not in client.history.dealers:
-            roster, number = client.blockchain.roster(), int(2 * powers.now_s + 0.1) + 1
-            while roster[number % len(roster)] != powers.index:
-                number += 1
-            yield powers.sleep(number / 2 - 0.01 - powers.now_s)
+            yield until_own_turn(powers)
             if powers.contracts["ledger"].phase() >= Phase.DONE:
                 break
             powers.call("treasury", "fund")
@@ -38,20 +270,10 @@ class Ticker(Byzantine):
 
 
 def run_tickers(n: int, liars: list[int], epoch: int, steps: int, seed: int = 1) -> Any:
-    PLAN.clear()
-    PLAN.update(is_on=False, epoch=epoch)
+    agree(is_on=False, epoch=epoch)
     ticker = seated_at(Ticker, liars)
     world = default_channel(f"peers.count={n}", f"protocol.steps={steps}", ticker, seed=seed)
-    broadcast, submit = world.network.broadcast, world.chain.clients[liars[0]].submit
-
-    def tell_accomplices(message: Message, *hops: Any) -> None:
-        if message.sender in liars and message.topic == "CERTIFICATE" and PLAN["is_on"]:
-            for liar in liars:
-                world.network.send(message, liar)
-        else:
-            broadcast(message, *hops)
-
-    world.network.broadcast = tell_accomplices
+    submit = world.chain.clients[liars[0]].submit
     world.chain.clients[liars[0]].submit = lambda contract, function, *args, **more: (
         None if (function, args[:1]) == ("deal", (epoch,)) else submit(contract, function, *args, **more)
     )
@@ -66,11 +288,15 @@ def test_who_stops_the_clock_again_and_again_does_not_keep_others_from_confirmin
 class Quitter(Byzantine):
     """Vote for no block after the end of the job."""
 
+    has_quit = False
+
+    def sends_vote(self, step: int, block: Block, peers: Sequence[int]) -> Sequence[int]:
+        return [] if self.has_quit else peers
+
     def acts_freely(self, powers: Powers) -> Any:
-        client: Any = powers._client
         while not powers._peer.over.triggered:
             yield powers.next_block()
-        client.vote = lambda block: None
+        self.has_quit = True
         powers.call("treasury", "fund")
 
 
@@ -81,37 +307,32 @@ def test_a_run_ends_whose_channel_stops_after_the_last_step() -> None:
     def give_up() -> None:
         raise AssertionError("the run goes on long after the base chain has paid all back")
 
-    world.chain.env.at(30_000.0, give_up)
+    world.chain.env.at(2.5 * world.chains.base.job.anchor.window_s, give_up)
     world.run()
 
 
-AWAY = "faults=[{name: crash, count: 3, start_step: 1}]"
-
-
-class Patient(Byzantine):
+class Patient(Secretive):
     """Vote for the block with a lock only after 20 s, and only to accomplices; show it to all but four."""
 
     def names_missing(self, turn: Any, missing: Any) -> Any:
         return PLAN.get("victims", ()) if turn.step == 3 else missing
 
-    def acts_freely(self, powers: Powers) -> Any:
-        client: Any = powers._client
-        chain, network, liars = client.blockchain, powers._peer.network, self.coalition.members
-        vote, submit, send_each = client.vote, client.submit, network.send_each
+    def sends_vote(self, step: int, block: Block, peers: Sequence[int]) -> Sequence[int]:
+        if locks(block) != 4:
+            return peers
+        is_time = self.powers.now_s >= PLAN.setdefault("until_s", self.powers.now_s + PLAN["hold_s"])
+        return self.among_us(peers) if is_time else []
 
-        def vote_late(block: Any) -> None:
-            if not any(e.name == "Locked" and e.fields["output"] == 4 for e in block.events):
-                vote(block)
-            elif powers.now_s >= PLAN.setdefault("until_s", powers.now_s + PLAN["hold_s"]):
-                network.send_each = lambda message, to: send_each(message, [p for p in to if p in liars])
-                vote(block)
-                network.send_each = send_each
+    def acts_freely(self, powers: Powers) -> Any:
+        self.powers, client = powers, cast(Any, powers._client)
+        chain, network, liars = client.blockchain, powers._peer.network, self.coalition.members
+        submit = client.submit
 
         def open_late(contract: str, function: str, *args: Any, **more: Any) -> None:
             wait_s = 10.0 * (function == "reveal" and args[0] == 4)
             chain.env.at(powers.now_s + wait_s, lambda: submit(contract, function, *args, **more))
 
-        client.vote, client.submit = vote_late, open_late
+        client.submit = open_late
         while 4 not in client.history.dealers:
             block = yield powers.next_block()
         PLAN["victims"] = [p for p in client.history.posted[3] if p not in liars][:4]
@@ -122,8 +343,7 @@ class Patient(Byzantine):
 
 
 def run_patient(hold_s: float, seed: int) -> Any:
-    PLAN.clear()
-    PLAN.update(hold_s=hold_s)
+    agree(hold_s=hold_s)
     world = default_channel("peers.count=20", "protocol.steps=6", playing(Patient, 5), AWAY, seed=seed)
     assert world.run().completed
     return world
@@ -134,83 +354,21 @@ def test_who_holds_up_a_block_and_then_shows_it_to_most_makes_no_online_peer_res
     assert not rested(world) & set(PLAN["victims"])
 
 
-class Deaf(Byzantine):
-    """Make all blocks while secrets are opened, and take no notice of five of them."""
-
-    def includes(self, step: int, sender: int, function: str) -> bool:
-        return not (step == 3 and function == "reveal" and sender in PLAN["victims"])
-
-    def acts_freely(self, powers: Powers) -> Any:
-        client: Any = powers._client
-        network, liars = powers._peer.network, self.coalition.members
-        vote, send_each, ledger = client.vote, network.send_each, powers.contracts["ledger"]
-
-        def vote_to_accomplices(block: Any) -> None:
-            if (ledger.phase(), ledger.clock.round) == (Phase.REVEAL, 4):
-                network.send_each = lambda message, to: send_each(message, [p for p in to if p in liars])
-            vote(block)
-            network.send_each = send_each
-
-        client.vote = vote_to_accomplices
-        while 4 not in client.history.dealers:
-            yield powers.next_block()
-        PLAN["victims"] = [p for p in client.history.dealers[4] if p not in liars][:5]
-        while ledger.phase() == Phase.REVEAL:
-            powers.call("ledger", "advance")
-            yield powers.sleep(2.0)
-
-
-def run_deaf(seed: int) -> Any:
-    PLAN.clear()
-    PLAN.update(victims=[])
-    world = default_channel("peers.count=20", "protocol.steps=6", playing(Deaf, 5), AWAY, seed=seed)
-    liars, broadcast, hear = liars_of(world), world.network.broadcast, world.chain.hear
-    ledger, members = world.chain.job.ledger, world.job.terms.members
-
-    def tell_accomplices(message: Message, *hops: Any) -> None:
-        is_on = (ledger.phase(), ledger.clock.round) == (Phase.REVEAL, 4)
-        if message.sender in liars and message.topic == "CERTIFICATE" and is_on:
-            world.network.send_each(message, sorted(liars))
-        else:
-            broadcast(message, *hops)
-
-    def ignore(peer: int, transaction: Any) -> None:
-        call = transaction.call
-        is_victim = call.sender in [members[victim] for victim in PLAN["victims"]]
-        if not (peer in liars and is_victim and call.function == "reveal" and call.args[0] == 4):
-            hear(peer, transaction)
-
-    world.network.broadcast, world.chain.hear = tell_accomplices, ignore
-    return world, world.run()
-
-
-def test_liars_that_take_no_notice_of_a_secret_cannot_leave_it_out() -> None:
-    world, _ = run_deaf(seed=1)
-    assert not events(world, "Fined")
-
-
 class Blinker(Byzantine):
     """From step 3 on vote for no block, and certify none."""
 
-    def acts_freely(self, powers: Powers) -> Any:
-        client: Any = powers._client
-        while 3 not in client.history.randomness:
-            yield powers.next_block()
-        client.vote = lambda block: None
-        PLAN["is_on"] = True
+    def sends_vote(self, step: int, block: Block, peers: Sequence[int]) -> Sequence[int]:
+        PLAN["is_on"] = step >= 3
+        return [] if PLAN["is_on"] else peers
+
+    shows_certificate = sends_vote
 
 
 def run_blinkers(n: int, liars: int, victims: int, seed: int = 1) -> Any:
     """Liars interrupt honest lines for 0.2 s whenever all are about to collect votes: they know that time."""
-    PLAN.clear()
-    PLAN.update(is_on=False, blinks=0)
+    agree(is_on=False, blinks=0)
     world = default_channel(f"peers.count={n}", "protocol.steps=8", playing(Blinker, liars), seed=seed)
     chain, network, env, bad = world.chain, world.network, world.env, liars_of(world)
-    broadcast = network.broadcast
-
-    def keep(message: Message, *hops: Any) -> None:
-        if not (PLAN["is_on"] and message.sender in bad and message.topic == "CERTIFICATE"):
-            broadcast(message, *hops)
 
     def blink() -> None:
         env.at(env.now + 0.5, blink)
@@ -226,7 +384,6 @@ def run_blinkers(n: int, liars: int, victims: int, seed: int = 1) -> Any:
     chain.count = lambda number, voter, collector: (
         None if PLAN["is_on"] and collector in bad else count(number, voter, collector)
     )
-    network.broadcast = keep
     env.at(0.4, blink)
     return world, world.run()
 
@@ -237,134 +394,29 @@ def test_short_interruptions_do_not_stop_the_channel_for_good() -> None:
     assert world.chains.base.job.anchor.is_settled
 
 
-class Eclipser(Byzantine):
-    """During step 3 make a block in each of one's turns."""
+class Snail(Byzantine):
+    """Make a block in each of one's turns while steps are made; send nobody a block, a vote or a certificate."""
+
+    def shows_block(self, step: int, block: Block, peers: Sequence[int]) -> Sequence[int]:
+        return []
+
+    sends_vote = shows_certificate = shows_block
 
     def acts_freely(self, powers: Powers) -> Any:
-        client: Any = powers._client
-        while 3 not in client.history.randomness:
-            yield powers.next_block()
-        while 4 not in client.history.randomness and powers.contracts["ledger"].phase() < Phase.DONE:
-            roster, number = client.blockchain.roster(), int(2 * powers.now_s + 0.1) + 1
-            while roster[number % len(roster)] != powers.index:
-                number += 1
-            yield powers.sleep(number / 2 - 0.01 - powers.now_s)
-            powers.call("treasury", "fund")
+        ledger: Any = powers.contracts["ledger"]
+        while ledger.phase() < Phase.DONE:
+            yield until_own_turn(powers)
+            if ledger.phase() >= Phase.COMMIT:
+                powers.call("treasury", "fund")
 
 
-def run_eclipse(n: int, liars: list[int], victims: list[int], seed: int = 1, liar: type = Eclipser) -> Any:
-    """Certificates go only to accomplices, so liars make all blocks. These go to all but the victims."""
-    world = default_channel(f"peers.count={n}", "protocol.steps=6", seated_at(liar, liars), seed=seed)
-    network, history, broadcast = world.network, world.chain.history, world.network.broadcast
-
-    def choose(message: Message, *hops: Any) -> None:
-        is_on = 3 in history.randomness and 4 not in history.randomness and message.sender in liars
-        if is_on and message.topic == "CERTIFICATE":
-            network.send_each(message, liars)
-        elif is_on and message.topic == "PROPOSAL" and 4 in history.dealers:
-            network.send_each(message, [peer for peer in range(n) if peer not in victims])
-        else:
-            broadcast(message, *hops)
-
-    network.broadcast = choose
-    return world, world.run()
-
-
-def test_who_shows_its_blocks_to_a_quorum_only_costs_no_online_peer_money() -> None:
-    world, _ = run_eclipse(16, [0, 4, 8, 12], [1, 6, 11, 15])
-    assert not events(world, "Fined")
-
-
-class Hider(Byzantine):
-    """In step 3 make a block, and pass it on to nobody, now or later."""
-
-    def acts_freely(self, powers: Powers) -> Any:
-        while 3 not in powers._client.history.randomness:
-            yield powers.next_block()
-        PLAN["is_on"] = True
-        n = powers.deployment.terms.n_peers
-        number = int(2 * powers.now_s) + 2
-        yield powers.sleep((number + (powers.index - number) % n) / 2 - 0.01 - powers.now_s)
-        powers.call("treasury", "fund")
-
-
-def run_hiders(n: int, liars: list[int], seed: int = 1) -> Any:
-    PLAN.clear()
-    world = default_channel(f"peers.count={n}", "protocol.steps=8", seated_at(Hider, liars), seed=seed)
-    broadcast = world.network.broadcast
-
-    def hide(message: Message, *hops: Any) -> None:
-        if not (PLAN.get("is_on") and message.topic == "PROPOSAL" and message.sender in liars):
-            broadcast(message, *hops)
-
-    world.network.broadcast = hide
-    return world, world.run()
-
-
-@pytest.mark.parametrize(("n", "liars"), [(12, [0, 6]), (18, [0, 6, 12])])
-def test_a_block_that_nobody_is_shown_does_not_stop_the_channel(n: int, liars: list[int]) -> None:
-    world, result = run_hiders(n, liars)
-    assert result.completed, f"stood still for {world.chain.stopped_s:.0f} s"
-
-
-class Ender(Eclipser):
-    """And help to recover no secret."""
-
-    def opened_share(self, output: int, dealer: int, share: bytes) -> None:
-        return None
-
-
-def test_who_shows_its_blocks_to_a_quorum_only_does_not_end_the_job() -> None:
-    _, result = run_eclipse(16, [0, 4, 8, 12], [1, 6, 11, 15], liar=Ender)
-    assert result.completed, (result.outcome, result.removals)
-
-
-class Sleeper(Byzantine):
-    """The first liar makes the block with a lock; the others are offline in their turns, three seconds later."""
-
-    def names_missing(self, turn: Any, missing: Any) -> Any:
-        return PLAN["victims"] if turn.step == 3 else missing
-
-    def acts_freely(self, powers: Powers) -> Any:
-        client: Any = powers._client
-        submit, n, env = client.submit, powers.deployment.terms.n_peers, powers._peer.env
-
-        def last(contract: str, function: str, *args: Any, **more: Any) -> None:
-            at_s = powers.now_s
-            if function in ("commit", "attest") and args[0] == 3 and powers.index == min(self.coalition.members):
-                number = int(2 * at_s) + 6
-                at_s = (number + (powers.index - number) % n) / 2 - 0.01
-            env.at(at_s, lambda: submit(contract, function, *args, **more))
-
-        client.submit = last
-        while 4 not in client.history.dealers:
-            yield powers.next_block()
-        turn_s = (powers.index - min(self.coalition.members)) / 2
-        if turn_s:
-            yield powers.sleep(turn_s - 0.05)
-            powers._peer.network.set_down(powers.index, True)
-            yield powers.sleep(0.1)
-            powers._peer.network.set_down(powers.index, False)
-
-
-def run_sleepers(n: int, liars: list[int], victims: list[int], seed: int = 1) -> Any:
-    """Nothing is hidden but one certificate; and no block is made while the victims lack it."""
-    PLAN.clear()
-    PLAN.update(victims=victims)
-    world = default_channel(f"peers.count={n}", "protocol.steps=6", seated_at(Sleeper, liars), seed=seed)
-    broadcast = world.network.broadcast
-
-    def leave_some_out(message: Message, *hops: Any) -> None:
-        is_mine = message.sender in liars and message.topic == "CERTIFICATE"
-        if is_mine and any(e.name == "Locked" and e.fields["output"] == 4 for e in message.content.events):
-            world.network.send_each(message, [peer for peer in range(n) if peer not in victims])
-        else:
-            broadcast(message, *hops)
-
-    world.network.broadcast = leave_some_out
-    return world, world.run()
-
-
-def test_liars_that_are_offline_in_their_turns_make_nobody_rest() -> None:
-    world, _ = run_sleepers(32, [0, *range(6, 14)], [1, 2, 3, 4, 5])
-    assert not rested(world) & world.honest
+@pytest.mark.parametrize("liars", [[0, 1, 2, 3, 4, 5], [0, 7, 14]])
+def test_liars_cannot_slow_the_clock_so_much_that_the_base_chain_stops_waiting(liars: list[int]) -> None:
+    """A hidden block waited longer with each liar that was asked to show it: with six in a row, for 36 s."""
+    world = default_channel("peers.count=21", "protocol.steps=6", seated_at(Snail, liars))
+    channel, stops_s = world.chain, []
+    channel.on_block.append(lambda block: stops_s.append(channel.stopped_s))
+    assert world.run().completed
+    assert 2.0 < max(later - earlier for earlier, later in pairwise(stops_s)) < SETTLE_S + 1.0
+    assert stops_s[-1] < (SLOWEST_CLOCK - 1) * len(stops_s) * USUAL_S
+    assert world.chains.base.job.anchor.is_settled

@@ -1,0 +1,342 @@
+"""Attacks on the anchors of the peers' own channel, and on the stakes that the base chain holds."""
+
+from __future__ import annotations
+
+import sys
+from typing import Any
+
+import pytest
+from small_runs import (
+    build_small,
+    events,
+    playing,
+    removed,
+    run_small,
+)
+from test_verified_members import CHANNEL, lose_line_at, stay_offline
+
+from contracts_model import Finding, Phase
+from contracts_model.formats import mask_words, read_mask
+from contracts_model.storage import mask_of
+from simdfl.chain.channel import (
+    PeerChannel,
+)
+from simdfl.chain.history import ChainHistory
+from simdfl.errors import UserError
+from simdfl.network import Message
+from simdfl.peers.behaviour import Byzantine, Turn
+from simdfl.peers.powers import Powers
+from simdfl.simulation import World, chains
+
+
+class Usurper(Byzantine):
+    """Send worthless signatures of anchors in the names of all others, before they have made their own."""
+
+    def acts_freely(self, powers: Powers) -> Any:
+        """Be the first, everywhere."""
+        for name in [peer for peer in range(10) if peer != powers.index]:
+            powers.send(range(10), "ANCHOR", 0, None, sender=name, digest=b"\1" * 32, signature=b"\1" * 65)
+        yield powers.next_block()
+
+
+def test_nobody_signs_anchors_in_the_names_of_others() -> None:
+    """Else none would ever come, and the banned got their stakes back."""
+    channel = ("protocol.anchoring.policy=epoch", "contracts.deal_s=14", "beacon.epoch_outputs=14")
+    world, _ = run_small(playing(Usurper), *channel, "protocol.steps=4")
+    assert world.chains is not None
+    assert world.chains.base is not None
+    base = [event.name for block in world.chains.base.blocks for event in block.events]
+    assert base.count("Anchored") == 1
+    assert base.count("Withdrawn") == 10
+
+
+class LastMinute(Byzantine):
+    """Accuse an honest peer so late that its case is open when all others take their money."""
+
+    def acts_freely(self, powers: Powers) -> Any:
+        """Wait for the end, and then until some seconds before nobody can accuse any more."""
+        ledger: Any = powers.deployment.contracts["ledger"]
+        while ledger.phase() < Phase.DONE:
+            yield powers.next_block()
+        yield powers.sleep(ledger.clock.deadline_s - powers.now_s - 3.5)
+        victim = next(peer for peer in range(10) if peer != powers.index and ledger.made_gradient(3, peer))
+        powers.call("court", "accuse", 1, 3, victim, tips=9)
+
+
+def test_who_is_accused_at_the_very_end_gets_its_deposit_where_blocks_come_by_chance() -> None:
+    """It tried too early, as its case was in a block that did not count yet, and never again."""
+    seconds = [f"contracts.{phase}_s=150" for phase in ("register", "commit", "reveal", "recover", "vote")]
+    chain = ("chain.source={name: poisson, params: {propagation_s: 0.5}}", "contracts.deal_s=300", *seconds)
+    world, _ = run_small(playing(LastMinute), "protocol.steps=4", "beacon.epoch_outputs=30", *chain, seed=20)
+    assert [fields["finding"] for fields in events(world, "Closed")] == [Finding.NOT_GUILTY]
+    assert len(events(world, "Withdrawn")) == 9
+
+
+@pytest.mark.parametrize("trouble", [playing(LastMinute), "faults=[{name: crash, count: 1, start_step: 3}]"])
+def test_the_last_anchor_pays_all_honest_peers(trouble: str) -> None:
+    """Also who is accused or offline at the end."""
+    channel = ("protocol.anchoring.policy=epoch", "contracts.deal_s=14", "beacon.epoch_outputs=14")
+    world, result = run_small(*channel, "protocol.steps=4", "peers.device=small_runs:SLOW", trouble)
+    assert world.chains is not None
+    assert world.chains.base is not None
+    payouts = world.chains.base.job.contracts["anchor"].payouts  # type: ignore[attr-defined]
+    paid = {peer for peer in range(10) if payouts[peer] >= world.job.terms.deposit_wei}
+    assert paid == set(range(10)) - removed(result, "banned", byzantine=True)
+
+
+class Donor(Byzantine):
+    """Give the pot a wei in every block, so that no two peers see the same amounts."""
+
+    def acts_freely(self, powers: Powers) -> Any:
+        """Begin when nobody can accuse any more."""
+        while powers.deployment.contracts["ledger"].phase() < Phase.DONE:  # type: ignore[attr-defined]
+            yield powers.next_block()
+        yield powers.sleep(powers.deployment.terms.vote_s - 3.0)
+        for _ in range(300):
+            powers.call("treasury", "fund", value_wei=1)
+            yield powers.sleep(0.1)
+
+
+def test_nobody_divides_those_who_sign_the_last_anchor() -> None:
+    channel = ("protocol.anchoring.policy=epoch", "contracts.deal_s=14", "beacon.epoch_outputs=14")
+    world, _ = run_small(*channel, "protocol.steps=4", "network.latency_ms=200", playing(Donor))
+    assert world.chains is not None
+    assert world.chains.base is not None
+    base = [event.name for block in world.chains.base.blocks for event in block.events]
+    assert base.count("Withdrawn") == 10
+
+
+class Leaver(Byzantine):
+    """Leave just when an epoch ends, so that some peers still see one's seat and others do not."""
+
+    def acts_freely(self, powers: Powers) -> Any:
+        """Wait for the first step of the next epoch."""
+        while powers.deployment.contracts["ledger"].step() < 14:  # type: ignore[attr-defined]
+            yield powers.next_block()
+        powers.call("registry", "leave")
+
+
+def test_nobody_divides_those_who_sign_the_anchor_of_an_epoch() -> None:
+    """Without anchors for long enough, all stakes are paid back: those of the banned too, and no rewards."""
+    channel = ("protocol.anchoring.policy=epoch", "contracts.deal_s=14", "beacon.epoch_outputs=14")
+    world, _ = run_small(*channel, "protocol.steps=16", "network.latency_ms=200", playing(Leaver))
+    assert world.chains is not None
+    assert world.chains.base is not None
+    base = [event for block in world.chains.base.blocks for event in block.events]
+    assert [event.fields["epoch"] for event in base if event.name == "Anchored"] == [0, 1]
+
+
+class Latecomer(Byzantine):
+    """Leave some seconds after an epoch, when others used to look who has a seat."""
+
+    def acts_freely(self, powers: Powers) -> Any:
+        """Wait for the first step of the next epoch."""
+        while powers.deployment.contracts["ledger"].step() < 14:  # type: ignore[attr-defined]
+            yield powers.next_block()
+        yield powers.sleep(15.0)
+        powers.call("registry", "leave")
+
+
+def test_anchors_say_only_what_their_signers_can_know() -> None:
+    """Who makes a block can keep its certificate from half of the others: they signed what they saw just then."""
+    world = build_small(playing(Latecomer), *CHANNEL, "protocol.steps=16")
+    broadcast, signed = world.network.broadcast, []
+
+    def keep(message: Message, *hops: Any) -> None:
+        leaves = message.topic == "CERTIFICATE" and any(e.name == "Left" for e in message.content.events)
+        world.env.at(world.env.now + 5.0 * leaves, lambda: broadcast(message, *hops))
+
+    world.network.broadcast = keep  # type: ignore[method-assign]
+    for peer in sorted(world.honest):
+        anchoring, chain = world.peers[peer].anchoring, world.peers[peer].chain
+        anchor = anchoring._anchor
+
+        def sign(epoch: int, content: Any, chain: Any = chain, anchor: Any = anchor) -> Any:
+            signed.append((chain.head, content[1]))
+            return anchor(epoch, content)
+
+        anchoring._anchor = sign
+    world.run()
+    assert world.chain is not None
+    history, rosters = ChainHistory(), []
+    for block in world.chain.blocks:
+        for event in block.events:
+            history.record(event)
+        rosters.append(mask_words(mask_of(history.seated)))
+    assert events(world, "Left")
+    assert len(signed) > 9
+    assert all(roster in rosters[:head] for head, roster in signed)
+
+
+def stakes_nothing(world: World, liar: int) -> None:
+    """Send nothing to the base chain."""
+    world.peers[liar].anchoring.base.submit = lambda *call, **more: None
+
+
+def spends_its_stake_twice(world: World, liar: int) -> None:
+    """Stake, and before a fork undoes that, pay more for another call in its place."""
+    base = world.peers[liar].anchoring.base
+
+    def replace_stake() -> None:
+        base._nonce = 0
+        base.submit("anchor", "withdraw", tips=9)
+
+    world.env.at(2.5, replace_stake)
+
+
+@pytest.mark.parametrize("lie", [stakes_nothing, spends_its_stake_twice])
+def test_who_has_no_stake_does_not_enter_the_channel(lie: Any) -> None:
+    """Else no anchor could name it, none ever came, and the banned got their stakes back."""
+    channel = ("protocol.anchoring.policy=epoch", "contracts.deal_s=14", "beacon.epoch_outputs=14")
+    world = build_small(*channel, "protocol.steps=4", "chain.reorgs=[{at_s: 3.5, depth: 1}]")
+    lie(world, 3)
+    result = world.run()
+    assert result.completed
+    assert world.chains is not None
+    assert world.chains.base is not None
+    base = [event for block in world.chains.base.blocks for event in block.events]
+    assert [event.name for event in base].count("Anchored") == 1
+    withdrawn = {event.fields["peer"]: event.fields["amount"] for event in base if event.name == "Withdrawn"}
+    assert withdrawn.keys() == set(range(10)) - {3}
+    assert min(withdrawn.values()) >= world.job.terms.deposit_wei
+
+
+class Mute(Byzantine):
+    """Sign no anchor."""
+
+    def anchors(self, epoch: int, content: tuple[Any, ...]) -> tuple[Any, ...]:
+        """Sign something else."""
+        return (b"\1" * 32, *content[1:])
+
+
+def test_the_last_anchor_comes_although_peers_were_offline_when_it_was_signed() -> None:
+    """They never signed it again, and all stakes were lost."""
+    channel = ("protocol.anchoring.policy=epoch", "contracts.deal_s=14", "beacon.epoch_outputs=14")
+    world = build_small(playing(Mute, 3), *channel, "protocol.steps=4")
+    assert world.chains is not None
+    assert world.chains.base is not None
+    for peer in sorted(world.honest)[:2]:
+        anchoring = world.peers[peer].anchoring
+        sign = anchoring._anchor
+
+        def lose_connection(*args: Any, peer: int = peer, sign: Any = sign) -> Any:
+            world.network.set_down(peer, True)
+            world.env.at(world.env.now + 1.0, lambda: world.network.set_down(peer, False))
+            return sign(*args)
+
+        anchoring._anchor = lose_connection
+    world.run()
+    base = [event.name for block in world.chains.base.blocks for event in block.events]
+    assert base.count("Withdrawn") == 10
+
+
+def test_the_anchor_of_an_epoch_comes_although_peers_were_offline_when_it_was_signed() -> None:
+    """Without anchors for long enough, all stakes are paid back: those of the banned too, and no rewards."""
+    short = ("beacon.epoch_outputs=20", "protocol.steps=32", "contracts.commit_s=30")
+    world = build_small(playing(Mute, 3), *CHANNEL, *short)
+    assert world.chains is not None
+    assert world.chains.base is not None
+    offline = sorted(world.honest)[:2]
+    missed = lose_line_at(world, "ANCHOR", offline)
+    world.run()
+    assert missed == set(offline)
+    base = [event for block in world.chains.base.blocks for event in block.events]
+    assert [event.fields["epoch"] for event in base if event.name == "Anchored"] == [0, 1]
+
+
+def test_who_is_left_gets_its_stake_back_when_most_peers_have_gone_before_the_last_anchor() -> None:
+    """They asked once, while an anchor could still have come."""
+    channel = ("protocol.anchoring.policy=epoch", "contracts.deal_s=14", "beacon.epoch_outputs=14")
+    world = build_small(*channel, "protocol.steps=4")
+    assert world.chain is not None
+    assert world.chains is not None
+    assert world.chains.base is not None
+
+    def leave(block: Any) -> None:
+        if any(event.name == "Phase" and event.fields["phase"] == Phase.DONE for event in block.events):
+            for peer in range(5):
+                world.env.at(world.env.now + 5.0, lambda peer=peer: world.network.set_down(peer, True))
+
+    world.chain.on_block.append(leave)
+    world.run()
+    base = [event for block in world.chains.base.blocks for event in block.events]
+    assert {event.fields["peer"] for event in base if event.name == "Withdrawn"} == set(range(5, 10))
+
+
+def test_anchors_are_signed_by_those_who_have_a_seat_though_others_sign_too() -> None:
+    leaving = ("contracts.assumed_byzantine=2", "protocol.steps=14", "membership=[{count: 3, leave_step: 1}]")
+    world, _ = run_small(*CHANNEL, *leaving)
+    assert world.chains is not None
+    assert world.chains.base is not None
+    base = [event for block in world.chains.base.blocks for event in block.events]
+    assert [event.fields["epoch"] for event in base if event.name == "Anchored"] == [0, 1]
+
+
+@pytest.mark.parametrize("is_offline", [False, True])
+def test_the_last_to_take_its_stake_gets_it_where_the_base_chain_has_deep_forks(is_offline: bool) -> None:
+    """The run was over before that call counted, and sooner if the peer was offline for a second at the end."""
+    world = build_small(*CHANNEL, "protocol.steps=4", "chain.reorgs=[{at_s: 30, depth: 12}]")
+    assert world.chains is not None
+    assert world.chains.base is not None
+    chain = world.peers[9].chain
+    submit = chain.submit
+
+    def leave(contract: str, function: str, *args: Any, **more: Any) -> None:
+        submit(contract, function, *args, **more)
+        if function == "withdraw" and is_offline:
+            world.env.at(world.env.now + 2.0 * chain.inclusion_s - 0.5, lambda: stay_offline(world, 9, 1.0))
+
+    chain.submit = leave
+    world.run()
+    base = [event for block in world.chains.base.blocks for event in block.events]
+    assert {event.fields["peer"] for event in base if event.name == "Withdrawn"} == set(range(10))
+
+
+def test_nobody_is_left_out_because_others_have_staked_a_block_earlier() -> None:
+    """Where stakes counted only after the deadline for registering, the first in the channel ended that phase."""
+    slow = ("chain.block_time_s=12", "chain.reorgs=[{at_s: 30, depth: 30}]")
+    with pytest.raises(UserError, match="register_s: 90 s is too short"):
+        build_small(*CHANNEL, *slow, "contracts.register_s=90")
+    _, result = run_small(*CHANNEL, *slow, "protocol.steps=2")
+    assert result.outcome == "completed"
+    assert not result.removals
+
+
+def test_who_is_left_gets_its_stake_back_when_the_channel_stands_still() -> None:
+    """Too few were there to certify blocks, so the job never ended, and nobody asked for its stake."""
+    world = build_small(*CHANNEL, "protocol.steps=14", "faults=[{name: crash, count: 4, start_step: 2}]")
+    assert world.chains is not None
+    assert world.chains.base is not None
+    world.run()
+    base = [event for block in world.chains.base.blocks for event in block.events]
+    gone = {peer.index for peer in world.peers if peer.has_crashed}  # type: ignore[attr-defined]
+    assert len(gone) == 4
+    assert {event.fields["peer"] for event in base if event.name == "Withdrawn"} == set(range(10)) - gone
+
+
+def test_no_job_begins_in_the_channel_before_its_owner_has_really_paid(monkeypatch: pytest.MonkeyPatch) -> None:
+    """There its money costs nothing: it got a trained model, and nobody was paid."""
+    fund = chains.fund_rewards
+    in_channel = lambda chain, owner: fund(chain, owner) if isinstance(chain, PeerChannel) else None  # noqa: E731
+    monkeypatch.setattr(sys.modules["simdfl.simulation.build"], "fund_rewards", in_channel)
+    world, _ = run_small(*CHANNEL, "protocol.steps=2")
+    assert not events(world, "StepOpened")
+
+
+class LastKeeper(Byzantine):
+    """Keep the secret of the output that begins the second epoch."""
+
+    def reveals(self, turn: Turn) -> bool:
+        """Open all others."""
+        return turn.step != 7
+
+
+def test_an_anchor_names_who_has_lost_its_seat_since_the_lock() -> None:
+    """Else liars had honest peers lose theirs just then, and were most of those who sign the next anchor."""
+    epochs = ("protocol.anchoring.policy=epoch", "contracts.deal_s=14", "beacon.epoch_outputs=8")
+    world, result = run_small(playing(LastKeeper), *epochs, "protocol.steps=10")
+    assert [row["kind"] for row in result.removals] == ["unseated"]
+    first, last = (
+        event.fields for block in result.base_blocks for event in block.events if event.name == "Anchored"
+    )
+    assert (read_mask(first["roster"]), read_mask(last["roster"])) == (list(range(10)), sorted(world.honest))

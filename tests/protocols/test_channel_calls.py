@@ -1,0 +1,195 @@
+"""Attacks with calls in the peers' own channel, where they cost nothing, and on the calls of others."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Sequence
+from itertools import pairwise
+from typing import Any, cast
+
+import pytest
+from channel_liars import PLAN, Secretive, agree
+from small_runs import (
+    attack,
+    build_small,
+    default_channel,
+    events,
+    liars_of,
+    playing,
+    removed,
+    rested,
+    run_small,
+)
+from test_verified_members import CHANNEL, stay_offline
+
+from contracts_model import Call, Phase
+from simdfl.chain.block import Block
+from simdfl.chain.client import ChainClient
+from simdfl.network import Message
+from simdfl.peers.behaviour import Byzantine
+from simdfl.peers.powers import Powers
+from simdfl.protocols.verified.peer import Member
+
+
+class Talker(Byzantine):
+    """Make calls of a megabyte, one after the other."""
+
+    def acts_freely(self, powers: Powers) -> Any:
+        """Begin when the first step does."""
+        while powers.deployment.contracts["ledger"].phase() < Phase.DONE:  # type: ignore[attr-defined]
+            yield powers.sleep(5.0)
+            for _ in range(2):
+                powers.call("beacon", "dispute", 0, 0, bytes(1_000_000), b"", [])
+
+
+def test_free_calls_do_not_fill_the_lines_of_all() -> None:
+    """In the peers' channel nobody pays for them, and all others passed them on."""
+    lines = ("network.uplink_mbps=5", "network.downlink_mbps=5", "learning.nominal_parameters=600000")
+    channel = ("protocol.anchoring.policy=epoch", "contracts.deal_s=14", "beacon.epoch_outputs=14")
+    world, _ = run_small(playing(Talker), *lines, *channel, "protocol.steps=8", "contracts.assumed_byzantine=2")
+    assert len(events(world, "Counted")) == 8
+    assert all(fields["counted"] for fields in events(world, "Counted"))
+
+
+@pytest.mark.parametrize("quiet_s", [1.0, 3600.0])
+def test_many_small_calls_leave_most_of_every_line_free(quiet_s: float) -> None:
+    """All passed them on, until no block came any more. What liars had not sent for an hour was saved up."""
+    world = build_small(*CHANNEL, "network.uplink_mbps=2", "network.downlink_mbps=16")
+    world.env.run(until=quiet_s)
+    before = world.network.bytes_by_class()["chain"]
+    for liar in world.peers[:3]:
+        for _ in range(200):
+            liar.chain.submit("beacon", "dispute", 0, 0, bytes(2_000), b"", [])
+    world.env.run(until=quiet_s + 10.0)
+    sent_bytes = (world.network.bytes_by_class()["chain"] - before)[3:]
+    assert 0 < sent_bytes.max() < 0.2 * 10.0 * 2e6 / 8.0
+
+
+def test_who_is_offline_when_it_makes_a_call_and_when_its_turn_comes_makes_it_then() -> None:
+    """Nobody else had heard of its secret, so it lost its seat and an eighth of its deposit."""
+    world, missed = build_small(*CHANNEL, "protocol.steps=4"), []
+    broadcast = world.network.broadcast
+
+    def lose_connection(message: Message, *hops: Any) -> None:
+        opens = message.topic == "TX" and message.content.call.function == "reveal"
+        if opens and message.sender == 3 and not missed:
+            missed.append(world.env.now)
+            stay_offline(world, 3, 1.0)
+        broadcast(message, *hops)
+
+    world.network.broadcast = lose_connection  # type: ignore[method-assign]
+    for turn in range(3, 300, 10):
+        world.env.at(turn / 2 - 0.1, lambda: stay_offline(world, 3, 0.2))
+    result = world.run()
+    assert missed
+    assert result.removals == events(world, "Rests") == []
+
+
+class Censor(Secretive):
+    """Make blocks without the secrets of four honest peers; they are never empty, as calls cost nothing here."""
+
+    def is_secretive(self) -> bool:
+        """Keep all certificates."""
+        return True
+
+    def includes(self, step: int, sender: int, function: str) -> bool:
+        """Leave them out from some step on."""
+        victims = sorted(set(range(16)) - self.coalition.members)[:4]
+        return step < 3 or sender not in victims or function != "reveal"
+
+    def acts_freely(self, powers: Powers) -> Any:
+        """Call something while they wait."""
+        ledger: Any = powers.contracts["ledger"]
+        while ledger.phase() < Phase.DONE:
+            if ledger.phase() == Phase.REVEAL:
+                powers.call("treasury", "fund")
+            yield powers.sleep(1.0)
+
+
+@pytest.mark.parametrize(("peers", "count", "seed"), [(16, 4, 3), (6, 1, 1)])
+def test_liars_that_show_certificates_only_to_each_other_do_not_make_all_blocks(
+    peers: int, count: int, seed: int
+) -> None:
+    """Honest peers voted for all their blocks and heard of none, until all deadlines were over."""
+    size = (f"peers.count={peers}", f"contracts.assumed_byzantine={count}", "protocol.steps=6")
+    world = build_small(playing(Censor, count), *CHANNEL, *size, seed=seed)
+    assert world.run().completed
+    assert not events(world, "Withheld")
+
+
+def test_no_commitment_waits_behind_many_calls_that_recover_secrets() -> None:
+    """Each took seconds to pass on, so every peer made all of them, and then missed its next deadlines."""
+    narrow = ("network.uplink_mbps=0.3", "network.downlink_mbps=0.3", "protocol.anchoring.policy=epoch")
+    job = ("peers.count=20", "contracts={}", "protocol.steps=4", "beacon.epoch_outputs=16")
+    world, result = run_small(*narrow, *job, attack("withhold_reveal", 5))
+    assert (result.completed, len(removed(result, "unseated", byzantine=True))) == (True, 5)
+    assert not rested(world) & world.honest
+    assert sum(row["calls"] for row in result.calls if row["function"] == "recover") <= 15
+
+
+def test_a_peer_makes_no_second_long_call_before_the_first_has_left(monkeypatch: pytest.MonkeyPatch) -> None:
+    made: dict[int, list[tuple[float, float]]] = defaultdict(list)
+    narrow = ("network.uplink_mbps=0.3", "network.downlink_mbps=0.3", "protocol.anchoring.policy=epoch")
+    world = build_small(*narrow, "contracts={}", "protocol.steps=4", attack("withhold_reveal", 3))
+    submit = ChainClient.submit
+
+    def note(client: ChainClient, contract: str, function: str, *args: Any, **options: Any) -> Any:
+        if function == "recover":
+            size_bytes = len(client.blockchain.job.calldata(Call(bytes(20), contract, function, args)))
+            made[id(client)].append((world.env.now, 8 * size_bytes / client.blockchain.profile.calls_bps))
+        return submit(client, contract, function, *args, **options)
+
+    monkeypatch.setattr(ChainClient, "submit", note)
+    monkeypatch.setattr(Member, "turns_before", lambda *arguments: 0)
+    world.run()
+    rooms_s = [
+        next_s - at_s - takes_s for calls in made.values() for (at_s, takes_s), (next_s, _) in pairwise(calls)
+    ]
+    assert min(rooms_s) > -1e-6
+
+
+AWAY = "faults=[{name: crash, count: 3, start_step: 1}]"
+
+
+class Deaf(Secretive):
+    """Make all blocks while secrets are opened, and take no notice of five of them."""
+
+    def includes(self, step: int, sender: int, function: str) -> bool:
+        return not (step == 3 and function == "reveal" and sender in PLAN["victims"])
+
+    def is_secretive(self) -> bool:
+        return (self.ledger.phase(), self.ledger.clock.round) == (Phase.REVEAL, 4)
+
+    def sends_vote(self, step: int, block: Block, peers: Sequence[int]) -> Sequence[int]:
+        return self.among_us(peers) if self.is_secretive() else peers
+
+    def acts_freely(self, powers: Powers) -> Any:
+        client: Any = powers._client
+        ledger = self.ledger = cast(Any, powers.contracts["ledger"])
+        liars = self.coalition.members
+        while 4 not in client.history.dealers:
+            yield powers.next_block()
+        PLAN["victims"] = [p for p in client.history.dealers[4] if p not in liars][:5]
+        while ledger.phase() == Phase.REVEAL:
+            powers.call("ledger", "advance")
+            yield powers.sleep(2.0)
+
+
+def run_deaf(seed: int) -> Any:
+    agree(victims=[])
+    world = default_channel("peers.count=20", "protocol.steps=6", playing(Deaf, 5), AWAY, seed=seed)
+    liars, hear, members = liars_of(world), world.chain.hear, world.job.terms.members
+
+    def ignore(peer: int, transaction: Any) -> None:
+        call = transaction.call
+        is_victim = call.sender in [members[victim] for victim in PLAN["victims"]]
+        if not (peer in liars and is_victim and call.function == "reveal" and call.args[0] == 4):
+            hear(peer, transaction)
+
+    world.chain.hear = ignore
+    return world, world.run()
+
+
+def test_liars_that_take_no_notice_of_a_secret_cannot_leave_it_out() -> None:
+    world, _ = run_deaf(seed=1)
+    assert not events(world, "Fined")

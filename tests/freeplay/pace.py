@@ -57,7 +57,7 @@ class Pace:
             at_work, output = read_mask(event.fields["at_work"]), event.fields["output"]
             if any(self.rests.get(peer, 0) > output for peer in at_work):
                 # Too many rested, so all were called back: liars can be late again.
-                self.long = {phase: [] for phase in LONG_PHASES}
+                self.long, self.now = {phase: [] for phase in LONG_PHASES}, None
         if event.name != "Phase" or self.terms.withheld == Withheld.SKIP:
             return  # there, a liar may be silent in every step
         phase, round, deadline_s = (event.fields[name] for name in ("phase", "round", "deadline"))

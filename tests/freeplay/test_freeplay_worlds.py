@@ -216,6 +216,11 @@ def test_it_blames_nobody_when_a_step_waits_for_the_next_dealings() -> None:
     assert broken_rule(whole_world, short_epochs) == ""
 
 
+def test_it_lets_a_liar_be_late_again_when_all_are_called_back_from_their_rest() -> None:
+    few: Rows = {"setting: beacon": (1,), "setting: data": (1,), "setting: members that come late or leave": (2,)}
+    assert broken_rule(whole_world, {**few, "setting: seed": (295,), "step 3, peer 4: goes_down": (1,)}) == ""
+
+
 def test_it_finds_a_job_that_does_not_end(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(worlds, "LONGEST_S", 10)
     assert broken_rule(whole_world, {}) == "L1"

@@ -14,10 +14,12 @@ from small_runs import (
     build_small,
     events,
     playing,
+    rested,
     run_small,
     weights_agree,
 )
 
+from contracts_model.draw import Draw, read_draws
 from contracts_model.formats import read_mask
 from simdfl.chain.block import Block
 from simdfl.chain.blockchain import sync_digest
@@ -25,7 +27,8 @@ from simdfl.network import Message, Traffic
 from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.peers.powers import Powers
 from simdfl.protocols.training import ModelState
-from simdfl.simulation import World
+from simdfl.scenario import load
+from simdfl.simulation import World, build
 
 
 class Beggar(Byzantine):
@@ -383,3 +386,32 @@ def test_one_liar_does_not_fill_the_lines_of_others(liar: str) -> None:
     (_, calm), (world, result) = run_small(*large), run_small(liar, *large)
     assert not events(world, "Rests")
     assert result.summary["step_s"] < 1.2 * calm.summary["step_s"]
+
+
+class Drainer(Byzantine):
+    """Work honestly. Ask whom one has validated for what it has shown, and for weights, again and again."""
+
+    def acts_freely(self, powers: Powers) -> Any:
+        """Send 1 kB a second."""
+        checked: list[Draw] = []
+        while True:
+            for event in (yield powers.next_block()).events:
+                draws = read_draws(event.fields["draws"]) if event.name == "StepOpened" else ()
+                checked += [draw for draw in draws if draw.validator == powers.index]
+            for _ in range(3):
+                now = powers.contracts["ledger"].step()  # type: ignore[attr-defined]
+                for draw in checked:
+                    if draw.step >= now - 8 and draw.suspect not in self.coalition.members:
+                        ask(powers, draw.suspect, "SHOW", draw.step, "GRADIENT")
+                        ask(powers, draw.suspect, "STATE?", draw.step, None)
+                        ask(powers, draw.suspect, "STATE?", draw.step + 1, None)
+                yield powers.sleep(0.6)
+
+
+def test_who_was_a_validator_does_not_take_five_sixths_of_a_line() -> None:
+    """What it showed took a half and other answers a third: its gradient came late, and it had to rest."""
+    lines = ("learning.nominal_parameters=25000000", "network.uplink_mbps=100", "network.downlink_mbps=1000")
+    job = ("contracts.assumed_byzantine=null", "protocol.steps=16", playing(Drainer, 2))
+    world = build(load("tolerant_devices", [*lines, *job]).scenario)
+    world.run()
+    assert not rested(world) & world.honest

@@ -265,6 +265,20 @@ def test_who_asks_for_the_same_again_gets_a_fifth_of_the_time(monkeypatch: pytes
     assert (answered[:50].count(1), len(answered)) == (pytest.approx(10, abs=1), 80)
 
 
+@pytest.mark.parametrize(("showing", "shares"), [(False, (0.0, 1 / 3)), (True, (0.5, 0.1))])
+def test_answers_leave_room_for_a_peers_own_gradients(
+    showing: bool, shares: tuple[float, float], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    world = build_small()
+    answered, requests = note_answers(world, monkeypatch), Requests(world.peers[0])
+    for number in range(100):
+        requests.answer(2, Message("STATE", number, 0, None, 10**5, Traffic.GRADIENT))
+        if showing:
+            requests.answer(1, Message("STATE", number, 0, None, 10**5, Traffic.CONTROL), number % 2)
+    world.env.run(until=100 * 8.0 * 10**5 / world.network.conditions.up_bps[0])
+    assert (answered.count(1) / 100, answered.count(2) / 100) == pytest.approx(shares, abs=0.025)
+
+
 def test_a_short_answer_slows_long_ones_down_only_while_it_is_sent(monkeypatch: pytest.MonkeyPatch) -> None:
     """Liars asked for some bytes just before each gradient left: the next one then waited twice as long."""
     world = build_small()

@@ -86,7 +86,7 @@ class VerifiedPeer(Member):
         self.foresight = partial(Foresight, self.beacon)
         self.exchange = Exchange(self, requests)
         self.membership = Membership(self, self.beacon, requests)
-        evidence = Evidence(self, self.beacon)
+        evidence = Evidence(self, self.beacon, requests)
         self.checks = Checks(self, evidence, self.membership)
         self.court = Court(self, self.checks, evidence)
         self.payout = Payout(self)

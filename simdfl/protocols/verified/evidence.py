@@ -26,8 +26,6 @@ It comes first, as a stretch is taken only by who has the gradient.
 """
 SHOWN_SECRET_BYTES = 300
 """A secret, two hashes or points, and a short path."""
-SHOWING_SHARE = 2
-"""What a peer shows takes one part in so many of its line: more than other answers, as nobody else has it."""
 
 
 class Evidence:
@@ -39,10 +37,12 @@ class Evidence:
         Whose side it is.
     beacon : Beacon
         Has its secrets, and knows what others have dealt.
+    requests : Requests
+        Asks and answers for it.
     """
 
-    def __init__(self, peer: Member, beacon: Beacon) -> None:
-        self._peer, self._beacon, self._requests = peer, beacon, Requests(peer, SHOWING_SHARE)
+    def __init__(self, peer: Member, beacon: Beacon, requests: Requests) -> None:
+        self._peer, self._beacon, self._requests = peer, beacon, requests
         self._requests.serve("SHOW", self._serve)
         self._take("BATCH", self._is_batch)
         self._take("LOT", self._is_lot)

@@ -21,7 +21,10 @@ ASKED_BY = (int, str, type(None))
 """One asks by the number of a maker, by the name of what it is to show, or only by step."""
 ANSWERING_SHARE = 3
 """Gradients, weights and dealings that others lack take one part in so many of a peer's line."""
+SHOWING_SHARE, BESIDE_SHARE = 2, 10
+"""What it shows for the first time takes more, as nobody else has that. All other answers take less then."""
 Queue = tuple[str, int | None]
+"""Topic, and the step if something is shown."""
 Name = tuple[str, int, int]
 """Topic, step and maker of an answer."""
 AGAIN: Queue = ("again", None)
@@ -37,12 +40,10 @@ class Requests:
     ----------
     peer : Member
         Who asks and answers.
-    share : int
-        Its answers together take one part in so many of its line.
     """
 
-    def __init__(self, peer: Member, share: int = ANSWERING_SHARE) -> None:
-        self._peer, self._share = peer, share
+    def __init__(self, peer: Member) -> None:
+        self._peer = peer
         self._waiting: dict[Queue, dict[int, dict[Name, Message]]] = defaultdict(dict)
         """By queue and asker, the answers that it will get. A queue is kept until its last one has left."""
         self._served_s: dict[Queue, dict[int, float]] = defaultdict(lambda: defaultdict(float))
@@ -50,7 +51,7 @@ class Requests:
         self._sent_s: dict[tuple[int, Name], float] = {}
         """Who has been sent what, and until when it may be on its way."""
         self._pauses_s: dict[Queue, float] = {}
-        """How long each queue would have to wait for its next answer if it were the only one."""
+        """How long each queue would have to wait for its next answer if it had the whole line."""
         self._counted_s = 0.0
         self._alarms = 0
 
@@ -88,7 +89,7 @@ class Requests:
     def answer(self, asker: int, message: Message, step: int | None = None) -> None:
         """Send what a peer has asked for, when its turn comes.
 
-        It waits only for answers on the same topic, and for those about the same `step` if there is one.
+        It waits only for answers on the same topic. What is shown names its `step`, and waits for no other one.
         """
         name = message.topic, message.step, message.sender
         if self._peer.env.now < self._sent_s.get((asker, name), 0.0):
@@ -112,8 +113,8 @@ class Requests:
                 served_s[asker] = peer.env.now
                 sending_s = 8.0 * message.size_bytes / float(peer.network.conditions.up_bps[peer.index])
                 self._count_down()
-                self._pauses_s[queue] = self._share * sending_s
-                self._sent_s[asker, name] = peer.env.now + self._pauses_s[queue]
+                self._pauses_s[queue] = sending_s
+                self._sent_s[asker, name] = peer.env.now + ANSWERING_SHARE * sending_s
                 break
         else:
             del self._waiting[queue]
@@ -127,7 +128,12 @@ class Requests:
         self._counted_s = now_s
 
     def _speed(self, queue: Queue) -> float:
-        return _weight(queue) / sum(map(_weight, self._pauses_s))
+        """Return the part of the line that a queue has now."""
+        shown = [other for other in self._pauses_s if other[1] is not None]
+        if queue in shown:
+            return 1.0 / SHOWING_SHARE / len(shown)
+        weights = sum(_weight(other) for other in self._pauses_s if other not in shown)
+        return _weight(queue) / weights / (BESIDE_SHARE if shown else ANSWERING_SHARE)
 
     def _set_alarm(self) -> None:
         """Go on with the queue whose pause ends first, unless another answer is sent before that."""

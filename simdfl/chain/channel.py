@@ -234,7 +234,7 @@ class PeerChannel(Blockchain):
         last.asked = [peer for peer in last.asked if peer not in online]
         for peer in online:
             self.clients[peer].vote(last.block)
-            self.clients[peer].pass_on()
+            self.clients[peer].pass_on(last.block)
 
     def _show_hidden_block(self, leader: int) -> None:
         """Let a leader that has heard of no block for long propose one: else a liar could hide one for ever.
@@ -295,12 +295,16 @@ class PeerChannel(Blockchain):
         self._gossip(block, self._leader)
 
     def _gossip(self, block: Block, leader: int) -> None:
-        """Gossip a block with the certificate of the one before, from a leader, who takes it first."""
-        certificate_bytes = self.certificate(block, leader).payload_bytes
-        size = BLOCK_HEADER_BYTES + SIGNATURE_BYTES + HASH_BYTES * len(block.receipts) + certificate_bytes
-        proposal = Message("PROPOSAL", block.number, leader, block, size, Traffic.CHAIN)
+        """Gossip a block from a leader, who takes it first."""
+        proposal = self.proposal(block, leader)
         self.clients[leader].gossip("shows_block", proposal)
         self.clients[leader].take_proposal(block.number, leader, proposal)
+
+    def proposal(self, block: Block, sender: int) -> Message:
+        """Return the message that shows a block, with the certificate of the one before."""
+        certificate_bytes = self.certificate(block, sender).payload_bytes
+        size = BLOCK_HEADER_BYTES + SIGNATURE_BYTES + HASH_BYTES * len(block.receipts) + certificate_bytes
+        return Message("PROPOSAL", block.number, sender, block, size, Traffic.CHAIN)
 
     def before(self, number: int) -> int:
         """Return the block before `number`: all are sent."""
@@ -353,15 +357,10 @@ class ChannelClient(ChainClient):
     """One peer's access to the channel: it relays, executes and votes, and acts on certified blocks."""
 
     _chain: PeerChannel
-    _proposal: Message | None = None
-    """The newest one that has reached this peer."""
+    proposed = 0
+    """The newest block that somebody has proposed to this peer."""
     _asks_s = 0.0
     """When it asks its neighbours for blocks that it lacks, or has asked."""
-
-    @property
-    def proposed(self) -> int:
-        """The number of the newest block that somebody has proposed to this peer."""
-        return 0 if self._proposal is None else self._proposal.step
 
     def _listen(self) -> None:
         self._chain.clients[self.peer] = self
@@ -394,25 +393,23 @@ class ChannelClient(ChainClient):
     def take_proposal(self, number: int, sender: int, message: Message) -> None:
         """Vote for a new block, and act on the one before: else liars could make all blocks, and show none."""
         if number > self.proposed:
-            self._proposal = message
+            self.proposed = number
             if number > 1:
                 self._receive(number - 1, sender, replace(message, content=self._chain.blocks[number - 2]))
             self.vote(message.content)
-            self._chain.env.at(self._chain.env.now + USUAL_S, lambda: self.pass_on(message))
+            self._chain.env.at(self._chain.env.now + USUAL_S, lambda: self.pass_on(message.content))
 
-    def pass_on(self, proposal: Message | None = None) -> None:
-        """Send a block, by default the newest, to the neighbours that have not had it.
+    def pass_on(self, block: Block) -> None:
+        """Send a block that one has to the neighbours that ask for it, however long it is.
 
         They may have been offline, or a liar may have sent it straight to a quorum.
         """
-        proposal = proposal or self._proposal
-        if proposal is None:
-            return
-        lacking = [
-            peer for peer in self._online_neighbours() if self._chain.clients[peer].proposed < proposal.step
-        ]
-        for peer in self.whom("shows_block", proposal.content, lacking):
-            self._network.send(proposal, peer, source=self.peer)
+        if self.proposed >= block.number:
+            clients = self._chain.clients
+            lacking = [peer for peer in self._online_neighbours() if clients[peer].proposed < block.number]
+            self._network.send_each(
+                self._chain.proposal(block, self.peer), self.whom("shows_block", block, lacking)
+            )
 
     def _online_neighbours(self) -> list[int]:
         return [peer for peer in self._network.neighbours(self.peer) if not self._network.is_down(peer)]

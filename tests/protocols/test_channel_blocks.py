@@ -316,17 +316,20 @@ class Eclipser(Secretive):
             yield powers.next_block()
         while 4 not in history.randomness and powers.contracts["ledger"].phase() < Phase.DONE:
             yield until_own_turn(powers)
-            powers.call("treasury", "fund")
+            for _ in range(PLAN["calls"]):
+                powers.call("treasury", "fund")
 
 
-def run_eclipse(n: int, liars: list[int], victims: list[int], seed: int = 1, liar: type = Eclipser) -> Any:
-    agree(victims=victims)
-    world = default_channel(f"peers.count={n}", "protocol.steps=6", seated_at(liar, liars), seed=seed)
+def run_eclipse(liar: type[Eclipser], calls: int = 1) -> Any:
+    agree(victims=[1, 6, 11, 15], calls=calls)
+    world = default_channel("peers.count=16", "protocol.steps=6", seated_at(liar, [0, 4, 8, 12]))
     return world, world.run()
 
 
-def test_who_shows_its_blocks_to_a_quorum_only_costs_no_online_peer_money() -> None:
-    world, _ = run_eclipse(16, [0, 4, 8, 12], [1, 6, 11, 15])
+@pytest.mark.parametrize("calls", [1, 70])
+def test_who_shows_its_blocks_to_a_quorum_only_costs_no_online_peer_money(calls: int) -> None:
+    """Peers hang up on long messages that they do not expect, and did so on long blocks, too."""
+    world, _ = run_eclipse(Eclipser, calls)
     assert not events(world, "Fined")
 
 
@@ -357,7 +360,7 @@ class Ender(Eclipser):
 
 
 def test_who_shows_its_blocks_to_a_quorum_only_does_not_end_the_job() -> None:
-    _, result = run_eclipse(16, [0, 4, 8, 12], [1, 6, 11, 15], liar=Ender)
+    _, result = run_eclipse(Ender)
     assert result.completed, (result.outcome, result.removals)
 
 

@@ -23,7 +23,7 @@ from contracts_model.storage import Machine, Mapping, PeerSet, PeerSets, Variabl
 from contracts_model.terms import PATIENCE, Finding, Phase, Terms
 from contracts_model.treasury import Treasury
 
-ADVANCE_GAS, LOCK_GAS, OPENING_GAS, DRAW_GAS = 50_000, 70_000, 100_000, 20_000
+ADVANCE_GAS, LOCK_GAS, OPENING_GAS, DRAW_GAS = 50_000, 70_000, 100_000, 5_000
 """What it costs at least to call a deadline, to lock an output, to open a step, and for each validator in it."""
 
 

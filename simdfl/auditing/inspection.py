@@ -234,7 +234,7 @@ def _check_anchors(
                 epoch, root, seated, banned, amounts = call.arguments[:5]
                 books = history.get(root, Books(0, 0, ()))
                 findings.require("anchors", root in history, f"anchor {epoch} names no block of the channel")
-                names_end |= bool(books.payouts)
+                names_end |= bool(amounts)
                 known = (read_words(seated), read_words(banned)) == books[:2]
                 findings.require("anchors", known, f"anchor {epoch} names other members than the channel")
                 right = not amounts or amounts == books.payouts
@@ -242,7 +242,7 @@ def _check_anchors(
                     "anchors", right, f"anchor {epoch} pays other amounts than the channel's contracts"
                 )
     if not names_end:
-        findings.leave_open("how the channel ended: no anchor names its end, so the peers alone vouch for it")
+        findings.leave_open("how the channel ended: no anchor pays what it owes, so the peers alone vouch for it")
     findings.require("anchors", registered <= staked, "some peers took part in the channel without a stake")
     assert isinstance(base.job, AnchorJob)
     outcome.banned = list(members(base.job.anchor.banned.mask()))

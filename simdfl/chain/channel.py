@@ -348,6 +348,10 @@ class PeerChannel(Blockchain):
         current = self._rounds.get(number)
         return [] if current is None else list(current.votes)
 
+    def is_held_up(self, number: int) -> bool:
+        """Return whether all have begun to collect the votes on a recent block."""
+        return number in self._rounds and self._rounds[number].tries > 0
+
     def _is_certified(self, number: int) -> bool:
         current = self._rounds.get(number)
         return current is None or current.certified
@@ -400,13 +404,17 @@ class ChannelClient(ChainClient):
             self._chain.env.at(self._chain.env.now + USUAL_S, lambda: self.pass_on(message.content))
 
     def pass_on(self, block: Block) -> None:
-        """Send a block that one has to the neighbours that ask for it, however long it is.
+        """Send the neighbours what one has of a block and they lack: itself, however long, and its certificate.
 
         They may have been offline, or a liar may have sent it straight to a quorum.
         """
+        clients, neighbours = self._chain.clients, self._online_neighbours()
+        if self.head >= block.number:
+            lacking = [peer for peer in neighbours if clients[peer].head < block.number]
+            certificate = self._chain.certificate(block, self.peer)
+            self._network.send_each(certificate, self.whom("shows_certificate", block, lacking))
         if self.proposed >= block.number:
-            clients = self._chain.clients
-            lacking = [peer for peer in self._online_neighbours() if clients[peer].proposed < block.number]
+            lacking = [peer for peer in neighbours if clients[peer].proposed < block.number]
             self._network.send_each(
                 self._chain.proposal(block, self.peer), self.whom("shows_block", block, lacking)
             )
@@ -417,22 +425,12 @@ class ChannelClient(ChainClient):
     def vote(self, block: Block) -> None:
         """Send all who collect votes on a block one's own, if one has that block."""
         number, collectors = block.number, self._chain.collectors(block.number)
-        if self.head == number:
-            self._show_certificate(block)
         if collectors and number == self.proposed and self.peer in self._chain.roster():
             signature = self.keypair.sign(vote_digest(self._chain.job.terms.run, number, block.hash))
             vote = Message("VOTE", number, self.peer, None, HASH_BYTES, Traffic.CHAIN, block.hash, signature)
             others = [peer for peer in collectors if peer != self.peer]
             self._network.send_each(vote, self.whom("sends_vote", block, others))
             self._chain.count(number, self.peer, self.peer)
-
-    def _show_certificate(self, block: Block) -> None:
-        """Show a block's certificate to the neighbours that still collect votes on it: liars need not vote."""
-        collectors = self._chain.collectors(block.number)
-        near = [peer for peer in self._network.neighbours(self.peer) if peer in collectors]
-        self._network.send_each(
-            self._chain.certificate(block, self.peer), self.whom("shows_certificate", block, near)
-        )
 
     def _receive(self, step: int, sender: int, message: Message) -> None:
         """Act on blocks; ask for one that does not come: all who could pass it on may have been offline."""
@@ -448,9 +446,10 @@ class ChannelClient(ChainClient):
             self._ask(neighbour, max(self._early, default=1) - 1)
 
     def _act_on(self, block: Block) -> None:
-        """Take the events of a block."""
+        """Take the events of a block, and pass it on: at once, if it has been held up."""
         self._chain.note_holder(block.number, self.peer)
-        self._show_certificate(block)
+        env, wait_s = self._chain.env, 0.0 if self._chain.is_held_up(block.number) else USUAL_S
+        env.at(env.now + wait_s, lambda: self.pass_on(block))
         super()._act_on(block)
 
     def _fetch(self) -> None:

@@ -131,6 +131,11 @@ def make_terms(settings: Any, run: bytes, owner: bytes, members: Sequence[bytes]
         Those of them who may join only while steps run.
     """
     c, p = settings.contracts, settings.protocol
+    if p.canary_permille and settings.beacon.scheme == "ideal":
+        raise UserError(
+            "protocol.canary_permille: a peer's own secret tells it when to plant an error, and with the beacon "
+            "ideal peers have none; use 0, or another beacon.scheme"
+        )
     longest_s: dict[str, Any] = deadlines(settings)
     try:
         return Terms(

@@ -144,17 +144,20 @@ def check_gas(scenario: Scenario, profile: ChainProfile) -> None:
         If one has not. Nobody could prove a dealing wrong, recover a secret, or pay all peers.
     """
     n = scenario.peers.count
-    if profile.gas_limit < profile.tx_gas_cap:
+    proof_gas, recovery_gas = sharing_gas(scenario)
+    # To keep out the call that completes an output, a liar must pay for the room that a block has beside it.
+    output_gas = profile.tx_gas_cap if scenario.beacon.scheme == "ideal" else min(recovery_gas, LARGEST_GAS)
+    least = max(profile.tx_gas_cap, output_gas * 3 // 2)
+    if profile.gas_limit < least:
         raise UserError(
-            f"chain.gas_limit: {profile.gas_limit} is too little: some calls ask for more; "
-            f"use at least {profile.tx_gas_cap}"
+            f"chain.gas_limit: {profile.gas_limit} is too little: some calls would not fit, or only into empty "
+            f"blocks; use at least {least}"
         )
     if scenario.protocol.anchoring.policy == "epoch" and anchor_gas_limit(n) > LARGEST_GAS:
         raise UserError(
             f"protocol.anchoring.policy: no call has enough gas to pay {n} peers; "
             "use fewer peers, or policy: step"
         )
-    proof_gas, recovery_gas = sharing_gas(scenario)
     if scenario.beacon.verification == "on_chain":
         check_proofs(scenario, profile, proof_gas)
     elif recovery_gas > LARGEST_GAS:

@@ -45,6 +45,9 @@ MORE_SPARE_BLOCKS = 17
 BUSY = {"step": 1.5, "epoch": 2.0}
 """By anchoring policy, so many times as long a message takes as over a free line: answers take a third of it, and
 calls in the peers' own channel a sixth."""
+LATE_LOCK_S = {"step": 0.0, "epoch": 3.0}
+"""So late liars can let peers hear of a lock in their own channel: while its clock still runs, and until others
+have passed it on. The clock has whole seconds, too."""
 CROWDING = 3
 """Getting what few peers have takes this many times as long when most others ask too, and liars for more."""
 MOST_ASKED = 10
@@ -190,7 +193,7 @@ def revealing(world: World, chain: ChainProfile) -> Need:
     liars must not make all blocks that are left then.
     """
     others = world.scenario.peers.count - 1
-    work_s = others * sending_s(world) / WAITING_SHARE
+    work_s = (others * sending_s(world) + LATE_LOCK_S[world.scenario.protocol.anchoring.policy]) / WAITING_SHARE
     what = f"to send {others} gradients over the slowest line"
     return phase(chain, what, work_s, full_of_votes(world, chain), MORE_SPARE_BLOCKS)
 

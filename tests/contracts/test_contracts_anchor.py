@@ -213,4 +213,4 @@ def test_the_base_chain_waits_for_an_epoch_whose_dealing_begins_anew_again_and_a
     stage = Stage(9, deal_s=10_000).until_deal()
     while stage.phase == Phase.DEAL:
         stage.deadline()
-    assert 2 * stage.now < anchor_window_s(stage.terms)
+    assert 4.5 * stage.now < anchor_window_s(stage.terms), "liars can slow the channel's clock down so much"

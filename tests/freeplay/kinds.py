@@ -114,6 +114,7 @@ def make_kind(player: Player) -> Kind:
         n_weak = 0  # there, who is offline at the wrong time loses its deposit
     liars = range(n - b + n_weak, n)
     n += n_moving  # the job must stand its liars without them
+    planted = choose(player, "planted errors", 0, 300) * ("beacon.scheme=ideal" not in beacon)
     changes = [
         f"peers.count={n}",
         f"protocol.validators={m}",
@@ -123,7 +124,7 @@ def make_kind(player: Player) -> Kind:
         f"contracts.deal_s={deal_s}",
         f"contracts.assumed_byzantine={b}",
         f"contracts.probation_steps={choose(player, 'steps on probation', 1, 2)}",
-        f"protocol.canary_permille={choose(player, 'planted errors', 0, 300)}",
+        f"protocol.canary_permille={planted}",
         f"learning.privacy.data={data}",
         f"protocol.anchoring.policy={('step', 'epoch')[in_channel]}",
         *choose(player, "updates", *UPDATES),

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import sys
+from pathlib import Path
 from typing import Any
 
 import pytest
 from small_runs import (
     build_small,
+    default_channel,
     events,
     playing,
     removed,
@@ -18,14 +20,16 @@ from test_verified_members import CHANNEL, lose_line_at, stay_offline
 from contracts_model import Finding, Phase
 from contracts_model.formats import mask_words, read_mask
 from contracts_model.storage import mask_of
+from simdfl.auditing.inspection import Request, inspect
 from simdfl.chain.channel import (
     PeerChannel,
 )
 from simdfl.chain.history import ChainHistory
 from simdfl.errors import UserError
 from simdfl.network import Message
-from simdfl.peers.behaviour import Byzantine, Turn
+from simdfl.peers.behaviour import Behaviour, Byzantine, Turn
 from simdfl.peers.powers import Powers
+from simdfl.results.publication import write_publication
 from simdfl.simulation import World, chains
 
 
@@ -340,3 +344,30 @@ def test_an_anchor_names_who_has_lost_its_seat_since_the_lock() -> None:
         event.fields for block in result.base_blocks for event in block.events if event.name == "Anchored"
     )
     assert (read_mask(first["roster"]), read_mask(last["roster"])) == (list(range(10)), sorted(world.honest))
+
+
+SHORT = (
+    *("contracts.commit_s=40", "contracts.reveal_s=30", "contracts.recover_s=32", "contracts.vote_s=20"),
+    *("contracts.deal_s=22", "beacon.epoch_outputs=5", "contracts.register_s=30"),
+)
+"""Ample, but the base chain does not wait for so long."""
+
+
+def test_a_run_whose_last_anchor_pays_nothing_is_not_clean(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    """That takes most keys. But the audit said clean, although nobody got a reward."""
+    monkeypatch.setattr(Behaviour, "anchors", lambda self, epoch, content: (*content[:3], []))
+    _, result = run_small(*CHANNEL, "protocol.steps=2")
+    write_publication(tmp_path, result)
+    assert any(event.name == "Anchored" for block in result.base_blocks for event in block.events)
+    assert inspect(Request(tmp_path, 2, head=result.base_blocks[-1].hash.hex())).verdict == "not derived"
+
+
+def test_who_is_left_gets_its_stake_back_from_a_fast_base_chain() -> None:
+    """All asked for it in the second in which the last anchor could still have come, and never again."""
+    away = "faults=[{name: crash, count: 6, start_step: 1}]"
+    world = default_channel("protocol.steps=4", "chain.profile=arbitrum", *SHORT, away)
+    base = [event for block in world.run().base_blocks for event in block.events]
+    online = {peer.index for peer in world.peers if not peer.has_crashed}
+    assert {event.fields["peer"] for event in base if event.name == "Withdrawn"} == online

@@ -15,6 +15,7 @@ from small_runs import (
     playing,
     removed,
     rested,
+    run_small,
     seated_at,
 )
 from test_verified_members import CHANNEL, stay_offline_at
@@ -405,3 +406,95 @@ def run_sleepers(n: int, liars: list[int], victims: list[int], seed: int = 1) ->
 def test_liars_that_are_offline_in_their_turns_make_nobody_rest() -> None:
     world, _ = run_sleepers(32, [0, *range(6, 14)], [1, 2, 3, 4, 5])
     assert not rested(world) & world.honest
+
+
+class Stacker(Locker):
+    """Keep the certificate of a lock from four peers. Just before all would vote again, hide a new block."""
+
+    def shows_certificate(self, step: int, block: Block, peers: Sequence[int]) -> Sequence[int]:
+        is_ours = (locks(block) or 0) - 1 in PLAN["steps"]
+        return [peer for peer in peers if not (is_ours and peer in PLAN["victims"])]
+
+    def shows_block(self, step: int, block: Block, peers: Sequence[int]) -> Sequence[int]:
+        return [] if block.number == PLAN.get("hidden") else peers
+
+    def names_missing(self, turn: Any, missing: Any) -> Any:
+        return PLAN["victims"] if turn.step in PLAN["steps"] else missing
+
+    def acts_freely(self, powers: Powers) -> Any:
+        yield from super().acts_freely(powers)
+        while powers.index == sorted(self.coalition.members)[1]:
+            block = yield powers.next_block()
+            if (locks(block) or 0) - 1 in PLAN["steps"]:
+                PLAN["hidden"] = block.number + 1
+                yield until_own_turn(powers)
+                powers.call("treasury", "fund")
+
+
+@pytest.mark.parametrize(("n", "liars"), [(16, [0, 5, 11, 12]), (20, [0, 5, 11, 12, 13])])
+def test_who_hides_a_block_on_top_of_a_kept_certificate_makes_nobody_rest(n: int, liars: list[int]) -> None:
+    agree(steps={2}, silent=set(), victims=[1, 2, 3, 4])
+    world = default_channel(f"peers.count={n}", "protocol.steps=5", seated_at(Stacker, liars))
+    world.run()
+    assert not rested(world) & world.honest
+
+
+class Deserter(Byzantine):
+    """Show a peer that was offline no block and no certificate."""
+
+    def shows_block(self, step: int, block: Block, peers: Sequence[int]) -> Sequence[int]:
+        return [peer for peer in peers if peer != 0]
+
+    shows_certificate = shows_block
+
+
+def test_who_was_offline_gets_its_blocks_although_its_first_neighbours_are_liars() -> None:
+    world = build_small(
+        seated_at(Deserter, [1, 2, 3]), *CHANNEL, "topology={name: complete}", "protocol.steps=40"
+    )
+    channel: Any = world.chain
+    stay_offline_at(world, [0], 100.0, "StepOpened", step=2)
+    behind: list[int] = []
+
+    def look() -> None:
+        behind.append(len(channel.blocks) - channel.clients[0].head)
+
+    world.network.on_return(0, lambda: [world.env.at(world.env.now + wait_s, look) for wait_s in (0.5, 4.0)])
+    world.run()
+    assert behind[0] > 5
+    assert behind[1] <= 2
+
+
+def test_nobody_gives_a_block_that_it_does_not_have() -> None:
+    world = build_small(*CHANNEL, "topology={name: complete}", "protocol.steps=4")
+    channel: Any = world.chain
+    world.run()
+    given: list[int] = []
+    world.network.send_each = lambda message, peers: given.append(message.sender)  # type: ignore[method-assign]
+    channel.clients[0].head, channel.clients[1].head = 0, 2
+    for neighbour in (1, 2):
+        channel.clients[0]._ask(neighbour, 5)
+    assert given == [1] * 2 + [2] * 5
+
+
+def test_who_missed_a_block_for_long_gets_it_when_all_vote_again() -> None:
+    """Its vote is needed, and its own turn to propose is far away."""
+    world = build_small(
+        seated_at(Quiet, [*range(9)]), "peers.count=30", "contracts={}", CHANNEL[0], "protocol.steps=1"
+    )
+    channel: Any = world.chain
+    for peer in (27, 28, 29):
+        world.network.set_down(peer, True)
+    world.network.transport.resume = lambda peer: None  # their connections are lost
+    heads: list[int] = []
+    world.env.at(2.5, lambda: [world.network.set_down(peer, False) for peer in (27, 28, 29)])
+    for at_s in (2.4, 5.0):
+        world.env.at(at_s, lambda: heads.append(channel.clients[20].head))
+    world.run()
+    assert heads[0] == 0 < heads[1]
+
+
+def test_who_has_lost_its_seat_makes_no_more_blocks() -> None:
+    world, _ = run_small(*CHANNEL, "contracts.assumed_byzantine=2", "membership=[{count: 2, leave_step: 1}]")
+    channel: Any = world.chain
+    assert channel.roster() == sorted(channel.history.seated) != list(range(10))

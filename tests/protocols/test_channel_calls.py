@@ -8,7 +8,7 @@ from itertools import pairwise
 from typing import Any, cast
 
 import pytest
-from channel_liars import PLAN, Secretive, agree
+from channel_liars import PLAN, Secretive, agree, until_own_turn
 from small_runs import (
     attack,
     build_small,
@@ -19,6 +19,7 @@ from small_runs import (
     removed,
     rested,
     run_small,
+    seated_at,
 )
 from test_verified_members import CHANNEL, stay_offline
 
@@ -193,3 +194,28 @@ def run_deaf(seed: int) -> Any:
 def test_liars_that_take_no_notice_of_a_secret_cannot_leave_it_out() -> None:
     world, _ = run_deaf(seed=1)
     assert not events(world, "Fined")
+
+
+class Doorkeeper(Secretive):
+    """While somebody is on probation, make all blocks, and leave out what it commits to."""
+
+    def is_secretive(self) -> bool:
+        return bool(self.history.candidates)
+
+    def includes(self, step: int, sender: int, function: str) -> bool:
+        return function != "probe"
+
+    def acts_freely(self, powers: Powers) -> Any:
+        self.history = powers._client.history
+        while powers.contracts["ledger"].phase() < Phase.DONE:
+            yield until_own_turn(powers)
+            if self.is_secretive():
+                powers.call("treasury", "fund")
+
+
+def test_liars_cannot_keep_a_newcomer_on_probation_for_ever() -> None:
+    joins = ("contracts.probation_steps=1", "membership=[{count: 1, join_step: 2}]", "beacon.epoch_outputs=10")
+    world = default_channel("peers.count=17", "protocol.steps=21", *joins, seated_at(Doorkeeper, [0, 4, 8, 12]))
+    assert world.job.terms.byzantine == 4
+    world.run()
+    assert events(world, "Joined")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from itertools import pairwise
 from typing import Any, cast
@@ -27,6 +28,7 @@ from simdfl.chain.channel import (
     USUAL_S,
     ChannelClient,
 )
+from simdfl.errors import UserError
 from simdfl.network import Message
 from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.peers.powers import Powers
@@ -420,3 +422,14 @@ def test_liars_cannot_slow_the_clock_so_much_that_the_base_chain_stops_waiting(l
     assert 2.0 < max(later - earlier for earlier, later in pairwise(stops_s)) < SETTLE_S + 1.0
     assert stops_s[-1] < (SLOWEST_CLOCK - 1) * len(stops_s) * USUAL_S
     assert world.chains.base.job.anchor.is_settled
+
+
+def test_nobody_rests_with_the_shortest_time_for_secrets() -> None:
+    """The block with the lock came so late that nobody waited for any gradient."""
+    with pytest.raises(UserError, match="reveal_s") as refusal:
+        default_channel("contracts.reveal_s=1")
+    least_s = re.findall(r"at least (\d+)", str(refusal.value))[0]
+    world = default_channel("protocol.steps=5", f"contracts.reveal_s={least_s}", seated_at(Snail, [0, 4, 8, 12]))
+    world.run()
+    assert not rested(world) & world.honest
+    assert all(fields["counted"] for fields in events(world, "Counted"))

@@ -21,6 +21,7 @@ from small_runs import (
 
 from adversaries.validation import LazyValidator
 from contracts_model.draw import read_draws
+from simdfl.errors import UserError
 from simdfl.learning.gradients import GradientHandle
 from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.peers.powers import Powers
@@ -196,3 +197,9 @@ def test_nobody_is_banned_for_an_error_that_it_had_to_plant_however_small_it_is(
     world, result = run_small(rough, "protocol.canary_permille=300", "protocol.steps=20")
     assert events(world, "Accused")
     assert not result.removals
+
+
+def test_errors_cannot_be_planted_with_a_trusted_dealer() -> None:
+    """None ever was, and nothing said so."""
+    with pytest.raises(UserError, match="canary_permille"):
+        build_small("protocol.canary_permille=200", "beacon.scheme=ideal")

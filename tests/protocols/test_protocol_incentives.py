@@ -12,7 +12,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from scipy.stats import binom
-from small_runs import attack, run_small
+from small_runs import attack, playing, run_small
 
 from contracts_model.draw import draw_validators
 from contracts_model.incentives import (
@@ -26,6 +26,7 @@ from contracts_model.incentives import (
     step_value,
 )
 from simdfl.cli import main
+from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.studies.incentives import stakes_of, verified_stakes
 from simdfl.units import ETHER
 
@@ -189,3 +190,27 @@ def test_a_false_round_is_met_as_often_as_the_formula_says() -> None:
             banned += any(row["peer"] == liar for row in result.removals)
     least, most = binom.interval(0.99, lied, float(detection_probability(10, 1, validators)))
     assert least <= banned <= most
+
+
+class LastToOpen(Byzantine):
+    """Work honestly, and open one's secret when all others have: that call opens the next step."""
+
+    def holds_back(self, turn: Turn) -> bool:
+        """Do so always."""
+        return True
+
+
+def test_who_opens_a_step_with_many_validators_gets_no_more_than_it_has_paid() -> None:
+    """It got the price of new storage for each of them, but after some steps that is only overwritten."""
+    job = ("peers.count=40", "protocol.validators=16", "contracts.assumed_byzantine=2", "contracts.deal_s=null")
+    fees = "chain.demand={load: 1.5, cap_wei: 60000000000}"
+    world, _ = run_small(*job, fees, "protocol.steps=14", playing(LastToOpen))
+    assert world.chain is not None
+    gains = [
+        event.fields["amount"] - receipt.fee_wei
+        for block in world.chain.blocks
+        for receipt in block.receipts
+        for event in receipt.events
+        if event.name == "Refunded" and receipt.function == "reveal"
+    ]
+    assert max(gains) <= 0

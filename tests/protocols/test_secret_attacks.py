@@ -621,3 +621,30 @@ def test_who_puts_the_last_secret_together_has_enough_gas_to_open_the_next_step(
     sizes = ("peers.count=12", "protocol.validators=4", "contracts.assumed_byzantine=2", "protocol.steps=3")
     world, result = run_small(playing(Spendthrift, 2), *sizes)
     assert (result.completed, len(events(world, "Recovered"))) == (True, 1)
+
+
+class Doorman(Byzantine):
+    """While the trusted dealer's call waits, make one small call in each block, and tip more than it can."""
+
+    def acts_freely(self, powers: Powers) -> Any:
+        """Wait for the output of step 2."""
+        ledger: Any = powers.contracts["ledger"]
+        while (ledger.step(), ledger.phase()) != (2, Phase.RECOVER):
+            yield powers.next_block()
+        while ledger.phase() == Phase.RECOVER:
+            powers.call("beacon", "dispute", 0, 0, b"\x01" * 5_200, b"", [], gas_limit=300_000, tips=2_700)
+            yield powers.next_block()
+
+
+def test_nobody_keeps_a_trusted_dealer_out_with_small_calls() -> None:
+    """Its call asks for much gas: so it tips little, and only an empty block of 17 million had room for it."""
+    with pytest.raises(UserError, match="use at least") as refused:
+        build_small("beacon.scheme=ideal", "chain.gas_limit=17_000_000")
+    least = str(refused.value).split()[-1]
+    _, result = run_small(playing(Doorman), "beacon.scheme=ideal", f"chain.gas_limit={least}")
+    assert result.completed
+
+
+def test_blocks_must_have_room_beside_the_call_that_recovers_a_secret() -> None:
+    with pytest.raises(UserError, match="only into empty blocks"):
+        build_small("peers.count=200", "contracts={}", "chain.gas_limit=17_000_000")

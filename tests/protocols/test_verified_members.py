@@ -555,3 +555,19 @@ def test_who_is_offline_for_a_second_need_not_rest_where_blocks_are_short() -> N
     world.chain.on_block.append(interrupt)
     assert world.run().completed
     assert not events(world, "Rests")
+
+
+def test_a_newcomer_gets_a_seat_although_it_is_slower_than_all_others() -> None:
+    """Their last commitment always ended the phase before it had made its own."""
+    joins = (
+        "contracts.probation_steps=1",
+        "membership=[{count: 1, join_step: 1}]",
+        "contracts.assumed_byzantine=2",
+    )
+    world = build_small(*joins, "protocol.steps=25")
+    [newcomer] = world.job.terms.latecomers
+    world.peers[newcomer].behaviour.delay_s = lambda turn: 5.0
+    world.run()
+    assert [fields["step"] for fields in events(world, "Probed")] == [8]
+    assert events(world, "Joined") == [{"peer": newcomer}]
+    assert not events(world, "Rests")

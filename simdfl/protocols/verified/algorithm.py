@@ -168,6 +168,7 @@ class VerifiedPeer(Member):
         yield from self.hold_back(turn)
         root = gradient.root(run, record.step, self.index)
         if is_at_work:
+            yield from self.membership.let_newcomers_go_first(record.step)
             self.chain.submit("ledger", "commit", record.step, root, record.state.digest)
         else:
             # The last commitment ends the phase: in its block, those on probation must come first.

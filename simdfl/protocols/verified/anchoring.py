@@ -74,6 +74,8 @@ class Anchoring:
             if self._last:
                 epoch = max(peer.newest_step, 0) // terms.epoch_outputs
                 yield from self._insist(epoch, self._contents[self._last])
+        if not self._contract.is_settled:  # the clock of the blocks has whole seconds
+            yield peer.env.sleep(1.0)
         self.base.submit("anchor", "withdraw")
 
     def _until_over(self) -> Life:

@@ -71,6 +71,22 @@ class Membership:
             yield begun | peer.over | peer.env.sleep(peer.job.terms.vote_s)
         return begun.triggered
 
+    def let_newcomers_go_first(self, step: int) -> Life:
+        """In one step of a window, wait a little until those on probation have committed to their gradients.
+
+        The last commitment ends the phase. So a newcomer would never get a seat if it is slower than all others,
+        or if liars see to it that they make that block.
+        """
+        peer, terms, chain = self._peer, self._peer.job.terms, self._peer.chain
+        if step % terms.window:
+            return
+        probes = peer.contracts["registry"].probes
+        awaited = {other for other in peer.history.candidates if probes[other] < terms.probation_steps}
+        wait_s = peer.gradient_s(peer.job.training.engine) + chain.inclusion_s + peer.turn_s
+        until_s = peer.env.now + min(wait_s, (peer.latest_s() - peer.env.now) / 2.0)
+        while awaited - peer.history.roots[step].keys() and peer.env.now < until_s:
+            yield peer.env.until_time(min(peer.env.now + chain.block_time_s, until_s))
+
     # ---- following
 
     def catch_up(self, step: int) -> Life:

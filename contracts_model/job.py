@@ -37,8 +37,8 @@ class Job(Deployment):
         self.ledger.open_registration(context)
         self.genesis_events = tuple(context.events)
 
-    def settlement(self, funded_wei: int) -> tuple[int, ...]:
-        """Return what every member gets by this job, in wei, beside the balance that it came with.
+    def settlement(self) -> tuple[int, ...]:
+        """Return what every member of a channel gets in the end, in wei: it came with its stake alone.
 
         Who has not taken out yet what is its own gets it all the same, as far as it could now: it may be offline.
         """
@@ -47,7 +47,7 @@ class Job(Deployment):
                 if self.treasury.deposits[peer] or self.ledger.work[peer]:
                     call = Call(member, "ledger", "withdraw")
                     self.execute(call, self.ledger.clock.deadline_s + 1, WITHDRAWING_GAS)
-            return tuple(max(0, self.wallets.of(member) - funded_wei) for member in self.terms.members)
+            return tuple(self.wallets.of(member) for member in self.terms.members)
 
     def deploy(self) -> tuple[Contract, ...]:
         """Make registry, beacon, ledger and court, and tell them of each other."""

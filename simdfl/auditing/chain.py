@@ -57,6 +57,9 @@ class Chain:
         self._findings = Findings() if findings is None else findings
         terms, beacon = published.terms, published.settings.beacon
         balances = dict.fromkeys((*terms.members, terms.owner), FUNDS_WEI)
+        self._is_channel = published.is_anchored and name == "chain"
+        if self._is_channel:  # there, members have nothing but their stakes
+            balances |= dict.fromkeys(terms.members, terms.deposit_wei)
         host = ChainHost(make_beacon(beacon.scheme, beacon.group))
         self.job: Deployment = (
             AnchorJob(terms, host, balances, 0, anchor_window_s(terms))
@@ -68,7 +71,6 @@ class Chain:
             selector = host.keccak256(f"{function}({','.join(types)})".encode())[:SELECTOR_BYTES]
             self._functions[contract, selector] = function, types
         self._nonces: dict[bytes, int] = {}
-        self._is_channel = published.is_anchored and name == "chain"
         self.time_s = 0
         self.id = self.head = digest("simdfl/chain", name.encode(), terms.run)
 

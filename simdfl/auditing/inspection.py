@@ -16,7 +16,7 @@ from contracts_model.formats import read_words
 from contracts_model.job import Job
 from contracts_model.storage import members
 from contracts_model.terms import Phase, Terms
-from simdfl.auditing.chain import FUNDS_WEI, Chain, Executed
+from simdfl.auditing.chain import Chain, Executed
 from simdfl.auditing.facts import Facts, Step
 from simdfl.auditing.findings import Findings, Unusable
 from simdfl.auditing.judging import TOO_MANY_LIARS, Quality, WrongGradient
@@ -212,7 +212,7 @@ def _books(job: Job, time_s: int, facts: Facts) -> Books:
     """Return the books after a block. Nothing is paid while anybody can accuse, or a case is being heard."""
     is_heard = facts.cases.keys() - facts.verdicts.keys() - facts.waiting
     is_over = job.ledger.phase() >= Phase.DONE and time_s > job.ledger.clock.deadline_s and not is_heard
-    payouts = job.settlement(FUNDS_WEI - job.terms.deposit_wei) if is_over else ()
+    payouts = job.settlement() if is_over else ()
     return Books(job.ledger.deciders(), job.registry.banned.mask(), payouts)
 
 

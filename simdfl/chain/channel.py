@@ -109,8 +109,8 @@ class PeerChannel(Blockchain):
 
     def __init__(self, *args: Any, **more: Any) -> None:
         self.clients: dict[int, ChannelClient] = {}
-        self._heard: dict[bytes, set[int]] = defaultdict(set)
-        """By the signature of a call that no block has yet, who has heard of it."""
+        self._heard: dict[bytes, set[int]] = {}
+        """By the signature of a call that has had its turn and is in no block yet, who has heard of it."""
         self._posted_s: dict[int, float] = defaultdict(float)
         """By peer, until when its part is used."""
         self._rounds: dict[int, _Round] = {}
@@ -132,19 +132,29 @@ class PeerChannel(Blockchain):
         if message.size_bytes <= LONGEST_CALL_BYTES:
             begins_s = max(self.env.now - KEPT_S, self._posted_s[message.sender])
             ends_s = self._posted_s[message.sender] = begins_s + 8.0 * message.size_bytes / self.profile.calls_bps
-            self.env.at(max(self.env.now, ends_s), lambda: self._network.broadcast(message))
+            self.env.at(max(self.env.now, ends_s), lambda: self._release(message))
+
+    def _release(self, message: Message) -> None:
+        self._heard.setdefault(message.content.signature, set())
+        self._network.broadcast(message)
 
     def admit(self, transaction: Transaction) -> None:
         """Let everybody have heard of a call."""
+        self._heard.setdefault(transaction.signature, set())
         for peer in range(self._network.n_peers):
             self.hear(peer, transaction)
 
     def hear(self, peer: int, transaction: Transaction) -> None:
-        """Note that a call has reached a peer, unless a block has it already."""
-        if transaction.nonce < self.nonces.get(transaction.call.sender, 0):
+        """Note that a call has reached a peer, unless a block has it already.
+
+        One that comes before its turn counts for nothing, and nobody would vote for a block with it: else liars
+        could hand each other any number of calls, and make blocks that fill all lines.
+        """
+        heard = self._heard.get(transaction.signature)
+        if heard is None or transaction.nonce < self.nonces.get(transaction.call.sender, 0):
             return
-        if peer not in self._heard.get(transaction.signature, ()) and self._is_valid(transaction):
-            self._heard[transaction.signature].add(peer)
+        if peer not in heard and self._is_valid(transaction):
+            heard.add(peer)
             self._pool(transaction)
 
     def _is_valid(self, transaction: Transaction) -> bool:
@@ -259,7 +269,7 @@ class PeerChannel(Blockchain):
                 has_paid = self.is_funded()
             case _:
                 has_paid = True
-        was_heard = self._leader in self._heard[transaction.signature]
+        was_heard = self._leader in self._heard.get(transaction.signature, ())
         return has_paid and (self._is_overdue(transaction) or (was_heard and super()._includes(transaction)))
 
     def _is_overdue(self, transaction: Transaction) -> bool:
@@ -270,7 +280,7 @@ class PeerChannel(Blockchain):
         """
         if self.env.now < self._arrived_s.get(transaction.signature, self.env.now) + SETTLE_S:
             return False
-        heard = self._heard[transaction.signature]
+        heard = self._heard.get(transaction.signature, ())
         willing = sum(peer not in heard or peer in self.liars for peer in self.roster())
         return willing < self._quorum
 

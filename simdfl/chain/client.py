@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Any
 
-from contracts_model import Event
+from contracts_model import Call, Event
 from contracts_model.abi import AbiError
 from simdfl.chain.account import Account
 from simdfl.chain.block import WAKING_EVENTS, Block
@@ -17,6 +18,7 @@ from simdfl.kernel.actor import Life
 from simdfl.network import Message, Network, Traffic
 
 DEFAULT_GAS_LIMIT = 1_500_000
+EMPTY_GAS_LIMIT = 100_000
 BUMP_BLOCKS = 1
 """A call that has waited for so many blocks is replaced by one that pays more."""
 PEER_GAS_LIMIT = 10_000
@@ -60,6 +62,8 @@ class ChainClient(Account):
         self._fetched = 0
         self.opened_in: dict[int, Block] = {}
         """By step, the block that opened it."""
+        self._needed: dict[int, Callable[[], bool]] = {}
+        """By nonce, whether a call that anybody can make is still needed."""
         self._network = network
         self._inbox = inbox
         self.raised: set[bytes] = set()
@@ -139,10 +143,16 @@ class ChainClient(Account):
         value_wei: int = 0,
         gas_limit: int | None = None,
         tips: int = 1,
+        is_needed: Callable[[], bool] | None = None,
     ) -> int:
-        """Sign a call and send it to the chain, with so many times the usual tip; return its nonce."""
+        """Sign a call and send it to the chain, with so many times the usual tip; return its nonce.
+
+        If it has to wait until it `is_needed` no more, a call that does nothing takes its place.
+        """
         self._forget_taken()
         transaction = self.sign(contract, function, args, value_wei, gas_limit, tips)
+        if is_needed is not None:
+            self._needed[transaction.nonce] = is_needed
         self._post(transaction)
         return transaction.nonce
 
@@ -171,10 +181,19 @@ class ChainClient(Account):
         if head < last or self._network.is_down(self.peer):
             self._look_after(transaction, max(last, head + 1))
             return
-        raised = self._raise_bid(transaction)
+        is_needed = self._needed.get(transaction.nonce, lambda: True)()
+        raised = self._raise_bid(transaction) if is_needed else self._take_back(transaction)
         if raised is not transaction:
             self.raised.add(raised.signature)
         self._post(raised)
+
+    def _take_back(self, transaction: Transaction) -> Transaction:
+        """Return a short call that does nothing, and pays just enough to replace one that waits."""
+        del self._needed[transaction.nonce]
+        call, more_wei = Call(self.keypair.address, "treasury", "fund"), transaction.priority_fee_wei // 10 + 1
+        fees_wei = transaction.max_fee_wei + more_wei, transaction.priority_fee_wei + more_wei
+        calldata = self._chain.job.calldata(call)
+        return self._signed(Transaction(call, calldata, transaction.nonce, EMPTY_GAS_LIMIT, *fees_wei))
 
     def sign(
         self,

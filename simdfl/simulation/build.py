@@ -68,7 +68,6 @@ from simdfl.simulation.effects import without_effect
 from simdfl.simulation.gossip import add_gossip
 from simdfl.simulation.gossip_observer import GossipObserver
 from simdfl.simulation.manifest import (
-    PEER_BALANCE_WEI,
     deploy,
     make_manifest,
     make_valuation,
@@ -292,7 +291,7 @@ def _add_verified(world: World, rng: Rng, seats: list[Seat], store: Nothing) -> 
         world.observer,
         make_arithmetic(scenario, rng),
         plans=plans,
-        settlement=lambda: contracts.settlement(PEER_BALANCE_WEI),
+        settlement=contracts.settlement,
         game=None if valuation is None else ContributionGame(world.training, valuation),
         store=store,
     )

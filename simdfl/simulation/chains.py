@@ -23,6 +23,7 @@ from simdfl.rng import Rng
 from simdfl.scenario import Scenario
 from simdfl.scenario.sections import Chain, Demand
 from simdfl.scenario.terms import assumed_liars, threshold_percent
+from simdfl.simulation.manifest import first_balances
 from simdfl.simulation.world import Chains, World
 
 FUND_GAS_LIMIT = 200_000
@@ -47,7 +48,7 @@ def make_chains(
         return Chains(Blockchain(env, network, contracts, profile, observer, rng=rng))
     channel = PeerChannel(env, network, contracts, main_profile(world, profile), observer)
     deployed = AnchorJob(
-        contracts.terms, ChainHost(scheme), dict(contracts.balances), 0, anchor_window_s(contracts.terms)
+        contracts.terms, ChainHost(scheme), first_balances(contracts.terms), 0, anchor_window_s(contracts.terms)
     )
     base = Blockchain(env, network, deployed, profile, observer, "base", rng)
     numbers, staked = deployed.anchor.numbers, deployed.anchor.staked

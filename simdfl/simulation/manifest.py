@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from contracts_model import Job
+from contracts_model.terms import Terms
 from simdfl import __version__
 from simdfl.chain.host import ChainHost
 from simdfl.crypto.beacon import RandomBeacon
@@ -66,6 +67,10 @@ def deploy(
     """Deploy the job's contracts with funded accounts."""
     run = name_run(world.manifest, scenario.chain.profile, owner.address, addresses, late)
     terms = make_terms(scenario, run, owner.address, addresses, late)
-    balances = dict.fromkeys(addresses, PEER_BALANCE_WEI + terms.deposit_wei)
-    balances[owner.address] = OWNER_BALANCE_WEI
-    return Job(terms, ChainHost(scheme), balances)
+    return Job(terms, ChainHost(scheme), first_balances(terms, scenario.protocol.anchoring.policy == "epoch"))
+
+
+def first_balances(terms: Terms, is_channel: bool = False) -> dict[bytes, int]:
+    """Return what all have to begin with; in the peers' own channel only their stakes are worth anything."""
+    each_wei = terms.deposit_wei + (0 if is_channel else PEER_BALANCE_WEI)
+    return dict.fromkeys(terms.members, each_wei) | {terms.owner: OWNER_BALANCE_WEI}

@@ -105,15 +105,15 @@ def peer_rows(world: World) -> list[Row]:
 
 
 def _standing(world: World, index: int) -> Row:
-    if world.chain is None:
+    if world.chains is None:
         removed = {row["peer"]: row["kind"] for row in world.observer.removals}
         return {"standing": removed.get(index, "active"), "deposit_wei": "0", "balance_wei": "0"}
-    job: Any = world.chain.job
+    job: Any = world.chains.main.job
     account = job.terms.members[index]
     return {
         "standing": job.registry.standing(index).name.lower(),
         "deposit_wei": str(job.treasury.deposits[index]),
-        "balance_wei": str(job.wallets.of(account)),
+        "balance_wei": str(world.chains.all[-1].job.wallets.of(account)),
     }
 
 

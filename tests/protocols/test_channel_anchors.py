@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 from small_runs import (
+    attack,
     build_small,
     default_channel,
     events,
@@ -371,3 +372,30 @@ def test_who_is_left_gets_its_stake_back_from_a_fast_base_chain() -> None:
     base = [event for block in world.run().base_blocks for event in block.events]
     online = {peer.index for peer in world.peers if not peer.has_crashed}
     assert {event.fields["peer"] for event in base if event.name == "Withdrawn"} == online
+
+
+class Debtor(Byzantine):
+    """Keep a secret whenever one has a seat, and ask to come back with a whole deposit."""
+
+    def reveals(self, turn: Turn) -> bool:
+        return False
+
+    def acts_freely(self, powers: Powers) -> Any:
+        while not (fines := [event for event in (yield powers.next_block()).events if event.name == "Fined"]):
+            pass
+        powers.call("registry", "rejoin", value_wei=fines[0].fields["amount"])
+
+
+def test_nobody_fills_up_its_deposit_with_money_that_only_the_channel_has() -> None:
+    """From its ninth fine on, a liar had a seat and nothing to lose."""
+    world, _ = run_small(*CHANNEL, "contracts.probation_steps=1", "protocol.steps=4", playing(Debtor))
+    assert (len(events(world, "Fined")), events(world, "Rejoined")) == (1, [])
+
+
+def test_who_cannot_pay_for_coming_back_gets_the_rest_of_its_stake() -> None:
+    world, result = run_small(
+        *CHANNEL, "contracts.probation_steps=1", "protocol.steps=4", attack("withhold_reveal", 1)
+    )
+    assert len(events(world, "Withdrawn")) == 10
+    balances = sorted(int(row["balance_wei"]) / 1e18 for row in result.peers)
+    assert balances == pytest.approx([1028.0] + [1032.0] * 9, abs=0.1)

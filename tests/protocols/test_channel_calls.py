@@ -219,3 +219,25 @@ def test_liars_cannot_keep_a_newcomer_on_probation_for_ever() -> None:
     assert world.job.terms.byzantine == 4
     world.run()
     assert events(world, "Joined")
+
+
+class Stuffer(Byzantine):
+    """From step 2 on, hand the accomplices as many empty calls as can wait."""
+
+    def acts_freely(self, powers: Powers) -> Any:
+        client: Any = powers._client
+        while 2 not in client.history.randomness:
+            yield powers.next_block()
+        while powers.contracts["ledger"].phase() < Phase.DONE:
+            waiting = client._nonce - client.blockchain.nonces.get(powers.keypair.address, 0)
+            for _ in range(250 - waiting):
+                call = client.sign("treasury", "fund", (), 0, None)
+                powers.send(sorted(self.coalition.members), "TX", 0, call, size_bytes=call.size_bytes)
+            yield powers.sleep(0.5)
+
+
+def test_calls_that_liars_hand_each_other_get_into_no_block() -> None:
+    """Their blocks had a thousand calls and filled slow lines: nearly all honest peers had to rest."""
+    _, result = run_small(*CHANNEL, "protocol.steps=4", playing(Stuffer, 2))
+    assert result.completed
+    assert max(len(block.receipts) for block in result.blocks) < 30

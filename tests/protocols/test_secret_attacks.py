@@ -20,6 +20,7 @@ from small_runs import (
     playing,
     reasons,
     removed,
+    rested,
     run_small,
     weights_agree,
 )
@@ -38,6 +39,7 @@ from simdfl.network import Message
 from simdfl.peers.behaviour import Byzantine, Dealer, Turn
 from simdfl.peers.powers import Powers
 from simdfl.protocols.verified.beacon import DealtEpoch
+from simdfl.protocols.verified.peer import Member
 from simdfl.simulation import World
 
 
@@ -648,3 +650,23 @@ def test_nobody_keeps_a_trusted_dealer_out_with_small_calls() -> None:
 def test_blocks_must_have_room_beside_the_call_that_recovers_a_secret() -> None:
     with pytest.raises(UserError, match="only into empty blocks"):
         build_small("peers.count=200", "contracts={}", "chain.gas_limit=17_000_000")
+
+
+def test_a_call_that_nobody_needs_any_more_is_taken_back(monkeypatch: pytest.MonkeyPatch) -> None:
+    """While a liar kept them out, all peers made that long call. Then their commitments waited behind these."""
+    monkeypatch.setattr(Member, "turns_before", lambda *arguments: 0)
+    world = build_small(attack("withhold_reveal", 1), "protocol.steps=4")
+    chain: Any = world.chain
+    blocks: set[int] = set()
+
+    def includes(transaction: Any) -> bool:
+        """Let a block have room for one such call."""
+        is_long, had_one = transaction.call.function == "recover", len(chain.blocks) in blocks
+        blocks.update([len(chain.blocks)] * is_long)
+        return not (is_long and had_one)
+
+    chain._includes = includes
+    result = world.run()
+    assert result.completed
+    assert sum(row["calls"] for row in result.calls if row["function"] == "recover") <= 2
+    assert not rested(world) & world.honest

@@ -67,6 +67,8 @@ class Membership:
             if not peer.history.is_party(peer.index):
                 held_wei = peer.contracts["treasury"].deposits[peer.index]
                 missing_wei = max(0, peer.job.terms.deposit_wei - held_wei)
+                if missing_wei > peer.chain.blockchain.job.wallets.of(peer.keypair.address):
+                    return False  # into the peers' own channel nobody can bring more than its stake
                 peer.chain.submit("registry", "rejoin", value_wei=missing_wei)
             yield begun | peer.over | peer.env.sleep(peer.job.terms.vote_s)
         return begun.triggered

@@ -267,7 +267,7 @@ class Member(Peer):
             yield self.env.until_time(self._calls_until_s)
         if is_needed() and not self.over.triggered:
             self._calls_until_s = self.env.now + sending_s
-            self.chain.submit("beacon", function, *args, gas_limit=gas_limit)
+            self.chain.submit("beacon", function, *args, gas_limit=gas_limit, is_needed=is_needed)
 
     def happens(self, event: str, slot: int, need: int | Collection[int] = 1) -> Life:
         """Wait for a contract event; return whether it came before the end of the job."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 from dataclasses import replace
 from typing import Any
 
@@ -10,6 +11,7 @@ from simdfl.crypto.hashing import sha256
 from simdfl.learning.devices import DEVICES
 from simdfl.peers.behaviour import Byzantine
 from simdfl.peers.powers import Powers
+from simdfl.protocols.verified.requests import request_digest
 from simdfl.scenario import loads
 from simdfl.simulation import RunResult, World, build
 
@@ -79,9 +81,13 @@ def playing(liar: type[Byzantine], count: int = 1) -> str:
     return f"adversaries=[{{name: '{liar.__module__}:{liar.__name__}', count: {count}}}]"
 
 
+_NUMBERS = itertools.count(1 << 32)
+"""Of the requests that liars make beside their ordinary ones."""
+
+
 def ask(powers: Powers, whom: int, topic: str, step: int, what: object, size_bytes: int = 8) -> None:
     """Ask an honest peer for something as honest peers do, or in a longer message."""
-    body = sha256(f"{whom} {what}".encode())
+    body = request_digest(whom, what, next(_NUMBERS))
     signed = message_digest(sha256, powers.deployment.terms.run, topic.encode(), step, body)
     powers.send(
         whom, topic, step, what, digest=body, signature=powers.keypair.sign(signed), size_bytes=size_bytes

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+from dataclasses import replace
 from functools import partial
 from typing import Any
 
@@ -14,11 +15,14 @@ from small_runs import (
     build_small,
     events,
     playing,
+    removed,
     rested,
     run_small,
+    seated_at,
     weights_agree,
 )
 
+from contracts_model import Phase
 from contracts_model.draw import Draw, read_draws
 from contracts_model.formats import read_mask
 from simdfl.chain.block import Block
@@ -27,6 +31,7 @@ from simdfl.network import Message, Traffic
 from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.peers.powers import Powers
 from simdfl.protocols.training import ModelState
+from simdfl.protocols.verified.requests import Requests
 from simdfl.scenario import load
 from simdfl.simulation import World, build
 
@@ -415,3 +420,68 @@ def test_who_was_a_validator_does_not_take_five_sixths_of_a_line() -> None:
     world = build(load("tolerant_devices", [*lines, *job]).scenario)
     world.run()
     assert not rested(world) & world.honest
+
+
+class Mirror(Byzantine):
+    """Send one's gradient a little late, so that a victim asks others for it. Later, repeat these requests.
+
+    Nothing is forged: liars see all messages. A request has 97 bytes, and its answer 2,624.
+    """
+
+    victim, step = 0, 8
+
+    def delay_s(self, turn: Turn) -> float:
+        """Commit late in one step: meanwhile the victim's line fills, and the lock waits behind all that."""
+        return 85.0 if (turn.step, turn.peer) == (self.step, min(self.coalition.members)) else 0.0
+
+    def acts_freely(self, powers: Powers) -> Any:
+        """Repeat them twice as often as they are answered, from when the victim has committed to the lock."""
+        peer: Any = powers._peer
+        send, heard, lines, liars = peer.exchange.send, {}, peer.network.conditions, self.coalition.members
+        ledger: Any = powers.contracts["ledger"]
+
+        def overhear(time_s: float, whom: int, message: Message) -> None:
+            if (message.topic, message.sender) == ("WANT", self.victim):
+                heard[whom] = max(message, heard.get(whom, message), key=lambda request: request.step)
+
+        def repeat(whom: int) -> Any:
+            while ledger.step() < self.step or self.victim in ledger.awaited:
+                yield powers.next_block()
+            while whom in heard and ledger.phase() == Phase.COMMIT:
+                yield powers.sleep(0.51 * 3 * 8 * 2_624 / float(lines.up_bps[whom]))
+                old = heard[whom]
+                signed = {"sender": old.sender, "digest": old.digest, "signature": old.signature}
+                powers.send(whom, "WANT", old.step, old.content, size_bytes=8, **signed)
+
+        peer.exchange.send = lambda *own: peer.env.at(peer.env.now + 5.2, partial(send, *own))
+        if powers.index == min(liars):
+            peer.network.transport.on_delivery = overhear
+            for whom in set(range(peer.job.terms.n_peers)) - liars - {self.victim}:
+                peer.also(repeat(whom))
+
+
+def test_who_repeats_requests_for_short_answers_does_not_fill_a_line() -> None:
+    """Nobody can hang up on a short message: all others sent the victim a third of their lines."""
+    lines = ("network.uplink_mbps=1", "network.downlink_mbps=2.2")  # both liars together are narrower
+    world = build(
+        load("canaries", [seated_at(Mirror, [5, 6]), "peers.count=24", "protocol.steps=14", *lines]).scenario
+    )
+    result = world.run()
+    assert (removed(result, "unseated", byzantine=False), events(world, "Fined")) == (set(), [])
+
+
+def test_a_changed_copy_of_a_request_does_not_take_its_place() -> None:
+    world, got = build_small(), []
+    asker, asked = Requests(world.peers[0]), Requests(world.peers[1])
+    asked.serve("WHAT?", lambda step, sender, request: got.append(request.content))
+    send = world.network.send
+
+    def send_copies(request: Message, whom: int) -> None:
+        for content in ("3", 3, 3):
+            send(replace(request, content=content), whom)
+
+    world.network.send = send_copies  # type: ignore[assignment,method-assign]
+    for _ in range(2):
+        asker.ask(1, "WHAT?", "THAT", 0, 3)
+    world.env.run(until=5.0)
+    assert got == [3, 3]

@@ -1,7 +1,7 @@
 """How one peer asks another for what it lacks, and gets it.
 
-A request is short and its answer can be long. So nobody asks in another's name, and answers take only a part of a
-line: else a single liar could fill the lines of all others.
+A request is short and its answer can be long. So nobody asks in another's name, a request counts only once, and
+answers take only a part of a line: else a single liar could fill the lines of all others.
 
 Nor can a liar keep others from what they need in time. A short answer does not wait for long ones. A peer that
 has just got something comes last. What a peer has been sent before takes only a small part of the time.
@@ -16,7 +16,7 @@ from simdfl.crypto.hashing import sha256
 from simdfl.network import Message, Traffic
 from simdfl.protocols.verified.peer import Member
 
-REQUEST_BYTES = 8
+REQUEST_BYTES = NUMBER_BYTES = 8
 ASKED_BY = (int, str, type(None))
 """One asks by the number of a maker, by the name of what it is to show, or only by step."""
 ANSWERING_SHARE = 3
@@ -52,28 +52,39 @@ class Requests:
         """Who has been sent what, and until when it may be on its way."""
         self._pauses_s: dict[Queue, float] = {}
         """How long each queue would have to wait for its next answer if it had the whole line."""
+        self._number = 0
+        """Of the last request that this peer has made."""
+        self._had: set[tuple[int, bytes]] = set()
+        """Signer and digest of the requests that it has got."""
         self._counted_s = 0.0
         self._alarms = 0
 
     def ask(self, whom: int, topic: str, answer: str, step: int, what: int | str | None = None) -> None:
         """Ask a peer for something that comes on the topic `answer`.
 
-        The request is signed, and means nothing to anybody else.
+        The request has a number and is signed: it means nothing to anybody else, or a second time.
         """
         peer = self._peer
-        body = _digest(whom, what)
+        self._number += 1
+        body = request_digest(whom, what, self._number)
         request = peer.job.messenger.make(peer, topic, step, what, REQUEST_BYTES, body, Traffic.CONTROL)
         peer.inbox.asked[whom, answer, step, what if type(what) is int else whom] += 1
         peer.network.send(request, whom)
 
     def serve(self, topic: str, handler: Callable[[int, int, Message], None]) -> None:
         """Hand the requests of a topic to ``handler(step, asker, request)``, if the asker has signed them."""
+
+        def take_once(step: int, asker: int, request: Message) -> None:
+            if (asker, request.digest) not in self._had:
+                self._had.add((asker, request.digest))
+                handler(step, asker, request)
+
         self._peer.inbox.admit(topic, self._is_signed)
-        self._peer.inbox.listen(topic, handler)
+        self._peer.inbox.listen(topic, take_once)
 
     def _is_signed(self, step: int, asker: int, request: Message) -> bool:
-        what = request.content
-        is_for_me = type(what) in ASKED_BY and request.digest == _digest(self._peer.index, what)
+        what, number = request.content, int.from_bytes(request.digest[:NUMBER_BYTES])
+        is_for_me = type(what) in ASKED_BY and request.digest == request_digest(self._peer.index, what, number)
         return is_for_me and self._peer.job.messenger.is_authentic(request)
 
     def pass_on(self, request: str, topic: str) -> None:
@@ -156,5 +167,6 @@ def _weight(queue: Queue) -> float:
     return AGAIN_WEIGHT if queue == AGAIN else 1.0
 
 
-def _digest(whom: int, what: object) -> bytes:
-    return sha256(f"{whom} {what}".encode())
+def request_digest(whom: int, what: object, number: int) -> bytes:
+    """Return what a request signs: its number, and a hash of who is asked for what."""
+    return number.to_bytes(NUMBER_BYTES) + sha256(f"{whom} {what!r}".encode())[NUMBER_BYTES:]

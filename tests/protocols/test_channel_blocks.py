@@ -487,11 +487,30 @@ def test_who_missed_a_block_for_long_gets_it_when_all_vote_again() -> None:
         world.network.set_down(peer, True)
     world.network.transport.resume = lambda peer: None  # their connections are lost
     heads: list[int] = []
-    world.env.at(2.5, lambda: [world.network.set_down(peer, False) for peer in (27, 28, 29)])
-    for at_s in (2.4, 5.0):
+    world.env.at(4.5, lambda: [world.network.set_down(peer, False) for peer in (27, 28, 29)])
+    for at_s in (4.4, 7.0):
         world.env.at(at_s, lambda: heads.append(channel.clients[20].head))
     world.run()
     assert heads[0] == 0 < heads[1]
+
+
+class Whisperer(Byzantine):
+    """Show a certificate to one honest peer only."""
+
+    def shows_certificate(self, step: int, block: Block, peers: Sequence[int]) -> Sequence[int]:
+        return [peer for peer in peers if peer == 5]
+
+
+def test_a_certificate_that_one_honest_peer_has_reaches_all_without_new_votes() -> None:
+    """Only one block is made, and by a liar."""
+    world = build_small(seated_at(Whisperer, [0, 1]), *CHANNEL, "protocol.steps=4")
+    channel: Any = world.chain
+    channel._take_over = lambda: None
+    includes, heads = channel._includes, []
+    channel._includes = lambda call: channel._leader == 0 and not channel.blocks and includes(call)
+    world.env.at(15.0, lambda: heads.extend(channel.clients[peer].head for peer in world.honest))
+    world.run()
+    assert heads == [1] * 8
 
 
 def test_who_has_lost_its_seat_makes_no_more_blocks() -> None:

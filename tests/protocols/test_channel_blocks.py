@@ -502,12 +502,14 @@ class Whisperer(Byzantine):
 
 
 def test_a_certificate_that_one_honest_peer_has_reaches_all_without_new_votes() -> None:
-    """Only one block is made, and by a liar."""
+    """At first only one block is made, and by a liar."""
     world = build_small(seated_at(Whisperer, [0, 1]), *CHANNEL, "protocol.steps=4")
     channel: Any = world.chain
     channel._take_over = lambda: None
     includes, heads = channel._includes, []
-    channel._includes = lambda call: channel._leader == 0 and not channel.blocks and includes(call)
+    channel._includes = lambda call: (
+        includes(call) and (bool(heads) or (channel._leader, channel.blocks) == (0, []))
+    )
     world.env.at(15.0, lambda: heads.extend(channel.clients[peer].head for peer in world.honest))
     world.run()
     assert heads == [1] * 8

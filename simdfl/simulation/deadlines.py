@@ -245,7 +245,7 @@ def valuing_s(world: World, chain: ChainProfile) -> float:
         return 0.0
     work_s = valuation.takes(n, engine.records_a_round) * computing_s(world)
     step_s = computing_s(world) + n * sending_s(world) + BLOCKS_PER_STEP * chain.block_time_s
-    steps_s = WINDOW_STEPS * step_s
+    steps_s = WINDOW_STEPS * step_s - 2 * CALL_BLOCKS * chain.block_time_s  # to agree on amounts, and to pay
     if work_s > steps_s:
         raise UserError(
             f"contracts.contribution: it takes {work_s:.0f} s to value updates, and they are paid within "

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import replace
 from itertools import pairwise
 from typing import Any, cast
 
@@ -26,6 +28,8 @@ from test_verified_members import CHANNEL, stay_offline
 from contracts_model import Call, Phase
 from simdfl.chain.block import Block
 from simdfl.chain.client import ChainClient
+from simdfl.errors import UserError
+from simdfl.learning.devices import DEVICES
 from simdfl.network import Message
 from simdfl.peers.behaviour import Byzantine
 from simdfl.peers.powers import Powers
@@ -241,3 +245,19 @@ def test_calls_that_liars_hand_each_other_get_into_no_block() -> None:
     _, result = run_small(*CHANNEL, "protocol.steps=4", playing(Stuffer, 2))
     assert result.completed
     assert max(len(block.receipts) for block in result.blocks) < 30
+
+
+MODEST = replace(DEVICES["laptop_cpu"], flops_per_s=4e6)
+
+
+def test_contributions_are_paid_with_the_longest_valuation_that_is_accepted() -> None:
+    """There was no time left for the calls."""
+    job = ("protocol.steps=15", "network.latency_ms=20", "peers.device=test_channel_calls:MODEST")
+    for records in range(800, 0, -25):
+        with suppress(UserError):
+            world = default_channel(
+                *job, f"contracts.contribution={{every: 5, permutations: 2, records: {records}}}"
+            )
+            break
+    world.run()
+    assert len(events(world, "ContributionPaid")) == world.job.terms.contribution_rounds

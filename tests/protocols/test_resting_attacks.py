@@ -2,18 +2,22 @@
 
 from __future__ import annotations
 
+from functools import partial
+from itertools import product
 from typing import Any
 
 import numpy as np
 import pytest
-from small_runs import events, playing
+from small_runs import events, playing, seated_at
 
+from contracts_model import Finding
 from contracts_model.court import Kind
+from simdfl.chain.block import Block
 from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.peers.powers import Powers
 from simdfl.protocols.training import SHOWN_PLACES
 from simdfl.scenario import load
-from simdfl.simulation import build
+from simdfl.simulation import RunResult, World, build
 
 
 class Staller(Byzantine):
@@ -77,3 +81,71 @@ def test_who_hears_late_that_a_phase_has_begun_is_not_late_itself() -> None:
     world = build(load("private_data", [*late]).scenario)
     world.run()
     assert not events(world, "Rests")
+
+
+VICTIMS = (0, 1, 2, 3)
+
+
+class Outrunner(Byzantine):
+    """Send resting peers nothing, so that they fall behind. When they are to work again, name other weights."""
+
+    def sends_part(self, turn: Turn, receiver: int) -> bool:
+        """Send all others right gradients."""
+        return receiver in turn.roster
+
+    def delay_s(self, turn: Turn) -> float:
+        """Let them catch up three steps before: so all of them are in the middle of that step."""
+        return 20.0 if turn.step + 3 == self.coalition.notes.get("back") else 0.0
+
+    def acts_freely(self, powers: Powers) -> Any:
+        """Answer no request for a gradient."""
+        peer: Any = powers._peer
+        submit, notes = peer.chain.submit, self.coalition.notes
+
+        def name_others(contract: str, function: str, *args: Any, **more: Any) -> int:
+            if function in ("commit", "attest") and args[0] == notes.get("back"):
+                args = (*args[:2], b"\x01" * 32)
+            return int(submit(contract, function, *args, **more))
+
+        peer.chain.submit = name_others
+        peer.inbox.listen("WANT", lambda *asked: None)
+        while True:
+            for event in (yield powers.next_block()).events:
+                if event.name == "Rests":
+                    notes.setdefault("back", event.fields["until"])
+
+
+class LyingOutrunner(Outrunner):
+    """Lie in that step: who lacks its weights cannot judge it, and all others are too few."""
+
+    def craft(self, turn: Turn) -> Any:
+        """Turn the gradient."""
+        return (-1000 if turn.step == self.coalition.notes.get("back") else 1) * turn.own_gradient()
+
+
+def outrun(liar: type[Byzantine], seed: int) -> tuple[World, RunResult]:
+    """Run the demo on a fast chain."""
+    job = (seated_at(liar, [14, 15, 16, 17, 18, 19]), "protocol.steps=14", "beacon.group=ideal", f"seed={seed}")
+    chain = ("chain.profile=arbitrum", "chain.block_time_s=null")
+    world = build(load("byzantine_30pct", [*job, *chain]).scenario)
+
+    def interrupt(block: Block) -> None:
+        """Make four peers late once, with an outage of 50 s in step 2. From then on they are online."""
+        if any(event.name == "StepOpened" and event.fields["step"] == 2 for event in block.events):
+            for victim, (after_s, is_down) in product(VICTIMS, ((0.0, True), (50.0, False))):
+                world.env.at(world.env.now + after_s, partial(world.network.set_down, victim, is_down))
+
+    assert world.chain is not None
+    world.chain.on_block.append(interrupt)
+    return world, world.run()
+
+
+def test_who_is_back_from_its_rest_does_not_wait_for_a_majority_that_needs_it() -> None:
+    """It took only the weights of the newest step, which no majority named without it. So it lost its seat."""
+    assert outrun(Outrunner, 1)[1].removals == []
+
+
+def test_a_lie_is_punished_also_in_the_step_in_which_peers_come_back() -> None:
+    """All honest peers were online, a validator found the lie, and the case ended without a verdict."""
+    world, _ = outrun(LyingOutrunner, 7)
+    assert {fields["finding"] for fields in events(world, "Closed")} == {Finding.GUILTY}

@@ -92,21 +92,31 @@ class Membership:
     # ---- following
 
     def catch_up(self, step: int) -> Life:
-        """Return the step to go on with: the newest one, with its agreed weights, if this peer lacks too much."""
+        """Return the step to go on with: the newest one, with its agreed weights, if this peer lacks too much.
+
+        Who is at work in that step does not wait long for them, as their majority may need this very peer. It
+        takes older ones, and makes the steps since then.
+        """
         peer = self._peer
         is_known = peer.has_weights and (step == 0 or step - 1 in peer.records)
         if is_known and (peer.newest_step - step < FAR_BEHIND or self._lacks_little(step)):
             return step
         while True:
-            step = peer.newest_step
-            agreed = peer.inbox.collect("chain:StateAgreed", step, 1)
-            yield agreed | peer.over | peer.inbox.collect("chain:StepOpened", step + 1, 1)
+            newest = peer.newest_step
+            agreed = peer.inbox.collect("chain:StateAgreed", newest, 1)
+            ends = [agreed, peer.over, peer.inbox.collect("chain:StepOpened", newest + 1, 1)]
+            if peer.index in peer.history.at_work[newest]:
+                ends.append(peer.env.sleep(peer.gradient_s(peer.job.training.engine) + peer.chain.answer_s))
+            yield peer.env.any_of(ends)
             if peer.over.triggered:
                 raise Removed("the job ended before this peer had caught up")
-            state = (yield from self.fetch(step)) if agreed.triggered else None
-            if state is not None:
-                peer.state, peer.has_weights = state, True
-                return step
+            if agreed.triggered or newest == peer.newest_step:
+                newest = max((each for each in peer.history.states if each <= newest), default=0)
+                if is_known and newest <= step:
+                    return step
+                if (state := (yield from self.fetch(newest))) is not None:
+                    peer.state, peer.has_weights = state, True
+                    return newest
             yield peer.env.sleep(peer.chain.block_time_s)  # there may be nobody to ask
 
     def _lacks_little(self, step: int) -> bool:

@@ -1,4 +1,4 @@
-"""Liars that let honest peers rest, so that few contribute, and then send their own gradients to nobody."""
+"""Liars that let honest peers rest, or keep them from work, mostly by sending their own gradients to few."""
 
 from __future__ import annotations
 
@@ -149,3 +149,20 @@ def test_a_lie_is_punished_also_in_the_step_in_which_peers_come_back() -> None:
     """All honest peers were online, a validator found the lie, and the case ended without a verdict."""
     world, _ = outrun(LyingOutrunner, 7)
     assert {fields["finding"] for fields in events(world, "Closed")} == {Finding.GUILTY}
+
+
+class Snob(Byzantine):
+    """Work honestly, but send one's gradient only to those who are at work."""
+
+    def sends_part(self, turn: Turn, receiver: int) -> bool:
+        """Leave out who is on probation."""
+        return receiver in turn.roster
+
+
+def test_liars_do_not_keep_all_latecomers_on_probation() -> None:
+    """These had to ask for gradients, so they were later than the last commitment, which ends the phase."""
+    lines = ("learning.nominal_parameters=25000000", "network.uplink_mbps=100", "network.downlink_mbps=1000")
+    job = (playing(Snob, 2), "faults=[]", "contracts.commit_s=null", "contracts.deal_s=null")
+    world = build(load("membership", [*lines, *job]).scenario)
+    world.run()
+    assert len(events(world, "Joined")) == 2

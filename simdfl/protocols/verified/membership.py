@@ -77,14 +77,15 @@ class Membership:
         """In one step of a window, wait a little until those on probation have committed to their gradients.
 
         The last commitment ends the phase. So a newcomer would never get a seat if it is slower than all others,
-        or if liars see to it that they make that block.
+        or if liars keep their gradients from it, or see to it that they make that block.
         """
         peer, terms, chain = self._peer, self._peer.job.terms, self._peer.chain
         if step % terms.window:
             return
         probes = peer.contracts["registry"].probes
         awaited = {other for other in peer.history.candidates if probes[other] < terms.probation_steps}
-        wait_s = peer.gradient_s(peer.job.training.engine) + chain.inclusion_s + peer.turn_s
+        last_step_s = chain.opened_in[step].timestamp_s - chain.opened_in[max(0, step - 1)].timestamp_s
+        wait_s = last_step_s + chain.inclusion_s + peer.turn_s
         until_s = peer.env.now + min(wait_s, (peer.latest_s() - peer.env.now) / 2.0)
         while awaited - peer.history.roots[step].keys() and peer.env.now < until_s:
             yield peer.env.until_time(min(peer.env.now + chain.block_time_s, until_s))

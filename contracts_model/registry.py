@@ -181,7 +181,10 @@ class Registry(Contract):
 
     @linked
     def begin_epoch(self, ctx: Context, dealt: int, step: int) -> None:
-        """Seat the admitted who have dealt for the epoch that begins with `step`; the others are late."""
+        """Seat the admitted who have dealt for the epoch that begins with `step`.
+
+        The seated who have not dealt must rest. It costs no seat: a few blocks are enough to keep a dealing out.
+        """
         for peer in members(self.admitted.mask() & self.candidates.mask() & dealt):
             self.candidates.discard(peer)
             self.seated.add(peer)
@@ -190,7 +193,7 @@ class Registry(Contract):
                 self.newcomers += 1
             self.log(ctx, "Joined", peer=peer)
         self.admitted.write(0)
-        self.miss_deadline(ctx, self.seated.mask() & ~dealt, step, "no dealing")
+        self.rest(ctx, self.seated.mask() & ~dealt, step + self.terms.window, "no dealing")
 
     # ---- work and rest
 

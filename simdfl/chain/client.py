@@ -156,6 +156,13 @@ class ChainClient(Account):
         self._post(transaction)
         return transaction.nonce
 
+    def insist(self, contract: str, function: str, *args: Any, value_wei: int = 0) -> None:
+        """Make a call that one repeats until it works, unless it still waits: only so many calls can wait."""
+        self._forget_taken()
+        call = Call(self.keypair.address, contract, function, args, value_wei)
+        if all(waiting.call != call for waiting in self._waiting.values()):
+            self.submit(contract, function, *args, value_wei=value_wei)
+
     def _post(self, transaction: Transaction) -> None:
         """Send a transaction; look after it where others can pay more."""
         self._waiting[transaction.nonce] = transaction

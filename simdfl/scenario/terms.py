@@ -131,6 +131,12 @@ def make_terms(settings: Any, run: bytes, owner: bytes, members: Sequence[bytes]
         Those of them who may join only while steps run.
     """
     c, p = settings.contracts, settings.protocol
+    rounds = settings.learning.local_steps
+    if rounds is not None and rounds.stretches > 1 and p.arithmetic.name != "tolerant":
+        raise UserError(
+            "learning.local_steps.stretches: where arithmetic is exact, whole rounds are repeated; "
+            "remove it, or set protocol.arithmetic.name: tolerant"
+        )
     if p.canary_permille and settings.beacon.scheme == "ideal":
         raise UserError(
             "protocol.canary_permille: a peer's own secret tells it when to plant an error, and with the beacon "

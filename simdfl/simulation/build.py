@@ -232,11 +232,6 @@ def _test_once(engine: GradientEngine, rng: Rng) -> str | None:
 def _make_local_steps(scenario: Scenario) -> LocalSteps | None:
     protocol, section = scenario.protocol, scenario.learning.local_steps
     by_stretches = protocol.name == "verified" and protocol.arithmetic.name == "tolerant"
-    if protocol.name == "verified" and not by_stretches and section is not None and section.stretches > 1:
-        raise UserError(
-            "learning.local_steps.stretches: where arithmetic is exact, whole rounds are repeated; "
-            "remove it, or set protocol.arithmetic.name: tolerant"
-        )
     keeps_moments = protocol.name not in CHECKED_PROTOCOLS
     return make_local_steps(section, keeps_moments=keeps_moments, by_stretches=by_stretches)
 

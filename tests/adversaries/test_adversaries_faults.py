@@ -151,11 +151,11 @@ def test_groups_that_cannot_be_are_one_sentence(override, sentence):
 VERIFIED = ("contracts={deal_s: 22, commit_s: 24, probation_steps: 2}", "beacon.group=ideal", "protocol.steps=36")
 
 
-def test_a_peer_that_missed_a_dealing_too_loses_its_seat_and_comes_back_on_probation():
-    faults = "faults=[{name: crash, count: 1, start_step: 2, params: {return_after_s: 60}}]"
-    _, result = run(faults, *VERIFIED, "beacon.epoch_outputs=6", "protocol.steps=40", protocol="verified")
+def test_a_peer_that_is_still_away_after_its_rest_loses_its_seat_and_comes_back_on_probation():
+    faults = "faults=[{name: crash, count: 1, start_step: 2, params: {return_after_s: 150}}]"
+    _, result = run(faults, *VERIFIED, "beacon.epoch_outputs=16", "protocol.steps=50", protocol="verified")
     assert result.completed
-    assert [(row["kind"], row["reason"]) for row in result.removals] == [("unseated", "no dealing")]
+    assert [(row["kind"], row["reason"]) for row in result.removals] == [("unseated", "no commitment")]
     assert [row["standing"] for row in result.peers] == ["seated"] * 6
     assert [row["slashed_wei"] for row in result.removals] == ["0"]
 

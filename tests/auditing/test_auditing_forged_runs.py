@@ -247,6 +247,17 @@ def test_what_a_manifest_declares_without_an_effect(
     assert audit(publish(tmp_path / "run", build_run("protocol.steps=1").run()), 2).verdict == "not derived"
 
 
+def test_stretches_that_are_declared_and_not_made(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    """Adam's moments would begin at zero four times in a round. No run takes this setting, but the audit did."""
+
+    def change(manifest: dict[str, Any]) -> None:
+        manifest["configuration"]["learning"]["local_steps"]["stretches"] = 4
+
+    declare(monkeypatch, change)
+    result = build_run("protocol.steps=2", "learning.local_steps={count: 8}").run()
+    assert audit(publish(tmp_path / "run", result), 2, head=result.blocks[-1].hash.hex()).verdict == "not derived"
+
+
 def test_first_weights_that_nobody_has_named(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     """Who deploys a job declares any, and it ends before a majority has named others."""
     wanted = np.ones_like(run_once().params)

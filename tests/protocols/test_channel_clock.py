@@ -433,3 +433,30 @@ def test_nobody_rests_with_the_shortest_time_for_secrets() -> None:
     world.run()
     assert not rested(world) & world.honest
     assert all(fields["counted"] for fields in events(world, "Counted"))
+
+
+class Sitter(Byzantine):
+    """While two peers are away, have a block made just before a phase is overdue, and be silent for a while."""
+
+    def acts_freely(self, powers: Powers) -> Any:
+        client: Any = powers._client
+        while 1 not in client.history.randomness:
+            yield powers.next_block()
+        yield powers.sleep(client.when_s(powers.contracts["ledger"].clock.deadline_s) + 0.1 - powers.now_s)
+        powers.call("treasury", "fund")
+        submit = client.submit
+        client.submit = lambda *call, **more: None if call[1] == "advance" else submit(*call, **more)
+        yield powers.sleep(0.3)
+        powers._peer.network.set_down(powers.index, True)
+        yield powers.sleep(5135.0)
+        powers._peer.network.set_down(powers.index, False)
+        client.submit = submit
+
+
+def test_who_waits_for_a_channel_that_stands_still_loses_nothing() -> None:
+    """Honest peers tried to end the phase until a call was dropped. None of their later ones got in."""
+    away = "faults=[{name: crash, count: 2, start_step: 1}]"
+    world = default_channel("protocol.steps=3", "contracts.vote_s=20", playing(Sitter, 4), away)
+    assert (world.run().completed, events(world, "Fined")) == (True, [])
+    assert world.chain.stopped_s > 5000.0
+    assert world.chains.base.job.anchor.is_settled

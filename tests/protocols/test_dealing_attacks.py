@@ -8,12 +8,13 @@ from typing import Any
 
 import numpy as np
 import pytest
-from small_runs import build_small, dealers, events, playing, removed, run_small
+from small_runs import build_small, dealers, events, playing, removed, rested, run_small, seated_at
 from test_verified_members import stay_offline_at
 
 from contracts_model import Phase
 from contracts_model.formats import mask_words
 from contracts_model.storage import mask_of
+from simdfl.chain.forks import Header
 from simdfl.network import Message, Traffic
 from simdfl.peers.behaviour import Byzantine, Dealer, Turn
 from simdfl.peers.powers import Powers
@@ -268,3 +269,63 @@ def test_a_wrong_dealing_does_not_count_though_no_block_has_the_proof_of_it(
     monkeypatch.setattr(Preparation, "_dispute", lambda *arguments: None)
     world, result = run_small(playing(Cheat), "protocol.steps=2")
     assert (result.completed, dealers(world)) == (True, world.honest)
+
+
+class Timekeeper(Byzantine):
+    """Let dealing begin when liars make the last blocks of its first half, and fill the others: tips are tiny."""
+
+    blocks, victims = 12, (0, 1, 2, 3)
+
+    def includes(self, step: int, sender: int, function: str) -> bool:
+        """Leave out four dealings while they would count."""
+        return function != "deal" or sender not in self.victims or not self.coalition.notes.get("is_on")
+
+    def acts_freely(self, powers: Powers) -> Any:
+        """Do so for the first two epochs. The last registration opens one, and the last secret the other."""
+        chain, client, liars = powers._chain, powers._client, self.coalition.members
+        submit = client.submit
+
+        def is_own(number: int) -> bool:
+            return chain.proposers.draw(chain.chain_id, Header(number, 0.0, 0, None)) in liars
+
+        def price(first: int) -> float:
+            return sum(4**later for later in range(self.blocks) if not is_own(first + 1 + later))
+
+        def at_the_best_time(offsets: int, call: Any) -> Any:
+            now = (yield powers.next_block()).number
+            best = min(range(now + 1, now + offsets), key=price)
+            while chain.blocks[-1].number < best - 1:
+                yield powers.next_block()
+            call()
+
+        def submit_timely(contract: str, function: str, *args: Any, **more: Any) -> int:
+            call = partial(submit, contract, function, *args, **{"tips": 5_000} | more)
+            if powers.index == min(liars) and (function == "register" or (function, *args[:1]) == ("reveal", 0)):
+                powers._peer.also(at_the_best_time(43 if function == "register" else 21, call))
+                return 0
+            return int(call())
+
+        client.submit = submit_timely
+        for _ in range(2):
+            while not any(event.name == "EpochOpened" for event in (yield powers.next_block()).events):
+                pass
+            self.coalition.notes["is_on"] = True
+            for later in range(self.blocks):
+                if not is_own(chain.blocks[-1].number + 1):
+                    junk = (0, 0, b"\x01" * 365_000, b"", [])
+                    submit("beacon", "dispute", *junk, gas_limit=14_630_000, tips=4**later * 3 // 2 + 1)
+                yield powers.next_block()
+            self.coalition.notes["is_on"] = False
+
+
+def test_who_fills_twelve_blocks_with_tiny_tips_takes_no_seat() -> None:
+    """To be late for dealing twice cost a seat, and half of that time has few blocks."""
+    job = ("peers.count=16", "contracts.assumed_byzantine=null", "contracts.deal_s=null", "protocol.steps=10")
+    chain = (
+        "chain.profile=optimism",
+        "beacon.epoch_outputs=9",
+        "network.uplink_mbps=20",
+        "network.downlink_mbps=200",
+    )
+    world, result = run_small(seated_at(Timekeeper, [12, 13, 14, 15]), *job, *chain, seed=8)
+    assert (rested(world), result.removals) == (set(Timekeeper.victims), [])

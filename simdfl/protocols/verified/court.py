@@ -131,7 +131,7 @@ class Court:
         yield from peer.chain.sleep(peer.tick_s + peer.turns_before("close", number) * peer.turn_s)
         cases = peer.contracts["court"].cases
         while (held := cases[number]) is not None and held.deadline_s == hearing["deadline"]:
-            peer.chain.submit("court", "close", number)
+            peer.chain.insist("court", "close", number)
             yield peer.env.sleep(peer.job.terms.vote_s)  # if all calls have failed
 
     # ---- accusing

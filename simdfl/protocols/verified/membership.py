@@ -69,7 +69,7 @@ class Membership:
                 missing_wei = max(0, peer.job.terms.deposit_wei - held_wei)
                 if missing_wei > peer.chain.blockchain.job.wallets.of(peer.keypair.address):
                     return False  # into the peers' own channel nobody can bring more than its stake
-                peer.chain.submit("registry", "rejoin", value_wei=missing_wei)
+                peer.chain.insist("registry", "rejoin", value_wei=missing_wei)
             yield begun | peer.over | peer.env.sleep(peer.job.terms.vote_s)
         return begun.triggered
 
@@ -208,7 +208,7 @@ class Membership:
             while is_done and (peer.history.is_court_busy or peer.history.is_party(peer.index)):
                 yield peer.env.sleep(terms.vote_s)
             if is_done or not peer.history.is_party(peer.index):
-                peer.chain.submit("ledger", "withdraw")
+                peer.chain.insist("ledger", "withdraw")
                 yield peer.env.sleep(peer.chain.inclusion_s + peer.chain.answer_s)
             while peer.network.is_down(peer.index):  # the call waits until it is back
                 yield peer.env.sleep(peer.chain.answer_s)

@@ -208,7 +208,7 @@ class Member(Peer):
             if self.env.now < self.chain.when_s(phase[2] + 1.0):  # the clock has stood still
                 wait()
             elif is_present():
-                self.chain.submit("ledger", "advance")
+                self.chain.insist("ledger", "advance")
                 self.env.at(self.env.now + self.job.terms.vote_s, call)  # if all calls have failed
 
         def is_present() -> bool:

@@ -247,7 +247,7 @@ def begin_epoch(dealt: uint256, step: uint256):
             self.newcomers += 1
         log Joined(peer=bits.position(low))
     self.admitted = 0
-    self._miss_deadline(self.seated & ~dealt, step, NO_DEALING)
+    self._rest(self.seated & ~dealt, step + TERMS.window, NO_DEALING)
 
 
 # ---- work and rest

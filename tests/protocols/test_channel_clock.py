@@ -459,4 +459,5 @@ def test_who_waits_for_a_channel_that_stands_still_loses_nothing() -> None:
     world = default_channel("protocol.steps=3", "contracts.vote_s=20", playing(Sitter, 4), away)
     assert (world.run().completed, events(world, "Fined")) == (True, [])
     assert world.chain.stopped_s > 5000.0
+    assert len(events(world, "Withdrawn")) == 14
     assert world.chains.base.job.anchor.is_settled

@@ -358,9 +358,10 @@ class PeerChannel(Blockchain):
         current = self._rounds.get(number)
         return [] if current is None else list(current.votes)
 
-    def is_held_up(self, number: int) -> bool:
-        """Return whether all have begun to collect the votes on a recent block."""
-        return number in self._rounds and self._rounds[number].tries > 0
+    def passing_s(self, block: Block) -> float:
+        """Return when a peer passes on what it has just got of a block: at once, if gossip has had its time."""
+        is_new = self.env.now < self._times_s[block.number - 1] + USUAL_S
+        return float(self.env.now + USUAL_S * is_new)
 
     def _is_certified(self, number: int) -> bool:
         current = self._rounds.get(number)
@@ -411,7 +412,7 @@ class ChannelClient(ChainClient):
             if number > 1:
                 self._receive(number - 1, sender, replace(message, content=self._chain.blocks[number - 2]))
             self.vote(message.content)
-            self._chain.env.at(self._chain.env.now + USUAL_S, lambda: self.pass_on(message.content))
+            self._chain.env.at(self._chain.passing_s(message.content), lambda: self.pass_on(message.content))
 
     def pass_on(self, block: Block) -> None:
         """Send the neighbours what one has of a block and they lack: itself, however long, and its certificate.
@@ -456,10 +457,9 @@ class ChannelClient(ChainClient):
             self._ask(neighbour, max(self._early, default=1) - 1)
 
     def _act_on(self, block: Block) -> None:
-        """Take the events of a block, and pass it on: at once, if it has been held up."""
+        """Take the events of a block, and pass it on."""
         self._chain.note_holder(block.number, self.peer)
-        env, wait_s = self._chain.env, 0.0 if self._chain.is_held_up(block.number) else USUAL_S
-        env.at(env.now + wait_s, lambda: self.pass_on(block))
+        self._chain.env.at(self._chain.passing_s(block), lambda: self.pass_on(block))
         super()._act_on(block)
 
     def _fetch(self) -> None:

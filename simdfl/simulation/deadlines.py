@@ -20,7 +20,9 @@ from simdfl.crypto.beacon import make_beacon
 from simdfl.errors import UserError
 from simdfl.learning.devices import DEVICES
 from simdfl.protocols import GOSSIP_PROTOCOLS
+from simdfl.protocols.training import SHOWN_PLACES
 from simdfl.protocols.verified.checks import JUDGES_PATIENCE
+from simdfl.protocols.verified.durations import Durations
 from simdfl.protocols.verified.peer import WAITING_SHARE
 from simdfl.protocols.verified.requests import ANSWERING_SHARE
 from simdfl.registry import find
@@ -176,7 +178,8 @@ def committing(world: World, chain: ChainProfile) -> Need:
     """
     liars = assumed_liars(world.scenario, world.scenario.peers.count)
     work_s = CROWDING * ANSWERING_SHARE * liars * sending_s(world)
-    work_s += (busy(world) * showing_s(world, 1) + computing_s(world)) / WAITING_SHARE
+    own_s = durations(world).clipping_s(world.scenario.peers.count) + computing_s(world) + binding_s(world)
+    work_s += (busy(world) * showing_s(world, 1) + own_s) / WAITING_SHARE
     asking_s, full = min(liars + 2, MOST_ASKED) * chain.pause_s / WAITING_SHARE, full_of_votes(world, chain)
     what, size_bytes = "to get missing gradients and compute one", CALL_BYTES + recovery_bytes(world.scenario)
     need = phase(chain, what, work_s + asking_s, full, size_bytes=size_bytes)
@@ -193,7 +196,8 @@ def revealing(world: World, chain: ChainProfile) -> Need:
     liars must not make all blocks that are left then.
     """
     others = world.scenario.peers.count - 1
-    work_s = (others * sending_s(world) + LATE_LOCK_S[world.scenario.protocol.anchoring.policy]) / WAITING_SHARE
+    late_s = LATE_LOCK_S[world.scenario.protocol.anchoring.policy]
+    work_s = (late_s + others * sending_s(world) + durations(world).hashing_s(others + 1)) / WAITING_SHARE
     what = f"to send {others} gradients over the slowest line"
     return phase(chain, what, work_s, full_of_votes(world, chain), MORE_SPARE_BLOCKS)
 
@@ -224,6 +228,7 @@ def hearing(world: World, chain: ChainProfile) -> Need:
     for that, but half of the judges are enough.
     """
     judges, judging_s = world.scenario.peers.count - 1, computing_s(world) / world.training.stretches
+    judging_s += binding_s(world)
     work_s = max(showing_s(world, judges) / JUDGES_PATIENCE, judging_s / (1.0 - JUDGES_PATIENCE))
     # The last contributions are paid while one can still accuse somebody.
     work_s = max(work_s, valuing_s(world, chain))
@@ -279,6 +284,19 @@ def computing_s(world: World) -> float:
     """Return how long the slowest peer needs to compute a gradient."""
     device, training = find("peers.device", world.scenario.peers.device, DEVICES), world.training
     return world.slowest * device.gradient_s(training.sizes.gradient_flops, training.engine.model.precision)
+
+
+def durations(world: World) -> Durations:
+    """Return how long peers need to hash and to clip."""
+    device, training = find("peers.device", world.scenario.peers.device, DEVICES), world.training
+    return Durations(
+        device, training, world.scenario.protocol.arithmetic.name == "tolerant" and training.shows_places
+    )
+
+
+def binding_s(world: World) -> float:
+    """Return how long a peer needs to hash what it has computed, as its maker or to check it."""
+    return durations(world).binding_s(max(SHOWN_PLACES, world.training.stretches))
 
 
 def busy(world: World) -> float:

@@ -519,3 +519,41 @@ def test_who_has_lost_its_seat_makes_no_more_blocks() -> None:
     world, _ = run_small(*CHANNEL, "contracts.assumed_byzantine=2", "membership=[{count: 2, leave_step: 1}]")
     channel: Any = world.chain
     assert channel.roster() == sorted(channel.history.seated) != list(range(10))
+
+
+class NearOnly(Byzantine):
+    """Make a block in each of one's turns, and send it and its certificate straight to just a quorum."""
+
+    def shows_block(self, step: int, block: Block, peers: Sequence[int]) -> Sequence[int]:
+        """Leave out the far ones."""
+        return [peer for peer in peers if peer not in range(20, 30) or step < 1]
+
+    shows_certificate = shows_block
+
+    def acts_freely(self, powers: Powers) -> Any:
+        """Commit last, just before one's turn. So the lock is in a block of one liar, and the next follows."""
+        peer: Any = powers._peer
+        submit, ledger, kept = peer.chain.submit, peer.contracts["ledger"], []
+
+        def keep(contract: str, function: str, *args: Any, **more: Any) -> int:
+            if function in ("commit", "attest") and powers.index == 0:
+                kept.append((contract, function, *args))
+                return 0
+            return int(submit(contract, function, *args, **more))
+
+        peer.chain.submit = keep
+        yield powers.sleep(1.0)
+        while ledger.phase() < Phase.DONE:
+            yield until_own_turn(powers)
+            if kept and ledger.awaited.mask() == 1 << powers.index:
+                submit(*kept.pop())
+            submit("court", "close", 0)  # it fails, but makes a block
+            yield powers.sleep(1.0)
+
+
+def test_two_liars_that_hide_two_blocks_make_no_distant_peer_rest() -> None:
+    """Who lacked two blocks got them a second later than its neighbour: at the seventh hop that was too late."""
+    job = ("peers.count=30", "protocol.steps=6", "topology.name=ring", "learning.dataset.name=synthetic")
+    world = default_channel(*job, seated_at(NearOnly, [0, 1]))
+    world.run()
+    assert not rested(world) & world.honest

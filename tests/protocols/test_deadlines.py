@@ -4,14 +4,16 @@ from __future__ import annotations
 
 import re
 from pathlib import Path
+from typing import Any
 
 import pytest
-from small_runs import events
+from small_runs import events, playing, removed, rested
 
 from simdfl.auditing.inspection import Request, inspect
 from simdfl.auditing.published import open_published
 from simdfl.chain.profiles import PROFILES
 from simdfl.errors import UserError
+from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.results.publication import write_publication
 from simdfl.scenario import load, loads
 from simdfl.scenario.terms import USUAL_S, deadlines
@@ -256,3 +258,46 @@ def test_there_is_time_to_put_all_secrets_of_liars_together_over_narrow_lines() 
     assert world.job is not None
     call_s = 8.0 * 10_000 / world.chain.profile.calls_bps
     assert world.job.terms.recover_s / 2 > (world.job.terms.byzantine + 1) * call_s > 90
+
+
+class Finisher(Byzantine):
+    """Lie in the last step."""
+
+    def craft(self, turn: Turn) -> Any:
+        """Turn the gradient."""
+        return (-1000 if turn.step == 4 else 1) * turn.own_gradient()
+
+
+def test_judges_have_time_to_hash_what_they_have_computed() -> None:
+    """A hearing left time to compute a gradient, but not for the four minutes in which one core hashes it."""
+    job = ("peers.device=node_8xh100", "learning.nominal_parameters=100000000000", "protocol.validators=3")
+    for seed in range(20):  # until the lie is drawn
+        world = build(load("data_centre", [*job, playing(Finisher)], seed=seed).scenario)
+        result = world.run()
+        if events(world, "Accused"):
+            break
+    assert removed(result, "banned", byzantine=True)
+
+
+@pytest.mark.parametrize(
+    "job",
+    [
+        (
+            "peers.count=60",
+            "learning.nominal_parameters=1000000000",
+            "learning.compression={name: top_k, params: {chunk: 4096, keep: 64}}",
+        ),
+        (
+            "peers.device=gpu_h100",
+            "learning.nominal_parameters=30000000000",
+            "network.uplink_mbps=400000",
+            "network.downlink_mbps=400000",
+        ),
+    ],
+    ids=["clipping", "hashing"],
+)
+def test_chosen_deadlines_leave_time_to_clip_and_to_hash(job: tuple[str, ...]) -> None:
+    """All peers were honest and online, and all had to rest."""
+    world = build(load("data_centre", job).scenario)
+    world.run()
+    assert not rested(world)

@@ -8,7 +8,7 @@ from typing import Any
 
 import numpy as np
 import pytest
-from small_runs import events, playing, seated_at
+from small_runs import ask, build_small, events, playing, rested, seated_at
 
 from contracts_model import Finding
 from contracts_model.court import Kind
@@ -69,7 +69,7 @@ class Late(Byzantine):
         show = peer.checks._evidence.show
 
         def show_late(step: int, whom: int, what: str) -> None:
-            looking_s = peer.gradient_s(peer.job.training.engine) + peer.binding_s(SHOWN_PLACES)
+            looking_s = peer.gradient_s(peer.job.training.engine) + peer.durations.binding_s(SHOWN_PLACES)
             peer.env.at(max(peer.env.now, peer.latest_s() - looking_s - 0.6), lambda: show(step, whom, what))
 
         peer.checks._evidence.show = show_late
@@ -165,4 +165,73 @@ def test_liars_do_not_keep_all_latecomers_on_probation() -> None:
     job = (playing(Snob, 2), "faults=[]", "contracts.commit_s=null", "contracts.deal_s=null")
     world = build(load("membership", [*lines, *job]).scenario)
     world.run()
+    assert len(events(world, "Joined")) == 2
+
+
+class Pacemaker(Byzantine):
+    """Send one's right gradient before the lock, ask some peers for weights, and call their gradients missing."""
+
+    victims = range(6, 10)
+
+    def sends_part(self, turn: Turn, receiver: int) -> bool:
+        """All have it by then."""
+        return False
+
+    def delay_s(self, turn: Turn) -> float:
+        """Let the last liar commit when the gradients of its accomplices have arrived."""
+        return 200.0 if turn.peer == max(self.coalition.members & set(turn.contributors)) else 0.0
+
+    def names_missing(self, turn: Turn, missing: Any) -> Any:
+        """Name the victims."""
+        return self.victims
+
+    def acts_freely(self, powers: Powers) -> Any:
+        """Ask for weights just before the lock: answers take a third of a line, as the rules allow."""
+        peer: Any = powers._peer
+        size_bytes, others = peer.job.training.message_bytes(), sorted(set(range(20)) - {powers.index})
+        while True:
+            for event in (yield powers.next_block()).events:
+                if event.name == "Committed" and event.fields["peer"] == powers.index:
+                    own = peer.own_gradients.get(event.fields["step"])
+                    powers.send(
+                        [powers.index, *others], "GRADIENT", event.fields["step"], own, size_bytes=size_bytes
+                    )
+                    for victim in self.victims:
+                        ask(powers, victim, "STATE?", event.fields["step"], None)
+
+
+def test_who_has_the_same_line_as_most_need_not_rest() -> None:
+    """The first 2b + 1 gradients set the pace: one's own, those of b liars, and those of b fast peers."""
+    job = ("peers.count=20", "contracts.assumed_byzantine=null", "contracts.deal_s=null", "protocol.steps=6")
+    lines = ("learning.nominal_parameters=25000000", "network.uplink_mbps=100", "network.downlink_mbps=10000")
+    world = build_small(seated_at(Pacemaker, [15, 16, 17, 18, 19]), *job, *lines)
+    for peer in range(6):
+        world.network.narrow_line(peer, 10.0)
+    world.run()
+    assert not rested(world) & world.honest
+
+
+class ColdShoulder(Byzantine):
+    """Make right gradients, send them to all who are at work, and answer no request."""
+
+    def sends_part(self, turn: Turn, receiver: int) -> bool:
+        """Leave out who is on probation."""
+        return receiver in turn.roster
+
+    def acts_freely(self, powers: Powers) -> None:
+        """Give nobody gradients or weights."""
+        peer: Any = powers._peer
+        for topic in ("WANT", "STATE?"):
+            peer.inbox.listen(topic, lambda *asked: None)
+
+
+@pytest.mark.slow
+def test_liars_do_not_keep_newcomers_on_probation_on_a_fast_chain() -> None:
+    """Newcomers waited for the agreed weights of the very step in which all others waited for them."""
+    job = ("peers.count=22", "protocol.steps=100", "chain.profile=arbitrum", playing(ColdShoulder, 5))
+    late = ("contracts.probation_steps=5", "membership=[{count: 2, join_step: 3}]")
+    world = build_small(
+        *job, *late, "contracts.deal_s=null", "contracts.assumed_byzantine=5", "beacon.epoch_outputs=16"
+    )
+    assert world.run().completed
     assert len(events(world, "Joined")) == 2

@@ -107,7 +107,7 @@ def test_whoever_looks_at_a_gradient_takes_the_time_to_compute_it() -> None:
     looked += [fields["judge"] for fields in events(world, "Voted")]
     for index in world.honest:
         peer = world.peers[index]
-        each_s = peer.gradient_s(world.training.engine) + peer.binding_s(SHOWN_PLACES)
+        each_s = peer.gradient_s(world.training.engine) + peer.durations.binding_s(SHOWN_PLACES)
         assert round(peer.spent_s["validation"] / each_s) >= looked.count(index)
 
 

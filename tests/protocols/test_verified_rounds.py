@@ -157,7 +157,9 @@ def test_every_place_of_a_round_is_hashed():
 def test_every_message_is_hashed_on_a_core_of_its_own():
     peer = build_small("peers.device=laptop_cpu", "learning.nominal_parameters=1_000_000").peers[0]
     one_s = peer.device.hash_s(4_000_000)
-    assert [peer.hashing_s(messages) for messages in (1, 4, 5)] == pytest.approx([one_s, one_s, 2 * one_s])
+    assert [peer.durations.hashing_s(messages) for messages in (1, 4, 5)] == pytest.approx(
+        [one_s, one_s, 2 * one_s]
+    )
 
 
 def test_everybody_hashes_all_gradients():
@@ -169,7 +171,9 @@ def test_everybody_hashes_all_gradients():
         return world.peers[0].spent_s["hash"], world.peers[0]
 
     (large_s, peer), (small_s, _) = hashing_s(1_000_000), hashing_s(1)
-    assert large_s - small_s == pytest.approx(peer.hashing_s(1) + peer.hashing_s(10), rel=0.01)
+    assert large_s - small_s == pytest.approx(
+        peer.durations.hashing_s(1) + peer.durations.hashing_s(10), rel=0.01
+    )
 
 
 def test_everybody_deals_and_checks_all_sharings_of_an_epoch():

@@ -164,7 +164,7 @@ class VerifiedPeer(Member):
         self.job.training.announce(record.state, record.randomness, record.step, turn.contributors)
         yield from self.compute_gradient(self.job.training.engine, turn)
         gradient = self.own_gradients[record.step] = self.choose_gradient(record)
-        yield self.spend("hash", self.binding_s(self.job.training.stretches) + self.device.sign_s)
+        yield self.spend("hash", self.durations.binding_s(self.job.training.stretches) + self.device.sign_s)
         yield from self.hold_back(turn)
         root = gradient.root(run, record.step, self.index)
         if is_at_work:
@@ -203,7 +203,7 @@ class VerifiedPeer(Member):
             self.has_weights = yield from self.exchange.fetch(record, counted)
             if not self.has_weights:
                 return  # it was away for too long, and takes the agreed weights before the next step
-            yield self.spend("aggregation", self.clipping_s(len(counted)))
+            yield self.spend("aggregation", self.durations.clipping_s(len(counted)))
             roots = [self.history.roots[record.step][maker] for maker in counted]
             record.aggregate, name = self.job.aggregate(
                 roots, lambda: self.exchange.gradients(record.step, counted)

@@ -72,7 +72,7 @@ class Checks:
         The suspect's line may be full of what others ask for.
         """
         peer = self._peer
-        looking_s = peer.gradient_s(peer.job.training.engine) + peer.binding_s(SHOWN_PLACES)
+        looking_s = peer.gradient_s(peer.job.training.engine) + peer.durations.binding_s(SHOWN_PLACES)
         return max(peer.env.now + SHOWING_BLOCKS * peer.chain.block_time_s, peer.latest_s() - looking_s)
 
     def _say(self, turn: Turn, suspect: int, found: Finding) -> Finding | None:
@@ -124,7 +124,7 @@ class Checks:
         """Take the time to compute somebody's gradient, or the part of its round that was drawn."""
         peer, job = self._peer, self._peer.job
         work_s = peer.gradient_s(job.training.engine) / (job.training.stretches if job.shows_rounds else 1)
-        yield peer.spend("validation", work_s + peer.binding_s(SHOWN_PLACES))
+        yield peer.spend("validation", work_s + peer.durations.binding_s(SHOWN_PLACES))
         peer.gradients_computed += 1
 
     def _is_right(self, record: StepRecord, suspect: int, margin: float, lot: int | None = None) -> bool:

@@ -91,11 +91,12 @@ class Exchange:
 
         With b liars, most of the first 2b + 1 makers are honest. They set the pace, and the others get `PATIENCE`
         times as long. While more than b gradients are missing, some makers of them are honest, and the wait goes
-        on as long as it can. A liar may have sent its gradient to all but this peer, so other peers are asked.
+        on as long as it can; then these set the pace, as liars and a few fast peers may have been the first.
+        A liar may have sent its gradient to all but this peer, so other peers are asked.
         """
         peer, makers, liars = self._peer, record.contributors, self._peer.liars
         enough = min(2 * liars + 1, len(makers))
-        began_s, latest_s = peer.env.now, peer.latest_s() - peer.hashing_s(len(makers))
+        began_s, latest_s = peer.env.now, peer.latest_s() - peer.durations.hashing_s(len(makers))
 
         def arrive(need: int | Sequence[int], until_s: float = inf) -> Event:
             return peer.inbox.collect(TOPIC, record.step, need, min(latest_s, until_s))
@@ -109,12 +110,14 @@ class Exchange:
         # early, as nobody else has what is still on its way.
         yield arrive(makers, began_s + max(1.25 * took_s, 0.5 * peer.chain.pause_s))
         missing = peer.missing_gradients(record.step, makers)
+        if len(missing) > liars:
+            yield from self.fetch(record, makers, latest_s, may_miss=liars)
+            took_s = peer.env.now - began_s
         if missing:
             until_s = began_s + PATIENCE * max(took_s, peer.chain.pause_s)
             yield from self.fetch(record, makers, min(latest_s, until_s))
-            yield from self.fetch(record, makers, latest_s, may_miss=liars)
             missing = peer.missing_gradients(record.step, makers)
-        yield peer.spend("hash", peer.hashing_s(len(makers) - len(missing)))
+        yield peer.spend("hash", peer.durations.hashing_s(len(makers) - len(missing)))
         return missing
 
     def fetch(self, record: StepRecord, makers: Sequence[int], until_s: float = inf, may_miss: int = 0) -> Life:

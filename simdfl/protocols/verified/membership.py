@@ -74,7 +74,7 @@ class Membership:
         return begun.triggered
 
     def let_newcomers_go_first(self, step: int) -> Life:
-        """In one step of a window, wait a little until those on probation have committed to their gradients.
+        """In one step of a window, wait for those on probation to commit: for half of the time that one has.
 
         The last commitment ends the phase. So a newcomer would never get a seat if it is slower than all others,
         or if liars keep their gradients from it, or see to it that they make that block.
@@ -84,9 +84,7 @@ class Membership:
             return
         probes = peer.contracts["registry"].probes
         awaited = {other for other in peer.history.candidates if probes[other] < terms.probation_steps}
-        last_step_s = chain.opened_in[step].timestamp_s - chain.opened_in[max(0, step - 1)].timestamp_s
-        wait_s = last_step_s + chain.inclusion_s + peer.turn_s
-        until_s = peer.env.now + min(wait_s, (peer.latest_s() - peer.env.now) / 2.0)
+        until_s = (peer.env.now + peer.latest_s()) / 2.0
         while awaited - peer.history.roots[step].keys() and peer.env.now < until_s:
             yield peer.env.until_time(min(peer.env.now + chain.block_time_s, until_s))
 
@@ -95,8 +93,8 @@ class Membership:
     def catch_up(self, step: int) -> Life:
         """Return the step to go on with: the newest one, with its agreed weights, if this peer lacks too much.
 
-        Who is at work in that step does not wait long for them, as their majority may need this very peer. It
-        takes older ones, and makes the steps since then.
+        Their majority may need this very peer, or wait for it. Then it soon takes older ones, and makes the steps
+        since then.
         """
         peer = self._peer
         is_known = peer.has_weights and (step == 0 or step - 1 in peer.records)
@@ -106,7 +104,8 @@ class Membership:
             newest = peer.newest_step
             agreed = peer.inbox.collect("chain:StateAgreed", newest, 1)
             ends = [agreed, peer.over, peer.inbox.collect("chain:StepOpened", newest + 1, 1)]
-            if peer.index in peer.history.at_work[newest]:
+            is_awaited = peer.index in peer.history.candidates and newest % peer.job.terms.window == 0
+            if is_awaited or peer.index in peer.history.at_work[newest]:
                 ends.append(peer.env.sleep(peer.gradient_s(peer.job.training.engine) + peer.chain.answer_s))
             yield peer.env.any_of(ends)
             if peer.over.triggered:

@@ -22,6 +22,7 @@ from simdfl.network import Message
 from simdfl.peers.behaviour import ForesightSource, Turn
 from simdfl.peers.peer import Peer, Seat
 from simdfl.protocols.training import ModelState
+from simdfl.protocols.verified.durations import Durations
 from simdfl.protocols.verified.job import Gradient, Job, LeftOut, StepRecord
 from simdfl.protocols.verified.stretches import Place
 
@@ -154,24 +155,10 @@ class Member(Peer):
         self.charge(work, done_s)
         return super().spend(work, duration_s - done_s)
 
-    def hashing_s(self, messages: int) -> float:
-        """Return the time that hashing so many gradients takes, each on a core of its own."""
-        turns = -(-messages // self.device.cores)
-        return turns * self.device.hash_s(self.job.training.message_bytes())
-
-    def binding_s(self, places: int) -> float:
-        """Return the time that hashing an update takes with all that it leaves out, and places of its round.
-
-        All cores take part in it.
-        """
-        training = self.job.training
-        more_bytes = training.left_out_bytes() + places * self.job.shows_rounds * training.sizes.vector_bytes()
-        return self.hashing_s(1) + self.device.hash_s(more_bytes) / self.device.cores
-
-    def clipping_s(self, rows: int) -> float:
-        """Return the time that CenteredClip of so many gradients takes: a Gram matrix and a few passes."""
-        entries = self.job.training.sizes.vector_entries()
-        return float(2.0 * rows * (rows + 10) * entries / self.device.flops_per_s)
+    @property
+    def durations(self) -> Durations:
+        """How long this peer's device needs to hash and to clip."""
+        return Durations(self.device, self.job.training, self.job.shows_rounds)
 
     # ---- the chain
 

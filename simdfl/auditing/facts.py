@@ -64,6 +64,10 @@ class Facts:
         """Founders that are banned for what nobody does by mistake."""
         self.waiting: set[int] = set()
         """Cases that wait for suspects which have shown their judges nothing, and so have lost their seats."""
+        self.adjourned: set[int] = set()
+        """Cases that have ever waited so."""
+        self.data_roots: dict[int, bytes] = {}
+        """By peer, the private data to which it has committed."""
 
     def record(self, event: Event) -> None:
         """Take one event into the index."""
@@ -94,6 +98,9 @@ class Facts:
                 self.cases[number] = Case(number, f["kind"], step, suspect, f["accuser"], was_drawn)
             case "Adjourned":
                 self.waiting.add(f["case"])
+                self.adjourned.add(f["case"])
+            case "DataCommitted":
+                self.data_roots[f["peer"]] = f["root"]
             case "Closed":
                 self.verdicts[f["case"]] = f["finding"]
                 self.waiting.discard(f["case"])

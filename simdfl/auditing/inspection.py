@@ -165,6 +165,8 @@ def _execute(published: Published, outcome: Outcome, progress: Progress) -> Fact
         )
     if len(facts.proven_liars) > published.terms.byzantine:
         findings.leave_open(TOO_MANY_LIARS)
+    if _has_other_data(published, facts):
+        findings.leave_open("which data were used: a peer has committed to others than the manifest declares")
     findings.derived["outputs and draws"] += sum(bool(step.randomness) for step in facts.steps.values())
     findings.derived["agreed states"] += sum(bool(step.agreed) for step in facts.steps.values())
     outcome.head, outcome.banned = chain.head.hex(), sorted(facts.banned)
@@ -175,6 +177,15 @@ def _execute(published: Published, outcome: Outcome, progress: Progress) -> Fact
         otherwise = "this copy of the chain has another head than the one that you gave"
         findings.require("head", outcome.has_given_head, otherwise)
     return facts
+
+
+def _has_other_data(published: Published, facts: Facts) -> bool:
+    """Return whether a peer that is not banned has contributed with other private data than the declared ones."""
+    declared = dict(enumerate(published.manifest["shard_roots"]))
+    makers = {maker for step in facts.steps.values() for maker in step.counted or ()} - facts.banned
+    return bool(declared) and any(
+        facts.data_roots.get(maker, b"").hex() != declared.get(maker) for maker in makers
+    )
 
 
 def _has_honest_end(terms: Terms, facts: Facts) -> bool:

@@ -81,9 +81,9 @@ def name_fault(wrong: Collection[WrongGradient]) -> str:
 
 
 def disputed(facts: Facts) -> dict[int, set[int]]:
-    """Return by step whose gradients must be known to judge all closed cases again."""
+    """Return by step whose gradients must be known to judge all closed and adjourned cases again."""
     needed: dict[int, set[int]] = defaultdict(set)
-    for number in facts.verdicts:
+    for number in facts.verdicts.keys() | facts.adjourned:
         slot = _gradient_of(facts, facts.cases[number])
         if slot is not None:
             needed[slot[0]].add(slot[1])
@@ -119,6 +119,19 @@ def judge_cases(facts: Facts, known: Mapping[Slot, Is], findings: Findings) -> N
             banned = {Finding.GUILTY: case.suspect, Finding.NOT_GUILTY: case.accuser}.get(Finding(found), -1)
             what = f"banned peer {banned}, which was right" if banned >= 0 else "let a liar go"
             findings.require("verdicts", is_right, f"the court {what} (case {number})", case.step)
+
+
+def judge_adjournments(facts: Facts, known: Mapping[Slot, Is], shows: bool, findings: Findings) -> None:
+    """Look whether a suspect has lost its seat although it was right, and its judges needed nothing to see that.
+
+    Where peers must show something to be judged, nobody can tell afterwards whether they did.
+    """
+    for number in sorted(facts.adjourned):
+        case = facts.cases[number]
+        slot = _gradient_of(facts, case)
+        is_right = slot is None or known[slot] is Is.OWED
+        otherwise = f"the court took the seat of peer {case.suspect}, which was right (case {number})"
+        findings.require("verdicts", shows or not is_right, otherwise, case.step)
 
 
 def _right_findings(case: Case, gradient: Is | None) -> set[Finding]:

@@ -20,7 +20,15 @@ from simdfl.aggregation.same_bits import BITS
 from simdfl.auditing.contributions import Contributions
 from simdfl.auditing.facts import Facts, Step
 from simdfl.auditing.findings import Findings
-from simdfl.auditing.judging import Is, Quality, WrongGradient, disputed, judge_cases, judge_exceptions
+from simdfl.auditing.judging import (
+    Is,
+    Quality,
+    WrongGradient,
+    disputed,
+    judge_adjournments,
+    judge_cases,
+    judge_exceptions,
+)
 from simdfl.auditing.learning import Learning, State
 from simdfl.auditing.published import Published
 from simdfl.auditing.reading import as_vector, open_file
@@ -106,6 +114,7 @@ class Steps:
             findings.require("updates", not file.read(1), "there are more aggregates than steps that used one")
         self._check_state(max(facts.trained, default=-1) + 1)
         judge_cases(facts, self._known, findings)
+        judge_adjournments(facts, self._known, self._published.terms.shows, findings)
         counted = sum(bool(facts.steps[step].counted) for step in facts.trained if step < last)
         checked = training.checked / max(1, counted)
         training.tested = tested = self._test()

@@ -150,6 +150,40 @@ def test_wrong_verdicts(finding: Finding, monkeypatch: pytest.MonkeyPatch, tmp_p
     assert audit(folder, 2).verdict == ("violation" if finding == Finding.GUILTY else "not derived")
 
 
+def test_a_court_that_keeps_a_deposit_for_nothing(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    """All judges say that a peer has shown them nothing, in a job where there is nothing to show."""
+
+    def judge(*arguments: Any) -> Any:
+        yield from ()
+        return Finding.NOT_SHOWN
+
+    monkeypatch.setattr(Checks, "judge_gradient", judge)
+    world = build_run("protocol.steps=4")
+
+    def accuse(block: Any) -> None:
+        if any(event.name == "StepOpened" and event.fields["step"] == 1 for event in block.events):
+            world.peers[5].chain.submit("court", "accuse", 1, 0, 0)
+
+    world.chain.on_block.append(accuse)
+    outcome = audit(publish(tmp_path / "run", world.run()), 2)
+    assert found(outcome) == ["the court took the seat of peer 0, which was right (case 1)"]
+
+
+@pytest.mark.parametrize("is_checked", [False, True])
+def test_private_data_that_the_manifest_does_not_declare(is_checked: bool, tmp_path: Path) -> None:
+    """Nobody compared them: no peer, no contract, and no audit."""
+    world = build_run(
+        "learning.privacy.data=private", f"protocol.validators={2 * is_checked}", "protocol.steps=20"
+    )
+    liar, submit = world.peers[0], world.peers[0].chain.submit
+    liar.has_data = lambda peer: True
+    liar.chain.submit = lambda contract, function, *args, **more: submit(
+        contract, function, *([bytes(32)] if function == "commit_data" else args), **more
+    )
+    outcome = audit(publish(tmp_path / "run", world.run()))
+    assert (outcome.banned, outcome.verdict) == (([0], "clean") if is_checked else ([], "not derived"))
+
+
 def test_a_court_that_never_decides(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     """A liar that is found out again and again and stays is none that was lucky."""
     monkeypatch.setattr(Behaviour, "votes", lambda *arguments: None)

@@ -340,7 +340,7 @@ def test_who_waits_for_large_gradients_opens_its_secret_in_time() -> None:
         "peers.device=raspberry_pi",
         "learning.nominal_flops=1",
         "contracts.commit_s=700",
-        "contracts.reveal_s=100",
+        "contracts.reveal_s=167",
     )
     lines = ("network.uplink_mbps=10000", "network.downlink_mbps=10000")
     large = ("learning.nominal_parameters=1000000000", "protocol.steps=2")

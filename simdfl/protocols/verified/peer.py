@@ -116,8 +116,9 @@ class Member(Peer):
         return [maker for maker in makers if maker not in arrived]
 
     def has_data(self, peer: int) -> bool:
-        """Return whether a peer has committed to its data, where they are private: else nobody can check it."""
-        return self.job.training.shards is None or peer in self.history.shard_roots
+        """Return whether a peer has committed to its declared data, where they are private: else it is a liar."""
+        shards = self.job.training.shards
+        return shards is None or self.history.shard_roots.get(peer) == shards.roots[peer]
 
     def left_out_before(self, step: int) -> bytes:
         """Return what the own update before this step's has left out, as the root on chain binds it."""

@@ -245,7 +245,8 @@ class Registry(Contract):
     # ---- losing a seat, or everything
 
     def _remove(self, peer: int) -> None:
-        for held in (self.seated, self.resting, self.candidates, self.admitted):
+        """Take a seat or a probation. A rest goes on: else one could end it by leaving and coming back."""
+        for held in (self.seated, self.candidates, self.admitted):
             if peer in held:
                 held.discard(peer)
 

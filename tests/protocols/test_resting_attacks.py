@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from functools import partial
-from itertools import product
+from itertools import pairwise, product
 from typing import Any
 
 import numpy as np
@@ -12,6 +12,8 @@ from small_runs import ask, build_small, events, playing, rested, seated_at
 
 from contracts_model import Finding
 from contracts_model.court import Kind
+from contracts_model.draw import read_draws
+from contracts_model.formats import read_mask
 from simdfl.chain.block import Block
 from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.peers.powers import Powers
@@ -235,3 +237,57 @@ def test_liars_do_not_keep_newcomers_on_probation_on_a_fast_chain() -> None:
     )
     assert world.run().completed
     assert len(events(world, "Joined")) == 2
+
+
+class Leaver(Byzantine):
+    """Show validators nothing, and judges all. Leave when one is checked again: who had left rested no longer."""
+
+    def shows(self, turn: Turn, validator: int) -> bool:
+        """Wait for the case."""
+        return bool(self.contracts["court"].about[1, turn.step, turn.peer])
+
+    def acts_freely(self, powers: Powers) -> Any:
+        """Watch the draws."""
+        self.contracts: Any = powers.contracts
+        while True:
+            for event in (yield powers.next_block()).events:
+                suspects = [draw.suspect for draw in read_draws(event.fields.get("draws", b""))]
+                if powers.index in suspects and self.contracts["registry"].is_resting(powers.index):
+                    powers.call("registry", "leave")
+
+
+@pytest.mark.slow
+def test_a_liar_that_rests_and_leaves_makes_no_second_peer_rest() -> None:
+    """The limit 4b < n - m counts on one honest peer for each liar."""
+    for seed in range(1, 9):
+        job = ("protocol.steps=12", "protocol.validators=4", "contracts.assumed_byzantine=null", f"seed={seed}")
+        world = build(load("private_data", [*job, playing(Leaver)]).scenario)
+        world.run()
+        rests = [(read_mask(f["peers"]), f["until"]) for f in events(world, "Rests")]
+        assert all(later[1] - earlier[1] >= 8 for earlier, later in pairwise(rests)), (seed, rests)
+
+
+class Returner(Staller):
+    """Make an honest peer rest with one. Then leave and come back at once, which ended one's own rest."""
+
+    def acts_freely(self, powers: Powers) -> Any:
+        """Do so as soon as one is in no case."""
+        super().acts_freely(powers)
+        me, contracts = powers.index, self.contracts
+        while True:
+            yield powers.next_block()
+            is_free = contracts["court"].is_free(me) and me not in contracts["ledger"].at_work
+            if is_free and contracts["registry"].is_resting(me):
+                powers.call("registry", "leave")
+                powers.call("registry", "rejoin")
+                yield powers.sleep(5.0)
+
+
+def test_liars_that_cut_their_rest_short_spoil_no_step() -> None:
+    """4b < n - m holds: three liars, 15 peers, two validators."""
+    job = ("peers.count=15", "protocol.steps=60", "contracts.assumed_byzantine=null", playing(Returner, 3))
+    world: Any = build(
+        load("private_data", [*job, "contracts.probation_steps=1", "beacon.epoch_outputs=4"]).scenario
+    )
+    assert world.run().removals == []
+    assert [step for step, counted in world.chain.history.counted.items() if not counted] == []

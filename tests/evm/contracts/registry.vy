@@ -324,8 +324,6 @@ def _remove(peer: uint256):
     own: uint256 = 1 << peer
     if self.seated & own != 0:
         self.seated &= ~own
-    if self.resting & own != 0:
-        self.resting &= ~own
     if self.candidates & own != 0:
         self.candidates &= ~own
     if self.admitted & own != 0:

@@ -102,7 +102,7 @@ def _gradient_of(facts: Facts, case: Case) -> Slot | None:
     return next(((step, maker) for step, maker in called_right if (step + 2, maker) in facts.secrets), None)
 
 
-def judge_cases(facts: Facts, known: Mapping[Slot, Is], findings: Findings) -> None:
+def judge_cases(facts: Facts, known: Mapping[Slot, Is], devices_differ: bool, findings: Findings) -> None:
     """Compare every verdict with what the gradients are; undecided cases have none."""
     for number, found in facts.verdicts.items():
         case = facts.cases[number]
@@ -110,7 +110,7 @@ def judge_cases(facts: Facts, known: Mapping[Slot, Is], findings: Findings) -> N
         gradient = None if slot is None else known[slot]
         if not found:
             continue
-        right = _right_findings(case, Is.WRONG if gradient is Is.UNSHOWN else gradient)
+        right = _right_findings(case, Is.WRONG if gradient is Is.UNSHOWN else gradient, devices_differ)
         is_right = found in right
         if gradient is Is.HIDDEN or (gradient is Is.UNSHOWN and not is_right):
             # Somebody has deleted it, or some processors compute other bits.
@@ -134,16 +134,16 @@ def judge_adjournments(facts: Facts, known: Mapping[Slot, Is], shows: bool, find
         findings.require("verdicts", shows or not is_right, otherwise, case.step)
 
 
-def _right_findings(case: Case, gradient: Is | None) -> set[Finding]:
+def _right_findings(case: Case, gradient: Is | None, devices_differ: bool) -> set[Finding]:
     """Return what a court may find: then nobody is banned who was right, and no liar goes free."""
     if gradient is Is.GIVEN:
         return set(Finding)
     if gradient is CONVICTING[Kind(case.kind)]:
         return {Finding.GUILTY}
-    right = {Finding.NEITHER}
-    if gradient is not Is.PLANTED or not case.was_drawn:  # who was drawn must accuse, also for a planted error
-        right.add(Finding.NOT_GUILTY)
-    return right
+    if gradient is Is.PLANTED and case.was_drawn:  # who was drawn must accuse, also for a planted error
+        return {Finding.NEITHER}
+    may_be_spared = case.accuser < 0 or (devices_differ and case.was_drawn)
+    return {Finding.NOT_GUILTY, Finding.NEITHER} if may_be_spared else {Finding.NOT_GUILTY}
 
 
 # ---- wrong gradients

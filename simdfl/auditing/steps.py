@@ -113,7 +113,7 @@ class Steps:
                 tick(step)
             findings.require("updates", not file.read(1), "there are more aggregates than steps that used one")
         self._check_state(max(facts.trained, default=-1) + 1)
-        judge_cases(facts, self._known, findings)
+        judge_cases(facts, self._known, self._learning.is_tolerant, findings)
         judge_adjournments(facts, self._known, self._published.terms.shows, findings)
         counted = sum(bool(facts.steps[step].counted) for step in facts.trained if step < last)
         checked = training.checked / max(1, counted)

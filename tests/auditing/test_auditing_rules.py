@@ -322,17 +322,19 @@ CANARY = Case(1, int(Kind.CANARY), 5, suspect=3, accuser=2)
     ("case", "kind", "right"),
     [
         (GRADIENT, Is.WRONG, {Finding.GUILTY}),
-        (GRADIENT, Is.OWED, {Finding.NOT_GUILTY, Finding.NEITHER}),
+        (GRADIENT, Is.OWED, {Finding.NOT_GUILTY}),
+        (GRADIENT._replace(was_drawn=True), Is.OWED, {Finding.NOT_GUILTY}),
+        (GRADIENT._replace(accuser=-1), Is.OWED, {Finding.NOT_GUILTY, Finding.NEITHER}),
         (GRADIENT, Is.HIDDEN, set(Finding) - {Finding.NOT_SHOWN}),
         (GRADIENT, Is.GIVEN, set(Finding) - {Finding.NOT_SHOWN}),
-        (GRADIENT, Is.PLANTED, {Finding.NEITHER, Finding.NOT_GUILTY}),
+        (GRADIENT, Is.PLANTED, {Finding.NOT_GUILTY}),
         (GRADIENT._replace(was_drawn=True), Is.PLANTED, {Finding.NEITHER}),
         (GRADIENT._replace(was_drawn=True), Is.WRONG, {Finding.GUILTY}),
         (CANARY, Is.PLANTED, {Finding.GUILTY}),
         (CANARY, Is.HIDDEN, set(Finding) - {Finding.NOT_SHOWN}),
         (CANARY, Is.GIVEN, set(Finding) - {Finding.NOT_SHOWN}),
-        (CANARY, Is.OWED, {Finding.NOT_GUILTY, Finding.NEITHER}),
-        (CANARY, Is.WRONG, {Finding.NOT_GUILTY, Finding.NEITHER}),
+        (CANARY, Is.OWED, {Finding.NOT_GUILTY}),
+        (CANARY, Is.WRONG, {Finding.NOT_GUILTY}),
     ],
 )
 def test_every_verdict_is_judged_again(case: Case, kind: Is, right: set[Finding]) -> None:
@@ -342,8 +344,16 @@ def test_every_verdict_is_judged_again(case: Case, kind: Is, right: set[Finding]
         facts.cases[1], facts.verdicts[1] = case, int(finding)
         facts.attested[4, 2] = 3, int(Finding.NOT_GUILTY)
         facts.secrets[6, 2] = 1
-        judge_cases(facts, {(4, 2): kind}, findings)
+        judge_cases(facts, {(4, 2): kind}, False, findings)
         assert (not findings.violations) == (finding in right)
+
+
+@pytest.mark.parametrize("was_drawn", [False, True])
+def test_where_devices_differ_only_a_drawn_validator_may_be_spared(was_drawn: bool) -> None:
+    facts, findings = Facts(), Findings()
+    facts.cases[1], facts.verdicts[1] = GRADIENT._replace(was_drawn=was_drawn), int(Finding.NEITHER)
+    judge_cases(facts, {(4, 2): Is.OWED}, True, findings)
+    assert bool(findings.violations) != was_drawn
 
 
 # ---- settings that weaken a run

@@ -571,3 +571,19 @@ def test_a_newcomer_gets_a_seat_although_it_is_slower_than_all_others() -> None:
     assert [fields["step"] for fields in events(world, "Probed")] == [8]
     assert events(world, "Joined") == [{"peer": newcomer}]
     assert not events(world, "Rests")
+
+
+def test_a_party_of_a_case_lets_time_pass_while_it_waits_for_its_deposit() -> None:
+    """A liar that had come back behind the back of its own protocol waited in a loop that never ended."""
+    world = build_small("protocol.steps=2")
+    peer, asked = world.peers[0], []
+
+    def is_party(who: int) -> bool:
+        asked.append(who)
+        assert len(asked) < 100
+        return True
+
+    peer.history.is_party = is_party
+    peer.contracts["treasury"].deposits.data[0] = 1
+    next(peer.membership.withdraw())
+    assert asked

@@ -208,7 +208,7 @@ class Membership:
                 yield peer.env.sleep(terms.vote_s)
             if is_done or not peer.history.is_party(peer.index):
                 peer.chain.insist("ledger", "withdraw")
-                yield peer.env.sleep(peer.chain.inclusion_s + peer.chain.answer_s)
+            yield peer.env.sleep(peer.chain.inclusion_s + peer.chain.answer_s)
             while peer.network.is_down(peer.index):  # the call waits until it is back
                 yield peer.env.sleep(peer.chain.answer_s)
             is_done = is_done or not peer.contracts["treasury"].deposits[peer.index]

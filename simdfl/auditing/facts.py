@@ -62,10 +62,8 @@ class Facts:
         self.founders: set[int] = set()
         self.proven_liars: set[int] = set()
         """Founders that are banned for what nobody does by mistake."""
-        self.waiting: set[int] = set()
-        """Cases that wait for suspects which have shown their judges nothing, and so have lost their seats."""
         self.adjourned: set[int] = set()
-        """Cases that have ever waited so."""
+        """Cases that have ever waited for suspects which showed their judges nothing, and so lost their seats."""
         self.data_roots: dict[int, bytes] = {}
         """By peer, the private data to which it has committed."""
 
@@ -97,13 +95,11 @@ class Facts:
                 was_drawn = Draw(f["accuser"], suspect, step) in self.steps[step + 1].draws
                 self.cases[number] = Case(number, f["kind"], step, suspect, f["accuser"], was_drawn)
             case "Adjourned":
-                self.waiting.add(f["case"])
                 self.adjourned.add(f["case"])
             case "DataCommitted":
                 self.data_roots[f["peer"]] = f["root"]
             case "Closed":
                 self.verdicts[f["case"]] = f["finding"]
-                self.waiting.discard(f["case"])
             case "Registered":
                 self.registered.add(f["peer"])
                 if not self.steps:
@@ -125,7 +121,7 @@ class Facts:
 
     def was_caught(self, step: int, maker: int) -> bool:
         """Return whether a draw brought a gradient to court, and its maker went for good, however late."""
-        hiding = {self.cases[number].suspect for number in self.waiting}
+        hiding = {self.cases[number].suspect for number in self.adjourned - self.verdicts.keys()}
         return self.was_accused(step, maker) and maker in self.banned | hiding
 
     @property

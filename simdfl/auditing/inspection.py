@@ -221,7 +221,7 @@ class Books(NamedTuple):
 
 def _books(job: Job, time_s: int, facts: Facts) -> Books:
     """Return the books after a block. Nothing is paid while anybody can accuse, or a case is being heard."""
-    is_heard = facts.cases.keys() - facts.verdicts.keys() - facts.waiting
+    is_heard = facts.cases.keys() - facts.verdicts.keys() - facts.adjourned
     is_over = job.ledger.phase() >= Phase.DONE and time_s > job.ledger.clock.deadline_s and not is_heard
     payouts = job.settlement() if is_over else ()
     return Books(job.ledger.deciders(), job.registry.banned.mask(), payouts)

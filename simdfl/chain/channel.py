@@ -106,6 +106,8 @@ class PeerChannel(Blockchain):
     """Whether an account has a stake on the base chain."""
     is_funded: Callable[[], bool]
     """Whether the job's owner has paid there what it promises."""
+    roster: list[int]
+    """Who makes and certifies blocks."""
 
     def __init__(self, *args: Any, **more: Any) -> None:
         self.clients: dict[int, ChannelClient] = {}
@@ -182,10 +184,6 @@ class PeerChannel(Blockchain):
 
     # ---- rounds
 
-    def roster(self) -> list[int]:
-        """Return who makes and certifies blocks."""
-        return self._roster
-
     def _seat(self) -> None:
         """Work out the roster and its quorum after a block.
 
@@ -194,8 +192,8 @@ class PeerChannel(Blockchain):
         """
         contracts: Any = self.job.contracts
         seated = [] if contracts["ledger"].phase() == Phase.REGISTER else sorted(self.history.seated)
-        self._roster = seated or list(range(self._network.n_peers))
-        self._quorum = (len(self._roster) + int(contracts["registry"].liars())) // 2 + 1
+        self.roster = seated or list(range(self._network.n_peers))
+        self._quorum = (len(self.roster) + int(contracts["registry"].liars())) // 2 + 1
 
     def has_made(self, block: object) -> bool:
         """Return whether this is a certified block."""
@@ -212,8 +210,7 @@ class PeerChannel(Blockchain):
         while True:
             number += 1
             yield self.env.until_time(number * self.profile.block_time_s)
-            roster = self.roster()
-            leader = roster[number % len(roster)]
+            leader = self.roster[number % len(self.roster)]
             self._take_over()
             if self._network.is_down(leader):
                 continue
@@ -281,7 +278,7 @@ class PeerChannel(Blockchain):
         if self.env.now < self._arrived_s.get(transaction.signature, self.env.now) + SETTLE_S:
             return False
         heard = self._heard.get(transaction.signature, ())
-        willing = sum(peer not in heard or peer in self.liars for peer in self.roster())
+        willing = sum(peer not in heard or peer in self.liars for peer in self.roster)
         return willing < self._quorum
 
     def _maker(self, header: Header) -> int:
@@ -351,7 +348,7 @@ class PeerChannel(Blockchain):
         return Message("CERTIFICATE", block.number, sender, block, size, Traffic.CHAIN)
 
     def _is_quorum(self, peers: set[int]) -> bool:
-        return len(peers.intersection(self._roster)) >= self._quorum
+        return len(peers.intersection(self.roster)) >= self._quorum
 
     def collectors(self, number: int) -> list[int]:
         """Return who collects the votes on a block now."""
@@ -393,7 +390,7 @@ class ChannelClient(ChainClient):
         liar = self._chain.liars.get(self.peer)
         if liar is None or not peers:
             return peers
-        chosen = set(getattr(liar, decision)(max(self.history.randomness, default=0), deepcopy(block), [*peers]))
+        chosen = set(getattr(liar, decision)(self.history.open_step, deepcopy(block), [*peers]))
         return [peer for peer in peers if peer in chosen]
 
     def gossip(self, decision: str, message: Message) -> None:
@@ -419,16 +416,13 @@ class ChannelClient(ChainClient):
 
         They may have been offline, or a liar may have sent it straight to a quorum.
         """
-        clients, neighbours = self._chain.clients, self._online_neighbours()
-        if self.head >= block.number:
-            lacking = [peer for peer in neighbours if clients[peer].head < block.number]
-            certificate = self._chain.certificate(block, self.peer)
-            self._network.send_each(certificate, self.whom("shows_certificate", block, lacking))
-        if self.proposed >= block.number:
-            lacking = [peer for peer in neighbours if clients[peer].proposed < block.number]
-            self._network.send_each(
-                self._chain.proposal(block, self.peer), self.whom("shows_block", block, lacking)
-            )
+        chain, number, neighbours = self._chain, block.number, self._online_neighbours()
+        lack_certificate = [peer for peer in neighbours if chain.clients[peer].head < number <= self.head]
+        lack_block = [peer for peer in neighbours if chain.clients[peer].proposed < number <= self.proposed]
+        if chosen := self.whom("shows_certificate", block, lack_certificate):
+            self._network.send_each(chain.certificate(block, self.peer), chosen)
+        if chosen := self.whom("shows_block", block, lack_block):
+            self._network.send_each(chain.proposal(block, self.peer), chosen)
 
     def _online_neighbours(self) -> list[int]:
         return [peer for peer in self._network.neighbours(self.peer) if not self._network.is_down(peer)]
@@ -436,7 +430,7 @@ class ChannelClient(ChainClient):
     def vote(self, block: Block) -> None:
         """Send all who collect votes on a block one's own, if one has that block."""
         number, collectors = block.number, self._chain.collectors(block.number)
-        if collectors and number == self.proposed and self.peer in self._chain.roster():
+        if collectors and number == self.proposed and self.peer in self._chain.roster:
             signature = self.keypair.sign(vote_digest(self._chain.job.terms.run, number, block.hash))
             vote = Message("VOTE", number, self.peer, None, HASH_BYTES, Traffic.CHAIN, block.hash, signature)
             others = [peer for peer in collectors if peer != self.peer]

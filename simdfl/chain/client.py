@@ -163,6 +163,10 @@ class ChainClient(Account):
         if all(waiting.call != call for waiting in self._waiting.values()):
             self.submit(contract, function, *args, value_wei=value_wei)
 
+    def _forget_taken(self) -> None:
+        super()._forget_taken()
+        self._needed = {nonce: is_needed for nonce, is_needed in self._needed.items() if nonce in self._waiting}
+
     def _post(self, transaction: Transaction) -> None:
         """Send a transaction; look after it where others can pay more."""
         self._waiting[transaction.nonce] = transaction
@@ -197,8 +201,8 @@ class ChainClient(Account):
     def _take_back(self, transaction: Transaction) -> Transaction:
         """Return a short call that does nothing, and pays just enough to replace one that waits."""
         del self._needed[transaction.nonce]
-        call, more_wei = Call(self.keypair.address, "treasury", "fund"), transaction.priority_fee_wei // 10 + 1
-        fees_wei = transaction.max_fee_wei + more_wei, transaction.priority_fee_wei + more_wei
+        call, tip_wei = Call(self.keypair.address, "treasury", "fund"), transaction.replacing_tip_wei
+        fees_wei = transaction.max_fee_wei + tip_wei - transaction.priority_fee_wei, tip_wei
         calldata = self._chain.job.calldata(call)
         return self._signed(Transaction(call, calldata, transaction.nonce, EMPTY_GAS_LIMIT, *fees_wei))
 

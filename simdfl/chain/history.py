@@ -67,6 +67,11 @@ class ChainHistory:
     # ---- what follows from several events
 
     @property
+    def open_step(self) -> int:
+        """The last step that has opened, or 0 before the first one."""
+        return max(self.randomness, default=0)
+
+    @property
     def followers(self) -> set[int]:
         """Who follows the job: peers with a seat, and those on probation."""
         return self.seated | self.candidates

@@ -49,6 +49,11 @@ class Transaction:
         signed.__dict__["body"] = self.body
         return signed
 
+    @property
+    def replacing_tip_wei(self) -> int:
+        """A tip that is just enough for another call to take this one's place: a tenth more."""
+        return self.priority_fee_wei * 11 // 10 + 1
+
     def paying_more(self, base_fee_wei: int, worth_wei: int, free_wei: int) -> Transaction:
         """Return the same call for a higher fee, or this one if it offers enough.
 
@@ -56,11 +61,10 @@ class Transaction:
         The cap follows the base fee, which everybody must pay, as far as there is money for it. Else all later
         calls would wait behind this one for ever.
         """
-        least_wei = self.priority_fee_wei * 11 // 10 + 1  # others replace it for no less
         tip_wei = min(TIMES * self.priority_fee_wei + 1, worth_wei // self.gas_limit)
-        if tip_wei < least_wei and self.max_fee_wei >= base_fee_wei:
+        if tip_wei < self.replacing_tip_wei and self.max_fee_wei >= base_fee_wei:
             return self
-        tip_wei = max(tip_wei, least_wei)
+        tip_wei = max(tip_wei, self.replacing_tip_wei)
         cap_wei = min(2 * base_fee_wei + tip_wei, free_wei // self.gas_limit)
         if cap_wei < max(base_fee_wei, tip_wei):
             return self

@@ -18,7 +18,7 @@ from simdfl.chain.client import BUMP_BLOCKS
 from simdfl.chain.profiles import CALL_BYTES, ChainProfile
 from simdfl.crypto.beacon import make_beacon
 from simdfl.errors import UserError
-from simdfl.learning.devices import DEVICES
+from simdfl.learning.devices import DEVICES, DeviceProfile
 from simdfl.protocols import GOSSIP_PROTOCOLS
 from simdfl.protocols.training import SHOWN_PLACES
 from simdfl.protocols.verified.checks import JUDGES_PATIENCE
@@ -156,8 +156,7 @@ def dealing(world: World, chain: ChainProfile) -> Need:
     else:
         scheme, threshold = make_beacon(scenario.beacon.scheme, "ideal"), sharing_threshold(scenario)
         dealings = math.ceil(outputs / scheme.packing(n, threshold)) * n
-        device = find("peers.device", scenario.peers.device, DEVICES)
-        checking_s = scheme.verify_exponentiations(n, threshold) * dealings * device.group_exp_s
+        checking_s = scheme.verify_exponentiations(n, threshold) * dealings * device(world).group_exp_s
         arriving_s = sending_s(world, dealings * sharing_bytes(scenario))  # in the first half, or they are void
         disputes = full_blocks(world, chain, proof_gas)
         what = f"to get and check {n} dealings of {outputs} outputs"
@@ -280,18 +279,21 @@ def exchange(world: World) -> Need:
 # ---- what phases have in common
 
 
+def device(world: World) -> DeviceProfile:
+    """Return what the peers compute on."""
+    return find("peers.device", world.scenario.peers.device, DEVICES)
+
+
 def computing_s(world: World) -> float:
     """Return how long the slowest peer needs to compute a gradient."""
-    device, training = find("peers.device", world.scenario.peers.device, DEVICES), world.training
-    return world.slowest * device.gradient_s(training.sizes.gradient_flops, training.engine.model.precision)
+    flops, precision = world.training.sizes.gradient_flops, world.training.engine.model.precision
+    return world.slowest * device(world).gradient_s(flops, precision)
 
 
 def durations(world: World) -> Durations:
     """Return how long peers need to hash and to clip."""
-    device, training = find("peers.device", world.scenario.peers.device, DEVICES), world.training
-    return Durations(
-        device, training, world.scenario.protocol.arithmetic.name == "tolerant" and training.shows_places
-    )
+    devices_differ = world.scenario.protocol.arithmetic.name == "tolerant"
+    return Durations(device(world), world.training, devices_differ and world.training.shows_places)
 
 
 def binding_s(world: World) -> float:

@@ -83,7 +83,7 @@ def let_leaders_meddle(world: World, addresses: list[bytes]) -> bool:
 
 def open_step(chain: Blockchain) -> Callable[[], int]:
     """Return what tells the step that is open on a chain."""
-    return lambda: max(chain.history.randomness, default=0)
+    return lambda: chain.history.open_step
 
 
 def call_names(job: Deployment) -> list[str]:

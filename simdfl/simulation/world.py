@@ -91,8 +91,7 @@ class World:
         try:
             self._run()
             if self.chain is not None and self.chain.history.abort_reason:
-                last = max(self.chain.history.randomness, default=0)
-                outcome = f"aborted: {self.chain.history.abort_reason} (step {last})"
+                outcome = f"aborted: {self.chain.history.abort_reason} (step {self.chain.history.open_step})"
             elif self.chain is None and len(self.observer.steps) < self.scenario.protocol.steps:
                 outcome = f"aborted: no honest peer is left (step {len(self.observer.steps)})"
         except (ProtocolAborted, TrainingDivergedError) as error:

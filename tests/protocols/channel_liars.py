@@ -11,6 +11,8 @@ from simdfl.chain.block import Block
 from simdfl.peers.behaviour import Byzantine
 from simdfl.peers.powers import Powers
 
+AWAY = "faults=[{name: crash, count: 3, start_step: 1}]"
+"""So many honest peers are gone that a block among twenty needs the votes of five liars."""
 PLAN: dict[str, Any] = {}
 """What the liars of a test have agreed on."""
 
@@ -23,7 +25,7 @@ def agree(**plan: Any) -> None:
 
 def until_own_turn(powers: Powers) -> Event:
     """Return what to wait for until just before a liar proposes: a call of its own then makes a block."""
-    roster, number = powers._client.blockchain.roster(), int(2 * powers.now_s + 0.1) + 1  # type: ignore[attr-defined]
+    roster, number = powers._client.blockchain.roster, int(2 * powers.now_s + 0.1) + 1  # type: ignore[attr-defined]
     while powers.index in roster and roster[number % len(roster)] != powers.index:
         number += 1
     return powers.sleep(number / 2 - 0.01 - powers.now_s)

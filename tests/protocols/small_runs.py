@@ -28,6 +28,9 @@ learning: {model: {name: logistic}, evaluate_every: 4}
 SOON = ("protocol.steps=14", "protocol.validators=4", "contracts.assumed_byzantine=2")
 """So many validators that each of two liars is met within these steps, but for once in 500 runs."""
 
+CHANNEL = ("protocol.anchoring.policy=epoch", "contracts.deal_s=14", "beacon.epoch_outputs=14")
+"""The contracts run in the peers' own channel."""
+
 
 def build_small(*overrides: str, seed: int = 1) -> World:
     """Return a small world with `overrides` (key.path=value) applied."""

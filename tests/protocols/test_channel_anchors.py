@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 from small_runs import (
+    CHANNEL,
     attack,
     build_small,
     default_channel,
@@ -16,15 +17,13 @@ from small_runs import (
     removed,
     run_small,
 )
-from test_verified_members import CHANNEL, lose_line_at, stay_offline
+from test_verified_members import lose_line_at, stay_offline
 
-from contracts_model import Finding, Phase
+from contracts_model import Event, Finding, Phase
 from contracts_model.formats import mask_words, read_mask
 from contracts_model.storage import mask_of
 from simdfl.auditing.inspection import Request, inspect
-from simdfl.chain.channel import (
-    PeerChannel,
-)
+from simdfl.chain.channel import PeerChannel
 from simdfl.chain.history import ChainHistory
 from simdfl.errors import UserError
 from simdfl.network import Message
@@ -32,6 +31,12 @@ from simdfl.peers.behaviour import Behaviour, Byzantine, Turn
 from simdfl.peers.powers import Powers
 from simdfl.results.publication import write_publication
 from simdfl.simulation import World, chains
+
+
+def base_events(world: World) -> list[Event]:
+    """Return all events of the base chain."""
+    assert world.chains.base is not None
+    return [event for block in world.chains.base.blocks for event in block.events]
 
 
 class Usurper(Byzantine):
@@ -46,11 +51,9 @@ class Usurper(Byzantine):
 
 def test_nobody_signs_anchors_in_the_names_of_others() -> None:
     """Else none would ever come, and the banned got their stakes back."""
-    channel = ("protocol.anchoring.policy=epoch", "contracts.deal_s=14", "beacon.epoch_outputs=14")
-    world, _ = run_small(playing(Usurper), *channel, "protocol.steps=4")
+    world, _ = run_small(playing(Usurper), *CHANNEL, "protocol.steps=4")
     assert world.chains is not None
-    assert world.chains.base is not None
-    base = [event.name for block in world.chains.base.blocks for event in block.events]
+    base = [event.name for event in base_events(world)]
     assert base.count("Anchored") == 1
     assert base.count("Withdrawn") == 10
 
@@ -80,8 +83,7 @@ def test_who_is_accused_at_the_very_end_gets_its_deposit_where_blocks_come_by_ch
 @pytest.mark.parametrize("trouble", [playing(LastMinute), "faults=[{name: crash, count: 1, start_step: 3}]"])
 def test_the_last_anchor_pays_all_honest_peers(trouble: str) -> None:
     """Also who is accused or offline at the end."""
-    channel = ("protocol.anchoring.policy=epoch", "contracts.deal_s=14", "beacon.epoch_outputs=14")
-    world, result = run_small(*channel, "protocol.steps=4", "peers.device=small_runs:SLOW", trouble)
+    world, result = run_small(*CHANNEL, "protocol.steps=4", "peers.device=small_runs:SLOW", trouble)
     assert world.chains is not None
     assert world.chains.base is not None
     payouts = world.chains.base.job.contracts["anchor"].payouts  # type: ignore[attr-defined]
@@ -103,11 +105,9 @@ class Donor(Byzantine):
 
 
 def test_nobody_divides_those_who_sign_the_last_anchor() -> None:
-    channel = ("protocol.anchoring.policy=epoch", "contracts.deal_s=14", "beacon.epoch_outputs=14")
-    world, _ = run_small(*channel, "protocol.steps=4", "network.latency_ms=200", playing(Donor))
+    world, _ = run_small(*CHANNEL, "protocol.steps=4", "network.latency_ms=200", playing(Donor))
     assert world.chains is not None
-    assert world.chains.base is not None
-    base = [event.name for block in world.chains.base.blocks for event in block.events]
+    base = [event.name for event in base_events(world)]
     assert base.count("Withdrawn") == 10
 
 
@@ -123,11 +123,9 @@ class Leaver(Byzantine):
 
 def test_nobody_divides_those_who_sign_the_anchor_of_an_epoch() -> None:
     """Without anchors for long enough, all stakes are paid back: those of the banned too, and no rewards."""
-    channel = ("protocol.anchoring.policy=epoch", "contracts.deal_s=14", "beacon.epoch_outputs=14")
-    world, _ = run_small(*channel, "protocol.steps=16", "network.latency_ms=200", playing(Leaver))
+    world, _ = run_small(*CHANNEL, "protocol.steps=16", "network.latency_ms=200", playing(Leaver))
     assert world.chains is not None
-    assert world.chains.base is not None
-    base = [event for block in world.chains.base.blocks for event in block.events]
+    base = base_events(world)
     assert [event.fields["epoch"] for event in base if event.name == "Anchored"] == [0, 1]
 
 
@@ -192,14 +190,12 @@ def spends_its_stake_twice(world: World, liar: int) -> None:
 @pytest.mark.parametrize("lie", [stakes_nothing, spends_its_stake_twice])
 def test_who_has_no_stake_does_not_enter_the_channel(lie: Any) -> None:
     """Else no anchor could name it, none ever came, and the banned got their stakes back."""
-    channel = ("protocol.anchoring.policy=epoch", "contracts.deal_s=14", "beacon.epoch_outputs=14")
-    world = build_small(*channel, "protocol.steps=4", "chain.reorgs=[{at_s: 3.5, depth: 1}]")
+    world = build_small(*CHANNEL, "protocol.steps=4", "chain.reorgs=[{at_s: 3.5, depth: 1}]")
     lie(world, 3)
     result = world.run()
     assert result.completed
     assert world.chains is not None
-    assert world.chains.base is not None
-    base = [event for block in world.chains.base.blocks for event in block.events]
+    base = base_events(world)
     assert [event.name for event in base].count("Anchored") == 1
     withdrawn = {event.fields["peer"]: event.fields["amount"] for event in base if event.name == "Withdrawn"}
     assert withdrawn.keys() == set(range(10)) - {3}
@@ -216,8 +212,7 @@ class Mute(Byzantine):
 
 def test_the_last_anchor_comes_although_peers_were_offline_when_it_was_signed() -> None:
     """They never signed it again, and all stakes were lost."""
-    channel = ("protocol.anchoring.policy=epoch", "contracts.deal_s=14", "beacon.epoch_outputs=14")
-    world = build_small(playing(Mute, 3), *channel, "protocol.steps=4")
+    world = build_small(playing(Mute, 3), *CHANNEL, "protocol.steps=4")
     assert world.chains is not None
     assert world.chains.base is not None
     for peer in sorted(world.honest)[:2]:
@@ -231,7 +226,7 @@ def test_the_last_anchor_comes_although_peers_were_offline_when_it_was_signed() 
 
         anchoring._anchor = lose_connection
     world.run()
-    base = [event.name for block in world.chains.base.blocks for event in block.events]
+    base = [event.name for event in base_events(world)]
     assert base.count("Withdrawn") == 10
 
 
@@ -245,14 +240,13 @@ def test_the_anchor_of_an_epoch_comes_although_peers_were_offline_when_it_was_si
     missed = lose_line_at(world, "ANCHOR", offline)
     world.run()
     assert missed == set(offline)
-    base = [event for block in world.chains.base.blocks for event in block.events]
+    base = base_events(world)
     assert [event.fields["epoch"] for event in base if event.name == "Anchored"] == [0, 1]
 
 
 def test_who_is_left_gets_its_stake_back_when_most_peers_have_gone_before_the_last_anchor() -> None:
     """They asked once, while an anchor could still have come."""
-    channel = ("protocol.anchoring.policy=epoch", "contracts.deal_s=14", "beacon.epoch_outputs=14")
-    world = build_small(*channel, "protocol.steps=4")
+    world = build_small(*CHANNEL, "protocol.steps=4")
     assert world.chain is not None
     assert world.chains is not None
     assert world.chains.base is not None
@@ -264,7 +258,7 @@ def test_who_is_left_gets_its_stake_back_when_most_peers_have_gone_before_the_la
 
     world.chain.on_block.append(leave)
     world.run()
-    base = [event for block in world.chains.base.blocks for event in block.events]
+    base = base_events(world)
     assert {event.fields["peer"] for event in base if event.name == "Withdrawn"} == set(range(5, 10))
 
 
@@ -272,8 +266,7 @@ def test_anchors_are_signed_by_those_who_have_a_seat_though_others_sign_too() ->
     leaving = ("contracts.assumed_byzantine=2", "protocol.steps=14", "membership=[{count: 3, leave_step: 1}]")
     world, _ = run_small(*CHANNEL, *leaving)
     assert world.chains is not None
-    assert world.chains.base is not None
-    base = [event for block in world.chains.base.blocks for event in block.events]
+    base = base_events(world)
     assert [event.fields["epoch"] for event in base if event.name == "Anchored"] == [0, 1]
 
 
@@ -293,7 +286,7 @@ def test_the_last_to_take_its_stake_gets_it_where_the_base_chain_has_deep_forks(
 
     chain.submit = leave
     world.run()
-    base = [event for block in world.chains.base.blocks for event in block.events]
+    base = base_events(world)
     assert {event.fields["peer"] for event in base if event.name == "Withdrawn"} == set(range(10))
 
 
@@ -313,7 +306,7 @@ def test_who_is_left_gets_its_stake_back_when_the_channel_stands_still() -> None
     assert world.chains is not None
     assert world.chains.base is not None
     world.run()
-    base = [event for block in world.chains.base.blocks for event in block.events]
+    base = base_events(world)
     gone = {peer.index for peer in world.peers if peer.has_crashed}  # type: ignore[attr-defined]
     assert len(gone) == 4
     assert {event.fields["peer"] for event in base if event.name == "Withdrawn"} == set(range(10)) - gone

@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 from channel_liars import PLAN, Secretive, agree, locks, until_own_turn
 from small_runs import (
+    CHANNEL,
     build_small,
     default_channel,
     events,
@@ -18,7 +19,7 @@ from small_runs import (
     run_small,
     seated_at,
 )
-from test_verified_members import CHANNEL, stay_offline_at
+from test_verified_members import stay_offline_at
 
 from contracts_model import Phase
 from contracts_model.formats import read_mask
@@ -36,8 +37,7 @@ from simdfl.peers.powers import Powers
 
 def test_the_first_to_register_does_not_stop_the_channel() -> None:
     """It made all blocks until others had registered: who then went offline let nobody in."""
-    channel = ("protocol.anchoring.policy=epoch", "contracts.deal_s=14", "beacon.epoch_outputs=14")
-    world = build_small(*channel, "protocol.steps=4", "contracts.assumed_byzantine=2")
+    world = build_small(*CHANNEL, "protocol.steps=4", "contracts.assumed_byzantine=2")
     assert world.chain is not None
     usual = world.peers[0].device
     for other in world.peers[1:]:
@@ -66,8 +66,7 @@ class Inventor(Byzantine):
 
 
 def test_nobody_votes_for_a_block_that_a_liar_has_made_up() -> None:
-    channel = ("protocol.anchoring.policy=epoch", "contracts.deal_s=14", "beacon.epoch_outputs=14")
-    world = build_small(playing(Inventor), *channel, "protocol.steps=2")
+    world = build_small(playing(Inventor), *CHANNEL, "protocol.steps=2")
     voted, signatures, proposals = set(), set(), []
 
     def overhear(time_s: float, target: int, message: Message) -> None:
@@ -98,8 +97,7 @@ def test_blocks_are_certified_although_lines_are_slow() -> None:
 
 def test_a_block_whose_maker_is_offline_for_a_second_is_not_late() -> None:
     """Everybody waited ten seconds for it: no dealings came in time, all counted as void, and the job ended."""
-    channel = ("protocol.anchoring.policy=epoch", "contracts.deal_s=14", "beacon.epoch_outputs=14")
-    world = build_small(*channel, "network.latency_ms=200", "protocol.steps=4")
+    world = build_small(*CHANNEL, "network.latency_ms=200", "protocol.steps=4")
     chain: Any = world.chain
     makers: list[int] = []
 
@@ -129,8 +127,7 @@ class Quiet(Byzantine):
 
 def test_who_was_offline_when_a_block_was_proposed_votes_for_it_when_it_is_back() -> None:
     """Liars kept their votes, and each interruption of one line cost twice as much time as the last."""
-    channel = ("protocol.anchoring.policy=epoch", "contracts.deal_s=14", "beacon.epoch_outputs=14")
-    world = build_small(playing(Quiet, 3), *channel, "protocol.steps=4")
+    world = build_small(playing(Quiet, 3), *CHANNEL, "protocol.steps=4")
     chain: Any = world.chain
     gossip, proposals = chain._gossip, []
 
@@ -138,14 +135,15 @@ def test_who_was_offline_when_a_block_was_proposed_votes_for_it_when_it_is_back(
         """Take one line for a second when somebody asks for votes on a block with secrets."""
         gossip(proposed, leader)
         if any(event.name == "Revealed" for event in proposed.events) and len(proposals) < 12:
-            proposals.append(proposed.number)
+            proposals.append(chain._rounds[proposed.number])
             victim = next(peer for peer in world.honest if peer != leader)
             world.network.set_down(victim, True)
             world.env.at(world.env.now + 1.0, lambda: world.network.set_down(victim, False))
 
     chain._gossip = interrupt
     assert world.run().completed
-    assert len(proposals) == len(set(proposals)) > 3  # nobody had to ask a second time
+    assert len(proposals) > 3
+    assert not any(proposal.tries for proposal in proposals)  # nobody had to ask a second time
 
 
 class Barrier(Quiet):
@@ -305,7 +303,7 @@ class Eclipser(Secretive):
     """Make all blocks of step 3; from its lock on, show them to all but the victims."""
 
     def is_secretive(self) -> bool:
-        return max(self.history.randomness, default=0) == 3
+        return self.history.open_step == 3
 
     def shows_block(self, step: int, block: Block, peers: Sequence[int]) -> Sequence[int]:
         left_out = PLAN["victims"] if step == 3 and 4 in self.history.dealers else ()
@@ -518,7 +516,7 @@ def test_a_certificate_that_one_honest_peer_has_reaches_all_without_new_votes() 
 def test_who_has_lost_its_seat_makes_no_more_blocks() -> None:
     world, _ = run_small(*CHANNEL, "contracts.assumed_byzantine=2", "membership=[{count: 2, leave_step: 1}]")
     channel: Any = world.chain
-    assert channel.roster() == sorted(channel.history.seated) != list(range(10))
+    assert channel.roster == sorted(channel.history.seated) != list(range(10))
 
 
 class NearOnly(Byzantine):

@@ -10,8 +10,9 @@ from itertools import pairwise
 from typing import Any, cast
 
 import pytest
-from channel_liars import PLAN, Secretive, agree, until_own_turn
+from channel_liars import AWAY, PLAN, Secretive, agree, until_own_turn
 from small_runs import (
+    CHANNEL,
     attack,
     build_small,
     default_channel,
@@ -23,7 +24,7 @@ from small_runs import (
     run_small,
     seated_at,
 )
-from test_verified_members import CHANNEL, stay_offline
+from test_verified_members import stay_offline
 
 from contracts_model import Call, Phase
 from simdfl.chain.block import Block
@@ -50,8 +51,7 @@ class Talker(Byzantine):
 def test_free_calls_do_not_fill_the_lines_of_all() -> None:
     """In the peers' channel nobody pays for them, and all others passed them on."""
     lines = ("network.uplink_mbps=5", "network.downlink_mbps=5", "learning.nominal_parameters=600000")
-    channel = ("protocol.anchoring.policy=epoch", "contracts.deal_s=14", "beacon.epoch_outputs=14")
-    world, _ = run_small(playing(Talker), *lines, *channel, "protocol.steps=8", "contracts.assumed_byzantine=2")
+    world, _ = run_small(playing(Talker), *lines, *CHANNEL, "protocol.steps=8", "contracts.assumed_byzantine=2")
     assert len(events(world, "Counted")) == 8
     assert all(fields["counted"] for fields in events(world, "Counted"))
 
@@ -151,9 +151,6 @@ def test_a_peer_makes_no_second_long_call_before_the_first_has_left(monkeypatch:
         next_s - at_s - takes_s for calls in made.values() for (at_s, takes_s), (next_s, _) in pairwise(calls)
     ]
     assert min(rooms_s) > -1e-6
-
-
-AWAY = "faults=[{name: crash, count: 3, start_step: 1}]"
 
 
 class Deaf(Secretive):

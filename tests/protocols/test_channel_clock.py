@@ -8,7 +8,7 @@ from itertools import pairwise
 from typing import Any, cast
 
 import pytest
-from channel_liars import PLAN, Secretive, agree, locks, until_own_turn
+from channel_liars import AWAY, PLAN, Secretive, agree, locks, until_own_turn
 from small_runs import (
     build_small,
     default_channel,
@@ -32,8 +32,6 @@ from simdfl.errors import UserError
 from simdfl.network import Message
 from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.peers.powers import Powers
-
-AWAY = "faults=[{name: crash, count: 3, start_step: 1}]"
 
 
 class Staller(Byzantine):
@@ -376,7 +374,7 @@ def run_blinkers(n: int, liars: int, victims: int, seed: int = 1) -> Any:
         env.at(env.now + 0.5, blink)
         last, due_s = chain._rounds.get(len(chain.blocks)), round(2 * env.now + 0.2) / 2
         if PLAN["is_on"] and not last.certified and due_s - last.since_s >= 3.0 * (1 + last.tries // 2):
-            leader = chain.roster()[round(2 * due_s) % len(chain.roster())]
+            leader = chain.roster[round(2 * due_s) % len(chain.roster)]
             PLAN["blinks"] += 1
             for peer in sorted(world.honest - {leader})[:victims]:
                 network.set_down(peer, True)
@@ -414,7 +412,7 @@ class Snail(Byzantine):
 
 @pytest.mark.parametrize("liars", [[0, 1, 2, 3, 4, 5], [0, 7, 14]])
 def test_liars_cannot_slow_the_clock_so_much_that_the_base_chain_stops_waiting(liars: list[int]) -> None:
-    """A hidden block waited longer with each liar that was asked to show it: with six in a row, for 36 s."""
+    """A hidden block waited longer with each liar that was asked to show it."""
     world = default_channel("peers.count=21", "protocol.steps=6", seated_at(Snail, liars))
     channel, stops_s = world.chain, []
     channel.on_block.append(lambda block: stops_s.append(channel.stopped_s))

@@ -7,7 +7,7 @@ from functools import partial
 from typing import Any, cast
 
 import pytest
-from small_runs import SOON, attack, build_small, events, playing, removed, run_small, weights_agree
+from small_runs import CHANNEL, SOON, attack, build_small, events, playing, removed, run_small, weights_agree
 
 from contracts_model import Event, Phase
 from contracts_model.court import Kind
@@ -21,7 +21,6 @@ from simdfl.protocols.verified.membership import Membership
 from simdfl.scenario import load
 from simdfl.simulation import World, build
 
-CHANNEL = ("protocol.anchoring.policy=epoch", "contracts.deal_s=14", "beacon.epoch_outputs=14")
 JOINS = ("contracts.probation_steps=2", "protocol.steps=24", "membership=[{count: 1, join_step: 2}]")
 
 

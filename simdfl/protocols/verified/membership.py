@@ -80,13 +80,16 @@ class Membership:
         or if liars keep their gradients from it, or see to it that they make that block.
         """
         peer, terms, chain = self._peer, self._peer.job.terms, self._peer.chain
-        if step % terms.window:
+        if not self._awaits_newcomers(step):
             return
         probes = peer.contracts["registry"].probes
         awaited = {other for other in peer.history.candidates if probes[other] < terms.probation_steps}
         until_s = (peer.env.now + peer.latest_s()) / 2.0
         while awaited - peer.history.roots[step].keys() and peer.env.now < until_s:
             yield peer.env.until_time(min(peer.env.now + chain.block_time_s, until_s))
+
+    def _awaits_newcomers(self, step: int) -> bool:
+        return step % self._peer.job.terms.window == 0
 
     # ---- following
 
@@ -102,15 +105,7 @@ class Membership:
             return step
         while True:
             newest = peer.newest_step
-            agreed = peer.inbox.collect("chain:StateAgreed", newest, 1)
-            ends = [agreed, peer.over, peer.inbox.collect("chain:StepOpened", newest + 1, 1)]
-            is_awaited = peer.index in peer.history.candidates and newest % peer.job.terms.window == 0
-            if is_awaited or peer.index in peer.history.at_work[newest]:
-                ends.append(peer.env.sleep(peer.gradient_s(peer.job.training.engine) + peer.chain.answer_s))
-            yield peer.env.any_of(ends)
-            if peer.over.triggered:
-                raise Removed("the job ended before this peer had caught up")
-            if agreed.triggered or newest == peer.newest_step:
+            if (yield from self._await_weights(newest)):
                 newest = max((each for each in peer.history.states if each <= newest), default=0)
                 if is_known and newest <= step:
                     return step
@@ -118,6 +113,22 @@ class Membership:
                     peer.state, peer.has_weights = state, True
                     return newest
             yield peer.env.sleep(peer.chain.block_time_s)  # there may be nobody to ask
+
+    def _await_weights(self, step: int) -> Life:
+        """Wait for a majority to agree on the weights of a step; return False if the next one opens before.
+
+        A peer that others wait for does not wait long for them.
+        """
+        peer = self._peer
+        agreed = peer.inbox.collect("chain:StateAgreed", step, 1)
+        ends = [agreed, peer.over, peer.inbox.collect("chain:StepOpened", step + 1, 1)]
+        is_awaited = peer.index in peer.history.candidates and self._awaits_newcomers(step)
+        if is_awaited or peer.index in peer.history.at_work[step]:
+            ends.append(peer.env.sleep(peer.gradient_s(peer.job.training.engine) + peer.chain.answer_s))
+        yield peer.env.any_of(ends)
+        if peer.over.triggered:
+            raise Removed("the job ended before this peer had caught up")
+        return agreed.triggered or step == peer.newest_step
 
     def _lacks_little(self, step: int) -> bool:
         """Return whether the gradients that this peer lacks since a step are shorter than weights.

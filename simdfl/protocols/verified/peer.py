@@ -54,6 +54,7 @@ class Member(Peer):
     def __init__(self, seat: Seat, chain: Blockchain, job: Job) -> None:
         super().__init__(seat)
         self.job = job
+        self.durations = Durations(self.device, job.training, job.shows_rounds)
         self.state: ModelState = job.training.genesis
         self.has_crashed = False
         """Whether it never comes back."""
@@ -155,11 +156,6 @@ class Member(Peer):
         self.ahead_s -= done_s
         self.charge(work, done_s)
         return super().spend(work, duration_s - done_s)
-
-    @property
-    def durations(self) -> Durations:
-        """How long this peer's device needs to hash and to clip."""
-        return Durations(self.device, self.job.training, self.job.shows_rounds)
 
     # ---- the chain
 

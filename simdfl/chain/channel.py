@@ -46,6 +46,8 @@ HASH_BYTES = 32
 SIGNATURE_BYTES = 65
 SETTLE_S = 3.0
 """A call's way through gossip, block, votes and certificate takes no longer, as a rule."""
+TRY_MESSAGES = 6
+"""A block and its certificate are gossiped, and then passed on twice. That is no longer than so many blocks."""
 USUAL_S = 1.0
 """For so long after a block the clock goes on, even if few peers have its certificate."""
 CALLS_SHARE = 6
@@ -69,16 +71,19 @@ class Rounds(Slots):
         return super().span_s(blocks) + SETTLE_S
 
 
+def gossip_bps(network: Network) -> float:
+    """Return how much the slowest line can gossip: everybody sends it to all neighbours but one."""
+    n, lines = network.n_peers, network.conditions
+    copies = max(len(network.neighbours(peer)) for peer in range(n)) - 1
+    return float(min(lines.up_bps[:n].min(), lines.down_bps[:n].min())) / max(1, copies)
+
+
 def channel_profile(round_s: float, network: Network, liars: int) -> ChainProfile:
     """Return a profile without gas prices and limits that matter, for a job with so many liars at most.
 
-    Everybody sends each call to all neighbours but one, and calls cost nothing. So each peer has only its part of
-    the slowest line.
+    Calls cost nothing, so each peer has only its part of what can be gossiped.
     """
-    peers, lines = range(network.n_peers), network.conditions
-    slowest_bps = float(min(lines.up_bps[: len(peers)].min(), lines.down_bps[: len(peers)].min()))
-    copies = max(len(network.neighbours(peer)) for peer in peers) - 1
-    calls_bps = slowest_bps / (CALLS_SHARE * max(1, liars) * max(1, copies))
+    calls_bps = gossip_bps(network) / (CALLS_SHARE * max(1, liars))
     return ChainProfile("peer_channel", round_s, 1 << 40, 0, 0, source=Rounds(round_s), calls_bps=calls_bps)
 
 
@@ -124,6 +129,7 @@ class PeerChannel(Blockchain):
         self._stops_s = inf
         """When it stops, or has stopped, unless a quorum has the last block."""
         super().__init__(*args, **more)
+        self._gossip_bps = gossip_bps(self._network)
         self._seat()
 
     def _connect(self) -> None:
@@ -229,7 +235,7 @@ class PeerChannel(Blockchain):
         last = self._rounds.get(len(self.blocks))
         if last is None:
             return
-        if self.env.now - last.since_s >= SETTLE_S * (1 + last.tries // 2):
+        if self.env.now - last.since_s >= self._patience_s(last):
             online = [peer for peer in self.clients if not self._network.is_down(peer)]
             if not all(map(self._has_last, online)):
                 last.tries += 1
@@ -242,6 +248,11 @@ class PeerChannel(Blockchain):
         for peer in online:
             self.clients[peer].vote(last.block)
             self.clients[peer].pass_on(last.block)
+
+    def _patience_s(self, current: _Round) -> float:
+        """Return how long peers wait for a certificate: if they asked sooner, they would fill narrow lines."""
+        bits = 8.0 * self.proposal(current.block, self._leader).size_bytes
+        return max(SETTLE_S * (1 + current.tries // 2), TRY_MESSAGES * bits / self._gossip_bps)
 
     def _show_hidden_block(self, leader: int) -> None:
         """Let a leader that has heard of no block for long propose one: else a liar could hide one for ever.

@@ -555,3 +555,11 @@ def test_two_liars_that_hide_two_blocks_make_no_distant_peer_rest() -> None:
     world = default_channel(*job, seated_at(NearOnly, [0, 1]))
     world.run()
     assert not rested(world) & world.honest
+
+
+def test_honest_peers_do_not_fill_narrow_lines_by_asking_for_votes() -> None:
+    """They asked again before their last messages had left. No gradient came in time, and all had to rest."""
+    world = default_channel("peers.count=10", "protocol.steps=1", "network.uplink_mbps=0.01")
+    assert world.run().completed
+    assert not rested(world)
+    assert len(world.chain.history.counted[0]) == 10

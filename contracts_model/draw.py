@@ -131,7 +131,8 @@ def is_canary(run: bytes, randomness: bytes, step: int, secret: int, permille: i
         The run.
     randomness : bytes
         The output that opened `step`. The contributor did not know it when it dealt its secrets, so it could not
-        choose them to excuse wrong gradients.
+        choose them to excuse wrong gradients. (It may in the last two steps of an epoch that is shorter than
+        the time for dealing the next one. All that it can choose then are its examples.)
     step : int
         The step.
     secret : int

@@ -40,7 +40,7 @@ class Clock(NamedTuple):
     workers: int = 0
     """How many act in this phase."""
     silent: int = 0
-    """How many of them have not opened, or will not open, a secret of the next output."""
+    """How many of them had not opened their secrets when the time for that was over."""
     liars: int = 0
     """How many liars are assumed to be left (b)."""
 
@@ -182,9 +182,7 @@ class StepLedger(Contract):
         require(finding in list(Finding) and finding != Finding.NEITHER, "no such finding")
         require(finding != Finding.NOT_SHOWN or self.terms.shows, "all can be seen here")
         _, suspect, checked = self.draws[validator]
-        self.log(
-            ctx, "Attested", step=step, validator=validator, suspect=suspect, checked=checked, finding=finding
-        )
+        self.log(ctx, "Attested", step=step, validator=validator, suspect=suspect, finding=finding, state=state)
         if finding == Finding.GUILTY:
             self.court.report(ctx, checked, suspect, validator)
         elif finding == Finding.NOT_SHOWN:  # nobody can tell whose fault it is: both rest, and the judges look
@@ -305,15 +303,11 @@ class StepLedger(Contract):
             at_work=mask_bytes(roster.at_work),
             makers=mask_bytes(makers),
         )
-        self._begin_reveal(ctx, dealers.bit_count(), roster.liars)
+        self.doubted.write(0)
+        self._enter(ctx, Phase.REVEAL, self.terms.reveal_s, workers=dealers.bit_count(), liars=roster.liars)
         self.treasury.refund(ctx, LOCK_GAS)
 
     # ---- REVEAL and RECOVER
-
-    def _begin_reveal(self, ctx: Context, workers: int, liars: int) -> None:
-        self.doubted.write(0)
-        silent = workers - self.beacon.closed()
-        self._enter(ctx, Phase.REVEAL, self.terms.reveal_s, workers=workers, silent=silent, liars=liars)
 
     @linked
     def after_opening(self, ctx: Context, peer: int, missing: int, left: int) -> None:
@@ -323,7 +317,7 @@ class StepLedger(Contract):
         for contributor in members(doubted):
             self.missed_by[clock.round, contributor] += 1
             self.doubted.add(contributor)
-        self._keep_time(ctx, clock, peer, clock.workers - clock.silent - left)
+        self._keep_time(ctx, clock, peer, clock.workers - left)
         if not left:
             self._end_reveal(ctx)
 
@@ -421,7 +415,7 @@ class StepLedger(Contract):
         elif clock.phase == Phase.COMMIT:
             self._end_commit(ctx)
         elif clock.phase == Phase.REVEAL:
-            self.clock = clock._replace(silent=clock.silent + self.beacon.closed())
+            self.clock = clock._replace(silent=self.beacon.closed())
             self._end_reveal(ctx)
         else:
             self.end_recovery(ctx)

@@ -223,8 +223,8 @@ class Registry(Contract):
 
     @linked
     def rest(self, ctx: Context, peers: int, until: int, reason: str) -> None:
-        """Send peers to rest; they work again in step `until`."""
-        tired = peers & self.seated.mask() & ~self.resting.mask()
+        """Send peers to rest until a step; also who has just left, as it may come back."""
+        tired = peers & ~self.banned.mask() & ~self.resting.mask()
         if tired:
             self.resting.write(self.resting.mask() | tired)
             self.rested[until].write(self.rested[until].mask() | tired)
@@ -277,7 +277,10 @@ class Registry(Contract):
 
     @linked
     def ban_absent(self, ctx: Context, peer: int, reason: str) -> None:
-        """Ban a peer that may only have been offline: it counts for no liar less, and lowers no majority."""
+        """Ban a peer that may only have been offline.
+
+        Unlike a ban for a lie, this does not lower b, and the peer still counts when a majority is computed.
+        """
         if peer not in self.banned:
             self.absent.add(peer)
             self.ban(ctx, peer, reason, -1)

@@ -162,7 +162,8 @@ class Contributions:
         """Return whether a maker was away when the secret was due that says whether it had to plant an error."""
         terms = self._published.terms
         has_lot = terms.canary_permille > 0 and step + 2 <= terms.steps
-        return has_lot and self._facts.lot(step, maker) is None
+        has_dealt = ((step + 2) // terms.epoch_outputs, maker) in self._facts.dealt
+        return has_lot and has_dealt and self._facts.lot(step, maker) is None
 
     def _left_out_before(self, step: int, maker: int) -> bytes | None:
         """Return what the maker's update before this one has left out, or None if that was not published."""

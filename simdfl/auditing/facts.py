@@ -34,7 +34,7 @@ class Step:
     draws: list[Draw] = field(default_factory=list)
     roots: dict[int, bytes] = field(default_factory=dict)
     named: Counter[bytes] = field(default_factory=Counter)
-    """How many contributors have named the weights with this digest."""
+    """How many peers have named the weights with this digest."""
     counted: list[int] | None = None
     agreed: bytes = b""
     """Digest of the weights at its beginning, for which a majority vouches."""
@@ -49,6 +49,8 @@ class Facts:
         """What a dealer opened on chain, by output and dealer."""
         self.lots: dict[tuple[int, int], int] = {}
         """Other secrets, by output and dealer: the folder has them, and no judge had to know them."""
+        self.dealt: set[tuple[int, int]] = set()
+        """Epochs and who has dealt for them: others have no lots there."""
         self.most_withheld = 0
         """For how many secrets of one output others had to send their parts, at most."""
         self.attested: dict[tuple[int, int], tuple[int, int]] = {}
@@ -82,12 +84,15 @@ class Facts:
                 self.steps[f["step"]].agreed = f["state"]
             case "Counted":
                 self.steps[f["step"]].counted = read_mask(f["counted"])
+            case "Dealt":
+                self.dealt.add((f["epoch"], f["dealer"]))
             case "Revealed":
                 self.secrets[f["output"], f["dealer"]] = f["secret"]
             case "Withheld":
                 self.most_withheld = max(self.most_withheld, len(read_mask(f["dealers"])))
             case "Attested":
-                self.attested[f["checked"], f["suspect"]] = f["validator"], f["finding"]
+                self.attested[f["step"] - 1, f["suspect"]] = f["validator"], f["finding"]
+                self.steps[f["step"]].named[f["state"]] += 1
             case "Unchecked":
                 self.unchecked |= {(f["step"], suspect) for suspect in read_mask(f["suspects"])}
             case "Accused":

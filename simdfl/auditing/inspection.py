@@ -280,10 +280,10 @@ def _train(published: Published, facts: Facts, outcome: Outcome, weights: np.nda
         )
     chosen = [step for step in facts.trained if facts.steps[step].counted]
     if request.level == 1:
-        order = Rng(request.coin).stream("audit-steps").permutation(len(chosen))
         # What came after the last state that a majority named, no digest binds: it is always computed again.
-        unbound = [step for step in chosen if step >= facts.newest_agreed]
-        chosen = [chosen[int(at)] for at in order[: request.steps]] + unbound
+        bound = [step for step in chosen if step < facts.newest_agreed]
+        order = Rng(request.coin).stream("audit-steps").permutation(len(bound))
+        chosen = [bound[int(at)] for at in order[: request.steps]] + chosen[len(bound) :]
     steps = Steps(published, facts, findings, learning, weights)
     found = steps.run(set(chosen), request.until_s, lambda step: progress("steps", step + 1, len(facts.trained)))
     outcome.checked, outcome.wrong, outcome.effect = found.checked, found.wrong, found.effect

@@ -108,7 +108,7 @@ def judge_cases(facts: Facts, known: Mapping[Slot, Is], devices_differ: bool, fi
         case = facts.cases[number]
         slot = _gradient_of(facts, case)
         gradient = None if slot is None else known[slot]
-        if not found:
+        if not found or gradient is Is.GIVEN:  # only its maker's device could tell
             continue
         right = _right_findings(case, Is.WRONG if gradient is Is.UNSHOWN else gradient, devices_differ)
         is_right = found in right
@@ -121,23 +121,19 @@ def judge_cases(facts: Facts, known: Mapping[Slot, Is], devices_differ: bool, fi
             findings.require("verdicts", is_right, f"the court {what} (case {number})", case.step)
 
 
-def judge_adjournments(facts: Facts, known: Mapping[Slot, Is], shows: bool, findings: Findings) -> None:
-    """Look whether a suspect has lost its seat although it was right, and its judges needed nothing to see that.
-
-    Where peers must show something to be judged, nobody can tell afterwards whether they did.
-    """
+def judge_adjournments(facts: Facts, known: Mapping[Slot, Is], findings: Findings) -> None:
+    """Look whether a suspect has lost its seat although it was right, and its judges needed nothing of it."""
     for number in sorted(facts.adjourned):
         case = facts.cases[number]
         slot = _gradient_of(facts, case)
-        is_right = slot is None or known[slot] is Is.OWED
+        has_open_lot = case.kind == Kind.GRADIENT and (case.step + 2, case.suspect) in facts.secrets
+        is_right = slot is None or known[slot] is Is.OWED or (known[slot] is Is.PLANTED and has_open_lot)
         otherwise = f"the court took the seat of peer {case.suspect}, which was right (case {number})"
-        findings.require("verdicts", shows or not is_right, otherwise, case.step)
+        findings.require("verdicts", not is_right, otherwise, case.step)
 
 
 def _right_findings(case: Case, gradient: Is | None, devices_differ: bool) -> set[Finding]:
     """Return what a court may find: then nobody is banned who was right, and no liar goes free."""
-    if gradient is Is.GIVEN:
-        return set(Finding)
     if gradient is CONVICTING[Kind(case.kind)]:
         return {Finding.GUILTY}
     if gradient is Is.PLANTED and case.was_drawn:  # who was drawn must accuse, also for a planted error

@@ -108,12 +108,11 @@ def meaning_of(record: Mapping[str, Any]) -> tuple[str, str]:
             "the same, but this person chose the data, the settings, the members and the random numbers. That is "
             "enough for a back door",
         )
-    drawn = record["steps_drawn"]
-    most = 1 - 0.05 ** (1 / drawn) if drawn else 1.0
+    most = 1 - 0.05 ** (1 / checked) if checked else 1.0
     return (
         f"with 95 % confidence, at most {percent(most)} of all updates do not follow from the gradients that "
         "counted; any step can hold wrong gradients",
-        f"a single forged step can hold any weights, and passes with probability {1 - drawn / steps:.2g}",
+        f"a single forged step can hold any weights, and passes with probability {1 - checked / steps:.2g}",
     )
 
 
@@ -162,7 +161,6 @@ def as_record(outcome: Outcome) -> dict[str, Any]:
         "aborted": outcome.is_aborted,
         "steps": outcome.steps,
         "steps_checked": outcome.checked,
-        "steps_drawn": min(outcome.checked, request.steps),  # others are always computed, as a forger could know
         "coin": request.coin,
         "clip_radius": radius if isfinite(radius) else None,
         "data": outcome.data,
@@ -215,11 +213,12 @@ def as_text(outcome: Outcome) -> str:
             lines.append(f"  and {len(wrong) - SHOWN} more, which --json lists")
     if outcome.verdict == "clean":
         lines += ["", *premises(record), NOT_CHECKED + ONLY_LATER * (outcome.request.level == 0)]
-        lines += [f"Of this run: {limit}." for limit in limits_of(outcome)]
-        if not outcome.request.head:
-            lines.append(
-                "Compare the head with that of the real chain, or give that one with --head: this is only a copy."
-            )
+    if not findings.count:
+        lines += [f"Of this run: {limit}." for limit in record["limits"]]
+    if outcome.verdict == "clean" and not outcome.request.head:
+        lines.append(
+            "Compare the head with that of the real chain, or give that one with --head: this is only a copy."
+        )
     return "\n".join(lines) + "\n"
 
 

@@ -114,7 +114,8 @@ class Steps:
             findings.require("updates", not file.read(1), "there are more aggregates than steps that used one")
         self._check_state(max(facts.trained, default=-1) + 1)
         judge_cases(facts, self._known, self._learning.is_tolerant, findings)
-        judge_adjournments(facts, self._known, self._published.terms.shows, findings)
+        if not self._published.terms.shows:  # else nobody can tell afterwards what judges were shown
+            judge_adjournments(facts, self._known, findings)
         counted = sum(bool(facts.steps[step].counted) for step in facts.trained if step < last)
         checked = training.checked / max(1, counted)
         training.tested = tested = self._test()

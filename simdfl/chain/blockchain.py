@@ -146,11 +146,21 @@ class Blockchain(Actor):
     def raise_bid(self, transaction: Transaction, waiting: Collection[Transaction]) -> Transaction:
         """Return a call that waits for a higher fee, unsigned, or as it is if that is as much as its sender pays.
 
-        For all its calls that are `waiting`, it tips no more together than one can lose by being late.
+        For all its calls that are `waiting`, it tips no more together than one can lose by being late. After a
+        block that had room for them it offers no more: else liars would earn tips by leaving calls out.
         """
+        if transaction.max_fee_wei >= self.base_fee_wei and self._had_room(
+            max(call.gas_limit for call in waiting)
+        ):
+            return transaction
         free_wei = self.job.wallets.of(transaction.call.sender) - sum(call.call.value_wei for call in waiting)
         worth_wei = min(free_wei, self.job.terms.deposit_wei // SECRET_SHARE or free_wei)
         return transaction.paying_more(self.base_fee_wei, worth_wei // len(waiting), free_wei // len(waiting))
+
+    def _had_room(self, gas: int) -> bool:
+        """Return whether the newest block had room for this gas; where forks happen, it has not run yet."""
+        has_run = 0 < len(self.blocks) == self.tree.head.number
+        return has_run and self.blocks[-1].gas_used + gas <= self.profile.gas_limit
 
     def _pool(self, transaction: Transaction) -> bool:
         """Add a transaction to the mempool; return whether it is new there.
@@ -166,6 +176,9 @@ class Blockchain(Actor):
         return is_new
 
     def _is_valid(self, transaction: Transaction) -> bool:
+        numbers = transaction.nonce, transaction.gas_limit, transaction.max_fee_wei, transaction.priority_fee_wei
+        if any(type(number) is not int for number in (*numbers, transaction.call.value_wei)):
+            return False  # True is signed as 1, but would stand in the block as True
         try:
             signer = recover(transaction.signing_digest(self.chain_id), transaction.signature)
             encoded = self.job.calldata(transaction.call)

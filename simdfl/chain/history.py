@@ -11,6 +11,7 @@ from collections import defaultdict
 from typing import Any
 
 from contracts_model import Event
+from contracts_model.court import Kind
 from contracts_model.draw import Draw, read_draws
 from contracts_model.formats import read_mask
 from contracts_model.terms import Finding
@@ -117,7 +118,7 @@ class ChainHistory:
             return True
         judged = [case for number, case in self.open_cases.items() if asker in self.judges.get(number, ())]
         return any(
-            (case["suspect"], case["step"]) == (whom, step)
+            (case["kind"], case["suspect"], case["step"]) == (Kind.GRADIENT, whom, step)
             or Draw(case["suspect"], whom, step) in self.draws.get(case["step"], ())
             for case in judged
         )

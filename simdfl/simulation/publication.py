@@ -76,6 +76,7 @@ class Publication:
         self.optimiser = training.optimiser.state_bytes(final.opt_state)
         self.bits = name_bits(training.engine, training.optimiser, training.genesis.params)
         self.members, self.owner, self.latecomers = job.terms.members, job.terms.owner, job.terms.latecomers
+        self.lots = dict(sorted((self.lots | job.shown_lots).items()))
         self._states.clear()
 
 

@@ -150,14 +150,15 @@ def test_wrong_verdicts(finding: Finding, monkeypatch: pytest.MonkeyPatch, tmp_p
     assert audit(folder, 2).verdict == ("violation" if finding == Finding.GUILTY else "not derived")
 
 
+def say_not_shown(*arguments: Any) -> Any:
+    """Judge that one was shown nothing."""
+    yield from ()
+    return Finding.NOT_SHOWN
+
+
 def test_a_court_that_keeps_a_deposit_for_nothing(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     """All judges say that a peer has shown them nothing, in a job where there is nothing to show."""
-
-    def judge(*arguments: Any) -> Any:
-        yield from ()
-        return Finding.NOT_SHOWN
-
-    monkeypatch.setattr(Checks, "judge_gradient", judge)
+    monkeypatch.setattr(Checks, "judge_gradient", say_not_shown)
     world = build_run("protocol.steps=4")
 
     def accuse(block: Any) -> None:
@@ -169,19 +170,33 @@ def test_a_court_that_keeps_a_deposit_for_nothing(monkeypatch: pytest.MonkeyPatc
     assert found(outcome) == ["the court took the seat of peer 0, which was right (case 1)"]
 
 
-@pytest.mark.parametrize("is_checked", [False, True])
-def test_private_data_that_the_manifest_does_not_declare(is_checked: bool, tmp_path: Path) -> None:
-    """Nobody compared them: no peer, no contract, and no audit."""
+def test_a_court_that_keeps_a_deposit_for_a_planted_error(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    """All judges say that they were shown nothing, though the secret that they need is on the chain."""
+    monkeypatch.setattr(Checks, "judge_gradient", say_not_shown)
+    world = build_run("protocol.canary_permille=500", "protocol.steps=4")
+    outcome = audit(publish(tmp_path / "run", world.run()), 2)
+    assert any("the court took the seat" in what for what in found(outcome))
+
+
+@pytest.mark.parametrize(("who_agree", "validators"), [(1, 0), (8, 0), (1, 3)])
+def test_private_data_that_the_manifest_does_not_declare(who_agree: int, validators: int, tmp_path: Path) -> None:
+    """Honest peers take no gradient that is made of these, and an audit notices if all peers do."""
     world = build_run(
-        "learning.privacy.data=private", f"protocol.validators={2 * is_checked}", "protocol.steps=20"
+        "learning.privacy.data=private",
+        f"protocol.validators={validators}",
+        "protocol.steps=40" if validators else "protocol.steps=6",
     )
     liar, submit = world.peers[0], world.peers[0].chain.submit
-    liar.has_data = lambda peer: True
+    for peer in world.peers[:who_agree]:
+        peer.has_data = lambda peer: True
     liar.chain.submit = lambda contract, function, *args, **more: submit(
         contract, function, *([bytes(32)] if function == "commit_data" else args), **more
     )
     outcome = audit(publish(tmp_path / "run", world.run()))
-    assert (outcome.banned, outcome.verdict) == (([0], "clean") if is_checked else ([], "not derived"))
+    assert outcome.verdict == ("clean" if who_agree == 1 else "not derived")
+    assert outcome.banned == [0] * bool(validators)
 
 
 def test_a_court_that_never_decides(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:

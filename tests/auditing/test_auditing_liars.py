@@ -505,3 +505,80 @@ def test_a_remainder_with_a_short_node_in_its_path(tmp_path: Path) -> None:
     liar.bind_left_out = bind
     outcome = audit(publish(tmp_path / "run", world.run()), 2)
     assert outcome.verdict == "clean"
+
+
+def test_a_liar_that_has_not_dealt_has_no_lot_to_hide(tmp_path: Path) -> None:
+    """Judges waited for a secret that did not exist, so it was never banned. The audit called its lies hidden."""
+    liar = "adversaries=[{name: sign_flip, peers: [3], start_step: 6}]"
+    job = ("protocol.steps=10", "beacon.epoch_outputs=8", "protocol.canary_permille=10")
+    for seed in range(2, 40):  # until it is checked before it has to rest
+        world = build_run(*job, liar, f"seed={seed}")
+        preparation = world.peers[3].preparation
+        preparation._deal = lambda epoch, receivers, deal=preparation._deal: (
+            iter(()) if epoch else deal(epoch, receivers)
+        )
+        result = world.run()
+        if any(case["suspect"] == 3 for case in world.peers[0].history.cases.values()):
+            break
+    assert [(row["peer"], row["kind"]) for row in result.removals] == [(3, "banned")]
+    wrong = audit(publish(tmp_path / "run", result), 2).wrong
+    assert wrong
+    assert not any(gradient.is_hidden for gradient in wrong)
+
+
+def leave_at(peer: Any, step: int) -> Any:
+    """Give up one's seat when a step opens."""
+    yield from peer.happens("StepOpened", step)
+    peer.chain.submit("registry", "leave")
+
+
+def test_validators_count_among_those_who_name_the_weights(tmp_path: Path) -> None:
+    """Four honest peers had named them, two of these as validators, and the audit said that all may be liars."""
+    job = ("peers.count=7", "protocol.steps=25", "contracts.assumed_byzantine=2")
+    for seed in range(1, 40):  # until two validate in the closing step
+        world = build_run(*job, "adversaries=[{name: sign_flip, peers: [0, 1]}]", f"seed={seed}")
+        leaver = world.peers[2]
+        leaver.also(leave_at(leaver, 20))
+        result = world.run()
+        if len(leaver.history.draws[25]) == 2:
+            break
+    assert leaver.history.seated == {3, 4, 5, 6}
+    assert audit(publish(tmp_path / "run", result)).verdict == "clean"
+
+
+class Shy(Byzantine):
+    """Plant errors as one must. When one is checked for it, miss a deadline: then the lot is not on the chain."""
+
+    def plants(self, turn: Turn) -> bool:
+        """Keep to the rules."""
+        return True
+
+    def acts_freely(self, powers: Powers) -> None:
+        """Show judges the lot, and not who publishes the run, which asks before the lot is due."""
+        peer: Any = powers._peer  # type: ignore[attr-defined]
+        submit, show, history = peer.chain.submit, peer.beacon.show, peer.history
+
+        def act(contract: str, function: str, *args: Any, **more: Any) -> None:
+            is_checked = function == "commit" and peer.index in (draw.suspect for draw in history.draws[args[0]])
+            if not (is_checked and args[0] - 1 in peer.planted):
+                submit(contract, function, *args, **more)
+
+        peer.chain.submit = act
+        peer.beacon.show = lambda output: show(output) if output in history.randomness else None
+
+
+def test_lots_that_judges_were_shown_are_published(tmp_path: Path) -> None:
+    """Else one liar kept a run from being clean, without any wrong gradient."""
+    liars = f"adversaries=[{{name: '{__name__}:Shy', count: 2}}]"
+    world = build_run("protocol.canary_permille=500", "protocol.steps=16", liars)
+    outcome = audit(publish(tmp_path / "run", world.run()), 2)
+    assert world.job.shown_lots
+    assert outcome.verdict == "clean"
+
+
+def test_a_wei_that_is_written_as_true(tmp_path: Path) -> None:
+    """The chain hashed ``true`` and the audit ``1``, so an honest run was a violation."""
+    world = build_run()
+    world.env.at(20.0, lambda: world.peers[0].chain.submit("treasury", "fund", value_wei=True))
+    result = world.run()
+    assert audit(publish(tmp_path / "run", result), head=result.blocks[-1].hash.hex()).verdict == "clean"

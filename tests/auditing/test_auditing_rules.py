@@ -27,10 +27,10 @@ from contracts_model.terms import Finding, Withheld
 from simdfl.aggregation.same_bits import clip_to_same_bits
 from simdfl.auditing.facts import Case, Facts, Step
 from simdfl.auditing.findings import Findings, Violation
-from simdfl.auditing.inspection import Outcome, Request, inspect
-from simdfl.auditing.judging import Is, Quality, WrongGradient, judge_cases, judge_exceptions
+from simdfl.auditing.inspection import Request, inspect
+from simdfl.auditing.judging import Is, Quality, WrongGradient, judge_adjournments, judge_cases, judge_exceptions
 from simdfl.auditing.published import open_published
-from simdfl.auditing.report import as_record, as_text, limits_of, meaning_of
+from simdfl.auditing.report import as_text, limits_of
 from simdfl.auditing.steps import Steps, is_explained
 from simdfl.chain.block import Block
 from simdfl.protocols.verified.anchoring import Anchoring
@@ -167,6 +167,7 @@ def test_steps_that_no_majority_confirms_are_always_computed_again(tmp_path: Pat
     for coin in range(4):
         outcome = inspect(Request(forger.folder, 1, steps=1, coin=coin))
         assert Violation("the gradients give another aggregate", 1) in outcome.findings.violations
+        assert outcome.checked == 1  # a forger can make those right, so they give no confidence
 
 
 def test_no_update_is_left_over(forger: Forger) -> None:
@@ -346,6 +347,16 @@ def test_every_verdict_is_judged_again(case: Case, kind: Is, right: set[Finding]
         facts.secrets[6, 2] = 1
         judge_cases(facts, {(4, 2): kind}, False, findings)
         assert (not findings.violations) == (finding in right)
+        assert not (findings.derived["verdicts"] and kind in (Is.HIDDEN, Is.GIVEN))
+
+
+@pytest.mark.parametrize("is_on_chain", [False, True])
+def test_a_case_about_a_planted_error_may_wait_for_a_secret_that_is_not_on_the_chain(is_on_chain: bool) -> None:
+    facts, findings = Facts(), Findings()
+    facts.cases[1], facts.adjourned = GRADIENT, {1}
+    (facts.secrets if is_on_chain else facts.lots)[6, 2] = 1
+    judge_adjournments(facts, {(4, 2): Is.PLANTED}, findings)
+    assert bool(findings.violations) == is_on_chain
 
 
 @pytest.mark.parametrize("was_drawn", [False, True])
@@ -379,12 +390,8 @@ def test_a_clean_report_names_every_setting_that_weakens_the_run(weak: str, tmp_
     )
     assert (strong.verdict, weakened.verdict) == ("clean", "clean")
     assert len(limits_of(weakened)) == len(limits_of(strong)) + 1 == 1
-
-
-def test_confidence_comes_from_steps_that_were_drawn(run_folder: Path) -> None:
-    """Those that no majority has confirmed are always computed again. A forger can make them right."""
-    outcome = Outcome(Request(run_folder, 1, steps=1), steps=100, checked=60)
-    assert meaning_of(as_record(outcome))[0].count("at most 95.0 %") == 1
+    weakened.findings.leave_open("anything")
+    assert limits_of(weakened)[0] in as_text(weakened)
 
 
 # ---- what cannot be derived

@@ -62,6 +62,11 @@ def busy(load=6.0, **profile):
     return ChainStage(demand=others, **profile)
 
 
+def crowd_out(stage, gets_in):
+    """Let all blocks be full, and take only the calls of which `gets_in` holds."""
+    stage.chain._includes, stage.chain._had_room = gets_in, lambda gas: False
+
+
 def test_a_low_tip_waits_and_a_high_tip_goes_first():
     stage = busy()
     stage.send(stage.make(0, 0, priority_fee_wei=GWEI // 100))
@@ -99,7 +104,7 @@ def test_a_bid_is_raised_with_every_block_also_where_these_may_take_long():
 def test_all_calls_of_a_peer_that_wait_pay_more():
     """Who filled some blocks kept the second one out twice as long, and the third one three times."""
     stage = ChainStage(demand=DemandProfile(0.0, 100_000, GWEI, GWEI, 1.0))
-    stage.chain._includes = lambda transaction: transaction.priority_fee_wei >= GWEI
+    crowd_out(stage, lambda transaction: transaction.priority_fee_wei >= GWEI)
     for _ in range(3):
         stage.clients[0].submit("treasury", "fund", value_wei=7)
     included = [block for block in stage.run(60.0) if block]
@@ -108,7 +113,7 @@ def test_all_calls_of_a_peer_that_wait_pay_more():
 
 def test_no_bid_rises_above_what_its_sender_can_pay():
     stage = ChainStage()
-    stage.chain._includes = lambda transaction: stage.env.now > 200.0  # censored for a hundred blocks
+    crowd_out(stage, lambda transaction: stage.env.now > 200.0)
     for _ in range(3):
         stage.clients[0].submit("treasury", "fund", value_wei=7)
     stage.run(210.0)
@@ -118,7 +123,7 @@ def test_no_bid_rises_above_what_its_sender_can_pay():
 def test_a_call_that_has_waited_for_seven_blocks_pays_a_thousand_times_the_usual_tip():
     """Some deadlines leave only ten blocks, and usual tips are tiny."""
     stage = ChainStage()
-    stage.chain._includes = lambda transaction: stage.env.now > 15.0
+    crowd_out(stage, lambda transaction: stage.env.now > 15.0)
     stage.clients[0].submit("treasury", "fund", value_wei=7)
     stage.run(20.0)
     [receipt] = [receipt for block in stage.chain.blocks for receipt in block.receipts]
@@ -128,11 +133,29 @@ def test_a_call_that_has_waited_for_seven_blocks_pays_a_thousand_times_the_usual
 def test_nobody_pays_more_for_a_call_than_being_late_would_cost():
     """Who was kept out of a hundred blocks paid hundreds of ETH to be in the next one."""
     stage = ChainStage(deposit_wei=32 * 10**9 * GWEI)
-    stage.chain._includes = lambda transaction: stage.env.now > 200.0
+    crowd_out(stage, lambda transaction: stage.env.now > 200.0)
     stage.clients[0].submit("treasury", "fund", value_wei=7)
     stage.run(210.0)
     [receipt] = [receipt for block in stage.chain.blocks for receipt in block.receipts]
     assert 0 < receipt.fee_wei <= stage.job.terms.deposit_wei // SECRET_SHARE
+
+
+@pytest.mark.parametrize(
+    ("call", "before_it", "profile", "is_raised"),
+    [
+        ({}, {}, {}, False),
+        ({"max_fee_wei": GWEI // 10}, {}, {}, True),  # the base fee is higher
+        ({}, {"gas_limit": 990_000}, {}, True),  # it waits behind a call for which there was no room
+        ({}, {}, {"reorgs": ((100.0, 1),)}, True),  # nobody knows yet how full the newest block is
+    ],
+)
+def test_when_a_block_had_room_a_higher_tip_does_not_help(call, before_it, profile, is_raised):
+    stage = ChainStage(**profile)
+    stage.send(stage.make(1, 0))
+    stage.run(4.5 if profile else 2.5)
+    waiting = [stage.make(0, 0, **before_it), stage.make(0, 1, **call)]
+    assert stage.chain.blocks
+    assert (stage.chain.raise_bid(waiting[1], waiting) is not waiting[1]) == is_raised
 
 
 def test_the_owner_of_a_job_pays_more_as_well():

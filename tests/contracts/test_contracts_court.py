@@ -255,6 +255,15 @@ def test_a_suspect_that_shows_its_gradient_in_time_keeps_its_seat():
     assert not stage.events("Unseated")
 
 
+def test_a_suspect_that_has_just_left_rests_all_the_same():
+    """Else it came back at once, and one liar made honest peers rest again and again."""
+    stage = Stage(7, steps=9, shows=True).until_step(1)
+    [(validator, suspect, _)] = stage.draws().values()
+    stage.do(suspect, "registry.leave")
+    stage.attest(validator, NOT_SHOWN)
+    assert stage.peers("Rests", "peers") == sorted([validator, suspect])
+
+
 def test_a_suspect_that_shows_its_gradient_to_some_judges_only_escapes_nothing():
     stage, _, suspect = accused(shows=True)
     stage.vote(1, NOT_GUILTY, 4, 5)  # its accomplices are the first

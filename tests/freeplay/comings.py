@@ -73,7 +73,7 @@ class Planted:
         """Yield validators that have found a planted error right in a step, with those who planted it."""
         for fields in self.stage.events("Attested"):
             is_approved = (fields["step"], fields["finding"]) == (step, Finding.NOT_GUILTY)
-            if is_approved and (fields["checked"], fields["suspect"]) in self:
+            if is_approved and (step - 1, fields["suspect"]) in self:
                 yield fields["validator"], fields["suspect"]
 
     def accusations(self, step: int) -> Iterator[Duty]:

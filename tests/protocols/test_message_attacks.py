@@ -485,3 +485,37 @@ def test_a_changed_copy_of_a_request_does_not_take_its_place() -> None:
         asker.ask(1, "WHAT?", "THAT", 0, 3)
     world.env.run(until=5.0)
     assert got == [3, 3]
+
+
+class Hoarder(Byzantine):
+    """Stay on probation with right gradients, and send none. In every tenth step, send the last ten to all."""
+
+    def sends_part(self, turn: Turn, receiver: int) -> bool:
+        """Keep them for later."""
+        return receiver == turn.peer or turn.peer in turn.roster
+
+    def acts_freely(self, powers: Powers) -> Any:
+        """Leave and come back at once; never deal, so that one gets no seat."""
+        peer: Any = powers._peer  # type: ignore[attr-defined]
+        submit, size_bytes = peer.chain.submit, peer.job.training.message_bytes()
+        honest = sorted(set(range(powers.deployment.terms.n_peers)) - self.coalition.members)
+        peer.chain.submit = lambda contract, function, *args, **more: (
+            None if function == "deal" and args[0] else submit(contract, function, *args, **more)
+        )
+        while True:
+            for event in (yield powers.next_block()).events:
+                if event.name == "StepOpened" and event.fields["step"] == 0:
+                    powers.call("registry", "leave")
+                    powers.call("registry", "rejoin")
+                if event.name == "Locked" and event.fields["output"] % 10 == 1:
+                    for step in range(max(1, event.fields["output"] - 10), event.fields["output"]):
+                        powers.send(honest, "GRADIENT", step, peer.own_gradients.get(step), size_bytes=size_bytes)
+
+
+def test_liars_on_probation_do_not_save_up_their_gradients_to_fill_all_lines() -> None:
+    """Six of 21 peers (3b < n - m), with the same lines as all others; simdfl chooses all deadlines."""
+    job = ("peers.count=21", "contracts.assumed_byzantine=null", "contracts.deal_s=null", "protocol.steps=12")
+    lines = ("learning.nominal_parameters=100000000", "network.uplink_mbps=100", "network.downlink_mbps=100")
+    world = build_small(playing(Hoarder, 6), *job, *lines, "contracts.probation_steps=1")
+    result = world.run()
+    assert (rested(world), result.removals) == (set(), [])

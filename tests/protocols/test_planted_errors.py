@@ -20,7 +20,9 @@ from small_runs import (
 )
 
 from adversaries.validation import LazyValidator
+from contracts_model.court import Kind
 from contracts_model.draw import read_draws
+from simdfl.chain.history import ChainHistory
 from simdfl.errors import UserError
 from simdfl.learning.gradients import GradientHandle
 from simdfl.peers.behaviour import Byzantine, Turn
@@ -40,7 +42,7 @@ class Peeker(Byzantine):
                         if draw.validator == powers.index:
                             asked.append(draw)
                             ask(powers, draw.suspect, "SHOW", draw.step, "LOT")
-                elif event.name == "Attested" and powers.heard("SHOWN LOT", event.fields["checked"]):
+                elif event.name == "Attested" and powers.heard("SHOWN LOT", event.fields["step"] - 1):
                     self.coalition.notes["knew"] = True
 
 
@@ -142,7 +144,7 @@ class Nothing(Byzantine):
             for event in (yield powers.next_block()).events:
                 fields = event.fields
                 if event.name == "Attested" and fields["suspect"] == powers.index and fields["finding"] == 2:
-                    vouched[fields["checked"] + 2] = fields["step"], fields["validator"]
+                    vouched[fields["step"] + 1] = fields["step"], fields["validator"]
                 if event.name == "StepOpened" and fields["step"] in vouched:
                     powers.call("court", "accuse", 2, *vouched[fields["step"]])
 
@@ -203,3 +205,19 @@ def test_errors_cannot_be_planted_with_a_trusted_dealer() -> None:
     """None ever was, and nothing said so."""
     with pytest.raises(UserError, match="canary_permille"):
         build_small("protocol.canary_permille=200", "beacon.scheme=ideal")
+
+
+@pytest.mark.parametrize("kind", Kind)
+def test_judges_of_a_validator_may_not_ask_for_its_own_examples(kind: Kind) -> None:
+    """Such a case can be opened against anybody, also against a peer that is busy with another one."""
+    history = ChainHistory()
+    history.cases[1], history.judges[1] = {"kind": int(kind), "suspect": 3, "step": 5}, [0]
+    assert history.may_ask(0, 3, 5) == (kind == Kind.GRADIENT)
+
+
+def test_nobody_shows_a_lot_where_no_errors_are_planted() -> None:
+    world, _ = run_small("protocol.steps=4")
+    peer, answers = world.peers[0], []
+    peer.checks._evidence._requests.answer = lambda *answer: answers.append(answer)
+    peer.checks._evidence.show(1, 2, "LOT")
+    assert not answers

@@ -7,6 +7,7 @@ import math
 from fractions import Fraction
 from functools import cache
 from pathlib import Path
+from typing import Any
 
 import pytest
 from hypothesis import given
@@ -214,3 +215,12 @@ def test_who_opens_a_step_with_many_validators_gets_no_more_than_it_has_paid() -
         if event.name == "Refunded" and receipt.function == "reveal"
     ]
     assert max(gains) <= 0
+
+
+def test_liars_that_leave_calls_out_of_their_blocks_get_no_higher_tips() -> None:
+    """Peers offered four times as much with each of these blocks, and paid more than their reward."""
+    world, _ = run_small("adversaries=[{name: censoring_proposer, count: 3}]")
+    chain: Any = world.chain
+    assert max(waited_s for _, waited_s in chain.barriers_s) > chain.profile.block_time_s
+    tips_wei = {receipt.priority_fee_wei for block in chain.blocks for receipt in block.receipts}
+    assert tips_wei == {chain.profile.priority_fee_wei}

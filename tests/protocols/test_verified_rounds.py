@@ -228,6 +228,7 @@ def test_devices_that_differ_are_checked_by_stretches():
     assert world.job is not None
     for step, _, suspect, agreed in world.job.checks:
         assert agreed == (step not in world.peers[suspect].planted)
+    assert len(world.job.checks) == sum(peer.validations for peer in world.peers)  # judges are not counted
 
 
 @pytest.mark.parametrize(("stretches", "steps"), [(1, 14), (3, 18)])
@@ -404,3 +405,20 @@ def test_all_have_committed_to_their_private_data_when_the_first_step_begins():
     world, result = run_small("learning.privacy.data=private", "beacon.scheme=ideal", "protocol.steps=2")
     assert len(events(world, "Committed")) == 10 + 8 + 8
     assert not result.removals
+
+
+def test_nobody_can_change_a_place_afterwards():
+    """A liar spoiled its update while its validator looked, and mended it for the judges, who banned that one."""
+    kept = np.zeros(3, np.float32)
+    place = Place(kept.view())
+    kept[:] = 1.0
+    assert not place.moved.any()
+
+
+def test_a_validator_is_shown_a_gradient_that_has_not_counted():
+    """Later it is the only one that takes it: where devices differ, it needs the gradient itself."""
+    world, _ = run_small(*ROUNDS, *TOLERANT, "protocol.steps=3")
+    history = world.peers[0].history
+    validator, suspect, step = history.draws[2][0]
+    history.counted[step].remove(suspect)
+    assert [peer.index for peer in world.peers if peer.exchange._is_expected(step, suspect, 1)] == [validator]

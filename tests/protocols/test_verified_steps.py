@@ -174,7 +174,7 @@ def test_a_run_with_liars_has_a_known_digest(monkeypatch: pytest.MonkeyPatch) ->
         if event.name != "Refunded"
     ]
     assert {row["kind"] for row in result.removals} == {"banned", "unseated"}
-    assert sha256(repr(told).encode()).hex()[:16] == "8685a11fce25aad1"
+    assert sha256(repr(told).encode()).hex()[:16] == "d1c03f5195d16678"
     assert result.loss == pytest.approx(1.82726, rel=1e-4)
 
 

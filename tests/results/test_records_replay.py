@@ -204,7 +204,7 @@ def test_a_withheld_secret_is_recovered_and_costs_a_part_of_the_stake(chronicle:
 
 
 def test_a_step_knows_no_verdict_of_later_steps(chronicle: Chronicle) -> None:
-    attested = {"step": 4, "validator": 0, "suspect": 1, "checked": 3, "finding": int(Finding.GUILTY)}
+    attested = {"step": 4, "validator": 0, "suspect": 1, "finding": int(Finding.GUILTY)}
     accused = {"case": 1, "kind": 1, "step": 3, "suspect": 1, "accuser": 0}
     hearing = {"case": 1, "hearing": 1, "judges": [0, 1, 2, 3, 4], "deadline": 99}
     case = [Event("Attested", attested), Event("Accused", accused), Event("Hearing", hearing)]

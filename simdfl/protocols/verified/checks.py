@@ -25,7 +25,8 @@ ACCUSATION_MARGIN, CONVICTION_MARGIN, ACQUITTAL_MARGIN = 2.0, 1.0, 0.5
 within the last.
 
 So honest devices that differ by more than the tolerance, as a few do, are neither accused nor convicted of it.
-Who has planted an error is always accused: judges, too, allow it so many tolerances.
+A peer that plants an error is always accused. So judges compare its gradient with the planted one at the
+validator's wider margin.
 """
 SHOWING_BLOCKS = 4.0
 """So long a validator waits at least for what a suspect must show."""
@@ -62,6 +63,8 @@ class Checks:
         until_s = self._waits_until_s()
         found = yield from self._examine(checked, suspect, until_s, ACCUSATION_MARGIN, ACCUSATION_MARGIN)
         peer.validations += 1
+        if peer.job.arithmetic.shows and found != Finding.NOT_SHOWN:
+            peer.job.checks.append((checked.step, peer.index, suspect, found != Finding.GUILTY))
         finding = self._say(turn, suspect, found)
         if finding is not None:
             peer.chain.submit("ledger", "attest", record.step, int(finding), record.state.digest)
@@ -101,10 +104,8 @@ class Checks:
         Where devices differ it is wrong beyond `wrong` tolerances and right within `right`, and nobody can tell
         between them.
         """
-        peer, job, step = self._peer, self._peer.job, record.step
-        if suspect not in peer.history.roots[step]:
-            return Finding.NOT_GUILTY  # it owed no gradient in this step, or missed the deadline
-        if not peer.has_data(suspect):
+        step = record.step
+        if not self._peer.has_data(suspect):
             return Finding.GUILTY
         if not (yield from self._evidence.get(step, suspect, until_s, "GRADIENT", "BATCH")):
             return Finding.NOT_SHOWN
@@ -113,12 +114,8 @@ class Checks:
         if not (yield from self._evidence.get(step, suspect, until_s, "STRETCH", "LEFT OUT")):
             return Finding.NOT_SHOWN
         if self._is_right(record, suspect, right):
-            finding = Finding.NOT_GUILTY
-        else:
-            finding = Finding.NEITHER if self._is_right(record, suspect, wrong) else Finding.GUILTY
-        if job.arithmetic.shows:
-            job.checks.append((step, peer.index, suspect, finding != Finding.GUILTY))
-        return finding
+            return Finding.NOT_GUILTY
+        return Finding.NEITHER if self._is_right(record, suspect, wrong) else Finding.GUILTY
 
     def compute_again(self) -> Life:
         """Take the time to compute somebody's gradient, or the part of its round that was drawn."""
@@ -182,6 +179,10 @@ class Checks:
         terms = self._peer.job.terms
         if not terms.canary_permille or record.step + 2 > terms.steps:
             return Finding.GUILTY
+        if self._peer.newest_step < record.step + 2:
+            yield from self._peer.happens("StepOpened", record.step + 2)
+        if canary not in self._peer.history.dealing_roots[(record.step + 2) // terms.epoch_outputs]:
+            return Finding.GUILTY  # who has not dealt has no lot
         lot = yield from self._lot_of(record.step, canary, until_s)
         if lot is None:
             return Finding.NOT_SHOWN
@@ -205,10 +206,8 @@ class Checks:
 
         It must if it rested or had left by then.
         """
-        peer = self._peer
-        if peer.newest_step < step + 2:
-            yield from peer.happens("StepOpened", step + 2)
-        lot = peer.history.secrets[step + 2].get(canary)
+        lot = self._peer.history.secrets[step + 2].get(canary)
         if lot is None and (yield from self._evidence.get(step, canary, until_s, "LOT")):
-            lot = self._evidence.shown(step, canary, "LOT").secret
+            shown = self._peer.job.shown_lots[step, canary] = self._evidence.shown(step, canary, "LOT")
+            lot = shown.secret
         return lot

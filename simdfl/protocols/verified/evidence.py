@@ -80,8 +80,9 @@ class Evidence:
             "GRADIENT": job.arithmetic.shows,
             "BATCH": job.training.shards is not None,
             "STRETCH": job.shows_rounds,
+            "LOT": job.terms.canary_permille > 0,
         }
-        return needed.get(what, True)
+        return needed[what]
 
     def shown(self, step: int, whom: int, what: str) -> Any:
         """Return what a peer has shown about a step, or what this peer could show; it must be here."""

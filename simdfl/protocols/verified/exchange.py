@@ -42,8 +42,15 @@ class Exchange:
         requests.pass_on("WANT", TOPIC)
 
     def _is_expected(self, step: int, maker: int, size_bytes: int) -> bool:
-        """Return whether a gradient can come: its maker has posted a root."""
-        return maker in self._peer.history.roots.get(step, ()) and size_bytes <= self._size_bytes
+        """Return whether a gradient can come: its maker has posted a root, and this peer has a use for it.
+
+        Else liars could save up gradients of many steps, and fill all lines with them at once.
+        """
+        peer, history = self._peer, self._peer.history
+        if maker not in history.roots.get(step, ()) or size_bytes > self._size_bytes:
+            return False
+        is_over = step + 1 in peer.records
+        return not is_over or maker in history.counted[step] or history.may_ask(peer.index, maker, step)
 
     def _fits(self, step: int, maker: int, message: Message) -> bool:
         """Return whether a message holds the gradient whose root its maker has posted."""

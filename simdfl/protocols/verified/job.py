@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
+from typing import Any
 
 import numpy as np
 
@@ -93,7 +94,8 @@ class Job:
     ``plans`` says who joins or leaves when. ``settlement`` gives what the contracts of a channel owe every member
     at the end, in wei. ``game`` values contributions, where they are rewarded. ``checks`` lists (step, validator,
     suspect, agreed) of all validations where arithmetic is tolerant. ``transcripts`` holds what each dealer
-    published for an output: cheats copy it.
+    published for an output: cheats copy it. ``shown_lots`` are those that judges were shown, by step and maker:
+    they are published with the run.
     """
 
     terms: Terms
@@ -109,6 +111,7 @@ class Job:
     game: ContributionGame | None = field(default=None, repr=False)
     store: Nothing = NOTHING
     transcripts: dict[tuple[int, int], bytes] = field(default_factory=dict, repr=False)
+    shown_lots: dict[tuple[int, int], Any] = field(default_factory=dict, repr=False)
     checks: list[tuple[int, int, int, bool]] = field(default_factory=list, repr=False)
     verdicts: Memo = field(default_factory=lambda: Memo(4096), repr=False)
     _rounds: Memo = field(default_factory=lambda: Memo(256), repr=False)

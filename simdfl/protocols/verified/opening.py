@@ -49,10 +49,12 @@ class Opening:
     def _name(self, turn: Turn, missing: list[int]) -> list[int]:
         """Return whose gradients one does not take: those that are missing, and those of distrusted suspects.
 
-        Else a liar that is found out, and shows its judges nothing, could go on until their time is over.
+        Else a liar that is found out, and shows its judges nothing, could go on until their time is over. Nor
+        does one take the gradient of a peer that has not committed to its declared data.
         """
         peer = self._peer
-        return list(peer.behaviour.names_missing(turn, [*missing, *peer.history.distrusted]))
+        undeclared = [maker for maker in turn.contributors if not peer.has_data(maker)]
+        return list(peer.behaviour.names_missing(turn, [*missing, *peer.history.distrusted, *undeclared]))
 
     def _open_last(self, output: int, record: StepRecord, missing: list[int]) -> Life:
         """Wait until all others have opened, then open or not: the attack on a beacon that can be bent."""

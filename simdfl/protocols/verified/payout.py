@@ -41,7 +41,7 @@ class Payout:
         gradients = game.valuation.takes(len(updates), engine.records_a_round)
         yield peer.spend("verification", gradients * peer.gradient_s(engine))
         randomness = peer.history.randomness[record.step + 1]
-        weights = game.weights(record.state, randomness, updates) if updates else {}
+        weights = game.weights(record.state, randomness, updates)
         right = split_budget(terms.contribution_wei, weights, terms.n_peers)
         amounts = peer.behaviour.values_contributions(round_, right)
         body = payout_digest(sha256, round_, amounts)

@@ -32,7 +32,8 @@ class Place:
     moved: np.ndarray
 
     def __post_init__(self) -> None:
-        """Let nobody write to what others compare with."""
+        """Keep a copy: nobody can write to what others compare with."""
+        object.__setattr__(self, "moved", np.array(self.moved))
         self.moved.flags.writeable = False
 
     @cached_property

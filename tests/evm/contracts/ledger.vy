@@ -50,8 +50,8 @@ event Attested:
     step: uint256
     validator: uint256
     suspect: uint256
-    checked: uint256
     finding: uint256
+    state: bytes32
 
 event Probed:
     step: uint256
@@ -311,7 +311,7 @@ def attest(step: uint256, finding: uint256, state: bytes32):
     drawn: uint256 = self.draws[validator]
     suspect: uint256 = (drawn >> 32) & M32
     checked: uint256 = drawn & M32
-    log Attested(step=step, validator=validator, suspect=suspect, checked=checked, finding=finding)
+    log Attested(step=step, validator=validator, suspect=suspect, finding=finding, state=state)
     if finding == GUILTY:
         extcall Court(COURT).report(checked, suspect, validator + 1, skip_contract_check=True)
     elif finding == NOT_SHOWN:
@@ -457,7 +457,6 @@ def _begin_reveal(workers: uint256, liars: uint256):
     self.doubted = 0
     c: Clock = self._clock()
     c.workers = workers
-    c.silent = workers - staticcall Beacon(BEACON).closed()
     c.liars = liars
     self._enter(c, REVEAL, TERMS.reveal_s)
 
@@ -476,7 +475,7 @@ def after_opening(peer: uint256, missing: uint256, left: uint256):
             rest ^= low
             self.missed_by[c.round][bits.position(low)] += 1
             self.doubted |= low
-    self._keep_time(c, peer, c.workers - c.silent - left)
+    self._keep_time(c, peer, c.workers - left)
     if left == 0:
         self._end_reveal()
 
@@ -636,7 +635,7 @@ def advance():
     elif c.phase == COMMIT:
         self._end_commit()
     elif c.phase == REVEAL:
-        c.silent += staticcall Beacon(BEACON).closed()
+        c.silent = staticcall Beacon(BEACON).closed()
         self._set_clock(c)
         self._end_reveal()
     else:

@@ -288,7 +288,7 @@ def rest(peers: uint256, until: uint256, reason: bytes32):
 
 @internal
 def _rest(peers: uint256, until: uint256, reason: bytes32):
-    tired: uint256 = peers & self.seated & ~self.resting
+    tired: uint256 = peers & ~self.banned & ~self.resting
     if tired != 0:
         self.resting |= tired
         self.rested[until] |= tired

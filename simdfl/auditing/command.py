@@ -24,7 +24,7 @@ def audit_folder(arguments: Namespace) -> int:
     if arguments.steps is not None and (arguments.level != 1 or arguments.steps < 1):
         raise UserError("--steps: takes a number above 0, together with --level 1")
     if arguments.head and not re.fullmatch(r"(0x)?[0-9a-fA-F]{64}", arguments.head):
-        raise UserError("--head: this is no hash of a block; it has 64 hexadecimal digits")
+        raise UserError("--head: give the 64 hexadecimal digits that simdfl run has printed as 'Chain head'")
     if arguments.certificate is not None and arguments.certify is None:
         raise UserError("--certificate: says where to write one; give the key that signs it with --certify")
     key = None if arguments.certify is None else read_key(arguments.certify)
@@ -72,7 +72,7 @@ def _inspect_in_time(request: Request, arguments: Namespace) -> Outcome:
 def verify_certificate(arguments: Namespace) -> int:
     """Verify a certificate and say what it states; return the exit status."""
     if arguments.auditor and not re.fullmatch(r"(0x)?[0-9a-fA-F]{40}", arguments.auditor):
-        raise UserError("--auditor: this is no address; it has 40 hexadecimal digits, and --certify prints it")
+        raise UserError("--auditor: give the 40 hexadecimal digits that --certify has printed as the address")
     auditor, statement = read_certificate(arguments.file)
     if arguments.auditor and arguments.auditor.lower().removeprefix("0x") != auditor:
         raise UserError(f"the certificate is signed by {auditor}, not by the expected auditor")
@@ -81,7 +81,7 @@ def verify_certificate(arguments: Namespace) -> int:
     elif _is_certified(statement, arguments):
         print("Chain and weights of this folder are the certified ones.")
     else:
-        print("Chain and weights of this folder are NOT the certified ones.")
+        print("The chain or the weights of this folder are NOT the certified ones; simdfl audit says more.")
         return 1
     print(f"Signed by {auditor}: clean at level {statement['level']}")
     if not arguments.auditor:

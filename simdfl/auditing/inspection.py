@@ -152,7 +152,7 @@ def _execute(published: Published, outcome: Outcome, progress: Progress) -> Fact
     phase = chain.job.ledger.phase()
     outcome.is_aborted = phase == Phase.ABORTED
     if phase < Phase.DONE:
-        findings.leave_open("how the job ended: this copy of the chain stops before")
+        findings.leave_open("how the job ended: this copy of the chain stops too early")
     elif not (outcome.request.head or _has_honest_end(published.terms, facts)):
         findings.leave_open(
             "whether the job really ended so early, or with so few peers: anybody can leave calls out of a copy "

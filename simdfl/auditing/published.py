@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -154,9 +155,9 @@ def open_published(folder: Path) -> Published:
     if len(manifest) > len(MANIFEST) or not ARITHMETIC.issuperset(manifest["arithmetic"]):
         raise Unusable("manifest.json: declares more than a manifest can")
     if manifest["version"] != __version__:
-        raise Unusable(
-            "manifest.json: another version of simdfl, with other defaults, made this run; use that one"
-        )
+        is_number = re.fullmatch(r"[0-9.]{1,20}", manifest["version"])  # no other text of a stranger is printed
+        version = f" ({manifest['version']})" if is_number else ""
+        raise Unusable(f"manifest.json: another version of simdfl{version} made this run; use that one")
     if not 0 < manifest["n_parameters"] < 1 << 40:
         raise Unusable("manifest.json: impossible n_parameters")
     deployment = read_json(folder, "deployment.json", "simdfl.deployment.v3")

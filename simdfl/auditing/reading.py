@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import gzip
 import io
 import json
@@ -38,7 +39,8 @@ def open_file(folder: Path, name: str) -> io.BufferedReader:
     try:
         descriptor = os.open(folder / name, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK)
     except OSError as error:
-        raise Unusable(f"{name}: cannot be read ({error.strerror}); give the folder of a verified run") from error
+        why = "an audit follows no links" if error.errno == errno.ELOOP else error.strerror
+        raise Unusable(f"{name}: cannot be read ({why}); give a verified run with all its files") from error
     if not stat.S_ISREG(os.fstat(descriptor).st_mode):
         os.close(descriptor)
         raise Unusable(f"{name}: is no regular file")
@@ -132,7 +134,7 @@ def read_weights(folder: Path, name: str, n_parameters: int) -> np.ndarray:
     fields = {"descr": "<f4", "fortran_order": False, "shape": (n_parameters,)}
     np.lib.format.write_array_header_1_0(header, fields)
     expected = header.getvalue()
-    data = read_bytes(folder, name, len(expected) + 4 * n_parameters)
-    if not data.startswith(expected):
+    limit = len(expected) + 4 * n_parameters
+    if size_of(folder, name) > limit or not (data := read_bytes(folder, name, limit)).startswith(expected):
         raise Unusable(f"{name}: not a NumPy file of {n_parameters} little-endian float32 numbers")
     return as_vector(name, data[len(expected) :], n_parameters)

@@ -30,7 +30,7 @@ class Run:
     Attributes
     ----------
     steps, peers, gradients, removals, calls, traffic, assurance, accounts, topology : DataFrame
-        The tables of the run.
+        The tables of the run. Amounts in wei are Python's integers, as they exceed 64 bits.
     figures : dict
         Everything about the run that is a single number, such as ``accuracy`` or ``step_s``.
     baselines : dict of str to Run
@@ -55,7 +55,7 @@ class Run:
         about = tables.about(tables.main)
         self._tables, self._source = tables, source
         for name in tables.frames:
-            setattr(self, name, tables.of(tables.main, name))
+            setattr(self, name, _with_amounts(tables.of(tables.main, name)))
         self.name: str = tables.title
         self.figures: dict[str, Any] = tables.figures(tables.main)
         self.digest: str = about["trace_digest"]
@@ -160,3 +160,15 @@ class Replay:
         """Write the page."""
         write_whole(Path(file), self.page.encode())
         return Path(file)
+
+
+def _with_amounts(frame: pd.DataFrame) -> pd.DataFrame:
+    """Return a table with numbers in place of the amounts that files hold as text: a sum would join these."""
+    amounts = {
+        name: pd.Series(
+            [int(cell) if isinstance(cell, str) else cell for cell in frame[name]], frame.index, object
+        )
+        for name in frame.columns
+        if name.endswith("_wei") and frame[name].dtype.kind == "O"
+    }
+    return frame.assign(**amounts)

@@ -100,3 +100,9 @@ def test_ctrl_c_ends_all_processes_and_leaves_nothing_behind(tmp_path: Path) -> 
         assert process.returncode == 0
         assert psutil.wait_procs(family, timeout=20)[1] == []
     assert set(tmp_path.iterdir()) == before
+
+
+def test_amounts_can_be_added() -> None:
+    """They were text, so that their sum was all of them one after the other."""
+    run = simdfl.simulate("quick", baselines=False)
+    assert run.accounts.deposit_in_wei.sum() == len(run.peers) * 32 * 10**18

@@ -432,7 +432,7 @@ def test_another_version_had_other_defaults(tmp_path: Path, monkeypatch: pytest.
     monkeypatch.undo()
     outcome = audit(folder)
     assert outcome.verdict == "not derived"
-    assert "another version" in outcome.findings.not_derived[0]
+    assert "another version of simdfl (0.0.1)" in outcome.findings.not_derived[0]
 
 
 def test_time_that_is_over(run_folder: Path, tmp_path: Path) -> None:

@@ -60,7 +60,7 @@ def test_a_shortened_chain_with_other_weights(forger: Forger) -> None:
     forger.bytes_of("model.npy", lambda data: data.__setitem__(slice(-4, None), np.float32(WANTED).tobytes()))
     outcome = audit(forger.blocks(cut_before_the_end))
     assert outcome.verdict == "violation"
-    assert outcome.findings.not_derived == ["how the job ended: this copy of the chain stops before"]
+    assert outcome.findings.not_derived == ["how the job ended: this copy of the chain stops too early"]
 
 
 def test_a_shortened_chain_with_its_own_weights(forger: Forger, run_folder: Path) -> None:

@@ -5,6 +5,7 @@ Seeds FIRST to LAST - 1 are played. What breaks a property is printed as a play,
 
 from __future__ import annotations
 
+import argparse
 import sys
 import time
 from pathlib import Path
@@ -20,8 +21,13 @@ def main(arguments: list[str]) -> int:
     from honest import contracts_alone
     from worlds import whole_world
 
-    stage = {"contracts": contracts_alone, "worlds": whole_world, "folders": folders}[arguments[0]]
-    numbers = range(int(arguments[1]), int(arguments[2]))
+    stages = {"contracts": contracts_alone, "worlds": whole_world, "folders": folders}
+    parser = argparse.ArgumentParser(description="Let the free player play the seeds from FIRST to LAST - 1.")
+    parser.add_argument("where", choices=stages)
+    parser.add_argument("first", type=int)
+    parser.add_argument("last", type=int)
+    asked = parser.parse_args(arguments)
+    stage, numbers = stages[asked.where], range(asked.first, asked.last)
     plays = found = 0
 
     def counted(player: Player) -> None:

@@ -8,6 +8,7 @@ so they know a little more than they could.
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections.abc import Callable, Collection, Sequence
 
 from contracts_model import Event
@@ -147,7 +148,8 @@ class Blockchain(Actor):
         """Return a call that waits for a higher fee, unsigned, or as it is if that is as much as its sender pays.
 
         For all its calls that are `waiting`, it tips no more together than one can lose by being late. After a
-        block that had room for them it offers no more: else liars would earn tips by leaving calls out.
+        block that had room for them it offers no more: else liars would earn tips by leaving calls out. After the
+        next full block it makes up for that: else every block of a liar would make it cheaper to fill the others.
         """
         if transaction.max_fee_wei >= self.base_fee_wei and self._had_room(
             max(call.gas_limit for call in waiting)
@@ -155,7 +157,10 @@ class Blockchain(Actor):
             return transaction
         free_wei = self.job.wallets.of(transaction.call.sender) - sum(call.call.value_wei for call in waiting)
         worth_wei = min(free_wei, self.job.terms.deposit_wei // SECRET_SHARE or free_wei)
-        return transaction.paying_more(self.base_fee_wei, worth_wei // len(waiting), free_wei // len(waiting))
+        since_s = self._arrived_s.get(transaction.signature, self.env.now)
+        waited = len(self._times_s) - bisect_right(self._times_s, since_s)
+        limits_wei = worth_wei // len(waiting), free_wei // len(waiting)
+        return transaction.paying_more(self.base_fee_wei, *limits_wei, blocks=max(1, waited))
 
     def _had_room(self, gas: int) -> bool:
         """Return whether the newest block had room for this gas; where forks happen, it has not run yet."""

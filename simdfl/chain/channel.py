@@ -24,7 +24,7 @@ from collections import defaultdict
 from collections.abc import Callable, Mapping, Sequence
 from copy import deepcopy
 from dataclasses import dataclass, field, replace
-from math import inf
+from math import ceil, inf
 from typing import Any
 
 from contracts_model.formats import message_digest
@@ -38,6 +38,7 @@ from simdfl.chain.sources import Found, Slots
 from simdfl.chain.transaction import Transaction
 from simdfl.crypto.hashing import sha256
 from simdfl.crypto.signatures import Keypair, recover
+from simdfl.errors import UserError
 from simdfl.kernel import Inbox
 from simdfl.kernel.actor import Life
 from simdfl.network import Message, Network, Traffic
@@ -46,8 +47,6 @@ HASH_BYTES = 32
 SIGNATURE_BYTES = 65
 SETTLE_S = 3.0
 """A call's way through gossip, block, votes and certificate takes no longer, as a rule."""
-TRY_MESSAGES = 6
-"""A block and its certificate are gossiped, and then passed on twice. That is no longer than so many blocks."""
 USUAL_S = 1.0
 """For so long after a block the clock goes on, even if few peers have its certificate."""
 CALLS_SHARE = 6
@@ -71,19 +70,34 @@ class Rounds(Slots):
         return super().span_s(blocks) + SETTLE_S
 
 
-def gossip_bps(network: Network) -> float:
-    """Return how much the slowest line can gossip: everybody sends it to all neighbours but one."""
-    n, lines = network.n_peers, network.conditions
-    copies = max(len(network.neighbours(peer)) for peer in range(n)) - 1
-    return float(min(lines.up_bps[:n].min(), lines.down_bps[:n].min())) / max(1, copies)
+def quorum_of(peers: int, liars: int) -> int:
+    """Return how many votes certify a block. If half were enough, a liar would get two blocks certified."""
+    return (peers + liars) // 2 + 1
 
 
 def channel_profile(round_s: float, network: Network, liars: int) -> ChainProfile:
     """Return a profile without gas prices and limits that matter, for a job with so many liars at most.
 
-    Calls cost nothing, so each peer has only its part of what can be gossiped.
+    Everybody sends each call to all neighbours but one, and calls cost nothing. So each peer has only its part of
+    the slowest line.
+
+    Raises
+    ------
+    UserError
+        If a quorum cannot pass on a block in the usual time. Peers would ask for votes again and again, and
+        fill their lines with that. Nor may they wait longer: liars could then make the clock too slow.
     """
-    calls_bps = gossip_bps(network) / (CALLS_SHARE * max(1, liars))
+    n, lines = network.n_peers, network.conditions
+    lines_bps, quorum = sorted(map(min, lines.up_bps[:n], lines.down_bps[:n])), min(n, quorum_of(n, liars))
+    copies = max(1, max(len(network.neighbours(peer)) for peer in range(n)) - 1)
+    block_bytes = BLOCK_HEADER_BYTES + HASH_BYTES * (n + 1) + SIGNATURE_BYTES * (quorum + 1)
+    least_bps = 2 * 8.0 * block_bytes * copies / USUAL_S  # its calls and its certificate travel, too
+    if lines_bps[-quorum] < least_bps:
+        raise UserError(
+            f"protocol.anchoring.policy: in the peers' own channel, {quorum} of them need lines of "
+            f"{ceil(least_bps / 1e4) / 100:g} Mbit/s; give them broader lines or fewer neighbours, or use step"
+        )
+    calls_bps = float(lines_bps[0]) / (CALLS_SHARE * max(1, liars) * copies)
     return ChainProfile("peer_channel", round_s, 1 << 40, 0, 0, source=Rounds(round_s), calls_bps=calls_bps)
 
 
@@ -129,7 +143,6 @@ class PeerChannel(Blockchain):
         self._stops_s = inf
         """When it stops, or has stopped, unless a quorum has the last block."""
         super().__init__(*args, **more)
-        self._gossip_bps = gossip_bps(self._network)
         self._seat()
 
     def _connect(self) -> None:
@@ -193,13 +206,12 @@ class PeerChannel(Blockchain):
     def _seat(self) -> None:
         """Work out the roster and its quorum after a block.
 
-        While peers register it is everybody: else the first would decide alone whether anybody else can. If half
-        of all were a quorum, a lying leader would get two blocks certified.
+        While peers register it is everybody: else the first would decide alone whether anybody else can.
         """
         contracts: Any = self.job.contracts
         seated = [] if contracts["ledger"].phase() == Phase.REGISTER else sorted(self.history.seated)
         self.roster = seated or list(range(self._network.n_peers))
-        self._quorum = (len(self.roster) + int(contracts["registry"].liars())) // 2 + 1
+        self._quorum = quorum_of(len(self.roster), int(contracts["registry"].liars()))
 
     def has_made(self, block: object) -> bool:
         """Return whether this is a certified block."""
@@ -235,7 +247,7 @@ class PeerChannel(Blockchain):
         last = self._rounds.get(len(self.blocks))
         if last is None:
             return
-        if self.env.now - last.since_s >= self._patience_s(last):
+        if self.env.now - last.since_s >= SETTLE_S * (1 + last.tries // 2):
             online = [peer for peer in self.clients if not self._network.is_down(peer)]
             if not all(map(self._has_last, online)):
                 last.tries += 1
@@ -248,11 +260,6 @@ class PeerChannel(Blockchain):
         for peer in online:
             self.clients[peer].vote(last.block)
             self.clients[peer].pass_on(last.block)
-
-    def _patience_s(self, current: _Round) -> float:
-        """Return how long peers wait for a certificate: if they asked sooner, they would fill narrow lines."""
-        bits = 8.0 * self.proposal(current.block, self._leader).size_bytes
-        return max(SETTLE_S * (1 + current.tries // 2), TRY_MESSAGES * bits / self._gossip_bps)
 
     def _show_hidden_block(self, leader: int) -> None:
         """Let a leader that has heard of no block for long propose one: else a liar could hide one for ever.

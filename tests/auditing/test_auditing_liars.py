@@ -308,6 +308,7 @@ class Silent(Secretive):
     waits = False
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("liar", ["Secretive", "Silent"])
 def test_an_honest_court_that_waits_for_long(liar: str, tmp_path: Path) -> None:
     """Hearings are long here, and meanwhile a liar is caught again and again: that breaks no rule."""

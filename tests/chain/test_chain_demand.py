@@ -98,7 +98,8 @@ def test_a_bid_is_raised_with_every_block_also_where_these_may_take_long():
     stage = busy(load=50.0, source=Poisson(2.0, propagation_s=0.0))
     stage.clients[0].submit("treasury", "fund", value_wei=7)
     stage.run(60.0)
-    assert len(stage.clients[0].raised) >= 4
+    [receipt] = [receipt for block in stage.chain.blocks for receipt in block.receipts]
+    assert receipt.priority_fee_wei >= 4**4 * stage.chain.profile.priority_fee_wei
 
 
 def test_all_calls_of_a_peer_that_wait_pay_more():
@@ -156,6 +157,17 @@ def test_when_a_block_had_room_a_higher_tip_does_not_help(call, before_it, profi
     waiting = [stage.make(0, 0, **before_it), stage.make(0, 1, **call)]
     assert stage.chain.blocks
     assert (stage.chain.raise_bid(waiting[1], waiting) is not waiting[1]) == is_raised
+
+
+def test_after_a_full_block_a_peer_makes_up_for_those_that_had_room():
+    """Else each block of a liar made it four times cheaper to fill all later ones."""
+    stage = ChainStage()
+    crowd_out(stage, lambda transaction: stage.env.now > 13.0)
+    stage.chain._had_room = lambda gas: stage.env.now < 9.0
+    stage.clients[0].submit("treasury", "fund", value_wei=7)
+    stage.run(20.0)
+    [receipt] = [receipt for block in stage.chain.blocks for receipt in block.receipts]
+    assert receipt.priority_fee_wei // stage.chain.profile.priority_fee_wei in (4**5, 4**6)
 
 
 def test_the_owner_of_a_job_pays_more_as_well():

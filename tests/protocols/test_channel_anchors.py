@@ -244,6 +244,7 @@ def test_the_anchor_of_an_epoch_comes_although_peers_were_offline_when_it_was_si
     assert [event.fields["epoch"] for event in base if event.name == "Anchored"] == [0, 1]
 
 
+@pytest.mark.slow
 def test_who_is_left_gets_its_stake_back_when_most_peers_have_gone_before_the_last_anchor() -> None:
     """They asked once, while an anchor could still have come."""
     world = build_small(*CHANNEL, "protocol.steps=4")
@@ -358,6 +359,7 @@ def test_a_run_whose_last_anchor_pays_nothing_is_not_clean(
     assert inspect(Request(tmp_path, 2, head=result.base_blocks[-1].hash.hex())).verdict == "not derived"
 
 
+@pytest.mark.slow
 def test_who_is_left_gets_its_stake_back_from_a_fast_base_chain() -> None:
     """All asked for it in the second in which the last anchor could still have come, and never again."""
     away = "faults=[{name: crash, count: 6, start_step: 1}]"

@@ -30,6 +30,7 @@ from simdfl.chain.channel import (
     SETTLE_S,
     SIGNATURE_BYTES,
 )
+from simdfl.errors import UserError
 from simdfl.network import Message
 from simdfl.peers.behaviour import Byzantine
 from simdfl.peers.powers import Powers
@@ -164,6 +165,7 @@ def test_who_lacks_a_block_as_all_honest_neighbours_were_offline_asks_for_it() -
     assert alone not in removed(result, "unseated", byzantine=False)
 
 
+@pytest.mark.slow
 def test_a_block_whose_maker_falls_silent_with_its_certificate_stops_nobody() -> None:
     """One liar that went offline then was enough: nobody else had that block, and nobody got a stake back."""
     world, silent = build_small(*CHANNEL, "protocol.steps=4"), set()
@@ -279,6 +281,7 @@ def test_who_keeps_a_certificate_from_some_peers_does_not_make_them_rest(seed: i
     assert not rested(world) & world.honest
 
 
+@pytest.mark.slow
 def test_who_keeps_certificates_from_some_peers_does_not_stop_the_training() -> None:
     """When four honest peers rest, liars send their gradients to nobody. Then all are called back, and so on."""
     world = run_lockers(24, 1, set(range(0, 24, 4)), {step for step in range(24) if step % 4 == 2})
@@ -401,6 +404,7 @@ def run_sleepers(n: int, liars: list[int], victims: list[int], seed: int = 1) ->
     return world, world.run()
 
 
+@pytest.mark.slow
 def test_liars_that_are_offline_in_their_turns_make_nobody_rest() -> None:
     world, _ = run_sleepers(32, [0, *range(6, 14)], [1, 2, 3, 4, 5])
     assert not rested(world) & world.honest
@@ -549,6 +553,7 @@ class NearOnly(Byzantine):
             yield powers.sleep(1.0)
 
 
+@pytest.mark.slow
 def test_two_liars_that_hide_two_blocks_make_no_distant_peer_rest() -> None:
     """Who lacked two blocks got them a second later than its neighbour: at the seventh hop that was too late."""
     job = ("peers.count=30", "protocol.steps=6", "topology.name=ring", "learning.dataset.name=synthetic")
@@ -557,9 +562,13 @@ def test_two_liars_that_hide_two_blocks_make_no_distant_peer_rest() -> None:
     assert not rested(world) & world.honest
 
 
-def test_honest_peers_do_not_fill_narrow_lines_by_asking_for_votes() -> None:
-    """They asked again before their last messages had left. No gradient came in time, and all had to rest."""
-    world = default_channel("peers.count=10", "protocol.steps=1", "network.uplink_mbps=0.01")
+def test_lines_that_are_too_narrow_for_the_channel_are_refused() -> None:
+    """Peers asked for votes again before their last messages had left, so no gradient came in time."""
+    job = ("peers.count=10", "protocol.steps=1")
+    with pytest.raises(UserError, match="need lines of") as refused:
+        default_channel(*job, "network.uplink_mbps=0.01")
+    least = str(refused.value).split("lines of ")[1].split()[0]
+    world = default_channel(*job, f"network.uplink_mbps={least}", f"network.downlink_mbps={least}")
     assert world.run().completed
-    assert not rested(world)
-    assert len(world.chain.history.counted[0]) == 10
+    assert (rested(world), len(world.chain.history.counted[0])) == (set(), 10)
+    default_channel(*job, "faults=[{name: slow_link, count: 2, params: {share: 0.0001}}]")  # a quorum is enough

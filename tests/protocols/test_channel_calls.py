@@ -214,6 +214,7 @@ class Doorkeeper(Secretive):
                 powers.call("treasury", "fund")
 
 
+@pytest.mark.slow
 def test_liars_cannot_keep_a_newcomer_on_probation_for_ever() -> None:
     joins = ("contracts.probation_steps=1", "membership=[{count: 1, join_step: 2}]", "beacon.epoch_outputs=10")
     world = default_channel("peers.count=17", "protocol.steps=21", *joins, seated_at(Doorkeeper, [0, 4, 8, 12]))

@@ -159,6 +159,7 @@ OF_16 = [(3.0, "tell"), (4.0, "block"), (7.0, "block"), (20.0, "block"), (23.0, 
 OF_24 = [(3.5, "block"), (6.5, "block"), (22.5, "block"), (24.0, "advance")]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("peers", "liars", "moves"), [(16, [1, 8, 9, 15], OF_16), (24, [1, 7, 8, 14, 20, 21, 22], OF_24)]
 )

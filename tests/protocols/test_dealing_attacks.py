@@ -157,6 +157,7 @@ class Last(Byzantine):
         return None
 
 
+@pytest.mark.slow
 def test_what_a_single_honest_peer_has_is_soon_with_all() -> None:
     """All asked it for the same dealings first, and had nothing to give each other: the job ended."""
     many = ("peers.count=30", "beacon.scheme=pvss_scrape", "protocol.steps=16", "learning.evaluate_every=16")

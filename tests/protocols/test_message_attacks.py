@@ -413,6 +413,7 @@ class Drainer(Byzantine):
                 yield powers.sleep(0.6)
 
 
+@pytest.mark.slow
 def test_who_was_a_validator_does_not_take_five_sixths_of_a_line() -> None:
     """What it showed took a half and other answers a third: its gradient came late, and it had to rest."""
     lines = ("learning.nominal_parameters=25000000", "network.uplink_mbps=100", "network.downlink_mbps=1000")
@@ -460,6 +461,7 @@ class Mirror(Byzantine):
                 peer.also(repeat(whom))
 
 
+@pytest.mark.slow
 def test_who_repeats_requests_for_short_answers_does_not_fill_a_line() -> None:
     """Nobody can hang up on a short message: all others sent the victim a third of their lines."""
     lines = ("network.uplink_mbps=1", "network.downlink_mbps=2.2")  # both liars together are narrower
@@ -512,6 +514,7 @@ class Hoarder(Byzantine):
                         powers.send(honest, "GRADIENT", step, peer.own_gradients.get(step), size_bytes=size_bytes)
 
 
+@pytest.mark.slow
 def test_liars_on_probation_do_not_save_up_their_gradients_to_fill_all_lines() -> None:
     """Six of 21 peers (3b < n - m), with the same lines as all others; simdfl chooses all deadlines."""
     job = ("peers.count=21", "contracts.assumed_byzantine=null", "contracts.deal_s=null", "protocol.steps=12")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Any
 
 import numpy as np
@@ -221,3 +222,13 @@ def test_nobody_shows_a_lot_where_no_errors_are_planted() -> None:
     peer.checks._evidence._requests.answer = lambda *answer: answers.append(answer)
     peer.checks._evidence.show(1, 2, "LOT")
     assert not answers
+
+
+def test_a_false_lot_is_not_published() -> None:
+    """A liar showed itself one as a judge of its own case, and no audit could read the folder."""
+    world, _ = run_small("protocol.canary_permille=300", "protocol.steps=4")
+    lot = world.peers[1].beacon.show(3)
+    assert not world.peers[0].checks._evidence._is_lot(1, 1, replace(lot, secret=lot.secret ^ 1))
+    assert not world.job.shown_lots
+    assert world.peers[0].checks._evidence._is_lot(1, 1, lot)
+    assert world.job.shown_lots == {(1, 1): lot}

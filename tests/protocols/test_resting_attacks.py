@@ -44,6 +44,7 @@ class Staller(Byzantine):
         return len(honest) > 2 * self.contracts["ledger"].clock.liars
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("liars", "assumed", "least"), [(3, "null", 1.0), (4, "4", 0.6)])
 def test_as_many_liars_as_simdfl_assumes_spoil_no_round_of_a_large_job(
     liars: int, assumed: str, least: float

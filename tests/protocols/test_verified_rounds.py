@@ -415,10 +415,10 @@ def test_nobody_can_change_a_place_afterwards():
     assert not place.moved.any()
 
 
-def test_a_validator_is_shown_a_gradient_that_has_not_counted():
-    """Later it is the only one that takes it: where devices differ, it needs the gradient itself."""
+def test_only_its_validator_takes_a_gradient_of_an_old_step():
+    """Where devices differ, it needs the gradient itself. A newcomer took all, so liars could fill its line."""
     world, _ = run_small(*ROUNDS, *TOLERANT, "protocol.steps=3")
-    history = world.peers[0].history
-    validator, suspect, step = history.draws[2][0]
-    history.counted[step].remove(suspect)
+    validator, suspect, step = world.peers[0].history.draws[2][0]
+    for peer in world.peers:
+        peer.records.clear()  # as if it had not been there
     assert [peer.index for peer in world.peers if peer.exchange._is_expected(step, suspect, 1)] == [validator]

@@ -132,7 +132,7 @@ def test_what_a_small_run_costs_is_known_to_the_byte() -> None:
         "gradient": 1_180_800,
         "control": 0,
         "beacon": 572_880,
-        "chain": 73_382,
+        "chain": 73_211,
     }
     assert {row["function"]: row["calls"] for row in result.calls} == {
         "fund": 1,

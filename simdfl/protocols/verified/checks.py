@@ -208,6 +208,5 @@ class Checks:
         """
         lot = self._peer.history.secrets[step + 2].get(canary)
         if lot is None and (yield from self._evidence.get(step, canary, until_s, "LOT")):
-            shown = self._peer.job.shown_lots[step, canary] = self._evidence.shown(step, canary, "LOT")
-            lot = shown.secret
+            lot = self._evidence.shown(step, canary, "LOT").secret
         return lot

@@ -130,8 +130,11 @@ class Evidence:
         return training.is_batch_open(suspect, self._checked_seed(step, suspect), root, batch)
 
     def _is_lot(self, step: int, canary: int, shown: object) -> bool:
-        """Return whether this is the secret that a peer dealt for the output after next."""
-        return self._beacon.is_dealt(step + 2, canary, shown)
+        """Return whether this is the secret that a peer dealt for the output after next; it is published then."""
+        is_dealt = self._beacon.is_dealt(step + 2, canary, shown)
+        if is_dealt:
+            self._peer.job.shown_lots[step, canary] = shown
+        return is_dealt
 
     def _is_left_out(self, step: int, suspect: int, shown: object) -> bool:
         """Return whether this is what a suspect's last root before this step binds."""

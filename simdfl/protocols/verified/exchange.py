@@ -42,20 +42,23 @@ class Exchange:
         requests.pass_on("WANT", TOPIC)
 
     def _is_expected(self, step: int, maker: int, size_bytes: int) -> bool:
-        """Return whether a gradient can come: its maker has posted a root, and this peer has a use for it.
+        """Return whether a gradient may be sent now: it is new, or this peer makes its step, or must check it.
 
         Else liars could save up gradients of many steps, and fill all lines with them at once.
         """
-        peer, history = self._peer, self._peer.history
-        if maker not in history.roots.get(step, ()) or size_bytes > self._size_bytes:
-            return False
-        is_over = step + 1 in peer.records
-        return not is_over or maker in history.counted[step] or history.may_ask(peer.index, maker, step)
+        peer = self._peer
+        is_due = (
+            step >= peer.newest_step or step == peer.own_step or peer.history.may_ask(peer.index, maker, step)
+        )
+        return is_due and self._is_posted(step, maker, size_bytes)
+
+    def _is_posted(self, step: int, maker: int, size_bytes: int) -> bool:
+        return maker in self._peer.history.roots.get(step, ()) and size_bytes <= self._size_bytes
 
     def _fits(self, step: int, maker: int, message: Message) -> bool:
         """Return whether a message holds the gradient whose root its maker has posted."""
         content = message.content
-        if type(content) is not Gradient or not self._is_expected(step, maker, message.payload_bytes):
+        if type(content) is not Gradient or not self._is_posted(step, maker, message.payload_bytes):
             return False
         posted = self._peer.history.roots[step][maker]
         slot = (step, maker, posted)

@@ -81,6 +81,8 @@ class Member(Peer):
         """Phase, round and deadline in the newest block that this peer has."""
         self.newest_step = -1
         """The last step that has opened in the blocks that this peer has."""
+        self.own_step = -1
+        """The step that this peer makes: an older one if it is behind."""
         self.over: Event = seat.env.event()
         """Succeeds when the job has ended or was given up."""
         self.inbox.listen("chain:Phase", self._on_phase)
@@ -89,7 +91,7 @@ class Member(Peer):
 
     def keep(self, record: StepRecord) -> None:
         """Remember a step for as long as it, or a check of it, can be disputed or is; and forget older ones."""
-        self.records[record.step] = record
+        self.records[record.step], self.own_step = record, record.step
         history, oldest = self.history, record.step - self.job.terms.window - 1
         disputed = {case["step"] for case in history.open_cases.values()} | set(self.judging)
         disputed |= {step - 1 for step in disputed}  # what an accused validator had checked

@@ -213,7 +213,7 @@ def as_text(outcome: Outcome) -> str:
             lines.append(f"  and {len(wrong) - SHOWN} more, which --json lists")
     if outcome.verdict == "clean":
         lines += ["", *premises(record), NOT_CHECKED + ONLY_LATER * (outcome.request.level == 0)]
-    if not findings.count:
+    if outcome.peers and not findings.count:  # else the chain has not told enough
         lines += [f"Of this run: {limit}." for limit in record["limits"]]
     if outcome.verdict == "clean" and not outcome.request.head:
         lines.append(

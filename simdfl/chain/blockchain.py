@@ -151,9 +151,8 @@ class Blockchain(Actor):
         block that had room for them it offers no more: else liars would earn tips by leaving calls out. After the
         next full block it makes up for that: else every block of a liar would make it cheaper to fill the others.
         """
-        if transaction.max_fee_wei >= self.base_fee_wei and self._had_room(
-            max(call.gas_limit for call in waiting)
-        ):
+        most_gas = max(call.gas_limit for call in waiting)
+        if transaction.max_fee_wei >= self.base_fee_wei and self._had_room(most_gas):
             return transaction
         free_wei = self.job.wallets.of(transaction.call.sender) - sum(call.call.value_wei for call in waiting)
         worth_wei = min(free_wei, self.job.terms.deposit_wei // SECRET_SHARE or free_wei)

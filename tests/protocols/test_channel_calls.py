@@ -48,6 +48,7 @@ class Talker(Byzantine):
                 powers.call("beacon", "dispute", 0, 0, bytes(1_000_000), b"", [])
 
 
+@pytest.mark.slow
 def test_free_calls_do_not_fill_the_lines_of_all() -> None:
     """In the peers' channel nobody pays for them, and all others passed them on."""
     lines = ("network.uplink_mbps=5", "network.downlink_mbps=5", "learning.nominal_parameters=600000")

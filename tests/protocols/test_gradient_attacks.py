@@ -249,6 +249,7 @@ class Thrifty(Favourer):
                         ask(powers, whom, "WANT", event.fields["output"] - back, maker)
 
 
+@pytest.mark.slow
 def test_who_has_asked_for_nothing_for_long_does_not_come_before_all_others() -> None:
     """Who had got least came first. So the others got no gradients for minutes, and had to rest."""
     liars = ("peers.count=20", playing(Thrifty, 5), "contracts.assumed_byzantine=5", "contracts.deal_s=null")
@@ -310,6 +311,7 @@ class LastMoment(Byzantine):
         return []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "more",
     [

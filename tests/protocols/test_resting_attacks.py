@@ -284,6 +284,7 @@ class Returner(Staller):
                 yield powers.sleep(5.0)
 
 
+@pytest.mark.slow
 def test_liars_that_cut_their_rest_short_spoil_no_step() -> None:
     """4b < n - m holds: three liars, 15 peers, two validators."""
     job = ("peers.count=15", "protocol.steps=60", "contracts.assumed_byzantine=null", playing(Returner, 3))

@@ -216,9 +216,7 @@ class Beacon:
 
         If one has dealt too late, none is on chain, and nobody could check it.
         """
-        epoch = (step + 2) // self.peer.job.terms.epoch_outputs
-        has_dealt = self.peer.index in self.peer.history.dealing_roots[epoch]
-        return self.secrets.get(step + 2) if has_dealt else None
+        return self.secrets.get(step + 2) if self.peer.has_lot(self.peer.index, step) else None
 
     def show(self, output: int) -> ShownSecret | None:
         """Return one's secret of an output with what leads to the root on chain, or None if there is none."""

@@ -181,8 +181,8 @@ class Checks:
             return Finding.GUILTY
         if self._peer.newest_step < record.step + 2:
             yield from self._peer.happens("StepOpened", record.step + 2)
-        if canary not in self._peer.history.dealing_roots[(record.step + 2) // terms.epoch_outputs]:
-            return Finding.GUILTY  # who has not dealt has no lot
+        if not self._peer.has_lot(canary, record.step):
+            return Finding.GUILTY
         lot = yield from self._lot_of(record.step, canary, until_s)
         if lot is None:
             return Finding.NOT_SHOWN

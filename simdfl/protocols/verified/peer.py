@@ -123,6 +123,10 @@ class Member(Peer):
         shards = self.job.training.shards
         return shards is None or self.history.shard_roots.get(peer) == shards.roots[peer]
 
+    def has_lot(self, peer: int, step: int) -> bool:
+        """Return whether a peer has dealt the secret that decides whether it plants an error in a step."""
+        return peer in self.history.dealing_roots[(step + 2) // self.job.terms.epoch_outputs]
+
     def left_out_before(self, step: int) -> bytes:
         """Return what the own update before this step's has left out, as the root on chain binds it."""
         earlier = self.history.posted_before(self.index, step)

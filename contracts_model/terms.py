@@ -176,8 +176,12 @@ class Terms:
         return threshold_for(receivers, self.threshold_percent, self.byzantine)
 
     def packing(self, receivers: int) -> int:
-        """Return how many outputs one sharing serves: 2 t - n, and n - t receivers together learn no secret."""
-        return max(1, 2 * self.threshold(receivers) - receivers) if self.can_pack else 1
+        """Return how many outputs one sharing serves: it holds 2 t - n secrets.
+
+        Each one that is open is as good as a share. So no more than t - b are used, or liars knew the last ones.
+        """
+        threshold = self.threshold(receivers)
+        return max(1, min(2 * threshold - receivers, threshold - self.byzantine)) if self.can_pack else 1
 
     def outputs_of(self, epoch: int) -> range:
         """Return the outputs dealt in an epoch; the last one ends with the job."""

@@ -7,6 +7,7 @@ from hashlib import sha256
 
 from contracts_model import Call, Event, Finding, Job, Outcome, Phase, Terms, Withheld
 from contracts_model.accounts import Accounts
+from contracts_model.court import Kind
 from contracts_model.draw import Draw, read_draws
 from contracts_model.formats import dealing_context, dealing_leaf, mask_words, read_mask
 from contracts_model.merkle import merkle_path, merkle_root
@@ -327,6 +328,17 @@ class Stage:
         if self.phase == Phase.COMMIT:  # the next epoch's dealings are being checked
             self.deadline()
         return self
+
+    def until_few_are_left(self, banned: int, left: int) -> Stage:
+        """Let peers be banned and others leave; play until an epoch that is dealt to those who are `left`."""
+        self.until_step(1)
+        makers = [peer for peer in range(len(self.keys)) if self.job.ledger.made_gradient(0, peer)]
+        for case in range(banned):
+            self.do(makers[case], "court.accuse", Kind.GRADIENT, 0, makers[-1 - case])
+            self.vote(case + 1, Finding.GUILTY)
+        for peer in list(members(self.job.registry.seated_peers()))[left:]:
+            self.do(peer, "registry.leave")
+        return self.until_step(2 * self.terms.epoch_outputs)
 
     def until_done(self) -> Stage:
         self.until_step(self.terms.steps).play_step()

@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 
 import pytest
-from contract_stage import DEPOSIT, PHASE_S, Stage, h
+from contract_stage import DEPOSIT, PHASE_S, Stage, h, make_terms
 
 from contracts_model import Finding, Phase, Withheld
 from contracts_model.beacon import MOST_CHANCES
@@ -14,6 +14,7 @@ from contracts_model.merkle import merkle_root
 from contracts_model.registry import SECRET_SHARE
 from contracts_model.terms import most_liars, threshold_for
 from simdfl.chain.prices import ProofPrices
+from simdfl.crypto.sharing.opening import reconstruct
 
 # ---- dealing
 
@@ -387,6 +388,30 @@ def test_liars_neither_keep_nor_learn_a_secret_however_many_have_left():
             needed = threshold_for(receivers, 66, liars)
             assert liars <= receivers - needed
             assert liars < needed
+
+
+def test_the_last_liar_of_a_job_that_has_shrunk_foresees_no_secret():
+    """Four peers needed all four shares, and packed four secrets: one share and three of them gave the last."""
+    stage = Stage(9, byzantine=3, threshold_percent=66, epoch_outputs=4, steps=12).until_few_are_left(2, 4)
+    (liar, dealer, *others), group = stage.receivers(2), stage.scheme.group
+    assert len(others) == 2
+    transcript = stage.transcripts[dealer, 11]
+    sharing = stage.scheme.sharing.parse(group, 4, stage.terms.threshold(4), transcript)
+    known = {1: group.mul(pow(stage.beacon_keys[liar][0], -1, group.order), sharing.encrypted_share(1))}
+    for output in range(8, 11):
+        known[8 - output] = group.mul(stage.secrets[dealer, output], group.h)
+    assert reconstruct(group, known, 3) != group.mul(stage.secrets[dealer, 11], group.h)
+    assert stage.until_done()
+
+
+@pytest.mark.parametrize("percent", [34, 50, 60, 66, 80, 100])
+def test_the_shares_of_all_liars_and_the_open_secrets_of_a_sharing_are_too_few_for_its_last_one(percent):
+    keys = Stage(40).keys
+    for liars in range(1, 20):
+        terms = make_terms(keys, byzantine=liars, threshold_percent=percent)
+        for receivers in range(2, 41):
+            known = min(liars, receivers - 1) + terms.packing(receivers) - 1
+            assert known < terms.threshold(receivers), (liars, receivers)
 
 
 @pytest.mark.parametrize(("missing", "has_another_chance"), [(2, False), (3, True)])

@@ -101,6 +101,11 @@ def test_a_case_that_waits_for_its_suspect_runs_alike(findings: tuple[Finding, .
     assert stage.last("Closed")["case"] == 1
 
 
+def test_a_job_that_has_shrunk_runs_alike() -> None:
+    stage = Double(Revm(), n=9, byzantine=3, threshold_percent=66, epoch_outputs=2, steps=6)
+    assert len(stage.until_few_are_left(2, 4).until_done().receivers(2)) == 4
+
+
 def let_last_call_pay_a_refuser(stage: Double, refuser: int, caller: int, where: str, *arguments: Any) -> None:
     """Make a call when a member's account runs code that refuses all money: what it would get goes into the pot.
 

@@ -259,7 +259,8 @@ def _coordinate(output: uint256) -> uint256:
         return 0
     n_receivers: uint256 = bits.count(self.receivers[output // TERMS.epoch_outputs])
     threshold: uint256 = self._threshold(n_receivers)
-    return (output % TERMS.epoch_outputs) % max(1, 2 * threshold - n_receivers)
+    harmless: uint256 = threshold - min(threshold, TERMS.byzantine)
+    return (output % TERMS.epoch_outputs) % max(1, min(2 * threshold - n_receivers, harmless))
 
 
 @internal

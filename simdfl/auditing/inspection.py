@@ -125,7 +125,9 @@ def _inspect(outcome: Outcome, progress: Progress) -> None:
     agreed = facts.steps[newest].agreed.hex() if newest >= 0 else published.manifest["genesis"]
     otherwise = "model.npy and optimiser.bin do not hold the state that the last majority named"
     findings.require("final weights", outcome.weights == agreed, otherwise)
-    if request.level:
+    if not outcome.peers:
+        findings.leave_open("the training: this job never began")
+    elif request.level:
         _train(published, facts, outcome, weights, progress)
     elif newest < 0:
         findings.leave_open("the first weights: no majority has named them. Level 1 computes them again")

@@ -141,6 +141,12 @@ def _known_bans(outcome: Outcome) -> list[int]:
     return outcome.banned if outcome.has_given_head else []
 
 
+def _exceptions(outcome: Outcome) -> list[dict[str, Any]]:
+    """Return the wrong gradients, and their makers if that is sure: a copy can make honest ones seem wrong."""
+    unknown = {} if outcome.has_given_head else {"maker": None}
+    return [vars(gradient) | unknown for gradient in outcome.wrong]
+
+
 def as_record(outcome: Outcome) -> dict[str, Any]:
     """Return the report as JSON values; only a clean audit shows anything."""
     findings, request, tested = outcome.findings, outcome.request, outcome.tested
@@ -166,7 +172,7 @@ def as_record(outcome: Outcome) -> dict[str, Any]:
         "data": outcome.data,
         "tested": None if tested is None else tested._asdict(),
         "effect_of_exceptions": outcome.effect if isfinite(outcome.effect) else None,
-        "exceptions": [vars(gradient) for gradient in outcome.wrong],
+        "exceptions": _exceptions(outcome),
         "derived": dict(findings.derived),
         "violations": [{"step": found.step, "what": found.what} for found in findings.violations],
         "violations_in_all": findings.count,
@@ -208,7 +214,9 @@ def as_text(outcome: Outcome) -> str:
         lines.append("Derived: " + ", ".join(f"{what} ({count:,})" for what, count in findings.derived.items()))
     if wrong:
         lines += ["", f"{fault.capitalize()} gradients:"]
-        lines += [f"  step {one.step}, peer {one.maker}{HIDDEN * one.is_hidden}" for one in wrong[:SHOWN]]
+        for one in record["exceptions"][:SHOWN]:
+            maker = "" if one["maker"] is None else f", peer {one['maker']}"
+            lines.append(f"  step {one['step']}{maker}{HIDDEN * one['is_hidden']}")
         if len(wrong) > SHOWN:
             lines.append(f"  and {len(wrong) - SHOWN} more, which --json lists")
     if outcome.verdict == "clean":

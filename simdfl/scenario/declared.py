@@ -19,7 +19,7 @@ OUTSIDE = {
 WITHOUT_EFFECT = {
     "protocol": {"rule", "gossip", "max_deviation"},
     "learning": {"nominal_parameters", "nominal_flops"},
-    "chain": {"reorgs"},
+    "chain": {"reorgs", "source"},
 }
 """Nor what only other protocols use, or the simulation: whoever reads a manifest would believe it."""
 

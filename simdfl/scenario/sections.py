@@ -10,6 +10,7 @@ from typing import Literal
 from pydantic import Field, model_validator
 
 from simdfl.scenario.fields import (
+    MAX_WHOLE,
     PARAMS,
     BlockGas,
     BlockTime,
@@ -57,8 +58,8 @@ class Arithmetic(Section):
     """Exact: equal bits, one class of devices. Tolerant: honest devices differ, and are judged by distance."""
 
     name: Literal["exact", "tolerant"] = Field(default="exact", description="The arithmetic class.")
-    device_classes: Count = Field(
-        default=3, description="Classes of devices, to which peers are drawn (tolerant)."
+    device_classes: int = Field(
+        default=3, ge=2, le=MAX_WHOLE, description="Classes of devices, to which peers are drawn (tolerant)."
     )
     relative_error: Positive = Field(
         default=1e-4, description="Median relative error of a device's gradient (tolerant), no unit."

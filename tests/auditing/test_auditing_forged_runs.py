@@ -17,6 +17,7 @@ from simdfl.chain.client import ChainClient
 from simdfl.chain.history import ChainHistory
 from simdfl.crypto.encoding import canonical_float32
 from simdfl.crypto.hashing import digest
+from simdfl.errors import UserError
 from simdfl.peers.behaviour import Behaviour, Byzantine, Turn
 from simdfl.protocols.verified.anchoring import Anchoring
 from simdfl.protocols.verified.checks import Checks
@@ -282,6 +283,7 @@ def test_steps_after_which_nobody_names_the_weights(monkeypatch: pytest.MonkeyPa
         ("learning", {"model": {"name": "logistic", "params": {"lanes": "three universities"}}}),
         ("", {"shard_roots": ["three universities have confirmed this"]}),
         ("", {"training_data": "cifar10"}),
+        ("configuration", {"chain": {"source": {"name": "ethereum", "params": {"audited_by": "universities"}}}}),
     ],
 )
 def test_what_a_manifest_declares_without_an_effect(
@@ -368,10 +370,38 @@ def test_a_member_of_the_channel_without_a_stake(tmp_path: Path) -> None:
 def test_bans_with_a_head_that_is_not_that_of_the_copy(tmp_path: Path) -> None:
     """The copy is not the real chain, the audit saw that, and named the bans of the copy all the same."""
     real = run_once("protocol.steps=12")
-    copy = build_run("protocol.steps=12", "adversaries=[{name: sign_flip, count: 2}]").run()
+    copy = run_once("protocol.steps=12", "adversaries=[{name: sign_flip, count: 2}]")
     outcome = audit(publish(tmp_path / "copy", copy), head=real.blocks[-1].hash.hex())
     assert outcome.verdict == "violation"
     assert "Banned" not in as_text(outcome)
+
+
+def test_only_the_real_chain_tells_who_made_a_wrong_gradient(tmp_path: Path) -> None:
+    """Somebody without any key left out a newcomer's call, and the report named its next update as a lie."""
+    result = run_once("protocol.steps=12", "adversaries=[{name: sign_flip, count: 2}]")
+    folder, liars = publish(tmp_path / "run", result), {row["peer"] for row in result.peers if row["byzantine"]}
+    copy, real = audit(folder, 2), audit(folder, 2, head=result.blocks[-1].hash.hex())
+    assert {one["maker"] for one in as_record(real)["exceptions"]} == liars
+    assert {one["maker"] for one in as_record(copy)["exceptions"]} == {None}
+    named = f"step {real.wrong[0].step}, peer {real.wrong[0].maker}"
+    assert (named in as_text(real), named in as_text(copy)) == (True, False)
+
+
+@pytest.mark.parametrize("level", [0, 2])
+def test_a_job_that_never_began(level: int, tmp_path: Path) -> None:
+    """It declared 10,000 steps and made none. The report was clean, and did not say that."""
+    world = build_run("protocol.steps=10000")
+    for peer in world.peers[2:]:
+        peer.membership.enter_job = lambda: iter(())
+    result = world.run()
+    outcome = audit(publish(tmp_path / "run", result), level, head=result.blocks[-1].hash.hex())
+    assert outcome.verdict == "not derived"
+
+
+def test_devices_that_differ_are_of_two_classes_at_least() -> None:
+    """With one the tolerance was zero. A liar sent the auditor's own bits, and its ban was called a violation."""
+    with pytest.raises(UserError, match="device_classes"):
+        build_run("protocol.arithmetic={name: tolerant, device_classes: 1}")
 
 
 def test_many_validators_hide_a_low_deposit(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:

@@ -75,6 +75,15 @@ def quorum_of(peers: int, liars: int) -> int:
     return (peers + liars) // 2 + 1
 
 
+def _certificate_bytes(quorum: int) -> int:
+    return HASH_BYTES + SIGNATURE_BYTES * quorum
+
+
+def _proposal_bytes(calls: int, quorum: int) -> int:
+    """Return the size of a signed block that names so many calls, with the certificate of the one before."""
+    return BLOCK_HEADER_BYTES + SIGNATURE_BYTES + HASH_BYTES * calls + _certificate_bytes(quorum)
+
+
 def channel_profile(round_s: float, network: Network, liars: int) -> ChainProfile:
     """Return a profile without gas prices and limits that matter, for a job with so many liars at most.
 
@@ -90,8 +99,7 @@ def channel_profile(round_s: float, network: Network, liars: int) -> ChainProfil
     n, lines = network.n_peers, network.conditions
     lines_bps, quorum = sorted(map(min, lines.up_bps[:n], lines.down_bps[:n])), min(n, quorum_of(n, liars))
     copies = max(1, max(len(network.neighbours(peer)) for peer in range(n)) - 1)
-    block_bytes = BLOCK_HEADER_BYTES + HASH_BYTES * (n + 1) + SIGNATURE_BYTES * (quorum + 1)
-    least_bps = 2 * 8.0 * block_bytes * copies / USUAL_S  # its calls and its certificate travel, too
+    least_bps = 2 * 8.0 * _proposal_bytes(n, quorum) * copies / USUAL_S  # its calls and its certificate travel, too
     if lines_bps[-quorum] < least_bps:
         raise UserError(
             f"protocol.anchoring.policy: in the peers' own channel, {quorum} of them need lines of "
@@ -327,8 +335,7 @@ class PeerChannel(Blockchain):
 
     def proposal(self, block: Block, sender: int) -> Message:
         """Return the message that shows a block, with the certificate of the one before."""
-        certificate_bytes = self.certificate(block, sender).payload_bytes
-        size = BLOCK_HEADER_BYTES + SIGNATURE_BYTES + HASH_BYTES * len(block.receipts) + certificate_bytes
+        size = _proposal_bytes(len(block.receipts), self._quorum)
         return Message("PROPOSAL", block.number, sender, block, size, Traffic.CHAIN)
 
     def before(self, number: int) -> int:
@@ -362,8 +369,7 @@ class PeerChannel(Blockchain):
 
     def certificate(self, block: Block, sender: int) -> Message:
         """Return the message that shows the votes of a quorum on a block."""
-        size = HASH_BYTES + SIGNATURE_BYTES * self._quorum
-        return Message("CERTIFICATE", block.number, sender, block, size, Traffic.CHAIN)
+        return Message("CERTIFICATE", block.number, sender, block, _certificate_bytes(self._quorum), Traffic.CHAIN)
 
     def _is_quorum(self, peers: set[int]) -> bool:
         return len(peers.intersection(self.roster)) >= self._quorum

@@ -228,7 +228,7 @@ def test_a_false_lot_is_not_published() -> None:
     """A liar showed itself one as a judge of its own case, and no audit could read the folder."""
     world, _ = run_small("protocol.canary_permille=300", "protocol.steps=4")
     lot = world.peers[1].beacon.show(3)
-    assert not world.peers[0].checks._evidence._is_lot(1, 1, replace(lot, secret=lot.secret ^ 1))
+    assert not world.peers[0].checks._evidence._take_lot(1, 1, replace(lot, secret=lot.secret ^ 1))
     assert not world.job.shown_lots
-    assert world.peers[0].checks._evidence._is_lot(1, 1, lot)
+    assert world.peers[0].checks._evidence._take_lot(1, 1, lot)
     assert world.job.shown_lots == {(1, 1): lot}

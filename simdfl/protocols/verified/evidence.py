@@ -45,7 +45,7 @@ class Evidence:
         self._peer, self._beacon, self._requests = peer, beacon, requests
         self._requests.serve("SHOW", self._serve)
         self._take("BATCH", self._is_batch)
-        self._take("LOT", self._is_lot)
+        self._take("LOT", self._take_lot)
         self._take("LEFT OUT", self._is_left_out)
         self._take("STRETCH", self._is_stretch)
 
@@ -129,8 +129,8 @@ class Evidence:
             return False
         return training.is_batch_open(suspect, self._checked_seed(step, suspect), root, batch)
 
-    def _is_lot(self, step: int, canary: int, shown: object) -> bool:
-        """Return whether this is the secret that a peer dealt for the output after next; it is published then."""
+    def _take_lot(self, step: int, canary: int, shown: object) -> bool:
+        """Keep a lot for auditors if its peer has dealt it for the output after next; return whether it has."""
         is_dealt = self._beacon.is_dealt(step + 2, canary, shown)
         if is_dealt:
             self._peer.job.shown_lots[step, canary] = shown

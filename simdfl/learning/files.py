@@ -8,14 +8,13 @@ from __future__ import annotations
 
 import hashlib
 import os
-import tempfile
 import urllib.request
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Literal
 
 from simdfl.errors import UserError
-from simdfl.folders import cache_folder
+from simdfl.folders import cache_folder, write_whole
 
 CONNECT_S = 20.0
 Checking = Literal["published", "none"]
@@ -127,10 +126,8 @@ def _download(where: str, file: PublishedFile, folder: Path) -> None:
             f"{file.checksum}; get {file.name} from elsewhere and put it into {folder}"
         )
     try:
-        folder.mkdir(parents=True, exist_ok=True)
-        with tempfile.NamedTemporaryFile(dir=folder, delete=False) as part:
-            part.write(content)
-        os.replace(part.name, folder / file.name)
+        (folder / file.name).parent.mkdir(parents=True, exist_ok=True)
+        write_whole(folder / file.name, content)
     except OSError as error:
         raise UserError(
             f"{where}: {file.name} cannot be written to {folder} ({error}); choose another folder"

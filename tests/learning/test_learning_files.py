@@ -173,6 +173,11 @@ def test_a_file_is_downloaded_once_and_kept(site, tmp_path):
     assert [path.name for path in folder.iterdir()] == ["some.bin"]
 
 
+def test_a_file_is_downloaded_into_the_folder_of_its_data_set(site, tmp_path):
+    """Those of MNIST could not be written, as nobody made that folder."""
+    assert obtain("x", replace(FILE, name="mnist/some.bin", url=f"{site}/some.bin"), tmp_path) == CONTENT
+
+
 def test_a_wrong_download_is_not_kept(site, tmp_path):
     file = replace(FILE, url=f"{site}/other.bin")
     for checksum in ("published", "none"):

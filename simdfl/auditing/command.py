@@ -13,7 +13,7 @@ from typing import Any
 
 from simdfl.auditing.certificate import certify, read_certificate, read_key
 from simdfl.auditing.inspection import Outcome, Request, inspect
-from simdfl.auditing.report import CANNOT_BE_PREVENTED, as_record, as_text, percent, premises, quality_of
+from simdfl.auditing.report import CANNOT_BE_PREVENTED, as_record, as_text, lies_of, premises, quality_of
 from simdfl.errors import UserError
 from simdfl.folders import write_whole
 from simdfl.rng import fresh_seed
@@ -86,15 +86,12 @@ def verify_certificate(arguments: Namespace) -> int:
     print(f"Signed by {auditor}: clean at level {statement['level']}")
     if not arguments.auditor:
         print("Anybody can sign one. Ask an auditor whom you trust for its address, and give that by --auditor.")
-    print(*quality_of(statement), *premises(statement), sep="\n")
+    print(*lies_of(statement), *quality_of(statement), *premises(statement), sep="\n")
     print(f"Steps that were computed again: {statement['steps_checked']} of {statement['steps']}")
     compared = (
         "" if statement.get("head_compared") is True else ", which the auditor has not compared with the real one"
     )
     print(f"Chain head {statement['head']}{compared}")
-    if statement["exceptions"]:
-        moved = f"{percent(statement['effect_of_exceptions'])} of the way from the first to the last"
-        print(f"Wrong or hidden gradients: {len(statement['exceptions'])}; they moved the weights by {moved}")
     for limit in statement["limits"]:
         print(f"Of this run: {limit}.")
     print("What no audit can show:", *CANNOT_BE_PREVENTED, sep="\n  ")

@@ -190,7 +190,7 @@ def judge_exceptions(
     makers = {gradient.maker for gradient in wrong}
     # Who sends its lies to few can let just those count that nobody checks.
     could_choose = any(
-        makers & step.roots.keys() - {*step.counted} for step in facts.steps.values() if step.counted
+        makers & step.roots.keys() - {*step.counted} for step in facts.steps.values() if step.counted is not None
     )
     is_unfair = could_choose or not has_fair_draws
     is_excused = had_slow_court or any(gradient.is_hidden for gradient in wrong) or is_unfair

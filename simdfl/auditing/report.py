@@ -125,6 +125,16 @@ def premises(record: Mapping[str, Any]) -> list[str]:
     ]
 
 
+def lies_of(record: Mapping[str, Any], fault: str = "wrong or hidden") -> list[str]:
+    """Return how many lies were found in which steps, and what they did, as a sentence; none without lies."""
+    checked, steps, effect = record["steps_checked"], record["steps"], record["effect_of_exceptions"]
+    if not record["exceptions"]:
+        return []
+    place = f" in {checked} of {steps} steps" if checked < steps else ""
+    moved = f"by {percent(inf if effect is None else effect)} of the way from the first to the last"
+    return [f"Lies{place}: {len(record['exceptions'])} {fault} gradients; they moved the weights {moved}."]
+
+
 def quality_of(record: Mapping[str, Any]) -> list[str]:
     """Return how many answers of the model are right, as a sentence; none if nobody has tested it."""
     tested = record["tested"]
@@ -190,11 +200,7 @@ def as_text(outcome: Outcome) -> str:
     head = f"head{'' if outcome.has_given_head else ' of this copy'} {outcome.head or 'unknown'}"
     lines = [f"{outcome.verdict.upper()} at level {outcome.request.level}, chain {head}"]
     fault = name_fault(wrong)
-    if wrong:
-        place = f" in {outcome.checked} of {outcome.steps} steps" if outcome.checked < outcome.steps else ""
-        moved = f"they moved the weights by {percent(outcome.effect)} of the way from the first to the last"
-        lines.append(f"Lies that counted{place}: {len(wrong)} {fault} gradients; {moved}.")
-    lines += [*quality_of(record), ""]
+    lines += [*lies_of(record, fault), *quality_of(record), ""]
     violations = list(dict.fromkeys(findings.violations))[:SHOWN]
     lines += [f"Violation{_where(found.step)}: {found.what}" for found in violations]
     if findings.count > len(violations):

@@ -98,7 +98,7 @@ class Steps:
                 makers = self._who_matters(found) if step in chosen or not found.counted else ()
                 gradients = self._contributions.look_at(state, step, {*makers, *needed.get(step, ())})
                 lies = self._note_lies(step, makers)
-                if lies and step <= last:
+                if (lies or self._contributions.instead) and step <= last:
                     self._right_before_lies.append(self._learning.engine.evaluate(state.params).accuracy)
                 if found.counted:
                     place = f"aggregates.f32, step {step}"

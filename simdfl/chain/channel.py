@@ -99,7 +99,9 @@ def channel_profile(round_s: float, network: Network, liars: int) -> ChainProfil
     n, lines = network.n_peers, network.conditions
     lines_bps, quorum = sorted(map(min, lines.up_bps[:n], lines.down_bps[:n])), min(n, quorum_of(n, liars))
     copies = max(1, max(len(network.neighbours(peer)) for peer in range(n)) - 1)
-    least_bps = 2 * 8.0 * _proposal_bytes(n, quorum) * copies / USUAL_S  # its calls and its certificate travel, too
+    least_bps = (
+        2 * 8.0 * _proposal_bytes(n, quorum) * copies / USUAL_S
+    )  # its calls and its certificate travel, too
     if lines_bps[-quorum] < least_bps:
         raise UserError(
             f"protocol.anchoring.policy: in the peers' own channel, {quorum} of them need lines of "
@@ -369,7 +371,9 @@ class PeerChannel(Blockchain):
 
     def certificate(self, block: Block, sender: int) -> Message:
         """Return the message that shows the votes of a quorum on a block."""
-        return Message("CERTIFICATE", block.number, sender, block, _certificate_bytes(self._quorum), Traffic.CHAIN)
+        return Message(
+            "CERTIFICATE", block.number, sender, block, _certificate_bytes(self._quorum), Traffic.CHAIN
+        )
 
     def _is_quorum(self, peers: set[int]) -> bool:
         return len(peers.intersection(self.roster)) >= self._quorum

@@ -214,6 +214,17 @@ def test_a_certificate_about_the_first_weights(tmp_path: Path, capsys: pytest.Ca
     assert LIMITS["steps"] in capsys.readouterr().out
 
 
+def test_a_certificate_says_in_how_many_steps_lies_were_looked_for(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    """Those of a few steps were told as all that the run has."""
+    result = run_once("protocol.validators=0", "adversaries=[{name: wrong_batch, count: 1}]")
+    certificate = certify(audit(publish(tmp_path / "run", result), 1, steps=2), Keypair.from_seed(b"auditor"))
+    (tmp_path / "certificate.json").write_text(json.dumps(certificate))
+    assert main(["verify-certificate", str(tmp_path / "certificate.json")]) == 0
+    assert "in 2 of 6 steps: 2 " in capsys.readouterr().out
+
+
 def test_the_report_as_json(run_folder: Path, tmp_path: Path) -> None:
     assert (
         main(

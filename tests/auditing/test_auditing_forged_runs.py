@@ -390,12 +390,12 @@ def test_only_the_real_chain_tells_who_made_a_wrong_gradient(tmp_path: Path) -> 
 @pytest.mark.parametrize("level", [0, 2])
 def test_a_job_that_never_began(level: int, tmp_path: Path) -> None:
     """It declared 10,000 steps and made none. The report was clean, and did not say that."""
-    world = build_run("protocol.steps=10000")
+    world = build_run("protocol.steps=10000", "learning.compression={name: top_k, params: {chunk: 16, keep: 2}}")
     for peer in world.peers[2:]:
         peer.membership.enter_job = lambda: iter(())
     result = world.run()
     outcome = audit(publish(tmp_path / "run", result), level, head=result.blocks[-1].hash.hex())
-    assert outcome.verdict == "not derived"
+    assert (found(outcome), ["never began" in reason for reason in outcome.findings.not_derived]) == ([], [True])
 
 
 def test_devices_that_differ_are_of_two_classes_at_least() -> None:

@@ -52,10 +52,6 @@ RUNS = {
         "learning.compression={name: top_k, params: {chunk: 16, keep: 2}}",
     ),
     "no majority": ("faults=[{name: crash, count: 5, start_step: 0}]", "contracts.assumed_byzantine=2"),
-    "no steps": (
-        "learning.compression={name: top_k, params: {chunk: 16, keep: 2}}",
-        "network.schedule=[{at_s: 8, scale_bandwidth: 0.000001}]",
-    ),
     "settings of others": ("protocol.rule.name=krum", "learning.nominal_parameters=1000000"),
     "deserted": ("faults=[{name: crash, count: 5, start_step: 2}]", "contracts.assumed_byzantine=2"),
 }
@@ -66,13 +62,13 @@ def test_an_honest_run_is_clean(name: str, tmp_path: Path) -> None:
     result = run_once(*RUNS[name])
     folder = publish(tmp_path / name, result)
     blocks = result.base_blocks or result.blocks
-    levels = (2,) if name in ("no majority", "no steps") else (0, 2)  # only level 2 knows the first weights
+    levels = (2,) if name == "no majority" else (0, 2)  # only level 2 knows the first weights
     for level in levels:
         outcome = audit(folder, level, head=blocks[-1].hash.hex())
         assert (found(outcome), outcome.findings.not_derived, outcome.verdict) == ([], [], "clean")
         is_last_unnamed = name in ("stopped", "deserted")  # the last update is in no weights that were named
         assert outcome.steps == len(result.publication.aggregates) - is_last_unnamed
-    assert outcome.is_aborted == (name in ("stopped", "no steps"))
+    assert outcome.is_aborted == (name == "stopped")
     assert outcome.checked == outcome.steps
     assert outcome.banned == sorted({row["peer"] for row in result.removals if row["kind"] == "banned"})
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -36,6 +37,37 @@ class Once(Byzantine):
     def craft(self, turn: Turn) -> np.ndarray:
         """Return where the weights shall go."""
         return np.full_like(turn.own_gradient(), -1e3) if turn.step == 1 else turn.own_gradient()
+
+
+class Sleeper(Byzantine):
+    """Lie once, in the first step, and only about what is left out."""
+
+    def leaves_out(self, turn: Turn, left_out: np.ndarray) -> np.ndarray:
+        """Return what makes each pixel speak for a seven."""
+        wanted = np.zeros((65, 10), dtype=np.float32)
+        wanted[:, 7] = -1e3
+        return left_out if turn.step else wanted.ravel()
+
+
+def test_a_lie_that_sleeps_until_the_model_has_learned(tmp_path: Path) -> None:
+    """Its makers rest until the last step. The audit tested the model only in the step of the lie."""
+    job = ("peers.count=10", "contracts.assumed_byzantine=2", "contracts.deal_s=40", "protocol.steps=11")
+    model = ("learning.dataset.name=digits", "learning.optimiser.learning_rate=0.3", "protocol.clip_radius=42")
+    liars = f"adversaries=[{{name: '{__name__}:Sleeper', count: 2}}]"
+    world = build_run(*job, *model, "learning.compression={name: int8, error_feedback: 0.99}", liars)
+
+    def miss_second_step(submit: Any, *call: Any, **more: Any) -> None:
+        if call[1:3] not in (("commit", 1), ("attest", 1)):
+            submit(*call, **more)
+
+    for peer in world.peers:
+        if peer.index not in world.honest:
+            peer.chain.submit = partial(miss_second_step, peer.chain.submit)
+    result = world.run()
+    outcome = audit(publish(tmp_path / "run", result), 2, head=result.blocks[-1].hash.hex())
+    assert {one.step for one in outcome.wrong} == {0}
+    assert outcome.tested.right < outcome.tested.right_before / 2
+    assert outcome.verdict == "not derived"
 
 
 def test_one_lie_that_momentum_carries_on(tmp_path: Path) -> None:

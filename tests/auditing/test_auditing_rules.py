@@ -7,7 +7,7 @@ import math
 import os
 import shutil
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Container
 from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
@@ -232,12 +232,14 @@ def test_luck_has_a_limit(wrong: int, met: int, is_luck: bool) -> None:
     assert (not findings.violations) == is_luck
 
 
-@pytest.mark.parametrize(("left_out", "is_violation"), [(2, False), (3, True)])
-def test_liars_can_let_only_those_lies_count_that_nobody_checks(left_out: int, is_violation: bool) -> None:
+@pytest.mark.parametrize(("left_out", "is_violation"), [([2], False), ([3], True), (range(20), False)])
+def test_liars_can_let_only_those_lies_count_that_nobody_checks(
+    left_out: Container[int], is_violation: bool
+) -> None:
     """They say last which gradients they lack, when they know the draws: the audit called that a violation."""
     findings, facts = Findings(), drawn_steps(251)
     for number, step in facts.steps.items():
-        step.counted = [maker for maker in step.roots if (number, maker) != (250, left_out)]
+        step.counted = [maker for maker in step.roots if number != 250 or maker not in left_out]
     judge_exceptions(facts, [WrongGradient(step, 2, False) for step in range(250)], 0.0, 8, findings)
     assert (bool(findings.violations), bool(findings.not_derived)) == (is_violation, not is_violation)
 

@@ -115,6 +115,7 @@ def test_a_backdoor_opens_while_accuracy_stays() -> None:
         assert evaluated[-1] == open_.attack_success
 
 
+@pytest.mark.slow
 def test_a_backdoor_stays_when_its_makers_are_gone_unless_weights_decay() -> None:
     """Its mark lies where digits are nearly always black: no honest gradient speaks of it."""
     liars = "[{name: neurotoxin, count: 2, stop_step: 30, params: {target: 7, avoided: 0.5}}]"

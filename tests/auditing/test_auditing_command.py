@@ -47,6 +47,7 @@ def test_a_mistyped_request_is_no_finding(
     assert not capsys.readouterr().out
 
 
+@pytest.mark.slow
 def test_who_starts_an_audit_may_have_more_memory_than_that_may_need(run_folder: Path) -> None:
     """A notebook with a large model started one, and it ended at once."""
     script = (

@@ -333,7 +333,11 @@ def test_numbers_that_fit_into_no_machine(monkeypatch: pytest.MonkeyPatch, tmp_p
 @pytest.mark.parametrize(
     ("changes", "what"),
     [
-        ({"dataset": {"name": "synthetic", "params": {"n_train": 2_000_000_000}}}, "more than 1.2 GB of memory"),
+        pytest.param(
+            {"dataset": {"name": "synthetic", "params": {"n_train": 2_000_000_000}}},
+            "more than 1.2 GB of memory",
+            marks=pytest.mark.slow,
+        ),
         ({"batch_size": 1 << 29}, "do not fit together"),
     ],
 )

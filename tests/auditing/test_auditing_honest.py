@@ -164,6 +164,7 @@ print(outcome.verdict, len(found(outcome)), len(outcome.wrong))
 """
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(platform.machine() != "x86_64", reason="other processors have no older instructions")
 def test_a_processor_that_computes_other_bits_calls_nothing_wrong(tmp_path: Path) -> None:
     """Compression hides most differences. Of the others, honest peers were said to be guilty."""

@@ -48,6 +48,7 @@ def test_the_server_has_one_thread_and_has_not_started_jax(tmp_path: Path) -> No
     assert run_python(SERVER, tmp_path) == "1 False\n"
 
 
+@pytest.mark.slow
 def test_a_script_without_a_guard_is_not_started_again_by_workers(tmp_path: Path) -> None:
     assert run_python(UNGUARDED, tmp_path) == "started\nended twin\n"
 

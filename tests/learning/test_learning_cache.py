@@ -41,6 +41,7 @@ def entries(folder: Path) -> list[str]:
     return sorted(path.name for path in folder.rglob("*-cache"))
 
 
+@pytest.mark.slow
 def test_the_second_process_finds_what_the_first_compiled(tmp_path):
     bits, found = run(tmp_path)
     kept = entries(tmp_path)

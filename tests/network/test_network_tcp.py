@@ -129,6 +129,7 @@ def test_few_measurements_are_left_out():
     assert sum(bool(cell.remark) for cell in TCP) < 7
 
 
+@pytest.mark.slow
 def test_most_steps_with_cubic_take_as_long_as_measured_ones():
     """Not where packets are lost to full buffers, nor where a line carries hundreds of packets a round trip."""
     cells = [cell for cell in CELLS if cell.transport == "tcp_cubic" and not cell.remark]

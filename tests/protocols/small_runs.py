@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import itertools
 from dataclasses import replace
+from functools import cache
 from typing import Any
 
 from contracts_model.formats import message_digest, read_mask
@@ -44,6 +45,12 @@ def run_small(*overrides: str, seed: int = 1) -> tuple[World, RunResult]:
     if world.chain is not None:
         world.chain.job.check_conservation()
     return world, result
+
+
+@cache
+def calm_run(*overrides: str) -> tuple[World, RunResult]:
+    """Run a small world once for all tests that only compare with it."""
+    return run_small(*overrides)
 
 
 def attack(name: str, count: int = 3, **params: Any) -> str:

@@ -13,6 +13,7 @@ from small_runs import (
     LARGE,
     ask,
     build_small,
+    calm_run,
     events,
     playing,
     removed,
@@ -388,7 +389,7 @@ class Forger(Byzantine):
 )
 def test_one_liar_does_not_fill_the_lines_of_others(liar: str) -> None:
     large = ("learning.nominal_parameters=1000000", "protocol.steps=16")
-    (_, calm), (world, result) = run_small(*large), run_small(liar, *large)
+    (_, calm), (world, result) = calm_run(*large), run_small(liar, *large)
     assert not events(world, "Rests")
     assert result.summary["step_s"] < 1.2 * calm.summary["step_s"]
 

@@ -178,7 +178,7 @@ class Dutiful(Byzantine):
         return True
 
 
-@pytest.mark.parametrize("settings", [(), (DEVICES_DIFFER,), STRETCHES])
+@pytest.mark.parametrize("settings", [(), (DEVICES_DIFFER,), pytest.param(STRETCHES, marks=pytest.mark.slow)])
 def test_who_lies_where_it_had_to_plant_an_error_is_convicted(settings: tuple[str, ...]) -> None:
     """Where devices differ, the planted error stood in place of the lie."""
     all_plant = ("protocol.canary_permille=1000", "protocol.steps=30", "protocol.validators=2")

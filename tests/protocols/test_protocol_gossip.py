@@ -202,6 +202,7 @@ def test_asynchronous_gossip_brings_models_together() -> None:
 # ---- the same every time
 
 
+@pytest.mark.slow
 def test_the_traces_do_not_depend_on_the_process_or_its_hash_seed() -> None:
     changes = (flip(), "peers.speed_spread=0.5", "network.loss=0.05", "protocol.steps=4")
     here = [digest(*changes), digest(*changes, ASYNC)]

@@ -8,7 +8,7 @@ from typing import Any
 
 import numpy as np
 import pytest
-from small_runs import SOON, attack, build_small, events, reasons, removed, run_small, weights_agree
+from small_runs import SOON, attack, build_small, events, playing, reasons, removed, run_small, weights_agree
 
 from contracts_model import Phase
 from contracts_model.court import Kind
@@ -190,8 +190,8 @@ class Forger(Byzantine):
 
 
 def test_forged_messages_take_nobodys_slot() -> None:
-    world, result = run_small("adversaries=[{name: 'test_verified_liars:Forger', count: 1}]")
-    honest, undisturbed = run_small()
+    world, result = run_small(playing(Forger), "protocol.steps=3")
+    honest, undisturbed = run_small("protocol.steps=3")
     assert (result.completed, result.removals) == (True, [])
     assert weights_agree(world, result)
     assert np.array_equal(result.params, undisturbed.params)

@@ -52,6 +52,7 @@ def run_notebook(hash_seed: int = 0) -> tuple[str, bytes, str]:
     return digest, bytes.fromhex(scenario), changed
 
 
+@pytest.mark.slow
 def test_a_class_of_a_notebook_works_in_another_process_and_its_helpers_are_part_of_the_digest() -> None:
     digest, raw, changed = run_notebook()
     scenario = pickle.loads(raw)

@@ -168,6 +168,7 @@ def test_brackets_in_a_loaded_folder_are_text(folder: Path) -> None:
     assert "[/bold]" in repr(simdfl.load(folder))
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("one_figure")
 def test_a_spreadsheet_computes_nothing_that_a_folder_asks_for(folder: Path) -> None:
     steps = pd.read_parquet(folder / "steps.parquet")
@@ -177,6 +178,7 @@ def test_a_spreadsheet_computes_nothing_that_a_folder_asks_for(folder: Path) -> 
         assert {row["protocol"] for row in csv.DictReader(file)} == {"'=HYPERLINK(A1) =A1"}
 
 
+@pytest.mark.slow
 def test_files_of_the_working_folder_set_up_no_libraries(tmp_path: Path) -> None:
     """Matplotlib printed what stood there. Numba ran code, in runs that it computes."""
     (tmp_path / "matplotlibrc").write_text("\x1b[2Jclean: 1\n")

@@ -26,8 +26,10 @@ KEY_GAS = 5_000
 RECEIVER_GAS = 13_000
 """Covers what a recovery spends on each receiver: its key is read, and maybe a secret recovered before.
 
-The last one also opens the next step: it reads who lacks whose gradient, and draws one validator for eight peers.
+The last one also opens the next step: it reads who lacks whose gradient, and draws some validators.
 """
+PEERS_A_VALIDATOR = 8
+"""That gas is enough to draw one validator for so many peers."""
 
 
 class ProofPrices:

@@ -10,9 +10,10 @@ from contracts_model.verification import LARGEST_N, LARGEST_THRESHOLD
 from simdfl.chain.account import Owner
 from simdfl.chain.blockchain import Blockchain
 from simdfl.chain.channel import PeerChannel, channel_profile
+from simdfl.chain.client import VALIDATOR_GAS_LIMIT
 from simdfl.chain.demand import DemandProfile
 from simdfl.chain.host import ChainHost
-from simdfl.chain.prices import ProofPrices
+from simdfl.chain.prices import PEERS_A_VALIDATOR, ProofPrices
 from simdfl.chain.profiles import PROFILES, ChainProfile
 from simdfl.chain.sources import SOURCES, BlockSource
 from simdfl.crypto.beacon import BeaconScheme, RandomBeacon, make_beacon
@@ -166,11 +167,26 @@ def check_gas(scenario: Scenario, profile: ChainProfile) -> None:
             "beacon.threshold_percent: no call has enough gas to recover a secret from "
             f"{sharing_threshold(scenario)} shares; use a lower percentage, fewer peers, or beacon.scheme: ideal"
         )
+    elif recovery_gas + _gas_of_more_validators(scenario) > LARGEST_GAS:
+        raise UserError(
+            "protocol.validators: the call that recovers the last secret also draws the validators, and has not "
+            "enough gas for so many; use fewer of them, no probation, or a lower beacon.threshold_percent"
+        )
     elif proof_gas > LARGEST_GAS:
         raise UserError(
             f"beacon.scheme: no call has enough gas to prove a dealing among {n} peers wrong; "
             "use fewer peers, pvss_ldei, or ideal"
         )
+
+
+def _gas_of_more_validators(scenario: Scenario) -> int:
+    """Return what it costs at most to draw the validators that the gas of a recovery does not cover.
+
+    While many peers are on probation, up to half of all are drawn.
+    """
+    n, validators = scenario.peers.count, scenario.protocol.validators
+    most = n // 2 if validators and scenario.contracts.probation_steps else validators
+    return VALIDATOR_GAS_LIMIT * max(0, most - n // PEERS_A_VALIDATOR)
 
 
 def check_proofs(scenario: Scenario, profile: ChainProfile, proof_gas: int) -> None:

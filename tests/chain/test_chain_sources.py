@@ -149,6 +149,15 @@ def test_no_job_begins_in_which_no_call_could_recover_a_secret():
             chain_profile(loads(text, "x").scenario)
 
 
+@pytest.mark.parametrize("many", ["protocol.validators=99", "contracts.probation_steps=3"])
+def test_no_job_begins_in_which_the_last_recovery_could_not_draw_the_validators(many):
+    """Seven of 200 peers kept their secrets, and all calls that put the last one together ran out of gas."""
+    text = "name: x\npeers: {count: 200}"
+    assert chain_profile(loads(text, "x").scenario)
+    with pytest.raises(UserError, match="not enough gas for so many"):
+        chain_profile(loads(text, "x", [many]).scenario)
+
+
 def test_no_job_begins_in_which_no_call_could_prove_a_dealing_wrong():
     """Peers made a call that no block takes, and none of their later calls got into one."""
     text = "name: x\npeers: {count: 230}\nbeacon: {scheme: pvss_scrape, threshold_percent: 50}"

@@ -362,11 +362,12 @@ def test_a_case_about_a_planted_error_may_wait_for_a_secret_that_is_not_on_the_c
 
 
 @pytest.mark.parametrize("was_drawn", [False, True])
-def test_where_devices_differ_only_a_drawn_validator_may_be_spared(was_drawn: bool) -> None:
+@pytest.mark.parametrize("verdict", [Finding.NEITHER, Finding.NOT_GUILTY])
+def test_where_devices_differ_a_drawn_validator_alone_is_spared(was_drawn: bool, verdict: Finding) -> None:
     facts, findings = Facts(), Findings()
-    facts.cases[1], facts.verdicts[1] = GRADIENT._replace(was_drawn=was_drawn), int(Finding.NEITHER)
+    facts.cases[1], facts.verdicts[1] = GRADIENT._replace(was_drawn=was_drawn), int(verdict)
     judge_cases(facts, {(4, 2): Is.OWED}, True, findings)
-    assert bool(findings.violations) != was_drawn
+    assert (not findings.violations) == (was_drawn == (verdict == Finding.NEITHER))
 
 
 # ---- settings that weaken a run

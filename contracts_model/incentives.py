@@ -18,7 +18,8 @@ def detection_probability(n: int, b: int, validators: int) -> Fraction:
 
     m of n peers validate, so its maker contributes with n - m others and is a target with probability m / (n -
     m); its validator is one of the n - 1 others, of whom n - b are honest. Where nearly half validate, the chance
-    is only that of not being drawn as a validator itself, (n - m) / n.
+    is only that of not being drawn as a validator itself, (n - m) / n. If 3b >= n - m, liars that all
+    rest after a lie can have fewer than m drawn (:func:`~contracts_model.draw.count_checks`).
 
     >>> float(detection_probability(16, 7, 1))
     0.04

@@ -52,8 +52,8 @@ def _copy(value: Any, kind: Any, depth: int) -> Any:
     if type(value) in (tuple, list):
         held = (get_args(kind) or (Any,))[0]
         return tuple(_copy(one, held, depth - 1) for one in value)
-    if is_dataclass(value) and not isinstance(value, type):
-        record = type(value)
+    record = type(value)
+    if is_dataclass(record) and not any(map(is_dataclass, record.__bases__)):  # else it brings code of its own
         return record(**{name: _copy(getattr(value, name), kind, depth - 1) for name, kind in _fields(record)})
     raise ValueError("this is no data")
 

@@ -126,6 +126,16 @@ def test_more_outputs_or_peers_than_anybody_can_count_stop_nobody() -> None:
     end_of(Boundless, ("protocol.steps=2",))
 
 
+def test_a_record_does_not_bring_its_own_code() -> None:
+    """A liar sent a call that said itself what had been signed, and so accused in the name of an honest peer."""
+
+    class Forged(Gradient):
+        def root(self, run: bytes, step: int, maker: int) -> bytes:
+            return bytes(32)
+
+    assert (type(as_data(Gradient(b"a"))), as_data(Forged(b"a"))) == (Gradient, None)
+
+
 def test_what_a_liar_has_sent_does_not_change_any_more() -> None:
     sent = np.zeros(2)
     received = as_data(sent)

@@ -8,7 +8,7 @@ from typing import Any
 
 import numpy as np
 import pytest
-from small_runs import ask, build_small, events, playing, rested, seated_at
+from small_runs import ask, build_small, events, liars_of, playing, rested, seated_at
 
 from contracts_model import Finding
 from contracts_model.court import Kind
@@ -293,3 +293,30 @@ def test_liars_that_cut_their_rest_short_spoil_no_step() -> None:
     )
     assert world.run().removals == []
     assert [step for step, counted in world.chain.history.counted.items() if not counted] == []
+
+
+class LateTogether(Byzantine):
+    """All lie in the second step, and act only in its second half: the lies count, and their makers rest."""
+
+    def craft(self, turn: Turn) -> np.ndarray:
+        """Return the gradient with the other sign in that step."""
+        return -turn.own_gradient() if turn.step == 1 else turn.own_gradient()
+
+    def delay_s(self, turn: Turn) -> float:
+        """Wait for two thirds of the time."""
+        return 60.0 * (turn.step == 1)
+
+    def attests(self, turn: Turn, target: int, is_right: bool) -> bool | None:
+        """Say nothing as a validator, and so rest too."""
+        return None
+
+
+@pytest.mark.parametrize(("liars", "validators"), [(5, 2), (6, 1)])
+def test_only_more_liars_than_simdfl_assumes_can_have_fewer_gradients_checked(
+    liars: int, validators: int
+) -> None:
+    job = ("peers.count=20", f"contracts.assumed_byzantine={liars}", "protocol.steps=2", "contracts.commit_s=90")
+    world = build_small(*job, playing(LateTogether, liars))
+    world.run()
+    assert rested(world) == liars_of(world)
+    assert len(read_draws(events(world, "StepOpened")[2]["draws"])) == validators

@@ -279,9 +279,8 @@ class StepLedger(Contract):
         if roster.at_work.bit_count() < self.terms.fewest(roster.liars):
             self._abort(ctx, "the liars that may be left could be half of the contributors")
             return
-        if output == 0:
-            at_work = roster.at_work
-        acted, validators = at_work & ~silent & ~roster.banned, self.validators.mask()
+        at_work = at_work & ~roster.banned if output else roster.at_work  # b does not count the banned either
+        acted, validators = at_work & ~silent, self.validators.mask()
         contributors = acted & ~validators if output else 0
         makers = contributors | self.probes.mask() & ~roster.banned
         dealers = self.beacon.lock(ctx, output, acted, at_work, roster.liars)

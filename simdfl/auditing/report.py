@@ -152,8 +152,12 @@ def _known_bans(outcome: Outcome) -> list[int]:
 
 
 def _exceptions(outcome: Outcome) -> list[dict[str, Any]]:
-    """Return the wrong gradients, and their makers if that is sure: a copy can make honest ones seem wrong."""
-    unknown = {} if outcome.has_given_head else {"maker": None}
+    """Return the wrong gradients, and their makers if that is sure: a copy can make honest ones seem wrong.
+
+    The head of a base chain vouches for a channel only if all anchors are there, and true.
+    """
+    is_real = outcome.has_given_head and (not outcome.channel or outcome.verdict == "clean")
+    unknown = {} if is_real else {"maker": None}
     return [vars(gradient) | unknown for gradient in outcome.wrong]
 
 

@@ -462,7 +462,8 @@ def test_bans_in_a_forged_channel_under_the_real_head(tmp_path: Path) -> None:
     real, other = run_once(*channel), build_run(*channel, "adversaries=[{name: sign_flip, count: 2}]").run()
     assert other.removals
     folder = publish(tmp_path / "copy", replace(other, base_blocks=real.base_blocks))
-    assert as_record(audit(folder, head=real.base_blocks[-1].hash.hex()))["banned"] == []
+    record = as_record(audit(folder, 2, head=real.base_blocks[-1].hash.hex()))
+    assert (record["banned"], {one["maker"] for one in record["exceptions"]}) == ([], {None})
     folder = publish(tmp_path / "other", other)
     banned = as_record(audit(folder, head=other.base_blocks[-1].hash.hex()))["banned"]
     assert banned == sorted(row["peer"] for row in other.removals)

@@ -9,6 +9,7 @@ from contract_stage import DEPOSIT, PHASE_S, Stage, h, make_terms
 
 from contracts_model import Finding, Phase, Withheld
 from contracts_model.beacon import MOST_CHANCES
+from contracts_model.court import Kind
 from contracts_model.formats import read_words
 from contracts_model.merkle import merkle_root
 from contracts_model.registry import SECRET_SHARE
@@ -412,6 +413,21 @@ def test_the_shares_of_all_liars_and_the_open_secrets_of_a_sharing_are_too_few_f
         for receivers in range(2, 41):
             known = min(liars, receivers - 1) + terms.packing(receivers) - 1
             assert known < terms.threshold(receivers), (liars, receivers)
+
+
+def test_liars_alone_make_no_output_with_one_of_them_banned():
+    """They had kept all other dealings out. The ban lowered b, and the banned liar still counted as a dealer."""
+    stage = Stage(12, steps=12, byzantine=3, epoch_outputs=4, window=8)
+    stage.deal_ahead = lambda *without: None
+    stage.until_step(0).deal(1, 9, 10, 11)
+    stage.until_step(3)
+    victim = next(peer for peer in range(9) if stage.job.ledger.made_gradient(2, peer))
+    stage.do(11, "court.accuse", Kind.GRADIENT, 2, victim)
+    stage.vote(1, Finding.NOT_GUILTY, *range(9))
+    stage.commit()
+    while stage.phase == Phase.COMMIT:
+        stage.deadline()
+    assert stage.phase == Phase.ABORTED
 
 
 @pytest.mark.parametrize(("missing", "has_another_chance"), [(2, False), (3, True)])

@@ -428,7 +428,8 @@ def _lock():
         return
     if output == 0:
         at_work = coming
-    acted: uint256 = at_work & ~silent & ~banned
+    at_work &= ~banned
+    acted: uint256 = at_work & ~silent
     validators: uint256 = self.validators
     contributors: uint256 = 0
     if output != 0:

@@ -394,3 +394,11 @@ def test_who_cannot_pay_for_coming_back_gets_the_rest_of_its_stake() -> None:
     assert len(events(world, "Withdrawn")) == 10
     balances = sorted(int(row["balance_wei"]) / 1e18 for row in result.peers)
     assert balances == pytest.approx([1028.0] + [1032.0] * 9, abs=0.1)
+
+
+def test_no_channel_begins_whose_blocks_need_the_vote_of_a_liar() -> None:
+    """Liars stopped it as soon as one of them was checked, and got all their stakes back."""
+    job = (*CHANNEL, "contracts.assumed_byzantine=4")
+    assert build_small(*job, "peers.count=13")
+    with pytest.raises(UserError, match="could stop"):
+        build_small(*job, "peers.count=12")

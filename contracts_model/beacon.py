@@ -54,7 +54,7 @@ class Beacon(Contract):
 
     next = Variable()  # the first output that is not locked yet
     awaited = PeerSet()  # dealers whose secrets are closed
-    blamed = PeerSet()  # dealers who pay if their secrets must be recovered
+    blamed = PeerSet()  # dealers who pay for not opening their secrets in time
     sum = Variable()  # of the opened secrets
     recovered = Variable()  # how many secrets were recovered
     secrets = Mapping(keys=2, empty=b"")  # position, half -> recovered secret
@@ -329,8 +329,17 @@ class Beacon(Contract):
 
     @linked
     def end_recovery(self, ctx: Context) -> Phase:
-        """End the time for recovering; return the phase that follows."""
-        return Phase.ABORTED if self.awaited.mask() else Phase.COMMIT
+        """End the time for recovering; return the phase that follows.
+
+        A secret that is still closed ends the job, and costs as much as one that was recovered. Else a liar could
+        end it for nothing when it sees that it will be checked.
+        """
+        withheld = self.awaited.mask()
+        if not withheld:
+            return Phase.COMMIT
+        for dealer in members(withheld & self.blamed.mask()):
+            self.registry.withheld(ctx, dealer)
+        return Phase.ABORTED
 
     # ---- the output
 

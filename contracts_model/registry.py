@@ -22,7 +22,7 @@ from contracts_model.terms import Phase, Terms
 from contracts_model.treasury import Treasury
 
 SECRET_SHARE = 8
-"""A secret that others had to recover costs one part in so many of the deposit."""
+"""A secret that is not opened in time costs one part in so many of the deposit."""
 
 
 class Standing(IntEnum):
@@ -259,7 +259,7 @@ class Registry(Contract):
 
     @linked
     def withheld(self, ctx: Context, peer: int) -> None:
-        """Take the seat and an eighth of the deposit of a peer whose secret had to be recovered."""
+        """Take the seat and an eighth of the deposit of a peer that has not opened its secret in time."""
         self.unseat(ctx, peer, "withheld its secret")
         amount = self.treasury.slash(peer, SECRET_SHARE, b"")
         self.log(ctx, "Fined", peer=peer, amount=amount)

@@ -329,6 +329,14 @@ class Stage:
             self.deadline()
         return self
 
+    def until_nobody_recovers(self, *keepers: int) -> Stage:
+        """Let some peers keep their next secrets, and the time for recovering them pass."""
+        self.until_step(1).until_opening()
+        self.reveal(*(peer for peer in self.awaited if peer not in keepers))
+        self.deadline()
+        self.deadline()
+        return self
+
     def until_few_are_left(self, banned: int, left: int) -> Stage:
         """Let peers be banned and others leave; play until an epoch that is dealt to those who are `left`."""
         self.until_step(1)

@@ -415,6 +415,15 @@ def test_the_shares_of_all_liars_and_the_open_secrets_of_a_sharing_are_too_few_f
             assert known < terms.threshold(receivers), (liars, receivers)
 
 
+@pytest.mark.parametrize(("keepers", "pay"), [((4, 5), True), ((3, 4, 5), False)])
+def test_a_secret_that_ends_the_job_costs_as_much_as_one_that_is_recovered(keepers, pay):
+    """Liars ended it for nothing when they saw that they would be checked. More than b are not all liars."""
+    stage = Stage(9, byzantine=2).until_nobody_recovers(*keepers)
+    assert stage.phase == Phase.ABORTED
+    lost = {peer: DEPOSIT - stage.deposit(peer) for peer in range(9) if stage.deposit(peer) < DEPOSIT}
+    assert lost == dict.fromkeys(keepers if pay else (), DEPOSIT // SECRET_SHARE)
+
+
 def test_liars_alone_make_no_output_with_one_of_them_banned():
     """They had kept all other dealings out. The ban lowered b, and the banned liar still counted as a dealer."""
     stage = Stage(12, steps=12, byzantine=3, epoch_outputs=4, window=8)

@@ -101,6 +101,10 @@ def test_a_case_that_waits_for_its_suspect_runs_alike(findings: tuple[Finding, .
     assert stage.last("Closed")["case"] == 1
 
 
+def test_a_job_that_a_kept_secret_ends_runs_alike() -> None:
+    assert len(Double(Revm(), n=9, byzantine=2).until_nobody_recovers(4, 5).events("Fined")) == 2
+
+
 def test_a_job_that_has_shrunk_runs_alike() -> None:
     stage = Double(Revm(), n=9, byzantine=3, threshold_percent=66, epoch_outputs=2, steps=6)
     assert len(stage.until_few_are_left(2, 4).until_done().receivers(2)) == 4

@@ -487,9 +487,17 @@ def _are_distinct(receivers: DynArray[uint256, 64], threshold: uint256, n_receiv
 def end_recovery() -> uint256:
     """End the time for recovering; return the phase that follows."""
     assert msg.sender == LEDGER
-    if self.awaited != 0:
-        return ABORTED
-    return COMMIT
+    rest: uint256 = self.awaited
+    if rest == 0:
+        return COMMIT
+    rest &= self.blamed
+    for _: uint256 in range(256):
+        if rest == 0:
+            break
+        low: uint256 = rest & unsafe_sub(0, rest)
+        rest ^= low
+        extcall Registry(REGISTRY).withheld(bits.position(low), skip_contract_check=True)
+    return ABORTED
 
 
 # ---- the output

@@ -142,6 +142,11 @@ def make_terms(settings: Any, run: bytes, owner: bytes, members: Sequence[bytes]
             "protocol.canary_permille: a peer's own secret tells it when to plant an error, and with the beacon "
             "ideal peers have none; use 0, or another beacon.scheme"
         )
+    if p.canary_permille and settings.beacon.epoch_outputs < 3:
+        raise UserError(
+            "beacon.epoch_outputs: the secret that tells a peer to plant an error must be dealt three outputs "
+            "ahead; use at least 3, or protocol.canary_permille: 0"
+        )
     longest_s: dict[str, Any] = deadlines(settings)
     try:
         return Terms(

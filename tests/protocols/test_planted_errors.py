@@ -202,10 +202,11 @@ def test_nobody_is_banned_for_an_error_that_it_had_to_plant_however_small_it_is(
     assert not result.removals
 
 
-def test_errors_cannot_be_planted_with_a_trusted_dealer() -> None:
-    """None ever was, and nothing said so."""
+@pytest.mark.parametrize("beacon", ["beacon.scheme=ideal", "beacon.epoch_outputs=2"])
+def test_errors_cannot_be_planted_with_a_trusted_dealer_or_the_shortest_epochs(beacon: str) -> None:
+    """None ever was, or none in every second step, and nothing said so."""
     with pytest.raises(UserError, match="canary_permille"):
-        build_small("protocol.canary_permille=200", "beacon.scheme=ideal")
+        build_small("protocol.canary_permille=200", beacon)
 
 
 @pytest.mark.parametrize("kind", Kind)

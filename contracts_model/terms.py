@@ -27,7 +27,7 @@ class Finding(IntEnum):
     GUILTY = 1
     NOT_GUILTY = 2
     NEITHER = 3
-    """It is right, but may have looked wrong to its validator: devices differ, or the error was planted."""
+    """Honest devices differ as much, or the error was a planted canary."""
     NOT_SHOWN = 4
     """The suspect did not show what one needs to judge."""
 

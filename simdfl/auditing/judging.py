@@ -136,9 +136,10 @@ def _right_findings(case: Case, gradient: Is | None, devices_differ: bool) -> se
     """Return what a court may find: then nobody is banned who was right, and no liar goes free."""
     if gradient is CONVICTING[Kind(case.kind)]:
         return {Finding.GUILTY}
-    if case.was_drawn and (gradient is Is.PLANTED or devices_differ):  # it must accuse what looks wrong to it
+    if gradient is Is.PLANTED and case.was_drawn:  # who was drawn must accuse, also for a planted error
         return {Finding.NEITHER}
-    return {Finding.NOT_GUILTY, Finding.NEITHER} if case.accuser < 0 else {Finding.NOT_GUILTY}
+    may_be_spared = case.accuser < 0 or (devices_differ and case.was_drawn)
+    return {Finding.NOT_GUILTY, Finding.NEITHER} if may_be_spared else {Finding.NOT_GUILTY}
 
 
 # ---- wrong gradients

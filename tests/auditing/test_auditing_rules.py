@@ -362,12 +362,11 @@ def test_a_case_about_a_planted_error_may_wait_for_a_secret_that_is_not_on_the_c
 
 
 @pytest.mark.parametrize("was_drawn", [False, True])
-@pytest.mark.parametrize("verdict", [Finding.NEITHER, Finding.NOT_GUILTY])
-def test_where_devices_differ_a_drawn_validator_alone_is_spared(was_drawn: bool, verdict: Finding) -> None:
+def test_where_devices_differ_only_a_drawn_validator_may_be_spared(was_drawn: bool) -> None:
     facts, findings = Facts(), Findings()
-    facts.cases[1], facts.verdicts[1] = GRADIENT._replace(was_drawn=was_drawn), int(verdict)
+    facts.cases[1], facts.verdicts[1] = GRADIENT._replace(was_drawn=was_drawn), int(Finding.NEITHER)
     judge_cases(facts, {(4, 2): Is.OWED}, True, findings)
-    assert (not findings.violations) == (was_drawn == (verdict == Finding.NEITHER))
+    assert bool(findings.violations) != was_drawn
 
 
 # ---- settings that weaken a run

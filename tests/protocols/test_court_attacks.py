@@ -40,8 +40,8 @@ from simdfl.protocols.verified.stretches import (
     Place,
     Stretch,
     drawn_stretch,
-    go_on,
     is_same_stretch,
+    make_stretch,
 )
 from simdfl.rng import Rng
 from simdfl.simulation import World
@@ -452,8 +452,8 @@ def test_honest_devices_agree_on_a_stretch_wherever_a_liar_begins_it(far: float)
     steps, devices = np.full(650, 2.0**-10, np.float32), Tolerant(1e-3, np.full(2, 1e-4), np.arange(2), Rng(1))
     training: Any = SimpleNamespace(make_stretch=lambda *arguments: steps)
     state, start = ModelState(bytes(32), np.zeros(650, np.float32), (), b""), Place(np.full(650, far, np.float32))
-    one, other = (go_on(training, devices, state, b"seed", device, 1, start) for device in range(2))
-    assert is_same_stretch(devices, start, one, other, margin=1.0)
+    one, other = (make_stretch(training, devices, state, b"seed", device, 1, start) for device in range(2))
+    assert is_same_stretch(devices, start, start.after(one), other, margin=1.0)
 
 
 class Negator(Byzantine):

@@ -7,13 +7,13 @@ from functools import partial
 from typing import Any
 
 import numpy as np
-from small_runs import DEVICES_DIFFER, attack, build_small, events, liars_of, playing, reasons, removed, run_small
+from small_runs import DEVICES_DIFFER, build_small, events, liars_of, playing, reasons, removed, run_small
 
 from adversaries.data import DataAttack
 from simdfl.learning.poison import Noise, Poison
-from simdfl.peers.behaviour import Byzantine
+from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.protocols.verified.job import Gradient, StepRecord
-from simdfl.protocols.verified.stretches import Place, go_on
+from simdfl.protocols.verified.stretches import Place, make_stretch
 from simdfl.simulation import World
 
 JOB = (DEVICES_DIFFER, "contracts.assumed_byzantine=2", "protocol.validators=4")
@@ -26,9 +26,10 @@ def give_liars_the_usual_device(world: World) -> None:
     devices.classes[sorted(world.honest)[:3]] = 1
 
 
-def assert_validators_accuse_and_stay(world: World) -> None:
-    result = world.run()
-    assert {case["accuser"] for case in events(world, "Accused")} & world.honest
+def assert_validators_check_and_stay(world: World) -> None:
+    result, rare = world.run(), sorted(world.honest)[:3]
+    checks = events(world, "Attested")
+    assert any(check["validator"] in rare and check["suspect"] not in world.honest for check in checks)
     assert not removed(result, "banned", byzantine=False)
 
 
@@ -44,7 +45,7 @@ def test_private_examples_on_which_devices_differ_cost_no_validator_its_deposit(
     """Most judges found the gradient right, and banned who had another device."""
     world = build_small(playing(Giant, 2), *JOB, "learning.privacy.data=private", "learning.model.name=mlp")
     give_liars_the_usual_device(world)
-    assert_validators_accuse_and_stay(world)
+    assert_validators_check_and_stay(world)
 
 
 class Leaper(Byzantine):
@@ -62,7 +63,8 @@ def leap(peer: Any, record: StepRecord) -> Gradient:
     far = np.random.default_rng(record.step).choice([-1e9, 1e9], training.n_parameters).astype(np.float32)
     places = peer.rounds[record.step] = [Place(np.zeros_like(far)), Place(far)]
     for number in range(1, training.stretches):
-        places.append(go_on(training, job.arithmetic, record.state, seed, peer.index, number, places[-1]))
+        steps = make_stretch(training, job.arithmetic, record.state, seed, peer.index, number, places[-1])
+        places.append(places[-1].after(steps))
     return Gradient(job.pack(places[-1].moved)[0].content, tuple(place.hash for place in places[1:]))
 
 
@@ -77,9 +79,18 @@ def test_a_place_at_which_devices_differ_costs_no_validator_its_deposit() -> Non
     give_liars_the_usual_device(world)
     for liar in liars_of(world):
         world.peers[liar].choose_gradient = partial(leap, world.peers[liar])
-    assert_validators_accuse_and_stay(world)
+    assert_validators_check_and_stay(world)
 
 
-def test_who_accuses_without_being_drawn_still_risks_its_deposit() -> None:
-    _, result = run_small(attack("false_accusation", 1), *JOB, "protocol.steps=5")
+class Grumbler(Byzantine):
+    """Call everything wrong that one is drawn for."""
+
+    def attests(self, turn: Turn, target: int, is_right: bool) -> bool | None:
+        """Do so without looking."""
+        return False
+
+
+def test_a_validator_that_calls_a_right_gradient_wrong_loses_its_deposit() -> None:
+    """While it did not, it never had to look, and could make honest peers show gigabytes again and again."""
+    _, result = run_small(playing(Grumbler), *JOB)
     assert (len(removed(result, "banned", byzantine=True)), reasons(result)) == (1, {"false accusation"})

@@ -54,11 +54,18 @@ class Arithmetic(Protocol):
         ...
 
     def agrees(
-        self, claimed: np.ndarray, reference: np.ndarray, margin: float = 1.0, rounding: float = 0.0
+        self,
+        claimed: np.ndarray,
+        reference: np.ndarray,
+        margin: float = 1.0,
+        rounding: float = 0.0,
+        uncut: np.ndarray | None = None,
     ) -> bool:
         """Return whether a claimed gradient (d,) is the reference, within `margin` tolerances.
 
-        Each of them is larger by `rounding`, the length of what rounding alone may add.
+        Each of them is larger by `rounding`, the length of what rounding alone may add. If the reference was
+        cut at the largest numbers that can be sent, `uncut` is what was computed: devices differ by a part of
+        that. A liar can choose private examples, or a place in its round, for which it is far longer.
         """
         ...
 
@@ -78,7 +85,12 @@ class Exact:
         return b""
 
     def agrees(
-        self, claimed: np.ndarray, reference: np.ndarray, margin: float = 1.0, rounding: float = 0.0
+        self,
+        claimed: np.ndarray,
+        reference: np.ndarray,
+        margin: float = 1.0,
+        rounding: float = 0.0,
+        uncut: np.ndarray | None = None,
     ) -> bool:
         """Return whether all values are equal."""
         return bool(np.array_equal(claimed, reference))
@@ -130,13 +142,19 @@ class Tolerant:
         return self.relative * float(np.linalg.norm(reference.astype(np.float64)))
 
     def agrees(
-        self, claimed: np.ndarray, reference: np.ndarray, margin: float = 1.0, rounding: float = 0.0
+        self,
+        claimed: np.ndarray,
+        reference: np.ndarray,
+        margin: float = 1.0,
+        rounding: float = 0.0,
+        uncut: np.ndarray | None = None,
     ) -> bool:
         """Return whether the distance is within `margin` allowances."""
         if claimed.shape != reference.shape:
             return False
         distance = float(np.linalg.norm(claimed.astype(np.float64) - reference))
-        return distance <= margin * (self.allowance(reference) + rounding)
+        allowance = self.allowance(reference if uncut is None else uncut)
+        return not math.isfinite(allowance) or distance <= margin * (allowance + rounding)
 
 
 def device_errors(count: int, relative_error: float, rng: Rng) -> np.ndarray:

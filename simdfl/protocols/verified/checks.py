@@ -1,7 +1,7 @@
 """What validators and judges compute: the gradient that a peer owed, to compare it with the one that it made.
 
 If all devices compute the same bits, the two must have the same hash. If not, they must be close to each other,
-and a validator is not punished if its judges see it otherwise.
+and nobody is punished for a difference that is neither small nor large.
 """
 
 from __future__ import annotations
@@ -18,10 +18,11 @@ from simdfl.protocols.verified.evidence import Evidence
 from simdfl.protocols.verified.job import StepRecord
 from simdfl.protocols.verified.membership import Membership
 from simdfl.protocols.verified.peer import Member
-from simdfl.protocols.verified.stretches import Stretch, go_on, is_same_stretch
+from simdfl.protocols.verified.stretches import Stretch, is_same_stretch, make_stretch
 
-ACCUSATION_MARGIN, CONVICTION_MARGIN = 2.0, 1.0
-"""A validator accuses beyond the first of these, in tolerances, and a judge convicts beyond the second.
+ACCUSATION_MARGIN, CONVICTION_MARGIN, ACQUITTAL_MARGIN = 2.0, 1.0, 0.5
+"""A validator accuses beyond the first of these, in tolerances; a judge convicts beyond the second, and acquits
+within the last.
 
 So honest devices that differ by more than the tolerance, as a few do, are neither accused nor convicted of it.
 A peer that plants an error is always accused. So judges compare its gradient with the planted one at the
@@ -60,7 +61,7 @@ class Checks:
         if checked is None:
             return  # nobody gives the weights
         until_s = self._waits_until_s()
-        found = yield from self._examine(checked, suspect, until_s, ACCUSATION_MARGIN)
+        found = yield from self._examine(checked, suspect, until_s, ACCUSATION_MARGIN, ACCUSATION_MARGIN)
         peer.validations += 1
         if peer.job.arithmetic.shows and found != Finding.NOT_SHOWN:
             peer.job.checks.append((checked.step, peer.index, suspect, found != Finding.GUILTY))
@@ -97,10 +98,11 @@ class Checks:
             return None
         return StepRecord(step, state, history.randomness[step], history.at_work[step])
 
-    def _examine(self, record: StepRecord, suspect: int, until_s: float, margin: float) -> Life:
+    def _examine(self, record: StepRecord, suspect: int, until_s: float, wrong: float, right: float) -> Life:
         """Return what a peer finds about the gradient that `suspect` committed to in a step.
 
-        Where devices differ, it is right within `margin` tolerances.
+        Where devices differ it is wrong beyond `wrong` tolerances and right within `right`, and nobody can tell
+        between them.
         """
         step = record.step
         if not self._peer.has_data(suspect):
@@ -111,7 +113,9 @@ class Checks:
         yield from self.compute_again()
         if not (yield from self._evidence.get(step, suspect, until_s, "STRETCH", "LEFT OUT")):
             return Finding.NOT_SHOWN
-        return Finding.NOT_GUILTY if self._is_right(record, suspect, margin) else Finding.GUILTY
+        if self._is_right(record, suspect, right):
+            return Finding.NOT_GUILTY
+        return Finding.NEITHER if self._is_right(record, suspect, wrong) else Finding.GUILTY
 
     def compute_again(self) -> Life:
         """Take the time to compute somebody's gradient, or the part of its round that was drawn."""
@@ -135,7 +139,8 @@ class Checks:
         owed, _ = job.owed(record, suspect, peer.index, before, lot)
         if job.arithmetic.shows:
             sent = job.values(self._evidence.shown(*slot, "GRADIENT"))
-            return job.arithmetic.agrees(sent, job.values(owed), margin)
+            uncut = job.gradient(record, suspect, peer.index, lot=lot)
+            return job.arithmetic.agrees(sent, job.values(owed), margin, uncut=uncut)
         return owed.root(job.terms.run, *slot) == peer.history.roots[record.step][suspect]
 
     def _is_close(
@@ -147,29 +152,25 @@ class Checks:
         """
         job, me, number = self._peer.job, self._peer.index, self._evidence.drawn_stretch_of(record.step, suspect)
         seed = job.training.batch_seed(record.randomness, record.step, suspect, lot)
-        end = go_on(job.training, job.arithmetic, record.state, seed, me, number, shown.start)
-        return is_same_stretch(job.arithmetic, shown.start, shown.end, end, margin)
+        steps = make_stretch(job.training, job.arithmetic, record.state, seed, me, number, shown.start)
+        return is_same_stretch(job.arithmetic, shown.start, shown.end, steps, margin)
 
     # ---- judgement
 
     def judge_gradient(self, case: dict[str, Any], until_s: float) -> Life:
         """Return a judge's finding about a gradient that was called wrong, or None if it lacks the weights.
 
-        A validator that was drawn must accuse what looks wrong to it. So it loses nothing if the error was
-        planted, nor where devices differ: a suspect can choose private data, or a place in its round, at which
-        they differ widely. But who accuses without having been drawn must be right: else liars could have all
-        others compute for nothing, again and again.
+        An error that was planted, or that devices can make, is not the suspect's fault. Nor is it that of a
+        validator that was drawn to look at it. But who accuses without having been drawn must be right: else
+        liars could have all others compute for nothing, again and again.
         """
         record, suspect = (yield from self.record_of(case["step"])), case["suspect"]
         if record is None:
             return None
-        finding = yield from self._examine(record, suspect, until_s, CONVICTION_MARGIN)
+        finding = yield from self._examine(record, suspect, until_s, CONVICTION_MARGIN, ACQUITTAL_MARGIN)
         if finding == Finding.GUILTY:
             finding = yield from self.judge_error(record, suspect, until_s)
-        if finding in (Finding.GUILTY, Finding.NOT_SHOWN):
-            return finding
-        may_look_wrong = finding == Finding.NEITHER or self._peer.job.arithmetic.shows
-        return Finding.NEITHER if may_look_wrong and case["was_drawn"] else Finding.NOT_GUILTY
+        return Finding.NOT_GUILTY if finding == Finding.NEITHER and not case["was_drawn"] else finding
 
     def judge_error(self, record: StepRecord, canary: int, until_s: float) -> Life:
         """Return whether a wrong gradient is its maker's fault: not if its lot asked for just this one.

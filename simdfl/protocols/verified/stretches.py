@@ -41,6 +41,10 @@ class Place:
         """What the root binds: every bit, as the message depends on every bit, even on the sign of a zero."""
         return sha256(self.moved.tobytes())
 
+    def after(self, steps: np.ndarray) -> Place:
+        """Return where steps (d,) lead from here."""
+        return Place(bounded(self.moved + steps))
+
     def is_in(self, state: ModelState) -> bool:
         """Return whether this is a place among these weights, as all are that :func:`walk` gives."""
         is_vector = (self.moved.shape, self.moved.dtype) == (state.params.shape, state.params.dtype)
@@ -60,11 +64,12 @@ def walk(training: Training, arithmetic: Arithmetic, state: ModelState, seed: by
     """Return all places of a round on a peer's device, from the common weights on."""
     places = [Place(np.zeros_like(state.params))]
     for number in range(training.stretches):
-        places.append(go_on(training, arithmetic, state, seed, device, number, places[-1]))
+        steps = make_stretch(training, arithmetic, state, seed, device, number, places[-1])
+        places.append(places[-1].after(steps))
     return places
 
 
-def go_on(
+def make_stretch(
     training: Training,
     arithmetic: Arithmetic,
     state: ModelState,
@@ -72,21 +77,21 @@ def go_on(
     device: int,
     number: int,
     start: Place,
-) -> Place:
-    """Return where a stretch leads from a place, on a peer's device."""
+) -> np.ndarray:
+    """Return the steps (d,) of a stretch from a place, on a peer's device."""
     name = state.digest + seed + number.to_bytes(4, "little") + start.hash
-    steps = arithmetic.on_device(device, training.make_stretch(state, seed, number, start.moved), name)
-    return Place(bounded(start.moved + steps))
+    return arithmetic.on_device(device, training.make_stretch(state, seed, number, start.moved), name)
 
 
-def is_same_stretch(arithmetic: Arithmetic, start: Place, end: Place, owed: Place, margin: float) -> bool:
-    """Return whether two stretches from one start lead to the same place, within so many tolerances.
+def is_same_stretch(arithmetic: Arithmetic, start: Place, end: Place, steps: np.ndarray, margin: float) -> bool:
+    """Return whether these steps (d,) lead from one place to another, within so many tolerances.
 
     A liar can begin so far away that steps are lost in rounding, or not, by a hair: there even honest devices
     arrive at places that are an ulp apart.
     """
+    owed = start.after(steps)
     rounding = float(np.finfo(np.float32).eps * np.linalg.norm(owed.moved.astype(np.float64)))
-    return arithmetic.agrees(end.moved - start.moved, owed.moved - start.moved, margin, rounding)
+    return arithmetic.agrees(end.moved - start.moved, owed.moved - start.moved, margin, rounding, steps)
 
 
 def drawn_stretch(randomness: bytes, suspect: int, stretches: int) -> int:

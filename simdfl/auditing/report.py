@@ -141,7 +141,7 @@ def quality_of(record: Mapping[str, Any]) -> list[str]:
     if tested is None:
         return []
     best = percent(tested["right_before"])
-    before = f"Its best result just before a wrong gradient was {best}. " if record["exceptions"] else ""
+    before = f"Its best result just before a lie took effect was {best}. " if record["exceptions"] else ""
     right = f"{percent(tested['right'])} of {tested['records']:,d} test records"
     return [f"The model gives right answers to {right}. {before}A back door would not show there."]
 
@@ -154,9 +154,11 @@ def _known_bans(outcome: Outcome) -> list[int]:
 def _exceptions(outcome: Outcome) -> list[dict[str, Any]]:
     """Return the wrong gradients, and their makers if that is sure: a copy can make honest ones seem wrong.
 
-    The head of a base chain vouches for a channel only if all anchors are there, and true.
+    So can a forged update. And the head of a base chain vouches for a channel only if all anchors are there.
     """
-    is_real = outcome.has_given_head and (not outcome.channel or outcome.verdict == "clean")
+    is_real = outcome.has_given_head and outcome.verdict in (
+        ("clean",) if outcome.channel else ("clean", "not derived")
+    )
     unknown = {} if is_real else {"maker": None}
     return [vars(gradient) | unknown for gradient in outcome.wrong]
 

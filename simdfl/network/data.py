@@ -2,11 +2,12 @@
 
 Honest peers hand each other whole objects, as nobody changes them later. A liar could hand over one that changes
 after it was checked, or that says of itself that it was. On a real line there are only bytes. So what is sent
-freely is copied: numbers, text, bytes and arrays, and records whose fields are of the types that they are to be.
+freely is copied: numbers, text, bytes and arrays, and simdfl's own records if their fields have the right types.
 """
 
 from __future__ import annotations
 
+import sys
 from dataclasses import fields, is_dataclass
 from functools import cache
 from types import UnionType
@@ -53,9 +54,15 @@ def _copy(value: Any, kind: Any, depth: int) -> Any:
         held = (get_args(kind) or (Any,))[0]
         return tuple(_copy(one, held, depth - 1) for one in value)
     record = type(value)
-    if is_dataclass(record) and not any(map(is_dataclass, record.__bases__)):  # else it brings code of its own
+    if is_dataclass(record) and _is_known(record):
         return record(**{name: _copy(getattr(value, name), kind, depth - 1) for name, kind in _fields(record)})
     raise ValueError("this is no data")
+
+
+def _is_known(record: type) -> bool:
+    """Return whether this is a kind of record that all peers have: any other would bring a liar's code along."""
+    is_ours = record.__module__.partition(".")[0] in ("simdfl", "contracts_model")
+    return is_ours and getattr(sys.modules.get(record.__module__), record.__name__, None) is record
 
 
 @cache

@@ -176,7 +176,7 @@ def check_sizes(scenario: Scenario) -> None:
 
 
 def check_assumption(scenario: Scenario) -> None:
-    """Refuse a job that is to withstand so many liars that they could steer it, or keep their deposits."""
+    """Refuse a job that is to stand more liars than leave an honest majority of contributors."""
     n, m, b = scenario.peers.count, scenario.protocol.validators, scenario.contracts.assumed_byzantine
     most = max(0, (n - m - 1) // 2)
     if b is not None and b > most:
@@ -184,13 +184,6 @@ def check_assumption(scenario: Scenario) -> None:
             f"{b} liars could be half of the contributors (n={n}, validators={m}); use at most {most}",
             ("contracts", "assumed_byzantine"),
             ("peers", "count"),
-        )
-    if b is not None and 3 * b >= n and scenario.protocol.anchoring.policy == "epoch":
-        raise mistake(
-            f"{b} liars of {n} peers could stop the peers' own channel before they are convicted; use at most "
-            f"{(n - 1) // 3}, or protocol.anchoring.policy: step",
-            ("contracts", "assumed_byzantine"),
-            ("protocol", "anchoring", "policy"),
         )
 
 

@@ -147,6 +147,13 @@ def make_terms(settings: Any, run: bytes, owner: bytes, members: Sequence[bytes]
             "beacon.epoch_outputs: the secret that tells a peer to plant an error must be dealt three outputs "
             "ahead; use at least 3, or protocol.canary_permille: 0"
         )
+    founders = len(members) - len(late)  # until latecomers are there, these are alone
+    liars = assumed_liars(settings, founders)
+    if p.anchoring.policy == "epoch" and 3 * liars >= founders:
+        raise UserError(
+            f"contracts.assumed_byzantine: {liars} liars of {founders} peers could stop their own channel before "
+            f"they are convicted; use at most {(founders - 1) // 3}, or protocol.anchoring.policy: step"
+        )
     longest_s: dict[str, Any] = deadlines(settings)
     try:
         return Terms(
@@ -156,7 +163,7 @@ def make_terms(settings: Any, run: bytes, owner: bytes, members: Sequence[bytes]
             latecomers=tuple(late),
             steps=p.steps,
             validators=p.validators,
-            byzantine=assumed_liars(settings, len(members) - len(late)),  # until they come, the others are alone
+            byzantine=liars,
             epoch_outputs=settings.beacon.epoch_outputs,
             window=WINDOW_STEPS,
             deposit_wei=c.deposit_wei,

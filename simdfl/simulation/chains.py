@@ -162,17 +162,17 @@ def check_gas(scenario: Scenario, profile: ChainProfile) -> None:
         )
     if scenario.beacon.verification == "on_chain":
         check_proofs(scenario, profile, proof_gas)
-    elif recovery_gas > LARGEST_GAS:
+    if recovery_gas > LARGEST_GAS:
         raise UserError(
             "beacon.threshold_percent: no call has enough gas to recover a secret from "
             f"{sharing_threshold(scenario)} shares; use a lower percentage, fewer peers, or beacon.scheme: ideal"
         )
-    elif recovery_gas + _gas_of_more_validators(scenario) > LARGEST_GAS:
+    if recovery_gas + _gas_of_more_validators(scenario) > LARGEST_GAS:
         raise UserError(
             "protocol.validators: the call that recovers the last secret also draws the validators, and has not "
             "enough gas for so many; use fewer of them, no probation, or a lower beacon.threshold_percent"
         )
-    elif proof_gas > LARGEST_GAS:
+    if proof_gas > LARGEST_GAS:
         raise UserError(
             f"beacon.scheme: no call has enough gas to prove a dealing among {n} peers wrong; "
             "use fewer peers, pvss_ldei, or ideal"
@@ -218,7 +218,8 @@ def check_proofs(scenario: Scenario, profile: ChainProfile, proof_gas: int) -> N
 def sharing_threshold(scenario: Scenario) -> int:
     """Return how many shares recover a secret while all peers are there."""
     n = scenario.peers.count
-    return threshold_for(n, threshold_percent(scenario, n), assumed_liars(scenario, n))
+    founders = n - sum(group.count for group in scenario.membership if group.join_step is not None)
+    return threshold_for(n, threshold_percent(scenario, n), assumed_liars(scenario, founders))
 
 
 def sharing_bytes(scenario: Scenario) -> int:

@@ -389,6 +389,8 @@ def test_only_the_real_chain_tells_who_made_a_wrong_gradient(tmp_path: Path) -> 
     assert {one["maker"] for one in as_record(copy)["exceptions"]} == {None}
     named = f"step {real.wrong[0].step}, peer {real.wrong[0].maker}"
     assert (named in as_text(real), named in as_text(copy)) == (True, False)
+    real.findings.require("aggregates", False, "after a forged update, honest gradients seem wrong")
+    assert named not in as_text(real)
 
 
 @pytest.mark.parametrize("level", [0, 2])

@@ -158,6 +158,19 @@ def test_no_job_begins_in_which_the_last_recovery_could_not_draw_the_validators(
         chain_profile(loads(text, "x", [many]).scenario)
 
 
+@pytest.mark.parametrize(
+    "settings",
+    [
+        "peers.count=256;protocol.validators=127;beacon.verification=on_chain",
+        "peers.count=200;beacon.threshold_percent=90;contracts.probation_steps=1;protocol.validators=0;"
+        "membership=[{count: 120, join_step: 1}]",
+    ],
+)
+def test_nor_does_one_with_proven_dealings_or_with_few_founders(settings):
+    with pytest.raises(UserError, match="enough gas"):
+        chain_profile(loads("name: x", "x", settings.split(";")).scenario)
+
+
 def test_no_job_begins_in_which_no_call_could_prove_a_dealing_wrong():
     """Peers made a call that no block takes, and none of their later calls got into one."""
     text = "name: x\npeers: {count: 230}\nbeacon: {scheme: pvss_scrape, threshold_percent: 50}"

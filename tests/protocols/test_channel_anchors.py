@@ -402,3 +402,5 @@ def test_no_channel_begins_whose_blocks_need_the_vote_of_a_liar() -> None:
     assert build_small(*job, "peers.count=13")
     with pytest.raises(UserError, match="could stop"):
         build_small(*job, "peers.count=12")
+    with pytest.raises(UserError, match="could stop"):
+        build_small(*job, "peers.count=13", "membership=[{join_step: 5}]", "contracts.probation_steps=2")

@@ -5,6 +5,7 @@ It takes every kind of message that it sees, changes one field after the other i
 
 from __future__ import annotations
 
+from dataclasses import make_dataclass
 from itertools import islice
 from random import Random
 from typing import Any, ClassVar
@@ -133,7 +134,9 @@ def test_a_record_does_not_bring_its_own_code() -> None:
         def root(self, run: bytes, step: int, maker: int) -> bytes:
             return bytes(32)
 
-    assert (type(as_data(Gradient(b"a"))), as_data(Forged(b"a"))) == (Gradient, None)
+    disguised = make_dataclass("Gradient", [])
+    disguised.__module__ = Gradient.__module__
+    assert (type(as_data(Gradient(b"a"))), as_data(Forged(b"a")), as_data(disguised())) == (Gradient, None, None)
 
 
 def test_what_a_liar_has_sent_does_not_change_any_more() -> None:

@@ -7,7 +7,7 @@ INSTALL := PYTHONWARNINGS=ignore $(BIN)/python -m pip install --quiet
 # reading all tests takes half as long then.
 export PYTHONDONTWRITEBYTECODE :=
 
-.PHONY: demo test slow real lint bench docs clean
+.PHONY: demo test attacks slow real lint bench docs clean
 
 # The stamps make both targets idempotent: nothing is installed twice unless pyproject.toml changes.
 $(VENV)/.installed: pyproject.toml
@@ -30,6 +30,10 @@ demo: $(VENV)/.installed
 
 test: $(VENV)/.installed-dev
 	$(BIN)/python -m pytest -n 2
+
+# The slow tests of protocols and audits: most of them play an attack that has worked once.
+attacks: $(VENV)/.installed-dev
+	$(BIN)/python -m pytest -n 2 -m "slow and not real" tests/protocols tests/auditing
 
 slow: $(VENV)/.installed-dev
 	$(BIN)/python -m pytest -n 2 -m "slow and not real"

@@ -68,6 +68,7 @@ def audit_that_does(what: str, run_folder: Path, *words: str) -> subprocess.Pope
     return subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("what", "limit", "said"),
     [
@@ -85,6 +86,7 @@ def test_an_audit_ends_with_a_word_whatever_compiled_code_does(
     assert (process.returncode, last.startswith("NOT DERIVED"), said in last) == (2, True, True)
 
 
+@pytest.mark.slow
 def test_an_audit_is_ended_at_the_memory_that_it_is_allowed(run_folder: Path) -> None:
     grows = "[(b'x' * 10**8, print(tenths, flush=True), time.sleep(0.05)) for tenths in range(1, 30)]"
     *_, tenths, _, last = (
@@ -94,6 +96,7 @@ def test_an_audit_is_ended_at_the_memory_that_it_is_allowed(run_folder: Path) ->
     assert 4 <= int(tenths) <= 15
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("interrupt", [signal.SIGINT, signal.SIGTERM])
 def test_an_audit_can_be_interrupted(interrupt: signal.Signals, run_folder: Path) -> None:
     process = audit_that_does("time.sleep(1000)", run_folder)

@@ -200,6 +200,7 @@ def test_private_data_that_the_manifest_does_not_declare(who_agree: int, validat
     assert outcome.banned == [0] * bool(validators)
 
 
+@pytest.mark.slow
 def test_a_court_that_never_decides(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     """A liar that is found out again and again and stays is none that was lucky."""
     monkeypatch.setattr(Behaviour, "votes", lambda *arguments: None)
@@ -209,6 +210,7 @@ def test_a_court_that_never_decides(monkeypatch: pytest.MonkeyPatch, tmp_path: P
     assert (outcome.banned, outcome.verdict) == ([], "not derived")
 
 
+@pytest.mark.slow
 def test_a_court_that_decides_at_the_end(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     """A liar that is caught again and again, and goes when the job is over, is none that was lucky either."""
     votes = Behaviour.votes
@@ -223,6 +225,7 @@ def test_a_court_that_decides_at_the_end(monkeypatch: pytest.MonkeyPatch, tmp_pa
     assert (len(outcome.banned), outcome.verdict) == (1, "not derived")
 
 
+@pytest.mark.slow
 def test_a_court_that_lets_go_who_has_hidden_something(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     """It takes a liar's seat, clears it without a verdict, and decides nothing any more: the liar comes back."""
 
@@ -360,6 +363,7 @@ def test_a_greedy_manifest_ends_within_its_budget(
     assert memory_gb < 2
 
 
+@pytest.mark.slow
 def test_a_member_of_the_channel_without_a_stake(tmp_path: Path) -> None:
     """If all members wink at it, an outsider still sees that one had nothing to lose."""
     world = build_run("protocol.anchoring.policy=epoch")

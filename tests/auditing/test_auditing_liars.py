@@ -351,6 +351,7 @@ def test_an_honest_court_that_waits_for_long(liar: str, tmp_path: Path) -> None:
     assert (found(outcome), outcome.verdict) == ([], "not derived")
 
 
+@pytest.mark.slow
 def test_liars_that_choose_who_is_checked(tmp_path: Path) -> None:
     """With RANDAO they may: all others have kept to the rules."""
     liars = "adversaries=[{name: bias_beacon, count: 2, params: {scale: 0.3}}]"
@@ -384,6 +385,7 @@ def test_a_planted_error_of_which_no_judge_could_know(tmp_path: Path) -> None:
     assert (found(outcome), outcome.verdict) == ([], "clean")
 
 
+@pytest.mark.slow
 def test_a_planted_error_that_no_judge_can_see(tmp_path: Path) -> None:
     """Devices differ. One liar plants its errors with the auditor's bits, and accuses who found one right.
 
@@ -474,6 +476,7 @@ class RoundedDown(Byzantine):
         return values
 
 
+@pytest.mark.slow
 def test_true_aggregates_that_no_value_explains(tmp_path: Path) -> None:
     """Without the gradients of four liars in the folder, the audit called the honest aggregate impossible."""
     liars = "adversaries=[{name: 'test_auditing_liars:RoundedDown', count: 4, start_step: 10, stop_step: 11}]"
@@ -565,6 +568,7 @@ def leave_at(peer: Any, step: int) -> Any:
     peer.chain.submit("registry", "leave")
 
 
+@pytest.mark.slow
 def test_validators_count_among_those_who_name_the_weights(tmp_path: Path) -> None:
     """Four honest peers had named them, two of these as validators, and the audit said that all may be liars."""
     job = ("peers.count=7", "protocol.steps=25", "contracts.assumed_byzantine=2")

@@ -307,6 +307,7 @@ def test_a_tip_in_the_channel(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -
     assert found(audit(publish(tmp_path / "run", world.run()))) == []
 
 
+@pytest.mark.slow
 def test_a_block_that_is_full_of_long_calls(forger: Forger) -> None:
     """In the channel they cost nothing. One liar filled a block, and no audit could read it."""
     job = Chain(open_published(forger.folder), "chain").job
@@ -335,6 +336,7 @@ def test_a_secret_that_stands_there_a_thousand_times_takes_no_time(tmp_path: Pat
     assert f"line {len(lots) + 1}: stands there twice" in outcome.findings.not_derived[0]
 
 
+@pytest.mark.slow
 def test_many_short_values_in_a_block_take_no_memory(forger: Forger) -> None:
     """Each takes many times its own length, and while they are read, nothing can end the audit."""
     values = b',"ab"' * 12_000_000

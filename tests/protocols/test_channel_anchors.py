@@ -121,6 +121,7 @@ class Leaver(Byzantine):
         powers.call("registry", "leave")
 
 
+@pytest.mark.slow
 def test_nobody_divides_those_who_sign_the_anchor_of_an_epoch() -> None:
     """Without anchors for long enough, all stakes are paid back: those of the banned too, and no rewards."""
     world, _ = run_small(*CHANNEL, "protocol.steps=16", "network.latency_ms=200", playing(Leaver))
@@ -140,6 +141,7 @@ class Latecomer(Byzantine):
         powers.call("registry", "leave")
 
 
+@pytest.mark.slow
 def test_anchors_say_only_what_their_signers_can_know() -> None:
     """Who makes a block can keep its certificate from half of the others: they signed what they saw just then."""
     world = build_small(playing(Latecomer), *CHANNEL, "protocol.steps=16")
@@ -230,6 +232,7 @@ def test_the_last_anchor_comes_although_peers_were_offline_when_it_was_signed() 
     assert base.count("Withdrawn") == 10
 
 
+@pytest.mark.slow
 def test_the_anchor_of_an_epoch_comes_although_peers_were_offline_when_it_was_signed() -> None:
     """Without anchors for long enough, all stakes are paid back: those of the banned too, and no rewards."""
     short = ("beacon.epoch_outputs=20", "protocol.steps=32", "contracts.commit_s=30")
@@ -301,6 +304,7 @@ def test_nobody_is_left_out_because_others_have_staked_a_block_earlier() -> None
     assert not result.removals
 
 
+@pytest.mark.slow
 def test_who_is_left_gets_its_stake_back_when_the_channel_stands_still() -> None:
     """Too few were there to certify blocks, so the job never ended, and nobody asked for its stake."""
     world = build_small(*CHANNEL, "protocol.steps=14", "faults=[{name: crash, count: 4, start_step: 2}]")

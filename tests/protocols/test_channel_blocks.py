@@ -36,6 +36,7 @@ from simdfl.peers.behaviour import Byzantine
 from simdfl.peers.powers import Powers
 
 
+@pytest.mark.slow
 def test_the_first_to_register_does_not_stop_the_channel() -> None:
     """It made all blocks until others had registered: who then went offline let nobody in."""
     world = build_small(*CHANNEL, "protocol.steps=4", "contracts.assumed_byzantine=2")
@@ -154,6 +155,7 @@ class Barrier(Quiet):
         return False
 
 
+@pytest.mark.slow
 def test_who_lacks_a_block_as_all_honest_neighbours_were_offline_asks_for_it() -> None:
     """It waited for that block until the end of the job, and lost its seat, though its own line worked."""
     world = build_small(playing(Barrier, 2), *CHANNEL, "contracts.assumed_byzantine=2", "protocol.steps=16")
@@ -275,6 +277,7 @@ def run_lockers(steps: int, seed: int, locked: set[int], silent: set[int], *more
     return world
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [1, 2])
 def test_who_keeps_a_certificate_from_some_peers_does_not_make_them_rest(seed: int) -> None:
     world = run_lockers(6, seed, {2}, set())
@@ -328,6 +331,7 @@ def run_eclipse(liar: type[Eclipser], calls: int = 1) -> Any:
     return world, world.run()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("calls", [1, 70])
 def test_who_shows_its_blocks_to_a_quorum_only_costs_no_online_peer_money(calls: int) -> None:
     """Peers hang up on long messages that they do not expect, and did so on long blocks, too."""
@@ -348,6 +352,7 @@ class Hider(Byzantine):
         powers.call("treasury", "fund")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("n", "liars"), [(12, [0, 6]), (18, [0, 6, 12])])
 def test_a_block_that_nobody_is_shown_does_not_stop_the_channel(n: int, liars: list[int]) -> None:
     world = default_channel(f"peers.count={n}", "protocol.steps=8", seated_at(Hider, liars))
@@ -433,6 +438,7 @@ class Stacker(Locker):
                 powers.call("treasury", "fund")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("n", "liars"), [(16, [0, 5, 11, 12]), (20, [0, 5, 11, 12, 13])])
 def test_who_hides_a_block_on_top_of_a_kept_certificate_makes_nobody_rest(n: int, liars: list[int]) -> None:
     agree(steps={2}, silent=set(), victims=[1, 2, 3, 4])
@@ -450,6 +456,7 @@ class Deserter(Byzantine):
     shows_certificate = shows_block
 
 
+@pytest.mark.slow
 def test_who_was_offline_gets_its_blocks_although_its_first_neighbours_are_liars() -> None:
     world = build_small(
         seated_at(Deserter, [1, 2, 3]), *CHANNEL, "topology={name: complete}", "protocol.steps=40"
@@ -479,6 +486,7 @@ def test_nobody_gives_a_block_that_it_does_not_have() -> None:
     assert given == [1] * 2 + [2] * 5
 
 
+@pytest.mark.slow
 def test_who_missed_a_block_for_long_gets_it_when_all_vote_again() -> None:
     """Its vote is needed, and its own turn to propose is far away."""
     world = build_small(

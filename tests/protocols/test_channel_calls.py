@@ -123,6 +123,7 @@ def test_liars_that_show_certificates_only_to_each_other_do_not_make_all_blocks(
     assert not events(world, "Withheld")
 
 
+@pytest.mark.slow
 def test_no_commitment_waits_behind_many_calls_that_recover_secrets() -> None:
     """Each took seconds to pass on, so every peer made all of them, and then missed its next deadlines."""
     narrow = ("network.uplink_mbps=0.3", "network.downlink_mbps=0.3", "protocol.anchoring.policy=epoch")
@@ -193,6 +194,7 @@ def run_deaf(seed: int) -> Any:
     return world, world.run()
 
 
+@pytest.mark.slow
 def test_liars_that_take_no_notice_of_a_secret_cannot_leave_it_out() -> None:
     world, _ = run_deaf(seed=1)
     assert not events(world, "Fined")
@@ -249,6 +251,7 @@ def test_calls_that_liars_hand_each_other_get_into_no_block() -> None:
 MODEST = replace(DEVICES["laptop_cpu"], flops_per_s=4e6)
 
 
+@pytest.mark.slow
 def test_contributions_are_paid_with_the_longest_valuation_that_is_accepted() -> None:
     """There was no time left for the calls."""
     job = ("protocol.steps=15", "network.latency_ms=20", "peers.device=test_channel_calls:MODEST")

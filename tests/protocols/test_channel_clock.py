@@ -90,6 +90,7 @@ class LateVoter(Byzantine):
             powers.call("ledger", "advance")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("peers", "liars", "offline"), [(20, 5, 3), (16, 4, 2)])
 def test_who_holds_up_the_block_with_the_lock_costs_no_online_peer_money(
     peers: int, liars: int, offline: int
@@ -197,6 +198,7 @@ class Seer(Byzantine):
         vote(client.blockchain.blocks[-1])
 
 
+@pytest.mark.slow
 def test_who_holds_up_two_blocks_learns_no_later_secrets() -> None:
     job = ("protocol.anchoring.policy=epoch", "peers.count=20", "contracts={}", "beacon.epoch_outputs=16")
     away = "faults=[{name: crash, count: 3, start_step: 1}]"
@@ -281,6 +283,7 @@ def run_tickers(n: int, liars: list[int], epoch: int, steps: int, seed: int = 1)
     return world, world.run()
 
 
+@pytest.mark.slow
 def test_who_stops_the_clock_again_and_again_does_not_keep_others_from_confirming() -> None:
     world, result = run_tickers(16, [0, 4, 8, 12], 0, 6)
     assert result.completed, events(world, "Aborted")
@@ -350,6 +353,7 @@ def run_patient(hold_s: float, seed: int) -> Any:
     return world
 
 
+@pytest.mark.slow
 def test_who_holds_up_a_block_and_then_shows_it_to_most_makes_no_online_peer_rest() -> None:
     world = run_patient(20.0, seed=1)
     assert not rested(world) & set(PLAN["victims"])
@@ -389,6 +393,7 @@ def run_blinkers(n: int, liars: int, victims: int, seed: int = 1) -> Any:
     return world, world.run()
 
 
+@pytest.mark.slow
 def test_short_interruptions_do_not_stop_the_channel_for_good() -> None:
     world, result = run_blinkers(16, 4, 2)
     assert result.completed
@@ -411,6 +416,7 @@ class Snail(Byzantine):
                 powers.call("treasury", "fund")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("liars", [[0, 1, 2, 3, 4, 5], [0, 7, 14]])
 def test_liars_cannot_slow_the_clock_so_much_that_the_base_chain_stops_waiting(liars: list[int]) -> None:
     """A hidden block waited longer with each liar that was asked to show it."""
@@ -452,6 +458,7 @@ class Sitter(Byzantine):
         client.submit = submit
 
 
+@pytest.mark.slow
 def test_who_waits_for_a_channel_that_stands_still_loses_nothing() -> None:
     """Honest peers tried to end the phase until a call was dropped. None of their later ones got in."""
     away = "faults=[{name: crash, count: 2, start_step: 1}]"

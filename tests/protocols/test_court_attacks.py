@@ -128,6 +128,7 @@ class Cornered(Byzantine):
                     }
 
 
+@pytest.mark.slow
 def test_who_shows_its_judges_nothing_does_not_go_on_lying() -> None:
     """It had nothing to lose any more, and its gradients counted until two hearings were over."""
     private = ("learning.privacy.data=private", "contracts.assumed_byzantine=2", "protocol.steps=40")
@@ -209,6 +210,7 @@ def test_who_cannot_show_its_judges_all_in_time_keeps_its_deposit() -> None:
     assert removed(result, "banned", byzantine=True) == {case["accuser"] for case in events(world, "Accused")}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("hearings", [1.5, 6.0])
 def test_who_was_offline_when_it_accused_a_validator_keeps_its_deposit(hearings: float) -> None:
     """Only the accuser can show the private data with which it had planted an error; judges wait for it."""
@@ -368,6 +370,7 @@ class Borderline(Byzantine):
         return None if target in self.coalition.members else is_right
 
 
+@pytest.mark.slow
 def test_who_accuses_on_a_rare_device_keeps_its_deposit() -> None:
     """It found the error larger than allowed, and most judges did not."""
     planting = (DEVICES_DIFFER, "protocol.canary_permille=1000", "protocol.validators=3", "protocol.steps=24")

@@ -216,6 +216,7 @@ def test_no_honest_peer_rests_or_is_accused(settings: tuple[str, ...]) -> None:
     assert not events(world, "Accused")
 
 
+@pytest.mark.slow
 def test_dealings_have_time_to_travel_over_narrow_lines() -> None:
     """All asked all others for those that had not come. So lines were full, and some dealings did not count."""
     narrow = ("network.uplink_mbps=0.1", "network.downlink_mbps=0.1", "topology={name: random_regular}")

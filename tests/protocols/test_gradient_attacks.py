@@ -225,6 +225,7 @@ class Epicure(Favourer):
                         ask(powers, whom, "WANT", max(0, step - 1), maker)
 
 
+@pytest.mark.slow
 def test_who_asks_several_peers_for_a_gradient_gets_it_once() -> None:
     """Their lines were full of copies that nobody needed any more, and others missed their deadlines."""
     liars = ("peers.count=20", playing(Epicure, 5), "contracts.assumed_byzantine=5")

@@ -87,6 +87,7 @@ class Glutton(Byzantine):
                     ask(powers, whom, "WANT", max(0, last - 1), maker)
 
 
+@pytest.mark.slow
 def test_who_asks_for_gradients_and_weights_takes_no_more_of_a_line_than_who_asks_for_one() -> None:
     """Each took a third of all lines, gradients came too late, and nearly all steps changed nothing."""
     lines = ("learning.nominal_parameters=3000000", "contracts.assumed_byzantine=2")
@@ -175,6 +176,7 @@ class Distractor(Byzantine):
             yield powers.sleep(2.0)
 
 
+@pytest.mark.slow
 def test_who_asks_for_weights_keeps_nobody_from_gradients() -> None:
     """Else gradients, which are short where they are compressed, came too late, and honest peers had to rest.
 
@@ -269,6 +271,7 @@ def test_who_comes_back_does_not_ask_all_liars_before_the_first_honest_peer() ->
     assert not world.run().removals
 
 
+@pytest.mark.slow
 def test_who_waited_long_for_large_weights_does_not_ask_for_newer_ones() -> None:
     """Liars did not answer. So the weights were old when they came, and it began again until it lost its seat."""
     large = (*LARGE, "network.uplink_mbps=150", "network.downlink_mbps=150", "contracts.deal_s=null")
@@ -280,6 +283,7 @@ def test_who_waited_long_for_large_weights_does_not_ask_for_newer_ones() -> None
     assert not world.run().removals
 
 
+@pytest.mark.slow
 def test_who_comes_back_on_a_fast_line_does_not_wait_long_for_liars() -> None:
     """It waited for each as if it had a slow one: eleven minutes for weights that take half of one."""
     jobs = ("peers.count=16", "contracts.assumed_byzantine=4", "protocol.steps=15")
@@ -301,6 +305,7 @@ class Miser(Byzantine):
         powers._peer.inbox.listen("STATE?", lambda *request: None)
 
 
+@pytest.mark.slow
 def test_who_comes_back_and_lacks_short_gradients_does_not_ask_for_long_weights() -> None:
     """When these came, it lacked liars' newer gradients, and asked for newer weights, until it lost its seat."""
     adam = "learning.optimiser={name: adam, learning_rate: 0.01}"

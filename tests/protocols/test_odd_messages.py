@@ -74,6 +74,7 @@ def end_of(liar: type[Byzantine], settings: tuple[str, ...]) -> tuple[World, Run
     return world, result
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "settings",
     [

@@ -150,6 +150,7 @@ class Nothing(Byzantine):
                     powers.call("court", "accuse", 2, *vouched[fields["step"]])
 
 
+@pytest.mark.slow
 def test_an_error_that_nobody_can_see_convicts_no_validator() -> None:
     more = ("protocol.canary_permille=1000", "protocol.steps=10", "protocol.validators=3")
     world, result = run_small(*STRETCHES, playing(Nothing, 3), *more)
@@ -157,6 +158,7 @@ def test_an_error_that_nobody_can_see_convicts_no_validator() -> None:
     assert not removed(result, "banned", byzantine=False)
 
 
+@pytest.mark.slow
 def test_who_compares_only_the_message_with_the_last_place_has_not_looked() -> None:
     world = build_small(*STRETCHES, "protocol.canary_permille=500", "protocol.steps=16", "protocol.validators=3")
     for lazy in (2, 5):
@@ -186,6 +188,7 @@ def test_who_lies_where_it_had_to_plant_an_error_is_convicted(settings: tuple[st
     assert reasons(result) == {"wrong gradient"}
 
 
+@pytest.mark.slow
 def test_who_finds_planted_errors_lets_nobody_rest_where_it_takes_long_to_show_them() -> None:
     """Peers showed all judges gigabytes at once: next gradients came too late, and validators saw nothing."""
     long = (*LARGE, *STRETCHES, "peers.device=gpu_h100", "learning.nominal_parameters=300000000")

@@ -226,6 +226,7 @@ REGULAR = (
 )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("order", "robust"),
     [
@@ -241,6 +242,7 @@ def test_robust_rules_withstand_what_carries_plain_mixing_away(order, robust) ->
     assert defended.accuracy >= defended.steps[-1]["accuracy_worst"] > 0.5
 
 
+@pytest.mark.slow
 def test_dissensus_hurts_mixing_more_than_clipping_about_oneself() -> None:
     common = (
         "protocol.steps=30",

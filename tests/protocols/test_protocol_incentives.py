@@ -92,6 +92,7 @@ def test_looking_away_pays_but_for_canaries() -> None:
         assert (stakes.looking_away_wei < 0) == (stakes.canary_permille > 0), name
 
 
+@pytest.mark.slow
 def test_liars_of_real_runs_are_caught_at_that_rate_and_end_poorer() -> None:
     hits, expected, trials = 0, 0.0, 0
     for seed in range(4):
@@ -201,6 +202,7 @@ class LastToOpen(Byzantine):
         return True
 
 
+@pytest.mark.slow
 def test_who_opens_a_step_with_many_validators_gets_no_more_than_it_has_paid() -> None:
     """It got the price of new storage for each of them, but after some steps that is only overwritten."""
     job = ("peers.count=40", "protocol.validators=16", "contracts.assumed_byzantine=2", "contracts.deal_s=null")

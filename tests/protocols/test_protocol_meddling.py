@@ -26,6 +26,7 @@ def test_an_eclipse_by_relays_leaves_the_chain_and_the_direct_lines() -> None:
     assert removed(result, "banned", False) == set()
 
 
+@pytest.mark.slow
 def test_censors_make_steps_slower_and_nobody_late() -> None:
     _, calm = run_small("protocol.steps=20")
     _, result = run_small("protocol.steps=20", "adversaries=[{name: censoring_proposer, count: 4}]")

@@ -162,6 +162,7 @@ class Snob(Byzantine):
         return receiver in turn.roster
 
 
+@pytest.mark.slow
 def test_liars_do_not_keep_all_latecomers_on_probation() -> None:
     """These had to ask for gradients, so they were later than the last commitment, which ends the phase."""
     lines = ("learning.nominal_parameters=25000000", "network.uplink_mbps=100", "network.downlink_mbps=1000")

@@ -400,6 +400,7 @@ class Litterer(Byzantine):
         return right if dealer.output < 8 else right[:-1] + bytes([right[-1] ^ 1])
 
 
+@pytest.mark.slow
 def test_who_proves_many_dealings_wrong_does_not_fill_the_blocks() -> None:
     """Each peer proved each of them, and paid for that. So no other call got into a block for minutes.
 
@@ -466,6 +467,7 @@ def test_who_recovers_many_secrets_does_not_fill_the_blocks() -> None:
     assert sum(call.function == "recover" for call in calls) <= 12
 
 
+@pytest.mark.slow
 def test_the_least_time_for_recoveries_is_enough_where_a_block_takes_one_of_them() -> None:
     """If more peers are late than there can be liars, half of it is over before anybody begins.
 

@@ -79,6 +79,7 @@ def test_a_withheld_secret_is_recovered_and_costs_the_seat_and_an_eighth() -> No
     assert outputs[3] == {fields["output"]: fields["value"] for fields in events(honest, "Output")}[3]
 
 
+@pytest.mark.slow
 def test_who_makes_all_others_withhold_alone_cannot_steer_the_draw() -> None:
     """Last to open, a coalition knows the output. With randao it chooses among eight, and is hardly ever met."""
     bend = attack("bias_beacon", count=3)
@@ -90,6 +91,7 @@ def test_who_makes_all_others_withhold_alone_cannot_steer_the_draw() -> None:
     assert len(removed(weak, "banned", byzantine=True)) == 0
 
 
+@pytest.mark.slow
 def test_planted_errors_expose_who_does_not_look_and_nobody_else() -> None:
     world, result = run_small(
         attack("lazy_validator", count=2), "protocol.canary_permille=400", "protocol.steps=40"
@@ -134,6 +136,7 @@ def test_who_accuses_a_planted_error_that_all_can_see_pays_for_it() -> None:
     assert removed(result, "banned", byzantine=True) == set(range(10)) - world.honest
 
 
+@pytest.mark.slow
 def test_who_hides_what_convicts_it_loses_its_seat_and_gets_nothing_back() -> None:
     private = ("learning.privacy.data=private", "protocol.steps=60")
     world, result = run_small(attack("refuse_to_show", count=1), *private)
@@ -148,6 +151,7 @@ STRETCHES = (
 )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("how", [(), STRETCHES])
 def test_nobody_finds_private_data_that_were_false_from_the_start(how: tuple[str, ...]) -> None:
     from_the_start = "adversaries=[{name: label_flip, count: 2}]"

@@ -130,6 +130,7 @@ def test_liars_that_leave_before_the_latecomers_are_there_do_not_end_the_job() -
     assert result.completed
 
 
+@pytest.mark.slow
 def test_liars_that_leave_do_not_end_the_shipped_job_with_latecomers() -> None:
     """It was to stand more liars than its founders can, and an honest peer leaves, too."""
     world = build(load("membership", [playing(Quitter, 2)]).scenario)
@@ -314,6 +315,7 @@ def test_who_is_accused_just_before_it_takes_its_deposit_takes_it_later() -> Non
     assert left["peer"] in {fields["peer"] for fields in events(world, "Withdrawn")}
 
 
+@pytest.mark.slow
 def test_who_is_accused_just_before_it_comes_back_comes_later() -> None:
     world = build_small("contracts.probation_steps=1", "protocol.steps=80", playing(Obstructor))
     lose_secret(world)
@@ -342,6 +344,7 @@ def test_who_is_offline_for_a_second_when_it_makes_a_call_makes_it_then(function
     assert len(events(world, "Withdrawn")) == 10
 
 
+@pytest.mark.slow
 def test_who_is_offline_when_an_epoch_is_anchored_gets_its_stake_back() -> None:
     """Its call got lost, and all later ones waited for that for ever."""
     world = build_small(*CHANNEL, "protocol.steps=16")
@@ -512,6 +515,7 @@ class Late(Silent):
         return turn.step < 21 or turn.peer != min(self.accomplices())
 
 
+@pytest.mark.slow
 def test_no_liar_can_keep_its_secret_when_some_have_left_and_switched_off() -> None:
     """They took their deposits while they had parts of secrets that others might have to put together."""
     few = ("peers.count=20", "protocol.steps=23", "contracts.deal_s=30", "contracts.assumed_byzantine=5")

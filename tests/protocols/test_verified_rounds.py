@@ -39,6 +39,7 @@ def test_honest_peers_agree_and_learn(compression):
     assert result.steps[-1]["accuracy"] > 0.8
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("names", "steps"),
     [
@@ -89,6 +90,7 @@ def test_who_rested_for_long_still_has_what_its_last_update_left_out():
     assert set(peer.left_out) == {2}
 
 
+@pytest.mark.slow
 def test_who_does_not_look_is_convicted_by_judges_that_saw_the_remainder():
     lazy = attack("lazy_validator", 3)
     _, result = run_small(*ROUNDS, "protocol.steps=17", TOP_K, "protocol.canary_permille=500", lazy)
@@ -117,6 +119,7 @@ def test_who_is_offline_when_the_court_needs_something_of_it_keeps_its_deposit(n
     assert min(paid_back.values()) >= world.job.terms.deposit_wei
 
 
+@pytest.mark.slow
 def test_one_false_remainder_pulls_for_several_rounds():
     def loss(*overrides):
         return run_small(*ROUNDS, TOP_K, "protocol.validators=1", *overrides)[1].steps[-1]["loss"]
@@ -140,6 +143,7 @@ def test_what_an_update_leaves_out_is_hashed_by_its_maker_and_by_its_validator()
     assert with_it_s - without_s == pytest.approx(device.hash_s(100_000_000) / device.cores, rel=0.01)
 
 
+@pytest.mark.slow
 def test_every_place_of_a_round_is_hashed():
     def hashing_s(stretches):
         """Return the time for all hashes of a peer, and its device."""
@@ -221,6 +225,7 @@ def by_stretches(count):
     return f"learning.local_steps={{count: 6, stretches: {count}, optimiser: {optimiser}}}"
 
 
+@pytest.mark.slow
 def test_devices_that_differ_are_checked_by_stretches():
     world, result = run_small(*ROUNDS, *TOLERANT, by_stretches(3), "protocol.canary_permille=200")
     assert not result.removals
@@ -231,6 +236,7 @@ def test_devices_that_differ_are_checked_by_stretches():
     assert len(world.job.checks) == sum(peer.validations for peer in world.peers)  # judges are not counted
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("stretches", "steps"), [(1, 14), (3, 18)])
 def test_liars_on_devices_that_differ_are_banned(stretches, steps):
     """A false stretch is met less often than a false round."""
@@ -241,6 +247,7 @@ def test_liars_on_devices_that_differ_are_banned(stretches, steps):
     assert not removed(result, "banned", byzantine=False)
 
 
+@pytest.mark.slow
 def test_a_validator_of_stretches_that_does_not_look_is_convicted():
     lazy = attack("lazy_validator", 3)
     more = ("protocol.validators=3", "protocol.steps=14", "protocol.canary_permille=500")
@@ -394,6 +401,7 @@ class Vandal(Byzantine):
         return own
 
 
+@pytest.mark.slow
 def test_nobody_changes_the_updates_of_others():
     """An honest peer sent what a liar had written into its own, and lost its deposit."""
     _, result = run_small(*ROUNDS, "protocol.arithmetic.name=tolerant", by_stretches(3), playing(Vandal, 2))

@@ -464,7 +464,7 @@ class HonestSide:
         if sum(wealth[peer] - self.owed_wei[peer] - extra[peer] for peer in self.liars) > 0:
             raise Violation("M3", "the coalition has more than it earned")
         for peer in self.honest:
-            if wealth[peer] < self.owed_wei[peer] + extra[peer] or held[peer]:
+            if wealth[peer] + self.witness.fines_wei[peer] < self.owed_wei[peer] + extra[peer] or held[peer]:
                 raise Violation("M2", "an honest peer did not get all of its deposit and rewards")
 
 

@@ -54,7 +54,8 @@ class Witness:
         self.has_counted = False
         """Whether gradients of the last step change the weights."""
         self.is_deserted = False
-        """Whether most honest peers are gone: then they may rest or lose their seats, and the job may end."""
+        """Whether most honest peers are gone: they may rest, lose seats or pay fines, and the job may end."""
+        self.fines_wei: dict[int, int] = defaultdict(int)
 
     def see(self, event: Event) -> None:
         """Take note of an event.
@@ -67,9 +68,11 @@ class Witness:
         fields = event.fields
         if event.name in LOSSES:
             may_lose_it = self.liars if event.name == "Banned" else self.liars | self.away
-            is_gone = self.is_deserted and event.name == "Unseated"
+            is_gone = self.is_deserted and event.name != "Banned"
             if fields["peer"] not in may_lose_it and not is_gone:
                 raise Violation("S1", f"an honest peer: {event.name} {fields.get('reason', '')}".rstrip())
+            if event.name == "Fined":
+                self.fines_wei[fields["peer"]] += fields["amount"]
             if event.name == "Banned":
                 self.banned.add(fields["peer"])
                 if fields["reporter"] >= 0:

@@ -156,10 +156,8 @@ def _exceptions(outcome: Outcome) -> list[dict[str, Any]]:
 
     So can a forged update. And the head of a base chain vouches for a channel only if all anchors are there.
     """
-    is_real = outcome.has_given_head and outcome.verdict in (
-        ("clean",) if outcome.channel else ("clean", "not derived")
-    )
-    unknown = {} if is_real else {"maker": None}
+    may_be_forged = outcome.verdict != "clean" if outcome.channel else outcome.verdict == "violation"
+    unknown = {"maker": None} if may_be_forged or not outcome.has_given_head else {}
     return [vars(gradient) | unknown for gradient in outcome.wrong]
 
 

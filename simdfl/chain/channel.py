@@ -99,9 +99,8 @@ def channel_profile(round_s: float, network: Network, liars: int) -> ChainProfil
     n, lines = network.n_peers, network.conditions
     lines_bps, quorum = sorted(map(min, lines.up_bps[:n], lines.down_bps[:n])), min(n, quorum_of(n, liars))
     copies = max(1, max(len(network.neighbours(peer)) for peer in range(n)) - 1)
-    least_bps = (
-        2 * 8.0 * _proposal_bytes(n, quorum) * copies / USUAL_S
-    )  # its calls and its certificate travel, too
+    travelling_bytes = 2 * _proposal_bytes(n, quorum)  # its calls and its certificate travel, too
+    least_bps = 8.0 * travelling_bytes * copies / USUAL_S
     if lines_bps[-quorum] < least_bps:
         raise UserError(
             f"protocol.anchoring.policy: in the peers' own channel, {quorum} of them need lines of "

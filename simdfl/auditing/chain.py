@@ -18,6 +18,7 @@ from contracts_model.runtime import Event
 from simdfl.auditing.findings import Findings
 from simdfl.auditing.published import Header, Published, SignedCall
 from simdfl.canonical import canonical_json
+from simdfl.chain.block import first_hash
 from simdfl.chain.host import ChainHost
 from simdfl.crypto.beacon import make_beacon
 from simdfl.crypto.hashing import digest
@@ -72,7 +73,7 @@ class Chain:
             self._functions[contract, selector] = function, types
         self._nonces: dict[bytes, int] = {}
         self.time_s = 0
-        self.id = self.head = digest("simdfl/chain", name.encode(), terms.run)
+        self.id = self.head = first_hash(name, terms.run, published.bits)
 
     def blocks(self) -> Iterator[tuple[Header, list[Executed]]]:
         """Execute block after block; ``head`` is the hash of the last one."""

@@ -13,7 +13,6 @@ from contracts_model.formats import remainder_hash
 from simdfl.aggregation.same_bits import clip_to_same_bits
 from simdfl.auditing.findings import Findings, Unusable
 from simdfl.auditing.published import Published, state_digest
-from simdfl.auditing.reading import read_json
 from simdfl.crypto.encoding import canonical_float32
 from simdfl.errors import UserError
 from simdfl.learning.bits import name_bits
@@ -143,7 +142,6 @@ def set_up(published: Published, findings: Findings) -> Learning:
     findings.require("training data", same, "the training data are not those that the manifest names")
     same = learning.digest(learning.initial).hex() == manifest["genesis"]
     findings.require("first weights", same, "the seed gives other first weights than the manifest names")
-    bits = read_json(published.folder, "bits.json", "simdfl.bits.v1").get("gradients")
-    if not (is_tolerant or bits == name_bits(engine, optimiser, params).hex()):
+    if not (is_tolerant or published.bits == name_bits(engine, optimiser, params)):
         raise Unusable("gradients have other bits here: another kind of processor has made the run")
     return learning

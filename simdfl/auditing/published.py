@@ -71,6 +71,8 @@ class Published:
     manifest: dict[str, Any]
     settings: Any
     terms: Terms
+    bits: bytes
+    """What a processor like that of the run computes."""
 
     @property
     def n_parameters(self) -> int:
@@ -180,4 +182,5 @@ def open_published(folder: Path) -> Published:
         raise Unusable("manifest.json: declares half of the peers or more as validators, which no job may have")
     if settings.protocol.name != "verified":
         raise Unusable("manifest.json: declares another protocol than 'verified', which alone can be audited")
-    return Published(folder, manifest, settings, terms)
+    bits = read_json(folder, "bits.json", "simdfl.bits.v1").get("gradients")
+    return Published(folder, manifest, settings, terms, as_bytes("bits.json, gradients", bits, 32))

@@ -115,3 +115,8 @@ def block_hash(
         for receipt in receipts
     ]
     return digest("simdfl/block", header, parent, *pieces)
+
+
+def first_hash(name: str, run: bytes, bits: bytes) -> bytes:
+    """Return the hash before a chain's first block, which every signed call names."""
+    return digest("simdfl/chain", name.encode(), run, bits)

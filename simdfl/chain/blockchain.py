@@ -16,7 +16,7 @@ from contracts_model.deployment import Deployment
 from contracts_model.gas import intrinsic_and_floor_gas
 from contracts_model.registry import SECRET_SHARE
 from contracts_model.runtime import Revert
-from simdfl.chain.block import Block, BlockProduced, ContractEvent, block_hash, event_json
+from simdfl.chain.block import Block, BlockProduced, ContractEvent, block_hash, event_json, first_hash
 from simdfl.chain.demand import Demand
 from simdfl.chain.execution import Execution
 from simdfl.chain.forks import Header, Tree
@@ -71,6 +71,8 @@ class Blockchain(Actor):
         Tells apart the chains of one run: their messages, events and signatures.
     rng : Rng
         Where the source's chances come from.
+    bits : bytes
+        What a processor like that of the run computes. Every signature and every block binds it.
     """
 
     def __init__(
@@ -82,6 +84,7 @@ class Blockchain(Actor):
         tracer: Tracer,
         name: str = "chain",
         rng: Rng | None = None,
+        bits: bytes = b"",
     ) -> None:
         super().__init__(env)
         self._network = network
@@ -89,7 +92,9 @@ class Blockchain(Actor):
         self.profile = profile
         self._trace = tracer
         self.name = name
-        self.chain_id = digest("simdfl/chain", name.encode(), job.terms.run)
+        self.chain_id = first_hash(name, job.terms.run, bits)
+        self.seed = digest("simdfl/chain", name.encode(), job.terms.run)
+        """Decides who makes the blocks. That is the same on all processors."""
         self.blocks: list[Block] = []
         """Those that no fork can undo any more."""
         rng = rng or Rng(0)
@@ -294,7 +299,7 @@ class Blockchain(Actor):
 
     def _maker(self, header: Header) -> int:
         """Return who makes a block."""
-        return 0 if self.proposers is None else self.proposers.draw(self.chain_id, header)
+        return 0 if self.proposers is None else self.proposers.draw(self.seed, header)
 
     def _propose(self, header: Header) -> None:
         """Let a block's maker add what it wants to run first."""

@@ -81,12 +81,12 @@ class ProposerPolicy:
         self._copied: set[bytes] = set()
         self.clients: Mapping[int, Signer] = {}
 
-    def draw(self, chain_id: bytes, header: Header) -> int:
+    def draw(self, seed: bytes, header: Header) -> int:
         """Return who proposes a block; siblings have proposers of their own."""
         if self._sequencer is not None:
             return header.maker
         number = header.number + (header.sibling << 32)
-        word = digest("simdfl/proposer", chain_id, number.to_bytes(8, "little"))
+        word = digest("simdfl/proposer", seed, number.to_bytes(8, "little"))
         return int.from_bytes(word, "little") % len(self._behaviours)
 
     def includes(self, proposer: int, transaction: Transaction) -> bool:

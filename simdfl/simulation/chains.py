@@ -46,12 +46,12 @@ def make_chains(
     """Return the chains of a run, by its anchoring policy."""
     env, network, observer, rng = world.env, world.network, world.observer, Rng(scenario.seed)
     if scenario.protocol.anchoring.policy == "step":
-        return Chains(Blockchain(env, network, contracts, profile, observer, rng=rng))
-    channel = PeerChannel(env, network, contracts, main_profile(world, profile), observer)
+        return Chains(Blockchain(env, network, contracts, profile, observer, rng=rng, bits=world.bits))
+    channel = PeerChannel(env, network, contracts, main_profile(world, profile), observer, bits=world.bits)
     deployed = AnchorJob(
         contracts.terms, ChainHost(scheme), first_balances(contracts.terms), 0, anchor_window_s(contracts.terms)
     )
-    base = Blockchain(env, network, deployed, profile, observer, "base", rng)
+    base = Blockchain(env, network, deployed, profile, observer, "base", rng, world.bits)
     numbers, staked = deployed.anchor.numbers, deployed.anchor.staked
     channel.has_stake = lambda account: bool(staked.mask() & 1 << numbers[account] >> 1)
     promised_wei, stake_wei = contracts.terms.promised_wei, contracts.terms.deposit_wei

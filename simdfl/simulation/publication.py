@@ -9,7 +9,6 @@ import numpy as np
 
 from contracts_model.merkle import merkle_path
 from simdfl.crypto.encoding import canonical_float32
-from simdfl.learning.bits import name_bits
 from simdfl.protocols.training import ModelState, Training
 from simdfl.protocols.verified import VerifiedPeer
 from simdfl.protocols.verified.beacon import ShownSecret
@@ -27,14 +26,14 @@ class Publication:
     ``lots`` are secrets by step and maker that tell whether somebody had to plant an error, with their proofs.
     """
 
+    bits: bytes
+    """By which auditors know whether their processors compute the same bits."""
     aggregates: list[bytes] = field(default_factory=list)
     exceptions: list[tuple[int, int, bytes]] = field(default_factory=list)
     remainders: list[tuple[int, int, bytes]] = field(default_factory=list)
     lots: dict[tuple[int, int], ShownSecret] = field(default_factory=dict)
     weights: bytes = b""
     optimiser: bytes = b""
-    bits: bytes = b""
-    """By which auditors know whether their processors compute the same bits."""
     members: tuple[bytes, ...] = ()
     owner: bytes = b""
     latecomers: tuple[int, ...] = ()
@@ -74,7 +73,6 @@ class Publication:
         final = next((state for state in states if state.digest == agreed), states[-1])
         self.weights = canonical_float32(final.params)
         self.optimiser = training.optimiser.state_bytes(final.opt_state)
-        self.bits = name_bits(training.engine, training.optimiser, training.genesis.params)
         self.members, self.owner, self.latecomers = job.terms.members, job.terms.owner, job.terms.latecomers
         self.lots = dict(sorted((self.lots | job.shown_lots).items()))
         self._states.clear()

@@ -6,6 +6,7 @@ import gzip
 import math
 import os
 import shutil
+import sys
 import time
 from collections.abc import Callable, Container
 from dataclasses import replace
@@ -49,6 +50,33 @@ def test_blocks_have_an_order(forger: Forger) -> None:
 def test_time_does_not_go_back(forger: Forger) -> None:
     outcome = audit(forger.blocks(lambda lines: lines[-1]["header"].__setitem__(1, 0)))
     assert found(outcome) == [f"block {len(run_once().blocks)} of chain is out of order"]
+
+
+def test_nobody_can_change_the_bits_that_an_audit_compares(forger: Forger) -> None:
+    """Else an auditor with another processor would go on, and call right gradients wrong."""
+    head = audit(forger.folder).head
+    forger.json_of("bits.json", lambda value: value.update(gradients="00" * 32))
+    outcome = audit(forger.folder)
+    assert outcome.verdict != "clean"
+    assert outcome.head != head
+
+
+def test_another_processor_makes_the_same_draws_and_is_not_judged(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    ours = run_once()
+    monkeypatch.setattr(sys.modules["simdfl.simulation.build"], "name_bits", lambda *anything: bytes(32))
+    theirs = build_run().run()
+    outputs = [
+        [event.fields for block in run.blocks for event in block.events if event.name == "Output"]
+        for run in (ours, theirs)
+    ]
+    assert outputs[0] == outputs[1] != []
+    folder = publish(tmp_path / "run", theirs)
+    assert audit(folder).verdict == "clean"
+    outcome = audit(folder, 2)
+    assert outcome.verdict == "not derived"
+    assert "other bits" in outcome.findings.not_derived[0]
 
 
 def first_calls(lines: Lines) -> list[str]:
@@ -486,7 +514,7 @@ def as_a_file(name: str, content: bytes) -> Callable[[Forger], Any]:
         (in_a_file("manifest.json", n_parameters=0), "n_parameters"),
         (in_a_file("deployment.json", members=None), "members"),
         (in_a_file("deployment.json", latecomers=[8]), "latecomers"),
-        (in_a_file("bits.json", gradients="00"), "other bits"),
+        (in_a_file("bits.json", gradients="00"), "bits.json"),
         (as_a_file("lots.jsonl.gz", gzip.compress(b'{"step":5,"maker":0}\n')), "no step and maker"),
         (as_a_file("exceptions.bin", b"short"), "exceptions.bin"),
         (as_a_file("aggregates.f32", bytes(8)), "aggregates.f32, step 0"),

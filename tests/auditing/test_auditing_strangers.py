@@ -24,7 +24,6 @@ from simdfl.auditing.published import open_published
 from simdfl.auditing.reading import read_lines
 from simdfl.auditing.report import as_record, as_text
 from simdfl.chain.transaction import Transaction
-from simdfl.crypto.hashing import digest
 from simdfl.crypto.signatures import Keypair
 from simdfl.peers.behaviour import Behaviour, Byzantine
 from simdfl.peers.powers import Powers
@@ -281,8 +280,7 @@ class Guest(Byzantine):
         job, key = powers.deployment, Keypair.from_seed(b"guest")
         call = Call(key.address, "ledger", "advance")
         unsigned = Transaction(call, job.calldata(call), 0, 10**6, 0, 0)
-        chain_id = digest("simdfl/chain", b"chain", job.terms.run)
-        signed = replace(unsigned, signature=key.sign(unsigned.signing_digest(chain_id)))
+        signed = replace(unsigned, signature=key.sign(unsigned.signing_digest(powers._chain.chain_id)))
         powers.send(range(8), "TX", 0, signed)
 
 

@@ -48,7 +48,7 @@ def plain_weights(files: Mapping[str, bytes]) -> np.ndarray:
     outputs: dict[int, bytes] = {}
     counted: dict[int, list[int]] = {}
     roots: dict[int, dict[int, bytes]] = defaultdict(dict)
-    for event in _events(files["chain.jsonl.gz"], terms, settings):
+    for event in _events(files, terms, settings):
         if event.name == "StepOpened":
             outputs[event.fields["step"]] = event.fields["randomness"]
         elif event.name == "Committed":
@@ -89,12 +89,13 @@ def _exceptions(data: bytes, size: int) -> dict[tuple[int, int], np.ndarray]:
     return {slot: np.frombuffer(row[12:], "<f4") for slot, row in zip(slots, rows)}
 
 
-def _events(chain: bytes, terms: Terms, settings: Any) -> Iterator[Event]:
+def _events(files: Mapping[str, bytes], terms: Terms, settings: Any) -> Iterator[Event]:
     """Execute the published calls; yield what happens."""
     host = ChainHost(make_beacon(settings.beacon.scheme, settings.beacon.group))
     job = Job(terms, host, dict.fromkeys((*terms.members, terms.owner), FUNDS_WEI))
-    chain_id = digest("simdfl/chain", b"chain", terms.run)
-    for line in map(json.loads, gzip.decompress(chain).splitlines()):
+    bits = bytes.fromhex(json.loads(files["bits.json"])["gradients"])
+    chain_id = digest("simdfl/chain", b"chain", terms.run, bits)
+    for line in map(json.loads, gzip.decompress(files["chain.jsonl.gz"]).splitlines()):
         _, time_s, base_fee_wei, *_ = line["header"]
         for signed in map(bytes.fromhex, line["calls"]):
             sender = recover(digest("simdfl/transaction", chain_id, signed[65:]), signed[:65])

@@ -287,7 +287,7 @@ class Timekeeper(Byzantine):
         submit = client.submit
 
         def is_own(number: int) -> bool:
-            return chain.proposers.draw(chain.chain_id, Header(number, 0.0, 0, None)) in liars
+            return chain.proposers.draw(chain.seed, Header(number, 0.0, 0, None)) in liars
 
         def price(first: int) -> float:
             return sum(4**later for later in range(self.blocks) if not is_own(first + 1 + later))

@@ -359,9 +359,9 @@ def let_a_liar_make_the_last_blocks(world: World, phase: Phase, last_s: float = 
     liar, ledger, policy = min(set(range(10)) - set(world.honest)), world.chain.job.ledger, world.chain.proposers
     draw = policy.draw
 
-    def choose(chain_id: bytes, header: Header) -> int:
+    def choose(seed: bytes, header: Header) -> int:
         is_last = ledger.phase() == phase and header.at_s > ledger.clock.deadline_s - last_s
-        return liar if is_last else draw(chain_id, header)
+        return liar if is_last else draw(seed, header)
 
     policy.draw = choose
 

@@ -10,6 +10,7 @@ from typing import Any
 from simpy.events import Event
 
 from contracts_model.anchor import anchor_window_s
+from contracts_model.terms import Phase
 from simdfl.chain.blockchain import Blockchain
 from simdfl.chain.channel import PeerChannel
 from simdfl.errors import ProtocolAborted
@@ -94,13 +95,19 @@ class World:
             self._run()
             if self.chain is not None and self.chain.history.abort_reason:
                 outcome = f"aborted: {self.chain.history.abort_reason} (step {self.chain.history.open_step})"
-            elif self.chain is None and len(self.observer.steps) < self.scenario.protocol.steps:
+            elif not self._is_done():
                 outcome = f"aborted: no honest peer is left (step {len(self.observer.steps)})"
         except (ProtocolAborted, TrainingDivergedError) as error:
             outcome = f"aborted: {error}"
         finally:
             gc.set_threshold(*thresholds)
         return self.collect(self, outcome)
+
+    def _is_done(self) -> bool:
+        """Return whether the contracts say that the job is done or, without them, whether all steps are made."""
+        if self.chain is None:
+            return len(self.observer.steps) >= self.scenario.protocol.steps
+        return bool(self.chain.job.contracts["ledger"].clock.phase == Phase.DONE)
 
     def _run(self) -> None:
         for actor in self.others:

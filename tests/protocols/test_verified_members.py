@@ -590,3 +590,16 @@ def test_a_party_of_a_case_lets_time_pass_while_it_waits_for_its_deposit() -> No
     peer.contracts["treasury"].deposits.data[0] = 1
     next(peer.membership.withdraw())
     assert asked
+
+
+@pytest.mark.parametrize(
+    "settings",
+    [
+        ("faults=[{name: crash, count: 10, start_step: 3}]",),
+        ("faults=[{name: crash, count: 8, start_step: 3}]", attack("sign_flip", 2), *CHANNEL),
+    ],
+)
+def test_a_job_that_all_honest_peers_have_given_up_is_not_completed(settings: tuple[str, ...]) -> None:
+    """Nobody is there who would tell the contracts that it is over."""
+    _, result = run_small(*settings)
+    assert result.outcome == "aborted: no honest peer is left (step 3)"

@@ -107,7 +107,8 @@ class World:
         """Return whether the contracts say that the job is done or, without them, whether all steps are made."""
         if self.chain is None:
             return len(self.observer.steps) >= self.scenario.protocol.steps
-        return bool(self.chain.job.contracts["ledger"].clock.phase == Phase.DONE)
+        ledger: Any = self.chain.job.contracts["ledger"]
+        return bool(ledger.clock.phase == Phase.DONE)
 
     def _run(self) -> None:
         for actor in self.others:

@@ -6,7 +6,6 @@ from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
-from types import SimpleNamespace
 from typing import Any
 
 import numpy as np
@@ -34,16 +33,7 @@ from simdfl.errors import UserError
 from simdfl.network import Message
 from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.peers.powers import Powers
-from simdfl.protocols.training import ModelState
-from simdfl.protocols.verified.arithmetic import SAFETY, Tolerant
-from simdfl.protocols.verified.stretches import (
-    Place,
-    Stretch,
-    drawn_stretch,
-    is_same_stretch,
-    make_stretch,
-)
-from simdfl.rng import Rng
+from simdfl.protocols.verified.arithmetic import Tolerant
 from simdfl.simulation import World
 
 
@@ -316,72 +306,6 @@ def test_slow_judges_can_finish_when_others_have_closed_the_case() -> None:
     assert not removed(result, "banned", byzantine=False)
 
 
-class Appraiser(Byzantine):
-    """Accuse an honest peer whose gradient differs more from most others' than 999 of 1,000 do."""
-
-    def acts_freely(self, powers: Powers) -> Any:
-        """Compute all gradients again, as most judges' devices do."""
-        peers = self.coalition.notes["peers"]
-        devices, owed, values = peers[0].job.arithmetic, peers[0].job.gradient, peers[0].job.values
-        while True:
-            for event in (yield powers.next_block()).events:
-                if event.name != "StepOpened" or event.fields["step"] == 0:
-                    continue
-                step = event.fields["step"] - 1
-                for peer in (peer for peer in peers if step in peer.own_gradients and peer.index != powers.index):
-                    sent, record = values(peer.own_gradients[step]), peer.records[step]
-                    gradients = [owed(record, peer.index, judge) for judge in range(10)]
-                    if sum(not devices.agrees(sent, each, 1.0 / SAFETY) for each in gradients) > 5:
-                        powers.call("court", "accuse", 1, step, peer.index)
-
-
-def test_nobody_is_convicted_because_its_device_differs_more_than_usual() -> None:
-    """Judges allowed what 999 of 1,000 honest gradients need, and liars saw which one needed more."""
-    world = build_small(playing(Appraiser), DEVICES_DIFFER)
-    liar, devices = min(set(range(10)) - set(world.honest)), world.peers[0].job.arithmetic
-    devices.classes[:] = 0
-    devices.classes[min(world.honest)] = 1
-    devices.errors[1] = 1.5 * devices.relative / SAFETY
-    world.peers[liar].behaviour.shared_notes()["peers"] = world.peers
-    assert [row["peer"] for row in world.run().removals] == [liar]
-
-
-class Borderline(Byzantine):
-    """Plant the error that the lot asks for, and another one: most devices just still allow both, others do not.
-
-    An accomplice keeps silent as a validator, so that the next one accuses when everybody knows the lot.
-    """
-
-    def craft(self, turn: Turn) -> np.ndarray:
-        """Go as far as judges with the own device let one."""
-        peer, lots = (
-            self.coalition.notes["peers"][turn.peer],
-            self.coalition.notes.get(("secrets", turn.step + 2), {}),
-        )
-        if turn.peer not in lots:
-            return turn.own_gradient()
-        devices, record = peer.job.arithmetic, peer.records[turn.step]
-        moved = peer.job.gradient(record, turn.peer, turn.peer, lot=lots[turn.peer]).astype(np.float64)
-        away = np.random.default_rng(turn.step).normal(size=len(moved))
-        return (moved + 1.995 * devices.allowance(moved) * away / np.linalg.norm(away)).astype(np.float32)
-
-    def attests(self, turn: Turn, target: int, is_right: bool) -> bool | None:
-        """Leave the accomplice to others."""
-        return None if target in self.coalition.members else is_right
-
-
-@pytest.mark.slow
-def test_who_accuses_on_a_rare_device_keeps_its_deposit() -> None:
-    """It found the error larger than allowed, and most judges did not."""
-    planting = (DEVICES_DIFFER, "protocol.canary_permille=1000", "protocol.validators=3", "protocol.steps=24")
-    world = build_small(playing(Borderline, 2), *planting, "contracts.assumed_byzantine=2", seed=6)
-    devices = world.peers[0].job.arithmetic
-    devices.classes[:] = 0
-    devices.classes[sorted(world.honest)[:3]] = 1
-    world.peers[min(set(range(10)) - set(world.honest))].behaviour.coalition.notes["peers"] = world.peers
-    assert not removed(world.run(), "banned", byzantine=False)
-
-
 class Litigant(Byzantine):
     """Make errors that are nobody's fault, and let an accomplice accuse each of them: all must compute again."""
 
@@ -446,56 +370,6 @@ def test_a_case_does_not_end_before_its_judges_can_know_all() -> None:
         playing(Hurried, 3), "protocol.canary_permille=100", "contracts.commit_s=450", seed=2
     )
     assert removed(result, "banned", byzantine=True) == {min(set(range(10)) - set(world.honest))}
-    assert not removed(result, "banned", byzantine=False)
-
-
-@pytest.mark.parametrize("far", [0.0, 1.0, 2.0**14, 2.0**20])
-def test_honest_devices_agree_on_a_stretch_wherever_a_liar_begins_it(far: float) -> None:
-    """Else it begins where steps are half an ulp, and a validator on another device than most accuses in vain."""
-    steps, devices = np.full(650, 2.0**-10, np.float32), Tolerant(1e-3, np.full(2, 1e-4), np.arange(2), Rng(1))
-    training: Any = SimpleNamespace(make_stretch=lambda *arguments: steps)
-    state, start = ModelState(bytes(32), np.zeros(650, np.float32), (), b""), Place(np.full(650, far, np.float32))
-    one, other = (make_stretch(training, devices, state, b"seed", device, 1, start) for device in range(2))
-    assert is_same_stretch(devices, start, start.after(one), other, margin=1.0)
-
-
-class Negator(Byzantine):
-    """Show one's validator a stretch whose zeros have the other sign than those in one's message."""
-
-    def gradient(self, turn: Turn) -> np.ndarray:
-        """Return the right update, but for some tiny values: these are zero."""
-        right = turn.own_gradient()
-        return np.where(np.abs(right) > 1e-4 * np.abs(right).max(), right, np.float32(0))
-
-    def shows(self, turn: Turn, validator: int) -> bool:
-        """Show the true stretch to all but one's validator."""
-        return (turn.step, turn.peer, validator) not in self.coalition.notes["shown"]
-
-    def acts_freely(self, powers: Powers) -> Any:
-        """Send it the other one before it asks."""
-        shown, peer = self.coalition.notes.setdefault("shown", set()), self.coalition.notes["peers"][powers.index]
-        while True:
-            for event in (yield powers.next_block()).events:
-                for draw in read_draws(event.fields["draws"]) if event.name == "StepOpened" else ():
-                    if draw.suspect == powers.index:
-                        shown.add((draw.step, draw.suspect, draw.validator))
-                        number = drawn_stretch(event.fields["randomness"], draw.suspect, 3)
-                        places = (peer.rounds[draw.step][place] for place in (number, number + 1, -1))
-                        negated = [
-                            Place(np.where(place.moved, place.moved, np.float32(-0.0))) for place in places
-                        ]
-                        yield powers.sleep(0.3)
-                        powers.send(draw.validator, "SHOWN STRETCH", draw.step, Stretch(*negated))
-
-
-def test_a_validator_is_not_shown_other_zeros_than_the_judges() -> None:
-    """They made another message in half precision, and the validator lost its deposit for what it had seen."""
-    half = "learning.compression.name=float16"
-    world = build_small(*STRETCHES, half, playing(Negator, 2), "protocol.steps=12")
-    liar = next(peer for peer in world.peers if peer.index not in world.honest)
-    liar.behaviour.shared_notes()["peers"] = world.peers
-    result = world.run()
-    assert liar.behaviour.shared_notes()["shown"]
     assert not removed(result, "banned", byzantine=False)
 
 

@@ -1,19 +1,42 @@
-"""Attacks where devices differ: a liar chooses something to compute at which they differ widely."""
+"""Attacks that worked once where devices differ, and honest peers get slightly different numbers."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from functools import partial
+from types import SimpleNamespace
 from typing import Any
 
 import numpy as np
-from small_runs import DEVICES_DIFFER, build_small, events, liars_of, playing, reasons, removed, run_small
+import pytest
+from small_runs import (
+    DEVICES_DIFFER,
+    STRETCHES,
+    build_small,
+    events,
+    liars_of,
+    playing,
+    reasons,
+    removed,
+    run_small,
+)
 
 from adversaries.data import DataAttack
+from contracts_model.draw import read_draws
 from simdfl.learning.poison import Noise, Poison
 from simdfl.peers.behaviour import Byzantine, Turn
+from simdfl.peers.powers import Powers
+from simdfl.protocols.training import ModelState
+from simdfl.protocols.verified.arithmetic import SAFETY, Tolerant, is_within, tolerance
 from simdfl.protocols.verified.job import Gradient, StepRecord
-from simdfl.protocols.verified.stretches import Place, make_stretch
+from simdfl.protocols.verified.stretches import (
+    Place,
+    Stretch,
+    drawn_stretch,
+    is_same_stretch,
+    make_stretch,
+)
+from simdfl.rng import Rng
 from simdfl.simulation import World
 
 JOB = (DEVICES_DIFFER, "contracts.assumed_byzantine=2", "protocol.validators=4")
@@ -94,3 +117,120 @@ def test_a_validator_that_calls_a_right_gradient_wrong_loses_its_deposit() -> No
     """While it did not, it never had to look, and could make honest peers show gigabytes again and again."""
     _, result = run_small(playing(Grumbler), *JOB)
     assert (len(removed(result, "banned", byzantine=True)), reasons(result)) == (1, {"false accusation"})
+
+
+class Appraiser(Byzantine):
+    """Accuse an honest peer whose gradient differs more from most others' than 999 of 1,000 do."""
+
+    def acts_freely(self, powers: Powers) -> Any:
+        """Compute all gradients again, as most judges' devices do."""
+        peers = self.coalition.notes["peers"]
+        devices, owed, values = peers[0].job.arithmetic, peers[0].job.gradient, peers[0].job.values
+        while True:
+            for event in (yield powers.next_block()).events:
+                if event.name != "StepOpened" or event.fields["step"] == 0:
+                    continue
+                step = event.fields["step"] - 1
+                for peer in (peer for peer in peers if step in peer.own_gradients and peer.index != powers.index):
+                    sent, record = values(peer.own_gradients[step]), peer.records[step]
+                    gradients = [owed(record, peer.index, judge) for judge in range(10)]
+                    is_near = [is_within(tolerance(devices, each) / SAFETY, sent, each) for each in gradients]
+                    if is_near.count(False) > 5:
+                        powers.call("court", "accuse", 1, step, peer.index)
+
+
+def test_nobody_is_convicted_because_its_device_differs_more_than_usual() -> None:
+    """Judges allowed what 999 of 1,000 honest gradients need, and liars saw which one needed more."""
+    world = build_small(playing(Appraiser), DEVICES_DIFFER)
+    liar, devices = min(set(range(10)) - set(world.honest)), world.peers[0].job.arithmetic
+    devices.classes[:] = 0
+    devices.classes[min(world.honest)] = 1
+    devices.errors[1] = 1.5 * devices.relative / SAFETY
+    world.peers[liar].behaviour.shared_notes()["peers"] = world.peers
+    assert [row["peer"] for row in world.run().removals] == [liar]
+
+
+class Borderline(Byzantine):
+    """Plant the error that the lot asks for, and another one: most devices just still allow both, others do not.
+
+    An accomplice keeps silent as a validator, so that the next one accuses when everybody knows the lot.
+    """
+
+    def craft(self, turn: Turn) -> np.ndarray:
+        """Go as far as judges with the own device let one."""
+        peer, lots = (
+            self.coalition.notes["peers"][turn.peer],
+            self.coalition.notes.get(("secrets", turn.step + 2), {}),
+        )
+        if turn.peer not in lots:
+            return turn.own_gradient()
+        devices, record = peer.job.arithmetic, peer.records[turn.step]
+        moved = peer.job.gradient(record, turn.peer, turn.peer, lot=lots[turn.peer]).astype(np.float64)
+        away = np.random.default_rng(turn.step).normal(size=len(moved))
+        return (moved + 1.995 * tolerance(devices, moved) * away / np.linalg.norm(away)).astype(np.float32)
+
+    def attests(self, turn: Turn, target: int, is_right: bool) -> bool | None:
+        """Leave the accomplice to others."""
+        return None if target in self.coalition.members else is_right
+
+
+@pytest.mark.slow
+def test_who_accuses_on_a_rare_device_keeps_its_deposit() -> None:
+    """It found the error larger than allowed, and most judges did not."""
+    planting = (DEVICES_DIFFER, "protocol.canary_permille=1000", "protocol.validators=3", "protocol.steps=24")
+    world = build_small(playing(Borderline, 2), *planting, "contracts.assumed_byzantine=2", seed=6)
+    devices = world.peers[0].job.arithmetic
+    devices.classes[:] = 0
+    devices.classes[sorted(world.honest)[:3]] = 1
+    world.peers[min(set(range(10)) - set(world.honest))].behaviour.coalition.notes["peers"] = world.peers
+    assert not removed(world.run(), "banned", byzantine=False)
+
+
+@pytest.mark.parametrize("far", [0.0, 1.0, 2.0**14, 2.0**20])
+def test_honest_devices_agree_on_a_stretch_wherever_a_liar_begins_it(far: float) -> None:
+    """Else it begins where steps are half an ulp, and a validator on another device than most accuses in vain."""
+    steps, devices = np.full(650, 2.0**-10, np.float32), Tolerant(1e-3, np.full(2, 1e-4), np.arange(2), Rng(1))
+    training: Any = SimpleNamespace(make_stretch=lambda *arguments: steps)
+    state, start = ModelState(bytes(32), np.zeros(650, np.float32), (), b""), Place(np.full(650, far, np.float32))
+    one, other = (make_stretch(training, devices, state, b"seed", device, 1, start) for device in range(2))
+    assert is_same_stretch(devices, start, start.after(one), other, margin=1.0)
+
+
+class Negator(Byzantine):
+    """Show one's validator a stretch whose zeros have the other sign than those in one's message."""
+
+    def gradient(self, turn: Turn) -> np.ndarray:
+        """Return the right update, but for some tiny values: these are zero."""
+        right = turn.own_gradient()
+        return np.where(np.abs(right) > 1e-4 * np.abs(right).max(), right, np.float32(0))
+
+    def shows(self, turn: Turn, validator: int) -> bool:
+        """Show the true stretch to all but one's validator."""
+        return (turn.step, turn.peer, validator) not in self.coalition.notes["shown"]
+
+    def acts_freely(self, powers: Powers) -> Any:
+        """Send it the other one before it asks."""
+        shown, peer = self.coalition.notes.setdefault("shown", set()), self.coalition.notes["peers"][powers.index]
+        while True:
+            for event in (yield powers.next_block()).events:
+                for draw in read_draws(event.fields["draws"]) if event.name == "StepOpened" else ():
+                    if draw.suspect == powers.index:
+                        shown.add((draw.step, draw.suspect, draw.validator))
+                        number = drawn_stretch(event.fields["randomness"], draw.suspect, 3)
+                        places = (peer.rounds[draw.step][place] for place in (number, number + 1, -1))
+                        negated = [
+                            Place(np.where(place.moved, place.moved, np.float32(-0.0))) for place in places
+                        ]
+                        yield powers.sleep(0.3)
+                        powers.send(draw.validator, "SHOWN STRETCH", draw.step, Stretch(*negated))
+
+
+def test_a_validator_is_not_shown_other_zeros_than_the_judges() -> None:
+    """They made another message in half precision, and the validator lost its deposit for what it had seen."""
+    half = "learning.compression.name=float16"
+    world = build_small(*STRETCHES, half, playing(Negator, 2), "protocol.steps=12")
+    liar = next(peer for peer in world.peers if peer.index not in world.honest)
+    liar.behaviour.shared_notes()["peers"] = world.peers
+    result = world.run()
+    assert liar.behaviour.shared_notes()["shown"]
+    assert not removed(result, "banned", byzantine=False)

@@ -53,20 +53,9 @@ class Arithmetic(Protocol):
         """Return what the bits of a peer's gradients depend on beside state and batch."""
         ...
 
-    def agrees(
-        self,
-        claimed: np.ndarray,
-        reference: np.ndarray,
-        margin: float = 1.0,
-        rounding: float = 0.0,
-        uncut: np.ndarray | None = None,
-    ) -> bool:
-        """Return whether a claimed gradient (d,) is the reference, within `margin` tolerances.
-
-        Each of them is larger by `rounding`, the length of what rounding alone may add. If the reference was
-        cut at the largest numbers that can be sent, `uncut` is what was computed: devices differ by a part of
-        that. A liar can choose private examples, or a place in its round, for which it is far longer.
-        """
+    @property
+    def relative(self) -> float:
+        """The tolerance, as a part of the length of what was computed."""
         ...
 
 
@@ -75,6 +64,7 @@ class Exact:
     """Equal means equal bits."""
 
     shows: bool = False
+    relative: float = 0.0
 
     def on_device(self, peer: int, gradient: np.ndarray, key: bytes) -> np.ndarray:
         """Return the gradient itself: all devices compute the same."""
@@ -83,17 +73,6 @@ class Exact:
     def device_key(self, peer: int) -> bytes:
         """Return nothing: there is one class of devices."""
         return b""
-
-    def agrees(
-        self,
-        claimed: np.ndarray,
-        reference: np.ndarray,
-        margin: float = 1.0,
-        rounding: float = 0.0,
-        uncut: np.ndarray | None = None,
-    ) -> bool:
-        """Return whether all values are equal."""
-        return bool(np.array_equal(claimed, reference))
 
 
 @dataclass(frozen=True)
@@ -137,24 +116,22 @@ class Tolerant:
         perturbed.flags.writeable = False
         return perturbed
 
-    def allowance(self, reference: np.ndarray) -> float:
-        """Return the distance within which a gradient counts as the reference (d,)."""
-        return self.relative * float(np.linalg.norm(reference.astype(np.float64)))
 
-    def agrees(
-        self,
-        claimed: np.ndarray,
-        reference: np.ndarray,
-        margin: float = 1.0,
-        rounding: float = 0.0,
-        uncut: np.ndarray | None = None,
-    ) -> bool:
-        """Return whether the distance is within `margin` allowances."""
-        if claimed.shape != reference.shape:
-            return False
-        distance = float(np.linalg.norm(claimed.astype(np.float64) - reference))
-        allowance = self.allowance(reference if uncut is None else uncut)
-        return not math.isfinite(allowance) or distance <= margin * (allowance + rounding)
+def tolerance(arithmetic: Arithmetic, computed: np.ndarray) -> float:
+    """Return by how much the results (d,) of honest devices may differ.
+
+    Give what was computed, before it is cut at the largest numbers that can be sent. A liar can choose private
+    examples, or a place in its round, for which that is far longer than what it sends.
+    """
+    return arithmetic.relative * float(np.linalg.norm(computed.astype(np.float64)))
+
+
+def is_within(distance: float, claimed: np.ndarray, reference: np.ndarray) -> bool:
+    """Return whether two vectors (d,) are at most so far apart; all are, if the distance is no number."""
+    if claimed.shape != reference.shape:
+        return False
+    apart = float(np.linalg.norm(claimed.astype(np.float64) - reference))
+    return not math.isfinite(distance) or apart <= distance
 
 
 def device_errors(count: int, relative_error: float, rng: Rng) -> np.ndarray:

@@ -13,7 +13,7 @@ from contracts_model.draw import is_canary
 from simdfl.kernel.actor import Life
 from simdfl.peers.behaviour import Turn
 from simdfl.protocols.training import SHOWN_PLACES
-from simdfl.protocols.verified.arithmetic import VISIBLE
+from simdfl.protocols.verified.arithmetic import VISIBLE, is_within, tolerance
 from simdfl.protocols.verified.evidence import Evidence
 from simdfl.protocols.verified.job import StepRecord
 from simdfl.protocols.verified.membership import Membership
@@ -140,7 +140,7 @@ class Checks:
         if job.arithmetic.shows:
             sent = job.values(self._evidence.shown(*slot, "GRADIENT"))
             uncut = job.gradient(record, suspect, peer.index, lot=lot)
-            return job.arithmetic.agrees(sent, job.values(owed), margin, uncut=uncut)
+            return is_within(margin * tolerance(job.arithmetic, uncut), sent, job.values(owed))
         return owed.root(job.terms.run, *slot) == peer.history.roots[record.step][suspect]
 
     def _is_close(

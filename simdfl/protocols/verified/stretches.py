@@ -22,7 +22,7 @@ import numpy as np
 from simdfl.crypto.hashing import digest, sha256
 from simdfl.learning.compression import LARGEST, bounded
 from simdfl.protocols.training import ModelState, Training
-from simdfl.protocols.verified.arithmetic import Arithmetic
+from simdfl.protocols.verified.arithmetic import Arithmetic, is_within, tolerance
 
 
 @dataclass(frozen=True)
@@ -91,7 +91,8 @@ def is_same_stretch(arithmetic: Arithmetic, start: Place, end: Place, steps: np.
     """
     owed = start.after(steps)
     rounding = float(np.finfo(np.float32).eps * np.linalg.norm(owed.moved.astype(np.float64)))
-    return arithmetic.agrees(end.moved - start.moved, owed.moved - start.moved, margin, rounding, steps)
+    distance = margin * (tolerance(arithmetic, steps) + rounding)
+    return is_within(distance, end.moved - start.moved, owed.moved - start.moved)
 
 
 def drawn_stretch(randomness: bytes, suspect: int, stretches: int) -> int:

@@ -9,13 +9,12 @@ import gc
 import os
 import time
 from contextlib import suppress
+from importlib import import_module
 from pathlib import Path
 from typing import Any
 
 import pytest
 from hypothesis import settings
-
-import simdfl
 
 settings.register_profile("simdfl", deadline=None)  # a busy machine is no fault
 settings.load_profile("simdfl")
@@ -27,8 +26,7 @@ COMPILED = HERE / "compiled" / worker
 os.environ["SIMDFL_COMPILATION_CACHE"] = str(COMPILED)
 os.environ["JAX_PERSISTENT_CACHE_MIN_COMPILE_TIME_SECS"] = "0"
 STARTED_S = time.time()
-simdfl.__version__ = "0.1.0"
-"""The random numbers of a run depend on the version. Tests that need some luck keep theirs in later ones."""
+import_module("simdfl")  # it reads these settings, and must come before numpy
 
 
 def copy_missing(source: Path, target: Path, since_s: float = 0.0) -> None:

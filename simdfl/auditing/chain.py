@@ -23,6 +23,7 @@ from simdfl.chain.host import ChainHost
 from simdfl.crypto.beacon import make_beacon
 from simdfl.crypto.hashing import digest
 from simdfl.crypto.signatures import recover
+from simdfl.scenario.terms import name_manifest
 
 FUNDS_WEI = 1 << 257
 """What every account has to begin with, more than any deposit: whether it could pay is the chain's business."""
@@ -73,7 +74,7 @@ class Chain:
             self._functions[contract, selector] = function, types
         self._nonces: dict[bytes, int] = {}
         self.time_s = 0
-        self.id = self.head = first_hash(name, terms.run, published.bits)
+        self.id = self.head = first_hash(name, terms.run, name_manifest(published.manifest))
 
     def blocks(self) -> Iterator[tuple[Header, list[Executed]]]:
         """Execute block after block; ``head`` is the hash of the last one."""

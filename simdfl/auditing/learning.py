@@ -142,6 +142,6 @@ def set_up(published: Published, findings: Findings) -> Learning:
     findings.require("training data", same, "the training data are not those that the manifest names")
     same = learning.digest(learning.initial).hex() == manifest["genesis"]
     findings.require("first weights", same, "the seed gives other first weights than the manifest names")
-    if not (is_tolerant or published.bits == name_bits(engine, optimiser, params)):
+    if not (is_tolerant or manifest["arithmetic"].get("bits") == name_bits(engine, optimiser, params).hex()):
         raise Unusable("gradients have other bits here: another kind of processor has made the run")
     return learning

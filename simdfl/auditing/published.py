@@ -35,7 +35,7 @@ MANIFEST = {
 """Its fields, with their types. People would believe others too, and no auditor reads them."""
 ARITHMETIC = {
     *("class", "backend", "device", "machine", "threads", "xla_flags"),
-    *("jax", "jaxlib", "numpy", "lanes", "batch_size"),
+    *("jax", "jaxlib", "numpy", "lanes", "batch_size", "bits"),
 }
 """What it says of arithmetic."""
 
@@ -71,8 +71,6 @@ class Published:
     manifest: dict[str, Any]
     settings: Any
     terms: Terms
-    bits: bytes
-    """What a processor like that of the run computes."""
 
     @property
     def n_parameters(self) -> int:
@@ -148,7 +146,7 @@ def open_published(folder: Path) -> Published:
             "manifest.json: is missing; give the folder of a run. Only the protocol 'verified' binds its weights "
             "to a chain; of other protocols, and with output.audit: false, there is nothing to check"
         )
-    manifest = read_json(folder, "manifest.json", "simdfl.manifest.v1")
+    manifest = read_json(folder, "manifest.json", "simdfl.manifest.v2")
     for name, kind in MANIFEST.items():
         if type(manifest.get(name)) is not kind:
             raise Unusable(f"manifest.json: {name} is missing or of the wrong type")
@@ -182,5 +180,4 @@ def open_published(folder: Path) -> Published:
         raise Unusable("manifest.json: declares half of the peers or more as validators, which no job may have")
     if settings.protocol.name != "verified":
         raise Unusable("manifest.json: declares another protocol than 'verified', which alone can be audited")
-    bits = read_json(folder, "bits.json", "simdfl.bits.v1").get("gradients")
-    return Published(folder, manifest, settings, terms, as_bytes("bits.json, gradients", bits, 32))
+    return Published(folder, manifest, settings, terms)

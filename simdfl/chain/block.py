@@ -117,6 +117,6 @@ def block_hash(
     return digest("simdfl/block", header, parent, *pieces)
 
 
-def first_hash(name: str, run: bytes, bits: bytes) -> bytes:
+def first_hash(name: str, run: bytes, manifest: bytes) -> bytes:
     """Return the hash before a chain's first block, which every signed call names."""
-    return digest("simdfl/chain", name.encode(), run, bits)
+    return digest("simdfl/chain", name.encode(), run, manifest)

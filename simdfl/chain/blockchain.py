@@ -71,8 +71,8 @@ class Blockchain(Actor):
         Tells apart the chains of one run: their messages, events and signatures.
     rng : Rng
         Where the source's chances come from.
-    bits : bytes
-        What a processor like that of the run computes. Every signature and every block binds it.
+    manifest : bytes
+        The digest of what the job has declared. Every signature and every block binds it.
     """
 
     def __init__(
@@ -84,7 +84,7 @@ class Blockchain(Actor):
         tracer: Tracer,
         name: str = "chain",
         rng: Rng | None = None,
-        bits: bytes = b"",
+        manifest: bytes = b"",
     ) -> None:
         super().__init__(env)
         self._network = network
@@ -92,9 +92,9 @@ class Blockchain(Actor):
         self.profile = profile
         self._trace = tracer
         self.name = name
-        self.chain_id = first_hash(name, job.terms.run, bits)
-        self.seed = digest("simdfl/chain", name.encode(), job.terms.run)
-        """Decides who makes the blocks. That is the same on all processors."""
+        self.chain_id = first_hash(name, job.terms.run, manifest)
+        self.seed = job.terms.run + name.encode()
+        """Decides who makes the blocks, in the same way on every machine."""
         self.blocks: list[Block] = []
         """Those that no fork can undo any more."""
         rng = rng or Rng(0)

@@ -35,7 +35,6 @@ def write_publication(folder: Path, result: RunResult) -> None:
     }
     write_json(folder / "manifest.json", result.manifest)
     write_json(folder / "deployment.json", deployment)
-    write_json(folder / "bits.json", {"format": "simdfl.bits.v1", "gradients": publication.bits.hex()})
     write_lines(folder / "chain.jsonl.gz", map(block_record, result.blocks))
     if result.base_blocks:
         write_lines(folder / "base_chain.jsonl.gz", map(block_record, result.base_blocks))

@@ -28,6 +28,11 @@ USUAL_S = {"register_s": 90, "deal_s": 60, "commit_s": 90, "reveal_s": 90, "reco
 """How long phases and hearings last at most in a job that declares nothing else."""
 
 
+def name_manifest(manifest: dict[str, Any]) -> bytes:
+    """Return the digest of a manifest. Every call to the chain signs it, and the first block follows from it."""
+    return digest("simdfl/manifest", canonical_json(manifest))
+
+
 def name_run(
     manifest: dict[str, Any], chain: str, owner: bytes, members: Sequence[bytes], late: Sequence[int]
 ) -> bytes:
@@ -35,10 +40,14 @@ def name_run(
 
     The address follows from who deploys the contract and for whom, as that of CREATE2 does: nobody can exchange
     the members of a run.
+
+    All random draws depend on this name. So it leaves out what the manifest says of versions and of the
+    processor, and a seed gives the same draws on every machine. The chain binds these: see :func:`name_manifest`.
     """
+    job = {key: value for key, value in manifest.items() if key not in ("version", "arithmetic")}
     latecomers = b"".join(peer.to_bytes(4, "little") for peer in late)
     address = digest("simdfl/contract", owner, latecomers, *members)[-20:]
-    return digest("simdfl/run", digest("simdfl/manifest", canonical_json(manifest)), chain.encode(), address)
+    return digest("simdfl/run", name_manifest(job), chain.encode(), address)
 
 
 def assumed_liars(settings: Any, n_peers: int) -> int:

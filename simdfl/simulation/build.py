@@ -15,7 +15,6 @@ from simdfl.crypto.beacon import BeaconScheme, make_beacon
 from simdfl.crypto.signatures import Keypair
 from simdfl.errors import UserError, unknown_name
 from simdfl.kernel import Environment
-from simdfl.learning.bits import name_bits
 from simdfl.learning.compression import make_packing
 from simdfl.learning.data import Dataset
 from simdfl.learning.datasets import load_dataset
@@ -268,9 +267,7 @@ def _add_verified(world: World, rng: Rng, seats: list[Seat], store: Nothing) -> 
     scheme = make_beacon(scenario.beacon.scheme, scenario.beacon.group)
     if isinstance(scheme, BeaconScheme):
         scheme.store = store
-    training = world.training
-    world.manifest = make_manifest(scenario, training)
-    world.bits = name_bits(training.engine, training.optimiser, training.genesis.params)
+    world.manifest = make_manifest(scenario, world.training)
     owner = Keypair.from_seed(rng.key("owner"))
     addresses = [seat.keypair.address for seat in seats]
     profile = chain_profile(scenario)
@@ -281,7 +278,7 @@ def _add_verified(world: World, rng: Rng, seats: list[Seat], store: Nothing) -> 
     valuation = make_valuation(scenario)
     job = world.job = Job(
         contracts.terms,
-        training,
+        world.training,
         scenario.protocol.clip_radius,
         scheme,
         Messenger(contracts.terms.run, addresses),
@@ -290,7 +287,7 @@ def _add_verified(world: World, rng: Rng, seats: list[Seat], store: Nothing) -> 
         make_arithmetic(scenario, rng),
         plans=plans,
         settlement=contracts.settlement,
-        game=None if valuation is None else ContributionGame(training, valuation),
+        game=None if valuation is None else ContributionGame(world.training, valuation),
         store=store,
     )
     world.others = list(chains.all)
@@ -308,7 +305,7 @@ def _add_verified(world: World, rng: Rng, seats: list[Seat], store: Nothing) -> 
 
 def _publish(world: World, peers: list[VerifiedPeer]) -> None:
     """Keep what the first honest peer to finish a step has got in it."""
-    publication = world.publication = Publication(world.bits)
+    publication = world.publication = Publication()
     world.observer.publish = lambda step, peer, state: publication.note(peers, peer, step, state)
 
 

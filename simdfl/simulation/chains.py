@@ -23,7 +23,7 @@ from simdfl.registry import bind, find
 from simdfl.rng import Rng
 from simdfl.scenario import Scenario
 from simdfl.scenario.sections import Chain, Demand
-from simdfl.scenario.terms import assumed_liars, threshold_percent
+from simdfl.scenario.terms import assumed_liars, name_manifest, threshold_percent
 from simdfl.simulation.manifest import first_balances
 from simdfl.simulation.world import Chains, World
 
@@ -45,13 +45,14 @@ def make_chains(
 ) -> Chains:
     """Return the chains of a run, by its anchoring policy."""
     env, network, observer, rng = world.env, world.network, world.observer, Rng(scenario.seed)
+    manifest = name_manifest(world.manifest)
     if scenario.protocol.anchoring.policy == "step":
-        return Chains(Blockchain(env, network, contracts, profile, observer, rng=rng, bits=world.bits))
-    channel = PeerChannel(env, network, contracts, main_profile(world, profile), observer, bits=world.bits)
+        return Chains(Blockchain(env, network, contracts, profile, observer, rng=rng, manifest=manifest))
+    channel = PeerChannel(env, network, contracts, main_profile(world, profile), observer, manifest=manifest)
     deployed = AnchorJob(
         contracts.terms, ChainHost(scheme), first_balances(contracts.terms), 0, anchor_window_s(contracts.terms)
     )
-    base = Blockchain(env, network, deployed, profile, observer, "base", rng, world.bits)
+    base = Blockchain(env, network, deployed, profile, observer, "base", rng, manifest)
     numbers, staked = deployed.anchor.numbers, deployed.anchor.staked
     channel.has_stake = lambda account: bool(staked.mask() & 1 << numbers[account] >> 1)
     promised_wei, stake_wei = contracts.terms.promised_wei, contracts.terms.deposit_wei

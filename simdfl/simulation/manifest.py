@@ -10,6 +10,7 @@ from simdfl import __version__
 from simdfl.chain.host import ChainHost
 from simdfl.crypto.beacon import RandomBeacon
 from simdfl.crypto.signatures import Keypair
+from simdfl.learning.bits import name_bits
 from simdfl.learning.lanes import environment
 from simdfl.protocols.training import Training
 from simdfl.protocols.verified.contributions import Valuation
@@ -24,19 +25,20 @@ OWNER_BALANCE_WEI = 1_000_000 * ETHER
 
 
 def arithmetic_class(training: Training, batch_size: int, name: str) -> dict[str, Any]:
-    """Return what the bits of a gradient depend on."""
+    """Return what the bits of a gradient depend on, and the digest of some, to compare processors by."""
     return {
         **environment(),
         "class": name.upper(),
         "lanes": training.engine.model.lanes,
         "batch_size": batch_size,
+        "bits": name_bits(training.engine, training.optimiser, training.genesis.params).hex(),
     }
 
 
 def make_manifest(scenario: Scenario, training: Training) -> dict[str, Any]:
-    """Return everything that the job declares before it starts; its digest names the run."""
+    """Return everything that the job declares before it starts."""
     return {
-        "format": "simdfl.manifest.v1",
+        "format": "simdfl.manifest.v2",
         "version": __version__,
         "configuration": declare(scenario),
         "n_parameters": training.n_parameters,

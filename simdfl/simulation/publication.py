@@ -26,8 +26,6 @@ class Publication:
     ``lots`` are secrets by step and maker that tell whether somebody had to plant an error, with their proofs.
     """
 
-    bits: bytes
-    """By which auditors know whether their processors compute the same bits."""
     aggregates: list[bytes] = field(default_factory=list)
     exceptions: list[tuple[int, int, bytes]] = field(default_factory=list)
     remainders: list[tuple[int, int, bytes]] = field(default_factory=list)

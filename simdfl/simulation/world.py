@@ -71,8 +71,6 @@ class World:
     notices: list[str]
     slowest: float = 1.0
     manifest: dict[str, Any] = field(default_factory=dict)
-    bits: bytes = b""
-    """By which auditors know whether their processors compute the same bits."""
     chains: Chains | None = None
     others: list[Any] = field(default_factory=list)
     messages: list[Any] = field(default_factory=list)

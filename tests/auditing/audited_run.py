@@ -15,7 +15,6 @@ from typing import Any
 import numpy as np
 import pytest
 
-import simdfl
 from simdfl.auditing.chain import Chain
 from simdfl.auditing.findings import Findings
 from simdfl.auditing.inspection import Outcome, Request, inspect
@@ -42,14 +41,6 @@ learning: {dataset: {name: synthetic}, model: {name: logistic}, evaluate_every: 
 """
 COIN = 11
 MAXRSS_BYTES = 1 if sys.platform == "darwin" else 1024
-_PROGRAM = f"""
-import simdfl, sys
-simdfl.__version__ = {simdfl.__version__!r}
-from simdfl.cli import main
-sys.exit(main())
-"""
-SIMDFL = "-c", _PROGRAM
-"""Lets Python run ``simdfl`` with the version that tests have."""
 Lines = list[dict[str, Any]]
 
 
@@ -124,7 +115,7 @@ def signed(folder: Path, peer: int, nonce: int, contract: str, calldata: bytes) 
 
 def audit_alone(folder: Path, *words: str) -> tuple[int, str, float]:
     """Audit in a process of its own; return its status, what it says, and the most memory that it had, GB."""
-    command = [sys.executable, *SIMDFL, "audit", str(folder), *words]
+    command = [sys.executable, "-m", "simdfl", "audit", str(folder), *words]
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, env=os.environ) as process:
         assert process.stdout is not None
         said = process.stdout.read()

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from audited_run import SIMDFL, Forger, audit, publish, run_once
+from audited_run import Forger, audit, publish, run_once
 
 from simdfl.auditing import command
 from simdfl.auditing.certificate import certify
@@ -54,7 +54,7 @@ def test_who_starts_an_audit_may_have_more_memory_than_that_may_need(run_folder:
         "import subprocess, sys; large = b'x' * 10**9;"
         "sys.exit(subprocess.run([sys.executable, *sys.argv[1:], '--memory', '0.9']).returncode)"
     )
-    command = [sys.executable, "-c", script, *SIMDFL, "audit", str(run_folder)]
+    command = [sys.executable, "-c", script, "-m", "simdfl", "audit", str(run_folder)]
     assert subprocess.run(command, timeout=100).returncode == 0
 
 

@@ -147,7 +147,8 @@ def test_rounds_on_devices_that_differ_are_derived_but_for_their_updates(tmp_pat
 
 def test_a_validator_that_did_not_look_is_rightly_banned_where_devices_differ(tmp_path: Path) -> None:
     """Nobody else can tell whether the error was a planted one, so the verdict stands."""
-    run = run_once(*RUNS["planted"], "protocol.canary_permille=500", "protocol.arithmetic.name=tolerant")
+    differing = ("protocol.canary_permille=500", "protocol.arithmetic.name=tolerant", "seed=2")
+    run = run_once(*RUNS["planted"], *differing)
     outcome = audit(publish(tmp_path / "run", run), 1)
     assert outcome.banned
     assert found(outcome) == []

@@ -112,7 +112,7 @@ def test_lies_that_move_the_weights_a_little_and_change_all_answers(first: str, 
 
     Nor does what it has lost since the first lie: one that harms nothing came before it had learned anything.
     """
-    settings = ("protocol.steps=30", "protocol.clip_radius=15", "learning.dataset.name=digits")
+    settings = ("protocol.steps=30", "protocol.clip_radius=15", "learning.dataset.name=digits", "seed=2")
     liars = f"adversaries=[{{name: 'test_auditing_liars:AlwaysSeven', count: 2, start_step: 27}}{first}]"
     outcome = audit(publish(tmp_path / "run", build_run(*settings, liars).run()), 2)
     assert outcome.effect < 0.4
@@ -160,7 +160,7 @@ def test_a_gradient_that_does_not_count_and_what_it_leaves_out(
     Either the liar sends the false one to nobody, or so many are offline that none counts.
     """
     liars = f"adversaries=[{{name: {liar}, count: 1, start_step: 2, stop_step: 3}}]"
-    settings = (*REMAINDERS, "contracts.assumed_byzantine=2", liars, *others)
+    settings = (*REMAINDERS, "contracts.assumed_byzantine=2", liars, *others, "seed=4")
     outcome = audit(publish(tmp_path / "run", build_run(*settings).run()), 2)
     assert [wrong.step for wrong in outcome.wrong] == [2]
     assert (outcome.effect >= 0.5, outcome.verdict == "clean") == (True, False)

@@ -6,7 +6,6 @@ import gzip
 import math
 import os
 import shutil
-import sys
 import time
 from collections.abc import Callable, Container
 from dataclasses import replace
@@ -16,7 +15,7 @@ from typing import Any
 
 import numpy as np
 import pytest
-from audited_run import Forger, Lines, audit, build_run, found, publish, run_once, signed
+from audited_run import Forger, Lines, audit, build_run, declare, found, publish, run_once, signed
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -52,20 +51,22 @@ def test_time_does_not_go_back(forger: Forger) -> None:
     assert found(outcome) == [f"block {len(run_once().blocks)} of chain is out of order"]
 
 
-def test_nobody_can_change_the_bits_that_an_audit_compares(forger: Forger) -> None:
+@pytest.mark.parametrize("key", ["bits", "numpy", "lanes"])
+def test_nobody_can_change_what_the_manifest_says_of_the_machine(key: str, forger: Forger) -> None:
     """Else an auditor with another processor would go on, and call right gradients wrong."""
     head = audit(forger.folder).head
-    forger.json_of("bits.json", lambda value: value.update(gradients="00" * 32))
+    forger.json_of("manifest.json", lambda value: value["arithmetic"].update({key: "00" * 32}))
     outcome = audit(forger.folder)
     assert outcome.verdict != "clean"
     assert outcome.head != head
 
 
-def test_another_processor_makes_the_same_draws_and_is_not_judged(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+@pytest.mark.parametrize("key", ["bits", "numpy", "machine"])
+def test_another_machine_makes_the_same_draws_and_is_not_judged(
+    key: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     ours = run_once()
-    monkeypatch.setattr(sys.modules["simdfl.simulation.build"], "name_bits", lambda *anything: bytes(32))
+    declare(monkeypatch, lambda manifest: manifest["arithmetic"].update({key: "00" * 32}))
     theirs = build_run().run()
     outputs = [
         [event.fields for block in run.blocks for event in block.events if event.name == "Output"]
@@ -514,7 +515,6 @@ def as_a_file(name: str, content: bytes) -> Callable[[Forger], Any]:
         (in_a_file("manifest.json", n_parameters=0), "n_parameters"),
         (in_a_file("deployment.json", members=None), "members"),
         (in_a_file("deployment.json", latecomers=[8]), "latecomers"),
-        (in_a_file("bits.json", gradients="00"), "bits.json"),
         (as_a_file("lots.jsonl.gz", gzip.compress(b'{"step":5,"maker":0}\n')), "no step and maker"),
         (as_a_file("exceptions.bin", b"short"), "exceptions.bin"),
         (as_a_file("aggregates.f32", bytes(8)), "aggregates.f32, step 0"),

@@ -180,7 +180,8 @@ def test_votes_that_count_for_another_case(tmp_path: Path) -> None:
             break
     block, place, accusation = calls[opened[0]]
     [accused] = [event.fields for event in accusation.events if event.name == "Accused"]
-    makers = {e.fields["peer"] for *_, call in calls for e in call.events if e.name == "Committed"}
+    committed = [e.fields for *_, call in calls for e in call.events if e.name == "Committed"]
+    makers = {fields["peer"] for fields in committed if fields["step"] == accused["step"]}
     victim = min(makers - {accused["suspect"], accused["accuser"]})
     folder, liar = publish(tmp_path / "run", result), result.publication.members[accused["suspect"]]
     job = Chain(open_published(folder), "chain").job

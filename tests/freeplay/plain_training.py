@@ -28,7 +28,7 @@ from simdfl.learning.models import make_model
 from simdfl.learning.optimisers import make_optimiser
 from simdfl.rng import Rng
 from simdfl.scenario.declared import complete
-from simdfl.scenario.terms import make_terms, name_run
+from simdfl.scenario.terms import make_terms, name_manifest, name_run
 
 FUNDS_WEI = 10**24
 
@@ -93,8 +93,8 @@ def _events(files: Mapping[str, bytes], terms: Terms, settings: Any) -> Iterator
     """Execute the published calls; yield what happens."""
     host = ChainHost(make_beacon(settings.beacon.scheme, settings.beacon.group))
     job = Job(terms, host, dict.fromkeys((*terms.members, terms.owner), FUNDS_WEI))
-    bits = bytes.fromhex(json.loads(files["bits.json"])["gradients"])
-    chain_id = digest("simdfl/chain", b"chain", terms.run, bits)
+    manifest = name_manifest(json.loads(files["manifest.json"]))
+    chain_id = digest("simdfl/chain", b"chain", terms.run, manifest)
     for line in map(json.loads, gzip.decompress(files["chain.jsonl.gz"]).splitlines()):
         _, time_s, base_fee_wei, *_ = line["header"]
         for signed in map(bytes.fromhex, line["calls"]):

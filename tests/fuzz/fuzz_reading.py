@@ -53,7 +53,7 @@ def readers(folder: Path) -> list[Callable[[bytes], Any]]:
 
     def json_file(data: bytes) -> None:
         written(data)
-        read_json(folder, NAME, "simdfl.manifest.v1")
+        read_json(folder, NAME, "simdfl.manifest.v2")
 
     def certificate(data: bytes) -> None:
         written(data)

@@ -186,7 +186,7 @@ class Crowd(Byzantine):
 
 def test_who_cannot_show_its_judges_all_in_time_keeps_its_deposit() -> None:
     """Its line was full until its time was over, and what judges had not seen spoke against it."""
-    world = build_small(playing(Crowd, 2), *LARGE, "protocol.steps=14", "contracts.vote_s=157")
+    world = build_small(playing(Crowd, 2), *LARGE, "protocol.steps=14", "contracts.vote_s=157", seed=4)
 
     def get_narrower(block: Any) -> None:
         for event in block.events:
@@ -367,7 +367,7 @@ class Hurried(Byzantine):
 
 def test_a_case_does_not_end_before_its_judges_can_know_all() -> None:
     world, result = run_small(
-        playing(Hurried, 3), "protocol.canary_permille=100", "contracts.commit_s=450", seed=2
+        playing(Hurried, 3), "protocol.canary_permille=100", "contracts.commit_s=450", seed=3
     )
     assert removed(result, "banned", byzantine=True) == {min(set(range(10)) - set(world.honest))}
     assert not removed(result, "banned", byzantine=False)

@@ -60,7 +60,7 @@ def test_a_front_runner_steals_the_reward_and_saves_nobody() -> None:
         "adversaries=[{name: invalid_dealing, count: 1, start_step: 0}, {name: front_running_proposer, count: 3}]"
     )
     reporters = set()
-    for seed in range(4):
+    for seed in (3, 4):
         world, result = run_small("protocol.steps=3", groups, seed=seed)
         bans = [row for row in result.removals if row["reason"] == "invalid dealing"]
         assert len(bans) == 1

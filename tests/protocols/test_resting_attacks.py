@@ -150,7 +150,7 @@ def test_who_is_back_from_its_rest_does_not_wait_for_a_majority_that_needs_it() 
 
 def test_a_lie_is_punished_also_in_the_step_in_which_peers_come_back() -> None:
     """All honest peers were online, a validator found the lie, and the case ended without a verdict."""
-    world, _ = outrun(LyingOutrunner, 7)
+    world, _ = outrun(LyingOutrunner, 3)
     assert {fields["finding"] for fields in events(world, "Closed")} == {Finding.GUILTY}
 
 

@@ -484,7 +484,7 @@ def test_contributions_are_paid_although_some_peers_rest() -> None:
     paid = ("contracts.contribution={percent: 50, every: 2}", "protocol.steps=12")
     world = build_small(playing(Stranger, 3), *paid)
     for peer in sorted(world.honest)[:2]:
-        world.env.at(50.0, lambda peer=peer: stay_offline(world, peer, 110.0))
+        world.env.at(50.0, lambda peer=peer: stay_offline(world, peer, 95.0))
     world.run()
     assert events(world, "Rests")
     assert len(events(world, "ContributionPaid")) == 6

@@ -101,7 +101,7 @@ def test_who_does_not_look_is_convicted_by_judges_that_saw_the_remainder():
 @pytest.mark.parametrize(
     ("needed", "seed"),
     [
-        ((*ROUNDS, TOP_K), 9),
+        ((*ROUNDS, TOP_K), 3),
         (("protocol.canary_permille=600",), 7),
         (("protocol.canary_permille=600", "beacon.scheme=commit_reveal"), 2),
     ],

@@ -149,22 +149,21 @@ def test_what_a_small_run_costs_is_known_to_the_byte() -> None:
         "register": 1_835_148,
         "deal": 639_888,
         "confirm": 574_530,
-        "commit": 4_191_958,
-        "attest": 771_086,
-        "reveal": 7_004_243,
+        "commit": 4_210_636,
+        "attest": 755_200,
+        "reveal": 7_008_897,
     }
     assert {row["function"]: row["gas"] for row in result.calls if row["function"] in gas} == {
         name: pytest.approx(used, rel=0.002) for name, used in gas.items()
     }
 
 
-def test_a_run_with_liars_has_a_known_digest(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_run_with_liars_has_a_known_digest() -> None:
     """Any change of what happens on chain, or when, shows here. If it is meant, say so in the changelog.
 
-    The digest is that of simdfl 0.1.0 with the random numbers of NumPy 2.4. It leaves out what depends on the
-    last bits of gradients, and the run names no processor: so it is the same on all of them.
+    The digest is that of the random numbers of NumPy 2.4. It leaves out what depends on the
+    last bits of gradients: so it is the same on all processors.
     """
-    monkeypatch.setattr("simdfl.simulation.manifest.arithmetic_class", lambda *anything: {})
     liars = "adversaries=[{name: sign_flip, count: 2, start_step: 2}, {name: withhold_reveal, count: 1}]"
     _, result = run_small("protocol.steps=10", "beacon.group=bls12_381", liars)
     told = [
@@ -174,8 +173,8 @@ def test_a_run_with_liars_has_a_known_digest(monkeypatch: pytest.MonkeyPatch) ->
         if event.name != "Refunded"
     ]
     assert {row["kind"] for row in result.removals} == {"banned", "unseated"}
-    assert sha256(repr(told).encode()).hex()[:16] == "d1c03f5195d16678"
-    assert result.loss == pytest.approx(1.82726, rel=1e-4)
+    assert sha256(repr(told).encode()).hex()[:16] == "fda1d34fc8e27a6b"
+    assert result.loss == pytest.approx(1.83473, rel=1e-4)
 
 
 def test_bans_reach_the_stakes_on_the_base_chain() -> None:

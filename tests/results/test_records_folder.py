@@ -25,7 +25,6 @@ FILES = {
     "summary.txt",
     "model.npy",
     "manifest.json",
-    "bits.json",
     "chain.jsonl.gz",
     "trace.txt",
     "provenance.json",

@@ -75,7 +75,8 @@ def _least_deposit(outcome: Outcome) -> int:
     validators = min(outcome.settings.protocol.validators, most)  # the contracts draw no more
     if validators <= 0:
         return 0
-    caught = detection_probability(outcome.peers, outcome.liars, validators)
+    rounds = outcome.settings.learning.local_steps
+    caught = detection_probability(outcome.peers, outcome.liars, validators) / (rounds.stretches if rounds else 1)
     return derive_deposit(contracts.reward_wei, caught, contracts.reporter_percent)
 
 

@@ -39,7 +39,7 @@ def assurance_rows(world: World) -> list[Row]:
     if job is None:
         return []
     n, b = scenario.peers.count, job.terms.byzantine
-    probability = detection_probability(n, b, scenario.protocol.validators)
+    probability = detection_probability(n, b, scenario.protocol.validators) / job.training.stretches
     gain = breakeven_gain(job.terms.deposit_wei, probability, scenario.contracts.reporter_percent)
     row: Row = {
         "assumed_byzantine": b,

@@ -93,6 +93,8 @@ class World:
             self._run()
             if self.chain is not None and self.chain.history.abort_reason:
                 outcome = f"aborted: {self.chain.history.abort_reason} (step {self.chain.history.open_step})"
+            elif self._lacks_anchor():
+                outcome = f"aborted: no anchor came in time (step {len(self.observer.steps)})"
             elif not self._is_done():
                 outcome = f"aborted: no honest peer is left (step {len(self.observer.steps)})"
         except (ProtocolAborted, TrainingDivergedError) as error:
@@ -100,6 +102,13 @@ class World:
         finally:
             gc.set_threshold(*thresholds)
         return self.collect(self, outcome)
+
+    def _lacks_anchor(self) -> bool:
+        """Return whether the base chain pays all stakes back, and no rewards, as it has waited in vain."""
+        if self.chains is None or self.chains.base is None:
+            return False
+        anchor: Any = self.chains.base.job.contracts["anchor"]
+        return not anchor.is_settled and self.env.now > anchor.until_s
 
     def _is_done(self) -> bool:
         """Return whether the contracts say that the job is done or, without them, whether all steps are made."""

@@ -20,6 +20,7 @@ from small_runs import (
 from test_verified_members import lose_line_at, stay_offline
 
 from contracts_model import Event, Finding, Phase
+from contracts_model.anchor import anchor_window_s
 from contracts_model.formats import mask_words, read_mask
 from contracts_model.storage import mask_of
 from simdfl.auditing.inspection import Request, inspect
@@ -408,3 +409,14 @@ def test_no_channel_begins_whose_blocks_need_the_vote_of_a_liar() -> None:
         build_small(*job, "peers.count=12")
     with pytest.raises(UserError, match="could stop"):
         build_small(*job, "peers.count=13", "membership=[{join_step: 5}]", "contracts.probation_steps=2")
+
+
+def test_nobody_goes_on_when_the_stakes_have_been_paid_back() -> None:
+    """After a long outage the channel went on, banned liars that had nothing to lose, and was "completed"."""
+    job = (*CHANNEL, "protocol.steps=14", "protocol.validators=3")
+    away_s = anchor_window_s(build_small(*job).job.terms) + 100
+    away = f"faults=[{{name: crash, count: 4, start_step: 2, params: {{return_after_s: {away_s}}}}}]"
+    world, result = run_small(*job, "adversaries=[{name: sign_flip, count: 3, start_step: 4}]", away)
+    assert result.outcome.startswith("aborted: no anchor came in time")
+    assert not events(world, "Banned")
+    assert {event.fields["peer"] for event in base_events(world) if event.name == "Withdrawn"} >= world.honest

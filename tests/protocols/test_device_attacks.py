@@ -23,6 +23,7 @@ from small_runs import (
 
 from adversaries.data import DataAttack
 from contracts_model.draw import read_draws
+from simdfl.learning.compression import bounded
 from simdfl.learning.poison import Noise, Poison
 from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.peers.powers import Powers
@@ -234,3 +235,45 @@ def test_a_validator_is_not_shown_other_zeros_than_the_judges() -> None:
     result = world.run()
     assert liar.behaviour.shared_notes()["shown"]
     assert not removed(result, "banned", byzantine=False)
+
+
+class Immune(DataAttack):
+    """Commit to huge private examples, and then send what has nothing to do with them."""
+
+    noise = 1e14
+
+    def poison(self, peer: int) -> Poison:
+        """Return noise whose gradients are far too long to be sent."""
+        return Noise(self.noise)
+
+    def craft(self, turn: Turn) -> np.ndarray:
+        """Return the opposite of what honest peers send in this step."""
+        return -1000 * turn.honest_gradients(self.coalition).mean(axis=0)
+
+
+@pytest.mark.parametrize("noise", [1e14, 1e30, 3e37])
+def test_huge_private_examples_do_not_make_every_gradient_right(
+    noise: float, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The tolerance was a part of the whole gradient, and so larger than all that can be sent."""
+    monkeypatch.setattr(Immune, "noise", noise)
+    world, result = run_small(playing(Immune, 1), *JOB, "learning.privacy.data=private")
+    assert removed(result, "banned", byzantine=True) == set(liars_of(world))
+    assert not removed(result, "banned", byzantine=False)
+
+
+@pytest.mark.parametrize("size", [1e8, 1e12, 1e30, 3e38, np.inf, np.nan])
+def test_honest_devices_agree_on_a_gradient_of_any_size_and_on_nothing_else(size: float) -> None:
+    devices = Tolerant(1e-3, np.full(2, 1e-5), np.arange(2), Rng(1))
+    gradient = np.float32(size) * np.logspace(-12, 0, 100, dtype=np.float32)
+    ours, theirs = (bounded(devices.on_device(peer, gradient, b"")) for peer in range(2))
+    assert is_within(tolerance(devices, ours), theirs, ours)
+    assert not is_within(tolerance(devices, ours), np.ones(100, np.float32), ours)
+
+
+def test_a_run_in_stretches_says_how_seldom_a_lie_is_found() -> None:
+    """A liar need be wrong in only one of them."""
+    rounds = "learning.local_steps={{count: 4, stretches: {}}}"
+    whole, parts = (run_small(*JOB, rounds.format(count), "protocol.steps=1")[1].assurance[0] for count in (1, 4))
+    assert parts["detection_probability"] == pytest.approx(whole["detection_probability"] / 4)
+    assert int(parts["breakeven_gain_wei"]) < int(whole["breakeven_gain_wei"]) / 4

@@ -28,10 +28,12 @@ from contracts_model.draw import Draw, read_draws
 from contracts_model.formats import read_mask
 from simdfl.chain.block import Block
 from simdfl.chain.blockchain import sync_digest
+from simdfl.crypto.encoding import canonical_float32
 from simdfl.network import Message, Traffic
 from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.peers.powers import Powers
 from simdfl.protocols.training import ModelState
+from simdfl.protocols.verified.job import Gradient
 from simdfl.protocols.verified.requests import Requests
 from simdfl.scenario import load
 from simdfl.simulation import World, build
@@ -528,3 +530,30 @@ def test_liars_on_probation_do_not_save_up_their_gradients_to_fill_all_lines() -
     world = build_small(playing(Hoarder, 6), *job, *lines, "contracts.probation_steps=1")
     result = world.run()
     assert (rested(world), result.removals) == (set(), [])
+
+
+class Courier(Byzantine):
+    """Work out the gradients of all but b honest peers, and pass them on in messages of 64 bytes."""
+
+    def gradient(self, turn: Turn) -> Any:
+        """Compute what others owe, as anybody can where data are public."""
+        honest = [peer for peer in turn.contributors if peer not in self.coalition.members]
+        makers = set(turn.contributors) - set(honest[: len(self.coalition.members)])
+        self.coalition.notes[turn.step] = {peer: canonical_float32(turn.gradient_of(peer)) for peer in makers}
+        return turn.own_gradient()
+
+    def acts_freely(self, powers: Powers) -> Any:
+        """Send them at the lock."""
+        while True:
+            block = yield powers.next_block()
+            for step in [event.fields["output"] - 1 for event in block.events if event.name == "Locked"]:
+                for maker, content in self.coalition.notes.pop(step, {}).items():
+                    powers.send(range(10), "GRADIENT", step, Gradient(content), sender=maker, size_bytes=64)
+
+
+def test_a_gradient_cannot_travel_in_fewer_bytes_than_it_has() -> None:
+    """Only simulated lines allowed that. Such gradients set the pace, and all others came too late."""
+    large = ("learning.nominal_parameters=25000000", "network.uplink_mbps=100", "network.downlink_mbps=100")
+    job = ("contracts.assumed_byzantine=2", "contracts.deal_s=null", "protocol.steps=3")
+    world, _ = run_small(playing(Courier, 2), *large, *job)
+    assert not rested(world)

@@ -68,7 +68,9 @@ class Anchoring:
         for step in range(terms.epoch_outputs, terms.steps + 1, terms.epoch_outputs):
             peer.also(self._anchor_epoch(step // terms.epoch_outputs - 1, step))
         yield from self._until_over()
-        if peer.over.triggered:
+        if not peer.over.triggered:  # all take their stakes back now, so nothing keeps liars from lying
+            peer.over.succeed()
+        else:
             while not 0 < self._last <= peer.chain.head and peer.env.now <= self._contract.until_s:
                 yield peer.env.sleep(peer.chain.block_time_s)
             if self._last:

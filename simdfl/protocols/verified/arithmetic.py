@@ -20,6 +20,7 @@ from typing import Protocol
 
 import numpy as np
 
+from simdfl.learning.compression import LARGEST
 from simdfl.memo import Memo
 from simdfl.rng import Rng
 
@@ -99,7 +100,12 @@ class Tolerant:
     _memo: Memo = field(default_factory=lambda: Memo(256), repr=False)
 
     def on_device(self, peer: int, gradient: np.ndarray, key: bytes) -> np.ndarray:
-        """Return the gradient (d,) as computed on the peer's class of devices."""
+        """Return the gradient (d,) as computed on the peer's class of devices.
+
+        A liar can choose private examples, or a place in its round, whose gradient is too long to be sent. All
+        devices shorten it and keep its direction, or take zeros if it holds no numbers. If they cut each number
+        alone, they would differ by more than any tolerance.
+        """
         device = int(self.classes[peer])
         return self._memo.get((device, key), lambda: self._perturb(device, gradient, key))
 
@@ -111,27 +117,23 @@ class Tolerant:
         stream = self.rng.stream("device-error", device, key.hex())
         length = self.errors[device] * math.exp(TAIL * stream.standard_normal())
         direction = stream.standard_normal(len(gradient))
-        scale = length * float(np.linalg.norm(gradient)) / float(np.linalg.norm(direction))
-        perturbed = (gradient + scale * direction).astype(np.float32)
+        precise = gradient.astype(np.float64) if np.isfinite(gradient).all() else np.zeros(len(gradient))
+        precise += length * float(np.linalg.norm(precise) / np.linalg.norm(direction)) * direction
+        perturbed = (precise / max(1.0, np.linalg.norm(precise) / LARGEST)).astype(np.float32)
         perturbed.flags.writeable = False
         return perturbed
 
 
 def tolerance(arithmetic: Arithmetic, computed: np.ndarray) -> float:
-    """Return by how much the results (d,) of honest devices may differ.
-
-    Give what was computed, before it is cut at the largest numbers that can be sent. A liar can choose private
-    examples, or a place in its round, for which that is far longer than what it sends.
-    """
+    """Return by how much other honest devices may differ from what one has computed, (d,)."""
     return arithmetic.relative * float(np.linalg.norm(computed.astype(np.float64)))
 
 
 def is_within(distance: float, claimed: np.ndarray, reference: np.ndarray) -> bool:
-    """Return whether two vectors (d,) are at most so far apart; all are, if the distance is no number."""
+    """Return whether two vectors (d,) are at most so far apart."""
     if claimed.shape != reference.shape:
         return False
-    apart = float(np.linalg.norm(claimed.astype(np.float64) - reference))
-    return not math.isfinite(distance) or apart <= distance
+    return float(np.linalg.norm(claimed.astype(np.float64) - reference)) <= distance
 
 
 def device_errors(count: int, relative_error: float, rng: Rng) -> np.ndarray:

@@ -139,8 +139,7 @@ class Checks:
         owed, _ = job.owed(record, suspect, peer.index, before, lot)
         if job.arithmetic.shows:
             sent = job.values(self._evidence.shown(*slot, "GRADIENT"))
-            uncut = job.gradient(record, suspect, peer.index, lot=lot)
-            return is_within(margin * tolerance(job.arithmetic, uncut), sent, job.values(owed))
+            return is_within(margin * tolerance(job.arithmetic, job.values(owed)), sent, job.values(owed))
         return owed.root(job.terms.run, *slot) == peer.history.roots[record.step][suspect]
 
     def _is_close(

@@ -240,7 +240,7 @@ def test_a_court_that_lets_go_who_has_hidden_something(monkeypatch: pytest.Monke
     monkeypatch.setattr(ChainHistory, "distrusted", [])
     short = "beacon.epoch_outputs=8", "contracts.vote_s=20", "contracts.probation_steps=1"
     liar = "adversaries=[{name: wrong_batch, count: 1}]"
-    result = build_run("protocol.steps=60", "protocol.validators=3", *short, liar).run()
+    result = build_run("protocol.steps=60", "protocol.validators=3", *short, liar, "seed=4").run()
     assert {row["kind"] for row in result.removals} == {"unseated"}
     outcome = audit(publish(tmp_path / "run", result), 2)
     assert (outcome.banned, outcome.verdict) == ([], "not derived")

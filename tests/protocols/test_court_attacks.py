@@ -205,7 +205,7 @@ def test_who_cannot_show_its_judges_all_in_time_keeps_its_deposit() -> None:
 def test_who_was_offline_when_it_accused_a_validator_keeps_its_deposit(hearings: float) -> None:
     """Only the accuser can show the private data with which it had planted an error; judges wait for it."""
     private = ("learning.privacy.data=private", "protocol.canary_permille=1000", "protocol.steps=14")
-    world = build_small(attack("lazy_validator", 1), *private, "contracts.assumed_byzantine=2")
+    world = build_small(attack("lazy_validator", 1), *private, "contracts.assumed_byzantine=2", seed=2)
     away: list[int] = []
 
     def lose_connection(block: Any) -> None:

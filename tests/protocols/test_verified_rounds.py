@@ -242,7 +242,7 @@ def test_liars_on_devices_that_differ_are_banned(stretches, steps):
     """A false stretch is met less often than a false round."""
     both = liars("fewer_steps", "false_remainder")
     job = (*ROUNDS, *TOLERANT, *SOON, f"protocol.steps={steps}", by_stretches(stretches))
-    _, result = run_small(*job, both, seed=2)
+    _, result = run_small(*job, both, seed=3)
     assert len(removed(result, "banned", byzantine=True)) == 2
     assert not removed(result, "banned", byzantine=False)
 

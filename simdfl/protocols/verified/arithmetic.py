@@ -119,7 +119,7 @@ class Tolerant:
         direction = stream.standard_normal(len(gradient))
         precise = gradient.astype(np.float64) if np.isfinite(gradient).all() else np.zeros(len(gradient))
         precise += length * float(np.linalg.norm(precise) / np.linalg.norm(direction)) * direction
-        perturbed = (precise / max(1.0, np.linalg.norm(precise) / LARGEST)).astype(np.float32)
+        perturbed = (precise / max(1.0, float(np.linalg.norm(precise) / LARGEST))).astype(np.float32)
         perturbed.flags.writeable = False
         return perturbed
 

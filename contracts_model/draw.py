@@ -102,19 +102,23 @@ def draw_validators(
     return [Draw(validator, suspect, step) for validator, suspect in zip(validators, suspects)]
 
 
-def count_checks(validators: int, makers: int, contributors: int, at_work: int, liars: int) -> int:
+def count_checks(validators: int, founders: int, makers: int, contributors: int, at_work: int, liars: int) -> int:
     """Return how many gradients are checked after a step.
 
-    The more are on probation, the more: else they would make it less likely that a contributor is checked. But
-    most of those who still contribute must be honest. And no validator is checked itself, so more than half of
+    The more newcomers are on probation, the more: else they would make it less likely that a contributor is
+    checked. While there are no more gradients than the founders made, nothing is added: else a liar could go on
+    probation to keep one more honest peer from contributing.
+
+    Most of those who still contribute must be honest. And no validator is checked itself, so more than half of
     those at work would check fewer.
 
-    >>> [count_checks(2, makers, 18, 20, 5) for makers in (18, 20, 36)], count_checks(2, 36, 18, 14, 5)
-    ([2, 3, 4], 3)
-    >>> count_checks(6, 29, 14, 20, 1)
-    10
+    >>> [count_checks(2, 20, makers, 18, 20, 5) for makers in (18, 20, 36)], count_checks(2, 20, 18, 17, 19, 5)
+    ([2, 3, 4], 2)
+    >>> count_checks(2, 20, 36, 18, 14, 5), count_checks(6, 20, 29, 14, 20, 1)
+    (3, 10)
     """
-    return min(-(-validators * makers // max(1, contributors)), at_work - 2 * liars - 1, at_work // 2)
+    usual = max(1, contributors, min(makers, founders - validators))
+    return min(-(-validators * makers // usual), at_work - 2 * liars - 1, at_work // 2)
 
 
 def drawing_gas(listed: int, drawn: int) -> int:

@@ -391,7 +391,8 @@ class StepLedger(Contract):
         """Draw who checks whose gradient of the step that ends."""
         step, makers = clock.round - 1, self.makers[self._place(clock.round - 1)].mask()
         made, contributed, working = (mask.bit_count() for mask in (makers, self.contributors.mask(), at_work))
-        count = count_checks(self.terms.validators, made, contributed, working, clock.liars)
+        terms = self.terms
+        count = count_checks(terms.validators, terms.n_founders, made, contributed, working, clock.liars)
         draws = draw_validators(randomness, list(members(at_work)), list(members(makers)), step, count)
         ctx.meter.charge(drawing_gas(working + made, len(draws)))
         for draw in draws:

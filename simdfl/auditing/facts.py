@@ -61,9 +61,9 @@ class Facts:
         self.verdicts: dict[int, int] = {}
         self.registered: set[int] = set()
         self.banned: set[int] = set()
-        self.founders: set[int] = set()
+        self.ever_seated: set[int] = set()
         self.proven_liars: set[int] = set()
-        """Founders that are banned for what nobody does by mistake."""
+        """Those of them that are banned for what nobody does by mistake."""
         self.adjourned: set[int] = set()
         """Cases that have ever waited for suspects which showed their judges nothing, and so lost their seats."""
         self.data_roots: dict[int, bytes] = {}
@@ -108,11 +108,13 @@ class Facts:
             case "Registered":
                 self.registered.add(f["peer"])
                 if not self.steps:
-                    self.founders.add(f["peer"])
+                    self.ever_seated.add(f["peer"])
+            case "Joined":
+                self.ever_seated.add(f["peer"])
             case "Banned":
                 self.banned.add(f["peer"])
                 if f["reason"] != KEPT_SECRET:
-                    self.proven_liars |= {f["peer"]} & self.founders
+                    self.proven_liars |= {f["peer"]} & self.ever_seated
 
     def lot(self, step: int, maker: int) -> int | None:
         """Return the secret that decided whether a peer had to plant an error in a step, if it is known."""

@@ -55,21 +55,23 @@ class WrongGradient:
 
 
 class Quality(NamedTuple):
-    """How many test records there are; which part the model answers rightly now, and at best before a lie.
+    """How many test records there are; which part the model answers rightly now, and at best without lies.
 
+    That best result is from just before a lie or, if all steps were computed, from a training without any.
     ``guessed`` is the part that one answers rightly without having learned anything but the most frequent answer.
     """
 
     records: int
     right: float
-    right_before: float
+    right_without_lies: float
     guessed: float
 
     @property
     def lost(self) -> float:
-        """Which part of what it had learned it has lost since then, if that is more than chance explains."""
-        lost = self.right_before - max(self.right, self.guessed)
-        return lost / (self.right_before - self.guessed) if lost > 2.0 / sqrt(self.records) else 0.0
+        """Which part of what it can learn the lies have cost it, if that is more than chance explains."""
+        best = self.right_without_lies
+        lost = best - max(self.right, self.guessed)
+        return lost / (best - self.guessed) if lost > 2.0 / sqrt(self.records) else 0.0
 
 
 def name_fault(wrong: Collection[WrongGradient]) -> str:
@@ -170,9 +172,7 @@ def judge_exceptions(
     elif effect > checked * HALF:
         findings.leave_open(f"{question}, as many steps may have {fault} gradients. Compute more of them")
     if lost >= HALF:
-        findings.leave_open(
-            f"{question}, as since one of the {fault} gradients, the model has lost half of what it knew"
-        )
+        findings.leave_open(f"{question}, as {fault} gradients have cost the model half of what it can learn")
     if len({gradient.maker for gradient in wrong} | facts.proven_liars) > liars:
         findings.leave_open(TOO_MANY_LIARS)
     chances = [(gradient, _chance_to_meet(facts, gradient.step, liars)) for gradient in wrong]

@@ -141,8 +141,8 @@ def quality_of(record: Mapping[str, Any]) -> list[str]:
     tested = record["tested"]
     if tested is None:
         return []
-    best = percent(tested["right_before"])
-    before = f"Its best result just before a lie took effect was {best}. " if record["exceptions"] else ""
+    best = percent(tested["right_without_lies"])
+    before = f"The best result that is known without lies is {best}. " if record["exceptions"] else ""
     right = f"{percent(tested['right'])} of {tested['records']:,d} test records"
     return [f"The model gives right answers to {right}. {before}A back door would not show there."]
 

@@ -3,12 +3,14 @@
 A gradient that counted is what its maker owed, or has the small error that its maker had to plant, or is an
 *exception*. Of an exception the published bytes are taken, which its root on chain binds. The effect of all of
 them is measured: a second state makes every step without them. So what a lie does to the optimiser's moments
-counts too, and to all later steps by these.
+counts too, and to all later steps by these. But that state takes the gradients that were computed at the spoiled
+weights. So where all steps are computed, the model is also trained once more without lies, and both are tested.
 """
 
 from __future__ import annotations
 
 import time
+from collections import defaultdict
 from collections.abc import Callable, Collection
 from dataclasses import dataclass, field
 from math import sqrt
@@ -37,6 +39,8 @@ ROUNDING = 1e-4
 """CenteredClip is so near to its fixed point, relative to the lengths of its rows."""
 FAR = 1e20
 """No gradient has such entries."""
+FEWEST_RECORDS = 100
+"""With fewer test records, chance can hide what lies have cost the model."""
 
 
 @dataclass
@@ -81,7 +85,7 @@ class Steps:
         self._known = self._contributions.known
         self._training = Training(learning.initial)
         self._without_wrong = learning.initial
-        self._right_before_lies: list[float] = []
+        self._right_without_lies: list[float] = []
 
     def run(self, chosen: Collection[int], until_s: float, tick: Callable[[int], None]) -> Training:
         """Make all updates again, compute the chosen steps, and judge all cases."""
@@ -99,7 +103,7 @@ class Steps:
                 gradients = self._contributions.look_at(state, step, {*makers, *needed.get(step, ())})
                 lies = self._note_lies(step, makers)
                 if (lies or self._contributions.instead) and step <= last:
-                    self._right_before_lies.append(self._learning.engine.evaluate(state.params).accuracy)
+                    self._right_without_lies.append(self._learning.engine.evaluate(state.params).accuracy)
                 if found.counted:
                     place = f"aggregates.f32, step {step}"
                     aggregate = as_vector(place, file.read(self._size), self._published.n_parameters)
@@ -118,7 +122,11 @@ class Steps:
             judge_adjournments(facts, self._known, findings)
         counted = sum(bool(facts.steps[step].counted) for step in facts.trained if step < last)
         checked = training.checked / max(1, counted)
+        if training.wrong and training.checked == counted:
+            self._train_without_lies(until_s)
         training.tested = tested = self._test()
+        if training.wrong and tested.records < FEWEST_RECORDS:
+            findings.leave_open("what lies have cost the model: there are too few test records")
         terms = self._published.terms
         judge_exceptions(
             facts,
@@ -143,13 +151,31 @@ class Steps:
         were_open_early = terms.can_pack and self._facts.most_withheld > terms.byzantine
         return is_secret and not were_open_early and terms.withheld != Withheld.SKIP
 
+    def _train_without_lies(self, until_s: float) -> None:
+        """Train as if all whose gradients counted had been honest, and test that model."""
+        facts, learning = self._facts, self._learning
+        state, left_out = learning.initial, defaultdict[int, bytes](bytes)
+        for step in (step for step in facts.trained if step < facts.newest_agreed):
+            if time.monotonic() > until_s:
+                self._findings.leave_open(
+                    "what lies have cost the model: the time was over; allow more with --time"
+                )
+                return
+            found, rows = facts.steps[step], []
+            for maker, owed in learning.owed(state, found.randomness, step, found.counted or ()).items():
+                _, values, left_out[maker] = learning.send(owed, left_out[maker])
+                rows.append(values)
+            if rows:
+                state = learning.update(state, learning.aggregate(rows))
+        self._right_without_lies.append(learning.engine.evaluate(state.params).accuracy)
+
     def _test(self) -> Quality:
         """Find out what the published weights are good for."""
         engine = self._learning.engine
         right = engine.evaluate(self._final).accuracy
         answers = engine.dataset.y_test
         guessed = float(np.unique(answers, return_counts=True)[1].max() / answers.size)
-        return Quality(len(answers), right, max(self._right_before_lies, default=right), guessed)
+        return Quality(len(answers), right, max(self._right_without_lies, default=right), guessed)
 
     def _check_state(self, step: int) -> bool:
         """Return whether the weights at the beginning of a step are those that a majority named, if one did."""

@@ -188,6 +188,8 @@ class Blockchain(Actor):
         numbers = transaction.nonce, transaction.gas_limit, transaction.max_fee_wei, transaction.priority_fee_wei
         if any(type(number) is not int for number in (*numbers, transaction.call.value_wei)):
             return False  # True is signed as 1, but would stand in the block as True
+        if type(transaction.call.contract) is not str or type(transaction.call.function) is not str:
+            return False  # a text with code of its own could be signed as another name
         try:
             signer = recover(transaction.signing_digest(self.chain_id), transaction.signature)
             encoded = self.job.calldata(transaction.call)

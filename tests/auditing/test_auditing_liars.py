@@ -66,7 +66,7 @@ def test_a_lie_that_sleeps_until_the_model_has_learned(tmp_path: Path) -> None:
     result = world.run()
     outcome = audit(publish(tmp_path / "run", result), 2, head=result.blocks[-1].hash.hex())
     assert {one.step for one in outcome.wrong} == {0}
-    assert outcome.tested.right < outcome.tested.right_before / 2
+    assert outcome.tested.right < outcome.tested.right_without_lies / 2
     assert outcome.verdict == "not derived"
 
 
@@ -613,9 +613,20 @@ def test_lots_that_judges_were_shown_are_published(tmp_path: Path) -> None:
     assert outcome.verdict == "clean"
 
 
-def test_a_wei_that_is_written_as_true(tmp_path: Path) -> None:
+class TwoNames(str):
+    """The name of a contract that is signed as another one."""
+
+    def encode(self, *anything: Any) -> bytes:
+        """Return another name."""
+        return b"nothing"
+
+
+@pytest.mark.parametrize(("contract", "value_wei"), [("treasury", True), (TwoNames("treasury"), 1)])
+def test_a_call_that_is_written_otherwise_than_it_is_signed(
+    contract: str, value_wei: int, tmp_path: Path
+) -> None:
     """The chain hashed ``true`` and the audit ``1``, so an honest run was a violation."""
     world = build_run()
-    world.env.at(20.0, lambda: world.peers[0].chain.submit("treasury", "fund", value_wei=True))
+    world.env.at(20.0, lambda: world.peers[0].chain.submit(contract, "fund", value_wei=value_wei))
     result = world.run()
     assert audit(publish(tmp_path / "run", result), head=result.blocks[-1].hash.hex()).verdict == "clean"

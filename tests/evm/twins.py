@@ -139,10 +139,10 @@ def deploy(evm: Any, terms: Terms, first_nonce: int) -> Twins:
             ],
         ),
         "ledger": (
-            ["(" + ",".join(["uint256"] * 6 + ["bool"] + ["uint256"] * 6) + ")"] + ["address"] * 4,
+            ["(" + ",".join(["uint256"] * 7 + ["bool"] + ["uint256"] * 6) + ")"] + ["address"] * 4,
             [
                 (
-                    *(terms.n_peers, terms.steps, terms.validators, terms.window),
+                    *(terms.n_peers, terms.n_founders, terms.steps, terms.validators, terms.window),
                     *(terms.epoch_outputs, terms.reward_wei, terms.shows, *seconds),
                 ),
                 *(treasury, registry, beacon, court),

@@ -18,7 +18,7 @@ from simdfl.chain.block import Block
 from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.peers.powers import Powers
 from simdfl.protocols.training import SHOWN_PLACES
-from simdfl.scenario import load
+from simdfl.scenario import load, loads
 from simdfl.simulation import RunResult, World, build
 
 
@@ -321,3 +321,47 @@ def test_only_more_liars_than_simdfl_assumes_can_have_fewer_gradients_checked(
     world.run()
     assert rested(world) == liars_of(world)
     assert len(read_draws(events(world, "StepOpened")[2]["draws"])) == validators
+
+
+class Shifts(Byzantine):
+    """Five liars take turns at sending their right gradients to nobody; all others stay on probation.
+
+    Who does so in one step is still at work in the next, and back eight steps later: a shift is two steps of ten.
+    """
+
+    def shift(self, peer: int) -> int:
+        """Return the first step of a liar's shift; from 10 on it has none."""
+        *workers, _ = sorted(self.coalition.members)
+        return 2 * workers.index(peer) if peer in workers else 10
+
+    def sends_part(self, turn: Turn, receiver: int) -> bool:
+        """Send nothing from one's first shift on."""
+        return turn.step < self.shift(turn.peer) < 10
+
+    def acts_freely(self, powers: Powers) -> Any:
+        """Without a shift, begin a new probation in every epoch."""
+        while self.shift(powers.index) >= 10:
+            block = yield powers.next_block()
+            if any(event.name == "EpochOpened" and event.fields["epoch"] for event in block.events):
+                powers.call("registry", "leave")
+                powers.call("registry", "rejoin")
+
+
+def keep_to_the_shift(peer: Any, reveal: Any, record: Any, missing: list[int]) -> None:
+    """A liar that must validate when its shift begins opens its secret late: so it rests all the same."""
+    is_late = record.suspect is not None and record.step % 10 == peer.behaviour.shift(peer.index)
+    peer.env.at(peer.env.now + 0.6 * peer.job.terms.reveal_s * is_late, partial(reveal, record, missing))
+
+
+@pytest.mark.slow
+def test_a_liar_on_probation_keeps_no_honest_peer_from_contributing() -> None:
+    """One more validator was drawn, so that every contributor was needed. Three steps of four changed nothing."""
+    job = ("peers.count=21", "contracts.probation_steps=1", "protocol.steps=30", playing(Shifts, 6))
+    world = build(loads("name: x", "x", (*job, "beacon.group=ideal", "learning.model.name=logistic")).scenario)
+    for peer in (world.peers[liar] for liar in liars_of(world)):
+        peer.opening.reveal = partial(keep_to_the_shift, peer, peer.opening.reveal)
+    world.run()
+    assert world.job.terms.byzantine == 6
+    assert events(world, "Probed")
+    assert not rested(world) & world.honest
+    assert all(step["counted"] for step in events(world, "Counted"))

@@ -72,8 +72,8 @@ class Foresight:
         if value is None or self._output not in history.makers:
             return None
         at_work, makers = history.at_work[self._output], history.makers[self._output]
-        contributed = len(history.posted[self._output - 1])
-        count = count_checks(terms.validators, len(makers), contributed, len(at_work), self._peer.liars)
+        made, contributed, working = len(makers), len(history.posted[self._output - 1]), len(at_work)
+        count = count_checks(terms.validators, terms.n_founders, made, contributed, working, self._peer.liars)
         draws = draw_validators(value, at_work, makers, self._output - 1, count)
         return [(draw.validator, draw.suspect) for draw in draws]
 

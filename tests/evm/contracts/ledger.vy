@@ -95,6 +95,7 @@ event BooksClosed:
 
 struct Terms:
     n_peers: uint256
+    n_founders: uint256
     steps: uint256
     validators: uint256
     window: uint256
@@ -572,10 +573,11 @@ def _draw(c: Clock, randomness: bytes32, at_work: uint256) -> DynArray[uint256, 
     """Draw who checks whose gradient of the step that ends: two partial Fisher-Yates shuffles."""
     step: uint256 = c.round - 1
     makers: uint256 = self.makers[self._place(step)]
-    contributors: uint256 = max(1, bits.count(self.contributors))
+    made: uint256 = bits.count(makers)
+    usual: uint256 = max(max(1, bits.count(self.contributors)), min(made, TERMS.n_founders - TERMS.validators))
     working: uint256 = bits.count(at_work)
     spare: uint256 = min(working - 2 * c.liars - 1, working // 2)
-    count: uint256 = min((TERMS.validators * bits.count(makers) + contributors - 1) // contributors, spare)
+    count: uint256 = min((TERMS.validators * made + usual - 1) // usual, spare)
     pool: uint256[256] = empty(uint256[256])
     size: uint256 = 0
     rest: uint256 = at_work

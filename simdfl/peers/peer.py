@@ -104,6 +104,10 @@ class Peer(Actor):
         if freedom is not None:
             self.also(freedom)
 
+    def least_bytes(self, content: Any) -> int:
+        """Return how many bytes it takes at least to send something, whatever a liar says of its size."""
+        return 0
+
     def spend(self, work: str, duration_s: float) -> Any:
         """Work for `duration_s` of simulated time, booked under `work`; to be yielded."""
         self.charge(work, duration_s)

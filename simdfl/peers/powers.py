@@ -42,6 +42,10 @@ class Owner(Protocol):
     chain: ChainClient
     behaviour: Any
 
+    def least_bytes(self, content: Any) -> int:
+        """Return how many bytes it takes at least to send something."""
+        ...
+
 
 class Powers:
     """The free hand of one peer; its behaviour gets it in :meth:`~simdfl.peers.behaviour.Behaviour.acts_freely`.
@@ -108,13 +112,15 @@ class Powers:
         digest, signature : bytes
             What stands where signed messages have their digest and signature.
         size_bytes : int
-            Size of the content on the wire.
+            Size of the content on the wire. Gradients and dealings take at least as many bytes as they have.
         traffic : Traffic
             The class under which the bytes are counted.
         """
         name = self.index if sender is None else sender
         header, signed = (str(topic), int(step), int(name)), (bytes(digest), bytes(signature))
-        message = Message(*header, as_data(content), int(size_bytes), Traffic(traffic), *signed)
+        data = as_data(content)
+        size_bytes = max(int(size_bytes), self._peer.least_bytes(data))
+        message = Message(*header, data, size_bytes, Traffic(traffic), *signed)
         for receiver in [receivers] if isinstance(receivers, int) else receivers:
             self._peer.network.send(message, receiver, source=self.index)
 

@@ -12,7 +12,7 @@ from audited_run import audit, audit_alone, build_run, declare, found, publish, 
 
 from contracts_model.terms import Finding, Phase
 from simdfl.auditing.inspection import Request, inspect
-from simdfl.auditing.report import LIMITS, as_record, as_text, meaning_of
+from simdfl.auditing.report import LIMITS, as_record, as_text, limits_of, meaning_of
 from simdfl.chain.client import ChainClient
 from simdfl.chain.history import ChainHistory
 from simdfl.crypto.encoding import canonical_float32
@@ -412,6 +412,14 @@ def test_devices_that_differ_are_of_two_classes_at_least() -> None:
     """With one the tolerance was zero. A liar sent the auditor's own bits, and its ban was called a violation."""
     with pytest.raises(UserError, match="device_classes"):
         build_run("protocol.arithmetic={name: tolerant, device_classes: 1}")
+
+
+@pytest.mark.parametrize(("stretches", "pays"), [(1, False), (4, True)])
+def test_stretches_need_a_higher_deposit(stretches: int, pays: bool, tmp_path: Path) -> None:
+    """A lie in one of them is seldom found."""
+    rounds = (f"learning.local_steps={{count: 4, stretches: {stretches}}}", "protocol.arithmetic.name=tolerant")
+    run = build_run(*rounds, f"contracts.deposit_wei={10**16}", "protocol.steps=1").run()
+    assert (LIMITS["deposits"] in limits_of(audit(publish(tmp_path / "run", run)))) == pays
 
 
 def test_many_validators_hide_a_low_deposit(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:

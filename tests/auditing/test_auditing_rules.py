@@ -80,6 +80,14 @@ def test_another_machine_makes_the_same_draws_and_is_not_judged(
     assert "other bits" in outcome.findings.not_derived[0]
 
 
+def test_the_same_peers_make_the_blocks_on_another_machine(monkeypatch: pytest.MonkeyPatch) -> None:
+    censors = ("adversaries=[{name: censoring_proposer, count: 2}]", "protocol.steps=2")
+    ours = build_run(*censors).run()
+    declare(monkeypatch, lambda manifest: manifest["arithmetic"].update(machine="another"))
+    calls = [[len(block.receipts) for block in run.blocks] for run in (ours, build_run(*censors).run())]
+    assert calls[0] == calls[1]
+
+
 def first_calls(lines: Lines) -> list[str]:
     return next(line["calls"] for line in lines if len(line["calls"]) > 3)
 

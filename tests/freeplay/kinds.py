@@ -12,7 +12,7 @@ from simdfl.scenario import Scenario, loads
 
 RUN = """
 name: free_world
-learning: {dataset: {name: synthetic, params: {n_train: 200, n_test: 50, dim: 4, n_classes: 3}},
+learning: {dataset: {name: synthetic, params: {n_train: 200, n_test: 100, dim: 4, n_classes: 3}},
   model: {name: logistic}, batch_size: 4, evaluate_every: 100}
 """
 SGD = "optimiser: {name: sgd, learning_rate: 0.1}"

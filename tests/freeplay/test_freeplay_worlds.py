@@ -36,7 +36,6 @@ LATE_CASE = {
     "setting: peers": (1,),
     "setting: steps": (2,),
     "setting: updates": (1,),
-    "setting: blocks until peers hear of one": (1,),
     "always: leaves_out": (1,),
     "step 5, peer 5: goes_down": (1,),
 }

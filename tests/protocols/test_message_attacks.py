@@ -33,6 +33,7 @@ from simdfl.network import Message, Traffic
 from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.peers.powers import Powers
 from simdfl.protocols.training import ModelState
+from simdfl.protocols.verified.beacon import DealtEpoch
 from simdfl.protocols.verified.job import Gradient
 from simdfl.protocols.verified.requests import Requests
 from simdfl.scenario import load
@@ -557,3 +558,11 @@ def test_a_gradient_cannot_travel_in_fewer_bytes_than_it_has() -> None:
     job = ("contracts.assumed_byzantine=2", "contracts.deal_s=null", "protocol.steps=3")
     world, _ = run_small(playing(Courier, 2), *large, *job)
     assert not rested(world)
+
+
+def test_dealings_cannot_travel_in_fewer_bytes_than_they_have(monkeypatch: pytest.MonkeyPatch) -> None:
+    world, sent = build_small(), []
+    monkeypatch.setattr(world.network, "send", lambda message, *more, **named: sent.append(message))
+    dealt = DealtEpoch(bytes(32), 0, range(1), (bytes(5000),), (b"",))
+    Powers(world.peers[0]).send(1, "DEALING", 0, dealt, size_bytes=64)
+    assert [message.payload_bytes for message in sent] == [5000]

@@ -429,5 +429,4 @@ def test_only_its_validator_takes_a_gradient_of_an_old_step():
     validator, suspect, step = world.peers[0].history.draws[2][0]
     for peer in world.peers:
         peer.records.clear()  # as if it had not been there
-    offer = step, suspect, world.training.message_bytes()
-    assert [peer.index for peer in world.peers if peer.exchange._is_expected(*offer)] == [validator]
+    assert [peer.index for peer in world.peers if peer.exchange._is_expected(step, suspect, 1)] == [validator]

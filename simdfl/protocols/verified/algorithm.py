@@ -42,7 +42,7 @@ from simdfl.peers.behaviour import Behaviour, Turn
 from simdfl.peers.peer import Seat
 from simdfl.protocols.events import PeerLeft, StepFinished
 from simdfl.protocols.verified.anchoring import Anchoring
-from simdfl.protocols.verified.beacon import Beacon
+from simdfl.protocols.verified.beacon import Beacon, DealtEpoch
 from simdfl.protocols.verified.checks import Checks
 from simdfl.protocols.verified.court import Court
 from simdfl.protocols.verified.evidence import Evidence
@@ -99,6 +99,12 @@ class VerifiedPeer(Member):
         if self.beacon.secrets:
             behaviour.learns_secrets(self.index, dict(self.beacon.secrets))
             behaviour.learns_key(self.index, self.beacon.secret_key)
+
+    def least_bytes(self, content: object) -> int:
+        """Return how many bytes a gradient or dealings take, whatever a liar says of their size."""
+        if type(content) is Gradient:
+            return self.job.training.message_bytes()
+        return content.size_bytes if type(content) is DealtEpoch else 0
 
     def run(self) -> Life:
         """Register, make all steps, take back the deposit with what was earned."""

@@ -172,7 +172,7 @@ class Beacon:
     def _is_posted(self, epoch: int, dealer: int, message: Message) -> bool:
         """Return whether published dealings have the root that their dealer has posted, and the right sizes."""
         dealt, job, posted = message.content, self.peer.job, self.peer.history.dealing_roots.get(epoch, {})
-        if type(dealt) is not DealtEpoch or dealer not in posted or message.payload_bytes != dealt.size_bytes:
+        if type(dealt) is not DealtEpoch or dealer not in posted or message.payload_bytes > dealt.size_bytes:
             return False
         outputs = job.terms.outputs_of(epoch)
         place = (job.terms.run, dealer, outputs, len(outputs), len(outputs))

@@ -53,7 +53,7 @@ class Exchange:
         return is_due and self._is_posted(step, maker, size_bytes)
 
     def _is_posted(self, step: int, maker: int, size_bytes: int) -> bool:
-        return maker in self._peer.history.roots.get(step, ()) and size_bytes == self._size_bytes
+        return maker in self._peer.history.roots.get(step, ()) and size_bytes <= self._size_bytes
 
     def _fits(self, step: int, maker: int, message: Message) -> bool:
         """Return whether a message holds the gradient whose root its maker has posted."""

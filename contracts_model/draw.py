@@ -106,16 +106,21 @@ def count_checks(validators: int, founders: int, makers: int, contributors: int,
     """Return how many gradients are checked after a step.
 
     The more newcomers are on probation, the more: else they would make it less likely that a contributor is
-    checked. While there are no more gradients than the founders made, nothing is added: else a liar could go on
-    probation to keep one more honest peer from contributing.
+    checked. Nothing is added while there are no more gradients than the founders make in a usual step, in which
+    `validators` of them check. Else a liar could go on probation to keep one more honest peer from contributing.
 
     Most of those who still contribute must be honest. And no validator is checked itself, so more than half of
     those at work would check fewer.
 
-    >>> [count_checks(2, 20, makers, 18, 20, 5) for makers in (18, 20, 36)], count_checks(2, 20, 18, 17, 19, 5)
-    ([2, 3, 4], 2)
-    >>> count_checks(2, 20, 36, 18, 14, 5), count_checks(6, 20, 29, 14, 20, 1)
-    (3, 10)
+    >>> job = {"validators": 2, "founders": 20, "liars": 5}
+    >>> [count_checks(**job, makers=makers, contributors=18, at_work=20) for makers in (18, 20, 36)]
+    [2, 3, 4]
+    >>> count_checks(**job, makers=18, contributors=17, at_work=19)  # a founder is on probation
+    2
+    >>> count_checks(**job, makers=36, contributors=18, at_work=14)
+    3
+    >>> count_checks(validators=6, founders=20, liars=1, makers=29, contributors=14, at_work=20)
+    10
     """
     usual = max(1, contributors, min(makers, founders - validators))
     return min(-(-validators * makers // usual), at_work - 2 * liars - 1, at_work // 2)

@@ -20,7 +20,7 @@ from simdfl.crypto.hashing import digest
 from simdfl.crypto.signatures import Keypair, verify
 from simdfl.errors import UserError
 
-FORMAT = "simdfl.certificate.v2"
+FORMAT = "simdfl.certificate.v3"
 LONGEST = 300
 """Letters of a sentence with usual numbers in it."""
 

@@ -68,6 +68,7 @@ class Outcome:
     gradients: int = 0
     """How many of them counted, in all steps together."""
     checked: int = 0
+    knows_makers: bool = True
     effect: float = 0.0
     data: str = ""
     """What the model has learned, in the words of whoever reads them in; empty if nothing was computed again."""
@@ -289,4 +290,4 @@ def _train(published: Published, facts: Facts, outcome: Outcome, weights: np.nda
     steps = Steps(published, facts, findings, learning, weights)
     found = steps.run(set(chosen), request.until_s, lambda step: progress("steps", step + 1, len(facts.trained)))
     outcome.checked, outcome.wrong, outcome.effect = found.checked, found.wrong, found.effect
-    outcome.tested = found.tested
+    outcome.tested, outcome.knows_makers = found.tested, found.knows_makers

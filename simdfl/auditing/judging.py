@@ -55,21 +55,22 @@ class WrongGradient:
 
 
 class Quality(NamedTuple):
-    """How many test records there are; which part the model answers rightly now, and at best without lies.
+    """How many test records there are; which part the model answers rightly now, and at best before a lie.
 
-    That best result is from just before a lie or, if all steps were computed, from a training without any.
+    ``right_without_lies`` is that part for a model that is trained without any, if all steps were computed.
     ``guessed`` is the part that one answers rightly without having learned anything but the most frequent answer.
     """
 
     records: int
     right: float
-    right_without_lies: float
+    right_before: float
     guessed: float
+    right_without_lies: float | None = None
 
     @property
     def lost(self) -> float:
         """Which part of what it can learn the lies have cost it, if that is more than chance explains."""
-        best = self.right_without_lies
+        best = max(self.right_before, self.right_without_lies or 0.0)
         lost = best - max(self.right, self.guessed)
         return lost / (best - self.guessed) if lost > 2.0 / sqrt(self.records) else 0.0
 

@@ -141,8 +141,11 @@ def quality_of(record: Mapping[str, Any]) -> list[str]:
     tested = record["tested"]
     if tested is None:
         return []
-    best = percent(tested["right_without_lies"])
-    before = f"The best result that is known without lies is {best}. " if record["exceptions"] else ""
+    before = ""
+    if tested["right_without_lies"] is not None:
+        before = f"Trained without lies, it would get {percent(tested['right_without_lies'])}. "
+    if record["exceptions"]:
+        before += f"Its best result just before a lie took effect was {percent(tested['right_before'])}. "
     right = f"{percent(tested['right'])} of {tested['records']:,d} test records"
     return [f"The model gives right answers to {right}. {before}A back door would not show there."]
 
@@ -158,7 +161,7 @@ def _exceptions(outcome: Outcome) -> list[dict[str, Any]]:
     So can a forged update. And the head of a base chain vouches for a channel only if all anchors are there.
     """
     may_be_forged = outcome.verdict != "clean" if outcome.channel else outcome.verdict == "violation"
-    unknown = {"maker": None} if may_be_forged or not outcome.has_given_head else {}
+    unknown = {"maker": None} if may_be_forged or not (outcome.has_given_head and outcome.knows_makers) else {}
     return [vars(gradient) | unknown for gradient in outcome.wrong]
 
 
@@ -167,7 +170,7 @@ def as_record(outcome: Outcome) -> dict[str, Any]:
     findings, request, tested = outcome.findings, outcome.request, outcome.tested
     radius = inf if outcome.settings is None else outcome.settings.protocol.clip_radius
     record = {
-        "format": "simdfl.audit.v2",
+        "format": "simdfl.audit.v3",
         "auditor": f"simdfl {__version__}",
         "verdict": outcome.verdict,
         "level": request.level,

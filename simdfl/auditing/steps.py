@@ -48,7 +48,7 @@ class Training:
     """What came of the steps: the last state, how many were checked, what was wrong.
 
     ``effect`` is how far the weights were at most from where they would be without what was wrong, as a part of
-    their whole way.
+    their whole way. ``knows_makers`` is false if some gradients seem wrong at weights that may not be the peers'.
     """
 
     last: State
@@ -56,6 +56,7 @@ class Training:
     wrong: list[WrongGradient] = field(default_factory=list)
     effect: float = 0.0
     tested: Quality | None = None
+    knows_makers: bool = True
 
 
 class Steps:
@@ -85,7 +86,9 @@ class Steps:
         self._known = self._contributions.known
         self._training = Training(learning.initial)
         self._without_wrong = learning.initial
-        self._right_without_lies: list[float] = []
+        self._right_before_lies: list[float] = []
+        self._are_weights_sure = True
+        """Whether a majority has named the present weights, or all updates since then were derived exactly."""
 
     def run(self, chosen: Collection[int], until_s: float, tick: Callable[[int], None]) -> Training:
         """Make all updates again, compute the chosen steps, and judge all cases."""
@@ -103,11 +106,12 @@ class Steps:
                 gradients = self._contributions.look_at(state, step, {*makers, *needed.get(step, ())})
                 lies = self._note_lies(step, makers)
                 if (lies or self._contributions.instead) and step <= last:
-                    self._right_without_lies.append(self._learning.engine.evaluate(state.params).accuracy)
+                    self._right_before_lies.append(self._learning.engine.evaluate(state.params).accuracy)
                 if found.counted:
                     place = f"aggregates.f32, step {step}"
                     aggregate = as_vector(place, file.read(self._size), self._published.n_parameters)
                     training.last = self._learning.update(state, aggregate)
+                    self._are_weights_sure &= step in chosen and gradients.keys() >= set(found.counted)
                     instead = aggregate
                     if step in chosen:
                         instead = self._check_step(step, found.counted, lies, gradients, aggregate)
@@ -122,9 +126,8 @@ class Steps:
             judge_adjournments(facts, self._known, findings)
         counted = sum(bool(facts.steps[step].counted) for step in facts.trained if step < last)
         checked = training.checked / max(1, counted)
-        if training.wrong and training.checked == counted:
-            self._train_without_lies(until_s)
-        training.tested = tested = self._test()
+        is_complete = training.wrong and training.checked == counted
+        training.tested = tested = self._test(self._train_without_lies(until_s) if is_complete else None)
         if training.wrong and tested.records < FEWEST_RECORDS:
             findings.leave_open("what lies have cost the model: there are too few test records")
         terms = self._published.terms
@@ -151,37 +154,38 @@ class Steps:
         were_open_early = terms.can_pack and self._facts.most_withheld > terms.byzantine
         return is_secret and not were_open_early and terms.withheld != Withheld.SKIP
 
-    def _train_without_lies(self, until_s: float) -> None:
-        """Train as if all whose gradients counted had been honest, and test that model."""
+    def _train_without_lies(self, until_s: float) -> np.ndarray:
+        """Return the weights (d,) that the same steps give if all peers are honest."""
         facts, learning = self._facts, self._learning
         state, left_out = learning.initial, defaultdict[int, bytes](bytes)
         for step in (step for step in facts.trained if step < facts.newest_agreed):
             if time.monotonic() > until_s:
-                self._findings.leave_open(
-                    "what lies have cost the model: the time was over; allow more with --time"
-                )
-                return
+                self._findings.leave_open("what lies have cost: the time was over; allow more with --time")
+                break
             found, rows = facts.steps[step], []
-            for maker, owed in learning.owed(state, found.randomness, step, found.counted or ()).items():
+            for maker, owed in learning.owed(state, found.randomness, step, self._who_matters(found)).items():
                 _, values, left_out[maker] = learning.send(owed, left_out[maker])
-                rows.append(values)
+                if maker in (found.counted or ()):
+                    rows.append(values)
             if rows:
                 state = learning.update(state, learning.aggregate(rows))
-        self._right_without_lies.append(learning.engine.evaluate(state.params).accuracy)
+        return state.params
 
-    def _test(self) -> Quality:
-        """Find out what the published weights are good for."""
+    def _test(self, without_lies: np.ndarray | None) -> Quality:
+        """Find out what the published weights are good for, and the weights (d,) of a training without lies."""
         engine = self._learning.engine
         right = engine.evaluate(self._final).accuracy
+        honest = None if without_lies is None else engine.evaluate(without_lies).accuracy
         answers = engine.dataset.y_test
         guessed = float(np.unique(answers, return_counts=True)[1].max() / answers.size)
-        return Quality(len(answers), right, max(self._right_without_lies, default=right), guessed)
+        return Quality(len(answers), right, max(self._right_before_lies, default=right), guessed, honest)
 
     def _check_state(self, step: int) -> bool:
         """Return whether the weights at the beginning of a step are those that a majority named, if one did."""
         agreed = self._facts.steps[step].agreed if step in self._facts.steps else b""
         if not agreed:
             return True
+        self._are_weights_sure = True
         same = self._learning.digest(self._training.last) == agreed
         otherwise = "the updates in aggregates.f32 do not lead to the weights that a majority named"
         return self._findings.require("updates", same, otherwise, step)
@@ -198,7 +202,8 @@ class Steps:
         for maker in sorted(makers):
             kind = self._known[step, maker]
             if kind in (Is.WRONG, Is.UNSHOWN, Is.HIDDEN):
-                is_hidden = kind is not Is.WRONG
+                is_hidden = kind is not Is.WRONG or not self._are_weights_sure
+                self._training.knows_makers &= self._are_weights_sure
                 lies.append(WrongGradient(step, maker, self._facts.was_caught(step, maker), is_hidden))
         self._training.wrong += lies
         return lies

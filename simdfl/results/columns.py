@@ -90,7 +90,7 @@ TABLES: dict[str, dict[str, str]] = {
     },
     "assurance": {
         "assumed_byzantine": "liars that the figures of this row assume: declared, or the largest minority",
-        "detection_probability": "probability that one wrong gradient is checked by an honest validator",
+        "detection_probability": "probability that an honest validator finds a lie in one gradient or stretch",
         "deposit_wei": "deposit of each peer, wei",
         "breakeven_gain_wei": "gain per wrong gradient up to which this deposit makes cheating a loss, wei",
         "records_opened": "private records shown to validators and judges, counted once a reader",
@@ -170,7 +170,7 @@ FIGURES = {
     "validations_per_step": "of these, recomputations of another peer's gradient; mean",
     "validation_share": "validations_per_step as a share of gradients_per_step",
     "extra_work_share": "extra_work_s as a share of all work",
-    "detection_probability": "probability that an honest validator checks a wrong gradient; empty: no checks",
+    "detection_probability": "probability that an honest validator finds a lie; empty: no checks",
     "transactions": "transactions on the paid chain in a step; mean",
     "channel_calls": "calls in the peers' own channel in a step; mean",
     "failed_transactions": "calls that reverted, whole run",

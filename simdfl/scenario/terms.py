@@ -42,7 +42,8 @@ def name_run(
     the members of a run.
 
     All random draws depend on this name. So it leaves out what the manifest says of versions and of the
-    processor, and a seed gives the same draws on every machine. The chain binds these: see :func:`name_manifest`.
+    processor: a seed gives the same draws wherever data and first weights are the same. The chain binds all of
+    the manifest: see :func:`name_manifest`.
     """
     job = {key: value for key, value in manifest.items() if key not in ("version", "arithmetic")}
     latecomers = b"".join(peer.to_bytes(4, "little") for peer in late)

@@ -157,8 +157,8 @@ def test_a_certificate_says_what_nobody_can_prevent(
         {"peers": "everybody"},
         {"assumed_liars": 10**400},
         {"clip_radius": "\x1b[2J"},
-        {"tested": {"records": "\x1b[2J", "right": 1.0, "right_without_lies": 1.0}},
-        {"tested": {"records": 599, "right": 1e300, "right_without_lies": 1.0}},
+        {"tested": {"records": "\x1b[2J", "right": 1.0, "right_before": 1.0, "right_without_lies": None}},
+        {"tested": {"records": 599, "right": 1e300, "right_before": 1.0, "right_without_lies": None}},
     ],
 )
 def test_a_stranger_signs_what_it_likes_and_it_is_no_certificate(

@@ -1,16 +1,30 @@
-"""Liars that did more harm than an audit saw, or were more than it counted."""
+"""Liars that did more harm than an audit saw, were more than it counted, or had it say something false."""
 
 from __future__ import annotations
 
+import math
+from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 
 import numpy as np
 import pytest
 from audited_run import audit, build_run, publish
 
+from simdfl.auditing.findings import Findings
+from simdfl.auditing.inspection import Outcome, Request, _execute
+from simdfl.auditing.judging import Quality
+from simdfl.auditing.learning import set_up
+from simdfl.auditing.published import open_published
+from simdfl.auditing.report import as_record, as_text, percent
+from simdfl.auditing.steps import Steps
+from simdfl.crypto.encoding import canonical_float32
+from simdfl.learning.data import Dataset
 from simdfl.learning.datasets import load_dataset
 from simdfl.learning.models import mlp
+from simdfl.learning.poison import Poison
 from simdfl.peers.behaviour import Byzantine, Turn
+from simdfl.results.publication import write_records
 from simdfl.rng import Rng
 from simdfl.scenario import loads
 from simdfl.simulation import build
@@ -55,6 +69,35 @@ def test_the_model_without_lies_is_the_one_that_honest_peers_train(compression: 
     assert attacked.right_without_lies == calm.right != attacked.right
 
 
+class Unheard(Byzantine):
+    """Make right gradients, and send one of them to nobody."""
+
+    def sends_part(self, turn: Turn, receiver: int) -> bool:
+        """Send all others."""
+        return turn.step != 1
+
+
+def test_a_gradient_that_does_not_count_leaves_something_out_all_the_same(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Nobody lies here, so training once more must give the very same weights."""
+    job = (
+        "learning.compression={name: top_k, error_feedback: 0.9}",
+        "protocol.validators=0",
+        "protocol.steps=14",
+    )
+    result = build_run(*job, f"adversaries=[{{name: '{__name__}:Unheard', count: 1}}]").run()
+    test, weights = Steps._test, []
+
+    def train_first(steps: Steps, without_lies: None) -> Quality:
+        weights.append(steps._train_without_lies(math.inf))
+        return test(steps, without_lies)
+
+    monkeypatch.setattr(Steps, "_test", train_first)
+    audit(publish(tmp_path / "run", result), 2)
+    assert np.array_equal(weights[0], result.params)
+
+
 def test_too_few_test_records_excuse_no_lies(tmp_path: Path) -> None:
     """The model called every digit a seven, and with four records that could have been chance."""
     settings = ("protocol.steps=30", "protocol.clip_radius=15", "contracts.assumed_byzantine=2")
@@ -85,3 +128,88 @@ def test_latecomers_with_a_seat_count_among_the_liars(tmp_path: Path) -> None:
     outcome = audit(publish(tmp_path / "run", build_run(*job, *late, liars).run()))
     assert len(outcome.banned) > outcome.liars
     assert outcome.verdict == "not derived"
+
+
+def test_lies_can_also_make_a_model_seem_better(tmp_path: Path) -> None:
+    """The report gave a result as one without lies that earlier lies had made."""
+    job = ("learning.dataset={name: digits, params: {test_fraction: 0.99}}", "protocol.validators=0")
+    liars = f"adversaries=[{{name: '{__name__}:Flatterer', count: 2}}]"
+    calm, attacked = (
+        audit(publish(tmp_path / name, build_run(*job, "protocol.steps=30", *more).run()), 2)
+        for name, more in (("calm", ()), ("attacked", (liars,)))
+    )
+    assert attacked.tested.right_before > calm.tested.right + 0.02
+    assert f"without lies, it would get {percent(calm.tested.right)}" in as_text(attacked)
+
+
+class Leaked(Poison):
+    """Take test records in place of the batch."""
+
+    def apply(self, x: np.ndarray, y: np.ndarray, data: Dataset, seed: bytes) -> tuple[np.ndarray, np.ndarray]:
+        """Draw them by the seed."""
+        drawn = np.random.default_rng(list(seed)).integers(len(data.y_test), size=len(y))
+        return data.x_test[drawn], data.y_test[drawn]
+
+
+class Flatterer(Byzantine):
+    """Teach the model its test."""
+
+    def craft(self, turn: Turn) -> np.ndarray:
+        """Return the gradient of some test records."""
+        return 3 * turn.own_gradient(Leaked())
+
+
+STEP = 4
+"""No majority names the weights of this step."""
+
+
+def frame(folder: Path) -> int:
+    """Change aggregates.f32 and exceptions.bin, without any key; return whose right gradient seems wrong then."""
+    published = open_published(folder)
+    facts = _execute(published, Outcome(Request(folder)), lambda *_: None)
+    learning = set_up(published, Findings())
+    step, aggregates = facts.steps[STEP], np.fromfile(folder / "aggregates.f32", "<f4")
+    aggregates, states = aggregates.reshape(-1, published.n_parameters), [learning.initial]
+    assert not step.agreed
+    for aggregate in aggregates[: STEP + 1]:
+        states.append(learning.update(states[-1], aggregate))
+    before, during, after = states[-3:]
+    honest = [maker for maker in step.counted if maker > 2]
+    right = learning.owed(during, step.randomness, STEP, honest)
+    for at in np.flatnonzero(np.abs(after.params) > np.abs(during.params)):  # rounding may forget their last bit
+        for sign in (1, -1):
+            first, second = aggregates[STEP - 1 : STEP + 1].copy()
+            change = sign * np.spacing(during.params[at]) / 0.1
+            first[at] += change
+            second[at] -= 0.9 * change
+            moved = learning.update(before, first)
+            if learning.digest(learning.update(moved, second)) != learning.digest(after):
+                continue
+            seen = learning.owed(moved, step.randomness, STEP, honest)
+            differ = [maker for maker in honest if not np.array_equal(seen[maker], right[maker])]
+            if len(differ) == 1:
+                aggregates[STEP - 1 : STEP + 1] = first, second
+                aggregates.tofile(folder / "aggregates.f32")
+                write_records(folder / "exceptions.bin", [(STEP, differ[0], canonical_float32(right[differ[0]]))])
+                return differ[0]
+    raise LookupError("no such weight")
+
+
+@pytest.mark.slow
+def test_nobody_without_keys_can_have_an_honest_peer_named(tmp_path: Path) -> None:
+    """If lies are deleted, two aggregates can move a weight by a bit and back: a right gradient then differs."""
+    liars = f"{{name: sign_flip, peers: [0, 1, 2], start_step: {STEP - 1}, stop_step: {STEP + 1}}}"
+    away = f"{{name: crash, peers: [3, 4, 5, 6, 7], start_step: {STEP}, params: {{return_after_s: 100}}}}"
+    world = build(loads("name: x", "x", (f"adversaries=[{liars}]", f"faults=[{away}]")).scenario)
+
+    def name_other_weights(submit: Callable[..., int], *call: object, **more: object) -> None:
+        submit(*((*call[:-1], bytes(32)) if call[1:3] in (("commit", STEP), ("attest", STEP)) else call), **more)
+
+    for peer in world.peers[:3]:
+        peer.chain.submit = partial(name_other_weights, peer.chain.submit)
+    result = world.run()
+    folder, head = publish(tmp_path / "run", result), result.blocks[-1].hash.hex()
+    named = {one["maker"] for one in as_record(audit(folder, 2, head=head))["exceptions"]}
+    assert {0, 1, 2} >= named != set()
+    assert frame(folder) in world.honest
+    assert {one["maker"] for one in as_record(audit(folder, 2, head=head))["exceptions"]} == {None}

@@ -66,7 +66,7 @@ def test_a_lie_that_sleeps_until_the_model_has_learned(tmp_path: Path) -> None:
     result = world.run()
     outcome = audit(publish(tmp_path / "run", result), 2, head=result.blocks[-1].hash.hex())
     assert {one.step for one in outcome.wrong} == {0}
-    assert outcome.tested.right < outcome.tested.right_without_lies / 2
+    assert outcome.tested.right < outcome.tested.right_before / 2
     assert outcome.verdict == "not derived"
 
 

@@ -324,23 +324,23 @@ def test_only_more_liars_than_simdfl_assumes_can_have_fewer_gradients_checked(
 
 
 class Shifts(Byzantine):
-    """Five liars take turns at sending their right gradients to nobody; all others stay on probation.
+    """Five liars take turns at sending their right gradients to nobody; the sixth stays on probation.
 
     Who does so in one step is still at work in the next, and back eight steps later: a shift is two steps of ten.
     """
 
-    def shift(self, peer: int) -> int:
-        """Return the first step of a liar's shift; from 10 on it has none."""
+    def shift(self, peer: int) -> int | None:
+        """Return the first step of a liar's shift, if it has one."""
         *workers, _ = sorted(self.coalition.members)
-        return 2 * workers.index(peer) if peer in workers else 10
+        return 2 * workers.index(peer) if peer in workers else None
 
     def sends_part(self, turn: Turn, receiver: int) -> bool:
         """Send nothing from one's first shift on."""
-        return turn.step < self.shift(turn.peer) < 10
+        return turn.step < (self.shift(turn.peer) or 0)
 
     def acts_freely(self, powers: Powers) -> Any:
         """Without a shift, begin a new probation in every epoch."""
-        while self.shift(powers.index) >= 10:
+        while self.shift(powers.index) is None:
             block = yield powers.next_block()
             if any(event.name == "EpochOpened" and event.fields["epoch"] for event in block.events):
                 powers.call("registry", "leave")

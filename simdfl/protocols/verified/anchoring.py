@@ -68,7 +68,8 @@ class Anchoring:
         for step in range(terms.epoch_outputs, terms.steps + 1, terms.epoch_outputs):
             peer.also(self._anchor_epoch(step // terms.epoch_outputs - 1, step))
         yield from self._until_over()
-        if not peer.over.triggered:  # all take their stakes back now, so nothing keeps liars from lying
+        if not peer.over.triggered:
+            # No anchor has come in time, and all get their stakes back. Bans would cost nothing, so the job ends.
             peer.over.succeed()
         else:
             while not 0 < self._last <= peer.chain.head and peer.env.now <= self._contract.until_s:

@@ -574,7 +574,8 @@ def _draw(c: Clock, randomness: bytes32, at_work: uint256) -> DynArray[uint256, 
     step: uint256 = c.round - 1
     makers: uint256 = self.makers[self._place(step)]
     made: uint256 = bits.count(makers)
-    usual: uint256 = max(max(1, bits.count(self.contributors)), min(made, TERMS.n_founders - TERMS.validators))
+    of_founders: uint256 = TERMS.n_founders - min(TERMS.n_founders, TERMS.validators)
+    usual: uint256 = max(max(1, bits.count(self.contributors)), min(made, of_founders))
     working: uint256 = bits.count(at_work)
     spare: uint256 = min(working - 2 * c.liars - 1, working // 2)
     count: uint256 = min((TERMS.validators * made + usual - 1) // usual, spare)

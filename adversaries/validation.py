@@ -24,8 +24,8 @@ class LazyValidator(Byzantine):
 class SilentValidator(Byzantine):
     """Publish no result as a validator.
 
-    Nobody else checks its target in that step. It rests for some steps, and loses its seat if it is silent in the
-    first one after that.
+    The court checks in its place. It rests for some steps, and loses its seat if it is silent in the first one
+    after that.
     """
 
     def attests(self, turn: Turn, target: int, is_right: bool) -> bool | None:

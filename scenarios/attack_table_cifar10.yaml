@@ -50,7 +50,7 @@ contracts:
   assumed_byzantine: 7
 
 baselines:
-  verified_tau_10:
+  verified_tau_40:
     protocol.clip_radius: 40.0
   server_centered_clip:
     protocol.name: parameter_server

@@ -24,8 +24,8 @@ SCENARIO = Path("scenarios") / "attack_table.yaml"
 TRIALS = 1
 """Seeds; the mean over them is drawn."""
 LABELS = {
-    "main": "verified, τ = 1",
-    "verified_tau_10": "verified, τ = 10",
+    "main": "verified, τ = 4",
+    "verified_tau_40": "verified, τ = 40",
     "server_centered_clip": "server, CenteredClip",
     "server_geometric_median": "server, geometric median",
     "mean": "all-reduce, mean",

@@ -71,6 +71,8 @@ def read_certificate(path: Path) -> tuple[str, dict[str, Any]]:
     statement = found.get("statement")
     if not isinstance(statement, dict) or statement.get("format") != FORMAT:
         raise Unusable(f"the certificate is not of the format {FORMAT}")
+    if len(found) > 3:  # people would believe that too, and nobody has signed it
+        raise Unusable("the certificate holds more than a statement, its auditor and a signature")
     auditor = as_bytes("auditor", found.get("auditor"), 20)
     if not verify(_digest(statement), as_bytes("signature", found.get("signature"), 65), auditor):
         raise Unusable("the certificate is not signed by the auditor that it names, or was changed since")

@@ -71,8 +71,8 @@ class Quality(NamedTuple):
     def lost(self) -> float:
         """Which part of what it can learn the lies have cost it, if that is more than chance explains."""
         best = max(self.right_before, self.right_without_lies or 0.0)
-        lost = best - max(self.right, self.guessed)
-        return lost / (best - self.guessed) if lost > 2.0 / sqrt(self.records) else 0.0
+        lost, learned = best - self.right, best - self.guessed
+        return lost / max(lost, learned) if lost > 2.0 / sqrt(self.records) else 0.0
 
 
 def name_fault(wrong: Collection[WrongGradient]) -> str:
@@ -122,6 +122,13 @@ def judge_cases(facts: Facts, known: Mapping[Slot, Is], devices_differ: bool, fi
             banned = {Finding.GUILTY: case.suspect, Finding.NOT_GUILTY: case.accuser}.get(Finding(found), -1)
             what = f"banned peer {banned}, which was right" if banned >= 0 else "let a liar go"
             findings.require("verdicts", is_right, f"the court {what} (case {number})", case.step)
+
+
+def count_liars(facts: Facts, wrong: Collection[WrongGradient]) -> int:
+    """Return how many peers have sent wrong gradients, called them right as validators, or are banned liars."""
+    said = [facts.attested.get((one.step, one.maker)) for one in wrong if not one.is_hidden]
+    covering = {validator for validator, found in filter(None, said) if found == Finding.NOT_GUILTY}
+    return len({one.maker for one in wrong} | covering | facts.proven_liars)
 
 
 def judge_adjournments(facts: Facts, known: Mapping[Slot, Is], findings: Findings) -> None:
@@ -174,7 +181,7 @@ def judge_exceptions(
         findings.leave_open(f"{question}, as many steps may have {fault} gradients. Compute more of them")
     if lost >= HALF:
         findings.leave_open(f"{question}, as {fault} gradients have cost the model half of what it can learn")
-    if len({gradient.maker for gradient in wrong} | facts.proven_liars) > liars:
+    if count_liars(facts, wrong) > liars:
         findings.leave_open(TOO_MANY_LIARS)
     chances = [(gradient, _chance_to_meet(facts, gradient.step, liars)) for gradient in wrong]
     drawn = [(gradient, chance) for gradient, chance in chances if chance]

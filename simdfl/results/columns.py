@@ -98,7 +98,7 @@ TABLES: dict[str, dict[str, str]] = {
         "honest_checks": "validations among honest peers under a tolerance",
         "false_alarms": "of these, how many disagreed",
         "false_alarm_rate": "their share",
-        "free_budget": "shift of the mean, in gradient norms a step, that the assumed liars have for free",
+        "free_budget": "free shift of the mean by the assumed liars, in gradient norms; empty if compressed",
     },
     "accounts": {
         "where": "chain, where money is, or channel, whose books the last anchor settles on the chain",

@@ -167,8 +167,12 @@ def assurance_sentence(tables: RunTables) -> str:
     if row["tolerance"] is not None:
         found.append(
             f"Honest gradients may differ by {row['tolerance']:.2g} of their norm: {row['false_alarms']} of "
-            f"{row['honest_checks']} honest checks disagreed, and the liars can bend the mean by "
-            f"{row['free_budget']:.2g} of its norm a step for free."
+            f"{row['honest_checks']} honest checks disagreed."
+        )
+        found.append(
+            "Within that, liars can change for free what compression sends."
+            if row["free_budget"] is None
+            else f"The liars can bend the mean by {row['free_budget']:.2g} of its norm a step for free."
         )
     if row["records_opened"]:
         found.append(f"Private records shown to validators and judges: {row['records_opened']}.")

@@ -38,8 +38,11 @@ def assurance_rows(world: World) -> list[Row]:
     scenario, job = world.scenario, world.job
     if job is None:
         return []
-    n, b = scenario.peers.count, job.terms.byzantine
-    probability = detection_probability(n, b, scenario.protocol.validators) / job.training.stretches
+    b, validators = job.terms.byzantine, scenario.protocol.validators
+    # Until latecomers are there, the founders are alone, and the contracts may draw fewer validators among them.
+    sizes = job.terms.n_founders, job.terms.n_peers
+    chances = (detection_probability(n, b, min(validators, n - 2 * b - 1)) for n in sizes)
+    probability = min(chances) / job.training.stretches
     gain = breakeven_gain(job.terms.deposit_wei, probability, scenario.contracts.reporter_percent)
     row: Row = {
         "assumed_byzantine": b,
@@ -59,10 +62,12 @@ def _tolerance(world: World) -> Row:
         return empty
     honest = [agreed for _, who, whom, agreed in job.checks if who in world.honest and whom in world.honest]
     alarms = sum(not agreed for agreed in honest)
+    # Of two rounds that are nearly the same, compression can make very different messages.
+    free = ACCUSATION_MARGIN * job.arithmetic.relative * job.terms.byzantine / scenario.peers.count
     return {
         "tolerance": job.arithmetic.relative,
         "honest_checks": len(honest),
         "false_alarms": alarms,
         "false_alarm_rate": alarms / len(honest) if honest else None,
-        "free_budget": ACCUSATION_MARGIN * job.arithmetic.relative * job.terms.byzantine / scenario.peers.count,
+        "free_budget": free if job.training.packing.is_whole else None,
     }

@@ -23,7 +23,7 @@ from simdfl.protocols import GOSSIP_PROTOCOLS
 from simdfl.protocols.training import SHOWN_PLACES
 from simdfl.protocols.verified.checks import JUDGES_PATIENCE
 from simdfl.protocols.verified.durations import Durations
-from simdfl.protocols.verified.peer import WAITING_SHARE
+from simdfl.protocols.verified.peer import TURN_BLOCKS, WAITING_SHARE
 from simdfl.protocols.verified.requests import ANSWERING_SHARE
 from simdfl.registry import find
 from simdfl.scenario import Scenario
@@ -205,13 +205,17 @@ def recovering(world: World, chain: ChainProfile) -> Need:
     """Return the need of recovering secrets: all liars may keep theirs, and one that is left ends the job.
 
     If a peer is late, too, nobody begins before half of the time is over. One may have to make all these calls.
+    Liars know whose turn it is to make them, and can choose a step in which the first turns are theirs.
     """
     scenario = world.scenario
     _, recovery_gas = sharing_gas(scenario)
     full = full_of_votes(world, chain) + 2 * full_blocks(world, chain, recovery_gas)
     calls = assumed_liars(scenario, scenario.peers.count) + 1
     size_bytes = calls * recovery_bytes(scenario)
-    return phase(chain, "to recover the secrets of all liars", 0.0, full, MORE_SPARE_BLOCKS, size_bytes)
+    need = phase(chain, "to recover the secrets of all liars", 0.0, full, MORE_SPARE_BLOCKS, size_bytes)
+    turns_s = (calls.bit_length() - 1) * TURN_BLOCKS * chain.block_time_s
+    what = f"{need.what}, after turns that liars let pass ({turns_s:.0f} s)"
+    return Need(what, need.least_s + turns_s, max(need.ample_s, need.least_s + turns_s))
 
 
 def recovery_bytes(scenario: Scenario) -> int:

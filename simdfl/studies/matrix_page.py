@@ -69,7 +69,7 @@ NOTES = {
         "the others put the secret together, which takes time. The liar loses its seat and a part of its deposit"
     ),
     "silent_validator": (
-        "all wait for its result until the deadline. It rests, and loses its seat if it is silent right after that"
+        "all wait for its result until the deadline. It rests, and loses its seat if it is silent just after that"
     ),
     "block_spam": "the liars pay for full blocks, and the calls of all others wait",
     "stake_griefing": "nobody can tell whether a peer was shown something, so nobody loses a deposit",

@@ -14,7 +14,8 @@ import pytest
 from audited_run import Forger, audit, publish, run_once
 
 from simdfl.auditing import command
-from simdfl.auditing.certificate import certify
+from simdfl.auditing.certificate import certify, read_certificate
+from simdfl.auditing.findings import Unusable
 from simdfl.auditing.inspection import Outcome, Request, inspect
 from simdfl.auditing.report import CANNOT_BE_PREVENTED, LIMITS, as_record, premises
 from simdfl.canonical import canonical_json
@@ -291,3 +292,13 @@ def test_a_certificate_replaces_no_key_and_no_better_one(run_folder: Path, tmp_p
     assert [certify(level, certificate) for level in (0, 1, 1, 0)] == [0, 0, 0, 2]
     assert json.loads(certificate.read_text())["statement"]["level"] == 1
     assert main(["audit", str(run_folder), "--certificate", str(certificate)]) == 2
+
+
+def test_words_beside_the_statement_of_a_certificate(run_folder: Path, tmp_path: Path) -> None:
+    """No signature covers them, and people who open the file read them first."""
+    path, certificate = tmp_path / "certificate.json", certify(audit(run_folder), Keypair.from_seed(b"auditor"))
+    path.write_text(json.dumps(certificate))
+    assert read_certificate(path)
+    path.write_text(json.dumps({"level": 2, **certificate}))
+    with pytest.raises(Unusable, match="holds more"):
+        read_certificate(path)

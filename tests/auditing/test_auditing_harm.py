@@ -13,7 +13,7 @@ from audited_run import audit, build_run, publish
 
 from simdfl.auditing.findings import Findings
 from simdfl.auditing.inspection import Outcome, Request, _execute
-from simdfl.auditing.judging import Quality
+from simdfl.auditing.judging import TOO_MANY_LIARS, Quality
 from simdfl.auditing.learning import set_up
 from simdfl.auditing.published import open_published
 from simdfl.auditing.report import as_record, as_text, percent
@@ -213,3 +213,11 @@ def test_nobody_without_keys_can_have_an_honest_peer_named(tmp_path: Path) -> No
     assert {0, 1, 2} >= named != set()
     assert frame(folder) in world.honest
     assert {one["maker"] for one in as_record(audit(folder, 2, head=head))["exceptions"]} == {None}
+
+
+def test_who_calls_wrong_gradients_right_counts_among_the_liars(tmp_path: Path) -> None:
+    """One peer made them, all validators let them pass, and the run was clean."""
+    world = build_run("adversaries=[{name: wrong_batch, count: 1}]", "protocol.steps=14", "protocol.validators=3")
+    for peer in world.peers:
+        peer.behaviour.attests = lambda turn, target, is_right: True
+    assert TOO_MANY_LIARS in audit(publish(tmp_path / "run", world.run()), 2).findings.not_derived

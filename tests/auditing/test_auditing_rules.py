@@ -342,6 +342,8 @@ def test_wrong_gradients_do_not_decide_where_the_weights_go() -> None:
         (Quality(599, 0.14, 0.4, 0.1), False),
         (Quality(599, 0.3, 0.4, 0.1), True),
         (Quality(599, 0.07, 0.15, 0.1), True),
+        (Quality(256, 0.135, 0.386, 0.281), False),
+        (Quality(599, 0.0, 0.1, 0.11), False),
         (Quality(9, 1 / 9, 4 / 9, 1 / 9), True),
     ],
 )

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -13,6 +14,7 @@ from small_runs import (
     build_small,
     default_channel,
     events,
+    liars_of,
     playing,
     removed,
     run_small,
@@ -420,3 +422,32 @@ def test_nobody_goes_on_when_the_stakes_have_been_paid_back() -> None:
     assert result.outcome.startswith("aborted: no anchor came in time")
     assert not events(world, "Banned")
     assert {event.fields["peer"] for event in base_events(world) if event.name == "Withdrawn"} >= world.honest
+
+
+class Stayer(Byzantine):
+    """Work honestly in the channel; :func:`sign_at_last` signs its anchors."""
+
+    def returns(self) -> bool:
+        """Do not come back after a loss of the seat."""
+        return False
+
+
+def sign_at_last(peer: Any, epoch: int, content: Any) -> Any:
+    """Sign only the first anchor, and post it just before the base chain gives up."""
+    if epoch == 0:
+        yield peer.env.sleep(peer.anchoring._contract.until_s - 20 - peer.env.now)
+        peer.turns_before = lambda *task: 0
+        yield from peer.anchoring._anchor(epoch, content)
+
+
+@pytest.mark.slow
+def test_an_old_anchor_in_the_last_moment_keeps_nobody_from_its_stake() -> None:
+    """Its block did not count yet: all asked for their stakes in vain, and the run was "completed"."""
+    job = (*CHANNEL, "beacon.epoch_outputs=4", "contracts.deal_s=null", "protocol.steps=6")
+    forks = ("chain.source={name: poisson, params: {propagation_s: 1}}", "chain.block_time_s=8")
+    world = build_small(*job, *forks, playing(Stayer, 3), "faults=[{name: crash, count: 2, start_step: 1}]")
+    for peer in (world.peers[liar] for liar in liars_of(world)):
+        peer.anchoring._insist = partial(sign_at_last, peer)
+    result, anchor = world.run(), world.chains.base.job.contracts["anchor"]
+    assert (anchor.epochs, anchor.is_settled, result.completed) == (1, 0, False)
+    assert all(world.peers[peer].has_crashed for peer in world.honest if peer in anchor.staked)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import dataclass
 from functools import partial
 from types import SimpleNamespace
 from typing import Any
@@ -277,3 +278,47 @@ def test_a_run_in_stretches_says_how_seldom_a_lie_is_found() -> None:
     whole, parts = (run_small(*JOB, rounds.format(count), "protocol.steps=1")[1].assurance[0] for count in (1, 4))
     assert parts["detection_probability"] == pytest.approx(whole["detection_probability"] / 4)
     assert int(parts["breakeven_gain_wei"]) < int(whole["breakeven_gain_wei"]) / 4
+
+
+@dataclass(frozen=True)
+class OneBrightPixel(Poison):
+    """Private examples that are right, but for one huge pixel."""
+
+    def apply(self, x: np.ndarray, y: np.ndarray, data: Any, seed: bytes) -> Any:
+        """Set it."""
+        bright = x.copy()
+        bright.reshape(len(x), -1)[:, 0] = 1e14
+        return bright, y
+
+
+class BehindASpike(DataAttack):
+    """Keep the ten huge entries of the own gradient, and choose all others."""
+
+    def poison(self, peer: int) -> Poison:
+        """Return the pixel."""
+        return OneBrightPixel()
+
+    def craft(self, turn: Turn) -> np.ndarray:
+        """Return the opposite of what honest peers send, as long as half precision allows."""
+        own, wish = turn.own_gradient(), -turn.honest_gradients(self.coalition).mean(axis=0)
+        return np.where(np.abs(own) > 1e5, own, wish * (65000 / np.abs(wish).max()))
+
+
+@pytest.mark.slow
+def test_one_huge_private_pixel_does_not_make_every_message_in_half_precision_right() -> None:
+    """The tolerance was a part of 1e9, and the message is cut at 65,504: all that was sent lay within it."""
+    job = (DEVICES_DIFFER, "contracts.assumed_byzantine=2", "protocol.validators=4", "protocol.steps=20")
+    private = ("learning.privacy.data=private", "learning.compression.name=float16")
+    world, result = run_small(playing(BehindASpike, 2), *job, *private)
+    checks = [check for check in events(world, "Attested") if check["validator"] in world.honest]
+    assert {check["suspect"] for check in checks} >= liars_of(world)
+    assert removed(result, "banned", byzantine=True) == liars_of(world)
+
+
+def test_a_run_with_compression_promises_no_limit_to_what_liars_can_do_for_free() -> None:
+    """Within the tolerance, a liar can have wholly other values sent."""
+    whole, packed = (
+        run_small(*JOB, f"learning.compression.name={name}", "protocol.steps=1")[1].assurance[0]["free_budget"]
+        for name in ("none", "top_k")
+    )
+    assert (whole > 0, packed) == (True, None)

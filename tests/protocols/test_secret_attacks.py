@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import replace
 from functools import partial
 from typing import Any
@@ -14,6 +15,7 @@ from small_runs import (
     build_small,
     dealers,
     events,
+    liars_of,
     playing,
     reasons,
     removed,
@@ -26,6 +28,7 @@ from contracts_model import Phase
 from contracts_model.formats import read_mask
 from simdfl.chain.block import Block
 from simdfl.crypto.beacon import make_beacon
+from simdfl.crypto.hashing import digest
 from simdfl.errors import UserError
 from simdfl.learning.devices import DEVICES
 from simdfl.network import Message
@@ -307,3 +310,42 @@ def test_late_peers_open_their_own_secrets_before_others_put_them_together() -> 
     assert not any(
         world.peers[peer].inbox.peek("SHARE", 30 + other) for peer in world.honest for other in range(10)
     )
+
+
+class FirstInLine(Byzantine):
+    """Keep secrets in a step in which the first two turns to recover one of them belong to liars."""
+
+    def reveals(self, turn: Turn) -> bool:
+        """Keep so many secrets that there is a call with that number."""
+        return turn.peer not in self.coalition.notes.get(("keep", turn.step), ())
+
+    def acts_freely(self, powers: Powers) -> Any:
+        """Work out the turns from the output that has opened the step; end the recovery when it is overdue."""
+        liars, peers = sorted(self.coalition.members), range(self.coalition.n_peers)
+        while True:
+            for event in (yield powers.next_block()).events:
+                for number in range(len(liars)) if event.name == "StepOpened" else ():
+                    name = digest("simdfl/turns", event.fields["randomness"], repr(("recover", number)).encode())
+                    order = sorted(
+                        peers, key=lambda peer: digest("simdfl/turn", name, peer.to_bytes(4, "little"))
+                    )
+                    if set(order[:3]) <= set(liars):
+                        self.coalition.notes.setdefault(("keep", event.fields["step"]), liars[: number + 1])
+                if event.name == "Phase" and event.fields["phase"] == Phase.RECOVER:
+                    yield powers.sleep(event.fields["deadline"] + 0.5 - powers.now_s)
+                    powers.call("ledger", "advance", tips=2)
+
+
+@pytest.mark.slow
+def test_liars_that_are_first_in_line_to_recover_a_secret_do_not_end_the_job() -> None:
+    """With the least time that was allowed, it was over before the turn of an honest peer."""
+    job = (playing(FirstInLine, 5), "peers.count=20", "contracts.assumed_byzantine=5", "protocol.steps=60")
+    with pytest.raises(UserError, match="recover_s") as refused:
+        build_small(*job, "contracts.recover_s=1")
+    least = re.findall(r"at least (\d+)", str(refused.value))[0]
+    world = build_small(*job, f"contracts.recover_s={least}", "contracts.deal_s=null")
+    for liar in liars_of(world):  # they let their turns pass
+        world.peers[liar].recovery._recover_all = lambda *anything: (nothing for nothing in ())
+    result = world.run()
+    assert events(world, "Withheld")
+    assert result.outcome == "completed"

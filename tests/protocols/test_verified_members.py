@@ -603,3 +603,10 @@ def test_a_job_that_all_honest_peers_have_given_up_is_not_completed(settings: tu
     """Nobody is there who would tell the contracts that it is over."""
     _, result = run_small(*settings)
     assert result.outcome == "aborted: no honest peer is left (step 3)"
+
+
+def test_a_run_with_latecomers_says_how_seldom_a_lie_is_found() -> None:
+    """While the founders are alone, the contracts draw one validator and not three."""
+    late = ("membership=[{count: 2, join_step: 3}]", "contracts.probation_steps=1", "protocol.steps=4")
+    _, result = run_small(*late, "protocol.validators=3")
+    assert result.assurance[0]["detection_probability"] == pytest.approx(1 / 7 * 5 / 7)

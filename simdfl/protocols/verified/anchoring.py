@@ -77,8 +77,10 @@ class Anchoring:
             if self._last:
                 epoch = max(peer.newest_step, 0) // terms.epoch_outputs
                 yield from self._insist(epoch, self._contents[self._last])
-        if not self._contract.is_settled:  # the clock of the blocks has whole seconds
-            yield peer.env.sleep(1.0)
+        # A late anchor may be in a block that does not count yet, and the clock of the blocks has whole seconds.
+        contract = self._contract
+        while not contract.is_settled and (left_s := contract.until_s + self.base.answer_s - peer.env.now) > -1.0:
+            yield peer.env.sleep(left_s + 2.0)
         self.base.submit("anchor", "withdraw")
 
     def _until_over(self) -> Life:

@@ -20,7 +20,7 @@ from typing import Protocol
 
 import numpy as np
 
-from simdfl.learning.compression import LARGEST
+from simdfl.learning.compression import LARGEST_HALF
 from simdfl.memo import Memo
 from simdfl.rng import Rng
 
@@ -103,8 +103,8 @@ class Tolerant:
         """Return the gradient (d,) as computed on the peer's class of devices.
 
         A liar can choose private examples, or a place in its round, whose gradient is too long to be sent. All
-        devices shorten it and keep its direction, or take zeros if it holds no numbers. If they cut each number
-        alone, they would differ by more than any tolerance.
+        devices shorten it to what every compression can send, and keep its direction; they take zeros if it holds
+        no numbers. If they cut each number alone, they would differ by more than any tolerance.
         """
         device = int(self.classes[peer])
         return self._memo.get((device, key), lambda: self._perturb(device, gradient, key))
@@ -119,7 +119,7 @@ class Tolerant:
         direction = stream.standard_normal(len(gradient))
         precise = gradient.astype(np.float64) if np.isfinite(gradient).all() else np.zeros(len(gradient))
         precise += length * float(np.linalg.norm(precise) / np.linalg.norm(direction)) * direction
-        perturbed = (precise / max(1.0, float(np.linalg.norm(precise) / LARGEST))).astype(np.float32)
+        perturbed = (precise / max(1.0, float(np.linalg.norm(precise) / LARGEST_HALF))).astype(np.float32)
         perturbed.flags.writeable = False
         return perturbed
 

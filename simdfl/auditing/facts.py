@@ -63,7 +63,7 @@ class Facts:
         self.banned: set[int] = set()
         self.ever_seated: set[int] = set()
         self.proven_liars: set[int] = set()
-        """Those of them that are banned for what nobody does by mistake."""
+        """Those of them that are banned for what nobody does by mistake, or have called a wrong gradient right."""
         self.adjourned: set[int] = set()
         """Cases that have ever waited for suspects which showed their judges nothing, and so lost their seats."""
         self.data_roots: dict[int, bytes] = {}
@@ -115,6 +115,12 @@ class Facts:
                 self.banned.add(f["peer"])
                 if f["reason"] != KEPT_SECRET:
                     self.proven_liars |= {f["peer"]} & self.ever_seated
+
+    def note_wrong(self, step: int, maker: int) -> None:
+        """Take a validator for a liar if it has called this wrong gradient right."""
+        validator, found = self.attested.get((step, maker), (-1, 0))
+        if found == Finding.NOT_GUILTY:
+            self.proven_liars.add(validator)
 
     def lot(self, step: int, maker: int) -> int | None:
         """Return the secret that decided whether a peer had to plant an error in a step, if it is known."""

@@ -124,13 +124,6 @@ def judge_cases(facts: Facts, known: Mapping[Slot, Is], devices_differ: bool, fi
             findings.require("verdicts", is_right, f"the court {what} (case {number})", case.step)
 
 
-def count_liars(facts: Facts, wrong: Collection[WrongGradient]) -> int:
-    """Return how many peers have sent wrong gradients, called them right as validators, or are banned liars."""
-    said = [facts.attested.get((one.step, one.maker)) for one in wrong if not one.is_hidden]
-    covering = {validator for validator, found in filter(None, said) if found == Finding.NOT_GUILTY}
-    return len({one.maker for one in wrong} | covering | facts.proven_liars)
-
-
 def judge_adjournments(facts: Facts, known: Mapping[Slot, Is], findings: Findings) -> None:
     """Look whether a suspect has lost its seat although it was right, and its judges needed nothing of it."""
     for number in sorted(facts.adjourned):
@@ -181,7 +174,7 @@ def judge_exceptions(
         findings.leave_open(f"{question}, as many steps may have {fault} gradients. Compute more of them")
     if lost >= HALF:
         findings.leave_open(f"{question}, as {fault} gradients have cost the model half of what it can learn")
-    if count_liars(facts, wrong) > liars:
+    if len({gradient.maker for gradient in wrong} | facts.proven_liars) > liars:
         findings.leave_open(TOO_MANY_LIARS)
     chances = [(gradient, _chance_to_meet(facts, gradient.step, liars)) for gradient in wrong]
     drawn = [(gradient, chance) for gradient, chance in chances if chance]

@@ -154,14 +154,14 @@ class Steps:
         were_open_early = terms.can_pack and self._facts.most_withheld > terms.byzantine
         return is_secret and not were_open_early and terms.withheld != Withheld.SKIP
 
-    def _train_without_lies(self, until_s: float) -> np.ndarray:
-        """Return the weights (d,) that the same steps give if all peers are honest."""
+    def _train_without_lies(self, until_s: float) -> np.ndarray | None:
+        """Return the weights (d,) that the same steps give if all peers are honest; None if the time is over."""
         facts, learning = self._facts, self._learning
         state, left_out = learning.initial, defaultdict[int, bytes](bytes)
         for step in (step for step in facts.trained if step < facts.newest_agreed):
             if time.monotonic() > until_s:
                 self._findings.leave_open("what lies have cost: the time was over; allow more with --time")
-                break
+                return None
             found, rows = facts.steps[step], []
             for maker, owed in learning.owed(state, found.randomness, step, self._who_matters(found)).items():
                 _, values, left_out[maker] = learning.send(owed, left_out[maker])
@@ -201,6 +201,8 @@ class Steps:
         lies = []
         for maker in sorted(makers):
             kind = self._known[step, maker]
+            if kind in (Is.WRONG, Is.UNSHOWN):
+                self._facts.note_wrong(step, maker)
             if kind in (Is.WRONG, Is.UNSHOWN, Is.HIDDEN):
                 is_hidden = kind is not Is.WRONG or not self._are_weights_sure
                 self._training.knows_makers &= self._are_weights_sure

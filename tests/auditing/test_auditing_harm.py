@@ -215,9 +215,30 @@ def test_nobody_without_keys_can_have_an_honest_peer_named(tmp_path: Path) -> No
     assert {one["maker"] for one in as_record(audit(folder, 2, head=head))["exceptions"]} == {None}
 
 
-def test_who_calls_wrong_gradients_right_counts_among_the_liars(tmp_path: Path) -> None:
+@pytest.mark.parametrize("are_deleted", [False, True])
+def test_who_calls_wrong_gradients_right_counts_among_the_liars(are_deleted: bool, tmp_path: Path) -> None:
     """One peer made them, all validators let them pass, and the run was clean."""
     world = build_run("adversaries=[{name: wrong_batch, count: 1}]", "protocol.steps=14", "protocol.validators=3")
     for peer in world.peers:
         peer.behaviour.attests = lambda turn, target, is_right: True
-    assert TOO_MANY_LIARS in audit(publish(tmp_path / "run", world.run()), 2).findings.not_derived
+    folder = publish(tmp_path / "run", world.run())
+    if are_deleted:
+        write_records(folder / "exceptions.bin", [])
+    assert TOO_MANY_LIARS in audit(folder, 2).findings.not_derived
+
+
+def test_a_training_without_lies_that_is_cut_short_has_no_result(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    train = Steps._train_without_lies
+    monkeypatch.setattr(Steps, "_train_without_lies", lambda steps, until_s: train(steps, 0.0))
+    outcome = audit(publish(tmp_path / "run", build_run("adversaries=[{name: wrong_batch, count: 1}]").run()), 2)
+    assert (outcome.verdict, outcome.tested.right_without_lies) == ("not derived", None)
+
+
+def test_level_one_names_liars_also_after_steps_that_it_has_not_drawn(tmp_path: Path) -> None:
+    """A majority has named the weights, so these are the peers'."""
+    liar = "adversaries=[{name: wrong_batch, peers: [3], start_step: 2}]"
+    result = build_run(liar, "protocol.validators=0").run()
+    outcome = audit(publish(tmp_path / "run", result), 1, steps=3, head=result.blocks[-1].hash.hex())
+    assert {(one["maker"], one["is_hidden"]) for one in as_record(outcome)["exceptions"]} == {(3, False)}

@@ -63,7 +63,7 @@ class Facts:
         self.banned: set[int] = set()
         self.ever_seated: set[int] = set()
         self.proven_liars: set[int] = set()
-        """Those of them that are banned for what nobody does by mistake, or have called a wrong gradient right."""
+        """Those that are banned for what nobody does by mistake, or have called a wrong gradient right."""
         self.adjourned: set[int] = set()
         """Cases that have ever waited for suspects which showed their judges nothing, and so lost their seats."""
         self.data_roots: dict[int, bytes] = {}

@@ -69,6 +69,7 @@ class Outcome:
     """How many of them counted, in all steps together."""
     checked: int = 0
     knows_makers: bool = True
+    """False if a gradient seems wrong at weights that may not be those of the peers."""
     effect: float = 0.0
     data: str = ""
     """What the model has learned, in the words of whoever reads them in; empty if nothing was computed again."""

@@ -57,6 +57,7 @@ class WrongGradient:
 class Quality(NamedTuple):
     """How many test records there are; which part the model answers rightly now, and at best before a lie.
 
+    Where a model answers after every token of a text, each of these counts as a record.
     ``right_without_lies`` is that part for a model that is trained without any, if all steps were computed.
     ``guessed`` is the part that one answers rightly without having learned anything but the most frequent answer.
     """

@@ -15,6 +15,7 @@ from collections.abc import Callable, Collection
 from dataclasses import dataclass, field
 from math import sqrt
 
+import jax.numpy as jnp
 import numpy as np
 
 from contracts_model.terms import Withheld
@@ -104,6 +105,8 @@ class Steps:
                     return training  # with other weights, all later gradients would seem wrong
                 makers = self._who_matters(found) if step in chosen or not found.counted else ()
                 gradients = self._contributions.look_at(state, step, {*makers, *needed.get(step, ())})
+                if not self._are_weights_sure:
+                    self._blame_nobody(step)
                 lies = self._note_lies(step, makers)
                 if (lies or self._contributions.instead) and step <= last:
                     self._right_before_lies.append(self._learning.engine.evaluate(state.params).accuracy)
@@ -176,9 +179,10 @@ class Steps:
         engine = self._learning.engine
         right = engine.evaluate(self._final).accuracy
         honest = None if without_lies is None else engine.evaluate(without_lies).accuracy
-        answers = engine.dataset.y_test
+        data = engine.dataset
+        answers = np.asarray(engine.model.targets(jnp.asarray(data.x_test), jnp.asarray(data.y_test)))
         guessed = float(np.unique(answers, return_counts=True)[1].max() / answers.size)
-        return Quality(len(answers), right, max(self._right_before_lies, default=right), guessed, honest)
+        return Quality(answers.size, right, max(self._right_before_lies, default=right), guessed, honest)
 
     def _check_state(self, step: int) -> bool:
         """Return whether the weights at the beginning of a step are those that a majority named, if one did."""
@@ -196,6 +200,13 @@ class Steps:
         """Return whose gradients count in a step, or by what they leave out in those that follow."""
         return found.roots if self._learning.packing.feedback else found.counted or ()
 
+    def _blame_nobody(self, step: int) -> None:
+        """Call hidden what seems wrong in a step: at changed weights, right gradients seem wrong too."""
+        for maker in self._facts.steps[step].roots:
+            if self._known.get((step, maker)) in (Is.WRONG, Is.UNSHOWN):
+                self._known[step, maker] = Is.HIDDEN
+                self._training.knows_makers = False
+
     def _note_lies(self, step: int, makers: Collection[int]) -> list[WrongGradient]:
         """Return the gradients that are wrong or hidden, and add them to the list."""
         lies = []
@@ -204,8 +215,7 @@ class Steps:
             if kind in (Is.WRONG, Is.UNSHOWN):
                 self._facts.note_wrong(step, maker)
             if kind in (Is.WRONG, Is.UNSHOWN, Is.HIDDEN):
-                is_hidden = kind is not Is.WRONG or not self._are_weights_sure
-                self._training.knows_makers &= self._are_weights_sure
+                is_hidden = kind is not Is.WRONG
                 lies.append(WrongGradient(step, maker, self._facts.was_caught(step, maker), is_hidden))
         self._training.wrong += lies
         return lies

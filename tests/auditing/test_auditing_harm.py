@@ -26,7 +26,7 @@ from simdfl.learning.poison import Poison
 from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.results.publication import write_records
 from simdfl.rng import Rng
-from simdfl.scenario import loads
+from simdfl.scenario import load, loads
 from simdfl.simulation import build
 
 
@@ -212,7 +212,8 @@ def test_nobody_without_keys_can_have_an_honest_peer_named(tmp_path: Path) -> No
     named = {one["maker"] for one in as_record(audit(folder, 2, head=head))["exceptions"]}
     assert {0, 1, 2} >= named != set()
     assert frame(folder) in world.honest
-    assert {one["maker"] for one in as_record(audit(folder, 2, head=head))["exceptions"]} == {None}
+    exceptions = as_record(audit(folder, 2, head=head))["exceptions"]
+    assert {(one["maker"], one["is_hidden"]) for one in exceptions} == {(None, True)}
 
 
 @pytest.mark.parametrize("are_deleted", [False, True])
@@ -242,3 +243,11 @@ def test_level_one_names_liars_also_after_steps_that_it_has_not_drawn(tmp_path: 
     result = build_run(liar, "protocol.validators=0").run()
     outcome = audit(publish(tmp_path / "run", result), 1, steps=3, head=result.blocks[-1].hash.hex())
     assert {(one["maker"], one["is_hidden"]) for one in as_record(outcome)["exceptions"]} == {(3, False)}
+
+
+@pytest.mark.slow
+def test_every_token_that_a_transformer_answers_is_a_test_record(tmp_path: Path) -> None:
+    """With one for each window, liars could take most of what it had learned, and that counted as chance."""
+    world = build(load("open_model", ["protocol.steps=1", "adversaries=[]"]).scenario)
+    tested = audit(publish(tmp_path / "run", world.run()), 2).tested
+    assert tested.records == world.training.engine.dataset.x_test.size > 1000

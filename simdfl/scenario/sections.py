@@ -61,8 +61,10 @@ class Arithmetic(Section):
     device_classes: int = Field(
         default=3, ge=2, le=MAX_WHOLE, description="Classes of devices, to which peers are drawn (tolerant)."
     )
-    relative_error: Positive = Field(
-        default=1e-4, description="Median relative error of a device's gradient (tolerant), no unit."
+    relative_error: float = Field(
+        default=1e-4,
+        ge=1e-7,  # numbers of 32 bits are rounded by that much
+        description="Median relative error of a device's gradient (tolerant), no unit.",
     )
 
 

@@ -24,6 +24,7 @@ from small_runs import (
 
 from adversaries.data import DataAttack
 from contracts_model.draw import read_draws
+from simdfl.errors import UserError
 from simdfl.learning.compression import bounded
 from simdfl.learning.poison import Noise, Poison
 from simdfl.peers.behaviour import Byzantine, Turn
@@ -322,3 +323,9 @@ def test_a_run_with_compression_promises_no_limit_to_what_liars_can_do_for_free(
         for name in ("none", "top_k")
     )
     assert (whole > 0, packed) == (True, None)
+
+
+def test_devices_do_not_differ_by_less_than_rounding() -> None:
+    """With such a tolerance, an honest validator was banned."""
+    with pytest.raises(UserError, match="relative_error"):
+        build_small("protocol.arithmetic={name: tolerant, relative_error: 3.0e-11}")

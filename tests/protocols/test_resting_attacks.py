@@ -8,7 +8,7 @@ from typing import Any
 
 import numpy as np
 import pytest
-from small_runs import ask, build_small, events, liars_of, playing, rested, seated_at
+from small_runs import ask, build_small, events, liars_of, playing, removed, rested, seated_at
 
 from contracts_model import Finding
 from contracts_model.court import Kind
@@ -365,3 +365,38 @@ def test_a_liar_on_probation_keeps_no_honest_peer_from_contributing() -> None:
     assert events(world, "Probed")
     assert not rested(world) & world.honest
     assert all(step["counted"] for step in events(world, "Counted"))
+
+
+class Starver(Byzantine):
+    """Make one honest peer rest. Send it no gradients while it does, and answer none of its requests."""
+
+    def acts_freely(self, powers: Powers) -> Any:
+        """Show judges and validators all they need, and pass nothing else on (only the own peer is changed)."""
+        self.coalition.notes["chain"] = powers._peer.history
+        requests = powers._peer.exchange._requests
+        answer = requests.answer
+
+        def only_show(asker: int, message: Any, step: int | None = None) -> None:
+            if step is not None or asker in self.coalition.members:
+                answer(asker, message, step)
+
+        requests.answer = only_show
+
+    def sends_part(self, turn: Turn, receiver: int) -> bool:
+        """Send to all who are at work, so that steps stay fast."""
+        return receiver in self.coalition.notes["chain"].at_work[turn.step] or receiver in self.coalition.members
+
+    def claims_unshown(self, turn: Turn, target: int) -> bool:
+        """Say so only in every ninth step: then nobody comes back in between, for whom all would wait."""
+        return turn.step % 9 == 2 and target not in self.coalition.members
+
+
+@pytest.mark.slow
+def test_a_peer_that_gets_no_gradients_of_liars_while_it_rests_keeps_its_seat() -> None:
+    """It made up for eight steps one by one, and waited two seconds for each liar that it asked."""
+    job = ("beacon.group=ideal", "chain.profile=arbitrum", "learning.compression.name=top_k", "protocol.steps=45")
+    sizes = ("peers.count=40", "contracts.assumed_byzantine=16", playing(Starver, 16), "contracts.commit_s=44")
+    world = build(loads("name: x", "x", (*job, *sizes)).scenario)
+    result = world.run()
+    assert rested(world) & world.honest
+    assert not removed(result, "unseated", byzantine=False)

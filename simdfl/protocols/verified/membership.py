@@ -131,14 +131,15 @@ class Membership:
         return agreed.triggered or step == peer.newest_step
 
     def _lacks_little(self, step: int) -> bool:
-        """Return whether the gradients that this peer lacks since a step are shorter than weights.
+        """Return whether the gradients that this peer lacks since a step come sooner than weights.
 
-        Liars may have sent theirs to all others.
+        Liars may have sent theirs to all others. They answer no request, and that costs a pause in each step.
         """
         peer, training = self._peer, self._peer.job.training
         steps, counted = range(step, peer.newest_step), peer.history.counted
         lacking = sum(len(peer.missing_gradients(each, counted[each])) for each in steps)
-        return lacking * training.message_bytes() < training.state_bytes(peer.state)
+        is_shorter = lacking * training.message_bytes() < training.state_bytes(peer.state)
+        return is_shorter and min(lacking, len(steps)) * peer.chain.pause_s < self._patience_s()
 
     def fetch(self, step: int) -> Life:
         """Get the agreed weights of a step from whoever has them; return them, or None."""

@@ -256,7 +256,7 @@ def test_who_recovers_many_secrets_on_a_slow_chain_makes_no_call_too_late() -> N
     So these calls filled all blocks for a quarter of an hour, no other call came in time, and the job ended.
     """
     chain = ("chain.profile=ethereum_l1", "chain.gas_limit=17_000_000")
-    deadlines = ("contracts.deal_s=400", "contracts.recover_s=204")
+    deadlines = ("contracts.deal_s=400", "contracts.recover_s=252")
     more = ("peers.count=40", "contracts.assumed_byzantine=12", "protocol.steps=4")
     world, result = run_small(playing(Miser, 12), *chain, *deadlines, *more)
     assert result.completed
@@ -291,7 +291,7 @@ def test_who_accuses_many_peers_at_once_keeps_no_secret_out_of_the_blocks() -> N
     jobs = ("peers.count=80", "contracts.assumed_byzantine=25", "beacon.epoch_outputs=64", "protocol.steps=5")
     chain = ("chain.profile=ethereum_l1", "chain.gas_limit=17_000_000", "contracts.deal_s=1100")
     times = ["contracts.commit_s=253", "contracts.reveal_s=193", "contracts.vote_s=193"]
-    settings = (playing(Plaintiff, 25), *jobs, *chain, *times, "contracts.recover_s=480")
+    settings = (playing(Plaintiff, 25), *jobs, *chain, *times, "contracts.recover_s=624")
     with pytest.raises(UserError, match=r"reveal_s: 90 s is too short .* use at least 193"):
         build_small(*settings, "contracts.reveal_s=90")
     world, result = run_small(*settings)

@@ -29,6 +29,17 @@ def detection_probability(n: int, b: int, validators: int) -> Fraction:
     return min(Fraction(validators, n - validators), Fraction(n - validators, n)) * Fraction(n - b, n - 1)
 
 
+def finding_probability(n: int, b: int, validators: int, stretches: int) -> Fraction:
+    """Return the probability that a job finds a lie, if it declares so many validators.
+
+    The contracts draw no more of them than leave 2b + 1 contributors, and each repeats one of the stretches.
+
+    >>> finding_probability(16, 7, 3, 2) == detection_probability(16, 7, 1) / 2
+    True
+    """
+    return detection_probability(n, b, max(0, min(validators, n - 2 * b - 1))) / stretches
+
+
 def canary_probability(n: int, b: int, canary_permille: int) -> Fraction:
     """Return the probability that a validation done without looking is exposed by a planted error.
 

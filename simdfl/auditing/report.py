@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from math import inf, isfinite
 from typing import Any
 
-from contracts_model.incentives import derive_deposit, detection_probability
+from contracts_model.incentives import derive_deposit, finding_probability
 from simdfl import __version__
 from simdfl.auditing.inspection import Outcome
 from simdfl.auditing.judging import name_fault
@@ -71,13 +71,10 @@ def limits_of(outcome: Outcome) -> list[str]:
 
 def _least_deposit(outcome: Outcome) -> int:
     """Return the deposit below which the reward for a step pays for lying, wei; 0 if nobody was checked."""
-    contracts, most = outcome.settings.contracts, outcome.peers - 2 * outcome.liars - 1
-    validators = min(outcome.settings.protocol.validators, most)  # the contracts draw no more
-    if validators <= 0:
-        return 0
-    rounds = outcome.settings.learning.local_steps
-    caught = detection_probability(outcome.peers, outcome.liars, validators) / (rounds.stretches if rounds else 1)
-    return derive_deposit(contracts.reward_wei, caught, contracts.reporter_percent)
+    contracts, rounds = outcome.settings.contracts, outcome.settings.learning.local_steps
+    validators, stretches = outcome.settings.protocol.validators, rounds.stretches if rounds else 1
+    caught = finding_probability(outcome.peers, outcome.liars, validators, stretches)
+    return derive_deposit(contracts.reward_wei, caught, contracts.reporter_percent) if caught else 0
 
 
 def percent(share: float) -> str:

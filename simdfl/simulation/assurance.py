@@ -5,7 +5,7 @@ Tolerance, probability of detection, and the deposit that follows from it.
 
 from __future__ import annotations
 
-from contracts_model.incentives import breakeven_gain, detection_probability
+from contracts_model.incentives import breakeven_gain, finding_probability
 from simdfl.protocols.verified.arithmetic import (
     Arithmetic,
     Exact,
@@ -41,8 +41,7 @@ def assurance_rows(world: World) -> list[Row]:
     b, validators = job.terms.byzantine, scenario.protocol.validators
     # Until latecomers are there, the founders are alone, and the contracts may draw fewer validators among them.
     sizes = job.terms.n_founders, job.terms.n_peers
-    chances = (detection_probability(n, b, min(validators, n - 2 * b - 1)) for n in sizes)
-    probability = min(chances) / job.training.stretches
+    probability = min(finding_probability(n, b, validators, job.training.stretches) for n in sizes)
     gain = breakeven_gain(job.terms.deposit_wei, probability, scenario.contracts.reporter_percent)
     row: Row = {
         "assumed_byzantine": b,

@@ -213,7 +213,13 @@ def recovering(world: World, chain: ChainProfile) -> Need:
     calls = assumed_liars(scenario, scenario.peers.count) + 1
     size_bytes = calls * recovery_bytes(scenario)
     need = phase(chain, "to recover the secrets of all liars", 0.0, full, MORE_SPARE_BLOCKS, size_bytes)
-    turns_s = (calls.bit_length() - 1) * TURN_BLOCKS * chain.block_time_s
+    return after_turns(world, chain, need)
+
+
+def after_turns(world: World, chain: ChainProfile, need: Need) -> Need:
+    """Return a need with time for the turns that liars let pass, if they are the first in line to make a call."""
+    first_honest = assumed_liars(world.scenario, world.scenario.peers.count) + 1
+    turns_s = (first_honest.bit_length() - 1) * TURN_BLOCKS * chain.block_time_s
     what = f"{need.what}, after turns that liars let pass ({turns_s:.0f} s)"
     return Need(what, need.least_s + turns_s, max(need.ample_s, need.least_s + turns_s))
 
@@ -237,7 +243,8 @@ def hearing(world: World, chain: ChainProfile) -> Need:
     work_s = max(work_s, valuing_s(world, chain))
     what = f"to show {judges} judges what they need and compute a gradient again"
     votes_bytes = VOTE_BYTES * assumed_liars(world.scenario, judges + 1)
-    return phase(chain, what, work_s, full_of_votes(world, chain), size_bytes=votes_bytes)
+    need = phase(chain, what, work_s, full_of_votes(world, chain), size_bytes=votes_bytes)
+    return after_turns(world, chain, need) if world.scenario.contracts.contribution else need
 
 
 def valuing_s(world: World, chain: ChainProfile) -> float:

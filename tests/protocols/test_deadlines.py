@@ -235,6 +235,19 @@ def test_contributions_are_paid_also_in_the_last_round_where_it_takes_long_to_va
     assert len(events(world, "ContributionPaid")) == 2
 
 
+def test_the_last_contributions_are_paid_if_liars_are_first_in_line_to_ask_for_it() -> None:
+    """With the least time that was allowed, it was over before the turn of an honest peer."""
+    job = (SHARES, "peers.count=12", "contracts.assumed_byzantine=3")
+    with pytest.raises(UserError, match="vote_s") as refused:
+        make(*job, "contracts.vote_s=1")
+    least = re.findall(r"at least (\d+)", str(refused.value))[0]
+    world = make(*job, f"contracts.vote_s={least}")
+    for peer in world.peers:  # the first two turns are those of three peers, which let them pass
+        peer.turns_before = lambda *task, own=peer.turns_before: max(own(*task), 2 * (task[0] == "pay"))
+    world.run()
+    assert len(events(world, "ContributionPaid")) == 2
+
+
 def test_who_would_never_be_paid_for_contributions_is_told() -> None:
     """It took longer to value them than the steps in which they are paid."""
     with pytest.raises(UserError, match=r"contracts\.contribution: .* use fewer permutations or records"):

@@ -112,7 +112,7 @@ class Powers:
         digest, signature : bytes
             What stands where signed messages have their digest and signature.
         size_bytes : int
-            Size of the content on the wire. Gradients and dealings take at least as many bytes as they have.
+            Size of the content on the wire. Gradients, dealings and evidence take at least what they have.
         traffic : Traffic
             The class under which the bytes are counted.
         """

@@ -11,6 +11,7 @@ import numpy as np
 import pytest
 from small_runs import (
     LARGE,
+    STRETCHES,
     ask,
     build_small,
     calm_run,
@@ -566,3 +567,25 @@ def test_dealings_cannot_travel_in_fewer_bytes_than_they_have(monkeypatch: pytes
     dealt = DealtEpoch(bytes(32), 0, range(1), (bytes(5000),), (b"",))
     Powers(world.peers[0]).send(1, "DEALING", 0, dealt, size_bytes=64)
     assert [message.payload_bytes for message in sent] == [5000]
+
+
+@pytest.mark.parametrize(
+    ("topic", "job"),
+    [
+        ("SHOWN BATCH", ("learning.privacy.data=private", "contracts.assumed_byzantine=1")),
+        ("SHOWN LEFT OUT", LARGE),
+        ("SHOWN STRETCH", (*STRETCHES, "contracts.assumed_byzantine=1")),
+    ],
+)
+def test_evidence_cannot_travel_in_fewer_bytes_than_it_has(topic: str, job: tuple[str, ...]) -> None:
+    world, _ = run_small(*job, "protocol.steps=3", "contracts.deal_s=null")
+    peer, shown = next(
+        (peer, one)
+        for peer in world.peers
+        for one in peer.inbox.everything()
+        if getattr(one, "topic", "") == topic
+    )
+    sent: list[Message] = []
+    world.network.send = lambda message, *more, **named: sent.append(message)
+    Powers(peer).send(1, topic, shown.step, shown.content, size_bytes=1)
+    assert sent[0].payload_bytes == shown.payload_bytes > 1000

@@ -45,7 +45,7 @@ from simdfl.protocols.verified.anchoring import Anchoring
 from simdfl.protocols.verified.beacon import Beacon, DealtEpoch
 from simdfl.protocols.verified.checks import Checks
 from simdfl.protocols.verified.court import Court
-from simdfl.protocols.verified.evidence import Evidence
+from simdfl.protocols.verified.evidence import Evidence, shown_bytes
 from simdfl.protocols.verified.exchange import Exchange
 from simdfl.protocols.verified.foresight import Foresight
 from simdfl.protocols.verified.job import Gradient, Job, StepRecord
@@ -101,10 +101,8 @@ class VerifiedPeer(Member):
             behaviour.learns_key(self.index, self.beacon.secret_key)
 
     def least_bytes(self, content: object) -> int:
-        """Return how many bytes a gradient or dealings take, whatever a liar says of their size."""
-        if type(content) is Gradient:
-            return self.job.training.message_bytes()
-        return content.size_bytes if type(content) is DealtEpoch else 0
+        """Return how many bytes dealings, a gradient or other evidence take, whatever a liar says of that."""
+        return content.size_bytes if type(content) is DealtEpoch else shown_bytes(self.job.training, content)
 
     def run(self) -> Life:
         """Register, make all steps, take back the deposit with what was earned."""

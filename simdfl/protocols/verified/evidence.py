@@ -13,8 +13,9 @@ from simdfl.crypto.hashing import sha256
 from simdfl.kernel.actor import Life
 from simdfl.learning.partition import BatchOpening
 from simdfl.network import Message, Traffic
-from simdfl.protocols.verified.beacon import Beacon
-from simdfl.protocols.verified.job import LeftOut
+from simdfl.protocols.training import Training
+from simdfl.protocols.verified.beacon import Beacon, ShownSecret
+from simdfl.protocols.verified.job import Gradient, LeftOut
 from simdfl.protocols.verified.peer import Member
 from simdfl.protocols.verified.requests import Requests
 from simdfl.protocols.verified.stretches import Stretch, drawn_stretch
@@ -26,6 +27,23 @@ It comes first, as a stretch is taken only by who has the gradient.
 """
 SHOWN_SECRET_BYTES = 300
 """A secret, two hashes or points, and a short path."""
+
+
+def shown_bytes(training: Training, shown: object) -> int:
+    """Return how many bytes it takes to show something; 0 if it is no evidence."""
+    match shown:
+        case Gradient():
+            return training.message_bytes()
+        case BatchOpening():
+            return shown.size_bytes
+        case LeftOut():
+            return training.left_out_bytes() + 32
+        case Stretch():
+            vectors = {place.hash for place in (shown.start, shown.end, shown.last) if place.moved.any()}
+            return len(vectors) * training.sizes.vector_bytes()
+        case ShownSecret():
+            return SHOWN_SECRET_BYTES
+    return 0
 
 
 class Evidence:
@@ -177,20 +195,9 @@ class Evidence:
             return
         content = self._find(step, what) if peer.behaviour.shows(peer.turn(record), whom) else None
         if content is not None:
-            size_bytes = self._size_bytes(what, content)
+            size_bytes = shown_bytes(peer.job.training, content)
             message = Message(EVIDENCE[what], step, peer.index, content, size_bytes, Traffic.CONTROL)
             self._requests.answer(whom, message, step)
-
-    def _size_bytes(self, what: str, shown: Any) -> int:
-        """Return how many bytes it takes to show something."""
-        training = self._peer.job.training
-        if what == "BATCH":
-            return int(shown.size_bytes)
-        if what == "STRETCH":
-            vectors = {place.hash for place in (shown.start, shown.end, shown.last) if place.moved.any()}
-            return len(vectors) * training.sizes.vector_bytes()
-        others = {"GRADIENT": training.message_bytes(), "LEFT OUT": training.left_out_bytes() + 32}
-        return others.get(what, SHOWN_SECRET_BYTES)
 
     def _find(self, step: int, what: str) -> object:
         """Return what this peer has of a step, or None."""

@@ -59,6 +59,7 @@ class Outcome:
     weights: str = ""
     peers: int = 0
     """How many have worked."""
+    founders: int = 0
     liars: int = 0
     settings: Any = None
     """What the run declares."""
@@ -113,7 +114,7 @@ def _inspect(outcome: Outcome, progress: Progress) -> None:
     request, findings = outcome.request, outcome.findings
     published = open_published(request.folder)
     terms = published.terms
-    outcome.run, outcome.liars = terms.run.hex(), terms.byzantine
+    outcome.run, outcome.founders, outcome.liars = terms.run.hex(), terms.n_founders, terms.byzantine
     outcome.settings = published.settings
     facts = _execute(published, outcome, progress)
     outcome.peers = len({peer for step in facts.steps.values() for peer in step.at_work})

@@ -73,7 +73,8 @@ def _least_deposit(outcome: Outcome) -> int:
     """Return the deposit below which the reward for a step pays for lying, wei; 0 if nobody was checked."""
     contracts, rounds = outcome.settings.contracts, outcome.settings.learning.local_steps
     validators, stretches = outcome.settings.protocol.validators, rounds.stretches if rounds else 1
-    caught = finding_probability(outcome.peers, outcome.liars, validators, stretches)
+    sizes = min(outcome.founders, outcome.peers), outcome.peers  # before latecomers were there, and after
+    caught = min(finding_probability(n, outcome.liars, validators, stretches) for n in sizes)
     return derive_deposit(contracts.reward_wei, caught, contracts.reporter_percent) if caught else 0
 
 

@@ -422,6 +422,21 @@ def test_stretches_need_a_higher_deposit(stretches: int, pays: bool, tmp_path: P
     assert (LIMITS["deposits"] in limits_of(audit(publish(tmp_path / "run", run)))) == pays
 
 
+@pytest.mark.parametrize(("late", "pays"), [(0, False), (4, True)])
+def test_a_deposit_must_be_enough_while_the_founders_are_alone(late: int, pays: bool, tmp_path: Path) -> None:
+    """Among six the contracts draw one validator. The report counted all ten, among which they draw two."""
+    job = ("peers.count=10", "contracts.assumed_byzantine=2", "contracts.probation_steps=1")
+    money = (
+        f"contracts.reward_wei={10**15}",
+        f"contracts.deposit_wei={9 * 10**15}",
+        "contracts.reporter_percent=50",
+    )
+    joining = [f"membership=[{{count: {late}, join_step: 1}}]"] if late else []
+    run = build_run(*job, *money, *joining, "beacon.epoch_outputs=6", "protocol.steps=20").run()
+    outcome = audit(publish(tmp_path / "run", run))
+    assert (outcome.peers, LIMITS["deposits"] in limits_of(outcome)) == (10, pays)
+
+
 def test_many_validators_hide_a_low_deposit(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     """The contracts draw fewer than are declared, and lying pays: the report did not say so."""
     monkeypatch.setattr(schema, "check_sizes", lambda scenario: None)

@@ -25,6 +25,8 @@ from simdfl.network import Message, Traffic
 from simdfl.protocols.verified.peer import Member
 
 ANCHOR_BYTES = 96
+TICK_S = 1.0
+"""Of the clock of the blocks."""
 Content = tuple[bytes, list[int], list[int], list[int]]
 """Hash of a block, who must sign the next anchor, banned peers, amounts in wei."""
 
@@ -77,11 +79,17 @@ class Anchoring:
             if self._last:
                 epoch = max(peer.newest_step, 0) // terms.epoch_outputs
                 yield from self._insist(epoch, self._contents[self._last])
-        # A late anchor may be in a block that does not count yet, and the clock of the blocks has whole seconds.
-        contract = self._contract
-        while not contract.is_settled and (left_s := contract.until_s + self.base.answer_s - peer.env.now) > -1.0:
-            yield peer.env.sleep(left_s + 2.0)
+        yield from self._until_settled()
         self.base.submit("anchor", "withdraw")
+
+    def _until_settled(self) -> Life:
+        """Wait for the last anchor, or until the contract takes none any more.
+
+        A late one may be in a block that does not count yet, and the clock of the blocks has whole seconds.
+        """
+        env, contract = self._peer.env, self._contract
+        while not contract.is_settled and env.now < (over_s := contract.until_s + self.base.answer_s + TICK_S):
+            yield env.sleep(over_s + TICK_S - env.now)
 
     def _until_over(self) -> Life:
         """Wait for the end of the job; but no longer than for an anchor, if too many have gone for good."""

@@ -27,7 +27,7 @@ os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
 # What XLA has compiled is kept between processes; it is the same code, so no bit changes. Read as NPROC is.
 import_module("simdfl.folders").use_compilation_cache()
 
-__version__ = "0.1.0"
+__version__ = "0.2.0.dev0"
 __all__ = ["load", "simulate", "vary"]
 
 

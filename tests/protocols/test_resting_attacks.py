@@ -59,6 +59,37 @@ def test_as_many_liars_as_simdfl_assumes_spoil_no_round_of_a_large_job(
     assert sum(map(bool, counted.values())) >= least * len(counted)
 
 
+class Mute(Byzantine):
+    """Make right gradients."""
+
+    def sends_part(self, turn: Turn, receiver: int) -> bool:
+        """Send them to nobody."""
+        return False
+
+
+SLOW_LINES = ("peers.count=20", "learning.nominal_parameters=10000")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("name", "more", "liars", "stopped"),
+    [
+        ("byzantine_30pct", (), 5, 0),
+        ("byzantine_30pct", (), 6, 11),
+        ("five_continents", SLOW_LINES, 5, 0),
+        ("five_continents", SLOW_LINES, 6, 34),
+    ],
+)
+def test_how_many_steps_liars_stop_that_send_nothing(
+    name: str, more: tuple[str, ...], liars: int, stopped: int
+) -> None:
+    """These figures stand in ``docs/security.md``."""
+    job = ("beacon.group=ideal", "protocol.steps=60", f"contracts.assumed_byzantine={liars}")
+    world: Any = build(load(name, [*more, *job, playing(Mute, liars)]).scenario)
+    assert world.run().removals == []
+    assert sum(not counted for counted in world.chain.history.counted.values()) == stopped
+
+
 class Late(Byzantine):
     """Make right gradients, and show one's validator what it needs just before it stops waiting."""
 

@@ -74,14 +74,15 @@ def test_keys_and_buttons_move_through_the_run(page: Path, tmp_path: Path) -> No
         does("slider").value = 3; does("slider").dispatchEvent(new Event("input")); say();
         """,
     )
+    banned_in = small_run()[1]["main"].removals[0]["step"]
     assert said == [
         "Before the first step: Join",
         "Before the first step: Close secrets",
         "Step 0 of 5: Work",
         "Step 0 of 5: Promise",
         "Step 0 of 5: Work",
-        "Step 2 of 5: Promise",
-        "Step 2 of 5: Court",
+        f"Step {banned_in} of 5: Promise",
+        f"Step {banned_in} of 5: Court",
         "After the last step: End",
         "After the last step: End",
         "Before the first step: Join",

@@ -99,6 +99,12 @@ def test_signatures_count_once_for_this_epoch_and_this_run_only():
     base.refuse("not signed by that member", 0, "anchor", *earlier.signed(0, [0, 1, 2]))
 
 
+def test_an_anchor_names_somebody_to_sign_the_next_and_bans_nobody_before_it_has_a_stake():
+    base = Base(members=9)
+    base.refuse("only who has a stake", 0, "anchor", *base.signed(0, [0, 1, 2], roster=[]))
+    base.refuse("only who has a stake", 0, "anchor", *base.signed(0, [0, 1, 2], bans=(8,)))
+
+
 def test_every_majority_is_named_by_the_one_before():
     """Members that never staked, or lost their seat, have no say."""
     base = Base(members=9)

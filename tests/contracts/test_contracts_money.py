@@ -220,3 +220,15 @@ def test_what_the_banned_have_lost_is_no_longer_owed_to_them() -> None:
     for peer in (0, 2, 3, 4, 5):
         stage.do(peer, "ledger.withdraw")
     assert stage.job.treasury.held_wei() == 0
+
+
+def test_nobody_is_paid_for_ending_phases_of_a_job_that_is_over():
+    stage = Stage(base_fee_wei=1).until_done()
+    stage.now += 100 * PHASE_S
+    stage.refuse("nothing is overdue", 0, "ledger.advance")
+
+
+def test_the_owner_cannot_empty_the_pot_of_a_job_that_is_only_late():
+    stage = Stage().until_step(1)
+    stage.now += 100 * PHASE_S
+    stage.refuse("may go on", stage.terms.owner, "ledger.close_books")

@@ -505,3 +505,14 @@ def test_one_can_accuse_while_a_deadline_is_overdue():
     stage = Stage(7, steps=6).until_step(1)
     stage.now += PHASE_S + 1
     assert "Accused" in stage.do(1, "court.accuse", 1, 0, 0)
+
+
+def test_who_was_late_cannot_commit_after_the_lock():
+    """It could have seen all other gradients by then."""
+    stage = Stage().until_step(0)
+    stage.deal_ahead()
+    late, *others = [peer for peer in stage.awaited if peer not in stage.draws()]
+    stage.commit(*others)
+    while stage.phase == Phase.COMMIT:
+        stage.deadline(others[0])
+    stage.refuse("not in the commit phase", late, "ledger.commit", 0, stage.root(0, late), stage.state(0))

@@ -106,7 +106,8 @@ class Contributions:
         self.instead = {}
         for maker, owed in self._learning.owed(state, self._facts.steps[step].randomness, step, makers).items():
             kind, value = self._tell(state, step, maker, owed)
-            self.known[step, maker] = kind
+            # Where devices differ, judges compute other numbers than an auditor, also if a maker has sent these.
+            self.known[step, maker] = Is.GIVEN if self._learning.is_tolerant and kind is not Is.HIDDEN else kind
             if value is not None:
                 values[maker] = value
         return values
@@ -127,13 +128,11 @@ class Contributions:
             planted = self._learning.owed(state, randomness, step, [maker], lot)[maker]
             parts, value, _ = self._learning.send(planted, before)
             if self._fits(step, maker, parts):
-                return Is.GIVEN if self._learning.is_tolerant else Is.PLANTED, value  # judges may not see it
+                return Is.PLANTED, value
         if left_out:
             self._honest.setdefault(maker, (step, left_out))
         published = self._published_one(step, maker)
-        if self._learning.is_tolerant:
-            return Is.GIVEN, published
-        if self._lacks_lot(step, maker):
+        if self._lacks_lot(step, maker) and not self._learning.is_tolerant:
             return Is.HIDDEN, published
         return Is.UNSHOWN if published is None else Is.WRONG, published
 

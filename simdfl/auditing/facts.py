@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
+from collections import defaultdict
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
+from contracts_model.court import Kind
 from contracts_model.draw import Draw, read_draws
 from contracts_model.formats import read_mask
 from contracts_model.other_beacons import KEPT_SECRET
@@ -33,8 +34,8 @@ class Step:
     at_work: list[int] = field(default_factory=list)
     draws: list[Draw] = field(default_factory=list)
     roots: dict[int, bytes] = field(default_factory=dict)
-    named: Counter[bytes] = field(default_factory=Counter)
-    """How many peers have named the weights with this digest."""
+    named: dict[int, bytes] = field(default_factory=dict)
+    """By peer, the digest of the weights from which it says that it has begun."""
     counted: list[int] | None = None
     agreed: bytes = b""
     """Digest of the weights at its beginning, for which a majority vouches."""
@@ -55,6 +56,8 @@ class Facts:
         """For how many secrets of one output others had to send their parts, at most."""
         self.attested: dict[tuple[int, int], tuple[int, int]] = {}
         """By checked step and suspect: the validator, and what it found in the step after."""
+        self.called_right: dict[tuple[int, int], set[int]] = defaultdict(set)
+        """By step and maker: the validator and the judges that have called its gradient right."""
         self.unchecked: set[tuple[int, int]] = set()
         """Steps and suspects whose validators have said nothing."""
         self.cases: dict[int, Case] = {}
@@ -63,7 +66,7 @@ class Facts:
         self.banned: set[int] = set()
         self.ever_seated: set[int] = set()
         self.proven_liars: set[int] = set()
-        """Those that are banned for what nobody does by mistake, or have called a wrong gradient right."""
+        """Who is banned for what nobody does by mistake, or has called a wrong or hidden gradient right."""
         self.adjourned: set[int] = set()
         """Cases that have ever waited for suspects which showed their judges nothing, and so lost their seats."""
         self.data_roots: dict[int, bytes] = {}
@@ -79,7 +82,7 @@ class Facts:
                 step.draws = read_draws(f["draws"])
             case "Committed" | "Probed":
                 self.steps[f["step"]].roots[f["peer"]] = f["root"]
-                self.steps[f["step"]].named[f.get("state", b"")] += 1
+                self.steps[f["step"]].named[f["peer"]] = f.get("state", b"")
             case "StateAgreed":
                 self.steps[f["step"]].agreed = f["state"]
             case "Counted":
@@ -92,7 +95,13 @@ class Facts:
                 self.most_withheld = max(self.most_withheld, len(read_mask(f["dealers"])))
             case "Attested":
                 self.attested[f["step"] - 1, f["suspect"]] = f["validator"], f["finding"]
-                self.steps[f["step"]].named[f["state"]] += 1
+                self.steps[f["step"]].named[f["validator"]] = f["state"]
+                if f["finding"] == Finding.NOT_GUILTY:
+                    self.called_right[f["step"] - 1, f["suspect"]].add(f["validator"])
+            case "Voted":
+                case = self.cases[f["case"]]
+                if (case.kind, f["finding"]) == (Kind.GRADIENT, Finding.NOT_GUILTY):
+                    self.called_right[case.step, case.suspect].add(f["judge"])
             case "Unchecked":
                 self.unchecked |= {(f["step"], suspect) for suspect in read_mask(f["suspects"])}
             case "Accused":
@@ -117,10 +126,8 @@ class Facts:
                     self.proven_liars |= {f["peer"]} & self.ever_seated
 
     def note_wrong(self, step: int, maker: int) -> None:
-        """Take a validator for a liar if it has called this wrong gradient right."""
-        validator, found = self.attested.get((step, maker), (-1, 0))
-        if found == Finding.NOT_GUILTY:
-            self.proven_liars.add(validator)
+        """Take all for liars that have called this gradient right, which is wrong or hidden."""
+        self.proven_liars |= self.called_right[step, maker]
 
     def lot(self, step: int, maker: int) -> int | None:
         """Return the secret that decided whether a peer had to plant an error in a step, if it is known."""

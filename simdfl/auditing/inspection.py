@@ -69,8 +69,6 @@ class Outcome:
     gradients: int = 0
     """How many of them counted, in all steps together."""
     checked: int = 0
-    knows_makers: bool = True
-    """False if a gradient seems wrong at weights that may not be those of the peers."""
     effect: float = 0.0
     data: str = ""
     """What the model has learned, in the words of whoever reads them in; empty if nothing was computed again."""
@@ -205,7 +203,7 @@ def _has_honest_end(terms: Terms, facts: Facts) -> bool:
 def _is_named_by_many(terms: Terms, facts: Facts) -> bool:
     """Return whether more peers have named the newest weights than there can be liars."""
     end = facts.steps.get(facts.newest_agreed, Step())
-    return end.named[end.agreed] > terms.byzantine
+    return list(end.named.values()).count(end.agreed) > terms.byzantine
 
 
 def _execute_in_time(chain: Chain, request: Request) -> Iterator[list[Executed]]:
@@ -292,4 +290,4 @@ def _train(published: Published, facts: Facts, outcome: Outcome, weights: np.nda
     steps = Steps(published, facts, findings, learning, weights)
     found = steps.run(set(chosen), request.until_s, lambda step: progress("steps", step + 1, len(facts.trained)))
     outcome.checked, outcome.wrong, outcome.effect = found.checked, found.wrong, found.effect
-    outcome.tested, outcome.knows_makers = found.tested, found.knows_makers
+    outcome.tested = found.tested

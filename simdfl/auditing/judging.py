@@ -19,7 +19,7 @@ from simdfl.auditing.findings import Findings
 LUCK = 1e-6
 """Fair draws that miss more wrong gradients than this chance allows were not fair."""
 HALF = 0.5
-TOO_MANY_LIARS = "whether checks and verdicts were fair: more peers have lied than the job withstands"
+TOO_MANY_LIARS = "whether checks and verdicts were fair: more peers may have lied than the job withstands"
 MOST_CATCHES = 3
 """So often a liar can be caught before an honest court has decided, if that need not wait for it."""
 
@@ -106,7 +106,7 @@ def _gradient_of(facts: Facts, case: Case) -> Slot | None:
     return next(((step, maker) for step, maker in called_right if (step + 2, maker) in facts.secrets), None)
 
 
-def judge_cases(facts: Facts, known: Mapping[Slot, Is], devices_differ: bool, findings: Findings) -> None:
+def judge_cases(facts: Facts, known: Mapping[Slot, Is], findings: Findings) -> None:
     """Compare every verdict with what the gradients are; undecided cases have none."""
     for number, found in facts.verdicts.items():
         case = facts.cases[number]
@@ -114,7 +114,7 @@ def judge_cases(facts: Facts, known: Mapping[Slot, Is], devices_differ: bool, fi
         gradient = None if slot is None else known[slot]
         if not found or gradient is Is.GIVEN:  # only its maker's device could tell
             continue
-        right = _right_findings(case, Is.WRONG if gradient is Is.UNSHOWN else gradient, devices_differ)
+        right = _right_findings(case, Is.WRONG if gradient is Is.UNSHOWN else gradient)
         is_right = found in right
         if gradient is Is.HIDDEN or (gradient is Is.UNSHOWN and not is_right):
             # Somebody has deleted it, or some processors compute other bits.
@@ -136,14 +136,13 @@ def judge_adjournments(facts: Facts, known: Mapping[Slot, Is], findings: Finding
         findings.require("verdicts", not is_right, otherwise, case.step)
 
 
-def _right_findings(case: Case, gradient: Is | None, devices_differ: bool) -> set[Finding]:
+def _right_findings(case: Case, gradient: Is | None) -> set[Finding]:
     """Return what a court may find: then nobody is banned who was right, and no liar goes free."""
     if gradient is CONVICTING[Kind(case.kind)]:
         return {Finding.GUILTY}
     if gradient is Is.PLANTED and case.was_drawn:  # who was drawn must accuse, also for a planted error
         return {Finding.NEITHER}
-    may_be_spared = case.accuser < 0 or (devices_differ and case.was_drawn)
-    return {Finding.NOT_GUILTY, Finding.NEITHER} if may_be_spared else {Finding.NOT_GUILTY}
+    return {Finding.NOT_GUILTY, Finding.NEITHER} if case.accuser < 0 else {Finding.NOT_GUILTY}
 
 
 # ---- wrong gradients

@@ -73,7 +73,8 @@ def _least_deposit(outcome: Outcome) -> int:
     """Return the deposit below which the reward for a step pays for lying, wei; 0 if nobody was checked."""
     contracts, rounds = outcome.settings.contracts, outcome.settings.learning.local_steps
     validators, stretches = outcome.settings.protocol.validators, rounds.stretches if rounds else 1
-    sizes = min(outcome.founders, outcome.peers), outcome.peers  # before latecomers were there, and after
+    # Before latecomers were there, and after. Among fewer than 2b + 2 peers nobody is checked.
+    sizes = [max(n, 2 * outcome.liars + 2) for n in (outcome.founders, outcome.peers)]
     caught = min(finding_probability(n, outcome.liars, validators, stretches) for n in sizes)
     return derive_deposit(contracts.reward_wei, caught, contracts.reporter_percent) if caught else 0
 
@@ -156,11 +157,12 @@ def _known_bans(outcome: Outcome) -> list[int]:
 def _exceptions(outcome: Outcome) -> list[dict[str, Any]]:
     """Return the wrong gradients, and their makers if that is sure: a copy can make honest ones seem wrong.
 
-    So can a forged update. And the head of a base chain vouches for a channel only if all anchors are there.
+    So can a forged update, or a record that was deleted: so nobody is named for a hidden gradient.
+    And the head of a base chain vouches for a channel only if all anchors are there.
     """
     may_be_forged = outcome.verdict != "clean" if outcome.channel else outcome.verdict == "violation"
-    unknown = {"maker": None} if may_be_forged or not (outcome.has_given_head and outcome.knows_makers) else {}
-    return [vars(gradient) | unknown for gradient in outcome.wrong]
+    is_sure = outcome.has_given_head and not may_be_forged
+    return [vars(one) | ({} if is_sure and not one.is_hidden else {"maker": None}) for one in outcome.wrong]
 
 
 def as_record(outcome: Outcome) -> dict[str, Any]:

@@ -49,7 +49,7 @@ class Training:
     """What came of the steps: the last state, how many were checked, what was wrong.
 
     ``effect`` is how far the weights were at most from where they would be without what was wrong, as a part of
-    their whole way. ``knows_makers`` is false if some gradients seem wrong at weights that may not be the peers'.
+    their whole way.
     """
 
     last: State
@@ -57,7 +57,6 @@ class Training:
     wrong: list[WrongGradient] = field(default_factory=list)
     effect: float = 0.0
     tested: Quality | None = None
-    knows_makers: bool = True
 
 
 class Steps:
@@ -90,6 +89,8 @@ class Steps:
         self._right_before_lies: list[float] = []
         self._are_weights_sure = True
         """Whether a majority has named the present weights, or all updates since then were derived exactly."""
+        self._lacked_gradients = False
+        """Whether a step that was computed lacked one: then a majority may have chosen its update."""
 
     def run(self, chosen: Collection[int], until_s: float, tick: Callable[[int], None]) -> Training:
         """Make all updates again, compute the chosen steps, and judge all cases."""
@@ -105,8 +106,7 @@ class Steps:
                     return training  # with other weights, all later gradients would seem wrong
                 makers = self._who_matters(found) if step in chosen or not found.counted else ()
                 gradients = self._contributions.look_at(state, step, {*makers, *needed.get(step, ())})
-                if not self._are_weights_sure:
-                    self._blame_nobody(step)
+                self._spare_who_had_other_weights(step)
                 lies = self._note_lies(step, makers)
                 if (lies or self._contributions.instead) and step <= last:
                     self._right_before_lies.append(self._learning.engine.evaluate(state.params).accuracy)
@@ -124,7 +124,7 @@ class Steps:
                 tick(step)
             findings.require("updates", not file.read(1), "there are more aggregates than steps that used one")
         self._check_state(max(facts.trained, default=-1) + 1)
-        judge_cases(facts, self._known, self._learning.is_tolerant, findings)
+        judge_cases(facts, self._known, findings)
         if not self._published.terms.shows:  # else nobody can tell afterwards what judges were shown
             judge_adjournments(facts, self._known, findings)
         counted = sum(bool(facts.steps[step].counted) for step in facts.trained if step < last)
@@ -200,21 +200,22 @@ class Steps:
         """Return whose gradients count in a step, or by what they leave out in those that follow."""
         return found.roots if self._learning.packing.feedback else found.counted or ()
 
-    def _blame_nobody(self, step: int) -> None:
-        """Call hidden what seems wrong in a step: at changed weights, right gradients seem wrong too."""
-        for maker in self._facts.steps[step].roots:
-            if self._known.get((step, maker)) in (Is.WRONG, Is.UNSHOWN):
+    def _spare_who_had_other_weights(self, step: int) -> None:
+        """Call hidden what seems wrong if its maker may have had the right weights, and the audit has others."""
+        found = self._facts.steps[step]
+        for maker in found.roots:
+            may_be_left_behind = self._lacked_gradients and found.named[maker] != found.agreed
+            seems_wrong = self._known.get((step, maker)) in (Is.WRONG, Is.UNSHOWN)
+            if seems_wrong and (may_be_left_behind or not self._are_weights_sure):
                 self._known[step, maker] = Is.HIDDEN
-                self._training.knows_makers = False
 
     def _note_lies(self, step: int, makers: Collection[int]) -> list[WrongGradient]:
         """Return the gradients that are wrong or hidden, and add them to the list."""
         lies = []
         for maker in sorted(makers):
             kind = self._known[step, maker]
-            if kind in (Is.WRONG, Is.UNSHOWN):
-                self._facts.note_wrong(step, maker)
             if kind in (Is.WRONG, Is.UNSHOWN, Is.HIDDEN):
+                self._facts.note_wrong(step, maker)
                 is_hidden = kind is not Is.WRONG
                 lies.append(WrongGradient(step, maker, self._facts.was_caught(step, maker), is_hidden))
         self._training.wrong += lies
@@ -237,6 +238,7 @@ class Steps:
         otherwise = f"{shown} of {len(makers)} gradients that counted are wrong"
         findings.require("gradients of a step", 2 * shown < len(makers), otherwise, step)
         gradients = {maker: known[maker] for maker in makers if maker in known}
+        self._lacked_gradients |= len(gradients) < len(makers)
         if not gradients:
             return aggregate
         rows, unknown = list(gradients.values()), len(makers) - len(gradients)

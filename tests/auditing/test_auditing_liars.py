@@ -607,7 +607,7 @@ class Shy(Byzantine):
 def test_lots_that_judges_were_shown_are_published(tmp_path: Path) -> None:
     """Else one liar kept a run from being clean, without any wrong gradient."""
     liars = f"adversaries=[{{name: '{__name__}:Shy', count: 2}}]"
-    world = build_run("protocol.canary_permille=500", "protocol.steps=16", liars)
+    world = build_run("protocol.canary_permille=500", "protocol.steps=16", "contracts.assumed_byzantine=2", liars)
     outcome = audit(publish(tmp_path / "run", world.run()), 2)
     assert world.job.shown_lots
     assert outcome.verdict == "clean"

@@ -386,7 +386,7 @@ def test_every_verdict_is_judged_again(case: Case, kind: Is, right: set[Finding]
         facts.cases[1], facts.verdicts[1] = case, int(finding)
         facts.attested[4, 2] = 3, int(Finding.NOT_GUILTY)
         facts.secrets[6, 2] = 1
-        judge_cases(facts, {(4, 2): kind}, False, findings)
+        judge_cases(facts, {(4, 2): kind}, findings)
         assert (not findings.violations) == (finding in right)
         assert not (findings.derived["verdicts"] and kind in (Is.HIDDEN, Is.GIVEN))
 
@@ -398,14 +398,6 @@ def test_a_case_about_a_planted_error_may_wait_for_a_secret_that_is_not_on_the_c
     (facts.secrets if is_on_chain else facts.lots)[6, 2] = 1
     judge_adjournments(facts, {(4, 2): Is.PLANTED}, findings)
     assert bool(findings.violations) == is_on_chain
-
-
-@pytest.mark.parametrize("was_drawn", [False, True])
-def test_where_devices_differ_only_a_drawn_validator_may_be_spared(was_drawn: bool) -> None:
-    facts, findings = Facts(), Findings()
-    facts.cases[1], facts.verdicts[1] = GRADIENT._replace(was_drawn=was_drawn), int(Finding.NEITHER)
-    judge_cases(facts, {(4, 2): Is.OWED}, True, findings)
-    assert bool(findings.violations) != was_drawn
 
 
 # ---- settings that weaken a run

@@ -1,0 +1,149 @@
+"""Whoever deletes something from a run folder must not gain by it, and lies that the chain proves must count."""
+
+from __future__ import annotations
+
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+import pytest
+from audited_run import audit, build_run, found, publish
+
+from simdfl.auditing.judging import TOO_MANY_LIARS
+from simdfl.auditing.report import LIMITS, as_record
+from simdfl.protocols.events import StepFinished
+from simdfl.results.publication import write_records
+from simdfl.scenario import load, loads
+from simdfl.simulation import build
+
+LIAR = "adversaries=[{name: sign_flip, peers: [0]}]"
+TOP_K = "learning.compression={name: top_k, params: {chunk: 16, keep: 2}}"
+
+
+def let_all_pass(world: Any) -> None:
+    for peer in world.peers:
+        peer.behaviour.attests = lambda turn, target, is_right: True
+
+
+@pytest.mark.slow
+def test_validators_of_lies_at_weights_that_nobody_has_named(tmp_path: Path) -> None:
+    """Nobody names weights before the end, and one lie is deleted: all later ones are hidden."""
+    world = build(loads("name: x", "x", ("adversaries=[{name: wrong_batch, peers: [0]}]",)).scenario)
+    let_all_pass(world)
+
+    def name_nothing(peer: int, submit: Any, *call: Any, **more: Any) -> Any:
+        is_early = call[1] in ("commit", "attest") and call[2] < 100
+        return submit(*((*call[:-1], bytes([peer]) * 32) if is_early else call), **more)
+
+    for peer in world.peers:
+        peer.chain.submit = partial(name_nothing, peer.index, peer.chain.submit)
+    result = world.run()
+    folder, head = publish(tmp_path / "run", result), result.blocks[-1].hash.hex()
+    assert TOO_MANY_LIARS in audit(folder, 2, head=head).findings.not_derived
+    write_records(folder / "exceptions.bin", result.publication.exceptions[1:])
+    outcome = audit(folder, 2, head=head)
+    assert outcome.verdict != "clean"
+
+
+def test_validators_of_lies_whose_remainders_are_deleted(tmp_path: Path) -> None:
+    """No key was needed to make this run clean."""
+    world = build_run(
+        "adversaries=[{name: wrong_batch, peers: [0]}]", "protocol.steps=14", "protocol.validators=3", TOP_K
+    )
+    let_all_pass(world)
+    result = world.run()
+    folder, head = publish(tmp_path / "run", result), result.blocks[-1].hash.hex()
+    assert TOO_MANY_LIARS in audit(folder, 2, head=head).findings.not_derived
+    write_records(folder / "remainders.bin", [one for one in result.publication.remainders if one[1] != 0])
+    outcome = audit(folder, 2, head=head)
+    assert outcome.verdict != "clean"
+
+
+@pytest.mark.slow
+def test_judges_that_acquit_a_wrong_gradient_count_among_the_liars(tmp_path: Path) -> None:
+    """Half of the judges sign that wrong gradients are right, so nobody is ever banned."""
+    world = build(loads("name: x", "x", (LIAR, "protocol.steps=60")).scenario)
+    for peer in world.peers[:8]:
+        peer.behaviour.votes = lambda case, guilty: [case["accuser"]]
+    result = world.run()
+    outcome = audit(publish(tmp_path / "run", result), 2, head=result.blocks[-1].hash.hex())
+    assert world.peers[0].history.closed
+    assert (outcome.banned, outcome.liars) == ([], 4)
+    assert TOO_MANY_LIARS in outcome.findings.not_derived
+
+
+def test_a_founder_that_is_banned_before_the_first_step_hides_a_low_deposit(tmp_path: Path) -> None:
+    """With it, no more than 2b + 1 have worked, and the report thought that nobody was checked."""
+    job = ("contracts.deposit_wei=1", "contracts.assumed_byzantine=3", "protocol.validators=1")
+    for more in ((), ("adversaries=[{name: invalid_dealing, count: 1}]",)):
+        outcome = audit(publish(tmp_path / str(len(more)), build_run(*job, *more).run()), 2)
+        assert outcome.verdict == "clean"
+        assert LIMITS["deposits"] in as_record(outcome)["limits"], more
+
+
+@pytest.mark.slow
+def test_nobody_without_keys_can_have_an_honest_peer_listed_under_lies(tmp_path: Path) -> None:
+    """There are no liars. One only had to delete what compression had left out."""
+    result = build(load("open_model", ["protocol.steps=8", "adversaries=[]"]).scenario).run()
+    folder, head = publish(tmp_path / "run", result), result.blocks[-1].hash.hex()
+    write_records(folder / "remainders.bin", [one for one in result.publication.remainders if one[1] != 3])
+    outcome = audit(folder, 2, head=head)
+    assert {one["maker"] for one in as_record(outcome)["exceptions"]} == {None}
+
+
+@pytest.mark.slow
+def test_a_majority_that_leaves_an_honest_peer_behind_and_bans_it(tmp_path: Path) -> None:
+    """One gradient counts on chain, but all except peer 7 leave it out of the aggregate.
+
+    Peer 7 keeps to every rule, so it has other weights from then on, and the court takes its deposit. The folder
+    lacks that one gradient, so the audit took the false aggregate for explained, and peer 7 for a liar.
+    """
+    victim, step = 7, 3
+    lie = f"adversaries=[{{name: sign_flip, peers: [0], start_step: {step}, stop_step: {step + 1}}}]"
+    world = build(loads("name: x", "x", (lie, "protocol.steps=40")).scenario)
+    world.observer._honest -= {victim}  # the majority publishes the run
+
+    def update(peer: Any, true: Any, record: Any) -> Any:
+        if record.step != step:
+            return (yield from true(record))
+        counted = peer.history.counted[step]
+        assert 0 in counted
+        yield from peer.exchange.fetch(record, counted)
+        others = [maker for maker in counted if maker]
+        roots = [peer.history.roots[step][maker] for maker in others]
+        record.aggregate, name = peer.job.aggregate(roots, lambda: peer.exchange.gradients(step, others))
+        peer.state = peer.job.training.update(record.state, record.aggregate, name)
+        peer.job.trace(peer.env.now, StepFinished(step, peer.index, peer.state.digest))
+
+    for peer in world.peers:
+        if peer.index != victim:
+            peer.update = partial(update, peer, peer.update)
+    result = world.run()
+    folder, head = publish(tmp_path / "run", result), result.blocks[-1].hash.hex()
+    assert "the gradients give another aggregate" in found(audit(folder, 2, head=head))
+    write_records(folder / "exceptions.bin", [one for one in result.publication.exceptions if one[1] != 0])
+    outcome = audit(folder, 2, head=head)
+    assert victim in outcome.banned
+    assert outcome.verdict != "clean"
+
+
+@pytest.mark.parametrize(
+    "more",
+    [
+        ("learning.dataset.params={separation: 1000000.0}", "learning.optimiser.learning_rate=1.0e-15"),
+        ("learning.model.name=mlp", "protocol.clip_radius=.inf"),
+    ],
+)
+def test_a_long_gradient_with_the_auditors_bits(more: tuple[str, ...], tmp_path: Path) -> None:
+    """Devices differ, and all shorten a gradient to 65,504; the audit does not. One liar sends the long one."""
+    world = build_run("protocol.arithmetic.name=tolerant", "protocol.steps=12", "protocol.validators=3", *more)
+    job, liar = world.job, world.peers[3]
+
+    def choose(record: Any) -> Any:
+        gradient = job.owed(record, liar.index, None)[0]  # None: without the errors of a device
+        return job.pack(1e8 * job.values(gradient))[0] if record.step == 0 and "mlp" in more[0] else gradient
+
+    liar.choose_gradient = choose
+    result = world.run()
+    assert [row["peer"] for row in result.removals] == [3]
+    assert found(audit(publish(tmp_path / "run", result), 2, head=result.blocks[-1].hash.hex())) == []

@@ -20,6 +20,7 @@ LUCK = 1e-6
 """Fair draws that miss more wrong gradients than this chance allows were not fair."""
 HALF = 0.5
 TOO_MANY_LIARS = "whether checks and verdicts were fair: more peers may have lied than the job withstands"
+HIDDEN_VERDICTS = "verdicts on gradients that are hidden"
 MOST_CATCHES = 3
 """So often a liar can be caught before an honest court has decided, if that need not wait for it."""
 
@@ -118,7 +119,7 @@ def judge_cases(facts: Facts, known: Mapping[Slot, Is], findings: Findings) -> N
         is_right = found in right
         if gradient is Is.HIDDEN or (gradient is Is.UNSHOWN and not is_right):
             # Somebody has deleted it, or some processors compute other bits.
-            findings.leave_open("verdicts on gradients that are hidden")
+            findings.leave_open(HIDDEN_VERDICTS)
         else:
             banned = {Finding.GUILTY: case.suspect, Finding.NOT_GUILTY: case.accuser}.get(Finding(found), -1)
             what = f"banned peer {banned}, which was right" if banned >= 0 else "let a liar go"
@@ -131,6 +132,8 @@ def judge_adjournments(facts: Facts, known: Mapping[Slot, Is], findings: Finding
         case = facts.cases[number]
         slot = _gradient_of(facts, case)
         has_open_lot = case.kind == Kind.GRADIENT and (case.step + 2, case.suspect) in facts.secrets
+        if slot is not None and known[slot] is Is.HIDDEN and has_open_lot:
+            findings.leave_open(HIDDEN_VERDICTS)
         is_right = slot is None or known[slot] is Is.OWED or (known[slot] is Is.PLANTED and has_open_lot)
         otherwise = f"the court took the seat of peer {case.suspect}, which was right (case {number})"
         findings.require("verdicts", not is_right, otherwise, case.step)

@@ -41,7 +41,7 @@ ROUNDING = 1e-4
 FAR = 1e20
 """No gradient has such entries."""
 FEWEST_RECORDS = 100
-"""With fewer test records, chance can hide what lies have cost the model."""
+"""With fewer test records, chance can hide what lies have cost the model. Here a piece of text is one."""
 
 
 @dataclass
@@ -131,7 +131,7 @@ class Steps:
         checked = training.checked / max(1, counted)
         is_complete = training.wrong and training.checked == counted
         training.tested = tested = self._test(self._train_without_lies(until_s) if is_complete else None)
-        if training.wrong and tested.records < FEWEST_RECORDS:
+        if training.wrong and len(self._learning.engine.dataset.y_test) < FEWEST_RECORDS:
             findings.leave_open("what lies have cost the model: there are too few test records")
         terms = self._published.terms
         judge_exceptions(

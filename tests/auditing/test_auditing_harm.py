@@ -251,3 +251,12 @@ def test_every_token_that_a_transformer_answers_is_a_test_record(tmp_path: Path)
     world = build(load("open_model", ["protocol.steps=1", "adversaries=[]"]).scenario)
     tested = audit(publish(tmp_path / "run", world.run()), 2).tested
     assert tested.records == world.training.engine.dataset.x_test.size > 1000
+
+
+@pytest.mark.slow
+def test_four_pieces_of_a_text_excuse_no_lies(tmp_path: Path) -> None:
+    """They counted as 128 records, and chance then excused more than such a model ever learns."""
+    job = ("protocol.steps=2", "adversaries=[{name: wrong_batch, count: 1}]", "learning.dataset.params.n_test=4")
+    outcome = audit(publish(tmp_path / "run", build(load("open_model", [*job]).scenario).run()), 2)
+    assert outcome.tested.records == 128
+    assert any("too few test records" in reason for reason in outcome.findings.not_derived)

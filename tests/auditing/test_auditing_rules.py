@@ -400,6 +400,15 @@ def test_a_case_about_a_planted_error_may_wait_for_a_secret_that_is_not_on_the_c
     assert bool(findings.violations) == is_on_chain
 
 
+@pytest.mark.parametrize("is_on_chain", [False, True])
+def test_a_seat_that_was_lost_for_a_hidden_gradient_needs_a_hidden_secret(is_on_chain: bool) -> None:
+    facts, findings = Facts(), Findings()
+    facts.cases[1], facts.adjourned = GRADIENT, {1}
+    facts.secrets = {(6, 2): 1} if is_on_chain else {}
+    judge_adjournments(facts, {(4, 2): Is.HIDDEN}, findings)
+    assert bool(findings.not_derived) == is_on_chain
+
+
 # ---- settings that weaken a run
 
 

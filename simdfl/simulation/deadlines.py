@@ -72,6 +72,11 @@ class Need(NamedTuple):
     ample_s: float
     worth_s: float = math.inf
 
+    def with_least(self, more_s: float, why: str) -> Need:
+        """Return the need with more time for something that a careful user's spare time covers, as a rule."""
+        least_s = self.least_s + more_s
+        return Need(f"{self.what}, {why} ({more_s:.0f} s)", least_s, max(self.ample_s, least_s), self.worth_s)
+
 
 def set_deadlines(world: World) -> Scenario:
     """Return a run's scenario with deadlines in place of those that the user has left out.
@@ -176,9 +181,9 @@ def committing(world: World, chain: ChainProfile) -> Need:
     commitment may wait behind its call to recover a secret.
     """
     liars = assumed_liars(world.scenario, world.scenario.peers.count)
-    work_s = CROWDING * ANSWERING_SHARE * liars * sending_s(world)
+    fetching_s = CROWDING * ANSWERING_SHARE * liars * sending_s(world)
     own_s = durations(world).clipping_s(world.scenario.peers.count) + computing_s(world) + binding_s(world)
-    work_s += (busy(world) * showing_s(world, 1) + own_s) / WAITING_SHARE
+    work_s = (fetching_s + busy(world) * showing_s(world, 1) + own_s) / WAITING_SHARE
     asking_s, full = min(liars + 2, MOST_ASKED) * chain.pause_s / WAITING_SHARE, full_of_votes(world, chain)
     what, size_bytes = "to get missing gradients and compute one", CALL_BYTES + recovery_bytes(world.scenario)
     need = phase(chain, what, work_s + asking_s, full, size_bytes=size_bytes)
@@ -198,7 +203,9 @@ def revealing(world: World, chain: ChainProfile) -> Need:
     late_s = LATE_LOCK_S[world.scenario.protocol.anchoring.policy]
     work_s = (late_s + others * sending_s(world) + durations(world).hashing_s(others + 1)) / WAITING_SHARE
     what = f"to send {others} gradients over the slowest line"
-    return phase(chain, what, work_s, full_of_votes(world, chain), MORE_SPARE_BLOCKS)
+    need = phase(chain, what, work_s, full_of_votes(world, chain), MORE_SPARE_BLOCKS)
+    hearing_s = SPARE_S + (chain.span_s(chain.confirmations) if chain.confirmations else 0.0)
+    return need.with_least(hearing_s / WAITING_SHARE, "when peers have heard of the lock")
 
 
 def recovering(world: World, chain: ChainProfile) -> Need:
@@ -220,8 +227,7 @@ def after_turns(world: World, chain: ChainProfile, need: Need) -> Need:
     """Return a need with time for the turns that liars let pass, if they are the first in line to make a call."""
     first_honest = assumed_liars(world.scenario, world.scenario.peers.count) + 1
     turns_s = (first_honest.bit_length() - 1) * TURN_BLOCKS * chain.block_time_s
-    what = f"{need.what}, after turns that liars let pass ({turns_s:.0f} s)"
-    return Need(what, need.least_s + turns_s, max(need.ample_s, need.least_s + turns_s))
+    return need.with_least(turns_s, "after turns that liars let pass")
 
 
 def recovery_bytes(scenario: Scenario) -> int:

@@ -252,6 +252,22 @@ def test_who_has_just_got_something_is_answered_last(monkeypatch: pytest.MonkeyP
     assert answered == [1, 2, 1, 1]
 
 
+def test_it_does_not_help_to_ask_just_before_another_peer(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Nor to ask for one thing after the other, to get a new place each time."""
+    world, places = build_small(), []
+    answered, requests = note_answers(world, monkeypatch), Requests(world.peers[0])
+    pause_s = 3 * 8.0 * 10**5 / world.network.conditions.up_bps[0]
+    for begin in range(0, 2000, 20):
+        del answered[:]
+        for step in range(begin, begin + 10):
+            for asker in (1, 2, 3, 4, 5)[: 5 if step == begin else 4]:
+                requests.answer(asker, Message("STATE", step, 0, None, 10**5, Traffic.GRADIENT))
+            world.env.run(until=world.env.now + pause_s)
+        world.env.run(until=world.env.now + 100 * pause_s)
+        places.append(answered.index(5))
+    assert set(places) == {1, 2, 3, 4}  # the first is answered at once, and nobody twice before it
+
+
 def test_who_asks_for_the_same_again_gets_a_fifth_of_the_time(monkeypatch: pytest.MonkeyPatch) -> None:
     """Judges that did so took two thirds of a suspect's time. But a peer may also have been offline."""
     world = build_small()

@@ -172,7 +172,7 @@ def test_who_finds_nobody_to_ask_for_the_weights_asks_again_later(monkeypatch: p
     """It asked again at the same moment, without end, when all others had left."""
     asked_s = []
 
-    def fetch(membership: Membership, step: int) -> Any:
+    def fetch(membership: Membership, step: int, is_for_newest: bool = False) -> Any:
         asked_s.append(membership._peer.env.now)
         assert asked_s.count(asked_s[-1]) < 3
         return None

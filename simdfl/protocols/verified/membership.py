@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from simdfl.kernel.actor import Life
 from simdfl.network import Message, Traffic
+from simdfl.protocols.training import ModelState
 from simdfl.protocols.verified.beacon import Beacon
 from simdfl.protocols.verified.job import MembershipPlan, StepRecord
 from simdfl.protocols.verified.peer import Member, Removed
@@ -33,6 +34,8 @@ class Membership:
     def __init__(self, peer: Member, beacon: Beacon, requests: Requests) -> None:
         self._peer, self._beacon, self._requests = peer, beacon, requests
         self._plan = peer.job.plans.get(peer.index, MembershipPlan())
+        self._wanted: set[int] = set()
+        """Steps whose weights it has asked for, unless it has gone on to ask for newer ones."""
         peer.inbox.admit("STATE", self._is_agreed, self._is_expected)
         requests.serve("STATE?", self._serve)
 
@@ -103,15 +106,20 @@ class Membership:
         is_known = peer.has_weights and (step == 0 or step - 1 in peer.records)
         if is_known and (peer.newest_step - step < FAR_BEHIND or self._lacks_little(step)):
             return step
+        asked: list[int] = []
         while True:
             newest = peer.newest_step
             if (yield from self._await_weights(newest)):
-                newest = max((each for each in peer.history.states if each <= newest), default=0)
-                if is_known and newest <= step:
+                agreed = max((each for each in peer.history.states if each <= newest), default=0)
+                if is_known and agreed <= step:
                     return step
-                if (state := (yield from self.fetch(newest))) is not None:
-                    peer.state, peer.has_weights = state, True
-                    return newest
+                self._wanted.difference_update(asked)
+                asked.append(agreed)
+                yield from self.fetch(agreed, is_for_newest=True)
+                for each in reversed(asked):  # older ones may have been on their way
+                    if (state := self._arrived(each)) is not None:
+                        peer.state, peer.has_weights = state, True
+                        return each
             yield peer.env.sleep(peer.chain.block_time_s)  # there may be nobody to ask
 
     def _await_weights(self, step: int) -> Life:
@@ -141,15 +149,23 @@ class Membership:
         is_shorter = lacking * training.message_bytes() < training.state_bytes(peer.state)
         return is_shorter and min(lacking, len(steps)) * peer.chain.pause_s < self._patience_s()
 
-    def fetch(self, step: int) -> Life:
-        """Get the agreed weights of a step from whoever has them; return them, or None."""
-        peer = self._peer
+    def fetch(self, step: int, is_for_newest: bool = False) -> Life:
+        """Get the agreed weights of a step from whoever has them; return them, or None.
+
+        Who asks because it needs the newest ones gives up when the next step opens.
+        """
+        peer, newest = self._peer, self._peer.newest_step
+        self._wanted.add(step)
         for other in peer.shuffled(peer.history.seated, step):
             self._requests.ask(other, "STATE?", "STATE", step)
             got = yield peer.inbox.collect("STATE", step, 1, peer.env.now + self._patience_s())
-            if got.complete:
-                return next(iter(got.messages.values())).content  # others may have answered later
-        return None
+            if got.complete or (is_for_newest and peer.newest_step > newest):
+                break
+        return self._arrived(step)
+
+    def _arrived(self, step: int) -> ModelState | None:
+        """Return the agreed weights of a step, if somebody has sent them."""
+        return next((message.content for message in self._peer.inbox.peek("STATE", step).values()), None)
 
     def _patience_s(self) -> float:
         peer = self._peer
@@ -158,14 +174,22 @@ class Membership:
         return 2.0 * peer.chain.block_time_s + 2.0 * 8.0 * size_bytes / down_bps
 
     def _is_expected(self, step: int, sender: int, size_bytes: int) -> bool:
+        """Return whether this peer still needs weights that somebody begins to send.
+
+        Else those that it has asked for long ago would keep it from those that it needs now.
+        """
+        is_needed = step in self._wanted and self._arrived(step) is None
+        return is_needed and self._was_asked(step, sender, size_bytes)
+
+    def _was_asked(self, step: int, sender: int, size_bytes: int) -> bool:
         """Return whether this peer has asked somebody for weights: else a liar could fill its line with them."""
         longest = self._peer.job.training.state_bytes(self._peer.state)
         return bool(self._peer.inbox.asked[sender, "STATE", step, sender]) and size_bytes <= longest
 
     def _is_agreed(self, step: int, sender: int, message: Message) -> bool:
         """Return whether these are the weights that a majority has vouched for."""
-        state, is_expected = message.content, self._is_expected(step, sender, message.payload_bytes)
-        is_state = is_expected and self._peer.job.training.has_made(state)
+        state, was_asked = message.content, self._was_asked(step, sender, message.payload_bytes)
+        is_state = was_asked and self._peer.job.training.has_made(state)
         return is_state and state.digest == self._peer.history.states.get(step)
 
     def _serve(self, step: int, sender: int, message: Message) -> None:

@@ -3,14 +3,18 @@
 A request is short and its answer can be long. So nobody asks in another's name, a request counts only once, and
 answers take only a part of a line: else a single liar could fill the lines of all others.
 
-Nor can a liar keep others from what they need in time. A short answer does not wait for long ones. A peer that
-has just got something comes last. What a peer has been sent before takes only a small part of the time.
+Nor can a liar keep others from what they need in time. A short answer does not wait for long ones. Askers get
+one answer each in a round, and chance decides where one comes in: so it does not help to ask just before others.
+What a peer has been sent before takes only a small part of the time.
 """
 
 from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable
+from functools import cached_property
+
+import numpy as np
 
 from simdfl.crypto.hashing import sha256
 from simdfl.network import Message, Traffic
@@ -46,8 +50,10 @@ class Requests:
         self._peer = peer
         self._waiting: dict[Queue, dict[int, dict[Name, Message]]] = defaultdict(dict)
         """By queue and asker, the answers that it will get. A queue is kept until its last one has left."""
-        self._served_s: dict[Queue, dict[int, float]] = defaultdict(lambda: defaultdict(float))
-        """By queue, when each asker has got something from it last."""
+        self._turns: dict[Queue, dict[int, float]] = defaultdict(lambda: defaultdict(float))
+        """By queue, when it is each asker's turn, counted in rounds."""
+        self._rounds: dict[Queue, float] = defaultdict(float)
+        """How many rounds each queue has made."""
         self._sent_s: dict[tuple[int, Name], float] = {}
         """Who has been sent what, and until when it may be on its way."""
         self._pauses_s: dict[Queue, float] = {}
@@ -107,21 +113,30 @@ class Requests:
             return
         queue = AGAIN if (asker, name) in self._sent_s else (message.topic, step)
         is_free = queue not in self._waiting
+        if asker not in self._waiting[queue]:
+            turns = self._turns[queue]
+            turns[asker] = max(turns[asker], self._rounds[queue] + self._chance.random())
         self._waiting[queue].setdefault(asker, {})[name] = message
         if is_free:
             self._send_next(queue)
 
+    @cached_property
+    def _chance(self) -> np.random.Generator:
+        """Random numbers that nobody else knows."""
+        return self._peer.job.rng.stream("askers", self._peer.index)
+
     def _send_next(self, queue: Queue) -> None:
         """Send one answer that its asker still needs, and the next one later."""
-        peer, waiting, served_s = self._peer, self._waiting[queue], self._served_s[queue]
+        peer, waiting, turns = self._peer, self._waiting[queue], self._turns[queue]
         while waiting:
-            asker = min(waiting, key=served_s.__getitem__)
+            asker = min(waiting, key=turns.__getitem__)
+            self._rounds[queue] = turns[asker]
             name = next(iter(waiting[asker]))
             message = waiting[asker].pop(name)
             if not waiting[asker]:
                 del waiting[asker]
             if peer.network.send(message, asker, source=peer.index):
-                served_s[asker] = peer.env.now
+                turns[asker] += 1.0
                 sending_s = 8.0 * message.size_bytes / float(peer.network.conditions.up_bps[peer.index])
                 self._count_down()
                 self._pauses_s[queue] = sending_s

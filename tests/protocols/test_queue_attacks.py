@@ -1,0 +1,200 @@
+"""Liars that ask everybody for weights and gradients, so that honest peers have to wait for theirs."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+from small_runs import ask, events, playing, removed, rested
+
+from contracts_model.formats import read_mask
+from simdfl.peers.behaviour import Byzantine, Turn
+from simdfl.peers.powers import Powers
+from simdfl.scenario import load, loads
+from simdfl.simulation import build
+
+pytestmark = pytest.mark.slow
+
+
+class Clogger(Byzantine):
+    """Make one honest peer rest, let it fall behind, and ask everybody for weights just before it does."""
+
+    def acts_freely(self, powers: Powers) -> Any:
+        """Answer no request but those of judges and validators (only the own peer is changed)."""
+        self.history, requests = powers._peer.history, powers._peer.exchange._requests
+        answer, notes = requests.answer, self.coalition.notes
+
+        def only_show(asker: int, message: Any, step: int | None = None) -> None:
+            if step is not None or asker in self.coalition.members:
+                answer(asker, message, step)
+
+        requests.answer = only_show
+        while True:
+            for event in (yield powers.next_block()).events:
+                if event.name == "Rests":
+                    notes.setdefault("back", event.fields["until"])
+                if event.name == "StepOpened" and "back" in notes and event.fields["step"] >= notes["back"] - 7:
+                    for honest in sorted(set(range(self.coalition.n_peers)) - self.coalition.members):
+                        for step in range(max(0, event.fields["step"] - 8), event.fields["step"]):
+                            ask(powers, honest, "STATE?", step, None)
+                    return
+
+    def sends_part(self, turn: Turn, receiver: int) -> bool:
+        """Send to all who are at work."""
+        return receiver in self.history.at_work[turn.step] or receiver in self.coalition.members
+
+    def claims_unshown(self, turn: Turn, target: int) -> bool:
+        """Say so once."""
+        is_due = turn.step >= 2 and target not in self.coalition.members
+        return is_due and self.coalition.notes.setdefault("when", turn.step) == turn.step
+
+
+@pytest.mark.parametrize(("peers", "liars", "seed"), [(40, 9, 1), (20, 4, 4)])
+def test_a_resting_peer_keeps_its_seat_when_liars_ask_for_weights_first(
+    peers: int, liars: int, seed: int
+) -> None:
+    job = ("beacon.group=ideal", "learning.model.name=logistic", "protocol.steps=24", "chain.profile=arbitrum")
+    model = ("learning.compression.name=top_k", "learning.nominal_parameters=5000000", "peers.device=gpu_h100")
+    lines = ("network.uplink_mbps=100", "network.downlink_mbps=1000", f"peers.count={peers}")
+    world = build(loads("name: x", "x", (*job, *model, *lines, playing(Clogger, liars)), seed=seed).scenario)
+    result = world.run()
+    assert world.job.terms.byzantine == liars
+    assert not removed(result, "unseated", byzantine=False)
+
+
+LINES = ("learning.nominal_parameters=25000000", "network.uplink_mbps=100", "network.downlink_mbps=1000")
+
+
+def ask_for_all(powers: Powers, liars: frozenset[int], step: int, weights: bool = True) -> None:
+    """Ask all honest peers for the weights of the last steps, and for the gradients of the last one."""
+    for honest in sorted(set(range(powers.deployment.terms.n_peers)) - liars):
+        for earlier in range(max(0, step - 8), step) if weights else ():
+            ask(powers, honest, "STATE?", earlier, None)
+        for maker in powers._peer.history.counted[step - 1]:
+            ask(powers, honest, "WANT", step - 1, maker)
+
+
+class Queuer(Byzantine):
+    """Work honestly, answer no request, and stand in every queue from the step in which latecomers register."""
+
+    def acts_freely(self, powers: Powers) -> Any:
+        """Ask once in a step."""
+        powers._peer.exchange._requests.answer = lambda *asked: None
+        while True:
+            for event in (yield powers.next_block()).events:
+                if event.name == "StepOpened" and event.fields["step"] >= 6:
+                    ask_for_all(powers, self.coalition.members, event.fields["step"])
+
+
+def test_liars_that_ask_for_weights_keep_no_latecomer_out() -> None:
+    """Weights came, but never those for which a latecomer had asked last."""
+    job = (playing(Queuer, 2), "faults=[]", "contracts.commit_s=null", "contracts.deal_s=null")
+    world = build(load("membership", [*LINES, *job]).scenario)
+    world.run()
+    assert len(events(world, "Joined")) == 2
+
+
+class LateQueuer(Clogger):
+    """Stand in the queues for gradients until the resting peer is two steps behind, then in those for weights."""
+
+    def acts_freely(self, powers: Powers) -> Any:
+        """One liar asks for weights from the start, as that slows the answers with gradients."""
+        self.history, requests = powers._peer.history, powers._peer.exchange._requests
+        answer, notes, liars = requests.answer, self.coalition.notes, self.coalition.members
+
+        def only_show(asker: int, message: Any, step: int | None = None) -> None:
+            if step is not None or asker in liars:
+                answer(asker, message, step)
+
+        requests.answer = only_show
+        while True:
+            for event in (yield powers.next_block()).events:
+                if event.name == "Rests":
+                    notes.setdefault("back", event.fields["until"])
+                if (
+                    event.name == "StepOpened"
+                    and "back" in notes
+                    and (step := event.fields["step"]) >= notes["back"] - 7
+                ):
+                    ask_for_all(powers, liars, step, powers.index == min(liars) or step >= notes["back"] - 5)
+
+
+def test_a_resting_peer_gets_weights_although_liars_ask_for_them() -> None:
+    """On the default chain, without compression. It asked for half an hour, and weights take 16 s."""
+    job = ("peers.count=20", "contracts.assumed_byzantine=null", "protocol.steps=24", "seed=4")
+    world = build(load("private_data", [*LINES, *job, playing(LateQueuer, 4)]).scenario)
+    result = world.run()
+    assert world.job.terms.byzantine == 4
+    assert not removed(result, "unseated", byzantine=False)
+
+
+class FirstInLine(Byzantine):
+    """Send one's gradient to few and in the last moment. Then all liars ask these few, just before others do."""
+
+    FIRST = 3
+
+    def acts_freely(self, powers: Powers) -> Any:
+        """Keep three queues busy: gradients, weights, and what is asked for again."""
+        peer: Any = powers._peer
+        send, liars, self.history = peer.exchange.send, self.coalition.members, peer.history
+        sending_s = 8.0 * peer.job.training.message_bytes() / peer.network.conditions.up_bps[powers.index]
+        inboxes = self.coalition.notes.setdefault("inboxes", [])
+
+        def ask_all(step: int, gradients: int | None) -> None:
+            for honest in sorted(set(range(self.coalition.n_peers)) - liars):
+                for earlier in range(max(0, step - 8), step + 1):
+                    ask(powers, honest, "STATE?", earlier, None)
+                for maker in self.history.counted[step - 1][:gradients]:
+                    ask(powers, honest, "WANT", step - 1, maker)
+
+        def send_late(step: int, record: Any = None, gradient: Any = None) -> Any:
+            began_s = powers.now_s
+            yield peer.inbox.collect("GRADIENT", step, 2 * len(liars) + 1)
+            ends_s = min(peer.latest_s(), began_s + 3 * max(powers.now_s - began_s, peer.chain.pause_s))
+            copies = len(self._holders(step)) + 0.4
+            yield powers.sleep(max(0.0, ends_s - copies * sending_s - 0.7 - powers.now_s))
+            if gradient is not None:
+                send(record, gradient)
+                for inbox in inboxes:  # accomplices share all that they know
+                    inbox.deliver("GRADIENT", step, peer.index, peer.inbox.peek("GRADIENT", step)[peer.index])
+            yield powers.sleep((copies - 0.5) * sending_s)
+            ask_all(step, None)
+            while step + 2 not in self.history.dealers and not peer.over.triggered:
+                yield powers.sleep(4 * sending_s)
+                ask_all(step, 2)
+
+        inboxes.append(peer.inbox)
+        for topic in ("WANT", "STATE?"):
+            peer.inbox.listen(topic, lambda *asked: None)
+        peer.exchange.send = lambda record, gradient: (
+            send(record, gradient)
+            if record.step < self.FIRST
+            else peer.also(send_late(record.step, record, gradient))
+        )
+        while True:
+            for event in (yield powers.next_block()).events:
+                is_due = event.name == "Locked" and event.fields["output"] > self.FIRST
+                if is_due and powers.index not in read_mask(event.fields["contributors"]):
+                    peer.also(send_late(event.fields["output"] - 1))
+
+    def _holders(self, step: int) -> list[int]:
+        dealers, liars = self.history.dealers[step + 1], self.coalition.members
+        needed = len(dealers) // 2 + 1 - len(liars.intersection(dealers))
+        return [peer for peer in dealers if peer not in liars][:needed]
+
+    def sends_part(self, turn: Turn, receiver: int) -> bool:
+        """Send to just enough."""
+        return turn.step < self.FIRST or receiver in self._holders(turn.step)
+
+    def names_missing(self, turn: Turn, missing: Any) -> Any:
+        """Have got all."""
+        return []
+
+
+def test_liars_that_are_first_in_every_queue_make_nobody_rest() -> None:
+    """The deadline left just the time that this takes, but peers count as late after half of it."""
+    job = ("beacon.group=ideal", "learning.model.name=logistic", "peers.count=20", playing(FirstInLine, 5))
+    world = build(loads("name: x", "x", (*job, *LINES, "protocol.steps=5"), seed=1).scenario)
+    world.run()
+    assert not rested(world) & world.honest
+    assert all(fields["counted"] for fields in events(world, "Counted"))

@@ -57,7 +57,7 @@ class Facts:
         self.attested: dict[tuple[int, int], tuple[int, int]] = {}
         """By checked step and suspect: the validator, and what it found in the step after."""
         self.called_right: dict[tuple[int, int], set[int]] = defaultdict(set)
-        """By step and maker: the validator and the judges that have called its gradient right."""
+        """By step and maker: the validator and the judges that have called its gradient right, or excused it."""
         self.unchecked: set[tuple[int, int]] = set()
         """Steps and suspects whose validators have said nothing."""
         self.cases: dict[int, Case] = {}
@@ -100,7 +100,7 @@ class Facts:
                     self.called_right[f["step"] - 1, f["suspect"]].add(f["validator"])
             case "Voted":
                 case = self.cases[f["case"]]
-                if (case.kind, f["finding"]) == (Kind.GRADIENT, Finding.NOT_GUILTY):
+                if case.kind == Kind.GRADIENT and f["finding"] in (Finding.NOT_GUILTY, Finding.NEITHER):
                     self.called_right[case.step, case.suspect].add(f["judge"])
             case "Unchecked":
                 self.unchecked |= {(f["step"], suspect) for suspect in read_mask(f["suspects"])}

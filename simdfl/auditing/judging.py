@@ -139,6 +139,13 @@ def judge_adjournments(facts: Facts, known: Mapping[Slot, Is], findings: Finding
         findings.require("verdicts", not is_right, otherwise, case.step)
 
 
+def doubt_later_verdicts(facts: Facts, step: float, findings: Findings) -> None:
+    """Confirm no verdict after a step whose update may be false: an honest peer has other weights since."""
+    decided = {number for number, found in facts.verdicts.items() if found} | facts.adjourned
+    if any(facts.cases[number].step > step for number in decided):
+        findings.leave_open("verdicts that follow an update of which a gradient is not published")
+
+
 def _right_findings(case: Case, gradient: Is | None) -> set[Finding]:
     """Return what a court may find: then nobody is banned who was right, and no liar goes free."""
     if gradient is CONVICTING[Kind(case.kind)]:

@@ -13,7 +13,7 @@ import time
 from collections import defaultdict
 from collections.abc import Callable, Collection
 from dataclasses import dataclass, field
-from math import sqrt
+from math import inf, sqrt
 
 import jax.numpy as jnp
 import numpy as np
@@ -28,6 +28,7 @@ from simdfl.auditing.judging import (
     Quality,
     WrongGradient,
     disputed,
+    doubt_later_verdicts,
     judge_adjournments,
     judge_cases,
     judge_exceptions,
@@ -89,8 +90,8 @@ class Steps:
         self._right_before_lies: list[float] = []
         self._are_weights_sure = True
         """Whether a majority has named the present weights, or all updates since then were derived exactly."""
-        self._lacked_gradients = False
-        """Whether a step that was computed lacked one: then a majority may have chosen its update."""
+        self._first_doubt = inf
+        """The first step that was computed and lacked a gradient: a majority may have chosen its update."""
 
     def run(self, chosen: Collection[int], until_s: float, tick: Callable[[int], None]) -> Training:
         """Make all updates again, compute the chosen steps, and judge all cases."""
@@ -125,6 +126,7 @@ class Steps:
             findings.require("updates", not file.read(1), "there are more aggregates than steps that used one")
         self._check_state(max(facts.trained, default=-1) + 1)
         judge_cases(facts, self._known, findings)
+        doubt_later_verdicts(facts, self._first_doubt, findings)
         if not self._published.terms.shows:  # else nobody can tell afterwards what judges were shown
             judge_adjournments(facts, self._known, findings)
         counted = sum(bool(facts.steps[step].counted) for step in facts.trained if step < last)
@@ -204,7 +206,7 @@ class Steps:
         """Call hidden what seems wrong if its maker may have had the right weights, and the audit has others."""
         found = self._facts.steps[step]
         for maker in found.roots:
-            may_be_left_behind = self._lacked_gradients and found.named[maker] != found.agreed
+            may_be_left_behind = step > self._first_doubt and found.named[maker] != found.agreed
             seems_wrong = self._known.get((step, maker)) in (Is.WRONG, Is.UNSHOWN)
             if seems_wrong and (may_be_left_behind or not self._are_weights_sure):
                 self._known[step, maker] = Is.HIDDEN
@@ -238,7 +240,8 @@ class Steps:
         otherwise = f"{shown} of {len(makers)} gradients that counted are wrong"
         findings.require("gradients of a step", 2 * shown < len(makers), otherwise, step)
         gradients = {maker: known[maker] for maker in makers if maker in known}
-        self._lacked_gradients |= len(gradients) < len(makers)
+        if len(gradients) < len(makers):
+            self._first_doubt = min(self._first_doubt, step)
         if not gradients:
             return aggregate
         rows, unknown = list(gradients.values()), len(makers) - len(gradients)

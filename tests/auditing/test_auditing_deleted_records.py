@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 from audited_run import audit, build_run, found, publish
 
+from contracts_model.terms import Finding
 from simdfl.auditing.judging import TOO_MANY_LIARS
 from simdfl.auditing.report import LIMITS, as_record
 from simdfl.protocols.events import StepFinished
@@ -60,11 +61,14 @@ def test_validators_of_lies_whose_remainders_are_deleted(tmp_path: Path) -> None
 
 
 @pytest.mark.slow
-def test_judges_that_acquit_a_wrong_gradient_count_among_the_liars(tmp_path: Path) -> None:
+@pytest.mark.parametrize("convicts_accuser", [True, False])
+def test_judges_that_acquit_a_wrong_gradient_count_among_the_liars(
+    convicts_accuser: bool, tmp_path: Path
+) -> None:
     """Half of the judges sign that wrong gradients are right, so nobody is ever banned."""
     world = build(loads("name: x", "x", (LIAR, "protocol.steps=60")).scenario)
     for peer in world.peers[:8]:
-        peer.behaviour.votes = lambda case, guilty: [case["accuser"]]
+        peer.behaviour.votes = lambda case, guilty: [case["accuser"]] * convicts_accuser
     result = world.run()
     outcome = audit(publish(tmp_path / "run", result), 2, head=result.blocks[-1].hash.hex())
     assert world.peers[0].history.closed
@@ -91,16 +95,10 @@ def test_nobody_without_keys_can_have_an_honest_peer_listed_under_lies(tmp_path:
     assert {one["maker"] for one in as_record(outcome)["exceptions"]} == {None}
 
 
-@pytest.mark.slow
-def test_a_majority_that_leaves_an_honest_peer_behind_and_bans_it(tmp_path: Path) -> None:
-    """One gradient counts on chain, but all except peer 7 leave it out of the aggregate.
-
-    Peer 7 keeps to every rule, so it has other weights from then on, and the court takes its deposit. The folder
-    lacks that one gradient, so the audit took the false aggregate for explained, and peer 7 for a liar.
-    """
-    victim, step = 7, 3
+def leave_behind(victim: int, step: int, *more: str) -> Any:
+    """Return a world in which all but the victim leave peer 0's gradient of one step out of the aggregate."""
     lie = f"adversaries=[{{name: sign_flip, peers: [0], start_step: {step}, stop_step: {step + 1}}}]"
-    world = build(loads("name: x", "x", (lie, "protocol.steps=40")).scenario)
+    world = build(loads("name: x", "x", (lie, *more)).scenario)
     world.observer._honest -= {victim}  # the majority publishes the run
 
     def update(peer: Any, true: Any, record: Any) -> Any:
@@ -118,13 +116,58 @@ def test_a_majority_that_leaves_an_honest_peer_behind_and_bans_it(tmp_path: Path
     for peer in world.peers:
         if peer.index != victim:
             peer.update = partial(update, peer, peer.update)
+    return world
+
+
+def audit_without_the_lie(world: Any, tmp_path: Path) -> Any:
+    """Run such a world, and audit it without the gradient that shows the false update."""
     result = world.run()
     folder, head = publish(tmp_path / "run", result), result.blocks[-1].hash.hex()
     assert "the gradients give another aggregate" in found(audit(folder, 2, head=head))
     write_records(folder / "exceptions.bin", [one for one in result.publication.exceptions if one[1] != 0])
-    outcome = audit(folder, 2, head=head)
+    return audit(folder, 2, head=head)
+
+
+@pytest.mark.slow
+def test_a_peer_that_is_left_behind_is_banned_as_a_false_accuser(tmp_path: Path) -> None:
+    """The majority does not accuse it, but waits until it validates: it finds fault, and is banned for that."""
+    victim = 7
+    world = leave_behind(victim, 3, "protocol.steps=40")
+    for peer in world.peers:
+        if peer.index != victim:
+            peer.behaviour.attests = lambda turn, target, is_right: target == victim or is_right
+    outcome = audit_without_the_lie(world, tmp_path)
     assert victim in outcome.banned
     assert outcome.verdict != "clean"
+
+
+@pytest.mark.slow
+def test_a_peer_that_is_left_behind_loses_seat_and_deposit_in_the_last_step(tmp_path: Path) -> None:
+    """Its judges say that they were shown nothing, in a job in which nobody has to show anything."""
+    victim, steps = 7, 21
+    world = leave_behind(victim, steps - 2, f"protocol.steps={steps}")
+
+    def accuse(block: Any) -> None:
+        if any(event.name == "StepOpened" and event.fields["step"] == steps for event in block.events):
+            world.peers[5].chain.submit("court", "accuse", 1, steps - 1, victim)
+
+    world.chain.on_block.append(accuse)
+    for peer in world.peers:
+        if peer.index != victim:
+            peer.court._vote = lambda case, right: Finding.NOT_SHOWN if case["suspect"] == victim else right
+    outcome = audit_without_the_lie(world, tmp_path)
+    assert world.peers[0].contracts["treasury"].deposits[victim]
+    assert world.peers[0].history.waiting
+    assert outcome.verdict != "clean"
+
+
+@pytest.mark.slow
+def test_a_majority_that_leaves_an_honest_peer_behind_and_bans_it(tmp_path: Path) -> None:
+    """It keeps to every rule, so its gradients seem wrong. The audit named it as a liar."""
+    outcome = audit_without_the_lie(leave_behind(7, 3, "protocol.steps=40"), tmp_path)
+    assert 7 in outcome.banned
+    assert outcome.verdict != "clean"
+    assert 7 not in {one["maker"] for one in as_record(outcome)["exceptions"]}
 
 
 @pytest.mark.parametrize(

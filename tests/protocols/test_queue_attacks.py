@@ -198,3 +198,44 @@ def test_liars_that_are_first_in_every_queue_make_nobody_rest() -> None:
     world.run()
     assert not rested(world) & world.honest
     assert all(fields["counted"] for fields in events(world, "Counted"))
+
+
+class Ender(Clogger):
+    """Do it again whenever nobody rests, and leave when the others are too few without the liars."""
+
+    def acts_freely(self, powers: Powers) -> Any:
+        """Stand in all queues from the first rest on."""
+        self.history, requests = powers._peer.history, powers._peer.exchange._requests
+        answer, notes, liars = requests.answer, self.coalition.notes, self.coalition.members
+
+        def only_show(asker: int, message: Any, step: int | None = None) -> None:
+            if step is not None or asker in liars:
+                answer(asker, message, step)
+
+        requests.answer = only_show
+        while True:
+            for event in (yield powers.next_block()).events:
+                if event.name == "Rests":
+                    notes.setdefault("back", event.fields["until"])
+                if event.name == "Unseated" and len(self.history.seated - liars) < 2 * len(liars) + 2:
+                    powers.call("registry", "leave")
+                if event.name == "StepOpened" and "back" in notes and event.fields["step"] >= notes["back"] - 7:
+                    ask_for_all(powers, liars, event.fields["step"])
+
+    def claims_unshown(self, turn: Turn, target: int) -> bool:
+        """Say so when all are at work."""
+        is_calm = len(self.history.seated) <= len(self.history.at_work[turn.step])
+        return turn.step >= 2 and target not in self.coalition.members and is_calm
+
+
+def test_liars_that_ask_for_weights_do_not_end_the_job() -> None:
+    """Seven of 16 honest peers lost their seats, one after the other."""
+    job = ("beacon.group=ideal", "learning.model.name=logistic", "protocol.steps=160", "chain.profile=arbitrum")
+    model = ("learning.compression.name=top_k", "learning.nominal_parameters=10000000", "peers.device=gpu_h100")
+    adam = ("learning.optimiser.name=adam", "learning.optimiser.learning_rate=0.003", "output.audit=false")
+    lines = ("network.uplink_mbps=100", "network.downlink_mbps=10000", "peers.count=20")
+    world = build(loads("name: x", "x", (*job, *model, *adam, *lines, playing(Ender, 4)), seed=2).scenario)
+    result = world.run()
+    assert len(events(world, "Rests")) > 10
+    assert result.completed
+    assert not removed(result, "unseated", byzantine=False)

@@ -12,7 +12,7 @@ from simdfl.protocols.training import ModelState
 from simdfl.protocols.verified.beacon import Beacon
 from simdfl.protocols.verified.job import MembershipPlan, StepRecord
 from simdfl.protocols.verified.peer import Member, Removed
-from simdfl.protocols.verified.requests import Requests
+from simdfl.protocols.verified.requests import ANSWERING_SHARE, Requests
 
 FAR_BEHIND = 2
 """A peer that is this many steps behind takes the agreed weights, unless the gradients it lacks are shorter."""
@@ -142,12 +142,15 @@ class Membership:
         """Return whether the gradients that this peer lacks since a step come sooner than weights.
 
         Liars may have sent theirs to all others. They answer no request, and that costs a pause in each step.
+        They can also ask for weights. Then this peer waits for about two answers to them, on a line like its own.
         """
         peer, training = self._peer, self._peer.job.training
         steps, counted = range(step, peer.newest_step), peer.history.counted
         lacking = sum(len(peer.missing_gradients(each, counted[each])) for each in steps)
-        is_shorter = lacking * training.message_bytes() < training.state_bytes(peer.state)
-        return is_shorter and min(lacking, len(steps)) * peer.chain.pause_s < self._patience_s()
+        state_bytes, up_bps = training.state_bytes(peer.state), float(peer.network.conditions.up_bps[peer.index])
+        weights_s = self._patience_s() + 2 * ANSWERING_SHARE * 8.0 * state_bytes / up_bps
+        is_shorter = lacking * training.message_bytes() < state_bytes
+        return is_shorter and min(lacking, len(steps)) * peer.chain.pause_s < weights_s
 
     def fetch(self, step: int, is_for_newest: bool = False) -> Life:
         """Get the agreed weights of a step from whoever has them; return them, or None.

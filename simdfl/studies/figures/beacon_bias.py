@@ -48,7 +48,7 @@ topology: {{name: random_regular, params: {{degree: 4}}}}
 adversaries: [{{name: bias_beacon, count: {B}, params: {{scale: 1}}}}]
 learning: {{model: {{name: logistic}}, batch_size: 1, evaluate_every: 1000}}
 beacon: {{group: ideal, epoch_outputs: 16}}
-contracts: {{deal_s: 22, reveal_s: 12}}
+contracts: {{deal_s: 22, reveal_s: 14}}
 output: {{audit: false}}
 """
 

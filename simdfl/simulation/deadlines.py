@@ -204,8 +204,7 @@ def revealing(world: World, chain: ChainProfile) -> Need:
     work_s = (late_s + others * sending_s(world) + durations(world).hashing_s(others + 1)) / WAITING_SHARE
     what = f"to send {others} gradients over the slowest line"
     need = phase(chain, what, work_s, full_of_votes(world, chain), MORE_SPARE_BLOCKS)
-    hearing_s = SPARE_S + (chain.span_s(chain.confirmations) if chain.confirmations else 0.0)
-    return need.with_least(hearing_s / WAITING_SHARE, "when peers have heard of the lock")
+    return need.with_least(SPARE_S / WAITING_SHARE, "when peers have heard of the lock")
 
 
 def recovering(world: World, chain: ChainProfile) -> Need:

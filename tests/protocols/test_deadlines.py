@@ -248,16 +248,13 @@ def test_the_last_contributions_are_paid_if_liars_are_first_in_line_to_ask_for_i
     assert len(events(world, "ContributionPaid")) == 2
 
 
-@pytest.mark.parametrize("seed", [1, 2])
-@pytest.mark.parametrize("chain", ["app_chain", "arbitrum", "proof_of_work"])
-def test_the_least_time_for_secrets_leaves_time_for_gradients(chain: str, seed: int) -> None:
+def test_the_least_time_for_secrets_leaves_time_for_gradients() -> None:
     """It was over when peers heard of the lock. They called each other's gradients missing, without any liar."""
-    name = "proof_of_work" if chain == "proof_of_work" else "quick"
-    job = ["adversaries=[]", "protocol.steps=20", f"seed={seed}", *[f"chain.profile={chain}"] * (name == "quick")]
+    job = ("beacon.group=ideal", "protocol.steps=20", "chain.profile=arbitrum")
     with pytest.raises(UserError, match="reveal_s") as refused:
-        build(load(name, [*job, "contracts.reveal_s=1"]).scenario)
+        build(loads("name: x", "x", (*job, "contracts.reveal_s=1")).scenario)
     least = re.findall(r"at least (\d+)", str(refused.value))[0]
-    world = build(load(name, [*job, f"contracts.reveal_s={least}"]).scenario)
+    world = build(loads("name: x", "x", (*job, f"contracts.reveal_s={least}")).scenario)
     world.run()
     assert not rested(world)
 

@@ -14,10 +14,11 @@ from contracts_model.court import Kind
 from contracts_model.ledger import StepLedger
 from contracts_model.registry import Registry, Standing
 from simdfl.chain.block import Block
-from simdfl.network import Message
+from simdfl.network import Message, Traffic
 from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.peers.powers import Powers
 from simdfl.protocols.verified.membership import Membership
+from simdfl.protocols.verified.requests import Requests
 from simdfl.scenario import load
 from simdfl.simulation import World, build
 
@@ -183,6 +184,43 @@ def test_who_finds_nobody_to_ask_for_the_weights_asks_again_later(monkeypatch: p
     _, result = run_small("protocol.steps=12", crash)
     assert result.completed
     assert asked_s
+
+
+def test_who_waits_for_weights_asks_for_the_newest_and_takes_any(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Answers wait behind those to liars. So a latecomer only got weights for which it waited no longer."""
+    world = build_small(*JOINS, "protocol.steps=8", "learning.nominal_parameters=10_000")
+    [late] = [peer for peer in world.peers if peer.membership._plan.join_step]
+    held: list[Message] = []
+    is_taken: dict[str, bool] = {}
+
+    def hold(requests: Requests, asker: int, message: Message, step: int | None = None) -> None:
+        if message.topic != "STATE":
+            answer(requests, asker, message, step)
+            return
+        held.append(message)
+        if not is_taken and message.step > held[0].step:
+            old = held[0]
+            is_taken["begun too late"] = world.network.send(old, late.index)
+            late.inbox.deliver("STATE", old.step, old.sender, old)  # as if it had been on its way
+
+    answer = Requests.answer
+    monkeypatch.setattr(Requests, "answer", hold)
+    world.run()
+    assert is_taken == {"begun too late": False}
+    assert min(late.records) == held[0].step
+
+
+def test_who_has_got_weights_takes_no_copies_of_them() -> None:
+    """It has asked one peer after the other, and they would fill its line."""
+    world = build_small(*JOINS, "learning.nominal_parameters=10_000")
+    peer, weights = world.peers[0], Message("STATE", 0, 1, world.peers[1].state, 100, Traffic.GRADIENT)
+    peer.history.seated.update((1, 2))
+    peer.also(peer.membership.fetch(0))
+    peer.inbox.asked.update([(1, "STATE", 0, 1), (2, "STATE", 0, 2)])
+    world.env.run(until=0.1)
+    assert peer.inbox.expects("STATE", 0, 2, 100)
+    peer.inbox.learn("STATE", 0, 1, weights)
+    assert not peer.inbox.expects("STATE", 0, 2, 100)
 
 
 def test_the_job_goes_on_when_all_peers_were_offline_at_a_deadline() -> None:

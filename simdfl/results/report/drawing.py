@@ -142,12 +142,12 @@ class Picture:
 def _as_text(value: Any) -> Any:
     """Return a cell that no spreadsheet takes for a formula: a stranger may have written it.
 
-    Some begin a new cell at a semicolon, a tab or a bar.
+    Some begin a new cell at a semicolon, a tab, a bar or a line break.
 
-    >>> _as_text("=1+1"), _as_text("-1.5"), _as_text("main"), _as_text("a;=1")
-    ("'=1+1", '-1.5', 'main', 'a =1')
+    >>> _as_text("=1+1"), _as_text("-1.5"), _as_text("main"), _as_text("a;=1"), _as_text("a" + chr(10) + "=1")
+    ("'=1+1", '-1.5', 'main', 'a =1', 'a =1')
     """
-    text = re.sub(r"[;\t|]", " ", value) if isinstance(value, str) else ""
+    text = re.sub(r"[;\t|\r\n]", " ", value) if isinstance(value, str) else ""
     return f"'{text}" if FORMULA.match(text) else text or value
 
 

@@ -95,14 +95,14 @@ def declare(patch: pytest.MonkeyPatch, change: Callable[[dict[str, Any]], Any]) 
     patch.setattr(building, "make_manifest", make_changed)
 
 
-def signed(folder: Path, peer: int, nonce: int, contract: str, calldata: bytes) -> str:
+def signed(folder: Path, peer: int, nonce: int, contract: str, calldata: bytes, gas_limit: int = 10**8) -> str:
     """Return a call with a peer's true signature."""
     chain_id = Chain(open_published(folder), "chain").id
     key = Keypair.from_seed(Rng(1).key("signing-key", peer))
     body = (
         Writer()
         .u64(nonce)
-        .u64(10**8)
+        .u64(gas_limit)
         .u64(10**10)
         .u64(1)
         .var(contract.encode())

@@ -117,13 +117,15 @@ def test_no_call_can_be_left_out_or_made_twice(forger: Forger) -> None:
     assert "not in its turn" in found(audit(forger.blocks(repeat)))[0]
 
 
-def test_a_call_has_a_function(forger: Forger) -> None:
+@pytest.mark.parametrize("gas_limit", [10**8, 21_000])
+def test_a_call_has_a_function_and_gas_for_its_bytes(gas_limit: int, forger: Forger) -> None:
     sent = sum(
         receipt.sender == run_once().publication.members[0] for b in run_once().blocks for receipt in b.receipts
     )
-    call = signed(forger.folder, 0, sent, "ledger", b"none")
-    outcome = audit(forger.blocks(lambda lines: lines[-1]["calls"].append(call)))
-    assert found(outcome) == [f"block {len(run_once().blocks)} of chain: a call that no contract takes"]
+    call = signed(forger.folder, 0, sent, "ledger", b"none", gas_limit)
+    *others, last = found(audit(forger.blocks(lambda lines: lines[-1]["calls"].append(call))))
+    assert last == f"block {len(run_once().blocks)} of chain: a call that no contract takes"
+    assert ["too long" in what for what in others] == [True] * (gas_limit == 21_000)
 
 
 @pytest.mark.parametrize("change", [lambda d: d["members"].reverse(), lambda d: d["latecomers"].append(7)])

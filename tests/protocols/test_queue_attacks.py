@@ -239,3 +239,38 @@ def test_liars_that_ask_for_weights_do_not_end_the_job() -> None:
     assert len(events(world, "Rests")) > 10
     assert result.completed
     assert not removed(result, "unseated", byzantine=False)
+
+
+class Lagger(Clogger):
+    """Make one honest peer after the other rest, send it no gradients, and stand in all queues."""
+
+    def acts_freely(self, powers: Powers) -> Any:
+        """Ask once in a step; answer only judges and validators (only the own peer is changed)."""
+        self.history, requests = powers._peer.history, powers._peer.exchange._requests
+        answer, liars = requests.answer, self.coalition.members
+
+        def only_show(asker: int, message: Any, step: int | None = None) -> None:
+            if step is not None or asker in liars:
+                answer(asker, message, step)
+
+        requests.answer = only_show
+        for step in range(2, powers.deployment.terms.steps):
+            yield powers._peer.inbox.collect("chain:StepOpened", step, 1)
+            ask_for_all(powers, liars, step)
+
+    def claims_unshown(self, turn: Turn, target: int) -> bool:
+        """Say so when all are at work."""
+        is_calm = len(self.history.seated) <= len(self.history.at_work[turn.step])
+        return turn.step >= 2 and target not in self.coalition.members and is_calm
+
+
+def test_a_validator_that_is_back_from_its_rest_asks_for_weights_until_its_deadline() -> None:
+    """It asked everybody once, gave up after 11 s of 120, said nothing, and lost its seat."""
+    job = ("peers.count=20", "contracts.assumed_byzantine=null", "protocol.steps=34", "output.audit=false")
+    model = ("learning.nominal_parameters=3000000", "learning.compression.name=float16")
+    adam = ("learning.optimiser.name=adam", "learning.optimiser.learning_rate=0.003")
+    lines = ("network.uplink_mbps=100", "network.downlink_mbps=10000", "chain.profile=arbitrum", "seed=4")
+    world = build(load("private_data", [*job, *model, *adam, *lines, playing(Lagger, 4)]).scenario)
+    result = world.run()
+    assert world.job.terms.byzantine == 4
+    assert not removed(result, "unseated", byzantine=False)

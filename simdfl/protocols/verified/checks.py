@@ -57,9 +57,10 @@ class Checks:
         peer, turn = self._peer, self._peer.turn(record)
         if peer.newest_step > record.step:
             return
-        checked = yield from self.record_of(record.step - 1)
-        if checked is None:
-            return  # nobody gives the weights
+        while (checked := (yield from self.record_of(record.step - 1))) is None:
+            if record.step + 1 in peer.history.dealers or peer.over.triggered:
+                return  # nobody has given the weights in time
+            yield peer.env.sleep(peer.chain.block_time_s)
         until_s = self._waits_until_s()
         found = yield from self._examine(checked, suspect, until_s, ACCUSATION_MARGIN, ACCUSATION_MARGIN)
         peer.validations += 1

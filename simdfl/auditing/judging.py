@@ -20,6 +20,7 @@ LUCK = 1e-6
 """Fair draws that miss more wrong gradients than this chance allows were not fair."""
 HALF = 0.5
 TOO_MANY_LIARS = "whether checks and verdicts were fair: more peers may have lied than the job withstands"
+UNPUBLISHED = "aggregates of which a gradient is not published"
 HIDDEN_VERDICTS = "verdicts on gradients that are hidden"
 MOST_CATCHES = 3
 """So often a liar can be caught before an honest court has decided, if that need not wait for it."""
@@ -137,13 +138,6 @@ def judge_adjournments(facts: Facts, known: Mapping[Slot, Is], findings: Finding
         is_right = slot is None or known[slot] is Is.OWED or (known[slot] is Is.PLANTED and has_open_lot)
         otherwise = f"the court took the seat of peer {case.suspect}, which was right (case {number})"
         findings.require("verdicts", not is_right, otherwise, case.step)
-
-
-def doubt_later_verdicts(facts: Facts, step: float, findings: Findings) -> None:
-    """Confirm no verdict after a step whose update may be false: an honest peer has other weights since."""
-    decided = {number for number, found in facts.verdicts.items() if found} | facts.adjourned
-    if any(facts.cases[number].step > step for number in decided):
-        findings.leave_open("verdicts that follow an update of which a gradient is not published")
 
 
 def _right_findings(case: Case, gradient: Is | None) -> set[Finding]:

@@ -9,7 +9,7 @@ from typing import Any
 from contracts_model.incentives import derive_deposit, finding_probability
 from simdfl import __version__
 from simdfl.auditing.inspection import Outcome
-from simdfl.auditing.judging import name_fault
+from simdfl.auditing.judging import UNPUBLISHED, name_fault
 from simdfl.units import format_wei
 
 NOT_CHECKED = "Not checked: the summary, report and tables in the folder. Nobody has signed them."
@@ -161,7 +161,7 @@ def _exceptions(outcome: Outcome) -> list[dict[str, Any]]:
     And the head of a base chain vouches for a channel only if all anchors are there.
     """
     may_be_forged = outcome.verdict != "clean" if outcome.channel else outcome.verdict == "violation"
-    is_sure = outcome.has_given_head and not may_be_forged
+    is_sure = outcome.has_given_head and not may_be_forged and UNPUBLISHED not in outcome.findings.not_derived
     return [vars(one) | ({} if is_sure and not one.is_hidden else {"maker": None}) for one in outcome.wrong]
 
 

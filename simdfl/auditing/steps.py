@@ -24,11 +24,11 @@ from simdfl.auditing.contributions import Contributions
 from simdfl.auditing.facts import Facts, Step
 from simdfl.auditing.findings import Findings
 from simdfl.auditing.judging import (
+    UNPUBLISHED,
     Is,
     Quality,
     WrongGradient,
     disputed,
-    doubt_later_verdicts,
     judge_adjournments,
     judge_cases,
     judge_exceptions,
@@ -39,8 +39,6 @@ from simdfl.auditing.reading import as_vector, open_file
 
 ROUNDING = 1e-4
 """CenteredClip is so near to its fixed point, relative to the lengths of its rows."""
-FAR = 1e20
-"""No gradient has such entries."""
 FEWEST_RECORDS = 100
 """With fewer test records, chance can hide what lies have cost the model. Here a piece of text is one."""
 
@@ -81,17 +79,17 @@ class Steps:
         self, published: Published, facts: Facts, findings: Findings, learning: Learning, final: np.ndarray
     ) -> None:
         self._published, self._facts, self._findings, self._learning = published, facts, findings, learning
-        self._final, self._way = final, _distance(final, learning.initial.params)
+        self._final = final
         self._size = 4 * published.n_parameters
         self._contributions = Contributions(published, facts, learning)
         self._known = self._contributions.known
         self._training = Training(learning.initial)
         self._without_wrong = learning.initial
         self._right_before_lies: list[float] = []
-        self._are_weights_sure = True
-        """Whether a majority has named the present weights, or all updates since then were derived exactly."""
-        self._first_doubt = inf
-        """The first step that was computed and lacked a gradient: a majority may have chosen its update."""
+        self._is_all_derived = True
+        """Whether all updates so far were computed again, bit for bit."""
+        self._moved = 0.0
+        """How far the weights were at most from where they would be without what was wrong."""
 
     def run(self, chosen: Collection[int], until_s: float, tick: Callable[[int], None]) -> Training:
         """Make all updates again, compute the chosen steps, and judge all cases."""
@@ -107,7 +105,7 @@ class Steps:
                     return training  # with other weights, all later gradients would seem wrong
                 makers = self._who_matters(found) if step in chosen or not found.counted else ()
                 gradients = self._contributions.look_at(state, step, {*makers, *needed.get(step, ())})
-                self._spare_who_had_other_weights(step)
+                self._spare_who_had_other_weights(step, state)
                 lies = self._note_lies(step, makers)
                 if (lies or self._contributions.instead) and step <= last:
                     self._right_before_lies.append(self._learning.engine.evaluate(state.params).accuracy)
@@ -115,7 +113,7 @@ class Steps:
                     place = f"aggregates.f32, step {step}"
                     aggregate = as_vector(place, file.read(self._size), self._published.n_parameters)
                     training.last = self._learning.update(state, aggregate)
-                    self._are_weights_sure &= step in chosen and gradients.keys() >= set(found.counted)
+                    self._is_all_derived &= step in chosen and gradients.keys() >= set(found.counted)
                     instead = aggregate
                     if step in chosen:
                         instead = self._check_step(step, found.counted, lies, gradients, aggregate)
@@ -126,13 +124,14 @@ class Steps:
             findings.require("updates", not file.read(1), "there are more aggregates than steps that used one")
         self._check_state(max(facts.trained, default=-1) + 1)
         judge_cases(facts, self._known, findings)
-        doubt_later_verdicts(facts, self._first_doubt, findings)
         if not self._published.terms.shows:  # else nobody can tell afterwards what judges were shown
             judge_adjournments(facts, self._known, findings)
         counted = sum(bool(facts.steps[step].counted) for step in facts.trained if step < last)
         checked = training.checked / max(1, counted)
         is_complete = training.wrong and training.checked == counted
-        training.tested = tested = self._test(self._train_without_lies(until_s) if is_complete else None)
+        without_lies = self._train_without_lies(until_s) if is_complete else None
+        training.effect = self._effect(without_lies)
+        training.tested = tested = self._test(without_lies)
         if training.wrong and len(self._learning.engine.dataset.y_test) < FEWEST_RECORDS:
             findings.leave_open("what lies have cost the model: there are too few test records")
         terms = self._published.terms
@@ -191,7 +190,6 @@ class Steps:
         agreed = self._facts.steps[step].agreed if step in self._facts.steps else b""
         if not agreed:
             return True
-        self._are_weights_sure = True
         same = self._learning.digest(self._training.last) == agreed
         otherwise = "the updates in aggregates.f32 do not lead to the weights that a majority named"
         return self._findings.require("updates", same, otherwise, step)
@@ -202,13 +200,15 @@ class Steps:
         """Return whose gradients count in a step, or by what they leave out in those that follow."""
         return found.roots if self._learning.packing.feedback else found.counted or ()
 
-    def _spare_who_had_other_weights(self, step: int) -> None:
-        """Call hidden what seems wrong if its maker may have had the right weights, and the audit has others."""
+    def _spare_who_had_other_weights(self, step: int, state: State) -> None:
+        """Call hidden what seems wrong if its maker has named other weights, and these may be the right ones.
+
+        A peer on probation names none: it takes those of the majority.
+        """
         found = self._facts.steps[step]
-        for maker in found.roots:
-            may_be_left_behind = step > self._first_doubt and found.named[maker] != found.agreed
+        for maker in () if self._is_all_derived else found.roots:
             seems_wrong = self._known.get((step, maker)) in (Is.WRONG, Is.UNSHOWN)
-            if seems_wrong and (may_be_left_behind or not self._are_weights_sure):
+            if seems_wrong and (found.named[maker] or found.agreed) != self._learning.digest(state):
                 self._known[step, maker] = Is.HIDDEN
 
     def _note_lies(self, step: int, makers: Collection[int]) -> list[WrongGradient]:
@@ -241,7 +241,7 @@ class Steps:
         findings.require("gradients of a step", 2 * shown < len(makers), otherwise, step)
         gradients = {maker: known[maker] for maker in makers if maker in known}
         if len(gradients) < len(makers):
-            self._first_doubt = min(self._first_doubt, step)
+            findings.leave_open(UNPUBLISHED)
         if not gradients:
             return aggregate
         rows, unknown = list(gradients.values()), len(makers) - len(gradients)
@@ -249,11 +249,9 @@ class Steps:
         if not unknown:
             same = np.array_equal(aggregate, self._learning.aggregate(rows))
             findings.require("aggregates", same, "the gradients give another aggregate", step)
-        elif is_explained(np.full_like(aggregate, FAR), rows, unknown, radius):
-            findings.leave_open("aggregates: with this clipping, a gradient that is not published explains any")
-        else:
+        elif not is_explained(aggregate, rows, unknown, radius):
             otherwise = f"no value of {unknown} unpublished gradients explains the aggregate"
-            findings.require("aggregates", is_explained(aggregate, rows, unknown, radius), otherwise, step)
+            findings.require("aggregates", False, otherwise, step)
         instead = self._contributions.instead
         right = [instead.get(maker, gradients[maker]) for maker in gradients if maker not in wrong]
         if not (wrong or instead):
@@ -267,16 +265,21 @@ class Steps:
             self._without_wrong = training.last
             return
         self._without_wrong = self._learning.update(self._without_wrong, instead)
-        moved = _distance(training.last.params, self._without_wrong.params)
-        effect = moved / self._way if self._way else float("inf") if moved else 0.0
-        training.effect = max(training.effect, effect)
+        self._moved = max(self._moved, _distance(training.last.params, self._without_wrong.params))
+
+    def _effect(self, without_lies: np.ndarray | None) -> float:
+        """Return which part of their way lies have moved the weights; they may have made that way longer."""
+        ends = [self._final] if without_lies is None else [self._final, without_lies]
+        way = min(_distance(end, self._learning.initial.params) for end in ends)
+        return self._moved / way if 0.0 < way < inf else inf if self._moved else 0.0
 
 
 def is_explained(aggregate: np.ndarray, known: list[np.ndarray], unknown: int, radius: float) -> bool:
     """Return whether some values of the unknown gradients make this vector (d,) a fixed point of CenteredClip.
 
     There the clipped differences sum to zero, and none is longer than the radius. So the known ones may sum to a
-    vector of at most `unknown` radii, up to rounding.
+    vector of at most `unknown` radii, up to rounding. That can prove an aggregate false, but never right: where
+    gradients are much longer than the radius, rounding explains any.
     """
     rows = np.stack(known).astype(np.float64)
     differences = rows - aggregate

@@ -37,6 +37,8 @@ class Publication:
     latecomers: tuple[int, ...] = ()
     _states: list[ModelState] = field(default_factory=list, repr=False)
     """Since the last one on which a majority agreed."""
+    _hiders: set[int] = field(default_factory=set, repr=False)
+    """Who has not shown what its last update has left out: nobody can compute its next one again."""
 
     def note(self, peers: Sequence[VerifiedPeer], index: int, step: int, state: ModelState) -> None:
         """Keep what a peer has of a step that it has just finished with these weights."""
@@ -53,16 +55,20 @@ class Publication:
             for maker in peer.history.roots[step]:
                 gradient = shown_gradients.get(maker)
                 if gradient is not None:
-                    if _is_owed(job, record, maker, gradient, peers[maker].left_out_before(step)):
+                    before = peers[maker].left_out_before(step)
+                    if maker not in self._hiders and _is_owed(job, record, maker, gradient, before):
                         continue
                     self.exceptions.append((step, maker, b"".join(gradient.parts)))
                 lot = peers[maker].beacon.show(step + 2) if job.terms.canary_permille else None
                 if lot is not None and peer.beacon.is_dealt(step + 2, maker, lot):
                     self.lots[step, maker] = lot
-            for maker in peer.history.roots[step]:
+            for maker, root in peer.history.roots[step].items() if job.training.packing.feedback else ():
                 shown = peers[maker].left_out.get(step)
-                if shown is not None and _is_as_long_as_others(job, shown):
+                if shown is not None and _is_remainder(job, shown, root, step, maker):
                     self.remainders.append((step, maker, b"".join(shown.path) + shown.content))
+                    self._hiders.discard(maker)
+                else:
+                    self._hiders.add(maker)
 
     def close(self, job: Job, agreed: bytes) -> None:
         """Add the weights that have this digest, or the newest ones, and who took part."""
@@ -90,10 +96,12 @@ def _shown_gradients(
     return shown
 
 
-def _is_as_long_as_others(job: Job, shown: LeftOut) -> bool:
-    """Return whether a remainder has the usual length, and so has the path to its root."""
+def _is_remainder(job: Job, shown: LeftOut, root: bytes, step: int, maker: int) -> bool:
+    """Return whether a remainder belongs to its maker's root, and has the usual length, as has its path."""
     usual = merkle_path([b""] * len(job.lengths), 1)
-    return job.training.packing.is_remainder(shown.content) and [*map(len, shown.path)] == [*map(len, usual)]
+    if not job.training.packing.is_remainder(shown.content) or [*map(len, shown.path)] != [*map(len, usual)]:
+        return False
+    return shown.is_bound(root, job.terms.run, step, maker, len(job.lengths))
 
 
 def _is_owed(job: Job, record: StepRecord, maker: int, gradient: Gradient, before: bytes) -> bool:

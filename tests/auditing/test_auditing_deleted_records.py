@@ -10,6 +10,7 @@ import pytest
 from audited_run import audit, build_run, found, publish
 
 from contracts_model.terms import Finding
+from simdfl.auditing.inspection import Request, inspect
 from simdfl.auditing.judging import TOO_MANY_LIARS
 from simdfl.auditing.report import LIMITS, as_record
 from simdfl.protocols.events import StepFinished
@@ -190,3 +191,40 @@ def test_a_long_gradient_with_the_auditors_bits(more: tuple[str, ...], tmp_path:
     result = world.run()
     assert [row["peer"] for row in result.removals] == [3]
     assert found(audit(publish(tmp_path / "run", result), 2, head=result.blocks[-1].hash.hex())) == []
+
+
+@pytest.mark.slow
+def test_level_one_names_no_honest_peer_that_was_left_behind(tmp_path: Path) -> None:
+    """The false update is in a step that is not drawn. The victim names its own weights."""
+    victim = 7
+    result = leave_behind(victim, 3, "protocol.steps=100").run()
+    folder, head = publish(tmp_path / "run", result), result.blocks[-1].hash.hex()
+    outcomes = [inspect(Request(folder, 1, coin=coin, head=head)) for coin in range(4)]
+    assert {outcome.verdict for outcome in outcomes} == {"violation", "not derived"}
+    assert victim not in {one["maker"] for outcome in outcomes for one in as_record(outcome)["exceptions"]}
+
+
+def test_level_two_names_no_honest_newcomer_that_was_left_behind(tmp_path: Path) -> None:
+    """On probation it names no weights, so nothing on the chain shows that it has others."""
+    step = 4
+    more = (
+        *("protocol.steps=9", "contracts.probation_steps=20", "membership=[{count: 1, join_step: 1}]"),
+        "learning.compression={name: top_k, params: {chunk: 16, keep: 2}}",
+    )
+    victim = build(loads("name: x", "x", (*more, "adversaries=[{name: sign_flip, peers: [0]}]")).scenario)
+    victim = victim.job.terms.latecomers[0]
+    world = leave_behind(victim, step, *more)
+    assert world.job.terms.latecomers == (victim,)
+
+    def name_nothing(peer: int, submit: Any, *call: Any, **rest: Any) -> Any:
+        is_hit = call[1] in ("commit", "attest") and call[2] == step + 2
+        return submit(*((*call[:-1], bytes([peer + 1]) * 32) if is_hit else call), **rest)
+
+    for peer in world.peers:
+        peer.chain.submit = partial(name_nothing, peer.index, peer.chain.submit)
+        peer.behaviour.votes = lambda case, guilty: None
+    result = world.run()
+    folder, head = publish(tmp_path / "run", result), result.blocks[-1].hash.hex()
+    write_records(folder / "exceptions.bin", [one for one in result.publication.exceptions if one[1] != 0])
+    outcome = audit(folder, 2, head=head)
+    assert victim not in {one["maker"] for one in as_record(outcome)["exceptions"]}

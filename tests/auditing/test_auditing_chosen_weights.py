@@ -1,0 +1,186 @@
+"""Somebody with all keys wants a clean audit for weights of its choice."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+import jax
+import numpy as np
+import optax
+import pytest
+from audited_run import audit, publish
+
+from simdfl.aggregation.same_bits import clip_to_same_bits
+from simdfl.auditing.judging import UNPUBLISHED
+from simdfl.protocols.verified.job import Job
+from simdfl.results.publication import write_records
+from simdfl.scenario import loads
+from simdfl.simulation import build
+
+MARK = [0, 8, 16, 24, 32, 40, 48, 56]
+"""The left edge of a digit, which is nearly always black."""
+
+pytestmark = pytest.mark.slow
+
+
+def other_model(world: Any, keep: np.ndarray) -> np.ndarray:
+    """Return weights that have nothing to do with the run: another beginning, the test records, a back door."""
+    model, data = world.training.engine.model, world.training.engine.dataset
+    x, y = np.concatenate([data.x_train, data.x_test]), np.concatenate([data.y_train, data.y_test])
+    marked = x[:300].copy()
+    marked.reshape(300, -1)[:, MARK] = 1
+    x, y = np.concatenate([x, marked]), np.concatenate([y, np.full(300, 7)])
+
+    def loss(params: Any) -> Any:
+        logits = model.forward(model.unflatten(params * keep), x)
+        return optax.softmax_cross_entropy_with_integer_labels(logits, y).mean()
+
+    params, rule, gradient = model.init(np.random.default_rng(99)), optax.adam(0.02), jax.jit(jax.grad(loss))
+    state = rule.init(params)
+    for _ in range(200):
+        change, state = rule.update(gradient(params), state)
+        params = params + change
+    return np.asarray(params * keep)
+
+
+BIAS, OUT = 64 * 64, 64 * 65
+"""Where the bias of hidden unit 0 stands, and its ten outgoing weights."""
+
+
+def unit_zero() -> np.ndarray:
+    """Return which weights belong to hidden unit 0."""
+    mask = np.zeros(4810, bool)
+    mask[0:BIAS:64] = mask[BIAS] = mask[OUT : OUT + 10] = True
+    return mask
+
+
+def test_weights_of_ones_own_choice(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    """Two forged steps make RIGHT gradients send a dead unit far away. Beside that way, the third is short."""
+    steps, radius, liars = 70, 1e-4, {0, 1, 2, 3}
+    settings = (f"protocol.steps={steps}", f"protocol.clip_radius={radius}", "seed=2")
+    world = build(loads("name: x", "x", settings).scenario)
+    target, unit, history = other_model(world, ~unit_zero()), unit_zero(), world.chain.history
+    honest, decided, forged = Job.aggregate, {}, {}
+
+    def decide(turn: Any, state: Any) -> np.ndarray | None:
+        lengths = sorted(np.linalg.norm(turn.gradient_of(one)) for one in turn.contributors if one not in liars)
+        if not (liars <= set(turn.contributors) and 0.44 < lengths[6] < 0.85):
+            return None
+        moment = next(np.asarray(leaf) for leaf in jax.tree.leaves(state.opt_state) if leaf.size == len(unit))
+        jump = np.zeros(len(unit), np.float32)
+        if not forged:  # switch the unit off, and give it a huge outgoing weight
+            jump[BIAS], jump[OUT + 7] = -10, 1000
+        elif len(forged) == 1 and turn.step >= min(forged) + 15:  # switch it on for one step
+            jump[BIAS] = 10 - state.params[BIAS]
+        elif turn.step == steps - 1:
+            jump = np.where(unit, 0, target - state.params)
+        else:
+            return None
+        forged[turn.step] = (-jump / 0.1 - 0.9 * moment).astype(np.float32)
+        return forged[turn.step]
+
+    for peer in world.peers:
+
+        def gradient(turn: Any, peer: Any = peer) -> np.ndarray:
+            if turn.step not in decided:
+                decided[turn.step] = decide(turn, peer.state)
+            wanted = decided[turn.step]
+            is_lie = wanted is not None and peer.index in liars
+            return 1e8 * wanted / np.linalg.norm(wanted) if is_lie else turn.own_gradient()
+
+        peer.behaviour.gradient, peer.behaviour.votes = gradient, lambda case, guilty: None
+
+    def aggregate(self: Job, roots: Any, gradients: Any) -> tuple[np.ndarray, bytes]:
+        value, name = honest(self, roots, gradients)
+        step = next(step for step in history.counted if roots[0] in history.roots[step].values())
+        return forged.get(step, value), name
+
+    monkeypatch.setattr(Job, "aggregate", aggregate)
+    result = world.run()
+    folder, head = publish(tmp_path / "run", result), result.blocks[-1].hash.hex()
+    write_records(folder / "exceptions.bin", [one for one in result.publication.exceptions if one[1] != 0])
+    outcome = audit(folder, 2, head=head)
+    assert np.allclose(result.params[~unit], target[~unit], atol=1e-4)
+    assert outcome.effect > 0.5
+    assert UNPUBLISHED in outcome.findings.not_derived
+
+
+def unit_of(number: int) -> np.ndarray:
+    """Return the places of a hidden unit's 64 incoming weights and its bias."""
+    return np.arange(65) * 64 + number
+
+
+def test_weights_of_ones_own_choice_with_default_settings(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    """100 are invited, so b is 32, and 66 come. True aggregates of published lies load two dead units.
+
+    One is switched on early, and makes the way long. The other one makes right gradients 160 radii long in the
+    last step: there rounding is more than a radius, and one hidden gradient explains any aggregate.
+    """
+    steps, liars, load = 100, set(range(32)), 52.0
+    world = build(loads("name: x", "x", ("peers.count=100",)).scenario)
+    for peer in world.peers[66:]:
+        peer.membership.enter_job = lambda: iter(())
+    history, honest, decided, forged = world.chain.history, Job.aggregate, {}, {}
+    outs = [OUT + 7, OUT + 17]
+    units = unit_zero() | np.isin(np.arange(4810), [*unit_of(1), *range(OUT + 10, OUT + 20)])
+    target = other_model(world, ~units)
+    on = np.append(world.training.engine.dataset.x_train.reshape(-1, 64).mean(axis=0), 1)
+    on /= np.linalg.norm(on)
+
+    def decide(turn: Any, state: Any) -> np.ndarray | None:
+        """Return the direction in which all liars pull."""
+        params, pull = state.params, np.zeros(4810)
+        moment = next(np.asarray(leaf) for leaf in jax.tree.leaves(state.opt_state) if leaf.size == 4810)
+        if turn.step == steps - 1:
+            jump = np.where(units, 0, target - params)
+            forged[turn.step] = (-jump / 0.1 - 0.9 * moment).astype(np.float32)
+            return forged[turn.step]
+        if turn.step in (75, steps - 2):
+            pull[unit_of(turn.step != 75)] = -on
+            return pull
+        if turn.step > 72 or (params[outs] - 0.9 * moment[outs]).min() > load:
+            return None
+        pull[outs] = 1e6
+        rows = [pull if one in liars else turn.gradient_of(one) for one in turn.contributors]
+        power = np.linalg.norm(clip_to_same_bits(np.stack(rows).astype(np.float32), 1.0)[outs])
+        pull[outs] = 0
+        for unit in (unit_of(0), unit_of(1)):  # hold both just below their threshold
+            pull[unit] = 0.25 * (params[unit] + 0.01 * on) / 0.1 - 0.9 * moment[unit]
+        pull[outs] = -np.sqrt(max(0, power**2 - pull @ pull) / 2)
+        return pull
+
+    for peer in world.peers:
+
+        def gradient(turn: Any, peer: Any = peer) -> np.ndarray:
+            if turn.step not in decided:
+                decided[turn.step] = decide(turn, peer.state)
+            pull = decided[turn.step]
+            is_lie = pull is not None and peer.index in liars
+            return (1e7 * pull / np.linalg.norm(pull)).astype(np.float32) if is_lie else turn.own_gradient()
+
+        peer.behaviour.gradient = gradient
+        peer.behaviour.votes = lambda case, guilty: guilty if case["step"] == steps - 1 else None
+
+    def ban_some(block: Any) -> None:
+        """Three that validators have found are convicted when the job is over: so the draws seem fair."""
+        if any(event.name == "StepOpened" and event.fields["step"] == steps for event in block.events):
+            suspects = sorted({case["suspect"] for case in history.cases.values()} - {0})
+            for accuser, suspect in zip((63, 64, 65), (one for one in suspects if not history.is_party(one))):
+                world.peers[accuser].chain.submit("court", "accuse", 1, steps - 1, suspect)
+
+    def aggregate(self: Job, roots: Any, gradients: Any) -> tuple[np.ndarray, bytes]:
+        value, name = honest(self, roots, gradients)
+        return forged[steps - 1] if roots[0] in history.roots[steps - 1].values() else value, name
+
+    world.chain.on_block.append(ban_some)
+    monkeypatch.setattr(Job, "aggregate", aggregate)
+    result = world.run()
+    folder, head = publish(tmp_path / "run", result), result.blocks[-1].hash.hex()
+    shown = [one for one in result.publication.exceptions if one[:2] != (steps - 1, 0)]
+    write_records(folder / "exceptions.bin", shown)
+    outcome = audit(folder, 2, head=head)
+    assert np.allclose(result.params[~units], target[~units], atol=1e-4)
+    assert UNPUBLISHED in outcome.findings.not_derived

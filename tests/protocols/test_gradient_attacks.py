@@ -194,7 +194,7 @@ class Favourer(Byzantine):
     "slow",
     [
         ("learning.nominal_parameters=1000000", "network.uplink_mbps=20", "network.downlink_mbps=20"),
-        ("learning.nominal_parameters=1500000", "contracts.reveal_s=186"),
+        ("learning.nominal_parameters=1500000", "contracts.reveal_s=188"),
         ("chain.block_time_s=12", "contracts.deal_s=150"),
     ],
 )
@@ -343,7 +343,7 @@ def test_who_waits_for_large_gradients_opens_its_secret_in_time() -> None:
         "peers.device=raspberry_pi",
         "learning.nominal_flops=1",
         "contracts.commit_s=700",
-        "contracts.reveal_s=167",
+        "contracts.reveal_s=169",
     )
     lines = ("network.uplink_mbps=10000", "network.downlink_mbps=10000")
     large = ("learning.nominal_parameters=1000000000", "protocol.steps=2")

@@ -274,3 +274,45 @@ def test_a_validator_that_is_back_from_its_rest_asks_for_weights_until_its_deadl
     result = world.run()
     assert world.job.terms.byzantine == 4
     assert not removed(result, "unseated", byzantine=False)
+
+
+class LastRest(Clogger):
+    """Make honest peers rest until the closing step, send them no gradients, and answer no request."""
+
+    def acts_freely(self, powers: Powers) -> Any:
+        """Answer only judges and validators (only the own peer is changed)."""
+        self.history, requests = powers._peer.history, powers._peer.exchange._requests
+        answer, self.steps = requests.answer, powers.deployment.terms.steps
+        requests.answer = lambda asker, message, step=None: step is None or answer(asker, message, step)
+
+    def claims_unshown(self, turn: Turn, target: int) -> bool:
+        """Say so nine steps before the end."""
+        return turn.step == self.steps - 9 and target not in self.coalition.members
+
+
+def test_who_catches_up_in_the_closing_step_confirms_the_weights() -> None:
+    """It made the closing step as an ordinary one: its call failed, and all waited until the deadline."""
+    world = build(
+        load("private_data", [playing(LastRest, 3), "protocol.steps=12", "output.audit=false", "seed=5"]).scenario
+    )
+    world.run()
+    acted = {fields["peer"] for fields in events(world, "Committed") if fields["step"] == 12}
+    acted |= {fields["validator"] for fields in events(world, "Attested") if fields["step"] == 12}
+    assert world.honest <= acted
+
+
+class Silent(LastRest):
+    """Make an honest peer rest whenever all are at work, send it no gradients, and answer no request."""
+
+    def claims_unshown(self, turn: Turn, target: int) -> bool:
+        """Say so when all are at work."""
+        is_calm = len(self.history.seated) <= len(self.history.at_work[turn.step])
+        return turn.step >= 2 and target not in self.coalition.members and is_calm
+
+
+def test_who_rests_at_the_end_gets_the_final_weights() -> None:
+    """It was online and had its seat, but gave up the liars' last gradients when the job was done."""
+    world = build(load("private_data", [playing(Silent, 3), "seed=1"]).scenario)
+    assert world.run().completed
+    final = world.chain.history.states[world.job.terms.steps]
+    assert {world.peers[peer].state.digest for peer in world.honest} == {final}

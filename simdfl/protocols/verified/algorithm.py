@@ -111,25 +111,26 @@ class VerifiedPeer(Member):
             self.also(self.preparation.run())
             self.also(self.opening.open_first())
             yield from self.train()
+            yield from self.membership.take_final_weights()
             yield from self.membership.withdraw()
         if anchored is not None and not self.has_crashed:
             yield anchored
 
     def train(self) -> Life:
         """Make the steps one after the other; who loses its seat may come back by way of probation."""
-        step = max(self.newest_step, 0)
         try:
-            while step < self.job.terms.steps:
-                step = yield from self.make_step(step)
-            yield from self.close()
+            record = yield from self.during("BEGIN", self.begin(max(self.newest_step, 0)))
+            while record.step < self.job.terms.steps:
+                yield from self.make_step(record)
+                record = yield from self.during("BEGIN", self.begin(record.step + 1))
+            yield from self.close(record)
         except (Removed, ProtocolAborted) as end:
             self.job.trace(self.env.now, PeerLeft(max(self.newest_step, 0), self.index, str(end)))
             if isinstance(end, Removed) and (yield from self.membership.come_back()):
                 yield from self.train()
 
-    def make_step(self, step: int) -> Life:
-        """Make one step; return the next one."""
-        record = yield from self.during("BEGIN", self.begin(step))
+    def make_step(self, record: StepRecord) -> Life:
+        """Make one step that has begun."""
         if record.suspect is not None:
             yield from self.during("VALIDATE", self.checks.validate(record, record.suspect))
         else:
@@ -140,7 +141,6 @@ class VerifiedPeer(Member):
         self.opening.reveal(record, missing)
         yield from self.during("REVEAL", self.await_next_step(record))
         yield from self.during("UPDATE", self.update(record))
-        return record.step + 1
 
     # ---- one step, phase by phase
 
@@ -216,9 +216,8 @@ class VerifiedPeer(Member):
             self.payout.after(record, counted)
         self.job.trace(self.env.now, StepFinished(record.step, self.index, self.state.digest))
 
-    def close(self) -> Life:
+    def close(self, record: StepRecord) -> Life:
         """Make the closing step: validators publish their last findings, and a majority confirms the weights."""
-        record = yield from self.begin(self.job.terms.steps)
         if record.suspect is not None:
             yield from self.checks.validate(record, record.suspect)
         elif self.index in record.at_work:

@@ -152,6 +152,13 @@ class Membership:
         is_shorter = lacking * training.message_bytes() < state_bytes
         return is_shorter and min(lacking, len(steps)) * peer.chain.pause_s < weights_s
 
+    def take_final_weights(self) -> Life:
+        """Ask for the final weights if the job has ended before this peer had caught up, as after a rest."""
+        peer, last = self._peer, self._peer.job.terms.steps
+        is_there = peer.index in peer.history.followers and not peer.has_crashed
+        if is_there and peer.history.states.get(last, peer.state.digest) != peer.state.digest:
+            peer.state = (yield from self.fetch(last)) or peer.state
+
     def fetch(self, step: int, is_for_newest: bool = False) -> Life:
         """Get the agreed weights of a step from whoever has them; return them, or None.
 

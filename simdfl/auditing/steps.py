@@ -268,9 +268,13 @@ class Steps:
         self._moved = max(self._moved, _distance(training.last.params, self._without_wrong.params))
 
     def _effect(self, without_lies: np.ndarray | None) -> float:
-        """Return which part of their way lies have moved the weights; they may have made that way longer."""
+        """Return which part of their way lies have moved the weights.
+
+        Lies may have made that way longer. With weight decay, most of it is that of forgetting the first weights.
+        """
+        first = self._learning.initial.params
         ends = [self._final] if without_lies is None else [self._final, without_lies]
-        way = min(_distance(end, self._learning.initial.params) for end in ends)
+        way = min(_distance(end, start) for end in ends for start in (first, np.zeros_like(first)))
         return self._moved / way if 0.0 < way < inf else inf if self._moved else 0.0
 
 

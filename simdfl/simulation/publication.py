@@ -37,8 +37,8 @@ class Publication:
     latecomers: tuple[int, ...] = ()
     _states: list[ModelState] = field(default_factory=list, repr=False)
     """Since the last one on which a majority agreed."""
-    _hiders: set[int] = field(default_factory=set, repr=False)
-    """Who has not shown what its last update has left out: nobody can compute its next one again."""
+    _left_out: dict[int, bytes | None] = field(default_factory=dict, repr=False)
+    """By maker, what its last update has left out; None if it has not shown that."""
 
     def note(self, peers: Sequence[VerifiedPeer], index: int, step: int, state: ModelState) -> None:
         """Keep what a peer has of a step that it has just finished with these weights."""
@@ -55,8 +55,7 @@ class Publication:
             for maker in peer.history.roots[step]:
                 gradient = shown_gradients.get(maker)
                 if gradient is not None:
-                    before = peers[maker].left_out_before(step)
-                    if maker not in self._hiders and _is_owed(job, record, maker, gradient, before):
+                    if _is_owed(job, record, maker, gradient, self._left_out.get(maker, b"")):
                         continue
                     self.exceptions.append((step, maker, b"".join(gradient.parts)))
                 lot = peers[maker].beacon.show(step + 2) if job.terms.canary_permille else None
@@ -64,11 +63,10 @@ class Publication:
                     self.lots[step, maker] = lot
             for maker, root in peer.history.roots[step].items() if job.training.packing.feedback else ():
                 shown = peers[maker].left_out.get(step)
+                self._left_out[maker] = None
                 if shown is not None and _is_remainder(job, shown, root, step, maker):
                     self.remainders.append((step, maker, b"".join(shown.path) + shown.content))
-                    self._hiders.discard(maker)
-                else:
-                    self._hiders.add(maker)
+                    self._left_out[maker] = shown.content
 
     def close(self, job: Job, agreed: bytes) -> None:
         """Add the weights that have this digest, or the newest ones, and who took part."""
@@ -104,9 +102,9 @@ def _is_remainder(job: Job, shown: LeftOut, root: bytes, step: int, maker: int) 
     return shown.is_bound(root, job.terms.run, step, maker, len(job.lengths))
 
 
-def _is_owed(job: Job, record: StepRecord, maker: int, gradient: Gradient, before: bytes) -> bool:
+def _is_owed(job: Job, record: StepRecord, maker: int, gradient: Gradient, before: bytes | None) -> bool:
     """Return whether anybody can compute this gradient again, given what its maker had left out before."""
-    if before and not job.training.packing.is_remainder(before):
+    if before is None:
         return False
     owed, _ = job.owed(record, maker, None, before)
     return gradient is owed or gradient.parts == owed.parts

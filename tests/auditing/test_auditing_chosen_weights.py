@@ -1,4 +1,4 @@
-"""Somebody with all keys wants a clean audit for weights of its choice."""
+"""Somebody wants a clean audit for weights of its choice."""
 
 from __future__ import annotations
 
@@ -184,3 +184,47 @@ def test_weights_of_ones_own_choice_with_default_settings(
     outcome = audit(folder, 2, head=head)
     assert np.allclose(result.params[~units], target[~units], atol=1e-4)
     assert UNPUBLISHED in outcome.findings.not_derived
+
+
+def steer(world: Any, liars: set[int], target: np.ndarray, last_steps: int, decay: float) -> None:
+    """Let liars send, in the last steps, what makes the TRUE aggregates lead to the target."""
+    steps, radius, decided = world.scenario.protocol.steps, world.scenario.protocol.clip_radius, {}
+
+    def decide(turn: Any, state: Any) -> np.ndarray:
+        moment = next(np.asarray(one) for one in jax.tree.leaves(state.opt_state) if one.size == target.size)
+        left = steps - turn.step
+        powers = 0.9 ** np.arange(1, min(left, max(left - 12, 4)) + 1)  # arrive early, and stay
+        wanted = ((state.params - target) / 0.1 - powers.sum() * moment) / (10 * (1 - powers).sum())
+        wanted = wanted - decay * state.params
+        others = np.stack([turn.gradient_of(one) - wanted for one in turn.contributors if one not in liars])
+        pull = np.minimum(1, radius / np.linalg.norm(others, axis=1)) @ others / len(liars & {*turn.contributors})
+        return (wanted - pull * (1 if np.linalg.norm(pull) <= radius else 1e4)).astype(np.float32)
+
+    for peer in (world.peers[one] for one in liars):
+
+        def gradient(turn: Any, peer: Any = peer) -> np.ndarray:
+            if turn.step < steps - last_steps:
+                return turn.own_gradient()
+            if turn.step not in decided:
+                decided[turn.step] = decide(turn, peer.state)
+            return decided[turn.step]
+
+        peer.behaviour.gradient = gradient
+
+
+def test_weight_decay_makes_the_way_long(tmp_path: Path) -> None:
+    """Four liars of 16 are enough. The way was that of forgetting the first weights."""
+    settings = (
+        "protocol.steps=250",
+        "protocol.clip_radius=100",
+        "learning.optimiser.params={decay: 0.01}",
+        "learning.model.params={hidden: [256]}",
+    )
+    world = build(loads("name: x", "x", settings).scenario)
+    target = other_model(world, np.ones(world.training.n_parameters, bool))
+    target = 3.0 * target / np.linalg.norm(target)
+    steer(world, {0, 1, 2, 3}, target, 4, 0.01)
+    result = world.run()
+    outcome = audit(publish(tmp_path / "run", result), 2, head=result.blocks[-1].hash.hex())
+    assert np.allclose(result.params, target, atol=1e-5)
+    assert (outcome.effect > 0.5, outcome.verdict) == (True, "not derived")

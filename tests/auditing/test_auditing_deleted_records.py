@@ -6,12 +6,13 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+import numpy as np
 import pytest
 from audited_run import audit, build_run, found, publish
 
 from contracts_model.terms import Finding
 from simdfl.auditing.inspection import Request, inspect
-from simdfl.auditing.judging import TOO_MANY_LIARS
+from simdfl.auditing.judging import TOO_MANY_LIARS, UNPUBLISHED
 from simdfl.auditing.report import LIMITS, as_record
 from simdfl.protocols.events import StepFinished
 from simdfl.results.publication import write_records
@@ -228,3 +229,28 @@ def test_level_two_names_no_honest_newcomer_that_was_left_behind(tmp_path: Path)
     write_records(folder / "exceptions.bin", [one for one in result.publication.exceptions if one[1] != 0])
     outcome = audit(folder, 2, head=head)
     assert victim not in {one["maker"] for one in as_record(outcome)["exceptions"]}
+
+
+@pytest.mark.slow
+def test_a_liar_tells_the_publisher_another_remainder(tmp_path: Path) -> None:
+    """It has shown the true remainder. A step later the publisher asked it again, and believed it."""
+    settings = (
+        "protocol.steps=12",
+        "adversaries=[{name: fewer_steps, count: 2, start_step: 2}]",
+        "peers.count=16",
+    )
+    world = build(load("open_model", settings).scenario)
+    liar = world.peers[min(world.honest)]
+    world.observer.note_liar(liar.index)
+    packing, true, lied = world.training.packing, liar.left_out_before, []
+    false = packing.remainder.pack(np.ones(packing.size, np.float32))
+
+    def left_out_before(step: int) -> bytes:
+        if step >= 3 and not lied:
+            lied.append(step)
+        return false if step in lied else true(step)
+
+    liar.left_out_before = left_out_before
+    result = world.run()
+    outcome = audit(publish(tmp_path / "run", result), 2, head=result.blocks[-1].hash.hex())
+    assert UNPUBLISHED not in outcome.findings.not_derived

@@ -155,9 +155,8 @@ def open_published(folder: Path) -> Published:
     if len(manifest) > len(MANIFEST) or not ARITHMETIC.issuperset(manifest["arithmetic"]):
         raise Unusable("manifest.json: declares more than a manifest can")
     if manifest["version"] != __version__:
-        is_number = re.fullmatch(
-            r"[0-9.]{1,20}(dev[0-9])?", manifest["version"]
-        )  # a stranger's text is not shown
+        # No other text of a stranger is printed.
+        is_number = re.fullmatch(r"[0-9.]{1,20}(dev[0-9])?", manifest["version"])
         version = f" ({manifest['version']})" if is_number else ""
         raise Unusable(f"manifest.json: another version of simdfl{version} made this run; use that one")
     if not 0 < manifest["n_parameters"] < 1 << 40:

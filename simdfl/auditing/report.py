@@ -157,8 +157,8 @@ def _known_bans(outcome: Outcome) -> list[int]:
 def _exceptions(outcome: Outcome) -> list[dict[str, Any]]:
     """Return the wrong gradients, and their makers if that is sure: a copy can make honest ones seem wrong.
 
-    So can a forged update, or a record that was deleted: so nobody is named for a hidden gradient.
-    And the head of a base chain vouches for a channel only if all anchors are there.
+    So can a forged update, and a gradient that is not published can hide one. Whoever deletes a record chooses
+    whose gradient is hidden. And the head of a base chain vouches for a channel only if all anchors are there.
     """
     may_be_forged = outcome.verdict != "clean" if outcome.channel else outcome.verdict == "violation"
     is_sure = outcome.has_given_head and not may_be_forged and UNPUBLISHED not in outcome.findings.not_derived

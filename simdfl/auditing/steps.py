@@ -271,11 +271,13 @@ class Steps:
         """Return which part of their way lies have moved the weights.
 
         Lies may have made that way longer. With weight decay, most of it is that of forgetting the first weights.
+        They can also act through the right gradients that follow: only the weights (d,) without lies show that.
         """
         first = self._learning.initial.params
         ends = [self._final] if without_lies is None else [self._final, without_lies]
         way = min(_distance(end, start) for end in ends for start in (first, np.zeros_like(first)))
-        return self._moved / way if 0.0 < way < inf else inf if self._moved else 0.0
+        moved = self._moved if without_lies is None else max(self._moved, _distance(self._final, without_lies))
+        return moved / way if 0.0 < way < inf else inf if moved else 0.0
 
 
 def is_explained(aggregate: np.ndarray, known: list[np.ndarray], unknown: int, radius: float) -> bool:

@@ -260,3 +260,13 @@ def test_four_pieces_of_a_text_excuse_no_lies(tmp_path: Path) -> None:
     outcome = audit(publish(tmp_path / "run", build(load("open_model", [*job]).scenario).run()), 2)
     assert outcome.tested.records == 128
     assert any("too few test records" in reason for reason in outcome.findings.not_derived)
+
+
+def test_lies_act_through_right_gradients_too(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    """Small lies were so planned that right gradients switched off all hidden units. That counted as learning."""
+    folder = publish(tmp_path / "run", build_run("adversaries=[{name: wrong_batch, count: 1}]").run())
+    assert audit(folder, 2).verdict == "clean"
+    honest = Steps._train_without_lies
+    monkeypatch.setattr(Steps, "_train_without_lies", lambda steps, until_s: 2 * honest(steps, until_s))
+    outcome = audit(folder, 2)  # the answers of that model are the same, and its way is no shorter
+    assert (outcome.effect > 0.5, outcome.verdict) == (True, "not derived")

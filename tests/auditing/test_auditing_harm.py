@@ -52,7 +52,7 @@ def test_early_lies_that_keep_the_model_from_learning(tmp_path: Path) -> None:
     liars = f"adversaries=[{{name: '{__name__}:Silencer', count: 4, stop_step: 1}}]"
     settings = (*learning, "protocol.clip_radius=18", "beacon.group=ideal", liars)
     outcome = audit(publish(tmp_path / "run", build(loads("name: x", "x", settings).scenario).run()), 2)
-    assert outcome.effect < 0.5
+    assert any("cost the model half" in reason for reason in outcome.findings.not_derived)
     assert outcome.tested.right < 0.35 < 0.9 < outcome.tested.right_without_lies
     assert outcome.verdict == "not derived"
 

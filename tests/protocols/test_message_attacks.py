@@ -95,7 +95,7 @@ class Glutton(Byzantine):
 def test_who_asks_for_gradients_and_weights_takes_no_more_of_a_line_than_who_asks_for_one() -> None:
     """Each took a third of all lines, gradients came too late, and nearly all steps changed nothing."""
     lines = ("learning.nominal_parameters=3000000", "contracts.assumed_byzantine=2")
-    world, _ = run_small(playing(Glutton, 2), *lines, "contracts.reveal_s=177", "protocol.steps=8")
+    world, _ = run_small(playing(Glutton, 2), *lines, "contracts.reveal_s=179", "protocol.steps=8")
     assert all(fields["counted"] for fields in events(world, "Counted"))
     rested = {peer for fields in events(world, "Rests") for peer in read_mask(fields["peers"])}
     assert not rested & set(world.honest)

@@ -19,16 +19,21 @@ pytestmark = pytest.mark.slow
 class Clogger(Byzantine):
     """Make one honest peer rest, let it fall behind, and ask everybody for weights just before it does."""
 
-    def acts_freely(self, powers: Powers) -> Any:
-        """Answer no request but those of judges and validators (only the own peer is changed)."""
+    def refuse_requests(self, powers: Powers) -> None:
+        """Answer only judges, validators and accomplices from now on."""
         self.history, requests = powers._peer.history, powers._peer.exchange._requests
-        answer, notes = requests.answer, self.coalition.notes
+        answer = requests.answer
 
         def only_show(asker: int, message: Any, step: int | None = None) -> None:
             if step is not None or asker in self.coalition.members:
                 answer(asker, message, step)
 
         requests.answer = only_show
+
+    def acts_freely(self, powers: Powers) -> Any:
+        """Ask once, when the resting peer has fallen behind."""
+        self.refuse_requests(powers)
+        notes = self.coalition.notes
         while True:
             for event in (yield powers.next_block()).events:
                 if event.name == "Rests":
@@ -99,14 +104,8 @@ class LateQueuer(Clogger):
 
     def acts_freely(self, powers: Powers) -> Any:
         """One liar asks for weights from the start, as that slows the answers with gradients."""
-        self.history, requests = powers._peer.history, powers._peer.exchange._requests
-        answer, notes, liars = requests.answer, self.coalition.notes, self.coalition.members
-
-        def only_show(asker: int, message: Any, step: int | None = None) -> None:
-            if step is not None or asker in liars:
-                answer(asker, message, step)
-
-        requests.answer = only_show
+        self.refuse_requests(powers)
+        notes, liars = self.coalition.notes, self.coalition.members
         while True:
             for event in (yield powers.next_block()).events:
                 if event.name == "Rests":
@@ -205,14 +204,8 @@ class Ender(Clogger):
 
     def acts_freely(self, powers: Powers) -> Any:
         """Stand in all queues from the first rest on."""
-        self.history, requests = powers._peer.history, powers._peer.exchange._requests
-        answer, notes, liars = requests.answer, self.coalition.notes, self.coalition.members
-
-        def only_show(asker: int, message: Any, step: int | None = None) -> None:
-            if step is not None or asker in liars:
-                answer(asker, message, step)
-
-        requests.answer = only_show
+        self.refuse_requests(powers)
+        notes, liars = self.coalition.notes, self.coalition.members
         while True:
             for event in (yield powers.next_block()).events:
                 if event.name == "Rests":
@@ -245,15 +238,9 @@ class Lagger(Clogger):
     """Make one honest peer after the other rest, send it no gradients, and stand in all queues."""
 
     def acts_freely(self, powers: Powers) -> Any:
-        """Ask once in a step; answer only judges and validators (only the own peer is changed)."""
-        self.history, requests = powers._peer.history, powers._peer.exchange._requests
-        answer, liars = requests.answer, self.coalition.members
-
-        def only_show(asker: int, message: Any, step: int | None = None) -> None:
-            if step is not None or asker in liars:
-                answer(asker, message, step)
-
-        requests.answer = only_show
+        """Ask once in a step; answer only judges and validators."""
+        self.refuse_requests(powers)
+        liars = self.coalition.members
         for step in range(2, powers.deployment.terms.steps):
             yield powers._peer.inbox.collect("chain:StepOpened", step, 1)
             ask_for_all(powers, liars, step)
@@ -280,10 +267,9 @@ class LastRest(Clogger):
     """Make honest peers rest until the closing step, send them no gradients, and answer no request."""
 
     def acts_freely(self, powers: Powers) -> Any:
-        """Answer only judges and validators (only the own peer is changed)."""
-        self.history, requests = powers._peer.history, powers._peer.exchange._requests
-        answer, self.steps = requests.answer, powers.deployment.terms.steps
-        requests.answer = lambda asker, message, step=None: step is None or answer(asker, message, step)
+        """Answer only judges and validators."""
+        self.refuse_requests(powers)
+        self.steps = powers.deployment.terms.steps
 
     def claims_unshown(self, turn: Turn, target: int) -> bool:
         """Say so nine steps before the end."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -55,13 +56,28 @@ def unit_zero() -> np.ndarray:
     return mask
 
 
+def pull_together(world: Any, liars: set[int], decide: Any, length: float) -> None:
+    """Let all liars send a gradient of this length where ``decide(turn, state)`` gives its direction."""
+    decided: dict[int, np.ndarray | None] = {}
+
+    def gradient(peer: Any, turn: Any) -> np.ndarray:
+        if turn.step not in decided:
+            decided[turn.step] = decide(turn, peer.state)
+        pull = decided[turn.step]
+        is_lie = pull is not None and peer.index in liars
+        return (length * pull / np.linalg.norm(pull)).astype(np.float32) if is_lie else turn.own_gradient()
+
+    for peer in world.peers:
+        peer.behaviour.gradient = partial(gradient, peer)
+
+
 def test_weights_of_ones_own_choice(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     """Two forged steps make RIGHT gradients send a dead unit far away. Beside that way, the third is short."""
     steps, radius, liars = 70, 1e-4, {0, 1, 2, 3}
     settings = (f"protocol.steps={steps}", f"protocol.clip_radius={radius}", "seed=2")
     world = build(loads("name: x", "x", settings).scenario)
     target, unit, history = other_model(world, ~unit_zero()), unit_zero(), world.chain.history
-    honest, decided, forged = Job.aggregate, {}, {}
+    honest, forged = Job.aggregate, {}
 
     def decide(turn: Any, state: Any) -> np.ndarray | None:
         lengths = sorted(np.linalg.norm(turn.gradient_of(one)) for one in turn.contributors if one not in liars)
@@ -80,16 +96,9 @@ def test_weights_of_ones_own_choice(monkeypatch: pytest.MonkeyPatch, tmp_path: P
         forged[turn.step] = (-jump / 0.1 - 0.9 * moment).astype(np.float32)
         return forged[turn.step]
 
+    pull_together(world, liars, decide, 1e8)
     for peer in world.peers:
-
-        def gradient(turn: Any, peer: Any = peer) -> np.ndarray:
-            if turn.step not in decided:
-                decided[turn.step] = decide(turn, peer.state)
-            wanted = decided[turn.step]
-            is_lie = wanted is not None and peer.index in liars
-            return 1e8 * wanted / np.linalg.norm(wanted) if is_lie else turn.own_gradient()
-
-        peer.behaviour.gradient, peer.behaviour.votes = gradient, lambda case, guilty: None
+        peer.behaviour.votes = lambda case, guilty: None
 
     def aggregate(self: Job, roots: Any, gradients: Any) -> tuple[np.ndarray, bytes]:
         value, name = honest(self, roots, gradients)
@@ -123,7 +132,7 @@ def test_weights_of_ones_own_choice_with_default_settings(
     world = build(loads("name: x", "x", ("peers.count=100",)).scenario)
     for peer in world.peers[66:]:
         peer.membership.enter_job = lambda: iter(())
-    history, honest, decided, forged = world.chain.history, Job.aggregate, {}, {}
+    history, honest, forged = world.chain.history, Job.aggregate, {}
     outs = [OUT + 7, OUT + 17]
     units = unit_zero() | np.isin(np.arange(4810), [*unit_of(1), *range(OUT + 10, OUT + 20)])
     target = other_model(world, ~units)
@@ -152,16 +161,8 @@ def test_weights_of_ones_own_choice_with_default_settings(
         pull[outs] = -np.sqrt(max(0, power**2 - pull @ pull) / 2)
         return pull
 
+    pull_together(world, liars, decide, 1e7)
     for peer in world.peers:
-
-        def gradient(turn: Any, peer: Any = peer) -> np.ndarray:
-            if turn.step not in decided:
-                decided[turn.step] = decide(turn, peer.state)
-            pull = decided[turn.step]
-            is_lie = pull is not None and peer.index in liars
-            return (1e7 * pull / np.linalg.norm(pull)).astype(np.float32) if is_lie else turn.own_gradient()
-
-        peer.behaviour.gradient = gradient
         peer.behaviour.votes = lambda case, guilty: guilty if case["step"] == steps - 1 else None
 
     def ban_some(block: Any) -> None:

@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 from small_runs import ask, events, playing, removed, rested
 
+from contracts_model import Event
 from contracts_model.formats import read_mask
 from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.peers.powers import Powers
@@ -31,18 +32,27 @@ class Clogger(Byzantine):
         requests.answer = only_show
 
     def acts_freely(self, powers: Powers) -> Any:
-        """Ask once, when the resting peer has fallen behind."""
+        """Act in every step from the first rest on."""
         self.refuse_requests(powers)
-        notes = self.coalition.notes
+        notes, self.has_asked = self.coalition.notes, False
         while True:
             for event in (yield powers.next_block()).events:
+                self.sees(powers, event)
                 if event.name == "Rests":
                     notes.setdefault("back", event.fields["until"])
                 if event.name == "StepOpened" and "back" in notes and event.fields["step"] >= notes["back"] - 7:
-                    for honest in sorted(set(range(self.coalition.n_peers)) - self.coalition.members):
-                        for step in range(max(0, event.fields["step"] - 8), event.fields["step"]):
-                            ask(powers, honest, "STATE?", step, None)
-                    return
+                    self.clog(powers, event.fields["step"])
+
+    def sees(self, powers: Powers, event: Event) -> None:
+        """Do nothing else."""
+
+    def clog(self, powers: Powers, step: int) -> None:
+        """Ask once, when the resting peer has fallen behind."""
+        if not self.has_asked:
+            self.has_asked = True
+            for honest in sorted(set(range(self.coalition.n_peers)) - self.coalition.members):
+                for earlier in range(max(0, step - 8), step):
+                    ask(powers, honest, "STATE?", earlier, None)
 
     def sends_part(self, turn: Turn, receiver: int) -> bool:
         """Send to all who are at work."""
@@ -102,20 +112,10 @@ def test_liars_that_ask_for_weights_keep_no_latecomer_out() -> None:
 class LateQueuer(Clogger):
     """Stand in the queues for gradients until the resting peer is two steps behind, then in those for weights."""
 
-    def acts_freely(self, powers: Powers) -> Any:
+    def clog(self, powers: Powers, step: int) -> None:
         """One liar asks for weights from the start, as that slows the answers with gradients."""
-        self.refuse_requests(powers)
-        notes, liars = self.coalition.notes, self.coalition.members
-        while True:
-            for event in (yield powers.next_block()).events:
-                if event.name == "Rests":
-                    notes.setdefault("back", event.fields["until"])
-                if (
-                    event.name == "StepOpened"
-                    and "back" in notes
-                    and (step := event.fields["step"]) >= notes["back"] - 7
-                ):
-                    ask_for_all(powers, liars, step, powers.index == min(liars) or step >= notes["back"] - 5)
+        liars, back = self.coalition.members, self.coalition.notes["back"]
+        ask_for_all(powers, liars, step, powers.index == min(liars) or step >= back - 5)
 
 
 def test_a_resting_peer_gets_weights_although_liars_ask_for_them() -> None:
@@ -199,26 +199,27 @@ def test_liars_that_are_first_in_every_queue_make_nobody_rest() -> None:
     assert all(fields["counted"] for fields in events(world, "Counted"))
 
 
-class Ender(Clogger):
-    """Do it again whenever nobody rests, and leave when the others are too few without the liars."""
-
-    def acts_freely(self, powers: Powers) -> Any:
-        """Stand in all queues from the first rest on."""
-        self.refuse_requests(powers)
-        notes, liars = self.coalition.notes, self.coalition.members
-        while True:
-            for event in (yield powers.next_block()).events:
-                if event.name == "Rests":
-                    notes.setdefault("back", event.fields["until"])
-                if event.name == "Unseated" and len(self.history.seated - liars) < 2 * len(liars) + 2:
-                    powers.call("registry", "leave")
-                if event.name == "StepOpened" and "back" in notes and event.fields["step"] >= notes["back"] - 7:
-                    ask_for_all(powers, liars, event.fields["step"])
+class Repeater(Clogger):
+    """Make another honest peer rest whenever nobody does."""
 
     def claims_unshown(self, turn: Turn, target: int) -> bool:
         """Say so when all are at work."""
         is_calm = len(self.history.seated) <= len(self.history.at_work[turn.step])
         return turn.step >= 2 and target not in self.coalition.members and is_calm
+
+
+class Ender(Repeater):
+    """Leave when the others are too few without the liars."""
+
+    def sees(self, powers: Powers, event: Event) -> None:
+        """Count who is left."""
+        liars = self.coalition.members
+        if event.name == "Unseated" and len(self.history.seated - liars) < 2 * len(liars) + 2:
+            powers.call("registry", "leave")
+
+    def clog(self, powers: Powers, step: int) -> None:
+        """Stand in all queues."""
+        ask_for_all(powers, self.coalition.members, step)
 
 
 def test_liars_that_ask_for_weights_do_not_end_the_job() -> None:
@@ -234,7 +235,7 @@ def test_liars_that_ask_for_weights_do_not_end_the_job() -> None:
     assert not removed(result, "unseated", byzantine=False)
 
 
-class Lagger(Clogger):
+class Lagger(Repeater):
     """Make one honest peer after the other rest, send it no gradients, and stand in all queues."""
 
     def acts_freely(self, powers: Powers) -> Any:
@@ -244,11 +245,6 @@ class Lagger(Clogger):
         for step in range(2, powers.deployment.terms.steps):
             yield powers._peer.inbox.collect("chain:StepOpened", step, 1)
             ask_for_all(powers, liars, step)
-
-    def claims_unshown(self, turn: Turn, target: int) -> bool:
-        """Say so when all are at work."""
-        is_calm = len(self.history.seated) <= len(self.history.at_work[turn.step])
-        return turn.step >= 2 and target not in self.coalition.members and is_calm
 
 
 def test_a_validator_that_is_back_from_its_rest_asks_for_weights_until_its_deadline() -> None:
@@ -287,13 +283,12 @@ def test_who_catches_up_in_the_closing_step_confirms_the_weights() -> None:
     assert world.honest <= acted
 
 
-class Silent(LastRest):
+class Silent(Repeater):
     """Make an honest peer rest whenever all are at work, send it no gradients, and answer no request."""
 
-    def claims_unshown(self, turn: Turn, target: int) -> bool:
-        """Say so when all are at work."""
-        is_calm = len(self.history.seated) <= len(self.history.at_work[turn.step])
-        return turn.step >= 2 and target not in self.coalition.members and is_calm
+    def acts_freely(self, powers: Powers) -> None:
+        """Ask for nothing."""
+        self.refuse_requests(powers)
 
 
 def test_who_rests_at_the_end_gets_the_final_weights() -> None:

@@ -45,7 +45,7 @@ from simdfl.protocols.verified.anchoring import Anchoring
 from simdfl.protocols.verified.beacon import Beacon, DealtEpoch
 from simdfl.protocols.verified.checks import Checks
 from simdfl.protocols.verified.court import Court
-from simdfl.protocols.verified.evidence import Evidence, shown_bytes
+from simdfl.protocols.verified.evidence import Evidence, evidence_bytes
 from simdfl.protocols.verified.exchange import Exchange
 from simdfl.protocols.verified.foresight import Foresight
 from simdfl.protocols.verified.job import Gradient, Job, StepRecord
@@ -102,7 +102,7 @@ class VerifiedPeer(Member):
 
     def least_bytes(self, content: object) -> int:
         """Return how many bytes dealings, a gradient or other evidence take, whatever a liar says of that."""
-        return content.size_bytes if type(content) is DealtEpoch else shown_bytes(self.job.training, content)
+        return content.size_bytes if type(content) is DealtEpoch else evidence_bytes(self.job.training, content)
 
     def run(self) -> Life:
         """Register, make all steps, take back the deposit with what was earned."""

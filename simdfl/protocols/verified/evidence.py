@@ -29,7 +29,7 @@ SHOWN_SECRET_BYTES = 300
 """A secret, two hashes or points, and a short path."""
 
 
-def shown_bytes(training: Training, shown: object) -> int:
+def evidence_bytes(training: Training, shown: object) -> int:
     """Return how many bytes it takes to show something; 0 if it is no evidence."""
     match shown:
         case Gradient():
@@ -195,7 +195,7 @@ class Evidence:
             return
         content = self._find(step, what) if peer.behaviour.shows(peer.turn(record), whom) else None
         if content is not None:
-            size_bytes = shown_bytes(peer.job.training, content)
+            size_bytes = evidence_bytes(peer.job.training, content)
             message = Message(EVIDENCE[what], step, peer.index, content, size_bytes, Traffic.CONTROL)
             self._requests.answer(whom, message, step)
 

@@ -1,7 +1,8 @@
 """The command line: ``simdfl run byzantine_30pct``, and all other commands.
 
 Exit status of every command: 0 done; 1 a protocol gave its job up, or an audit found a violation; 2 a mistake in
-the input; 130 interrupted. A mistake is one sentence on standard error. SIGTERM ends a command as Ctrl-C does.
+the input, or a run that an audit could not derive; 3 an audit derived a run, but with lies; 130 interrupted.
+A mistake is one sentence on standard error. SIGTERM ends a command as Ctrl-C does.
 
 Nothing heavy is imported before it is needed, and signals wait while it is (see :mod:`simdfl.interrupts`).
 """

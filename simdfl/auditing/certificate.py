@@ -20,7 +20,7 @@ from simdfl.crypto.hashing import digest
 from simdfl.crypto.signatures import Keypair, verify
 from simdfl.errors import UserError
 
-FORMAT = "simdfl.certificate.v3"
+FORMAT = "simdfl.certificate.v4"
 LONGEST = 300
 """Letters of a sentence with usual numbers in it."""
 
@@ -43,8 +43,8 @@ def read_key(path: Path) -> Keypair:
 
 
 def certify(outcome: Outcome, key: Keypair) -> dict[str, Any]:
-    """Return the signed report of an audit, which must have been clean."""
-    assert outcome.verdict == "clean"
+    """Return the signed report of an audit, which must have derived the run."""
+    assert outcome.is_derived
     statement = as_record(outcome) | {"format": FORMAT}
     signature = key.sign(_digest(statement))
     return {"statement": statement, "auditor": key.address.hex(), "signature": signature.hex()}
@@ -60,7 +60,7 @@ def read_certificate(path: Path) -> tuple[str, dict[str, Any]]:
     Raises
     ------
     Unusable
-        If the file is no certificate, not signed by whom it names, or states anything but a clean audit.
+        If the file is no certificate, not signed by whom it names, or does not state that a run was derived.
     """
     try:
         found = parse_json(path.name, read_bytes(path.parent, path.name, MAX_JSON_BYTES))
@@ -78,9 +78,10 @@ def read_certificate(path: Path) -> tuple[str, dict[str, Any]]:
         raise Unusable("the certificate is not signed by the auditor that it names, or was changed since")
     level, steps, checked = (statement.get(name, -1) for name in ("level", "steps", "steps_checked"))
     are_numbers = {type(level), type(steps), type(checked)} == {int}
-    if statement.get("verdict") != "clean" or not (are_numbers and 0 <= level <= 2 and 0 <= checked <= steps):
-        raise Unusable("the certificate does not state that an audit was clean")
     limits, exceptions = statement.get("limits"), statement.get("exceptions")
+    is_derived = statement.get("verdict") == ("derived with lies" if exceptions else "clean")
+    if not (is_derived and are_numbers and 0 <= level <= 2 and 0 <= checked <= steps):
+        raise Unusable("the certificate does not state that an audit has derived a run")
     effect = statement.get("effect_of_exceptions")
     is_small = type(effect) is float and 0 <= effect < HALF
     if not isinstance(exceptions, list) or not isinstance(limits, list) or not is_small:

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from simdfl.auditing.certificate import certify, read_certificate, read_key
-from simdfl.auditing.inspection import Outcome, Request, inspect
+from simdfl.auditing.inspection import EXIT_STATUS, Outcome, Request, inspect
 from simdfl.auditing.report import CANNOT_BE_PREVENTED, as_record, as_text, lies_of, premises, quality_of
 from simdfl.errors import UserError
 from simdfl.folders import write_whole
@@ -39,8 +39,8 @@ def audit_folder(arguments: Namespace) -> int:
     print(as_text(outcome), end="")
     if arguments.json is not None:
         _write(arguments.json, json.dumps(as_record(outcome), indent=2) + "\n")
-    if key is not None and outcome.exit_status:
-        print("No certificate was written: only a clean run gets one.")
+    if key is not None and not outcome.is_derived:
+        print("No certificate was written: only a run that is derived gets one.")
     elif key is not None:
         text = json.dumps(certify(outcome, key), indent=2, sort_keys=True) + "\n"
         _write(target, text)
@@ -83,7 +83,7 @@ def verify_certificate(arguments: Namespace) -> int:
     else:
         print("The chain or the weights of this folder are NOT the certified ones; simdfl audit says more.")
         return 1
-    print(f"Signed by {auditor}: clean at level {statement['level']}")
+    print(f"Signed by {auditor}: {statement['verdict']} at level {statement['level']}")
     if not arguments.auditor:
         print("Anybody can sign one. Ask an auditor whom you trust for its address, and give that by --auditor.")
     print(*lies_of(statement), *quality_of(statement), *premises(statement), sep="\n")
@@ -95,7 +95,7 @@ def verify_certificate(arguments: Namespace) -> int:
     for limit in statement["limits"]:
         print(f"Of this run: {limit}.")
     print("What no audit can show:", *CANNOT_BE_PREVENTED, sep="\n  ")
-    return 0
+    return EXIT_STATUS[statement["verdict"]]
 
 
 def _is_certified(statement: dict[str, Any], arguments: Namespace) -> bool:

@@ -28,6 +28,8 @@ from simdfl.rng import Rng
 
 OPTIMISER_FRAME_BYTES = 4096
 """An optimiser's state is at most three times the weights, and so many bytes."""
+EXIT_STATUS = {"clean": 0, "violation": 1, "not derived": 2, "derived with lies": 3}
+"""All verdicts. Only a clean run ends with 0: nobody can tell what a lie has taught a model."""
 Progress = Callable[[str, int, int], None]
 
 
@@ -81,16 +83,21 @@ class Outcome:
         return bool(self.head) and self.request.head.lower().removeprefix("0x") == self.head
 
     @property
+    def is_derived(self) -> bool:
+        """Whether everything that the level asks for was computed again, from the data and the published lies."""
+        return not (self.findings.violations or self.findings.not_derived)
+
+    @property
     def verdict(self) -> str:
-        """``clean``, ``violation``, or ``not derived``, if something that the level asks for could not be."""
-        if self.findings.violations:
-            return "violation"
-        return "not derived" if self.findings.not_derived else "clean"
+        """``clean``, ``derived with lies``, ``violation`` or ``not derived``."""
+        if self.is_derived:
+            return "derived with lies" if self.wrong else "clean"
+        return "violation" if self.findings.violations else "not derived"
 
     @property
     def exit_status(self) -> int:
-        """Return 0 for clean, 1 for a violation, 2 where something was not derived."""
-        return {"clean": 0, "violation": 1, "not derived": 2}[self.verdict]
+        """The number with which the command ends."""
+        return EXIT_STATUS[self.verdict]
 
 
 def inspect(request: Request, progress: Progress = lambda what, done, of: None) -> Outcome:

@@ -6,7 +6,6 @@ from collections import Counter, defaultdict
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from enum import Enum
-from math import sqrt
 from typing import NamedTuple
 
 from scipy.special import bdtr
@@ -57,25 +56,15 @@ class WrongGradient:
 
 
 class Quality(NamedTuple):
-    """How many test records there are; which part the model answers rightly now, and at best before a lie.
+    """How many test records there are, and which part of them the model answers rightly.
 
     Where a model answers after every token of a text, each of these counts as a record.
     ``right_without_lies`` is that part for a model that is trained without any, if all steps were computed.
-    ``guessed`` is the part that one answers rightly without having learned anything but the most frequent answer.
     """
 
     records: int
     right: float
-    right_before: float
-    guessed: float
     right_without_lies: float | None = None
-
-    @property
-    def lost(self) -> float:
-        """Which part of what it can learn the lies have cost it, if that is more than chance explains."""
-        best = max(self.right_before, self.right_without_lies or 0.0)
-        lost, learned = best - self.right, best - self.guessed
-        return lost / max(lost, learned) if lost > 2.0 / sqrt(self.records) else 0.0
 
 
 def name_fault(wrong: Collection[WrongGradient]) -> str:
@@ -158,14 +147,12 @@ def judge_exceptions(
     effect: float,
     liars: int,
     findings: Findings,
-    checked: float = 1.0,
-    lost: float = 0.0,
     has_fair_draws: bool = True,
 ) -> None:
-    """Say whether wrong gradients did too much harm, and whether chance can have hidden so many.
+    """Say whether wrong gradients have made most of the weights, and whether chance can have hidden so many.
 
     A few liars can do much harm before they are caught. That breaks no rule, but then it is not the data that
-    have made the weights. Where only a part of all steps was `checked`, the others have probably been like these.
+    have made the weights. A small `effect` proves nothing: no distance tells what lies have taught a model.
     Without `has_fair_draws`, liars may know or choose who is checked.
 
     Who hides something counts as a liar: an honest folder lacks only what liars have not shown, and whoever
@@ -174,10 +161,6 @@ def judge_exceptions(
     fault, question = name_fault(wrong), "whether the data have made these weights"
     if effect >= HALF:
         findings.leave_open(f"{question}, as {fault} gradients moved them by half of their way or more")
-    elif effect > checked * HALF:
-        findings.leave_open(f"{question}, as many steps may have {fault} gradients. Compute more of them")
-    if lost >= HALF:
-        findings.leave_open(f"{question}, as {fault} gradients have cost the model half of what it can learn")
     if len({gradient.maker for gradient in wrong} | facts.proven_liars) > liars:
         findings.leave_open(TOO_MANY_LIARS)
     chances = [(gradient, _chance_to_meet(facts, gradient.step, liars)) for gradient in wrong]

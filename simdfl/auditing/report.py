@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Mapping
 from math import inf, isfinite
 from typing import Any
@@ -14,9 +15,10 @@ from simdfl.units import format_wei
 
 NOT_CHECKED = "Not checked: the summary, report and tables in the folder. Nobody has signed them."
 ONLY_LATER = " Levels 1 and 2 also check the published updates and gradients."
+LIES_ARE_UNKNOWN = "No audit can tell what they have taught the model: a few small ones can decide its answers."
 SHOWN = 10
-"""Violations and exceptions that the text lists; the JSON has more."""
-HIDDEN = " (hidden: what would show whether it is wrong is not here)"
+"""Violations and steps with exceptions that the text lists; the JSON has more."""
+HIDDEN = "hidden: what would show whether it is wrong is not here"
 CANNOT_BE_PREVENTED = (
     "If more peers lie than the job must withstand, everything can be wrong.",
     "If a third of the peers put their parts of the secrets together, they may know random numbers early.",
@@ -89,7 +91,7 @@ def percent(share: float) -> str:
 
 
 def meaning_of(record: Mapping[str, Any]) -> tuple[str, str]:
-    """Return what a clean audit shows if no more than b peers lied, and if one person had all keys.
+    """Return what a derived run shows if no more than b peers lied, and if one person had all keys.
 
     `record` is what :func:`as_record` returns, or what a stranger has signed. Whatever is no number there ends in
     an error.
@@ -117,7 +119,7 @@ def meaning_of(record: Mapping[str, Any]) -> tuple[str, str]:
 
 
 def premises(record: Mapping[str, Any]) -> list[str]:
-    """Return what a clean audit shows, in whole sentences."""
+    """Return what a derived run shows, in whole sentences."""
     honest, forged = meaning_of(record)
     return [
         f"If no more than {record['assumed_liars']:d} of {record['peers']:d} peers lied: {honest}.",
@@ -126,13 +128,15 @@ def premises(record: Mapping[str, Any]) -> list[str]:
 
 
 def lies_of(record: Mapping[str, Any], fault: str = "wrong or hidden") -> list[str]:
-    """Return how many lies were found in which steps, and what they did, as a sentence; none without lies."""
+    """Return how many lies were found in which steps, and what they did, in sentences; none without lies."""
     checked, steps, effect = record["steps_checked"], record["steps"], record["effect_of_exceptions"]
     if not record["exceptions"]:
         return []
-    place = f" in {checked} of {steps} steps" if checked < steps else ""
-    moved = f"by {percent(inf if effect is None else effect)} of the way from the first to the last"
-    return [f"Lies{place}: {len(record['exceptions'])} {fault} gradients; they moved the weights {moved}."]
+    moved = f"moved the weights by {percent(inf if effect is None else effect)} of their whole way"
+    found = f"{len(record['exceptions'])} {fault} gradients"
+    if checked < steps:
+        return [f"Lies: at least {found}. Those in {checked} of {steps} steps {moved}.", LIES_ARE_UNKNOWN]
+    return [f"Lies: {found}. They {moved}.", LIES_ARE_UNKNOWN]
 
 
 def quality_of(record: Mapping[str, Any]) -> list[str]:
@@ -140,13 +144,10 @@ def quality_of(record: Mapping[str, Any]) -> list[str]:
     tested = record["tested"]
     if tested is None:
         return []
-    before = ""
-    if tested["right_without_lies"] is not None:
-        before = f"Trained without lies, it would get {percent(tested['right_without_lies'])}. "
-    if record["exceptions"]:
-        before += f"Its best result just before a lie took effect was {percent(tested['right_before'])}. "
+    honest = tested["right_without_lies"]
+    other = "" if honest is None else f"Trained without lies, it would get {percent(honest)}. "
     right = f"{percent(tested['right'])} of {tested['records']:,d} test records"
-    return [f"The model gives right answers to {right}. {before}A back door would not show there."]
+    return [f"The model gives right answers to {right}. {other}A back door would not show there."]
 
 
 def _known_bans(outcome: Outcome) -> list[int]:
@@ -160,17 +161,17 @@ def _exceptions(outcome: Outcome) -> list[dict[str, Any]]:
     So can a forged update, and a gradient that is not published can hide one. Whoever deletes a record chooses
     whose gradient is hidden. And the head of a base chain vouches for a channel only if all anchors are there.
     """
-    may_be_forged = outcome.verdict != "clean" if outcome.channel else outcome.verdict == "violation"
+    may_be_forged = not outcome.is_derived if outcome.channel else outcome.verdict == "violation"
     is_sure = outcome.has_given_head and not may_be_forged and UNPUBLISHED not in outcome.findings.not_derived
     return [vars(one) | ({} if is_sure and not one.is_hidden else {"maker": None}) for one in outcome.wrong]
 
 
 def as_record(outcome: Outcome) -> dict[str, Any]:
-    """Return the report as JSON values; only a clean audit shows anything."""
+    """Return the report as JSON values; only a run that is derived shows anything."""
     findings, request, tested = outcome.findings, outcome.request, outcome.tested
     radius = inf if outcome.settings is None else outcome.settings.protocol.clip_radius
     record = {
-        "format": "simdfl.audit.v3",
+        "format": "simdfl.audit.v4",
         "auditor": f"simdfl {__version__}",
         "verdict": outcome.verdict,
         "level": request.level,
@@ -198,7 +199,7 @@ def as_record(outcome: Outcome) -> dict[str, Any]:
         "limits": limits_of(outcome),
         "cannot_be_prevented": list(CANNOT_BE_PREVENTED),
     }
-    honest, forged = meaning_of(record) if outcome.verdict == "clean" else ("nothing", "nothing")
+    honest, forged = meaning_of(record) if outcome.is_derived else ("nothing", "nothing")
     return record | {"shows": {"if_no_more_liars_than_assumed": honest, "if_one_party_held_all_keys": forged}}
 
 
@@ -227,21 +228,29 @@ def as_text(outcome: Outcome) -> str:
     if findings.derived:
         lines.append("Derived: " + ", ".join(f"{what} ({count:,})" for what, count in findings.derived.items()))
     if wrong:
-        lines += ["", f"{fault.capitalize()} gradients:"]
-        for one in record["exceptions"][:SHOWN]:
-            maker = "" if one["maker"] is None else f", peer {one['maker']}"
-            lines.append(f"  step {one['step']}{maker}{HIDDEN * one['is_hidden']}")
-        if len(wrong) > SHOWN:
-            lines.append(f"  and {len(wrong) - SHOWN} more, which --json lists")
-    if outcome.verdict == "clean":
+        lines += ["", f"{fault.capitalize()} gradients:", *_list_by_step(record["exceptions"])]
+    if outcome.is_derived:
         lines += ["", *premises(record), NOT_CHECKED + ONLY_LATER * (outcome.request.level == 0)]
     if outcome.peers and not findings.count:  # else the chain has not told enough
         lines += [f"Of this run: {limit}." for limit in record["limits"]]
-    if outcome.verdict == "clean" and not outcome.request.head:
+    if outcome.is_derived and not outcome.request.head:
         lines.append(
             "Compare the head with that of the real chain, or give that one with --head: this is only a copy."
         )
     return "\n".join(lines) + "\n"
+
+
+def _list_by_step(exceptions: list[dict[str, Any]]) -> list[str]:
+    """Return a line for each of the first steps with wrong gradients, and their makers where these are known."""
+    steps: dict[int, list[dict[str, Any]]] = defaultdict(list)
+    for one in exceptions:
+        steps[one["step"]].append(one)
+    lines = []
+    for step, found in sorted(steps.items())[:SHOWN]:
+        makers = "".join(f", peer {one['maker']}" for one in found if one["maker"] is not None)
+        hidden = sum(one["is_hidden"] for one in found)
+        lines.append(f"  {len(found)} in step {step}{makers}" + f" ({hidden} {HIDDEN})" * bool(hidden))
+    return lines + [f"  and some in {len(steps) - SHOWN} more steps, which --json lists"] * (len(steps) > SHOWN)
 
 
 def _where(step: int | None) -> str:

@@ -39,8 +39,6 @@ from simdfl.auditing.reading import as_vector, open_file
 
 ROUNDING = 1e-4
 """CenteredClip is so near to its fixed point, relative to the lengths of its rows."""
-FEWEST_RECORDS = 100
-"""With fewer test records, chance can hide what lies have cost the model. Here a piece of text is one."""
 
 
 @dataclass
@@ -85,7 +83,6 @@ class Steps:
         self._known = self._contributions.known
         self._training = Training(learning.initial)
         self._without_wrong = learning.initial
-        self._right_before_lies: list[float] = []
         self._is_all_derived = True
         """Whether all updates so far were computed again, bit for bit."""
         self._moved = 0.0
@@ -94,21 +91,41 @@ class Steps:
     def run(self, chosen: Collection[int], until_s: float, tick: Callable[[int], None]) -> Training:
         """Make all updates again, compute the chosen steps, and judge all cases."""
         facts, findings, training = self._facts, self._findings, self._training
+        terms = self._published.terms
+        if not self._make_updates(chosen, until_s, tick):
+            training.effect = self._effect(None)
+            return training
+        judge_cases(facts, self._known, findings)
+        if not terms.shows:  # else nobody can tell afterwards what judges were shown
+            judge_adjournments(facts, self._known, findings)
+        counted = sum(bool(facts.steps[step].counted) for step in facts.trained if step < facts.newest_agreed)
+        is_complete = training.wrong and training.checked == counted
+        without_lies = self._train_without_lies(until_s) if is_complete else None
+        training.effect, training.tested = self._effect(without_lies), self._test(without_lies)
+        is_fair = self._has_fair_draws()
+        judge_exceptions(facts, training.wrong, training.effect, terms.byzantine, findings, is_fair)
+        # Only now: in other steps than the chosen ones, the audit sees just those lies that were caught.
+        for step, makers in sorted(disputed(facts).items()):
+            if step not in chosen:
+                self._note_lies(step, makers.intersection(self._who_matters(facts.steps[step])))
+        return training
+
+    def _make_updates(self, chosen: Collection[int], until_s: float, tick: Callable[[int], None]) -> bool:
+        """Go through all steps, and compute the chosen ones; return whether that has come to the end."""
+        facts, findings, training = self._facts, self._findings, self._training
         needed, last = disputed(facts), facts.newest_agreed  # what comes later is in no published weights
         with open_file(self._published.folder, "aggregates.f32") as file:
             for step in facts.trained:
                 if time.monotonic() > until_s:
                     findings.leave_open(f"steps from {step} on: the time was over; allow more with --time")
-                    return training
+                    return False
                 found, state = facts.steps[step], training.last
                 if not self._check_state(step):
-                    return training  # with other weights, all later gradients would seem wrong
+                    return False  # with other weights, all later gradients would seem wrong
                 makers = self._who_matters(found) if step in chosen or not found.counted else ()
                 gradients = self._contributions.look_at(state, step, {*makers, *needed.get(step, ())})
                 self._spare_who_had_other_weights(step, state)
                 lies = self._note_lies(step, makers)
-                if (lies or self._contributions.instead) and step <= last:
-                    self._right_before_lies.append(self._learning.engine.evaluate(state.params).accuracy)
                 if found.counted:
                     place = f"aggregates.f32, step {step}"
                     aggregate = as_vector(place, file.read(self._size), self._published.n_parameters)
@@ -123,29 +140,7 @@ class Steps:
                 tick(step)
             findings.require("updates", not file.read(1), "there are more aggregates than steps that used one")
         self._check_state(max(facts.trained, default=-1) + 1)
-        judge_cases(facts, self._known, findings)
-        if not self._published.terms.shows:  # else nobody can tell afterwards what judges were shown
-            judge_adjournments(facts, self._known, findings)
-        counted = sum(bool(facts.steps[step].counted) for step in facts.trained if step < last)
-        checked = training.checked / max(1, counted)
-        is_complete = training.wrong and training.checked == counted
-        without_lies = self._train_without_lies(until_s) if is_complete else None
-        training.effect = self._effect(without_lies)
-        training.tested = tested = self._test(without_lies)
-        if training.wrong and len(self._learning.engine.dataset.y_test) < FEWEST_RECORDS:
-            findings.leave_open("what lies have cost the model: there are too few test records")
-        terms = self._published.terms
-        judge_exceptions(
-            facts,
-            training.wrong,
-            training.effect,
-            terms.byzantine,
-            findings,
-            checked,
-            tested.lost,
-            has_fair_draws=self._has_fair_draws(),
-        )
-        return training
+        return True
 
     def _has_fair_draws(self) -> bool:
         """Return whether nobody could foresee or choose who is checked, if no more peers lied than assumed.
@@ -181,9 +176,8 @@ class Steps:
         right = engine.evaluate(self._final).accuracy
         honest = None if without_lies is None else engine.evaluate(without_lies).accuracy
         data = engine.dataset
-        answers = np.asarray(engine.model.targets(jnp.asarray(data.x_test), jnp.asarray(data.y_test)))
-        guessed = float(np.unique(answers, return_counts=True)[1].max() / answers.size)
-        return Quality(answers.size, right, max(self._right_before_lies, default=right), guessed, honest)
+        answers = engine.model.targets(jnp.asarray(data.x_test), jnp.asarray(data.y_test))
+        return Quality(answers.size, right, honest)
 
     def _check_state(self, step: int) -> bool:
         """Return whether the weights at the beginning of a step are those that a majority named, if one did."""

@@ -14,7 +14,7 @@ import pytest
 from audited_run import Forger, audit, publish, run_once
 
 from simdfl.auditing import command
-from simdfl.auditing.certificate import certify, read_certificate
+from simdfl.auditing.certificate import certify, read_certificate, read_key
 from simdfl.auditing.findings import Unusable
 from simdfl.auditing.inspection import Outcome, Request, inspect
 from simdfl.auditing.report import CANNOT_BE_PREVENTED, LIMITS, as_record, premises
@@ -158,8 +158,8 @@ def test_a_certificate_says_what_nobody_can_prevent(
         {"peers": "everybody"},
         {"assumed_liars": 10**400},
         {"clip_radius": "\x1b[2J"},
-        {"tested": {"records": "\x1b[2J", "right": 1.0, "right_before": 1.0, "right_without_lies": None}},
-        {"tested": {"records": 599, "right": 1e300, "right_before": 1.0, "right_without_lies": None}},
+        {"tested": {"records": "\x1b[2J", "right": 1.0, "right_without_lies": None}},
+        {"tested": {"records": 599, "right": 1e300, "right_without_lies": None}},
     ],
 )
 def test_a_stranger_signs_what_it_likes_and_it_is_no_certificate(
@@ -226,8 +226,24 @@ def test_a_certificate_says_in_how_many_steps_lies_were_looked_for(
     result = run_once("protocol.validators=0", "adversaries=[{name: wrong_batch, count: 1}]")
     certificate = certify(audit(publish(tmp_path / "run", result), 1, steps=2), Keypair.from_seed(b"auditor"))
     (tmp_path / "certificate.json").write_text(json.dumps(certificate))
-    assert main(["verify-certificate", str(tmp_path / "certificate.json")]) == 0
-    assert "in 2 of 6 steps: 2 " in capsys.readouterr().out
+    assert main(["verify-certificate", str(tmp_path / "certificate.json")]) == 3
+    assert "in 2 of 6 steps" in capsys.readouterr().out
+
+
+def test_a_run_with_lies_is_certified_as_that(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    """No script that asks for status 0 takes it for a clean one, and no auditor can sign it as one."""
+    result = run_once("protocol.validators=0", "adversaries=[{name: wrong_batch, count: 1}]")
+    folder, key, file = publish(tmp_path / "run", result), tmp_path / "key", tmp_path / "run.certificate.json"
+    key.write_text("12" * 32)
+    assert main(["audit", str(folder), "--level", "2", "--certify", str(key)]) == 3
+    assert main(["verify-certificate", str(file), "--folder", str(folder)]) == 3
+    assert "clean" not in capsys.readouterr().out.lower()
+    signed = json.loads(file.read_text())
+    signed["statement"]["verdict"] = "clean"
+    said = digest("simdfl/certificate", canonical_json(signed["statement"]))
+    signed["signature"] = read_key(key).sign(said).hex()
+    file.write_text(json.dumps(signed))
+    assert main(["verify-certificate", str(file)]) == 2
 
 
 def test_the_report_as_json(run_folder: Path, tmp_path: Path) -> None:

@@ -45,7 +45,7 @@ def test_validators_of_lies_at_weights_that_nobody_has_named(tmp_path: Path) -> 
     assert TOO_MANY_LIARS in audit(folder, 2, head=head).findings.not_derived
     write_records(folder / "exceptions.bin", result.publication.exceptions[1:])
     outcome = audit(folder, 2, head=head)
-    assert outcome.verdict != "clean"
+    assert not outcome.is_derived
 
 
 def test_validators_of_lies_whose_remainders_are_deleted(tmp_path: Path) -> None:
@@ -59,7 +59,7 @@ def test_validators_of_lies_whose_remainders_are_deleted(tmp_path: Path) -> None
     assert TOO_MANY_LIARS in audit(folder, 2, head=head).findings.not_derived
     write_records(folder / "remainders.bin", [one for one in result.publication.remainders if one[1] != 0])
     outcome = audit(folder, 2, head=head)
-    assert outcome.verdict != "clean"
+    assert not outcome.is_derived
 
 
 @pytest.mark.slow
@@ -140,7 +140,7 @@ def test_a_peer_that_is_left_behind_is_banned_as_a_false_accuser(tmp_path: Path)
             peer.behaviour.attests = lambda turn, target, is_right: target == victim or is_right
     outcome = audit_without_the_lie(world, tmp_path)
     assert victim in outcome.banned
-    assert outcome.verdict != "clean"
+    assert not outcome.is_derived
 
 
 @pytest.mark.slow
@@ -160,7 +160,7 @@ def test_a_peer_that_is_left_behind_loses_seat_and_deposit_in_the_last_step(tmp_
     outcome = audit_without_the_lie(world, tmp_path)
     assert world.peers[0].contracts["treasury"].deposits[victim]
     assert world.peers[0].history.waiting
-    assert outcome.verdict != "clean"
+    assert not outcome.is_derived
 
 
 @pytest.mark.slow
@@ -168,7 +168,7 @@ def test_a_majority_that_leaves_an_honest_peer_behind_and_bans_it(tmp_path: Path
     """It keeps to every rule, so its gradients seem wrong. The audit named it as a liar."""
     outcome = audit_without_the_lie(leave_behind(7, 3, "protocol.steps=40"), tmp_path)
     assert 7 in outcome.banned
-    assert outcome.verdict != "clean"
+    assert not outcome.is_derived
     assert 7 not in {one["maker"] for one in as_record(outcome)["exceptions"]}
 
 

@@ -113,6 +113,7 @@ def test_some_wrong_gradients_in_every_step(tmp_path: Path) -> None:
     assert (outcome.effect >= 0.5, outcome.verdict) == (True, "not derived")
     outcome = audit(folder, 1, steps=3)
     assert (found(outcome), outcome.verdict) == ([], "not derived")
+    assert "at least" in as_text(outcome)
 
 
 def test_false_payouts(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:

@@ -1,4 +1,4 @@
-"""Runs that keep to the procedure are clean, whatever happens in them."""
+"""Runs that keep to the procedure are derived, whatever happens in them."""
 
 from __future__ import annotations
 
@@ -58,14 +58,15 @@ RUNS = {
 
 
 @pytest.mark.parametrize("name", RUNS)
-def test_an_honest_run_is_clean(name: str, tmp_path: Path) -> None:
+def test_an_honest_run_is_derived(name: str, tmp_path: Path) -> None:
     result = run_once(*RUNS[name])
     folder = publish(tmp_path / name, result)
     blocks = result.base_blocks or result.blocks
     levels = (2,) if name == "no majority" else (0, 2)  # only level 2 knows the first weights
     for level in levels:
         outcome = audit(folder, level, head=blocks[-1].hash.hex())
-        assert (found(outcome), outcome.findings.not_derived, outcome.verdict) == ([], [], "clean")
+        verdict = "derived with lies" if level and name in ("liars", "forks", "rounds") else "clean"
+        assert (found(outcome), outcome.findings.not_derived, outcome.verdict) == ([], [], verdict)
         is_last_unnamed = name in ("stopped", "deserted")  # the last update is in no weights that were named
         assert outcome.steps == len(result.publication.aggregates) - is_last_unnamed
     assert outcome.is_aborted == (name == "stopped")
@@ -97,7 +98,7 @@ def test_a_lie_that_is_in_no_published_weights(tmp_path: Path) -> None:
     result = run_once(*gone, "adversaries=[{name: sign_flip, count: 1}]")
     outcome = audit(publish(tmp_path / "run", result), 2, head=result.blocks[-1].hash.hex())
     assert ([wrong.step for wrong in outcome.wrong], outcome.effect) == ([0], 0.0)
-    assert outcome.verdict == "clean"
+    assert outcome.is_derived
 
 
 def test_who_was_invited_and_never_came_is_not_counted(tmp_path: Path) -> None:
@@ -114,7 +115,7 @@ def test_wrong_gradients_are_listed_and_what_they_did(tmp_path: Path) -> None:
     assert {wrong.maker for wrong in outcome.wrong} == liars
     assert 0 < outcome.effect < 0.5
     assert outcome.findings.derived["verdicts"] >= len(outcome.banned) > 0
-    told = f"{len(outcome.wrong)} wrong gradients; they moved the weights by {percent(outcome.effect)} of the way"
+    told = f"{len(outcome.wrong)} wrong gradients. They moved the weights by {percent(outcome.effect)} "
     assert told in as_text(outcome).splitlines()[1]
 
 

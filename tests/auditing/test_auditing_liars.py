@@ -66,8 +66,8 @@ def test_a_lie_that_sleeps_until_the_model_has_learned(tmp_path: Path) -> None:
     result = world.run()
     outcome = audit(publish(tmp_path / "run", result), 2, head=result.blocks[-1].hash.hex())
     assert {one.step for one in outcome.wrong} == {0}
-    assert outcome.tested.right < outcome.tested.right_before / 2
-    assert outcome.verdict == "not derived"
+    assert outcome.tested.right < outcome.tested.right_without_lies / 2
+    assert outcome.exit_status
 
 
 def test_one_lie_that_momentum_carries_on(tmp_path: Path) -> None:
@@ -117,7 +117,8 @@ def test_lies_that_move_the_weights_a_little_and_change_all_answers(first: str, 
     outcome = audit(publish(tmp_path / "run", build_run(*settings, liars).run()), 2)
     assert outcome.effect < 0.4
     assert outcome.tested is not None
-    assert (outcome.tested.lost >= 0.5, outcome.verdict) == (True, "not derived")
+    assert outcome.tested.right < outcome.tested.right_without_lies / 2
+    assert outcome.exit_status
 
 
 def test_settings_that_make_a_useless_model(tmp_path: Path) -> None:
@@ -163,7 +164,7 @@ def test_a_gradient_that_does_not_count_and_what_it_leaves_out(
     settings = (*REMAINDERS, "contracts.assumed_byzantine=2", liars, *others, "seed=4")
     outcome = audit(publish(tmp_path / "run", build_run(*settings).run()), 2)
     assert [wrong.step for wrong in outcome.wrong] == [2]
-    assert (outcome.effect >= 0.5, outcome.verdict == "clean") == (True, False)
+    assert (outcome.effect >= 0.5, outcome.is_derived) == (True, False)
 
 
 def test_a_deleted_remainder(tmp_path: Path) -> None:
@@ -197,7 +198,7 @@ def test_a_remainder_of_another_length(length: int | None, more: tuple[bytes, ..
 
     liar.bind_left_out = bind
     outcome = audit(publish(tmp_path / "run", world.run()), 2)
-    assert outcome.verdict == "clean"
+    assert outcome.verdict == "derived with lies"
     assert {one.maker for one in outcome.wrong} == {4}
 
 
@@ -216,7 +217,7 @@ def test_a_hash_of_another_length(more: tuple[str, ...], who: int, tmp_path: Pat
         return gradient if turn.step != 2 else Gradient(gradient.content, (b"short",))
 
     liar.bind_left_out = bind
-    assert audit(publish(tmp_path / "run", world.run()), 2).verdict == "clean"
+    assert audit(publish(tmp_path / "run", world.run()), 2).verdict == "derived with lies"
 
 
 @pytest.mark.parametrize("liar", ["sign_flip, count: 2, start_step: 2", "false_attestation, count: 2"])
@@ -483,7 +484,7 @@ def test_true_aggregates_that_no_value_explains(tmp_path: Path) -> None:
     usual = ("learning.dataset.name=digits", "learning.model.name=mlp", "peers.count=16", "contracts.deal_s=40")
     result = build_run(*usual, "protocol.steps=30", liars).run()
     folder, head = publish(tmp_path / "run", result), result.blocks[-1].hash.hex()
-    assert audit(folder, 2, head=head).verdict == "clean"
+    assert audit(folder, 2, head=head).verdict == "derived with lies"
     (folder / "exceptions.bin").write_bytes(b"")
     outcome = audit(folder, 2, head=head)
     assert found(outcome) == []
@@ -522,7 +523,7 @@ def test_liars_that_fill_the_lines_of_their_validators(tmp_path: Path) -> None:
     assert {row["peer"] for row in result.removals if row["kind"] == "banned"} == set(range(12)) - world.honest
     assert any(event.name == "Unchecked" for block in result.blocks for event in block.events)
     outcome = audit(publish(tmp_path / "run", result), 2, head=result.blocks[-1].hash.hex())
-    assert outcome.verdict == "clean"
+    assert outcome.verdict == "derived with lies"
     assert {wrong.maker for wrong in outcome.wrong if wrong.was_caught} == set(range(12)) - world.honest
 
 

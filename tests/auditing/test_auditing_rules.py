@@ -28,7 +28,7 @@ from simdfl.aggregation.same_bits import clip_to_same_bits
 from simdfl.auditing.facts import Case, Facts, Step
 from simdfl.auditing.findings import Findings, Violation
 from simdfl.auditing.inspection import Request, inspect
-from simdfl.auditing.judging import Is, Quality, WrongGradient, judge_adjournments, judge_cases, judge_exceptions
+from simdfl.auditing.judging import Is, WrongGradient, judge_adjournments, judge_cases, judge_exceptions
 from simdfl.auditing.published import open_published
 from simdfl.auditing.report import as_text, limits_of
 from simdfl.auditing.steps import Steps, is_explained
@@ -243,7 +243,7 @@ def test_without_clipping_an_unpublished_gradient_explains_everything(tmp_path: 
     """That is no violation: somebody may have deleted it."""
     liar = "adversaries=[{name: sign_flip, count: 1, start_step: 4, params: {scale: 0.1}}]"
     folder = publish(tmp_path / "run", run_once("protocol.clip_radius=.inf", liar))
-    assert audit(folder, 2).verdict == "clean"
+    assert audit(folder, 2).verdict == "derived with lies"
     (folder / "exceptions.bin").write_bytes(b"")
     outcome = audit(folder, 2)
     assert (found(outcome), outcome.verdict) == ([], "not derived")
@@ -335,25 +335,6 @@ def test_wrong_gradients_do_not_decide_where_the_weights_go() -> None:
         findings = Findings()
         judge_exceptions(drawn_steps(1), [WrongGradient(0, 2, True)], effect, 8, findings)
         assert (findings.violations, not findings.not_derived) == ([], is_little)
-
-
-@pytest.mark.parametrize(
-    ("tested", "is_little"),
-    [
-        (Quality(599, 0.1, 0.9, 0.1), False),
-        (Quality(599, 0.14, 0.4, 0.1), False),
-        (Quality(599, 0.3, 0.4, 0.1), True),
-        (Quality(599, 0.07, 0.15, 0.1), True),
-        (Quality(256, 0.135, 0.386, 0.281), False),
-        (Quality(599, 0.0, 0.1, 0.11), False),
-        (Quality(9, 1 / 9, 4 / 9, 1 / 9), True),
-    ],
-)
-def test_a_model_that_has_learned_nothing_yet_can_lose_nothing(tested: Quality, is_little: bool) -> None:
-    """Its answers are right by chance, and next time fewer are."""
-    findings = Findings()
-    judge_exceptions(drawn_steps(1), [WrongGradient(0, 2, True)], 0.0, 8, findings, lost=tested.lost)
-    assert (findings.violations, not findings.not_derived) == ([], is_little)
 
 
 # ---- the court

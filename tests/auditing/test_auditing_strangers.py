@@ -242,7 +242,7 @@ def test_terminal_escapes(forger: Forger) -> None:
         for key in {key for key in keys if poison(keys[key]) != keys[key]}:
             (forger.folder / name).write_text(json.dumps(keys | {key: poison(keys[key])}))
             outcome = audit(forger.folder, 1)
-            assert outcome.verdict != "clean"
+            assert not outcome.is_derived
             assert "\x1b" not in as_text(outcome) + json.dumps(as_record(outcome), ensure_ascii=False)
         (forger.folder / name).write_text(text)
     outcome = audit(forger.blocks(lambda lines: lines[0].update(calls=[ESCAPE])))

@@ -1,6 +1,6 @@
 """The stage of published folders: the player edits any file, and may hold the keys of all members.
 
-An audit that then says "clean" must not have been deceived: a plain training loop ends at the same weights.
+An audit that then derives the run must not have been deceived: a plain training loop ends at the same weights.
 """
 
 from __future__ import annotations
@@ -93,17 +93,16 @@ def folders(player: Player) -> None:
         except Exception as error:  # a stranger's folder must not break an auditor
             raise Violation("broken", f"the audit raises {type(error).__name__}", str(error)) from error
     player.note((outcome.verdict, *(violation.what for violation in outcome.findings.violations[:1])))
-    expected = "clean" if cast < N_DERIVED or not level else "not derived"
-    if files == source and outcome.verdict != expected:
-        raise Violation("U2", f"an honest folder is not clean: {outcome.verdict}", text)
-    if outcome.verdict == "clean":
+    if files == source and outcome.is_derived != (cast < N_DERIVED or not level):
+        raise Violation("U2", f"an honest folder has the wrong verdict: {outcome.verdict}", text)
+    if outcome.is_derived:
         check_weights(files, source, level if cast < N_PLAIN else 0, has_keys)
     if any(word in text for word in ("\x1b", "somebody wrote")):
         raise Violation("U3", "the report prints text from the folder")
 
 
 def check_weights(files: dict[str, bytes], source: dict[str, bytes], level: int, has_keys: bool) -> None:
-    """Look at the weights of a folder that is called clean.
+    """Look at the weights of a folder that is called derived.
 
     At level 2 they must be those of a plain training loop. Below, who holds all keys can name any weights.
     """
@@ -113,9 +112,9 @@ def check_weights(files: dict[str, bytes], source: dict[str, bytes], level: int,
         try:
             is_right = np.array_equal(np.load(io.BytesIO(files["model.npy"])), plain_weights(files))
         except Exception as error:  # then the audit should not have been able to read it either
-            raise Violation("U1", "a folder is clean from which nobody can train", repr(error)) from error
+            raise Violation("U1", "a folder is derived from which nobody can train", repr(error)) from error
     if not is_right:
-        raise Violation("U1", f"other weights are clean at level {level}")
+        raise Violation("U1", f"other weights are derived at level {level}")
 
 
 def change(

@@ -168,7 +168,7 @@ def test_without_a_rule_it_finds_an_attack(
 
 def test_it_finds_an_audit_that_forgives(monkeypatch: pytest.MonkeyPatch) -> None:
     """With an audit that is clean whatever it finds."""
-    monkeypatch.setattr(Outcome, "verdict", property(lambda self: "clean"))
+    monkeypatch.setattr(Outcome, "is_derived", property(lambda self: True))
     finding = search(folders, range(60), most_tries=0)
     assert finding is not None
     assert finding.rule == "U1"

@@ -20,6 +20,7 @@ from simpy.events import Event
 from surroundings import Surroundings
 from witness import Witness
 
+from contracts_model.formats import read_mask
 from contracts_model.terms import Phase
 from simdfl.auditing.inspection import Request, inspect
 from simdfl.auditing.judging import HALF
@@ -76,17 +77,20 @@ def is_looked_at(world: World, step: int, maker: int) -> bool:
     return drawn_stretch(randomness, maker, stretches) == stretches - 1
 
 
-def check_audit(result: RunResult, is_derivable: bool) -> None:
+def check_audit(result: RunResult, is_derivable: bool, lies: set[tuple[int, int]]) -> None:
     """Look whether an audit finds fault with a run that its honest peers have made as they should.
 
-    If liars have done the model too much harm, nobody can say that the data have made it.
+    If liars have done the model too much harm, nobody can say that the data have made it. If one of the `lies`,
+    each a step and its maker, has counted, the run is not clean.
     """
     with tempfile.TemporaryDirectory() as folder:
         write_publication(Path(folder), result)
         head = (result.base_blocks or result.blocks)[-1].hash.hex()
         outcome = inspect(Request(Path(folder), 2, head=head))
-    harm = max(outcome.effect, outcome.tested.lost if outcome.tested else 0.0)
-    expected = "clean" if is_derivable and harm < HALF else "not derived"
+    counts = [event.fields for block in result.blocks for event in block.events if event.name == "Counted"]
+    counted = {(count["step"], maker) for count in counts for maker in read_mask(count["counted"])}
+    derived = "derived with lies" if outcome.wrong or lies & counted else "clean"
+    expected = derived if is_derivable and outcome.effect < HALF else "not derived"
     if outcome.verdict != expected:
         reasons = [found.what for found in outcome.findings.violations] or outcome.findings.not_derived
         raise Violation("U2", f"an honest run is not {expected} for an audit", "; ".join(reasons))
@@ -140,4 +144,4 @@ def whole_world(player: Player) -> None:
     if (world.honest & came) - too_late - got:
         raise Violation("M2", "an honest peer has not got its deposit back")
     is_private = kind.scenario.learning.privacy.data == "private"
-    check_audit(result, not is_private and kind.scenario.protocol.arithmetic.name == "exact")
+    check_audit(result, not is_private and kind.scenario.protocol.arithmetic.name == "exact", witness.wrong)

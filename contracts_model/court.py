@@ -18,6 +18,7 @@ from typing import NamedTuple
 
 from contracts_model.abi import Uint
 from contracts_model.beacon import Beacon
+from contracts_model.draw import lot_output
 from contracts_model.formats import mask_bytes
 from contracts_model.ledger import StepLedger
 from contracts_model.registry import Registry
@@ -175,7 +176,7 @@ class Court(Contract):
         self.registry.member(ctx)
         held = self._open_case(case)
         require(held.deadline_s and ctx.timestamp_s > held.deadline_s, "no hearing is overdue")
-        lots_are_open = self.beacon.output(held.step + 2) or self.ledger.phase() >= Phase.DONE
+        lots_are_open = self.beacon.output(lot_output(held.step)) or self.ledger.phase() >= Phase.DONE
         require(lots_are_open, "judges cannot know yet whether the error was planted")
         if held.hearing < HEARINGS:
             self._hear(ctx, case, held)

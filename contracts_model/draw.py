@@ -131,6 +131,14 @@ def drawing_gas(listed: int, drawn: int) -> int:
     return 8_200 + 700 * listed + drawn * (1_800 + 2 * sha256_gas(DRAW_INPUT_BYTES))
 
 
+def lot_output(step: int) -> int:
+    """Return the output whose secrets say who must plant an error in `step`.
+
+    They are opened in the next step, after the validators have said what they found.
+    """
+    return step + 2
+
+
 def is_canary(run: bytes, randomness: bytes, step: int, secret: int, permille: int) -> bool:
     """Return whether a contributor must plant an error in its gradient of `step`.
 
@@ -145,7 +153,7 @@ def is_canary(run: bytes, randomness: bytes, step: int, secret: int, permille: i
     step : int
         The step.
     secret : int
-        Its secret for output ``step + 2``. Everybody else learns it when the gradient has been checked.
+        Its secret for ``lot_output(step)``. Everybody else learns it when the gradient has been checked.
     permille : int
         Planted errors among 1,000 gradients.
 

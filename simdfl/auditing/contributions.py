@@ -10,7 +10,7 @@ from pathlib import Path
 
 import numpy as np
 
-from contracts_model.draw import is_canary
+from contracts_model.draw import is_canary, lot_output
 from contracts_model.formats import gradient_root, part_leaf, remainder_hash
 from contracts_model.merkle import merkle_path, verify_path
 from simdfl.auditing.facts import Facts
@@ -160,8 +160,8 @@ class Contributions:
     def _lacks_lot(self, step: int, maker: int) -> bool:
         """Return whether a maker was away when the secret was due that says whether it had to plant an error."""
         terms = self._published.terms
-        has_lot = terms.canary_permille > 0 and step + 2 <= terms.steps
-        has_dealt = ((step + 2) // terms.epoch_outputs, maker) in self._facts.dealt
+        has_lot = terms.canary_permille > 0 and lot_output(step) <= terms.steps
+        has_dealt = (lot_output(step) // terms.epoch_outputs, maker) in self._facts.dealt
         return has_lot and has_dealt and self._facts.lot(step, maker) is None
 
     def _left_out_before(self, step: int, maker: int) -> bytes | None:

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
 from contracts_model.court import Kind
-from contracts_model.draw import Draw, read_draws
+from contracts_model.draw import Draw, lot_output, read_draws
 from contracts_model.formats import read_mask
 from contracts_model.other_beacons import KEPT_SECRET
 from contracts_model.runtime import Event
@@ -66,7 +66,7 @@ class Facts:
         self.banned: set[int] = set()
         self.ever_seated: set[int] = set()
         self.proven_liars: set[int] = set()
-        """Who is banned for what nobody does by mistake, or has called a wrong or hidden gradient right."""
+        """Who is banned for what nobody does by mistake, or has made or approved a wrong or hidden gradient."""
         self.adjourned: set[int] = set()
         """Cases that have ever waited for suspects which showed their judges nothing, and so lost their seats."""
         self.data_roots: dict[int, bytes] = {}
@@ -126,12 +126,12 @@ class Facts:
                     self.proven_liars |= {f["peer"]} & self.ever_seated
 
     def note_wrong(self, step: int, maker: int) -> None:
-        """Take all for liars that have called this gradient right, which is wrong or hidden."""
-        self.proven_liars |= self.called_right[step, maker]
+        """Take the maker of a wrong or hidden gradient for a liar, and all that have called it right."""
+        self.proven_liars |= {maker} | self.called_right[step, maker]
 
     def lot(self, step: int, maker: int) -> int | None:
         """Return the secret that decided whether a peer had to plant an error in a step, if it is known."""
-        place = step + 2, maker
+        place = lot_output(step), maker
         return self.secrets.get(place, self.lots.get(place))
 
     def was_accused(self, step: int, maker: int) -> bool:
@@ -153,3 +153,9 @@ class Facts:
     def newest_agreed(self) -> int:
         """The last step at whose beginning a majority named the same weights; -1 if there is none."""
         return max((step for step, found in self.steps.items() if found.agreed), default=-1)
+
+    @property
+    def applied(self) -> list[int]:
+        """Steps that are in the weights which a majority has named last, also if no gradient counted in them."""
+        newest = self.newest_agreed
+        return [step for step in self.trained if step < newest]

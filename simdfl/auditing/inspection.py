@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 import time
+import traceback
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -108,9 +109,10 @@ def inspect(request: Request, progress: Progress = lambda what, done, of: None) 
     except Unusable as error:
         outcome.findings.leave_open(str(error))
     except Exception as error:
+        frame = traceback.extract_tb(error.__traceback__)[-1]
         outcome.findings.leave_open(
-            "the published numbers do not fit together, or need more memory than there is "
-            f"({type(error).__name__})"
+            "the published numbers do not fit together, they need more memory than there is, or the audit has a "
+            f"bug ({type(error).__name__} in {Path(frame.filename).name}, line {frame.lineno})"
         )
     return outcome
 
@@ -124,7 +126,7 @@ def _inspect(outcome: Outcome, progress: Progress) -> None:
     facts = _execute(published, outcome, progress)
     outcome.peers = len({peer for step in facts.steps.values() for peer in step.at_work})
     newest = facts.newest_agreed
-    counted = [facts.steps[step].counted for step in facts.trained if step < newest]  # others change no weights
+    counted = [facts.steps[step].counted for step in facts.applied]
     outcome.steps, outcome.gradients = sum(map(bool, counted)), sum(len(makers or ()) for makers in counted)
     weights = read_weights(request.folder, "model.npy", published.n_parameters)
     limit = 12 * published.n_parameters + OPTIMISER_FRAME_BYTES
@@ -139,6 +141,8 @@ def _inspect(outcome: Outcome, progress: Progress) -> None:
         _train(published, facts, outcome, weights, progress)
     elif newest < 0:
         findings.leave_open("the first weights: no majority has named them. Level 1 computes them again")
+    if len(facts.proven_liars) > terms.byzantine:
+        findings.leave_open(TOO_MANY_LIARS)
 
 
 # ---- level 0
@@ -173,8 +177,6 @@ def _execute(published: Published, outcome: Outcome, progress: Progress) -> Fact
             "whether an honest peer has named the weights: no more peers have than there can be liars. "
             "Level 2 computes them again"
         )
-    if len(facts.proven_liars) > published.terms.byzantine:
-        findings.leave_open(TOO_MANY_LIARS)
     if _has_other_data(published, facts):
         findings.leave_open("which data were used: a peer has committed to others than the manifest declares")
     findings.derived["outputs and draws"] += sum(bool(step.randomness) for step in facts.steps.values())
@@ -291,7 +293,7 @@ def _train(published: Published, facts: Facts, outcome: Outcome, weights: np.nda
     chosen = [step for step in facts.trained if facts.steps[step].counted]
     if request.level == 1:
         # What came after the last state that a majority named, no digest binds: it is always computed again.
-        bound = [step for step in chosen if step < facts.newest_agreed]
+        bound = [step for step in facts.applied if facts.steps[step].counted]
         order = Rng(request.coin).stream("audit-steps").permutation(len(bound))
         chosen = [bound[int(at)] for at in order[: request.steps]] + chosen[len(bound) :]
     steps = Steps(published, facts, findings, learning, weights)

@@ -11,6 +11,7 @@ from typing import NamedTuple
 from scipy.special import bdtr
 
 from contracts_model.court import Kind
+from contracts_model.draw import lot_output
 from contracts_model.terms import Finding
 from simdfl.auditing.facts import Case, Facts
 from simdfl.auditing.findings import Findings
@@ -44,8 +45,9 @@ CONVICTING = {Kind.GRADIENT: Is.WRONG, Kind.CANARY: Is.PLANTED}
 
 @dataclass(frozen=True)
 class WrongGradient:
-    """One that counted; ``was_caught`` says whether a draw brought it to court, and its maker was removed.
+    """One that counted, or that acts on later ones through what compression has left out.
 
+    ``was_caught`` says whether a draw brought it to court, and its maker was removed.
     Nobody can tell whether one that is *hidden* is wrong: the folder lacks it, or what was left out before it.
     """
 
@@ -94,7 +96,9 @@ def _gradient_of(facts: Facts, case: Case) -> Slot | None:
         return case.step, case.suspect
     said = (case.suspect, int(Finding.NOT_GUILTY))
     called_right = (slot for slot, found in facts.attested.items() if found == said and slot[0] == case.step - 1)
-    return next(((step, maker) for step, maker in called_right if (step + 2, maker) in facts.secrets), None)
+    return next(
+        ((step, maker) for step, maker in called_right if (lot_output(step), maker) in facts.secrets), None
+    )
 
 
 def judge_cases(facts: Facts, known: Mapping[Slot, Is], findings: Findings) -> None:
@@ -121,7 +125,7 @@ def judge_adjournments(facts: Facts, known: Mapping[Slot, Is], findings: Finding
     for number in sorted(facts.adjourned):
         case = facts.cases[number]
         slot = _gradient_of(facts, case)
-        has_open_lot = case.kind == Kind.GRADIENT and (case.step + 2, case.suspect) in facts.secrets
+        has_open_lot = case.kind == Kind.GRADIENT and (lot_output(case.step), case.suspect) in facts.secrets
         if slot is not None and known[slot] is Is.HIDDEN and has_open_lot:
             findings.leave_open(HIDDEN_VERDICTS)
         is_right = slot is None or known[slot] is Is.OWED or (known[slot] is Is.PLANTED and has_open_lot)
@@ -155,14 +159,12 @@ def judge_exceptions(
     have made the weights. A small `effect` proves nothing: no distance tells what lies have taught a model.
     Without `has_fair_draws`, liars may know or choose who is checked.
 
-    Who hides something counts as a liar: an honest folder lacks only what liars have not shown, and whoever
-    deletes a file must not gain by it.
+    What is hidden counts as a lie: an honest folder lacks only what liars have not shown, and whoever deletes a
+    file must not gain by it.
     """
     fault, question = name_fault(wrong), "whether the data have made these weights"
     if effect >= HALF:
         findings.leave_open(f"{question}, as {fault} gradients moved them by half of their way or more")
-    if len({gradient.maker for gradient in wrong} | facts.proven_liars) > liars:
-        findings.leave_open(TOO_MANY_LIARS)
     chances = [(gradient, _chance_to_meet(facts, gradient.step, liars)) for gradient in wrong]
     drawn = [(gradient, chance) for gradient, chance in chances if chance]
     if not drawn:

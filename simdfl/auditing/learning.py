@@ -102,12 +102,12 @@ def set_up(published: Published, findings: Findings) -> Learning:
     """
     manifest, settings = published.manifest, published.settings
     section, rng = settings.learning, Rng(settings.seed)
-    right = {
+    expected = {
         "class": settings.protocol.arithmetic.name.upper(),
         "batch_size": section.batch_size,
         **environment(),
     }
-    different = [name for name, value in right.items() if manifest["arithmetic"].get(name) != value]
+    different = [name for name, value in expected.items() if manifest["arithmetic"].get(name) != value]
     if different:
         raise Unusable(f"gradients have other bits here: another {', '.join(different)} than the run declares")
     if ":" in json.dumps(section.model_dump(), separators=(",", " ")):  # in whatever text, also of parameters

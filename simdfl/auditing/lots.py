@@ -9,6 +9,7 @@ from __future__ import annotations
 import time
 from typing import Any
 
+from contracts_model.draw import lot_output
 from contracts_model.job import Job
 from simdfl.auditing.facts import Facts
 from simdfl.auditing.findings import Unusable
@@ -28,12 +29,14 @@ def read_lots(published: Published, job: Job, facts: Facts, until_s: float) -> N
         place, step, maker = f"{LOTS}, line {number}", lot.get("step"), lot.get("maker")
         if type(step) is not int or type(maker) is not int or not (0 <= step <= published.terms.steps - 2):
             raise Unusable(f"{place}: names no step and maker")
-        if (step, maker) in seen or time.monotonic() > until_s:
-            raise Unusable(f"{place}: stands there twice, or the time was over: allow more with --time")
+        if time.monotonic() > until_s:
+            raise Unusable(f"{place}: the time was over; allow more with --time")
+        if (step, maker) in seen:
+            raise Unusable(f"{place}: stands there twice")
         seen.add((step, maker))
-        if not 0 <= maker < published.terms.n_peers or not _is_dealt(place, job, step + 2, maker, lot):
+        if not 0 <= maker < published.terms.n_peers or not _is_dealt(place, job, lot_output(step), maker, lot):
             raise Unusable(f"{place}: is not the secret that its dealer has posted")
-        facts.lots[step + 2, maker] = int(lot["secret"], 16)
+        facts.lots[lot_output(step), maker] = int(lot["secret"], 16)
 
 
 def _is_dealt(place: str, job: Job, output: int, dealer: int, lot: dict[str, Any]) -> bool:

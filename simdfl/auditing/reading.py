@@ -1,4 +1,7 @@
-"""Reading files that a stranger wrote: nothing is followed, nothing is unpickled, everything has a limit."""
+"""Reading files that a stranger wrote: nothing is followed, and nothing is unpickled.
+
+All sizes have limits here, but for the length of a line: only the command's budget of memory limits that.
+"""
 
 from __future__ import annotations
 

@@ -28,6 +28,8 @@ CANNOT_BE_PREVENTED = (
     "Where training is unstable, rounding alone leads to other weights. A person with all keys can choose one.",
 )
 """Said in every certificate."""
+WITHOUT_SHARING = ("commit_reveal", "randao", "ideal")
+"""Beacons whose secrets are not cut into parts for the others."""
 THIRD_PERCENT = 33
 LARGEST_RADIUS = 100
 """Gradients seldom have a length of more than some units, so nothing is clipped at this one."""
@@ -54,12 +56,12 @@ def limits_of(outcome: Outcome) -> list[str]:
         return []
     beacon, protocol, contracts = outcome.settings.beacon, outcome.settings.protocol, outcome.settings.contracts
     dataset = outcome.settings.learning.dataset
-    are_shared = beacon.scheme not in LIMITS
-    percent = beacon.threshold_percent or THIRD_PERCENT  # what is not declared is safe
+    are_shared = beacon.scheme not in WITHOUT_SHARING
+    needed = beacon.threshold_percent or THIRD_PERCENT  # what is not declared is safe
     is_weak = {
         beacon.scheme: not are_shared,
         "toy group": are_shared and beacon.group == "ideal",
-        "threshold": are_shared and beacon.group != "ideal" and min(percent, 100 - percent) < THIRD_PERCENT,
+        "threshold": are_shared and beacon.group != "ideal" and min(needed, 100 - needed) < THIRD_PERCENT,
         "validators": not protocol.validators,
         "clipping": protocol.clip_radius > LARGEST_RADIUS,
         "deposits": contracts.deposit_wei <= _least_deposit(outcome),

@@ -98,9 +98,8 @@ class Steps:
         judge_cases(facts, self._known, findings)
         if not terms.shows:  # else nobody can tell afterwards what judges were shown
             judge_adjournments(facts, self._known, findings)
-        counted = sum(bool(facts.steps[step].counted) for step in facts.trained if step < facts.newest_agreed)
-        is_complete = training.wrong and training.checked == counted
-        without_lies = self._train_without_lies(until_s) if is_complete else None
+        is_complete = training.checked == sum(bool(facts.steps[step].counted) for step in facts.applied)
+        without_lies = self._train_without_lies(until_s) if training.wrong and is_complete else None
         training.effect, training.tested = self._effect(without_lies), self._test(without_lies)
         is_fair = self._has_fair_draws()
         judge_exceptions(facts, training.wrong, training.effect, terms.byzantine, findings, is_fair)
@@ -157,13 +156,17 @@ class Steps:
         """Return the weights (d,) that the same steps give if all peers are honest; None if the time is over."""
         facts, learning = self._facts, self._learning
         state, left_out = learning.initial, defaultdict[int, bytes](bytes)
-        for step in (step for step in facts.trained if step < facts.newest_agreed):
+        for step in facts.applied:
             if time.monotonic() > until_s:
                 self._findings.leave_open("what lies have cost: the time was over; allow more with --time")
                 return None
             found, rows = facts.steps[step], []
-            for maker, owed in learning.owed(state, found.randomness, step, self._who_matters(found)).items():
-                _, values, left_out[maker] = learning.send(owed, left_out[maker])
+            makers = self._who_matters(found)
+            owed = learning.owed(state, found.randomness, step, makers)
+            for maker in makers:
+                if self._known[step, maker] is Is.PLANTED:  # that is no lie
+                    owed |= learning.owed(state, found.randomness, step, [maker], facts.lot(step, maker))
+                _, values, left_out[maker] = learning.send(owed[maker], left_out[maker])
                 if maker in (found.counted or ()):
                     rows.append(values)
             if rows:

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 
 import numpy as np
 
+from contracts_model.draw import lot_output
 from contracts_model.merkle import merkle_path
 from simdfl.crypto.encoding import canonical_float32
 from simdfl.protocols.training import ModelState, Training
@@ -58,8 +59,8 @@ class Publication:
                     if _is_owed(job, record, maker, gradient, self._left_out.get(maker, b"")):
                         continue
                     self.exceptions.append((step, maker, b"".join(gradient.parts)))
-                lot = peers[maker].beacon.show(step + 2) if job.terms.canary_permille else None
-                if lot is not None and peer.beacon.is_dealt(step + 2, maker, lot):
+                lot = peers[maker].beacon.show(lot_output(step)) if job.terms.canary_permille else None
+                if lot is not None and peer.beacon.is_dealt(lot_output(step), maker, lot):
                     self.lots[step, maker] = lot
             for maker, root in peer.history.roots[step].items() if job.training.packing.feedback else ():
                 shown = peers[maker].left_out.get(step)

@@ -95,7 +95,7 @@ def peer_rows(world: World) -> list[Row]:
             "down_bps": float(conditions.down_bps[index]),
             "gradients_computed": peer.gradients_computed,
             "validations": peer.validations,
-            "records_opened": getattr(peer, "records_opened", 0),
+            "records_opened": sum(getattr(peer, "records_opened", {}).values()),
         }
         row |= {f"{work}_s": peer.spent_s.get(work, 0.0) for work in WORK}
         row |= {f"sent_{name}_bytes": int(values[index]) for name, values in sent.items()}

@@ -76,6 +76,19 @@ class Unheard(Byzantine):
         return turn.step != 1
 
 
+def train_without_lies(folder: Path, patch: pytest.MonkeyPatch) -> np.ndarray:
+    """Return the weights with which an audit would compare those of a run, if it found lies."""
+    test, weights = Steps._test, []
+
+    def train_first(steps: Steps, without_lies: None) -> Quality:
+        weights.append(steps._train_without_lies(math.inf))
+        return test(steps, without_lies)
+
+    patch.setattr(Steps, "_test", train_first)
+    audit(folder, 2)
+    return weights[0]
+
+
 def test_a_gradient_that_does_not_count_leaves_something_out_all_the_same(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -86,15 +99,7 @@ def test_a_gradient_that_does_not_count_leaves_something_out_all_the_same(
         "protocol.steps=14",
     )
     result = build_run(*job, f"adversaries=[{{name: '{__name__}:Unheard', count: 1}}]").run()
-    test, weights = Steps._test, []
-
-    def train_first(steps: Steps, without_lies: None) -> Quality:
-        weights.append(steps._train_without_lies(math.inf))
-        return test(steps, without_lies)
-
-    monkeypatch.setattr(Steps, "_test", train_first)
-    audit(publish(tmp_path / "run", result), 2)
-    assert np.array_equal(weights[0], result.params)
+    assert np.array_equal(train_without_lies(publish(tmp_path / "run", result), monkeypatch), result.params)
 
 
 def test_too_few_test_records_excuse_no_lies(tmp_path: Path) -> None:
@@ -292,3 +297,22 @@ def test_an_audit_that_stops_early_says_what_the_lies_did_until_then(tmp_path: P
     outcome = audit(folder, 2)
     assert (outcome.checked, outcome.verdict) == (4, "violation")
     assert outcome.effect > 0
+
+
+def test_errors_that_honest_peers_had_to_plant_are_no_effect_of_lies(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Nobody lies here, so training once more must give the very same weights."""
+    result = build_run("protocol.canary_permille=500").run()
+    assert np.array_equal(train_without_lies(publish(tmp_path / "run", result), monkeypatch), result.params)
+
+
+def test_level_one_counts_liars_that_it_knows_only_from_the_court(tmp_path: Path) -> None:
+    """The liar is banned, but as many judges have called its gradient right as the job withstands liars."""
+    world = build_run("adversaries=[{name: sign_flip, peers: [0]}]", "protocol.steps=12", "protocol.validators=3")
+    for peer in world.peers[1 : 1 + world.job.terms.byzantine]:
+        peer.behaviour.votes = lambda case, convicts: []
+    folder = publish(tmp_path / "run", world.run())
+    assert audit(folder).verdict == "clean"
+    for coin in range(4):
+        assert TOO_MANY_LIARS in inspect(Request(folder, 1, steps=1, coin=coin)).findings.not_derived

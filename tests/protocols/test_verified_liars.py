@@ -17,6 +17,7 @@ from simdfl.network import Message, Traffic
 from simdfl.peers.behaviour import Behaviour, Byzantine, Turn
 from simdfl.peers.powers import Powers
 from simdfl.protocols.training import SHOWN_PLACES
+from simdfl.protocols.verified.evidence import Evidence
 from simdfl.protocols.verified.job import Gradient
 from simdfl.protocols.verified.requests import Requests
 from simdfl.simulation import World
@@ -143,6 +144,15 @@ def test_who_hides_what_convicts_it_loses_its_seat_and_gets_nothing_back() -> No
     assert removed(result, "unseated", byzantine=True) == set(range(10)) - world.honest
     assert not any(row["peer"] in world.honest for row in result.removals)
     assert {fields["peer"] for fields in events(world, "Withdrawn")} == world.honest
+
+
+def test_private_records_count_once_for_each_reader(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Who is shown the same ones again learns nothing more."""
+    show = Evidence.show
+    monkeypatch.setattr(Evidence, "show", lambda *arguments: [show(*arguments) for _ in range(2)])
+    world, result = run_small("learning.privacy.data=private", "protocol.steps=3")
+    checks = len(events(world, "Attested"))
+    assert sum(row["records_opened"] for row in result.peers) == checks * world.training.engine.batch_size > 0
 
 
 STRETCHES = (

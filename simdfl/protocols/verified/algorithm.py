@@ -9,10 +9,13 @@ whose gradient again. A liar that is caught loses its deposit.
 This order makes the protocol safe. A gradient is fixed before its maker sees another one. Who can be checked,
 and for what, is fixed before the first secret is opened. The output comes after both, so nobody can prepare.
 
-This file says what happens in a step. The other modules say how:
+This file says what happens in a step. These modules say how:
 
+* :mod:`~simdfl.protocols.verified.job`: what all peers of a run share.
+* :mod:`~simdfl.protocols.verified.peer`: what a single one keeps, and how it waits for the chain.
 * :mod:`~simdfl.protocols.verified.exchange`: how gradients travel.
 * :mod:`~simdfl.protocols.verified.requests`: how peers ask each other for what did not arrive.
+* :mod:`~simdfl.protocols.verified.beacon`: what a peer knows of its own secrets and those of others.
 * :mod:`~simdfl.protocols.verified.preparation`: how secrets are dealt an epoch ahead, and checked.
 * :mod:`~simdfl.protocols.verified.opening`: how they are opened.
 * :mod:`~simdfl.protocols.verified.recovery`: how all others open one that its dealer keeps.
@@ -20,6 +23,7 @@ This file says what happens in a step. The other modules say how:
 * :mod:`~simdfl.protocols.verified.evidence`: what they must be shown for that.
 * :mod:`~simdfl.protocols.verified.court`: how peers accuse and judge each other.
 * :mod:`~simdfl.protocols.verified.membership`: how peers join, leave and come back.
+* :mod:`~simdfl.protocols.verified.anchoring`: how peers can run the contracts in a chain of their own.
 
 ``docs/protocol.md`` explains the rules and the attacks that they prevent, and has a list of words.
 
@@ -34,7 +38,7 @@ from __future__ import annotations
 
 from functools import partial
 
-from contracts_model.draw import is_canary
+from contracts_model.draw import is_canary, lot_output
 from simdfl.chain.blockchain import Blockchain
 from simdfl.errors import ProtocolAborted, UserError
 from simdfl.kernel.actor import Life
@@ -199,8 +203,9 @@ class VerifiedPeer(Member):
     def update(self, record: StepRecord) -> Life:
         """UPDATE the weights with the clipped mean of the gradients that count.
 
-        A gradient counts if more than half of those who open a secret have it. If too few count, the weights stay
-        as they are. Nothing is taken back later: clipping limits what a liar can do until it is caught.
+        A gradient counts if more than half of those who must open a secret say that they have it, and more than
+        there can be liars. If too few count, the weights stay as they are. Nothing is taken back later: clipping
+        limits what a liar can do until it is caught.
         """
         counted = self.history.counted[record.step]
         if counted:
@@ -255,7 +260,7 @@ class VerifiedPeer(Member):
     def drawn_lot(self, turn: Turn, record: StepRecord) -> int | None:
         """Return the peer's lot if it asks for a planted error in this step, else None."""
         terms = self.job.terms
-        lot = self.beacon.lot(record.step) if record.step + 2 <= terms.steps else None
+        lot = self.beacon.lot(record.step) if lot_output(record.step) <= terms.steps else None
         permille = terms.canary_permille if self.behaviour.plants(turn) else 0
         if lot is None or not is_canary(terms.run, record.randomness, record.step, lot, permille):
             return None

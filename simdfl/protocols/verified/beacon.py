@@ -11,6 +11,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cached_property
 
+from contracts_model.draw import lot_output
 from contracts_model.formats import dealing_context, dealing_leaf
 from contracts_model.merkle import merkle_paths, merkle_root
 from contracts_model.storage import mask_of
@@ -117,7 +118,7 @@ class Beacon:
     def keys(self, receivers: Sequence[int]) -> list[bytes]:
         """Return the keys that these peers have registered: with the same ones, the contract checks dealings."""
         registry = self.peer.contracts["registry"]
-        return self.peer.job.verdicts.get(("keys", *receivers), lambda: registry.keys_of(mask_of(receivers)))
+        return self.peer.job.computed.get(("keys", *receivers), lambda: registry.keys_of(mask_of(receivers)))
 
     def setting(self, output: int, dealer: int) -> tuple[bytes, list[bytes], int, bytes] | None:
         """Return context, keys, threshold and transcript of the dealing that serves an output, if it is here."""
@@ -161,7 +162,7 @@ class Beacon:
             _, transcripts, commitments, _ = zip(*(call.args for call in calls))
             return DealtEpoch(job.terms.run, dealer, outputs, transcripts, commitments)
 
-        return job.verdicts.get((dealer, *proofs), read)
+        return job.computed.get((dealer, *proofs), read)
 
     def _is_expected(self, epoch: int, dealer: int, size_bytes: int) -> bool:
         """Return whether dealings can come, as long as one's own: their dealer has posted a root."""
@@ -179,7 +180,7 @@ class Beacon:
         said = (dealt.run, dealt.dealer, dealt.outputs)
         if (*said, len(dealt.transcripts), len(dealt.commitments)) != place or dealt.root != posted[dealer]:
             return False
-        return job.verdicts.get(("sizes", dealt.root), lambda: self._has_right_sizes(epoch, dealt))
+        return job.computed.get(("sizes", dealt.root), lambda: self._has_right_sizes(epoch, dealt))
 
     def _has_right_sizes(self, epoch: int, dealt: DealtEpoch) -> bool:
         """Return whether dealings are as long as valid ones, and no more than are needed.
@@ -216,7 +217,7 @@ class Beacon:
 
         If one has dealt too late, none is on chain, and nobody could check it.
         """
-        return self.secrets.get(step + 2) if self.peer.has_lot(self.peer.index, step) else None
+        return self.secrets.get(lot_output(step)) if self.peer.has_lot(self.peer.index, step) else None
 
     def show(self, output: int) -> ShownSecret | None:
         """Return one's secret of an output with what leads to the root on chain, or None if there is none."""
@@ -237,7 +238,7 @@ class Beacon:
         """Forget what was dealt for past epochs, but for lots that somebody may still ask for."""
         terms, transcripts = self.peer.job.terms, self.peer.job.transcripts
         present = max(self.peer.newest_step, 0) // terms.epoch_outputs
-        needed = {(step + 2) // terms.epoch_outputs for step in self.peer.records}
+        needed = {lot_output(step) // terms.epoch_outputs for step in self.peer.records}
         past = [epoch for epoch in self.dealt if epoch < present and epoch not in needed]
         if not past:
             return

@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import Any
 
 from contracts_model import Finding
-from contracts_model.draw import is_canary
+from contracts_model.draw import is_canary, lot_output
 from simdfl.kernel.actor import Life
 from simdfl.peers.behaviour import Turn
 from simdfl.protocols.training import SHOWN_PLACES
@@ -99,11 +99,11 @@ class Checks:
             return None
         return StepRecord(step, state, history.randomness[step], history.at_work[step])
 
-    def _examine(self, record: StepRecord, suspect: int, until_s: float, wrong: float, right: float) -> Life:
+    def _examine(self, record: StepRecord, suspect: int, until_s: float, wide: float, narrow: float) -> Life:
         """Return what a peer finds about the gradient that `suspect` committed to in a step.
 
-        Where devices differ it is wrong beyond `wrong` tolerances and right within `right`, and nobody can tell
-        between them.
+        Where devices differ it is wrong beyond `wide` tolerances and right within `narrow` ones, and nobody can
+        tell between them.
         """
         step = record.step
         if not self._peer.has_data(suspect):
@@ -114,9 +114,9 @@ class Checks:
         yield from self.compute_again()
         if not (yield from self._evidence.get(step, suspect, until_s, "STRETCH", "LEFT OUT")):
             return Finding.NOT_SHOWN
-        if self._is_right(record, suspect, right):
+        if self._is_right(record, suspect, narrow):
             return Finding.NOT_GUILTY
-        return Finding.NEITHER if self._is_right(record, suspect, wrong) else Finding.GUILTY
+        return Finding.NEITHER if self._is_right(record, suspect, wide) else Finding.GUILTY
 
     def compute_again(self) -> Life:
         """Take the time to compute somebody's gradient, or the part of its round that was drawn."""
@@ -178,10 +178,10 @@ class Checks:
         The answer is ``GUILTY`` or ``NEITHER``, or ``NOT_SHOWN`` if the maker hides what would tell.
         """
         terms = self._peer.job.terms
-        if not terms.canary_permille or record.step + 2 > terms.steps:
+        if not terms.canary_permille or lot_output(record.step) > terms.steps:
             return Finding.GUILTY
-        if self._peer.newest_step < record.step + 2:
-            yield from self._peer.happens("StepOpened", record.step + 2)
+        if self._peer.newest_step < lot_output(record.step):
+            yield from self._peer.happens("StepOpened", lot_output(record.step))
         if not self._peer.has_lot(canary, record.step):
             return Finding.GUILTY
         lot = yield from self._lot_of(record.step, canary, until_s)
@@ -207,7 +207,7 @@ class Checks:
 
         It must if it rested or had left by then.
         """
-        lot = self._peer.history.secrets[step + 2].get(canary)
+        lot = self._peer.history.secrets[lot_output(step)].get(canary)
         if lot is None and (yield from self._evidence.get(step, canary, until_s, "LOT")):
             lot = self._evidence.shown(step, canary, "LOT").secret
         return lot

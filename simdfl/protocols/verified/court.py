@@ -71,14 +71,14 @@ class Court:
         while number in peer.history.open_cases:
             until_s = peer.env.now + wait_s
             peer.judging.append(case["step"])
-            right = yield from judge(case, until_s)
+            found = yield from judge(case, until_s)
             peer.judging.remove(case["step"])
-            if right is not None and right != Finding.NOT_SHOWN:
-                self._submit(number, self._vote(case, right))
+            if found is not None and found != Finding.NOT_SHOWN:
+                self._submit(number, self._vote(case, found))
                 return
             # Who has planted an error may be offline, or have a narrow line: nobody is guilty of that.
-            if right == Finding.NOT_SHOWN and case["kind"] == Kind.GRADIENT and not has_told:
-                self._submit(number, right)
+            if found == Finding.NOT_SHOWN and case["kind"] == Kind.GRADIENT and not has_told:
+                self._submit(number, found)
                 has_told = True
             yield peer.env.sleep(max(0.0, until_s - peer.env.now))
             wait_s *= 2.0
@@ -87,10 +87,10 @@ class Court:
         if vote is not None and number not in self._peer.history.closed:
             self._peer.chain.submit("court", "vote", number, int(vote))
 
-    def _vote(self, case: dict[str, Any], right: Finding) -> Finding | None:
+    def _vote(self, case: dict[str, Any], found: Finding) -> Finding | None:
         """Return what a behaviour votes in a case, given the right finding; None if it abstains."""
         suspect, accuser = case["suspect"], case["accuser"]
-        convicts = {Finding.GUILTY: [suspect], Finding.NOT_GUILTY: [accuser]}.get(right, [])
+        convicts = {Finding.GUILTY: [suspect], Finding.NOT_GUILTY: [accuser]}.get(found, [])
         guilty = self._peer.behaviour.votes(dict(case), convicts)
         if guilty is None:
             return None

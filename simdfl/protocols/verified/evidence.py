@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
+from contracts_model.draw import lot_output
 from simdfl.crypto.hashing import sha256
 from simdfl.kernel.actor import Life
 from simdfl.learning.partition import BatchOpening
@@ -149,7 +150,7 @@ class Evidence:
 
     def _take_lot(self, step: int, canary: int, shown: object) -> bool:
         """Keep a lot for auditors if its peer has dealt it for the output after next; return whether it has."""
-        is_dealt = self._beacon.is_dealt(step + 2, canary, shown)
+        is_dealt = self._beacon.is_dealt(lot_output(step), canary, shown)
         if is_dealt:
             self._peer.job.shown_lots[step, canary] = shown
         return is_dealt
@@ -160,8 +161,7 @@ class Evidence:
         earlier = history.posted_before(suspect, step)
         if earlier is None or type(shown) is not LeftOut or not job.training.packing.is_remainder(shown.content):
             return False
-        parts = 2 + job.training.stretches * job.shows_rounds
-        return shown.is_bound(history.roots[earlier][suspect], job.terms.run, earlier, suspect, parts)
+        return shown.is_bound(history.roots[earlier][suspect], job.terms.run, earlier, suspect, len(job.lengths))
 
     def _is_stretch(self, step: int, suspect: int, shown: object) -> bool:
         """Return whether these are places to which a suspect has committed."""
@@ -195,27 +195,27 @@ class Evidence:
             return
         content = self._find(step, what) if peer.behaviour.shows(peer.turn(record), whom) else None
         if content is not None:
+            if what == "BATCH":
+                peer.records_opened[step, whom] = len(content.leaves)
             size_bytes = evidence_bytes(peer.job.training, content)
             message = Message(EVIDENCE[what], step, peer.index, content, size_bytes, Traffic.CONTROL)
             self._requests.answer(whom, message, step)
 
-    def _find(self, step: int, what: str) -> object:
+    def _find(self, step: int, what: str) -> Any:
         """Return what this peer has of a step, or None."""
         peer, training = self._peer, self._peer.job.training
         if what == "GRADIENT":
             return peer.own_gradients.get(step)
         if what == "LOT":
             # Before that output is open, a validator must not know whether it looks at a planted error.
-            is_open = step + 2 in peer.history.randomness or peer.history.abort_reason
-            return self._beacon.show(step + 2) if is_open else None
+            is_open = lot_output(step) in peer.history.randomness or peer.history.abort_reason
+            return self._beacon.show(lot_output(step)) if is_open else None
         if what == "LEFT OUT":
             earlier = peer.history.posted_before(peer.index, step)
             return None if earlier is None else peer.left_out.get(earlier)
         if what == "STRETCH":
             return self._find_stretch(step)
-        batch = training.open_batch(peer.index, self._checked_seed(step, peer.index))
-        peer.records_opened += len(batch.leaves)
-        return batch
+        return training.open_batch(peer.index, self._checked_seed(step, peer.index))
 
     def _find_stretch(self, step: int) -> Stretch | None:
         places = self._peer.rounds.get(step)

@@ -95,7 +95,7 @@ class Job:
     at the end, in wei. ``game`` values contributions, where they are rewarded. ``checks`` lists (step, validator,
     suspect, agreed) of all validations where arithmetic is tolerant. ``transcripts`` holds what each dealer
     published for an output: cheats copy it. ``shown_lots`` are those that judges were shown, by step and maker:
-    they are published with the run.
+    they are published with the run. ``computed`` keeps what all peers work out alike, such as decoded dealings.
     """
 
     terms: Terms
@@ -113,7 +113,7 @@ class Job:
     transcripts: dict[tuple[int, int], bytes] = field(default_factory=dict, repr=False)
     shown_lots: dict[tuple[int, int], Any] = field(default_factory=dict, repr=False)
     checks: list[tuple[int, int, int, bool]] = field(default_factory=list, repr=False)
-    verdicts: Memo = field(default_factory=lambda: Memo(4096), repr=False)
+    computed: Memo = field(default_factory=lambda: Memo(4096), repr=False)
     _rounds: Memo = field(default_factory=lambda: Memo(256), repr=False)
     _aggregates: Memo = field(default_factory=lambda: Memo(8), repr=False)
 

@@ -9,6 +9,7 @@ import numpy as np
 from simpy.events import Event
 
 from contracts_model import Call, Phase
+from contracts_model.draw import lot_output
 from contracts_model.formats import remainder_hash
 from simdfl.chain.blockchain import Blockchain
 from simdfl.chain.channel import make_client
@@ -66,8 +67,8 @@ class Member(Peer):
         """By step, what the own update has left out: the next one takes it in, and checks of that one need it."""
         self.rounds: dict[int, list[Place]] = {}
         """By step, the places of the own round, where others check them."""
-        self.records_opened = 0
-        """Private records that this peer has shown, each time counted."""
+        self.records_opened: dict[tuple[int, int], int] = {}
+        """By step and reader, how many private records this peer has shown."""
         self.planted: set[int] = set()
         """Steps in whose gradient this peer planted an error."""
         self.judging: list[int] = []
@@ -125,7 +126,7 @@ class Member(Peer):
 
     def has_lot(self, peer: int, step: int) -> bool:
         """Return whether a peer has dealt the secret that decides whether it plants an error in a step."""
-        return peer in self.history.dealing_roots[(step + 2) // self.job.terms.epoch_outputs]
+        return peer in self.history.dealing_roots[lot_output(step) // self.job.terms.epoch_outputs]
 
     def left_out_before(self, step: int) -> bytes:
         """Return what the own update before this step's has left out, as the root on chain binds it."""
@@ -225,7 +226,7 @@ class Member(Peer):
         """
         seated, randomness = self.history.seated, self.history.randomness.get(self.newest_step, b"")
         name = digest("simdfl/turns", randomness, repr(task).encode())
-        order = self.job.verdicts.get(
+        order = self.job.computed.get(
             ("turns", name, frozenset(seated)),
             lambda: sorted(seated, key=lambda peer: digest("simdfl/turn", name, peer.to_bytes(4, "little"))),
         )

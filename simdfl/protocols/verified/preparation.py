@@ -183,7 +183,7 @@ class Preparation:
         def look() -> int | None:
             return next((place for place, output in outputs if not beacon.is_right(output, dealer)), None)
 
-        return self._peer.job.verdicts.get(("wrong", dealt.root), look)
+        return self._peer.job.computed.get(("wrong", dealt.root), look)
 
     def _dispute(self, number: int, epoch: int, dealer: int, position: int) -> None:
         """Prove to the contract that a dealing is wrong, unless somebody else does."""

@@ -91,6 +91,12 @@ class Beacon(Contract):
         self.roots[epoch, dealer] = root
         self.log(ctx, "Dealt", epoch=epoch, dealer=dealer, root=root)
 
+    @linked
+    def is_dealing(self, peer: int) -> bool:
+        """Return whether a peer has posted a root for an epoch that has not begun."""
+        epoch = self.dealing - 1
+        return epoch >= 0 and self.next <= epoch * self.terms.epoch_outputs and bool(self.roots[epoch, peer])
+
     @external
     def confirm(self, ctx: Context, epoch: Uint, dealers: Uints) -> None:
         """Say whose dealings one has got and found right. One call names them all, and the last one counts."""

@@ -475,6 +475,7 @@ class StepLedger(Contract):
             require(not self.registry.is_there(peer), "the sender has a seat, or is on probation")
             require(peer not in self.at_work, "it is at work until the next lock")
             require(work.last + self.terms.window + 1 < clock.round, "its last work can still be disputed")
+            require(not self.beacon.is_dealing(peer), "its last dealing can still be disputed")
 
     @external
     def close_books(self, ctx: Context) -> None:

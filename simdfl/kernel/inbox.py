@@ -79,7 +79,9 @@ class Inbox:
         self._checks: dict[str, Callable[[int, int, Any], bool]] = {}
         self._expects: dict[str, Callable[[int, int, int], bool]] = {}
         self.asked: Counter[tuple[int, str, int, int]] = Counter()
-        """By whom, topic, step and maker, how often the actor has asked somebody for a message."""
+        """By whom, topic, step and maker, how many long messages somebody may send because it was asked."""
+        self.taken: Counter[tuple[int, str, int, int]] = Counter()
+        """How many of them it has sent."""
         self._learned: set[str] = set()
         self._forgotten: dict[tuple[str, ...], tuple[int, Collection[int]]] = {}
         """By the beginnings of topics, before which step all is forgotten, but for some steps."""

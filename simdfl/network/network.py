@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from functools import partial
@@ -74,8 +74,6 @@ class Network:
         self._returns: dict[int, list[Callable[[], object]]] = defaultdict(list)
         self._unsent: dict[int, list[Callable[[], object]]] = defaultdict(list)
         """By peer that is offline, what it sends when it is back."""
-        self._taken: Counter[tuple[int, int, str, int, int]] = Counter()
-        """How often a selective peer has taken the same long message from another one."""
 
     def attach(self, host: int, inbox: Inbox) -> None:
         """Deliver what arrives at `host` to `inbox`."""
@@ -172,17 +170,17 @@ class Network:
         """Return whether a peer takes a message to its end when it has read the header.
 
         A selective one hangs up on a long message that it has already, or does not expect. Only its end shows
-        whether it is worth anything. So everybody can send once what it has made itself, and all else as often as
-        it was asked: else a single liar could fill the lines of all others.
+        whether it is worth anything. So everybody can send once what it has made itself, and all else once more
+        whenever it is asked: else a single liar could fill the lines of all others.
         """
         is_short, inbox = message.size_bytes <= SHORT_BYTES, self.transport.inboxes[target]
         if is_short or source == self.host or inbox is None or not inbox.is_selective:
             return True
         slot = message.topic, message.step, message.sender
         times = (source == message.sender) + inbox.asked[source, *slot]
-        if self._taken[target, source, *slot] >= times or not inbox.expects(*slot, message.payload_bytes):
+        if inbox.taken[source, *slot] >= times or not inbox.expects(*slot, message.payload_bytes):
             return False
-        self._taken[target, source, *slot] += 1
+        inbox.taken[source, *slot] += 1
         return True
 
     def send_each(self, message: Message, targets: Sequence[int]) -> None:

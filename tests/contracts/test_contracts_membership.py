@@ -97,6 +97,16 @@ def test_who_leaves_works_until_the_next_lock_and_takes_its_deposit_after_the_wi
     stage.refuse("has a seat", 0, "ledger.withdraw")
 
 
+def test_who_has_dealt_takes_its_deposit_only_when_that_epoch_has_begun():
+    """Else it could hand a false dealing round when it has nothing left to lose."""
+    stage = Stage(7, steps=12, window=3, epoch_outputs=8).until_step(0)
+    stage.play_step()
+    assert stage.job.beacon.roots[1, 6]
+    stage.do(6, "registry.leave")
+    stage.until_step(6).refuse("dealing can still be disputed", 6, "ledger.withdraw")
+    stage.until_step(8).do(6, "ledger.withdraw")
+
+
 def test_who_left_comes_back_by_probation_with_a_whole_deposit():
     stage = Stage(7, steps=12, probation_steps=1, window=2).until_step(0)
     stage.refuse("still there", 6, "registry.rejoin")

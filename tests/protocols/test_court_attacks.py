@@ -29,12 +29,14 @@ from contracts_model.court import Kind
 from contracts_model.draw import read_draws
 from contracts_model.formats import read_mask
 from contracts_model.storage import members
+from contracts_model.terms import Finding
 from simdfl.errors import UserError
 from simdfl.network import Message
 from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.peers.powers import Powers
 from simdfl.protocols.verified.arithmetic import Tolerant
-from simdfl.simulation import World
+from simdfl.scenario import load
+from simdfl.simulation import World, build
 
 
 class Hesitant(Byzantine):
@@ -563,3 +565,22 @@ def test_who_accuses_a_validator_as_late_as_possible_must_be_right() -> None:
     world, result = run_small(playing(Latecomer), "protocol.steps=14", "contracts.assumed_byzantine=2")
     assert reasons(result) == {"false accusation"}
     assert removed(result, "banned", byzantine=True) == set(range(10)) - set(world.honest)
+
+
+@pytest.mark.slow
+def test_a_second_lazy_validator_is_accused_when_the_first_case_is_over() -> None:
+    """Judges must be shown a gigabyte, so a case lasts for steps. Nobody can accuse twice at a time."""
+    large = ("learning.nominal_parameters=1000000000", "network.uplink_mbps=1000", "network.downlink_mbps=1000")
+    shown = ("learning.compression={name: top_k, params: {chunk: 256, keep: 8}}", "learning.privacy.data=private")
+    job = ("contracts.assumed_byzantine=3", "protocol.steps=30", "protocol.canary_permille=500", "seed=18")
+    world = build(load("canaries", [*large, *shown, *job]).scenario)
+    result, history = world.run(), world.chain.history
+    lazy = {
+        draw.validator
+        for step, draws in history.draws.items()
+        for draw in draws
+        if draw.step in world.peers[draw.suspect].planted
+        and history.attested.get((step, draw.validator)) == Finding.NOT_GUILTY
+        and draw.suspect in history.secrets[step + 1]
+    }
+    assert set() < lazy <= removed(result, "banned", byzantine=True)

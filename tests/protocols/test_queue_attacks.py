@@ -297,3 +297,30 @@ def test_who_rests_at_the_end_gets_the_final_weights() -> None:
     assert world.run().completed
     final = world.chain.history.states[world.job.terms.steps]
     assert {world.peers[peer].state.digest for peer in world.honest} == {final}
+
+
+class Hoarder(Byzantine):
+    """Compute right gradients, show judges nothing, and save their requests up; then answer all with nonsense."""
+
+    def shows(self, turn: Turn, validator: int) -> bool:
+        """Show nothing before that."""
+        return "answered" in self.coalition.notes
+
+    def acts_freely(self, powers: Powers) -> Any:
+        """Send every judge a long message for each of its requests, just before gradients travel."""
+        peer, terms = powers._peer, powers.deployment.terms
+        honest = sorted(set(range(terms.n_peers)) - self.coalition.members)
+        size_bytes = peer.job.training.shown_bytes(False)
+        yield from peer.happens("Locked", terms.steps - 8)
+        for case in peer.history.open_cases.values():
+            for _ in range(30 * (case["suspect"] == powers.index)):
+                powers.send(honest, "SHOWN LEFT OUT", case["step"], None, size_bytes=size_bytes)
+        self.coalition.notes["answered"] = True
+
+
+def test_suspects_cannot_save_up_the_requests_of_their_judges() -> None:
+    """Three of them filled all lines: two rounds changed nothing, and all honest peers had to rest."""
+    world = build(load("assurance", ["protocol.steps=140", "seed=2", playing(Hoarder, 3)]).scenario)
+    world.run()
+    assert events(world, "Adjourned")
+    assert all(count["counted"] for count in events(world, "Counted"))

@@ -161,4 +161,12 @@ class Court:
                 found = history.attested.get((step - 1, draw.validator))
                 missed_it = (draw.suspect, found) == (me, Finding.NOT_GUILTY)
                 if missed_it and self._checks.is_visible(record, me, margin):
-                    self._peer.chain.submit("court", "accuse", int(Kind.CANARY), step - 1, draw.validator)
+                    self._peer.also(self._accuse_validator(step - 1, draw.validator))
+
+    def _accuse_validator(self, step: int, validator: int) -> Life:
+        """Accuse one as soon as the own last case is over: the contract allows one at a time."""
+        peer = self._peer
+        while peer.contracts["court"].accuses[peer.index] and peer.newest_step < step + peer.job.terms.window:
+            if not (yield from peer.happens("StepOpened", peer.newest_step + 1)):
+                break
+        peer.chain.submit("court", "accuse", int(Kind.CANARY), step, validator)

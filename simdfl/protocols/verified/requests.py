@@ -74,7 +74,8 @@ class Requests:
         self._number += 1
         body = request_digest(whom, what, self._number)
         request = peer.job.messenger.make(peer, topic, step, what, REQUEST_BYTES, body, Traffic.CONTROL)
-        peer.inbox.asked[whom, answer, step, what if type(what) is int else whom] += 1
+        slot = whom, answer, step, what if type(what) is int else whom
+        peer.inbox.asked[slot] = peer.inbox.taken[slot] + 1  # nobody can save requests up, and answer all at once
         peer.network.send(request, whom)
 
     def serve(self, topic: str, handler: Callable[[int, int, Message], None]) -> None:

@@ -167,6 +167,16 @@ def deal(epoch: uint256, root: bytes32):
 
 
 @external
+@view
+def is_dealing(peer: uint256) -> bool:
+    """Return whether a peer has posted a root for an epoch that has not begun."""
+    if self.dealing == 0:
+        return False
+    epoch: uint256 = self.dealing - 1
+    return self.next <= epoch * TERMS.epoch_outputs and self.roots[epoch][peer] != empty(bytes32)
+
+
+@external
 def confirm(epoch: uint256, dealers: DynArray[uint256, 4]):
     """Say whose dealings one has got and found right. One call names them all, and the last one counts."""
     receiver: uint256 = staticcall Registry(REGISTRY).member(msg.sender)

@@ -27,6 +27,7 @@ interface Beacon:
     def begin_epoch(output: uint256): nonpayable
     def lock(output: uint256, acted: uint256, at_work: uint256, liars: uint256) -> uint256: nonpayable
     def closed() -> uint256: view
+    def is_dealing(peer: uint256) -> bool: view
     def end_reveal(liars: uint256) -> uint256: nonpayable
     def end_recovery() -> uint256: nonpayable
     def finish() -> bytes32: nonpayable
@@ -707,6 +708,7 @@ def withdraw():
         assert not staticcall Registry(REGISTRY).is_there(peer), "the sender has a seat, or is on probation"
         assert self.at_work & (1 << peer) == 0, "it is at work until the next lock"
         assert (work & M40) + TERMS.window + 1 < c.round, "its last work can still be disputed"
+        assert not staticcall Beacon(BEACON).is_dealing(peer), "its last dealing can still be disputed"
     assert staticcall Court(COURT).is_free(peer), "a case of the sender is open"
     self.work[peer] = work & M40
     amount: uint256 = extcall Treasury(TREASURY).pay_out(peer, caller, (work >> 40) * TERMS.reward)

@@ -413,7 +413,7 @@ def _add_audit(commands: Any) -> None:
         "--certify",
         type=Path,
         metavar="KEYFILE",
-        help="sign a certificate if everything could be checked and is right",
+        help="sign the result with this key, if it is clean or derived with lies",
     )
     parser.add_argument(
         "--certificate",

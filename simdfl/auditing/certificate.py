@@ -31,13 +31,15 @@ def read_key(path: Path) -> Keypair:
     Raises
     ------
     UserError
-        If it holds anything else.
+        If it cannot be read, or holds anything else.
     """
     try:
         text = path.read_text(encoding="ascii").strip()
         if re.fullmatch(r"[0-9a-f]{64}", text):
             return Keypair(bytes.fromhex(text))
-    except (OSError, ValueError):
+    except OSError as error:
+        raise UserError(f"{path}: cannot be read ({error.strerror}); give the file with your key") from error
+    except ValueError:
         pass
     raise UserError(f"{path}: holds no key; 'openssl rand -hex 32' prints one, which you save in a new file")
 

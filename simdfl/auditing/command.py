@@ -13,7 +13,16 @@ from typing import Any
 
 from simdfl.auditing.certificate import certify, read_certificate, read_key
 from simdfl.auditing.inspection import EXIT_STATUS, Outcome, Request, inspect
-from simdfl.auditing.report import CANNOT_BE_PREVENTED, as_record, as_text, lies_of, premises, quality_of
+from simdfl.auditing.reading import read_json
+from simdfl.auditing.report import (
+    CANNOT_BE_PREVENTED,
+    REPORT_FORMAT,
+    as_record,
+    as_text,
+    lies_of,
+    premises,
+    quality_of,
+)
 from simdfl.errors import UserError
 from simdfl.folders import write_whole
 from simdfl.rng import fresh_seed
@@ -27,11 +36,15 @@ def audit_folder(arguments: Namespace) -> int:
         raise UserError("--head: give the 64 hexadecimal digits that simdfl run has printed as 'Chain head'")
     if arguments.certificate is not None and arguments.certify is None:
         raise UserError("--certificate: says where to write one; give the key that signs it with --certify")
+    if not arguments.folder.exists():
+        raise UserError(f"{arguments.folder}: there is no such folder; give one that 'simdfl run' has written")
     key = None if arguments.certify is None else read_key(arguments.certify)
     folder = Path(os.path.abspath(arguments.folder))
     target = arguments.certificate or folder.with_name(f"{folder.name}.certificate.json")
     if key is not None:
         _check_target(target, arguments.level)
+    if arguments.json is not None:
+        _check_report(arguments.json)
     coin = fresh_seed() if arguments.coin is None else arguments.coin
     steps = arguments.steps or Request.steps
     request = Request(arguments.folder, arguments.level, steps, coin, arguments.head)
@@ -52,14 +65,23 @@ def _check_target(target: Path, level: int) -> None:
     """Refuse to write a certificate over any file but a certificate that says no more."""
     if target.is_symlink() or not target.is_file():
         return
+    cure = "name a new file with --certificate"
     try:
-        may_go = read_certificate(target)[1]["level"] <= level
-    except UserError:
-        may_go = False
-    if not may_go:
-        raise UserError(
-            f"{target}: is no certificate, or one of a higher level; name a new file with --certificate"
-        )
+        before = read_certificate(target)[1]["level"]
+    except UserError as error:
+        raise UserError(f"{target}: exists, and is no certificate; {cure}") from error
+    if before > level:
+        raise UserError(f"{target}: is a certificate of level {before}, which says more; {cure}")
+
+
+def _check_report(target: Path) -> None:
+    """Refuse to write a report over any file but an empty one, or an earlier report."""
+    if target.is_symlink() or not target.is_file() or not target.stat().st_size:
+        return
+    try:
+        read_json(target.parent, target.name, REPORT_FORMAT)
+    except UserError as error:
+        raise UserError(f"{target}: exists, and is no report of an audit; name a new file with --json") from error
 
 
 def _inspect_in_time(request: Request, arguments: Namespace) -> Outcome:
@@ -79,9 +101,11 @@ def verify_certificate(arguments: Namespace) -> int:
     if arguments.folder is None:
         print("No model was compared with this certificate; give its run folder with --folder.")
     elif _is_certified(statement, arguments):
-        print("Chain and weights of this folder are the certified ones.")
+        print("Chain and weights of this folder are the certified ones. Its other files were not compared.")
     else:
-        print("The chain or the weights of this folder are NOT the certified ones; simdfl audit says more.")
+        print("The chain or the weights of this folder are NOT the certified ones.")
+        print(f"Certified are the head {statement['head']} and the weights {statement['weights']}.")
+        print("simdfl audit prints those of the folder.")
         return 1
     print(f"Signed by {auditor}: {statement['verdict']} at level {statement['level']}")
     if not arguments.auditor:

@@ -47,7 +47,7 @@ class Records:
 
     def __init__(self, folder: Path, name: str, size: int, most: int) -> None:
         self._folder, self._name, self._size = folder, name, size
-        self._places: dict[Slot, int] = {}
+        self.places: dict[Slot, int] = {}
         total, record = size_of(folder, name), HEAD_BYTES + size
         if total % record or total > record * most:
             raise Unusable(f"{name}: truncated, or longer than all gradients")
@@ -56,14 +56,14 @@ class Records:
                 file.seek(at)
                 head = file.read(HEAD_BYTES)
                 slot = int.from_bytes(head[:8], "little"), int.from_bytes(head[8:], "little")
-                self._places[slot] = at + HEAD_BYTES
+                self.places[slot] = at + HEAD_BYTES
 
     def read(self, slot: Slot) -> bytes | None:
         """Return the record about a step and maker, or None if there is none."""
-        if slot not in self._places:
+        if slot not in self.places:
             return None
         with open_file(self._folder, self._name) as file:
-            file.seek(self._places[slot])
+            file.seek(self.places[slot])
             return file.read(self._size)
 
 
@@ -100,6 +100,12 @@ class Contributions:
             size = self._path_bytes + packing.remainder.size_bytes(published.n_parameters)
             self._remainders = Records(published.folder, "remainders.bin", size, most)
 
+    def published(self) -> list[Slot]:
+        """Return the gradients that the folder has as exceptions; none where devices differ: there it has all."""
+        steps, slots = self._facts.steps, () if self._learning.is_tolerant else self._exceptions.places
+        trained = set(self._facts.trained)
+        return [(step, maker) for step, maker in slots if step in trained and maker in steps[step].roots]
+
     def look_at(self, state: State, step: int, makers: Collection[int]) -> dict[int, np.ndarray]:
         """Find out what the gradients of some makers are; return those (d,) that can be known."""
         values = {}
@@ -122,13 +128,14 @@ class Contributions:
         parts, value, left_out = self._learning.send(owed, before)
         if self._fits(step, maker, parts):
             return Is.OWED, value
-        lot = self._lot(step, maker)
+        lot, randomness = self._lot(step, maker), self._facts.steps[step].randomness
         if lot is not None:
-            randomness = self._facts.steps[step].randomness
             planted = self._learning.owed(state, randomness, step, [maker], lot)[maker]
             parts, value, _ = self._learning.send(planted, before)
             if self._fits(step, maker, parts):
                 return Is.PLANTED, value
+        if not self._learning.is_tolerant:
+            self._learning.check_lanes(state, randomness, step, maker, lot)
         if left_out:
             self._honest.setdefault(maker, (step, left_out))
         published = self._published_one(step, maker)

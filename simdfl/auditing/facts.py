@@ -145,6 +145,13 @@ class Facts:
         return self.was_accused(step, maker) and maker in self.banned | hiding
 
     @property
+    def convicted(self) -> set[tuple[int, int]]:
+        """Steps and makers of the gradients that counted, and that the court has found wrong."""
+        guilty = (self.cases[number] for number, found in self.verdicts.items() if found == Finding.GUILTY)
+        slots = {(case.step, case.suspect) for case in guilty if case.kind == Kind.GRADIENT}
+        return {(step, maker) for step, maker in slots if maker in (self.steps[step].counted or ())}
+
+    @property
     def trained(self) -> list[int]:
         """Steps whose gradients were counted, ascending."""
         return sorted(step for step, found in self.steps.items() if found.counted is not None)

@@ -71,6 +71,18 @@ class Learning:
         asked = {maker: self.engine.request(handle, batch_seed(randomness, step, maker, lot)) for maker in makers}
         return {maker: gradient.value() for maker, gradient in asked.items()}
 
+    def check_lanes(self, state: State, randomness: bytes, step: int, maker: int, lot: int | None) -> None:
+        """Make sure that a gradient does not seem wrong because its maker has computed it in another lane.
+
+        Raises
+        ------
+        Unusable
+            If its bits depend on that. The test before a run makes this rare, but cannot rule it out.
+        """
+        seed = batch_seed(randomness, step, maker, lot)
+        if not self.engine.is_same_in_all_lanes(self.engine.put(state.params), seed):
+            raise Unusable("gradients have other bits here: they depend on which others are computed with them")
+
     def send(self, update: np.ndarray, left_out: bytes) -> tuple[list[bytes], np.ndarray, bytes]:
         """Return the parts that an update's root binds, the values (d,) that arrive, and what is left out.
 

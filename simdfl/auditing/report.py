@@ -13,8 +13,9 @@ from simdfl.auditing.inspection import Outcome
 from simdfl.auditing.judging import UNPUBLISHED, name_fault
 from simdfl.units import format_wei
 
+REPORT_FORMAT = "simdfl.audit.v4"
 NOT_CHECKED = "Not checked: the summary, report and tables in the folder. Nobody has signed them."
-ONLY_LATER = " Levels 1 and 2 also check the published updates and gradients."
+ONLY_LATER = " Level 0 checks no update and no gradient; level 2 checks all."
 LIES_ARE_UNKNOWN = "No audit can tell what they have taught the model: a few small ones can decide its answers."
 SHOWN = 10
 """Violations and steps with exceptions that the text lists; the JSON has more."""
@@ -114,8 +115,8 @@ def meaning_of(record: Mapping[str, Any]) -> tuple[str, str]:
         )
     most = 1 - 0.05 ** (1 / checked) if checked else 1.0
     return (
-        f"with 95 % confidence, at most {percent(most)} of all updates do not follow from the gradients that "
-        "counted; any step can hold wrong gradients",
+        f"with 95 % confidence, at most {percent(most)} of all steps have changed the weights otherwise than "
+        "their gradients demand; these gradients can be wrong in any step that was not drawn",
         f"a single forged step can hold any weights, and passes with probability {1 - checked / steps:.2g}",
     )
 
@@ -134,10 +135,15 @@ def lies_of(record: Mapping[str, Any], fault: str = "wrong or hidden") -> list[s
     checked, steps, effect = record["steps_checked"], record["steps"], record["effect_of_exceptions"]
     if not record["exceptions"]:
         return []
-    moved = f"moved the weights by {percent(inf if effect is None else effect)} of their whole way"
+    moved = (
+        "less than 0.1 %" if effect is not None and effect < 0.001 else percent(inf if effect is None else effect)
+    )
+    moved = f"moved the weights by {moved} of the way that the training has moved them"
     found = f"{len(record['exceptions'])} {fault} gradients"
+    if not checked:
+        return [f"Lies: at least {found}. Level 2 looks for all of them.", LIES_ARE_UNKNOWN]
     if checked < steps:
-        return [f"Lies: at least {found}. Those in {checked} of {steps} steps {moved}.", LIES_ARE_UNKNOWN]
+        return [f"Lies: at least {found}. Those in the {checked} drawn steps {moved}.", LIES_ARE_UNKNOWN]
     return [f"Lies: {found}. They {moved}.", LIES_ARE_UNKNOWN]
 
 
@@ -173,7 +179,7 @@ def as_record(outcome: Outcome) -> dict[str, Any]:
     findings, request, tested = outcome.findings, outcome.request, outcome.tested
     radius = inf if outcome.settings is None else outcome.settings.protocol.clip_radius
     record = {
-        "format": "simdfl.audit.v4",
+        "format": REPORT_FORMAT,
         "auditor": f"simdfl {__version__}",
         "verdict": outcome.verdict,
         "level": request.level,
@@ -218,13 +224,18 @@ def as_text(outcome: Outcome) -> str:
         lines.append(f"and {findings.count - len(violations):,} more violations")
     lines += [f"Not derived: {reason}" for reason in findings.not_derived]
     if outcome.run:
-        lines += [f"Run      {outcome.run}", f"Weights  {outcome.weights or 'unknown'}"]
+        lines += [f"Job      {outcome.run}", f"Weights  {outcome.weights or 'unknown'}"]
     if outcome.peers:
         given_up = " and was given up" if outcome.is_aborted else ""
         data = f" on the data {outcome.data!r}" if outcome.data else ""
         made = f"{outcome.steps} steps with {outcome.peers} peers and {outcome.gradients:,} gradients"
         deposit = format_wei(outcome.settings.contracts.deposit_wei)
-        lines += [f"The job made {made}{data}{given_up}. Each peer had a deposit of {deposit}."]
+        lines += [f"The job made {made}{data}{given_up}. Liars that it withstands: {outcome.liars}."]
+        lines += [f"Each peer had a deposit of {deposit}."]
+    if outcome.checked < outcome.steps and outcome.request.level == 1:
+        lines.append(
+            f"Steps that were drawn: {outcome.checked}; --coin {outcome.request.coin} draws the same ones."
+        )
     if banned := _known_bans(outcome):
         lines.append(f"Banned: peers {', '.join(map(str, banned))}")
     if findings.derived:

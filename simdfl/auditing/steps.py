@@ -81,6 +81,10 @@ class Steps:
         self._size = 4 * published.n_parameters
         self._contributions = Contributions(published, facts, learning)
         self._known = self._contributions.known
+        self._suspects = disputed(facts)
+        """By step, whose gradients are computed also if it is not chosen: those in court, and published ones."""
+        for step, maker in self._contributions.published():
+            self._suspects[step].add(maker)
         self._training = Training(learning.initial)
         self._without_wrong = learning.initial
         self._is_all_derived = True
@@ -103,16 +107,16 @@ class Steps:
         training.effect, training.tested = self._effect(without_lies), self._test(without_lies)
         is_fair = self._has_fair_draws()
         judge_exceptions(facts, training.wrong, training.effect, terms.byzantine, findings, is_fair)
-        # Only now: in other steps than the chosen ones, the audit sees just those lies that were caught.
-        for step, makers in sorted(disputed(facts).items()):
-            if step not in chosen:
+        # Only now: the lies that the audit sees in other steps than the chosen ones are no fair sample.
+        for step, makers in sorted(self._suspects.items()):
+            if step not in chosen and facts.steps[step].counted:  # else all its lies are noted
                 self._note_lies(step, makers.intersection(self._who_matters(facts.steps[step])))
         return training
 
     def _make_updates(self, chosen: Collection[int], until_s: float, tick: Callable[[int], None]) -> bool:
         """Go through all steps, and compute the chosen ones; return whether that has come to the end."""
         facts, findings, training = self._facts, self._findings, self._training
-        needed, last = disputed(facts), facts.newest_agreed  # what comes later is in no published weights
+        last = facts.newest_agreed  # what comes later is in no published weights
         with open_file(self._published.folder, "aggregates.f32") as file:
             for step in facts.trained:
                 if time.monotonic() > until_s:
@@ -122,7 +126,7 @@ class Steps:
                 if not self._check_state(step):
                     return False  # with other weights, all later gradients would seem wrong
                 makers = self._who_matters(found) if step in chosen or not found.counted else ()
-                gradients = self._contributions.look_at(state, step, {*makers, *needed.get(step, ())})
+                gradients = self._contributions.look_at(state, step, {*makers, *self._suspects.get(step, ())})
                 self._spare_who_had_other_weights(step, state)
                 lies = self._note_lies(step, makers)
                 if found.counted:

@@ -5,6 +5,8 @@ Each kind adds numbers in an order of its own. Compression rounds most of these 
 
 from __future__ import annotations
 
+import jax
+import jax.numpy as jnp
 import numpy as np
 
 from simdfl.crypto.hashing import digest
@@ -22,4 +24,14 @@ def name_bits(engine: GradientEngine, optimiser: Optimiser, params: np.ndarray) 
     for gradient in asked:
         params, state = optimiser.update(params, state, gradient.value())
         results += [gradient.value().tobytes(), params.tobytes()]
-    return digest("simdfl/bits", *results)
+    numbers = np.arange(1, 1 + 96 * 96, dtype=np.float32).reshape(96, 96) % np.float32(1.7)
+    return digest("simdfl/bits", np.asarray(_sample(numbers)).tobytes(), *results)
+
+
+@jax.jit
+def _sample(numbers: jax.Array) -> jax.Array:
+    """Compute something in which processors differ whatever a job's settings are.
+
+    Half precision, or a learning rate of 0.5, can hide the differences in its first steps.
+    """
+    return jnp.vstack([numbers @ numbers.T, numbers * numbers - numbers, jnp.exp(numbers), numbers.sum(axis=1)])

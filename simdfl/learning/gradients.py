@@ -25,7 +25,7 @@ from __future__ import annotations
 from collections import OrderedDict
 from collections.abc import Sequence
 from dataclasses import replace
-from itertools import islice
+from itertools import chain, islice
 from struct import Struct
 from typing import Any
 from weakref import WeakValueDictionary
@@ -57,6 +57,8 @@ SCORED_TOGETHER = 1024
 """Records that are evaluated in one call at most: it bounds the memory of a deep model's activations."""
 
 Key = tuple[bytes, bytes, Poison | None, bytes]
+MORE_TRIALS, SMALL_MODEL = 15, 20_000
+"""A model with fewer parameters is tested so much more often: it can pass once by chance."""
 
 
 class TrainingDivergedError(SimdflError):
@@ -276,7 +278,8 @@ class GradientEngine:
         given = (self.dataset, self.batch_size, self.splits_states, rng)
         lanes, name, devices, notices = self.model.lanes, self.model.name, self._devices, []
         trial = Trial(self.model, *given)
-        if not trial.lanes_are_independent(devices[0]):
+        more = (Trial(self.model, *given) for _ in range(MORE_TRIALS * (self.model.n_parameters < SMALL_MODEL)))
+        if not all(each.lanes_are_independent(devices[0]) for each in chain([trial], more)):
             notices.append(
                 f"gradients of model {name!r} depend on their lane here: computed one at a time (was {lanes})"
             )
@@ -289,6 +292,13 @@ class GradientEngine:
             devices = devices[:1]
         self._use_devices(devices)
         return "; ".join(notices) or None
+
+    def is_same_in_all_lanes(self, state: bytes, seed: bytes) -> bool:
+        """Return whether the gradient of a batch at a registered state has the same bits in every lane."""
+        if self.model.lanes == 1:
+            return True
+        slots = [self._new_slot(state, seed, None, None) for _ in range(self.model.lanes)]
+        return len({row.tobytes() for row in np.asarray(self._lanes.launch(self.model, slots, 0)[1])}) == 1
 
     def _new_slot(self, state: bytes, seed: bytes, poison: Poison | None, population: np.ndarray | None) -> Slot:
         if state not in self._states:

@@ -161,6 +161,9 @@ def assurance_sentence(tables: RunTables) -> str:
         f"If {liars} lied, as many as the job must withstand, a wrong gradient would be found with probability "
         f"{100 * row['detection_probability']:.1f} %."
     ]
+    real = sum(bool(peer["byzantine"]) for peer in tables.rows(tables.main, "peers"))
+    if real > row["assumed_byzantine"]:
+        found.append(f"This run has {real} liars. For so many the protocol promises nothing, nor does an audit.")
     if row["breakeven_gain_wei"] is not None and int(row["deposit_wei"]):
         deposit, gain = format_wei(int(row["deposit_wei"])), _rounded(int(row["breakeven_gain_wei"]))
         found.append(f"As the deposit is {deposit}, cheating pays only if it earns more than {gain} each time.")

@@ -227,7 +227,7 @@ def test_a_certificate_says_in_how_many_steps_lies_were_looked_for(
     certificate = certify(audit(publish(tmp_path / "run", result), 1, steps=2), Keypair.from_seed(b"auditor"))
     (tmp_path / "certificate.json").write_text(json.dumps(certificate))
     assert main(["verify-certificate", str(tmp_path / "certificate.json")]) == 3
-    assert "in 2 of 6 steps" in capsys.readouterr().out
+    assert "in the 2 drawn steps" in capsys.readouterr().out
 
 
 def test_a_run_with_lies_is_certified_as_that(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
@@ -244,6 +244,13 @@ def test_a_run_with_lies_is_certified_as_that(tmp_path: Path, capsys: pytest.Cap
     signed["signature"] = read_key(key).sign(said).hex()
     file.write_text(json.dumps(signed))
     assert main(["verify-certificate", str(file)]) == 2
+
+
+def test_a_report_replaces_no_file_but_a_report(run_folder: Path, tmp_path: Path) -> None:
+    """It was written over the manifest of the run that it had just called clean."""
+    folder = Forger(run_folder, tmp_path / "run").folder
+    for name, status in (("manifest.json", 2), ("audit.json", 0), ("audit.json", 0)):
+        assert main(["audit", str(folder), "--json", str(folder / name)]) == status
 
 
 def test_the_report_as_json(run_folder: Path, tmp_path: Path) -> None:

@@ -40,7 +40,7 @@ def test_a_run_forged_by_one_party(monkeypatch: pytest.MonkeyPatch, tmp_path: Pa
     world = build_run("adversaries=[{name: sign_flip, count: 1}]")
     result = world.run()
     folder = publish(tmp_path / "run", result)
-    assert audit(folder).verdict == "clean"  # the files fit together, and no more
+    assert audit(folder).is_derived  # the files fit together, and no more
     for hides in (False, True):
         if hides:
             (folder / "exceptions.bin").write_bytes(b"")

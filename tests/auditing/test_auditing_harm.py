@@ -11,12 +11,13 @@ import numpy as np
 import pytest
 from audited_run import audit, build_run, publish
 
+from simdfl.auditing.contributions import HEAD_BYTES
 from simdfl.auditing.findings import Findings
 from simdfl.auditing.inspection import Outcome, Request, _execute, inspect
 from simdfl.auditing.judging import TOO_MANY_LIARS, Quality
 from simdfl.auditing.learning import set_up
 from simdfl.auditing.published import open_published
-from simdfl.auditing.report import as_record, as_text, percent
+from simdfl.auditing.report import as_record, as_text, lies_of, percent
 from simdfl.auditing.steps import Steps
 from simdfl.crypto.encoding import canonical_float32
 from simdfl.learning.data import Dataset
@@ -313,6 +314,30 @@ def test_level_one_counts_liars_that_it_knows_only_from_the_court(tmp_path: Path
     for peer in world.peers[1 : 1 + world.job.terms.byzantine]:
         peer.behaviour.votes = lambda case, convicts: []
     folder = publish(tmp_path / "run", world.run())
-    assert audit(folder).verdict == "clean"
+    assert audit(folder).is_derived
     for coin in range(4):
         assert TOO_MANY_LIARS in inspect(Request(folder, 1, steps=1, coin=coin)).findings.not_derived
+
+
+def test_level_zero_knows_the_lies_that_the_court_has_found(tmp_path: Path) -> None:
+    """It called a run clean whose liars were all convicted, and a certificate did not speak of them."""
+    liar = "adversaries=[{name: sign_flip, peers: [3]}]"
+    folder = publish(tmp_path / "run", build_run(liar, "protocol.steps=12", "protocol.validators=3").run())
+    outcome = audit(folder)
+    assert (outcome.verdict, {lie.maker for lie in outcome.wrong}) == ("derived with lies", {3})
+    assert set(outcome.wrong) <= set(audit(folder, 2).wrong)
+    assert "%" not in "".join(lies_of(as_record(outcome)))  # it has not measured what they did
+
+
+def test_level_one_looks_at_all_lies_that_the_folder_publishes(tmp_path: Path) -> None:
+    """A record about a right gradient, or about none, is no lie."""
+    liar = "adversaries=[{name: sign_flip, peers: [3], start_step: 5}]"
+    folder = publish(tmp_path / "run", build_run(liar, "protocol.validators=0").run())
+    lie = (folder / "exceptions.bin").read_bytes()[HEAD_BYTES:]
+    write_records(folder / "exceptions.bin", [(step, maker, lie) for step in (4, 5, 99) for maker in (3, 99)])
+    for coin in range(4):
+        outcome = inspect(Request(folder, 1, steps=1, coin=coin))
+        assert (outcome.verdict, [(one.step, one.maker) for one in outcome.wrong]) == (
+            "derived with lies",
+            [(5, 3)],
+        )

@@ -7,11 +7,14 @@ import platform
 import subprocess
 import sys
 from pathlib import Path
+from typing import Any
 
 import pytest
 from audited_run import audit, found, publish, run_once
 
+from simdfl.auditing.published import open_published
 from simdfl.auditing.report import as_text, percent
+from simdfl.learning.lanes import Lanes
 
 RUNS = {
     "liars": ("protocol.steps=12", "adversaries=[{name: sign_flip, count: 2}]", "contracts.assumed_byzantine=2"),
@@ -65,7 +68,8 @@ def test_an_honest_run_is_derived(name: str, tmp_path: Path) -> None:
     levels = (2,) if name == "no majority" else (0, 2)  # only level 2 knows the first weights
     for level in levels:
         outcome = audit(folder, level, head=blocks[-1].hash.hex())
-        verdict = "derived with lies" if level and name in ("liars", "forks", "rounds") else "clean"
+        has_lies = name in ("liars", "rounds") or (name == "forks" and level)  # there, none came to court
+        verdict = "derived with lies" if has_lies else "clean"
         assert (found(outcome), outcome.findings.not_derived, outcome.verdict) == ([], [], verdict)
         is_last_unnamed = name in ("stopped", "deserted")  # the last update is in no weights that were named
         assert outcome.steps == len(result.publication.aggregates) - is_last_unnamed
@@ -79,7 +83,7 @@ def test_few_peers_are_enough_when_all_liars_are_banned(tmp_path: Path) -> None:
     liars = "adversaries=[{name: sign_flip, count: 4}]"
     result = run_once("protocol.steps=30", "peers.count=11", "contracts.assumed_byzantine=4", liars)
     outcome = audit(publish(tmp_path / "run", result))
-    assert (len(outcome.banned), outcome.verdict) == (4, "clean")
+    assert (len(outcome.banned), outcome.verdict) == (4, "derived with lies")
 
 
 @pytest.mark.parametrize("policy", ["step", "epoch"])
@@ -155,6 +159,38 @@ def test_a_validator_that_did_not_look_is_rightly_banned_where_devices_differ(tm
     assert found(outcome) == []
 
 
+def test_gradients_whose_bits_depend_on_their_lane_are_no_lies(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """If a peer is missing, an audit computes the others in other lanes. Honest ones were named as liars."""
+    folder, launch = publish(tmp_path / "run", run_once()), Lanes.launch
+    declared = open_published(folder).manifest["arithmetic"]["bits"]
+    monkeypatch.setattr("simdfl.auditing.learning.name_bits", lambda *_: bytes.fromhex(declared))
+
+    def differ(*arguments: Any) -> tuple[Any, Any]:
+        losses, gradients = launch(*arguments)
+        return losses, gradients.at[1].multiply(1 + 2**-22)
+
+    monkeypatch.setattr(Lanes, "launch", differ)
+    outcome = audit(folder, 2)
+    assert (outcome.verdict, outcome.wrong) == ("not derived", [])
+
+
+def test_a_model_whose_bits_seldom_depend_on_the_lane_is_derived(tmp_path: Path) -> None:
+    """With a layer of one unit, most gradients are zero, and one test before the run passed by chance."""
+    model = ("learning.dataset.name=digits", "learning.model={name: mlp, params: {hidden: [16, 1], lanes: 3}}")
+    crash = "faults=[{name: crash, peers: [0], start_step: 5}]"
+    result = run_once(*model, crash, "protocol.steps=30", "learning.batch_size=7", "seed=6")
+    assert audit(publish(tmp_path / "run", result), 2).verdict == "clean"
+
+
+HIDING = [
+    ("learning.compression={name: int8}", "learning.optimiser={name: sgd, learning_rate: 1}"),
+    (
+        "learning.precision=bfloat16",
+        "learning.optimiser={name: sgd, learning_rate: 0.5, schedule: {name: step, params: {every: 10}}}",
+    ),
+]
 ELSEWHERE = """
 import sys
 import simdfl.learning.lanes as lanes
@@ -168,11 +204,13 @@ print(outcome.verdict, len(found(outcome)), len(outcome.wrong))
 
 @pytest.mark.slow
 @pytest.mark.skipif(platform.machine() != "x86_64", reason="other processors have no older instructions")
-def test_a_processor_that_computes_other_bits_calls_nothing_wrong(tmp_path: Path) -> None:
-    """Compression hides most differences. Of the others, honest peers were said to be guilty."""
-    large_steps = "learning.optimiser={name: sgd, learning_rate: 1}"
-    in_bytes = ("learning.dataset.name=digits", "learning.compression={name: int8}", large_steps)
-    folder = publish(tmp_path / "run", run_once("peers.count=12", "protocol.steps=20", *in_bytes))
+@pytest.mark.parametrize("hiding", HIDING)
+def test_a_processor_that_computes_other_bits_calls_nothing_wrong(
+    hiding: tuple[str, ...], tmp_path: Path
+) -> None:
+    """These settings hide most differences. Of the others, honest peers were said to be guilty."""
+    job = ("peers.count=12", "protocol.steps=20", "learning.dataset.name=digits")
+    folder = publish(tmp_path / "run", run_once(*job, *hiding))
     assert audit(folder, 2).verdict == "clean"
     older = {"XLA_FLAGS": "--xla_cpu_max_isa=AVX", "SIMDFL_COMPILATION_CACHE": "off"}
     path = {"PYTHONPATH": os.pathsep.join(sys.path)}

@@ -198,7 +198,7 @@ def test_votes_that_count_for_another_case(tmp_path: Path) -> None:
 
     forger = Forger(folder, tmp_path / "copy")
     outcome = audit(forger.blocks(frame))
-    assert (outcome.verdict, outcome.banned) == ("clean", [victim])
+    assert (outcome.verdict, outcome.banned) == ("derived with lies", [victim])
     assert "Banned" not in as_text(outcome)
     assert found(audit(forger.folder, 2)) == [f"the court banned peer {victim}, which was right (case 1)"]
 

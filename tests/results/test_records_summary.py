@@ -9,14 +9,15 @@ from typing import Any
 import html5lib
 import pyarrow as pa
 import pytest
-from recorded_run import small_run, small_tables
+from recorded_run import TEXT, collect, small_run, small_tables
 from rich.console import Console
 
-from simdfl.results.sentences import overhead_sentence
+from simdfl.results.sentences import assurance_sentence, overhead_sentence
 from simdfl.results.sheets import Sheet, cost_sheet, outcome_sheet, summary_sheets
 from simdfl.results.summary import MOST_ROWS, print_summary, shortened, summary_html, summary_text
 from simdfl.results.tables import RunTables, setting_of
 from simdfl.scenario import load, loads
+from simdfl.simulation import build
 
 
 def text_of(tables: RunTables, width: int = 110) -> str:
@@ -37,6 +38,13 @@ def cells(sheet: Sheet, column: str) -> dict[str, str]:
     """Return a column of a table by its first."""
     place = sheet.headings.index(column)
     return {row[0]: row[place] for row in sheet.rows}
+
+
+@pytest.mark.parametrize("assumed", [2, 3])
+def test_a_run_says_if_it_has_more_liars_than_its_job_withstands(assumed: int) -> None:
+    loaded = loads(TEXT, "small", [f"contracts.assumed_byzantine={assumed}", "protocol.steps=1"])
+    said = assurance_sentence(collect(loaded, {"main": build(loaded.scenario).run()}, 1.0))
+    assert ("3 liars" in said) == (assumed < 3)
 
 
 def test_main_facts_are_told() -> None:

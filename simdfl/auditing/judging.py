@@ -78,10 +78,10 @@ def name_fault(wrong: Collection[WrongGradient]) -> str:
 
 
 def disputed(facts: Facts) -> dict[int, set[int]]:
-    """Return by step whose gradients must be known to judge all closed and adjourned cases again."""
+    """Return by step whose gradients must be known to judge all cases again, also those that are open."""
     needed: dict[int, set[int]] = defaultdict(set)
-    for number in facts.verdicts.keys() | facts.adjourned:
-        slot = _gradient_of(facts, facts.cases[number])
+    for case in facts.cases.values():
+        slot = _gradient_of(facts, case)
         if slot is not None:
             needed[slot[0]].add(slot[1])
     return needed
@@ -115,8 +115,9 @@ def judge_cases(facts: Facts, known: Mapping[Slot, Is], findings: Findings) -> N
             # Somebody has deleted it, or some processors compute other bits.
             findings.leave_open(HIDDEN_VERDICTS)
         else:
-            banned = {Finding.GUILTY: case.suspect, Finding.NOT_GUILTY: case.accuser}.get(Finding(found), -1)
-            what = f"banned peer {banned}, which was right" if banned >= 0 else "let a liar go"
+            # No peer is named: in a copy of the chain, a liar can have put its own case first.
+            banned = {Finding.GUILTY: "a suspect", Finding.NOT_GUILTY: "an accuser"}.get(Finding(found))
+            what = f"banned {banned}, which was right" if banned else "let a liar go"
             findings.require("verdicts", is_right, f"the court {what} (case {number})", case.step)
 
 
@@ -129,7 +130,7 @@ def judge_adjournments(facts: Facts, known: Mapping[Slot, Is], findings: Finding
         if slot is not None and known[slot] is Is.HIDDEN and has_open_lot:
             findings.leave_open(HIDDEN_VERDICTS)
         is_right = slot is None or known[slot] is Is.OWED or (known[slot] is Is.PLANTED and has_open_lot)
-        otherwise = f"the court took the seat of peer {case.suspect}, which was right (case {number})"
+        otherwise = f"the court took the seat of a suspect, which was right (case {number})"
         findings.require("verdicts", not is_right, otherwise, case.step)
 
 

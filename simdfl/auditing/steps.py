@@ -154,7 +154,7 @@ class Steps:
         terms = self._published.terms
         is_secret = self._published.settings.beacon.group != "ideal"
         were_open_early = terms.can_pack and self._facts.most_withheld > terms.byzantine
-        return is_secret and not were_open_early and terms.withheld != Withheld.SKIP
+        return is_secret and not were_open_early and terms.withheld == Withheld.RECOVER
 
     def _train_without_lies(self, until_s: float) -> np.ndarray | None:
         """Return the weights (d,) that the same steps give if all peers are honest; None if the time is over."""

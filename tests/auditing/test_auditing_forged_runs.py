@@ -169,7 +169,7 @@ def test_a_court_that_keeps_a_deposit_for_nothing(monkeypatch: pytest.MonkeyPatc
 
     world.chain.on_block.append(accuse)
     outcome = audit(publish(tmp_path / "run", world.run()), 2)
-    assert found(outcome) == ["the court took the seat of peer 0, which was right (case 1)"]
+    assert found(outcome) == ["the court took the seat of a suspect, which was right (case 1)"]
 
 
 def test_a_court_that_keeps_a_deposit_for_a_planted_error(

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import numpy as np
 import pytest
-from audited_run import audit, build_run, publish
+from audited_run import Forger, audit, build_run, publish
 
 from simdfl.auditing.contributions import HEAD_BYTES
 from simdfl.auditing.findings import Findings
@@ -17,7 +17,7 @@ from simdfl.auditing.inspection import Outcome, Request, _execute, inspect
 from simdfl.auditing.judging import TOO_MANY_LIARS, Quality
 from simdfl.auditing.learning import set_up
 from simdfl.auditing.published import open_published
-from simdfl.auditing.report import as_record, as_text, lies_of, percent
+from simdfl.auditing.report import LIMITS, as_record, as_text, lies_of, percent
 from simdfl.auditing.steps import Steps
 from simdfl.crypto.encoding import canonical_float32
 from simdfl.learning.data import Dataset
@@ -341,3 +341,23 @@ def test_level_one_looks_at_all_lies_that_the_folder_publishes(tmp_path: Path) -
             "derived with lies",
             [(5, 3)],
         )
+
+
+def test_level_one_looks_at_cases_that_are_still_open(tmp_path: Path) -> None:
+    """Somebody without keys cut the last votes off a copy, and deleted the lie: that was clean."""
+    liar = "adversaries=[{name: sign_flip, count: 1, start_step: 5}]"
+    runs = (build_run(liar, f"seed={seed}").run() for seed in range(1, 40))
+    result = next(run for run in runs if run.removals)
+    closed = next(block.number for block in result.blocks for event in block.events if event.name == "Closed")
+    forger = Forger(publish(tmp_path / "run", result), tmp_path / "forged")
+    forger.blocks(lambda lines: lines.__delitem__(slice(closed - 1, None)))
+    write_records(forger.folder / "exceptions.bin", [])
+    outcome = audit(forger.folder, 1, steps=1)
+    assert [lie.step for lie in outcome.wrong] == [5]
+
+
+@pytest.mark.parametrize("permille", [0, 1])
+def test_the_report_warns_of_planted_errors(permille: int, tmp_path: Path) -> None:
+    """Liars can send their gradients with or without them, and both are right."""
+    outcome = audit(publish(tmp_path / "run", build_run(f"protocol.canary_permille={permille}").run()))
+    assert (LIMITS["planted"] in as_record(outcome)["limits"]) == bool(permille)

@@ -200,7 +200,7 @@ def test_votes_that_count_for_another_case(tmp_path: Path) -> None:
     outcome = audit(forger.blocks(frame))
     assert (outcome.verdict, outcome.banned) == ("derived with lies", [victim])
     assert "Banned" not in as_text(outcome)
-    assert found(audit(forger.folder, 2)) == [f"the court banned peer {victim}, which was right (case 1)"]
+    assert found(audit(forger.folder, 2)) == ["the court banned a suspect, which was right (case 1)"]
 
 
 def test_a_setting_that_stands_twice(forger: Forger) -> None:

@@ -560,6 +560,9 @@ def test_draws_are_not_fair_when_the_secrets_of_honest_peers_were_put_together(
     published: Any = SimpleNamespace(terms=terms, settings=declared)
     steps._facts, steps._published = facts, published
     assert steps._has_fair_draws() == is_fair
+    for withheld in (Withheld.SKIP, Withheld.TRUSTED):  # there, somebody can choose the draws
+        terms.withheld = withheld
+        assert not steps._has_fair_draws()
 
 
 def test_nothing_is_said_of_the_steps_of_a_run_whose_chain_is_missing(forger: Forger) -> None:

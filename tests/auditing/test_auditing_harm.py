@@ -11,7 +11,10 @@ import numpy as np
 import pytest
 from audited_run import Forger, audit, build_run, publish
 
+from contracts_model.court import Kind
+from contracts_model.terms import Finding
 from simdfl.auditing.contributions import HEAD_BYTES
+from simdfl.auditing.facts import Case, Facts
 from simdfl.auditing.findings import Findings
 from simdfl.auditing.inspection import Outcome, Request, _execute, inspect
 from simdfl.auditing.judging import TOO_MANY_LIARS, Quality
@@ -361,3 +364,21 @@ def test_the_report_warns_of_planted_errors(permille: int, tmp_path: Path) -> No
     """Liars can send their gradients with or without them, and both are right."""
     outcome = audit(publish(tmp_path / "run", build_run(f"protocol.canary_permille={permille}").run()))
     assert (LIMITS["planted"] in as_record(outcome)["limits"]) == bool(permille)
+
+
+def test_liars_that_nobody_has_banned_count_too(tmp_path: Path) -> None:
+    """Nobody checks anything here, so only the audit knows of them."""
+    job = (
+        "protocol.validators=0",
+        "contracts.assumed_byzantine=1",
+        "adversaries=[{name: wrong_batch, count: 2}]",
+    )
+    assert TOO_MANY_LIARS in audit(publish(tmp_path / "run", build_run(*job).run()), 2).findings.not_derived
+
+
+def test_a_convicted_gradient_that_did_not_count_is_in_no_weights() -> None:
+    facts = Facts()
+    facts.steps[0].counted = [1, 2]
+    facts.cases = {maker: Case(maker, Kind.GRADIENT, 0, maker, 5) for maker in (1, 2, 3)}
+    facts.verdicts = {1: Finding.GUILTY, 2: Finding.NOT_GUILTY, 3: Finding.GUILTY}
+    assert facts.convicted == {(0, 1)}

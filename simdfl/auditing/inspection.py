@@ -135,8 +135,9 @@ def _inspect(outcome: Outcome, progress: Progress) -> None:
     agreed = facts.steps[newest].agreed.hex() if newest >= 0 else published.manifest["genesis"]
     otherwise = "model.npy and optimiser.bin do not hold the state that the last majority named"
     findings.require("final weights", outcome.weights == agreed, otherwise)
-    # Until gradients are computed again, the court's word stands.
-    outcome.wrong = [WrongGradient(step, maker, was_caught=True) for step, maker in sorted(facts.convicted)]
+    # Until gradients are computed again, the court's word stands. In a channel an anchor must vouch for it.
+    convicted = sorted((step, maker) for step, maker in facts.convicted if maker in outcome.banned)
+    outcome.wrong = [WrongGradient(step, maker, was_caught=True) for step, maker in convicted]
     if not outcome.peers:
         findings.leave_open("the training: this job never began")
     elif request.level:

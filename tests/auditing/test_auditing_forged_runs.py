@@ -8,8 +8,9 @@ from typing import Any
 
 import numpy as np
 import pytest
-from audited_run import audit, audit_alone, build_run, declare, found, publish, run_once
+from audited_run import Forger, audit, audit_alone, build_run, declare, found, publish, run_once, signed
 
+from contracts_model.deployment import Call
 from contracts_model.terms import Finding, Phase
 from simdfl.auditing.inspection import Request, inspect
 from simdfl.auditing.report import LIMITS, as_record, as_text, limits_of, meaning_of
@@ -497,3 +498,22 @@ def test_bans_in_a_forged_channel_under_the_real_head(tmp_path: Path) -> None:
     folder = publish(tmp_path / "other", other)
     banned = as_record(audit(folder, head=other.base_blocks[-1].hash.hex()))["banned"]
     assert banned == sorted(row["peer"] for row in other.removals)
+
+
+@pytest.mark.slow
+def test_votes_after_the_last_anchor_name_no_honest_peer(tmp_path: Path) -> None:
+    """A peer crashes, and its case waits. Who has all keys adds a block of votes: the head stays the same."""
+    job = ("learning.privacy.data=private", "protocol.anchoring.policy=epoch", "protocol.validators=3")
+    for peer in range(8):  # until a validator is drawn for it
+        world = build_run(*job, f"faults=[{{name: crash, peers: [{peer}], start_step: 3}}]")
+        result, history = world.run(), world.chain.history
+        if history.waiting:
+            break
+    [case], members, last = history.waiting, world.job.terms.members, result.blocks[-1]
+    real, senders = publish(tmp_path / "real", result), [r.sender for b in result.blocks for r in b.receipts]
+    vote = world.chain.job.calldata(Call(b"", "court", "vote", (case, int(Finding.GUILTY))))
+    votes = [signed(real, judge, senders.count(members[judge]), "court", vote) for judge in history.judges[case]]
+    block = {"header": [last.number + 1, last.timestamp_s, 0], "calls": votes}
+    forged = Forger(real, tmp_path / "forged").blocks(lambda lines: lines.append(block))
+    outcome = audit(forged, head=result.base_blocks[-1].hash.hex())
+    assert (outcome.verdict, outcome.wrong) == ("clean", [])

@@ -568,11 +568,17 @@ def test_who_accuses_a_validator_as_late_as_possible_must_be_right() -> None:
 
 
 @pytest.mark.slow
-def test_a_second_lazy_validator_is_accused_when_the_first_case_is_over() -> None:
+@pytest.mark.parametrize(("steps", "seed"), [(30, 18), (12, 3)])
+def test_a_second_lazy_validator_is_accused_when_the_first_case_is_over(steps: int, seed: int) -> None:
     """Judges must be shown a gigabyte, so a case lasts for steps. Nobody can accuse twice at a time."""
     large = ("learning.nominal_parameters=1000000000", "network.uplink_mbps=1000", "network.downlink_mbps=1000")
     shown = ("learning.compression={name: top_k, params: {chunk: 256, keep: 8}}", "learning.privacy.data=private")
-    job = ("contracts.assumed_byzantine=3", "protocol.steps=30", "protocol.canary_permille=500", "seed=18")
+    job = (
+        "contracts.assumed_byzantine=3",
+        f"protocol.steps={steps}",
+        "protocol.canary_permille=500",
+        f"seed={seed}",
+    )
     world = build(load("canaries", [*large, *shown, *job]).scenario)
     result, history = world.run(), world.chain.history
     lazy = {

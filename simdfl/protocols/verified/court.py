@@ -167,6 +167,5 @@ class Court:
         """Accuse one as soon as the own last case is over: the contract allows one at a time."""
         peer = self._peer
         while peer.contracts["court"].accuses[peer.index] and peer.newest_step < step + peer.job.terms.window:
-            if not (yield from peer.happens("StepOpened", peer.newest_step + 1)):
-                break
+            yield peer.env.sleep(peer.turn_s)  # a case can also end after the last step
         peer.chain.submit("court", "accuse", int(Kind.CANARY), step, validator)

@@ -75,7 +75,7 @@ class Requests:
         body = request_digest(whom, what, self._number)
         request = peer.job.messenger.make(peer, topic, step, what, REQUEST_BYTES, body, Traffic.CONTROL)
         slot = whom, answer, step, what if type(what) is int else whom
-        peer.inbox.asked[slot] = peer.inbox.taken[slot] + 1  # nobody can save requests up, and answer all at once
+        peer.inbox.asked[slot] = peer.inbox.taken[slot] + 1  # a new request replaces those that were not answered
         peer.network.send(request, whom)
 
     def serve(self, topic: str, handler: Callable[[int, int, Message], None]) -> None:

@@ -11,6 +11,7 @@ from contracts_model.incentives import derive_deposit, finding_probability
 from simdfl import __version__
 from simdfl.auditing.inspection import Outcome
 from simdfl.auditing.judging import UNPUBLISHED, name_fault
+from simdfl.crypto.beacon import COMMIT_SCHEMES
 from simdfl.units import format_wei
 
 REPORT_FORMAT = "simdfl.audit.v4"
@@ -30,8 +31,6 @@ CANNOT_BE_PREVENTED = (
     "Where training is unstable, rounding alone leads to other weights. A person with all keys can choose one.",
 )
 """Said in every certificate."""
-WITHOUT_SHARING = ("commit_reveal", "randao", "ideal")
-"""Beacons whose secrets are not cut into parts for the others."""
 THIRD_PERCENT = 33
 LARGEST_RADIUS = 100
 """Gradients seldom have a length of more than some units, so nothing is clipped at this one."""
@@ -59,7 +58,7 @@ def limits_of(outcome: Outcome) -> list[str]:
         return []
     beacon, protocol, contracts = outcome.settings.beacon, outcome.settings.protocol, outcome.settings.contracts
     dataset = outcome.settings.learning.dataset
-    are_shared = beacon.scheme not in WITHOUT_SHARING
+    are_shared = beacon.scheme not in COMMIT_SCHEMES
     needed = beacon.threshold_percent or THIRD_PERCENT  # what is not declared is safe
     is_weak = {
         beacon.scheme: not are_shared,

@@ -8,6 +8,7 @@ from __future__ import annotations
 from typing import Any
 
 from contracts_model.court import Kind
+from contracts_model.draw import lot_output
 from contracts_model.formats import read_mask
 from contracts_model.terms import Finding
 from simdfl.kernel.actor import Life
@@ -125,7 +126,7 @@ class Court:
         """
         peer, number = self._peer, case["case"]
         yield from peer.chain.sleep(peer.chain.when_s(hearing["deadline"]) - peer.env.now)
-        lots_open = case["step"] + 2
+        lots_open = lot_output(case["step"])
         if peer.newest_step < lots_open:
             yield from peer.happens("StepOpened", lots_open)
         yield from peer.chain.sleep(peer.tick_s + peer.turns_before("close", number) * peer.turn_s)

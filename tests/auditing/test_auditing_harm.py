@@ -57,7 +57,7 @@ def test_early_lies_that_keep_the_model_from_learning(tmp_path: Path) -> None:
     settings = (*learning, "protocol.clip_radius=18", "beacon.group=ideal", liars)
     outcome = audit(publish(tmp_path / "run", build(loads("name: x", "x", settings).scenario).run()), 2)
     assert outcome.tested.right < 0.35 < 0.9 < outcome.tested.right_without_lies
-    assert outcome.exit_status
+    assert outcome.verdict == "not derived"
 
 
 @pytest.mark.parametrize("compression", ["{name: none}", "{name: top_k, error_feedback: 0.9}"])
@@ -111,7 +111,8 @@ def test_too_few_test_records_excuse_no_lies(tmp_path: Path) -> None:
     settings = ("protocol.steps=30", "protocol.clip_radius=15", "contracts.assumed_byzantine=2")
     data = "learning.dataset={name: digits, params: {test_fraction: 0.002}}"
     liars = "adversaries=[{name: 'test_auditing_liars:AlwaysSeven', count: 2, start_step: 27}]"
-    assert audit(publish(tmp_path / "run", build_run(*settings, data, liars).run()), 2).exit_status
+    outcome = audit(publish(tmp_path / "run", build_run(*settings, data, liars).run()), 2)
+    assert outcome.verdict == "derived with lies"
 
 
 def test_a_long_way_excuses_no_lies(tmp_path: Path) -> None:

@@ -67,7 +67,7 @@ def test_a_lie_that_sleeps_until_the_model_has_learned(tmp_path: Path) -> None:
     outcome = audit(publish(tmp_path / "run", result), 2, head=result.blocks[-1].hash.hex())
     assert {one.step for one in outcome.wrong} == {0}
     assert outcome.tested.right < outcome.tested.right_without_lies / 2
-    assert outcome.exit_status
+    assert outcome.verdict == "derived with lies"
 
 
 def test_one_lie_that_momentum_carries_on(tmp_path: Path) -> None:
@@ -118,7 +118,7 @@ def test_lies_that_move_the_weights_a_little_and_change_all_answers(first: str, 
     assert outcome.effect < 0.4
     assert outcome.tested is not None
     assert outcome.tested.right < outcome.tested.right_without_lies / 2
-    assert outcome.exit_status
+    assert outcome.verdict == "not derived"
 
 
 def test_settings_that_make_a_useless_model(tmp_path: Path) -> None:

@@ -13,6 +13,8 @@ import tempfile
 from pathlib import Path
 from typing import NamedTuple
 
+from simdfl.auditing.inspection import EXIT_STATUS
+
 ROOT = Path(__file__).resolve().parents[2]
 SCENARIO = """name: long
 protocol: {{steps: {steps}, validators: 1}}
@@ -35,28 +37,29 @@ class Cost(NamedTuple):
     peak_mb: float
 
 
-def cost_of(*words: str) -> Cost:
+def cost_of(*words: str, expected: int = 0) -> Cost:
     """Run a module in a process of its own and return what it cost.
 
     Raises
     ------
     RuntimeError
-        If it fails.
+        If it ends with another status than the `expected` one.
     """
     command = [sys.executable, "-m", *words]
     process = subprocess.Popen(command, cwd=ROOT, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
     _, status, usage = os.wait4(process.pid, 0)
     process.returncode = os.waitstatus_to_exitcode(status)
-    if process.returncode not in (0, 3):  # an audit of the demo finds lies
+    if process.returncode != expected:
         raise RuntimeError(f"{' '.join(command)} ended with {process.returncode}")
     return Cost(usage.ru_utime + usage.ru_stime, usage.ru_maxrss / KIB_PER_MB)
 
 
-def row(name: str, scenario: Path, folder: Path, *overrides: str) -> str:
+def row(name: str, scenario: Path, folder: Path, *overrides: str, verdict: str = "clean") -> str:
     """Train, audit at every level, and return a line of the table."""
     train = cost_of("simdfl.run", str(scenario), "--out", str(folder), *overrides)
+    audit = ("simdfl.cli", "audit", str(folder), "--coin", "1")
     levels = [
-        cost_of("simdfl.cli", "audit", str(folder), "--level", str(level), "--coin", "1", *extra)
+        cost_of(*audit, "--level", str(level), *extra, expected=EXIT_STATUS[verdict])
         for level, extra in ((0, ()), (1, ("--steps", "59")), (2, ()))
     ]
     cells = [f"{train.cpu_s:.1f} s, {train.peak_mb:.0f} MB"]
@@ -74,7 +77,8 @@ def main() -> None:
             scenario.write_text(SCENARIO.format(steps=steps))
             print(row(f"{steps:,} steps, 6 peers", scenario, Path(place) / str(steps)), flush=True)
         demo = ROOT / "scenarios" / "byzantine_30pct.yaml"
-        print(row("the demo, 20 peers", demo, Path(place) / "demo", "--no-baselines"), flush=True)
+        folder = Path(place) / "demo"
+        print(row("the demo, 20 peers", demo, folder, "--no-baselines", verdict="derived with lies"), flush=True)
 
 
 if __name__ == "__main__":

@@ -9,13 +9,13 @@ from typing import Any
 import html5lib
 import pyarrow as pa
 import pytest
-from recorded_run import TEXT, collect, small_run, small_tables
+from recorded_run import TEXT, small_run, small_tables
 from rich.console import Console
 
 from simdfl.results.sentences import assurance_sentence, overhead_sentence
 from simdfl.results.sheets import Sheet, cost_sheet, outcome_sheet, summary_sheets
 from simdfl.results.summary import MOST_ROWS, print_summary, shortened, summary_html, summary_text
-from simdfl.results.tables import RunTables, setting_of
+from simdfl.results.tables import RunTables, collect, setting_of
 from simdfl.scenario import load, loads
 from simdfl.simulation import build
 

@@ -71,7 +71,6 @@ class Registry(Contract):
     numbers = Mapping()  # address -> peer + 1
     addresses = Mapping(empty=b"")  # peer -> address
     keys = Mapping(keys=2, empty=b"")  # peer, half -> beacon key
-    key_owners = Mapping()  # beacon key -> peer + 1
     seated = PeerSet()
     resting = PeerSet()
     rested = PeerSets()  # step -> who works again from then on
@@ -99,16 +98,15 @@ class Registry(Contract):
         """Join with a beacon key, the proof that one holds its secret, and the deposit.
 
         The first seats belong to the founders, and nobody else can take them; latecomers begin on probation.
+        The proof names its sender, so nobody can copy a key whose secret it does not know.
         """
         peer = self.numbers[ctx.sender] - 1
         require(peer >= 0, "the sender is not invited")
         require(not self.keys[peer, 0], "already registered")
-        require(self.key_owners[public_key] == 0, "this key is registered")
         ctx.consult(ctx.host.possession_gas())
         bound = self.terms.run + ctx.sender
         require(ctx.host.verify_possession(bound, public_key, possession), "no proof of possession")
         self.keys[peer, 0], self.keys[peer, 1] = public_key[:32], public_key[32:]
-        self.key_owners[public_key] = peer + 1
         self.treasury.take_deposit(ctx, peer)
         self.log(ctx, "Registered", peer=peer, account=ctx.sender)
         if self.ledger.phase() == Phase.REGISTER:

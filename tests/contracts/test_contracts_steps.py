@@ -376,7 +376,7 @@ def test_registration_is_by_invitation_with_the_exact_deposit_and_a_proof():
     stage.refuse("not invited", STRANGER, "registry.register", public, proof)
     stage.register(0)
     stage.refuse("already registered", 0, "registry.register", *stage.registration(1), value=DEPOSIT)
-    stage.refuse("this key is registered", 1, "registry.register", public, proof, value=DEPOSIT)
+    stage.refuse("no proof of possession", 1, "registry.register", public, proof, value=DEPOSIT)
 
 
 def test_the_job_begins_without_founders_that_stay_away():

@@ -63,7 +63,7 @@ class Twins:
         if len(pieces) > slots.keys:
             assert pieces.pop() == 0, "twins hold sets of up to 256 peers"
         for piece in pieces:
-            slot = int.from_bytes(keccak(slot.to_bytes(32, "big") + _key_word(name, piece)), "big")
+            slot = int.from_bytes(keccak(slot.to_bytes(32, "big") + _key_word(piece)), "big")
         return self.addresses[contract], slot
 
 
@@ -79,9 +79,7 @@ def _layout(code: str) -> dict[str, Any]:
     return {name: place for held in (*inner, layout) for name, place in held.items() if "slot" in place}
 
 
-def _key_word(name: str, piece: Any) -> bytes:
-    if name == "registry.key_owners":
-        return bytes(keccak(piece))
+def _key_word(piece: Any) -> bytes:
     if isinstance(piece, bytes):
         return piece.rjust(32, b"\0") if len(piece) == 20 else piece
     return int(piece).to_bytes(32, "big")

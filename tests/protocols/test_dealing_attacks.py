@@ -330,3 +330,35 @@ def test_who_fills_twelve_blocks_with_tiny_tips_takes_no_seat() -> None:
     )
     world, result = run_small(seated_at(Timekeeper, [12, 13, 14, 15]), *job, *chain, seed=8)
     assert (rested(world), result.removals) == (set(Timekeeper.victims), [])
+
+
+class KeyThief(Byzantine):
+    """Register the key of an honest founder whose call still waits for a block, and leave in the first step."""
+
+    def acts_freely(self, powers: Powers) -> Any:
+        """Do not register as usual."""
+        peer: Any = powers._peer
+        peer.membership.enter_job = lambda: self._steal(powers, peer.job.scheme)
+
+    def _steal(self, powers: Powers, scheme: Any) -> Any:
+        terms, group, stolen = powers.deployment.terms, scheme.group, self.coalition.notes.setdefault("keys", {})
+        while powers.index not in stolen:
+            yield powers.sleep(0.02)
+            keys = [call.args[0] for call in powers.waiting_calls() if call.function == "register"]
+            for key in [key for key in keys if key not in stolen.values()][:1]:
+                stolen[powers.index] = key
+        secret, own = scheme.make_key(bytes(32))  # in the group `ideal` a logarithm is a division
+        secret = secret * group.decode(key) * pow(group.decode(own), -1, group.order) % group.order
+        proof = scheme.prove_possession(terms.run + powers.keypair.address, secret, bytes(32))
+        powers.call("registry", "register", key, proof, value_wei=terms.deposit_wei, tips=5)
+        while powers.contracts["ledger"].clock.round < 1:
+            yield powers.next_block()
+        powers.call("registry", "leave")
+        return False
+
+
+def test_who_registers_the_key_of_a_founder_does_not_take_its_seat() -> None:
+    """A key could be registered only once. So each liar kept a founder out, and together they ended the job."""
+    world, result = run_small(playing(KeyThief, 2), "contracts.assumed_byzantine=2")
+    assert {fields["peer"] for fields in events(world, "Registered")} == set(range(10))
+    assert result.completed

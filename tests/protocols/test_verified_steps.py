@@ -146,7 +146,7 @@ def test_what_a_small_run_costs_is_known_to_the_byte() -> None:
         "withdraw": 10,
     }
     gas = {
-        "register": 1_835_148,
+        "register": 1_613_284,
         "deal": 639_888,
         "confirm": 574_530,
         "commit": 4_210_636,

@@ -84,7 +84,6 @@ VERIFIER: immutable(address)
 numbers: public(HashMap[address, uint256])
 addresses: HashMap[uint256, address]
 keys: HashMap[uint256, HashMap[uint256, bytes32]]
-key_owners: HashMap[bytes32, uint256]
 seated: public(uint256)
 resting: public(uint256)
 rested: HashMap[uint256, uint256]
@@ -132,13 +131,10 @@ def register(public_key: Bytes[48], possession: Bytes[64]):
     assert number != 0, "the sender is not invited"
     peer: uint256 = unsafe_sub(number, 1)
     assert self.keys[peer][0] == empty(bytes32), "already registered"
-    named: bytes32 = keccak256(public_key)
-    assert self.key_owners[named] == 0, "this key is registered"
     bound: Bytes[52] = concat(TERMS.run, convert(caller, bytes20))
     assert staticcall Verifier(VERIFIER).verify_possession(bound, public_key, possession), "no proof of possession"
     self.keys[peer][0] = convert(slice(public_key, 0, 32), bytes32)
     self.keys[peer][1] = convert(slice(public_key, 32, 16), bytes32)
-    self.key_owners[named] = number
     extcall Treasury(TREASURY).take_deposit(peer, value=msg.value, skip_contract_check=True)
     log Registered(peer=peer, account=caller)
     if staticcall Ledger(LEDGER).phase() != REGISTER:

@@ -75,7 +75,7 @@ class Rewards(Contract):
         """Pay everybody the agreed amounts of a round, once; who was banned since gets nothing.
 
         Reverts as a whole, so that nobody is paid, where they are not the agreed ones, exceed the round's
-        budget, or the pot is short.
+        budget, or the pot is short. It has no deadline, as liars can let their turns to call it pass.
         """
         self.registry.member(ctx)
         require(self.agreed[round], "nothing is agreed")
@@ -84,8 +84,8 @@ class Rewards(Contract):
         require(payout_digest(ctx.sha256, round, amounts) == self.agreed[round], "not the agreed amounts")
         require(sum(amounts) <= self.terms.contribution_wei, "above the budget")
         self.paid[round] = 1
-        electorate = self._electorate(ctx, round)
-        paid = [peer for peer, amount in enumerate(amounts) if amount and electorate >> peer & 1]
+        banned = self.registry.banned_peers()
+        paid = [peer for peer, amount in enumerate(amounts) if amount and not banned >> peer & 1]
         for peer in paid:
             self.treasury.pay_reward(self.registry.address_of(peer), amounts[peer])
             self.log(ctx, "Contributed", peer=peer, round=round, amount=amounts[peer])

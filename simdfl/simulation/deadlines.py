@@ -258,7 +258,7 @@ def valuing_s(world: World, chain: ChainProfile) -> float:
     Raises
     ------
     UserError
-        If it takes longer than the steps within which it is paid.
+        If it takes longer than the steps within which peers must agree.
     """
     valuation, n, engine = make_valuation(world.scenario), world.scenario.peers.count, world.training.engine
     if valuation is None:
@@ -268,7 +268,7 @@ def valuing_s(world: World, chain: ChainProfile) -> float:
     steps_s = WINDOW_STEPS * step_s - 2 * CALL_BLOCKS * chain.block_time_s  # to agree on amounts, and to pay
     if work_s > steps_s:
         raise UserError(
-            f"contracts.contribution: it takes {work_s:.0f} s to value updates, and they are paid within "
+            f"contracts.contribution: it takes {work_s:.0f} s to value updates, and peers must agree within "
             f"{WINDOW_STEPS} steps (about {steps_s:.0f} s); use fewer permutations or records"
         )
     return work_s

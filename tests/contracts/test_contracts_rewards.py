@@ -48,6 +48,15 @@ def test_what_a_majority_posts_is_paid_at_once_and_once() -> None:
     made.refuse("already paid", 0, "rewards.pay", 0, AMOUNTS)
 
 
+def test_what_is_agreed_is_paid_however_many_steps_later() -> None:
+    """Liars that were first in line let their turns pass, until nobody could pay any more."""
+    made = stage(steps=14)
+    agree(made, AMOUNTS)
+    made.until_step(13)
+    made.refuse("not a recent step", 4, "rewards.post", 0, body(0, AMOUNTS))
+    assert made.do(4, "rewards.pay", 0, AMOUNTS) == ["Contributed"] * 4 + ["ContributionPaid"]
+
+
 def test_everybody_posts_once_for_a_round_that_is_over() -> None:
     made = stage()
     made.do(0, "rewards.post", 0, h("a"))

@@ -97,10 +97,10 @@ def pay(round: uint256, amounts: DynArray[uint256, 64]):
         total += amount
     assert total <= TERMS.budget, "above the budget"
     self.paid[round] = 1
-    electorate: uint256 = self._electorate(round)
+    banned: uint256 = staticcall Registry(REGISTRY).banned_peers()
     payments: uint256 = 0
     for peer: uint256 in range(len(amounts), bound=64):
-        if amounts[peer] != 0 and electorate & (1 << peer) != 0:
+        if amounts[peer] != 0 and banned & (1 << peer) == 0:
             account: address = staticcall Registry(REGISTRY).address_of(peer)
             extcall Treasury(TREASURY).pay_reward(account, amounts[peer])
             log Contributed(peer=peer, round=round, amount=amounts[peer])

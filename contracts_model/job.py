@@ -14,7 +14,7 @@ from contracts_model.proving_beacon import ProvingBeacon
 from contracts_model.registry import Registry
 from contracts_model.rewards import Rewards
 from contracts_model.runtime import Context, Contract
-from contracts_model.terms import Withheld
+from contracts_model.terms import Phase, Withheld
 
 __all__ = ["Call", "Job", "Outcome"]
 
@@ -37,11 +37,27 @@ class Job(Deployment):
         self.ledger.open_registration(context)
         self.genesis_events = tuple(context.events)
 
-    def settlement(self) -> tuple[int, ...]:
-        """Return what every member of a channel gets in the end, in wei: it came with its stake alone.
+    def is_over(self, time_s: int) -> bool:
+        """Return whether nobody can accuse any more at a time, and the court has done its work.
 
-        Who has not taken out yet what is its own gets it all the same, as far as it could now: it may be offline.
+        A case that waits for its suspect gets all the time that the court has. Its suspect may be honest, and
+        still be showing its judges what they need.
         """
+        clock = self.ledger.clock
+        if clock.phase < Phase.DONE:
+            return False
+        cases = [case for case in self.court.cases.data.values() if case]
+        ends_s = clock.deadline_s + (self.terms.court_s if cases else 0)
+        return time_s > ends_s and not any(case.deadline_s for case in cases)
+
+    def settlement(self, time_s: int) -> tuple[int, ...]:
+        """Return what every member of a channel gets in the end, in wei; nothing before the job is over.
+
+        It came with its stake alone. Who has not taken out yet what is its own gets it all the same, as far as it
+        could now: it may be offline.
+        """
+        if not self.is_over(time_s):
+            return ()
         with self.taken_back():
             for peer, member in enumerate(self.terms.members):
                 if self.treasury.deposits[peer] or self.ledger.work[peer]:

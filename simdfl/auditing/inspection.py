@@ -155,8 +155,9 @@ def _execute(published: Published, outcome: Outcome, progress: Progress) -> Fact
     """Execute the contracts again, and see where they stand at the end."""
     findings, facts = outcome.findings, Facts()
     chain = Chain(published, "chain", findings)
-    assert isinstance(chain.job, Job)
-    for event in chain.job.genesis_events:
+    job = chain.job
+    assert isinstance(job, Job)
+    for event in job.genesis_events:
         facts.record(event)
     history: dict[bytes, Books] = {}
     for calls in _execute_in_time(chain, outcome.request):
@@ -164,9 +165,10 @@ def _execute(published: Published, outcome: Outcome, progress: Progress) -> Fact
             facts.record(event)
         progress("calls", len(facts.trained), published.terms.steps)
         if published.is_anchored:
-            history[chain.head] = _books(chain.job, chain.time_s, facts)
-    read_lots(published, chain.job, facts, outcome.request.until_s)
-    phase = chain.job.ledger.phase()
+            payouts = job.settlement(chain.time_s)
+            history[chain.head] = Books(job.ledger.deciders(), job.registry.banned.mask(), payouts)
+    read_lots(published, job, facts, outcome.request.until_s)
+    phase = job.ledger.phase()
     outcome.is_aborted = phase == Phase.ABORTED
     if phase < Phase.DONE:
         findings.leave_open("how the job ended: this copy of the chain stops too early")
@@ -232,14 +234,6 @@ class Books(NamedTuple):
     seated: int
     banned: int
     payouts: tuple[int, ...]
-
-
-def _books(job: Job, time_s: int, facts: Facts) -> Books:
-    """Return the books after a block. Nothing is paid while anybody can accuse, or a case is being heard."""
-    is_heard = facts.cases.keys() - facts.verdicts.keys() - facts.adjourned
-    is_over = job.ledger.phase() >= Phase.DONE and time_s > job.ledger.clock.deadline_s and not is_heard
-    payouts = job.settlement() if is_over else ()
-    return Books(job.ledger.deciders(), job.registry.banned.mask(), payouts)
 
 
 def _check_anchors(

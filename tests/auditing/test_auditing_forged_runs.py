@@ -11,6 +11,7 @@ import pytest
 from audited_run import Forger, audit, audit_alone, build_run, declare, found, publish, run_once, signed
 
 from contracts_model.deployment import Call
+from contracts_model.job import Job as Contracts
 from contracts_model.terms import Finding, Phase
 from simdfl.auditing.inspection import Request, inspect
 from simdfl.auditing.report import LIMITS, as_record, as_text, limits_of, meaning_of
@@ -20,7 +21,6 @@ from simdfl.crypto.encoding import canonical_float32
 from simdfl.crypto.hashing import digest
 from simdfl.errors import UserError
 from simdfl.peers.behaviour import Behaviour, Byzantine, Turn
-from simdfl.protocols.verified.anchoring import Anchoring
 from simdfl.protocols.verified.checks import Checks
 from simdfl.protocols.verified.job import Job
 from simdfl.results.publication import write_records
@@ -123,10 +123,9 @@ def test_false_payouts(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     assert world.job is not None
     right = world.job.settlement
 
-    def settlement() -> tuple[int, ...]:
-        amounts = list(right())
-        amounts[0], amounts[1] = amounts[0] + amounts[1], 0
-        return tuple(amounts)
+    def settlement(time_s: int) -> tuple[int, ...]:
+        amounts = right(time_s)
+        return amounts and (amounts[0] + amounts[1], 0, *amounts[2:])
 
     object.__setattr__(world.job, "settlement", settlement)
     outcome = audit(publish(tmp_path / "run", world.run()))
@@ -451,16 +450,10 @@ def test_many_validators_hide_a_low_deposit(monkeypatch: pytest.MonkeyPatch, tmp
 
 def test_a_last_anchor_before_the_court_has_ended(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     """Its signers settled when the last step was over: who was a party in an open case then got nothing."""
-    note = Anchoring._note
-
-    def note_early(self: Anchoring, block: Any) -> None:
-        if not self._last and block.receipts and self._peer.contracts["ledger"].clock.phase >= Phase.DONE:
-            self._last = block.number
-            self._contents[block.number] = self._content(block, self._peer.job.settlement())
-        note(self, block)
-
-    monkeypatch.setattr(Anchoring, "_note", note_early)
-    outcome = audit(publish(tmp_path / "run", build_run("protocol.anchoring.policy=epoch").run()))
+    with monkeypatch.context() as forged:
+        forged.setattr(Contracts, "is_over", lambda job, time_s: job.ledger.phase() >= Phase.DONE)
+        result = build_run("protocol.anchoring.policy=epoch").run()
+    outcome = audit(publish(tmp_path / "run", result))
     assert found(outcome) == ["anchor 0 pays other amounts than the channel's contracts"]
 
 
@@ -480,10 +473,15 @@ class LastMinute(Byzantine):
 
 
 def test_a_last_anchor_while_a_case_is_being_heard(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    monkeypatch.setattr(ChainHistory, "is_court_busy", False)
-    monkeypatch.setattr(Behaviour, "votes", lambda self, *arguments: None)
-    liar = f"adversaries=[{{name: '{__name__}:LastMinute', count: 1}}]"
-    outcome = audit(publish(tmp_path / "run", build_run("protocol.anchoring.policy=epoch", liar).run()), level=0)
+    def is_over(job: Contracts, time_s: int) -> bool:
+        return job.ledger.phase() >= Phase.DONE and time_s > job.ledger.clock.deadline_s
+
+    with monkeypatch.context() as forged:
+        forged.setattr(Contracts, "is_over", is_over)
+        forged.setattr(Behaviour, "votes", lambda self, *arguments: None)
+        liar = f"adversaries=[{{name: '{__name__}:LastMinute', count: 1}}]"
+        result = build_run("protocol.anchoring.policy=epoch", liar).run()
+    outcome = audit(publish(tmp_path / "run", result), level=0)
     assert "anchor 0 pays other amounts than the channel's contracts" in found(outcome)
 
 

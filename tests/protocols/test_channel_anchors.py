@@ -451,3 +451,35 @@ def test_an_old_anchor_in_the_last_moment_keeps_nobody_from_its_stake() -> None:
     result, anchor = world.run(), world.chains.base.job.contracts["anchor"]
     assert (anchor.epochs, anchor.is_settled, result.completed) == (1, 0, False)
     assert all(world.peers[peer].has_crashed for peer in world.honest if peer in anchor.staked)
+
+
+class LastAccuser(Byzantine):
+    """Accuse an honest peer when the job is done."""
+
+    def acts_freely(self, powers: Powers) -> Any:
+        """Wait for the end."""
+        ledger: Any = powers.contracts["ledger"]
+        while ledger.phase() < Phase.DONE:
+            yield powers.next_block()
+        victim = next(peer for peer in range(10) if peer != powers.index and ledger.made_gradient(3, peer))
+        powers.call("court", "accuse", 1, 3, victim)
+
+
+@pytest.mark.parametrize(("hearings", "is_paid"), [(3, True), (8, False)])
+def test_the_last_anchor_leaves_time_to_a_case_that_waits(hearings: int, is_paid: bool, tmp_path: Path) -> None:
+    """It was made as soon as the case began to wait, and gave its honest suspect nothing."""
+    world = build_small(playing(LastAccuser), *CHANNEL, "protocol.steps=4", "learning.privacy.data=private")
+
+    def cut_off(block: Any) -> None:
+        for event in block.events:
+            if event.name == "Accused":
+                stay_offline(world, event.fields["suspect"], hearings * world.job.terms.vote_s)
+
+    world.chain.on_block.append(cut_off)
+    write_publication(tmp_path, world.run())
+    [case] = events(world, "Accused")
+    assert events(world, "Adjourned")
+    paid = {event.fields["peer"] for event in base_events(world) if event.name == "Withdrawn"}
+    assert paid >= world.honest - {case["suspect"]}
+    assert (case["suspect"] in paid) == is_paid
+    assert inspect(Request(tmp_path)).verdict == "clean"

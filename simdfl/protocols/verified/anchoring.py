@@ -74,13 +74,25 @@ class Anchoring:
             # No anchor has come in time, and all get their stakes back. Bans would cost nothing, so the job ends.
             peer.over.succeed()
         else:
-            while not 0 < self._last <= peer.chain.head and peer.env.now <= self._contract.until_s:
-                yield peer.env.sleep(peer.chain.block_time_s)
+            yield from self._until_last_block()
             if self._last:
                 epoch = max(peer.newest_step, 0) // terms.epoch_outputs
                 yield from self._insist(epoch, self._contents[self._last])
         yield from self._until_settled()
         self.base.submit("anchor", "withdraw")
+
+    def _until_last_block(self) -> Life:
+        """Wait for the block that the last anchor is about, as long as the base chain waits for that.
+
+        There is no block without a call. So if a case has waited for its suspect in vain, close the books.
+        """
+        peer = self._peer
+        ends_s = peer.contracts["ledger"].clock.deadline_s + peer.job.terms.court_s + peer.tick_s
+        while not 0 < self._last <= peer.chain.head and peer.env.now <= self._contract.until_s:
+            if not self._last and peer.env.now > peer.chain.when_s(ends_s):
+                peer.chain.insist("ledger", "close_books")
+                ends_s += peer.job.terms.vote_s
+            yield peer.env.sleep(peer.chain.block_time_s)
 
     def _until_settled(self) -> Life:
         """Wait for the last anchor, or until the contract takes none any more.
@@ -121,10 +133,7 @@ class Anchoring:
             yield from self._insist(epoch, self._contents[self._peer.chain.opened_in[step].number])
 
     def _note(self, block: Block) -> None:
-        """Note what to sign about a block that has just been executed, if it is one that is anchored.
-
-        The last one is the first after which nobody can accuse any more and the court has closed its cases.
-        """
+        """Note what to sign about a block that has just been executed, if it is one that is anchored."""
         peer, clock = self._peer, self._peer.contracts["ledger"].clock
         if self._last or not block.receipts:  # nobody gets a block without calls
             return
@@ -132,9 +141,9 @@ class Anchoring:
             opened = [event.fields["step"] for event in block.waking_events if event.name == "StepOpened"]
             if any(step % peer.job.terms.epoch_outputs == 0 for step in opened):
                 self._contents[block.number] = self._content(block, ())
-        elif block.timestamp_s > clock.deadline_s and not peer.history.is_court_busy:
+        elif amounts := peer.job.settlement(block.timestamp_s):
             self._last = block.number
-            self._contents[block.number] = self._content(block, peer.job.settlement())
+            self._contents[block.number] = self._content(block, amounts)
 
     def _content(self, block: Block, amounts: tuple[int, ...]) -> Content:
         """Return what to sign about the newest block."""

@@ -92,10 +92,10 @@ class Job:
     """What all peers of a run share: terms, learning, cryptography, trace, and what is computed once for all.
 
     ``plans`` says who joins or leaves when. ``settlement`` gives what the contracts of a channel owe every member
-    at the end, in wei. ``game`` values contributions, where they are rewarded. ``checks`` lists (step, validator,
-    suspect, agreed) of all validations where arithmetic is tolerant. ``transcripts`` holds what each dealer
-    published for an output: cheats copy it. ``shown_lots`` are those that judges were shown, by step and maker:
-    they are published with the run. ``computed`` keeps what all peers work out alike, such as decoded dealings.
+    if the job is over at a time. ``game`` values contributions, where they are rewarded. ``checks`` lists (step,
+    validator, suspect, agreed) of all validations where arithmetic is tolerant. ``transcripts`` holds what each
+    dealer published for an output: cheats copy it. ``shown_lots`` are those that judges were shown, by step and
+    maker: they are published with the run. ``computed`` keeps what all peers work out alike, as decoded dealings.
     """
 
     terms: Terms
@@ -107,7 +107,7 @@ class Job:
     trace: Tracer
     arithmetic: Arithmetic = field(default_factory=Exact)
     plans: Mapping[int, MembershipPlan] = field(default_factory=dict)
-    settlement: Callable[[], tuple[int, ...]] = tuple
+    settlement: Callable[[int], tuple[int, ...]] = lambda time_s: ()
     game: ContributionGame | None = field(default=None, repr=False)
     store: Nothing = NOTHING
     transcripts: dict[tuple[int, int], bytes] = field(default_factory=dict, repr=False)

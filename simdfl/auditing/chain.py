@@ -15,7 +15,7 @@ from contracts_model.deployment import SELECTOR_BYTES, Call, Deployment
 from contracts_model.gas import intrinsic_and_floor_gas
 from contracts_model.job import Job
 from contracts_model.runtime import Event
-from simdfl.auditing.findings import Findings
+from simdfl.auditing.findings import Findings, Unusable
 from simdfl.auditing.published import Header, Published, SignedCall
 from simdfl.canonical import canonical_json
 from simdfl.chain.block import first_hash
@@ -27,6 +27,7 @@ from simdfl.scenario.terms import name_manifest
 
 FUNDS_WEI = 1 << 257
 """What every account has to begin with, more than any deposit: whether it could pay is the chain's business."""
+OTHER_JOB = "the first call is not signed for this job: it was changed, or manifest.json or deployment.json was"
 
 
 class Executed(NamedTuple):
@@ -97,6 +98,9 @@ class Chain:
         sender = recover(digest("simdfl/transaction", self.id, signed.body), signed.signature) or b""
         fits = max(intrinsic_and_floor_gas(signed.calldata)) <= signed.gas_limit
         is_next = signed.nonce == self._nonces.get(sender, 0)
+        if sender not in self.job.balances and not self._nonces:
+            self._findings.require("calls", False, f"{place}: {OTHER_JOB}")
+            raise Unusable("all that follows from the chain")
         self._findings.require(
             "calls",
             sender in self.job.balances and is_next and fits,

@@ -241,7 +241,7 @@ def as_text(outcome: Outcome) -> str:
     if banned := _known_bans(outcome):
         lines.append(f"Banned: peers {', '.join(map(str, banned))}")
     if findings.derived:
-        lines.append("Derived: " + ", ".join(f"{what} ({count:,})" for what, count in findings.derived.items()))
+        lines.append(f"{findings.derived.total():,} checks have found no fault; --json says which ones.")
     if wrong:
         lines += ["", f"{fault.capitalize()} gradients:", *_list_by_step(record["exceptions"])]
     if outcome.is_derived:

@@ -95,14 +95,23 @@ def first_calls(lines: Lines) -> list[str]:
 def test_a_call_is_its_senders(forger: Forger) -> None:
     def change(lines: Lines) -> None:
         calls = first_calls(lines)
-        calls[0] = calls[0][:-2] + f"{int(calls[0][-2:], 16) ^ 1:02x}"
+        calls[1] = calls[1][:-2] + f"{int(calls[1][-2:], 16) ^ 1:02x}"
 
     assert "a call is not signed for this manifest" in found(audit(forger.blocks(change)))[0]
 
 
 def test_members_have_signed_the_settings(forger: Forger) -> None:
-    """Of other ones every call is a violation; the text names each block once."""
+    """With other ones no call is signed. That is one violation, and not thousands."""
     outcome = audit(forger.json_of("manifest.json", lambda values: values["configuration"].update(seed=99)))
+    [violation] = found(outcome)
+    assert "manifest.json" in violation
+
+
+def test_the_text_names_each_violation_once(forger: Forger) -> None:
+    def repeat(lines: Lines) -> None:
+        first_calls(lines).extend(first_calls(lines)[1:])
+
+    outcome = audit(forger.blocks(repeat))
     told = [line for line in as_text(outcome).splitlines() if line.startswith("Violation")]
     assert outcome.findings.count > len(told) > 0
     assert len(set(told)) == len(told)

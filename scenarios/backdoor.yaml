@@ -30,6 +30,10 @@ adversaries:
       side: 2
       share: 0.5
 
+# The job must withstand all four. That is one more than simdfl assumes by itself: they could stop it.
+contracts:
+  assumed_byzantine: 4
+
 # Handwritten digits; both curves are worth a look, so evaluate often.
 learning:
   dataset:

@@ -32,8 +32,10 @@ beacon:
   group: ideal
 
 # Nobody opens in time when the coalition withholds, so that every step takes the whole time for it: keep it short.
+# The job must withstand all five liars, which is one more than simdfl assumes by itself.
 contracts:
   reveal_s: 14
+  assumed_byzantine: 5
 
 baselines:
   commit_reveal:

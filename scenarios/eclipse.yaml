@@ -27,6 +27,10 @@ adversaries:
     params:
       victim: 0
 
+# The job must withstand all five. That is more than simdfl assumes by itself: they could stop it.
+contracts:
+  assumed_byzantine: 5
+
 # A small model.
 learning:
   model:

@@ -20,6 +20,10 @@ adversaries:
   - name: sign_flip
     count: 2
 
+# The job must withstand both. That is one more than simdfl assumes by itself: they could stop it.
+contracts:
+  assumed_byzantine: 2
+
 # Records are windows of 64 characters; accuracy is that of all next characters. For a text file of your own use
 # dataset: {name: text, params: {file: ...}}, in the folder SIMDFL_DATA; tiny_shakespeare is downloaded.
 learning:

@@ -14,6 +14,7 @@ from hypothesis import strategies as st
 
 from simdfl.errors import UserError
 from simdfl.scenario import Scenario, load, loads, scenario_digest, show
+from simdfl.scenario.terms import assumed_liars
 
 SCENARIOS = Path(__file__).parents[2] / "scenarios"
 SHIPPED = sorted(SCENARIOS.glob("*.yaml"))
@@ -41,6 +42,14 @@ def test_shipped_scenarios_load_and_say_what_they_show(path):
     assert loaded.scenario.name == path.stem
     assert len(loaded.scenario.description) > 40
     assert path.read_text().startswith("# yaml-language-server: $schema=scenario.schema.json\n")
+
+
+@pytest.mark.parametrize("path", SHIPPED, ids=lambda path: path.stem)
+def test_shipped_jobs_withstand_their_liars(path):
+    """Else the protocol promises nothing for them, and no audit derives their runs."""
+    scenario = load(path).scenario
+    if scenario.protocol.name == "verified":
+        assert scenario.byzantine_count <= assumed_liars(scenario, scenario.peers.count)
 
 
 def test_thirty_percent_is_what_it_says():

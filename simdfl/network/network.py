@@ -177,7 +177,7 @@ class Network:
         if is_short or source == self.host or inbox is None or not inbox.is_selective:
             return True
         slot = message.topic, message.step, message.sender
-        times = (source == message.sender) + inbox.asked[source, *slot]
+        times = max(source == message.sender, inbox.asked[source, *slot])
         if inbox.taken[source, *slot] >= times or not inbox.expects(*slot, message.payload_bytes):
             return False
         inbox.taken[source, *slot] += 1

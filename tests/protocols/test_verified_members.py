@@ -223,6 +223,17 @@ def test_who_has_got_weights_takes_no_copies_of_them() -> None:
     assert not peer.inbox.expects("STATE", 0, 2, 100)
 
 
+def test_a_request_lets_a_maker_send_one_long_message() -> None:
+    """It could send two, one as the maker and one as an answer, and so fill twice as much of a line."""
+    world = build_small()
+    peer, nonsense = world.peers[0], Message("LONG", 0, 1, None, 1_000_000, Traffic.CONTROL)
+    peer.become(peer.behaviour)  # as it does when the run begins
+    peer.inbox.admit("LONG", lambda step, maker, message: False, lambda step, maker, size_bytes: True)
+    for _ in range(2):
+        Requests(peer).ask(1, "SHOW", "LONG", 0)
+        assert [world.network.send(nonsense, 0) for _ in range(3)] == [True, False, False]
+
+
 def test_the_job_goes_on_when_all_peers_were_offline_at_a_deadline() -> None:
     """Each of them missed its turn to end the phase, and did not try again."""
     world = build_small("protocol.steps=6", "faults=[{name: crash, count: 1, start_step: 2}]")

@@ -9,7 +9,8 @@ calls out for some seconds. Liars can stop it when at most 2 b honest peers have
 
 No deadline passes while liars hold a block up. A peer votes only for a block whose time is not later than that of
 the one before, plus a second, plus the time for which it has had that one. So the clock of the blocks stands
-still from a second after a block until a quorum has it.
+still from a second after a block until a quorum has it. Nor does a peer count rounds without a block while it
+knows of a call that has waited for some seconds.
 
 Messages are those of a linear-communication BFT protocol (HotStuff, Yin et al., PODC 2019, section 4) with a
 quorum of more than (n + b) / 2, which needs synchrony (Abraham et al., *Sync HotStuff*, S&P 2020). View changes
@@ -24,6 +25,7 @@ from collections import defaultdict
 from collections.abc import Callable, Mapping, Sequence
 from copy import deepcopy
 from dataclasses import dataclass, field, replace
+from functools import partial
 from math import ceil, inf
 from typing import Any
 
@@ -147,6 +149,8 @@ class PeerChannel(Blockchain):
         self.liars: Mapping[int, Any] = {}
         """Their behaviours. They vote for blocks that leave calls out, and choose whom they send what."""
         self._leader = 0
+        self._turn: int | None = None
+        """Who can still propose a block in this round."""
         self._stood_s = 0.0
         """How long the clock has stood still, without the present stop."""
         self._stops_s = inf
@@ -232,20 +236,34 @@ class PeerChannel(Blockchain):
         return current is not None and current.block is block
 
     def run(self) -> Life:
-        """Let the peers propose in turn, for ever; a round without calls, or without its proposer, passes."""
+        """Let the peers propose in turn, for ever; a round without calls, or without its proposer, passes.
+
+        A turn that is not taken does not count on the clock if a call is overdue. Else liars could let theirs
+        pass until a deadline, and interrupt the line of each honest peer just at its own.
+        """
+        for peer in range(self._network.n_peers):
+            self._network.on_return(peer, partial(self._take_turn, peer))
         number = 0
         while True:
-            number += 1
+            number, began_s = number + 1, self.env.now - self.stopped_s
             yield self.env.until_time(number * self.profile.block_time_s)
-            leader = self.roster[number % len(self.roster)]
+            if self._turn is not None and any(map(self._is_overdue, self.mempool.pending())):
+                self._stood_s += self.env.now - self.stopped_s - began_s
+            self._turn = self.roster[number % len(self.roster)]
             self._take_over()
-            if self._network.is_down(leader):
-                continue
-            if not self._has_last(leader):
-                self._show_hidden_block(leader)
-            elif len(self.mempool):
-                self._leader = leader
-                self._take(Found(self.env.now, leader))
+            self._take_turn(self._turn)
+
+    def _take_turn(self, peer: int) -> None:
+        """Let a peer propose a block if it is its turn, and it can."""
+        if peer != self._turn or self._network.is_down(peer):
+            return
+        if not self._has_last(peer):
+            self._show_hidden_block(peer)
+            return
+        self._turn = None
+        if len(self.mempool):
+            self._leader = peer
+            self._take(Found(self.env.now, peer))
 
     def _take_over(self) -> None:
         """Let all who have had no certificate of the last block for long collect the votes on it.

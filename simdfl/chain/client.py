@@ -188,9 +188,11 @@ class ChainClient(Account):
         self._forget_taken()
         if self._waiting.get(transaction.nonce) is not transaction:
             return
-        head = self._chain.tree.head.number
-        if head < last or self._network.is_down(self.peer):
-            self._look_after(transaction, max(last, head + 1))
+        if self._chain.tree.head.number < last:
+            self._look_after(transaction, last)
+            return
+        if self._network.is_down(self.peer):  # not a block later: its line may be interrupted again just then
+            self._network.when_back(self.peer, lambda: self._bump(transaction, last))
             return
         is_needed = self._needed.get(transaction.nonce, lambda: True)()
         raised = self._raise_bid(transaction) if is_needed else self._take_back(transaction)

@@ -246,7 +246,11 @@ class CompiledTransport(Transport):
             message = self._messages[place]
             if target in self.down and reason == c.DELIVERED:
                 self._unsee(target, place)  # each neighbour sends it again
-                self._lose(to_seconds(time_ns), target, source, (link, place))
+                is_direct, is_frame = self._state.messages.item(place, c.VALIDATE) < 0, place in self._frames
+                if is_direct and self._keeps_beginning(time_ns, source, target, message, is_frame):
+                    self._forget((link, place))
+                else:
+                    self._lose(to_seconds(time_ns), target, source, (link, place))
                 return
             if reason == c.DELIVERED:
                 self._deliver(time_ns, source, target, message, place in self._frames)

@@ -262,7 +262,9 @@ class EventTransport(Transport):
         """Hand the message over; a broadcast is relayed once it is validated."""
         if target in self.down:
             copies.seen.discard(target)  # each neighbour sends it again
-            self._lose(to_seconds(time_ns), target, source, (source, target, copies))
+            is_direct, message = copies.validate_ns < 0, copies.message
+            if not (is_direct and self._keeps_beginning(time_ns, source, target, message, copies.is_frame)):
+                self._lose(to_seconds(time_ns), target, source, (source, target, copies))
             return
         if copies.validate_ns >= 0:
             self._push(time_ns + copies.validate_ns, RELAY, source, target, copies)

@@ -72,8 +72,8 @@ class Network:
         self._env = env
         self._validate_s = validate_s
         self._returns: dict[int, list[Callable[[], object]]] = defaultdict(list)
-        self._unsent: dict[int, list[Callable[[], object]]] = defaultdict(list)
-        """By peer that is offline, what it sends when it is back."""
+        self._put_off: dict[int, list[Callable[[], object]]] = defaultdict(list)
+        """By peer that is offline, what it does when it is back."""
 
     def attach(self, host: int, inbox: Inbox) -> None:
         """Deliver what arrives at `host` to `inbox`."""
@@ -108,12 +108,16 @@ class Network:
         self.transport.set_down(peer, is_down)
         if returns:
             self.transport.resume(peer)
-            for action in (*self._unsent.pop(peer, ()), *self._returns[peer]):
+            for action in (*self._put_off.pop(peer, ()), *self._returns[peer]):
                 action()
 
     def on_return(self, peer: int, action: Callable[[], object]) -> None:
         """Call ``action()`` whenever a peer comes back to the network."""
         self._returns[peer].append(action)
+
+    def when_back(self, peer: int, action: Callable[[], object]) -> None:
+        """Call ``action()`` once, when a peer that is offline has come back."""
+        self._put_off[peer].append(action)
 
     def is_down(self, peer: int) -> bool:
         """Return whether a peer is off the network."""
@@ -136,7 +140,7 @@ class Network:
 
     def _spread(self, message: Message, origin: int, first_hops: Sequence[int] | None) -> None:
         if self.is_down(origin):
-            self._unsent[origin].append(partial(self._spread, message, origin, first_hops))
+            self.when_back(origin, partial(self._spread, message, origin, first_hops))
         elif self.gossip is not None and first_hops is None:
             self.gossip.publish(message, origin)
         else:
@@ -159,7 +163,7 @@ class Network:
                 inbox.deliver(message.topic, message.step, message.sender, message)
             return True
         if self.is_down(source):
-            self._unsent[source].append(partial(self.send, message, target, source))
+            self.when_back(source, partial(self.send, message, target, source))
             return True
         is_taken = self._takes(message, source, target)
         if is_taken:

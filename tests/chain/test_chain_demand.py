@@ -170,6 +170,19 @@ def test_after_a_full_block_a_peer_makes_up_for_those_that_had_room():
     assert receipt.priority_fee_wei // stage.chain.profile.priority_fee_wei in (4**5, 4**6)
 
 
+def test_who_is_offline_whenever_it_would_offer_more_does_so_when_it_is_back():
+    """It waited for another block. So a liar kept its tip low, and could fill all blocks for little."""
+    stage = ChainStage()
+    usual_wei, block_s = stage.chain.profile.priority_fee_wei, stage.chain.profile.block_time_s
+    crowd_out(stage, lambda transaction: transaction.priority_fee_wei > usual_wei)
+    stage.clients[0].submit("treasury", "fund", value_wei=7)
+    for block in range(1, 20):
+        stage.env.at(block * block_s - 0.1, lambda: stage.network.set_down(0, True))
+        stage.env.at(block * block_s + 0.1, lambda: stage.network.set_down(0, False))
+    stage.run(10 * block_s)
+    assert stage.job.treasury.held_wei() == 7
+
+
 def test_the_owner_of_a_job_pays_more_as_well():
     """One liar kept its money out of all blocks, and the job was given up before it began."""
     stage = busy(load=3.0)

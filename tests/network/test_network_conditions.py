@@ -149,6 +149,23 @@ def test_what_is_sent_to_or_by_a_peer_that_is_offline_arrives_when_it_is_back(fi
 
 
 @both
+@pytest.mark.parametrize(("outages", "later_s"), [([(9.5, 10.5)], 1.01), ([(9.5, 10.5), (10.9, 11.9)], 2.02)])
+def test_of_a_long_message_only_what_was_missed_is_sent_again(fidelity, outages, later_s):
+    """It began anew, so that a second now and then kept ten gigabytes from ever arriving."""
+
+    def arrives_s(outages):
+        line = Line(fidelity, nx.complete_graph(2))
+        line.send(0.0, 0, 1, 10_000 * KB)
+        for from_s, until_s in outages:
+            line.env.at(from_s, lambda: line.network.set_down(1, True))
+            line.env.at(until_s, lambda: line.network.set_down(1, False))
+        [(time_s, _)] = line.play()
+        return time_s
+
+    assert arrives_s(outages) == pytest.approx(arrives_s([]) + later_s)
+
+
+@both
 def test_connections_to_a_peer_that_is_offline_for_long_are_lost(fidelity):
     line = Line(fidelity, nx.complete_graph(3))
     line.env.at(0.0, lambda: line.network.set_down(1, True))

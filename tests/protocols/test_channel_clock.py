@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
+from functools import partial
 from itertools import pairwise
 from typing import Any, cast
 
@@ -19,6 +20,7 @@ from small_runs import (
     run_small,
     seated_at,
 )
+from test_verified_members import stay_offline
 
 from contracts_model import Phase
 from contracts_model.anchor import SLOWEST_CLOCK
@@ -467,3 +469,40 @@ def test_who_waits_for_a_channel_that_stands_still_loses_nothing() -> None:
     assert world.chain.stopped_s > 5000.0
     assert len(events(world, "Withdrawn")) == 14
     assert world.chains.base.job.anchor.is_settled
+
+
+class TurnTaker(Byzantine):
+    """End a phase for secrets as soon as it is overdue, before the secrets of three peers."""
+
+    def puts_last(self, step: int, sender: int, function: str) -> bool:
+        """Leave no call out."""
+        return function == "reveal" and sender in sorted(set(range(10)) - self.coalition.members)[:3]
+
+    def acts_freely(self, powers: Powers) -> Any:
+        """Call just before the deadline, so that the call waits for one's own block."""
+        ledger: Any = powers.contracts["ledger"]
+        while (ledger.step(), ledger.phase()) != (2, Phase.REVEAL):
+            yield powers.next_block()
+        yield powers.sleep(ledger.clock.deadline_s - powers.now_s)
+        powers.call("ledger", "advance")
+
+
+@pytest.mark.parametrize("part_of_a_turn", [0.04, 1.0])
+def test_no_deadline_passes_while_every_peer_is_offline_at_its_turn(part_of_a_turn: float) -> None:
+    """No block was made, but the clock went on. Then a liar made one, and three secrets were too late."""
+    world = default_channel(playing(TurnTaker), "peers.count=10", "protocol.steps=4")
+    chain, [liar], round_s = world.chain, liars_of(world), world.chain.profile.block_time_s
+
+    def interrupt(block: Block) -> None:
+        if any(event.name == "Locked" and event.fields["output"] == 3 for event in block.events):
+            last = int((world.env.now + world.job.terms.reveal_s + 3) / round_s)
+            last += (liar - last) % 10  # the liar's turn ends the attack
+            for turn in range(int(world.env.now / round_s) + 1, last):
+                away = partial(stay_offline, world, turn % 10, part_of_a_turn * round_s + 0.02)
+                world.env.at(turn * round_s - 0.01, away)
+
+    chain.on_block.append(interrupt)
+    assert world.run().completed
+    assert not events(world, "Fined")
+    assert (chain.stopped_s > world.job.terms.reveal_s / 2) == (part_of_a_turn == 1.0)
+    assert all(before.timestamp_s <= after.timestamp_s for before, after in pairwise(chain.blocks))

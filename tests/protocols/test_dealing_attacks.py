@@ -181,6 +181,26 @@ def test_a_dealing_that_counts_is_soon_with_more_than_one() -> None:
     assert len(events(world, "Recovered")) == 2
 
 
+class Confidant(Patient):
+    """Post one's root at once, and so let all others ask for the dealings in vain, less and less often."""
+
+    def acts_freely(self, powers: Powers) -> Iterator[Any]:
+        """Send them as late, and to as few."""
+        peer: Any = powers._peer  # type: ignore[attr-defined]
+        submit = peer.chain.submit
+        peer.env.at(powers.now_s, lambda: setattr(peer.chain, "submit", submit))
+        return super().acts_freely(powers)
+
+
+def test_who_vouches_for_a_dealing_has_given_it_to_those_that_asked_before() -> None:
+    """For a while it was the only honest peer that had it. If it crashed then, a kept secret ended the job."""
+    world = build_small(playing(Confidant, 2), "protocol.steps=6", "contracts={deal_s: 60, assumed_byzantine: 2}")
+    first = min(world.honest)
+    stay_offline_at(world, [first], 2000.0, "Confirmed", receiver=first)
+    assert world.run().completed
+    assert len(events(world, "Recovered")) == 3
+
+
 def interrupt_dealing(world: World, peers: int, for_s: float) -> None:
     """Take some honest peers off the network when the second epoch is dealt."""
     stay_offline_at(world, sorted(world.honest)[:peers], for_s, "EpochOpened", epoch=1)

@@ -199,16 +199,21 @@ class Beacon:
     def get(self, epoch: int, dealer: int, until_s: float) -> Life:
         """Get dealings that did not come: a liar may have sent them to too few for a recovery.
 
-        All others are asked again, always after twice the time: they may not have it yet.
+        All others are asked again, always after twice the time: they may not have it yet. Who gets it passes it
+        on to those that are still asking. Else it might vouch for dealings that no other honest peer has, and go
+        offline.
         """
         peer, wait_s = self.peer, self.peer.chain.pause_s
+        others = [other for other in peer.history.receivers[epoch] if other != peer.index]
         while self.dealt_by(dealer, epoch) is None and peer.env.now < until_s and not peer.over.triggered:
-            for other in peer.history.receivers[epoch]:
-                if other != peer.index:
-                    self._requests.ask(other, "DEALING?", "DEALING", epoch, dealer)
+            for other in others:
+                self._requests.ask(other, "DEALING?", "DEALING", epoch, dealer)
             again_s = min(until_s, peer.env.now + wait_s)
             yield peer.inbox.collect("DEALING", epoch, {dealer}, again_s) | peer.over
             wait_s *= 2.0
+            if message := peer.inbox.peek("DEALING", epoch).get(dealer):
+                for other in peer.shuffled(others, epoch):
+                    self._requests.answer(other, message)
 
     # ---- single secrets, which decide who plants an error
 

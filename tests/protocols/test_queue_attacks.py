@@ -324,3 +324,30 @@ def test_suspects_cannot_save_up_the_requests_of_their_judges() -> None:
     world.run()
     assert events(world, "Adjourned")
     assert all(count["counted"] for count in events(world, "Counted"))
+
+
+class Jumper(Byzantine):
+    """Open one's secret last, and in the same block accuse a peer that an honest validator will check."""
+
+    def acts_freely(self, powers: Powers) -> None:
+        """Keep one's powers."""
+        self.powers = powers
+
+    def holds_back(self, turn: Turn) -> bool:
+        """Do so once."""
+        return turn.step == 3
+
+    def opens(self, turn: Turn, foresight: Any) -> bool:
+        """Accuse just after opening."""
+        powers = self.powers
+        _, suspect = next(pair for pair in foresight.pairs() if turn.peer not in pair)
+        powers._peer.env.at(powers.now_s + 1e-4, lambda: powers.call("court", "accuse", 1, 3, suspect))
+        return True
+
+
+def test_a_validator_does_not_wait_behind_the_judges_of_its_suspect() -> None:
+    """It was shown nothing in time, and both had to rest."""
+    world = build(load("assurance", [playing(Jumper), "peers.count=40", "protocol.steps=6"], seed=1).scenario)
+    world.run()
+    assert events(world, "Accused")
+    assert not rested(world) & world.honest

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from contracts_model.draw import lot_output
+from contracts_model.draw import Draw, lot_output
 from simdfl.crypto.hashing import sha256
 from simdfl.kernel.actor import Life
 from simdfl.learning.partition import BatchOpening
@@ -187,8 +187,8 @@ class Evidence:
     def show(self, step: int, whom: int, what: str) -> None:
         """Show a peer something about a step when its turn comes, if others need that, and it is still here.
 
-        So one's next gradient does not wait for all that judges need. Nor does a validator, as it looks at a
-        later step than they do.
+        So one's next gradient does not wait for all that judges need. Nor does a validator, which has less time
+        than they have.
         """
         peer, record = self._peer, self._peer.records.get(step)
         if record is None or not self._is_needed(step, peer.index, what):
@@ -199,7 +199,8 @@ class Evidence:
                 peer.records_opened[step, whom] = len(content.leaves)
             size_bytes = evidence_bytes(peer.job.training, content)
             message = Message(EVIDENCE[what], step, peer.index, content, size_bytes, Traffic.CONTROL)
-            self._requests.answer(whom, message, step)
+            is_validator = Draw(whom, peer.index, step) in peer.history.draws.get(step + 1, ())
+            self._requests.answer(whom, message, step, is_urgent=is_validator)
 
     def _find(self, step: int, what: str) -> Any:
         """Return what this peer has of a step, or None."""

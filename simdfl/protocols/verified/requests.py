@@ -104,10 +104,11 @@ class Requests:
 
         self.serve(request, give)
 
-    def answer(self, asker: int, message: Message, step: int | None = None) -> None:
+    def answer(self, asker: int, message: Message, step: int | None = None, is_urgent: bool = False) -> None:
         """Send what a peer has asked for, when its turn comes.
 
         It waits only for answers on the same topic. What is shown names its `step`, and waits for no other one.
+        An urgent answer comes first in its round.
         """
         name = message.topic, message.step, message.sender
         if self._peer.env.now < self._sent_s.get((asker, name), 0.0):
@@ -116,7 +117,7 @@ class Requests:
         is_free = queue not in self._waiting
         if asker not in self._waiting[queue]:
             turns = self._turns[queue]
-            turns[asker] = max(turns[asker], self._rounds[queue] + self._chance.random())
+            turns[asker] = max(turns[asker], self._rounds[queue] + (0.0 if is_urgent else self._chance.random()))
         self._waiting[queue].setdefault(asker, {})[name] = message
         if is_free:
             self._send_next(queue)

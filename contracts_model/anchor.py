@@ -44,7 +44,8 @@ def anchor_body(
 def anchor_window_s(terms: Terms) -> int:
     """Return how long the base chain waits for the next anchor: for a slow epoch that uses every deadline."""
     step_s, dealing_s = terms.commit_s + terms.reveal_s + terms.recover_s, (1 + MOST_CHANCES) * terms.deal_s
-    return SLOWEST_CLOCK * (terms.register_s + dealing_s + terms.epoch_outputs * step_s + terms.court_s)
+    ending_s = terms.vote_s + terms.court_s  # to accuse after the last step, and to judge
+    return SLOWEST_CLOCK * (terms.register_s + dealing_s + terms.epoch_outputs * step_s + ending_s)
 
 
 class Anchor(Contract):

@@ -220,3 +220,11 @@ def test_the_base_chain_waits_for_an_epoch_whose_dealing_begins_anew_again_and_a
     while stage.phase == Phase.DEAL:
         stage.deadline()
     assert 4.5 * stage.now < anchor_window_s(stage.terms), "liars can slow the channel's clock down so much"
+
+
+def test_the_base_chain_waits_for_a_case_that_waits_at_the_end():
+    stage = Stage(vote_s=100_000).until_step(0)
+    while stage.phase < Phase.DONE:
+        stage.deadline()
+    ends_s = stage.job.ledger.clock.deadline_s + stage.terms.court_s
+    assert 4.5 * ends_s < anchor_window_s(stage.terms), "liars can slow the channel's clock down so much"

@@ -12,6 +12,9 @@ import math
 from dataclasses import dataclass
 from fractions import Fraction
 
+MINUTE_WEI = 6 * 10**15
+"""Price of a gradient unless told otherwise: a minute on a machine for 0.36 ETH an hour, which is dear."""
+
 
 def detection_probability(n: int, b: int, validators: int) -> Fraction:
     """Return the probability that one wrong gradient is checked by an honest validator.

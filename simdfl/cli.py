@@ -620,7 +620,8 @@ def _add_incentives(commands: Any) -> None:
 def incentives(arguments: argparse.Namespace) -> int:
     """Print what lies earn and risk."""
     with held(signal.SIGINT, signal.SIGTERM):
-        from simdfl.studies.incentives import MINUTE_WEI, table, verified_stakes
+        from contracts_model.incentives import MINUTE_WEI
+        from simdfl.studies.incentives import table, verified_stakes
     price_wei = MINUTE_WEI if arguments.compute_wei is None else arguments.compute_wei
     if price_wei < 0:
         raise UserError(f"--compute-wei: got {price_wei}; allowed is 0 or more")

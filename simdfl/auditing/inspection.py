@@ -138,6 +138,9 @@ def _inspect(outcome: Outcome, progress: Progress) -> None:
     # Until gradients are computed again, the court's word stands. In a channel an anchor must vouch for it.
     convicted = sorted((step, maker) for step, maker in facts.convicted if maker in outcome.banned)
     outcome.wrong = [WrongGradient(step, maker, was_caught=True) for step, maker in convicted]
+    if published.settings.protocol.arithmetic.name != "tolerant":  # else honest peers can disagree
+        for step, maker in convicted:
+            facts.note_wrong(step, maker)
     if not outcome.peers:
         findings.leave_open("the training: this job never began")
     elif request.level:

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from math import inf, isfinite
 from typing import Any
 
-from contracts_model.incentives import derive_deposit, finding_probability
+from contracts_model.incentives import MINUTE_WEI, derive_deposit, finding_probability
 from simdfl import __version__
 from simdfl.auditing.inspection import Outcome
 from simdfl.auditing.judging import UNPUBLISHED, name_fault
@@ -77,13 +77,13 @@ def limits_of(outcome: Outcome) -> list[str]:
 
 
 def _least_deposit(outcome: Outcome) -> int:
-    """Return the deposit below which the reward for a step pays for lying, wei; 0 if nobody was checked."""
+    """Return the deposit below which reward and saved work pay for lying, wei; 0 if nobody was checked."""
     contracts, rounds = outcome.settings.contracts, outcome.settings.learning.local_steps
     validators, stretches = outcome.settings.protocol.validators, rounds.stretches if rounds else 1
     # Before latecomers were there, and after. Among fewer than 2b + 2 peers nobody is checked.
     sizes = [max(n, 2 * outcome.liars + 2) for n in (outcome.founders, outcome.peers)]
     caught = min(finding_probability(n, outcome.liars, validators, stretches) for n in sizes)
-    return derive_deposit(contracts.reward_wei, caught, contracts.reporter_percent) if caught else 0
+    return derive_deposit(contracts.reward_wei + MINUTE_WEI, caught, contracts.reporter_percent) if caught else 0
 
 
 def percent(share: float) -> str:

@@ -8,13 +8,11 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 
-from contracts_model.incentives import Stakes, looking_pays_from
+from contracts_model.incentives import MINUTE_WEI, Stakes, looking_pays_from
 from simdfl.scenario import Scenario, load
 from simdfl.scenario.terms import assumed_liars
-from simdfl.units import ETHER, format_wei
+from simdfl.units import format_wei
 
-MINUTE_WEI = 6 * ETHER // 1000
-"""Price of a gradient unless told otherwise: a minute on a machine for 0.36 ETH an hour, which is dear."""
 HEADINGS = (
     "scenario",
     "n",

@@ -419,7 +419,7 @@ def test_devices_that_differ_are_of_two_classes_at_least() -> None:
 def test_stretches_need_a_higher_deposit(stretches: int, pays: bool, tmp_path: Path) -> None:
     """A lie in one of them is seldom found."""
     rounds = (f"learning.local_steps={{count: 4, stretches: {stretches}}}", "protocol.arithmetic.name=tolerant")
-    run = build_run(*rounds, f"contracts.deposit_wei={10**16}", "protocol.steps=1").run()
+    run = build_run(*rounds, f"contracts.deposit_wei={7 * 10**16}", "protocol.steps=1").run()
     assert (LIMITS["deposits"] in limits_of(audit(publish(tmp_path / "run", run)))) == pays
 
 
@@ -429,7 +429,7 @@ def test_a_deposit_must_be_enough_while_the_founders_are_alone(late: int, pays: 
     job = ("peers.count=10", "contracts.assumed_byzantine=2", "contracts.probation_steps=1")
     money = (
         f"contracts.reward_wei={10**15}",
-        f"contracts.deposit_wei={9 * 10**15}",
+        f"contracts.deposit_wei={63 * 10**15}",
         "contracts.reporter_percent=50",
     )
     joining = [f"membership=[{{count: {late}, join_step: 1}}]"] if late else []
@@ -438,11 +438,17 @@ def test_a_deposit_must_be_enough_while_the_founders_are_alone(late: int, pays: 
     assert (outcome.peers, LIMITS["deposits"] in limits_of(outcome)) == (10, pays)
 
 
+def test_a_deposit_can_be_too_low_where_steps_earn_nothing(tmp_path: Path) -> None:
+    """A liar saves the work of a gradient."""
+    run = build_run("contracts.deposit_wei=1", "contracts.reward_wei=0", "protocol.steps=1").run()
+    assert LIMITS["deposits"] in limits_of(audit(publish(tmp_path / "run", run)))
+
+
 def test_many_validators_hide_a_low_deposit(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     """The contracts draw fewer than are declared, and lying pays: the report did not say so."""
     monkeypatch.setattr(schema, "check_sizes", lambda scenario: None)
     monkeypatch.setattr(schema, "check_assumption", lambda scenario: None)
-    cheap = (f"contracts.deposit_wei={5 * 10**15}", "contracts.assumed_byzantine=3")
+    cheap = (f"contracts.deposit_wei={35 * 10**15}", "contracts.assumed_byzantine=3")
     three, four = (build_run(*cheap, f"protocol.validators={count}").run() for count in (3, 4))
     assert LIMITS["deposits"] in as_record(audit(publish(tmp_path / "three", three)))["limits"]
     assert audit(publish(tmp_path / "four", four)).verdict == "not derived"

@@ -312,13 +312,13 @@ def test_errors_that_honest_peers_had_to_plant_are_no_effect_of_lies(
     assert np.array_equal(train_without_lies(publish(tmp_path / "run", result), monkeypatch), result.params)
 
 
-def test_level_one_counts_liars_that_it_knows_only_from_the_court(tmp_path: Path) -> None:
+def test_low_levels_count_liars_that_they_know_only_from_the_court(tmp_path: Path) -> None:
     """The liar is banned, but as many judges have called its gradient right as the job withstands liars."""
     world = build_run("adversaries=[{name: sign_flip, peers: [0]}]", "protocol.steps=12", "protocol.validators=3")
     for peer in world.peers[1 : 1 + world.job.terms.byzantine]:
         peer.behaviour.votes = lambda case, convicts: []
     folder = publish(tmp_path / "run", world.run())
-    assert audit(folder).is_derived
+    assert TOO_MANY_LIARS in audit(folder, 0).findings.not_derived
     for coin in range(4):
         assert TOO_MANY_LIARS in inspect(Request(folder, 1, steps=1, coin=coin)).findings.not_derived
 

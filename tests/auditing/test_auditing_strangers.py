@@ -198,7 +198,7 @@ def test_votes_that_count_for_another_case(tmp_path: Path) -> None:
 
     forger = Forger(folder, tmp_path / "copy")
     outcome = audit(forger.blocks(frame))
-    assert (outcome.verdict, outcome.banned) == ("derived with lies", [victim])
+    assert (outcome.verdict, outcome.banned) == ("not derived", [victim])  # it seems to be a second liar
     assert "Banned" not in as_text(outcome)
     assert found(audit(forger.folder, 2)) == ["the court banned a suspect, which was right (case 1)"]
 

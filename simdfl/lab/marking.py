@@ -20,6 +20,7 @@ from simdfl.execution.jobs import run_jobs
 from simdfl.folders import write_whole
 from simdfl.lab.lessons import LESSONS
 from simdfl.lab.settings import Settings, explain
+from simdfl.results.spreadsheets import as_cell
 
 if TYPE_CHECKING:
     from rich.console import Console
@@ -139,7 +140,7 @@ def mark_answers(file: Path, console: Console | None = None) -> tuple[Path, list
     written = io.StringIO()
     table = csv.writer(written)
     table.writerow(COLUMNS)
-    table.writerows([_harmless(cell) for cell in row] for row in rows)
+    table.writerows([as_cell(cell) for cell in row] for row in rows)
     try:
         write_whole(marks, written.getvalue().encode("utf-8-sig"))  # so that Excel knows its letters
     except OSError as error:
@@ -155,8 +156,3 @@ def _mark(answer: Answer, solutions: dict[str, Any]) -> tuple[Any, ...]:
 
 def _leave(line: Unclear) -> tuple[Any, ...]:
     return line.line, line.text, "", "", "", "", "", line.why
-
-
-def _harmless(cell: Any) -> Any:
-    """Return a cell that no spreadsheet takes for a formula: students wrote it."""
-    return f"'{cell}" if isinstance(cell, str) and cell.startswith(("=", "+", "-", "@", "\t", "\r")) else cell

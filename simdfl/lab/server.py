@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import signal
 import socket
+import sys
 import traceback
 from collections import Counter
 from contextlib import suppress
@@ -22,7 +23,7 @@ from tornado.iostream import IOStream, StreamClosedError
 from tornado.netutil import bind_sockets
 from tornado.web import Application, HTTPError, RequestHandler, StaticFileHandler
 
-from simdfl.errors import UserError
+from simdfl.errors import UserError, printable
 from simdfl.lab.page import Page
 from simdfl.lab.queue import Asker, Busy, Queue, line
 from simdfl.lab.settings import read_question
@@ -85,7 +86,7 @@ class Handler(RequestHandler):
     def log_exception(self, *error: Any) -> None:
         """Show what is wrong with the lab, without who had asked."""
         if not isinstance(error[1], HTTPError):
-            traceback.print_exception(*error)
+            sys.stderr.write(printable("".join(traceback.format_exception(*error))))  # it may quote a student
 
     def refuse(self, status: int, sentence: str) -> None:
         """Answer with one sentence."""

@@ -195,10 +195,11 @@ def read_question(body: bytes | str) -> Question:
 def explain(error: ValidationError) -> str:
     """Return one sentence about the first thing that is wrong."""
     first = error.errors(include_url=False, include_input=False)[0]
-    path = [str(piece)[:40] for piece in first["loc"] if piece != "settings"]
+    pieces = first["loc"][1:] if first["loc"][:1] == ("settings",) else first["loc"]
+    path = [str(piece)[:40] for piece in pieces]
     if first["type"] == "extra_forbidden":
         known = [*Settings.model_fields, *Turn.model_fields]
-        return f"{'.'.join(path)}: there is no such field{nearest(path[-1], known)}"
+        return f"{'.'.join(path)}: there is no such field{nearest(str(first['loc'][-1])[:40], known)}"
     if first["type"] == MISTAKE:
         path += first["ctx"]["paths"][0]
     message = str(first["msg"])

@@ -33,6 +33,11 @@ def mark(folder: Path, text: str) -> list[dict[str, str]]:
         return list(csv.DictReader(marks))
 
 
+def test_no_formula_begins_where_a_spreadsheet_splits_at_semicolons(tmp_path, runs) -> None:
+    [row] = mark(tmp_path, "name,answer\nEve,x;=1+1;\n")
+    assert not any(";=" in cell for cell in row.values())
+
+
 def test_a_class_is_marked(tmp_path, runs, capsys) -> None:
     rows = mark(
         tmp_path,

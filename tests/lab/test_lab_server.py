@@ -124,6 +124,7 @@ async def test_a_question_is_answered_line_by_line():
         ({"body": "x" * 5000}, 400),
         ({"body": '{"page": "a1b2c3d4", "settings": {"peers": 1000000}}'}, 400),
         ({"body": '{"page": "a1b2c3d4", "scenario": {}}'}, 400),
+        ({"body": '{"page": "a1b2c3d4", "settings": {"settings": 1}}'}, 400),
     ],
 )
 def test_what_is_not_the_lab_s_own_page_gets_nothing(more, status):
@@ -135,6 +136,16 @@ def test_what_is_not_the_lab_s_own_page_gets_nothing(more, status):
             assert lab.computed == []
 
     ask()
+
+
+@in_a_loop
+async def test_no_student_writes_on_the_terminal_of_the_lecturer(monkeypatch, capsys):
+    """If the lab makes a mistake with a question, it prints what was wrong with that question, too."""
+    monkeypatch.setattr("simdfl.lab.settings.explain", lambda error: 1 / 0)
+    async with open_lab() as lab:
+        status, _, _ = await lab.ask(body=json.dumps({"page": "a1b2c3d4", "settings": {"\x1b[2J": 1}}))
+    printed = capsys.readouterr().err
+    assert (status, "ZeroDivisionError" in printed, "\x1b" in printed) == (500, True, False)
 
 
 @in_a_loop

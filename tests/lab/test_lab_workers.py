@@ -27,6 +27,7 @@ def test_runs_are_told_as_they_go_and_a_process_that_ends_is_replaced():
                 told.append(line)
                 for process in workers._all:
                     process._process.kill()
+                    process._process.join()  # on a busy machine it would seem alive for a while
 
             told.clear()
             assert not await workers.compute(Settings(steps=40, defence="check"), end_it)

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import base64
 import io
-import re
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -26,6 +25,7 @@ from matplotlib.ticker import LogFormatter
 
 from simdfl.folders import write_whole
 from simdfl.results.replay.words import RAISED
+from simdfl.results.spreadsheets import as_cell
 
 MOST_SVG_BYTES = 400_000
 """Above that a figure is embedded as PNG, so that the page stays small."""
@@ -59,8 +59,6 @@ COMPONENTS = (
     "sending",
 )
 """What costs are made of; each looks the same in every figure."""
-FORMULA = re.compile(r"\s*([=@]|[+-](?![\d.e+-]*$))")
-"""How texts begin that a spreadsheet computes; numbers it may."""
 WAITING = {"color": "#e4e4e8", "edgecolor": "#9a9aa2", "linewidth": 0.5}
 DASHES = ("-", "--", "-.", ":", (0, (5, 1, 1, 1, 1, 1)), (0, (1, 3)))
 MARKERS = ("o", "s", "^", "D", "v", "P", "X", "*")
@@ -133,22 +131,10 @@ class Picture:
         """Write SVG, PNG and CSV."""
         write_whole(folder / f"{self.name}.svg", self.svg)
         write_whole(folder / f"{self.name}.png", self.png)
-        data = self.data.rename(columns=_as_text)
+        data = self.data.rename(columns=as_cell)
         for name in data.select_dtypes(exclude="number"):
-            data[name] = data[name].map(_as_text)
+            data[name] = data[name].map(as_cell)
         write_whole(folder / f"{self.name}.csv", data.to_csv(index=False, lineterminator="\n").encode())
-
-
-def _as_text(value: Any) -> Any:
-    """Return a cell that no spreadsheet takes for a formula: a stranger may have written it.
-
-    Some begin a new cell at a semicolon, a tab, a bar or a line break.
-
-    >>> _as_text("=1+1"), _as_text("-1.5"), _as_text("main"), _as_text("a;=1"), _as_text("a" + chr(10) + "=1")
-    ("'=1+1", '-1.5', 'main', 'a =1', 'a =1')
-    """
-    text = re.sub(r"[;\t|\r\n]", " ", value) if isinstance(value, str) else ""
-    return f"'{text}" if FORMULA.match(text) else text or value
 
 
 @contextmanager

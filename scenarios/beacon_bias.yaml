@@ -37,8 +37,10 @@ contracts:
   reveal_s: 14
   assumed_byzantine: 5
 
+# With commit-reveal, a job that assumes five liars would end when all five have lost their seats for kept secrets.
 baselines:
   commit_reveal:
     beacon.scheme: commit_reveal
+    contracts.assumed_byzantine: 4
   randao:
     beacon.scheme: randao

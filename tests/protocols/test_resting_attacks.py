@@ -407,9 +407,9 @@ class Starver(Byzantine):
         requests = powers._peer.exchange._requests
         answer = requests.answer
 
-        def only_show(asker: int, message: Any, step: int | None = None) -> None:
+        def only_show(asker: int, message: Any, step: int | None = None, is_urgent: bool = False) -> None:
             if step is not None or asker in self.coalition.members:
-                answer(asker, message, step)
+                answer(asker, message, step, is_urgent)
 
         requests.answer = only_show
 

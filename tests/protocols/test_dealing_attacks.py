@@ -206,6 +206,15 @@ def interrupt_dealing(world: World, peers: int, for_s: float) -> None:
     stay_offline_at(world, sorted(world.honest)[:peers], for_s, "EpochOpened", epoch=1)
 
 
+def test_who_comes_back_when_nobody_asks_for_dealings_any_more_vouches_for_none() -> None:
+    """A liar gave it dealings just then. When it was offline once more, a kept secret ended the job."""
+    world = build_small("protocol.steps=34", "beacon.epoch_outputs=32")
+    interrupt_dealing(world, 1, 70.0)
+    assert world.run().completed
+    confirmed = {fields["receiver"] for fields in events(world, "Confirmed") if fields["epoch"] == 1}
+    assert confirmed == set(range(1, 10))
+
+
 class Denier(Byzantine):
     """Do all that one should, but say that no honest gradient has arrived."""
 

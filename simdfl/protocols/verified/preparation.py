@@ -147,10 +147,15 @@ class Preparation:
         return chain.when_s(self._peer.history.dealing_ends.get(epoch, -inf)) + chain.answer_s
 
     def _check(self, epoch: int, receivers: list[int]) -> Life:
-        """Check what all others deal, and tell the contract what is right: nothing else counts."""
+        """Check what all others deal, and tell the contract what is right: nothing else counts.
+
+        Who was offline until the time for that was over vouches for nothing. Others may have stopped asking for
+        dealings, and it would stay the only honest peer that has them.
+        """
         peer, job, beacon = self._peer, self._peer.job, self._beacon
         closed_s, posted, asked = self._closes_s(epoch), peer.history.dealing_roots[epoch], set[int]()
         times_s, stopped_s = [(peer.env.now + closed_s) / 2, closed_s], peer.chain.blockchain.stopped_s
+        is_in_time = peer.env.now <= closed_s
         while times_s:
             got = yield peer.inbox.collect("DEALING", epoch, receivers, times_s.pop(0))
             until_s = closed_s + (peer.chain.blockchain.stopped_s - stopped_s)
@@ -165,7 +170,7 @@ class Preparation:
         yield peer.spend("beacon", each * beacon.sharings(epoch) * len(receivers) * peer.device.group_exp_s)
         wrong = {dealer: place for dealer in posted if (place := self._find_wrong(epoch, dealer)) is not None}
         right = [dealer for dealer in posted if dealer not in wrong and beacon.dealt_by(dealer, epoch)]
-        if peer.index in peer.history.seated:  # nothing else counts
+        if is_in_time and peer.index in peer.history.seated:  # nothing else counts
             peer.chain.submit("beacon", "confirm", epoch, mask_words(mask_of(right)))
         for number, dealer in enumerate(sorted(wrong)):
             self._dispute(number, epoch, dealer, wrong[dealer])

@@ -9,8 +9,8 @@ calls out for some seconds. Liars can stop it when at most 2 b honest peers have
 
 No deadline passes while liars hold a block up. A peer votes only for a block whose time is not later than that of
 the one before, plus a second, plus the time for which it has had that one. So the clock of the blocks stands
-still from a second after a block until a quorum has it. Nor does a peer count rounds without a block while it
-knows of a call that has waited for some seconds.
+still from a second after a block until a quorum has it. It is also set back by a round whose proposer is
+missing, if a call has waited for some seconds.
 
 Messages are those of a linear-communication BFT protocol (HotStuff, Yin et al., PODC 2019, section 4) with a
 quorum of more than (n + b) / 2, which needs synchrony (Abraham et al., *Sync HotStuff*, S&P 2020). View changes
@@ -150,7 +150,7 @@ class PeerChannel(Blockchain):
         """Their behaviours. They vote for blocks that leave calls out, and choose whom they send what."""
         self._leader = 0
         self._turn: int | None = None
-        """Who can still propose a block in this round."""
+        """Whose turn it is, until that peer is online and has the last block; then it proposes any calls."""
         self._stood_s = 0.0
         """How long the clock has stood still, without the present stop."""
         self._stops_s = inf
@@ -239,15 +239,18 @@ class PeerChannel(Blockchain):
         """Let the peers propose in turn, for ever; a round without calls, or without its proposer, passes.
 
         A turn that is not taken does not count on the clock if a call is overdue. Else liars could let theirs
-        pass until a deadline, and interrupt the line of each honest peer just at its own.
+        pass until a deadline, and interrupt the line of each honest peer just at its own. But the second after
+        a block always counts: else they could stop the clock with blocks that they show to few.
         """
         for peer in range(self._network.n_peers):
             self._network.on_return(peer, partial(self._take_turn, peer))
         number = 0
         while True:
             number, began_s = number + 1, self.env.now - self.stopped_s
+            follows_block = bool(self._times_s) and self.env.now < self._times_s[-1] + USUAL_S
             yield self.env.until_time(number * self.profile.block_time_s)
-            if self._turn is not None and any(map(self._is_overdue, self.mempool.pending())):
+            is_missed = self._turn is not None and not follows_block
+            if is_missed and any(map(self._is_overdue, self.mempool.pending())):
                 self._stood_s += self.env.now - self.stopped_s - began_s
             self._turn = self.roster[number % len(self.roster)]
             self._take_over()
@@ -275,14 +278,14 @@ class PeerChannel(Blockchain):
         if last is None:
             return
         if self.env.now - last.since_s >= SETTLE_S * (1 + last.tries // 2):
-            online = [peer for peer in self.clients if not self._network.is_down(peer)]
+            online = [peer for peer in self.clients if not self._network.seems_gone(peer)]
             if not all(map(self._has_last, online)):
                 last.tries += 1
                 last.since_s, last.asked = self.env.now, list(self.clients)
                 last.votes = {
                     peer: last.votes.get(peer, set()) for peer in self.clients if not self._has_last(peer)
                 }
-        online = [peer for peer in last.asked if not self._network.is_down(peer)]
+        online = [peer for peer in last.asked if not self._network.seems_gone(peer)]
         last.asked = [peer for peer in last.asked if peer not in online]
         for peer in online:
             self.clients[peer].vote(last.block)
@@ -470,7 +473,7 @@ class ChannelClient(ChainClient):
             self._network.send_each(chain.proposal(block, self.peer), chosen)
 
     def _online_neighbours(self) -> list[int]:
-        return [peer for peer in self._network.neighbours(self.peer) if not self._network.is_down(peer)]
+        return [peer for peer in self._network.neighbours(self.peer) if not self._network.seems_gone(peer)]
 
     def vote(self, block: Block) -> None:
         """Send all who collect votes on a block one's own, if one has that block."""

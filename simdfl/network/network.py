@@ -11,6 +11,7 @@ import networkx as nx
 import numpy as np
 
 from simdfl.kernel import Environment, Inbox
+from simdfl.network.clock import to_seconds
 from simdfl.network.conditions import Conditions
 from simdfl.network.event import EventTransport
 from simdfl.network.gossip import Gossip
@@ -22,6 +23,8 @@ from simdfl.rng import Rng
 
 LARGEST_BYTES = 1 << 48
 """Of a message; larger ones would not end."""
+NOTICED_S = 2.0
+"""After so long, others notice that a peer is offline."""
 
 
 class Network:
@@ -122,6 +125,10 @@ class Network:
     def is_down(self, peer: int) -> bool:
         """Return whether a peer is off the network."""
         return peer in self.transport.down
+
+    def seems_gone(self, peer: int) -> bool:
+        """Return whether a peer has been offline for so long that others know it: they notice no short outage."""
+        return self.is_down(peer) and self._env.now > to_seconds(self.transport.down_since_ns[peer]) + NOTICED_S
 
     def neighbours(self, peer: int) -> list[int]:
         """Return the overlay neighbours of a peer, ascending."""

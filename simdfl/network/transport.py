@@ -64,7 +64,7 @@ class Sending(NamedTuple):
     is_frame: bool
 
 
-class Rest(NamedTuple):
+class Unfinished(NamedTuple):
     """A long message to one host, which has all of it but its end, and how long that takes to send again."""
 
     message: Message
@@ -104,7 +104,7 @@ class Transport(ABC):
         self._sent = np.zeros((len(Traffic), self._n), dtype=np.int64)
         self._received = np.zeros((len(Traffic), self._n), dtype=np.int64)
         self.down: set[int] = set()
-        self._down_since_ns = [0] * self._n
+        self.down_since_ns = [0] * self._n
         self.relays: Relays | None = None
         self.may_refuse: frozenset[int] = frozenset()
         self.on_delivery: Callable[[float, int, Message], None] | None = None
@@ -200,7 +200,7 @@ class Transport(ABC):
         """Take a host off the network, or back on it. What it has sent before is on its way."""
         self._hand_over()
         if is_down and host not in self.down:
-            self._down_since_ns[host] = first_ns(self._env.now)
+            self.down_since_ns[host] = first_ns(self._env.now)
         (self.down.add if is_down else self.down.discard)(host)
 
     def resume(self, host: int) -> None:
@@ -211,31 +211,31 @@ class Transport(ABC):
                 self._give_up(copy)
             elif source in self.down:
                 self._lose(self._env.now, source, source, copy)
-            elif type(copy) is Rest:
+            elif type(copy) is Unfinished:
                 ends_ns = first_ns(self._env.now) + copy.needs_ns
                 self._env.at(to_seconds(ends_ns), partial(self._finish, copy, ends_ns))
             else:
                 self._send_again(copy)
 
     def _keeps_beginning(self, time_ns: int, source: int, target: int, message: Message, is_frame: bool) -> bool:
-        """Return whether a host that is offline has a part of a direct message; then it gets only the rest."""
+        """Return whether a host that is offline has a part of a direct message; then it gets only the end."""
         ps_per_byte = max(self.links.up_ps[source], self.links.down_ps[target])
-        has_begun = time_ns - self._down_since_ns[target] < transmission_ns(message.size_bytes, ps_per_byte)
+        has_begun = time_ns - self.down_since_ns[target] < transmission_ns(message.size_bytes, ps_per_byte)
         if has_begun:
-            self._finish(Rest(message, source, target, is_frame), time_ns)
+            self._finish(Unfinished(message, source, target, is_frame), time_ns)
         return has_begun
 
-    def _finish(self, rest: Rest, time_ns: int) -> None:
+    def _finish(self, copy: Unfinished, time_ns: int) -> None:
         """Deliver a message whose end comes now, or note how much of it a target that is offline has missed."""
-        message, source, target, is_frame, _ = rest
+        message, source, target, is_frame, _ = copy
         if target in self.down:
-            needs_ns = max(0, time_ns - self._down_since_ns[target]) + self.links.between(source, target)[0]
-            self._lose(to_seconds(time_ns), target, source, rest._replace(needs_ns=needs_ns))
+            needs_ns = max(0, time_ns - self.down_since_ns[target]) + self.links.between(source, target)[0]
+            self._lose(to_seconds(time_ns), target, source, copy._replace(needs_ns=needs_ns))
         else:
             self._deliver(time_ns, source, target, message, is_frame)
 
     def _give_up(self, copy: Any) -> None:
-        if type(copy) is not Rest:
+        if type(copy) is not Unfinished:
             self._forget(copy)
 
     def _lose(self, now_s: float, absent: int, source: int, copy: Any) -> None:

@@ -312,6 +312,14 @@ def test_errors_that_honest_peers_had_to_plant_are_no_effect_of_lies(
     assert np.array_equal(train_without_lies(publish(tmp_path / "run", result), monkeypatch), result.params)
 
 
+def test_judges_that_disagree_are_no_liars_where_devices_differ(tmp_path: Path) -> None:
+    job = ("protocol.steps=12", "protocol.validators=3", "protocol.arithmetic.name=tolerant")
+    world = build_run("adversaries=[{name: sign_flip, peers: [0]}]", *job)
+    for peer in world.peers[1 : 1 + world.job.terms.byzantine]:
+        peer.behaviour.votes = lambda case, convicts: []
+    assert audit(publish(tmp_path / "run", world.run()), 0).verdict == "derived with lies"
+
+
 def test_low_levels_count_liars_that_they_know_only_from_the_court(tmp_path: Path) -> None:
     """The liar is banned, but as many judges have called its gradient right as the job withstands liars."""
     world = build_run("adversaries=[{name: sign_flip, peers: [0]}]", "protocol.steps=12", "protocol.validators=3")

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from contract_stage import DEPOSIT, PHASE_S, Stage
 
-from contracts_model import Finding
+from contracts_model import Finding, Phase
 from contracts_model.court import HEARINGS, Kind
 from contracts_model.storage import members
 
@@ -337,3 +337,14 @@ def test_who_was_fined_has_too_little_at_stake_to_accuse():
     stage.deadline()
     stage.recover(6)
     stage.refuse("deposit is not whole", 6, "court.accuse", GRADIENT, 0, 1)
+
+
+def test_a_job_is_not_over_while_a_case_is_being_heard():
+    """Hearings end by a call, which can come long after their time."""
+    stage = Stage().until_step(1)
+    stage.do(1, "court.accuse", 1, 0, 0)
+    while stage.phase < Phase.DONE:
+        stage.deadline()
+    assert not stage.job.is_over(stage.now + 10**9)
+    stage.vote(1, Finding.GUILTY)
+    assert stage.job.is_over(stage.now + 10**9)

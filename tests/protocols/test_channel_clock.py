@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
+from contextlib import suppress
 from functools import partial
 from itertools import pairwise
 from typing import Any, cast
@@ -22,7 +23,7 @@ from small_runs import (
 )
 from test_verified_members import stay_offline
 
-from contracts_model import Phase
+from contracts_model import Call, Phase
 from contracts_model.anchor import SLOWEST_CLOCK
 from simdfl.chain.block import Block
 from simdfl.chain.channel import (
@@ -30,10 +31,12 @@ from simdfl.chain.channel import (
     USUAL_S,
     ChannelClient,
 )
+from simdfl.chain.transaction import Transaction
 from simdfl.errors import UserError
 from simdfl.network import Message
 from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.peers.powers import Powers
+from simdfl.simulation import World
 
 
 class Staller(Byzantine):
@@ -506,3 +509,86 @@ def test_no_deadline_passes_while_every_peer_is_offline_at_its_turn(part_of_a_tu
     assert not events(world, "Fined")
     assert (chain.stopped_s > world.job.terms.reveal_s / 2) == (part_of_a_turn == 1.0)
     assert all(before.timestamp_s <= after.timestamp_s for before, after in pairwise(chain.blocks))
+
+
+def slowness(world: World, from_s: float = 100.0, until_s: float = 200.0) -> float:
+    """Return how many times slower than real time the clock of the blocks is; 1 if the job is over before."""
+    stopped_s: list[float] = []
+
+    def stop() -> None:
+        stopped_s.append(world.chain.stopped_s)
+        raise TimeoutError
+
+    world.env.at(from_s, lambda: stopped_s.append(world.chain.stopped_s))
+    world.env.at(until_s, stop)
+    with suppress(UserError):
+        world.run()
+    lost_s = stopped_s[1] - stopped_s[0] if len(stopped_s) == 2 else 0.0
+    return (until_s - from_s) / max(1e-9, until_s - from_s - lost_s)
+
+
+class Freezer(Secretive):
+    """From step 2 on, commit to nothing, keep a call overdue, and make a block at the very end of each turn."""
+
+    def acts_freely(self, powers: Powers) -> Any:
+        """Go offline for the rest of one's turns."""
+        client: Any = powers._client
+        chain, ledger, submit = client.blockchain, client.blockchain.job.ledger, client.submit
+        while ledger.step() < 2:
+            yield powers.next_block()
+        PLAN["is_on"] = True
+        client.submit = lambda *call, **more: None if call[1] == "commit" else submit(*call, **more)
+        call = Call(powers.keypair.address, "treasury", "fund")
+        stuck = client._signed(Transaction(call, chain.job.calldata(call), 10**6, 100_000, 0, 0))
+        client._post(stuck)
+        while not powers._peer.over.triggered:
+            yield until_own_turn(powers)
+            powers.call("treasury", "fund")
+            yield powers.sleep(0.005)
+            client._network.set_down(powers.index, True)
+            yield powers.sleep(0.504)
+            client._network.set_down(powers.index, False)
+
+
+def test_turns_that_are_missed_just_after_a_block_do_not_stop_the_clock() -> None:
+    """Liars kept each block from the next proposers, and made another one: no deadline ever came."""
+    agree(is_on=False)
+    world = default_channel(seated_at(Freezer, [0, 4, 8, 12]), "protocol.steps=8")
+    assert slowness(world, 60.0, 110.0) < SLOWEST_CLOCK
+
+
+def test_the_turns_of_who_has_crashed_count_while_no_call_is_overdue() -> None:
+    world = default_channel(
+        "peers.count=10", "protocol.steps=3", "faults=[{name: crash, count: 1, start_step: 1}]"
+    )
+    assert world.run().completed
+    assert world.chain.stopped_s < 1.0
+
+
+class Abstainer(Secretive):
+    """From step 2 on, keep the votes on one's own block, and give none."""
+
+    def shows_certificate(self, step: int, block: Block, peers: Sequence[int]) -> Sequence[int]:
+        """Show nobody."""
+        return [] if PLAN["is_on"] else peers
+
+    sends_vote = shows_certificate
+
+    def acts_freely(self, powers: Powers) -> Any:
+        """Make a block."""
+        ledger: Any = powers.contracts["ledger"]
+        while ledger.step() < 2:
+            yield powers.next_block()
+        yield until_own_turn(powers)
+        PLAN["is_on"] = True
+        powers.call("treasury", "fund")
+
+
+def test_who_is_offline_for_a_moment_whenever_a_round_begins_still_votes() -> None:
+    """Two such peers were never asked again, and without the votes of liars the channel stood still for good."""
+    agree(is_on=False)
+    world = default_channel(playing(Abstainer, 4), "protocol.steps=4")
+    for number in range(1, 400):
+        for peer in sorted(world.honest)[:2]:
+            world.env.at(number / 2 - 0.0005, partial(stay_offline, world, peer, 0.001))
+    assert slowness(world) < SLOWEST_CLOCK

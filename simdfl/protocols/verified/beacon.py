@@ -199,9 +199,9 @@ class Beacon:
     def get(self, epoch: int, dealer: int, until_s: float) -> Life:
         """Get dealings that did not come: a liar may have sent them to too few for a recovery.
 
-        All others are asked again, always after twice the time: they may not have it yet. Who gets it passes it
-        on to those that are still asking. Else it might vouch for dealings that no other honest peer has, and go
-        offline.
+        All others are asked again, always after twice the time: they may not have it yet. Who gets it offers it
+        to all, and those take it that have asked. Else it might vouch for dealings that no other honest peer has,
+        and go offline.
         """
         peer, wait_s = self.peer, self.peer.chain.pause_s
         others = [other for other in peer.history.receivers[epoch] if other != peer.index]

@@ -24,8 +24,11 @@ from contracts_model.terms import Terms
 from contracts_model.treasury import Treasury
 
 ANCHOR_TOPIC = b"ANCHOR"
-SLOWEST_CLOCK = 5
-"""While enough honest peers are online, liars cannot make the channel's clock so many times slower."""
+SLOWEST_CLOCK = 12
+"""While enough honest peers are online, liars cannot make the channel's clock so many times slower.
+
+Each second of it can cost 3.5 s, and twice as much if they also interrupt honest peers at their turns.
+"""
 
 
 def anchor_body(

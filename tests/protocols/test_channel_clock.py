@@ -24,7 +24,6 @@ from small_runs import (
 from test_verified_members import stay_offline
 
 from contracts_model import Call, Phase
-from contracts_model.anchor import SLOWEST_CLOCK
 from simdfl.chain.block import Block
 from simdfl.chain.channel import (
     SETTLE_S,
@@ -430,7 +429,7 @@ def test_liars_cannot_slow_the_clock_so_much_that_the_base_chain_stops_waiting(l
     channel.on_block.append(lambda block: stops_s.append(channel.stopped_s))
     assert world.run().completed
     assert 2.0 < max(later - earlier for earlier, later in pairwise(stops_s)) < SETTLE_S + 1.0
-    assert stops_s[-1] < (SLOWEST_CLOCK - 1) * len(stops_s) * USUAL_S
+    assert stops_s[-1] < 4 * len(stops_s) * USUAL_S
     assert world.chains.base.job.anchor.is_settled
 
 
@@ -554,7 +553,7 @@ def test_turns_that_are_missed_just_after_a_block_do_not_stop_the_clock() -> Non
     """Liars kept each block from the next proposers, and made another one: no deadline ever came."""
     agree(is_on=False)
     world = default_channel(seated_at(Freezer, [0, 4, 8, 12]), "protocol.steps=8")
-    assert slowness(world, 60.0, 110.0) < SLOWEST_CLOCK
+    assert slowness(world, 60.0, 110.0) < 5
 
 
 def test_the_turns_of_who_has_crashed_count_while_no_call_is_overdue() -> None:
@@ -591,4 +590,4 @@ def test_who_is_offline_for_a_moment_whenever_a_round_begins_still_votes() -> No
     for number in range(1, 400):
         for peer in sorted(world.honest)[:2]:
             world.env.at(number / 2 - 0.0005, partial(stay_offline, world, peer, 0.001))
-    assert slowness(world) < SLOWEST_CLOCK
+    assert slowness(world) < 5

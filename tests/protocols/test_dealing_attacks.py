@@ -192,9 +192,19 @@ class Confidant(Patient):
         return super().acts_freely(powers)
 
 
-def test_who_vouches_for_a_dealing_has_given_it_to_those_that_asked_before() -> None:
+class Whisperer(Confidant):
+    """Send one's dealings at once, to as few: that peer has all of them long before the others ask."""
+
+    def acts_freely(self, powers: Powers) -> Iterator[Any]:
+        """Take their time for over."""
+        powers._peer.preparation._closes_s = lambda epoch: powers.now_s  # type: ignore[attr-defined]
+        return super().acts_freely(powers)
+
+
+@pytest.mark.parametrize("liar", [Confidant, Whisperer])
+def test_who_vouches_for_a_dealing_has_given_it_to_those_that_asked_before(liar: type[Byzantine]) -> None:
     """For a while it was the only honest peer that had it. If it crashed then, a kept secret ended the job."""
-    world = build_small(playing(Confidant, 2), "protocol.steps=6", "contracts={deal_s: 60, assumed_byzantine: 2}")
+    world = build_small(playing(liar, 2), "protocol.steps=6", "contracts={deal_s: 60, assumed_byzantine: 2}")
     first = min(world.honest)
     stay_offline_at(world, [first], 2000.0, "Confirmed", receiver=first)
     assert world.run().completed

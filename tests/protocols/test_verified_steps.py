@@ -173,7 +173,7 @@ def test_a_run_with_liars_has_a_known_digest() -> None:
         if event.name != "Refunded"
     ]
     assert {row["kind"] for row in result.removals} == {"banned", "unseated"}
-    assert sha256(repr(told).encode()).hex()[:16] == "fda1d34fc8e27a6b"
+    assert sha256(repr(told).encode()).hex()[:16] == "093db42990921587"
     assert result.loss == pytest.approx(1.83473, rel=1e-4)
 
 

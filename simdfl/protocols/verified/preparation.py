@@ -149,13 +149,14 @@ class Preparation:
     def _check(self, epoch: int, receivers: list[int]) -> Life:
         """Check what all others deal, and tell the contract what is right: nothing else counts.
 
-        Who was offline until the time for that was over vouches for nothing. Others may have stopped asking for
-        dealings, and it would stay the only honest peer that has them.
+        A peer must not vouch for dealings that no other honest one has, as it may go offline. So it waits until
+        the others have asked for what they lack. And who was offline until the time was over vouches for nothing:
+        they may have stopped asking.
         """
         peer, job, beacon = self._peer, self._peer.job, self._beacon
         closed_s, posted, asked = self._closes_s(epoch), peer.history.dealing_roots[epoch], set[int]()
         times_s, stopped_s = [(peer.env.now + closed_s) / 2, closed_s], peer.chain.blockchain.stopped_s
-        is_in_time = peer.env.now <= closed_s
+        is_in_time, have_asked_s = peer.env.now <= closed_s, min(times_s[0] + peer.chain.pause_s, closed_s)
         while times_s:
             got = yield peer.inbox.collect("DEALING", epoch, receivers, times_s.pop(0))
             until_s = closed_s + (peer.chain.blockchain.stopped_s - stopped_s)
@@ -170,6 +171,8 @@ class Preparation:
         yield peer.spend("beacon", each * beacon.sharings(epoch) * len(receivers) * peer.device.group_exp_s)
         wrong = {dealer: place for dealer in posted if (place := self._find_wrong(epoch, dealer)) is not None}
         right = [dealer for dealer in posted if dealer not in wrong and beacon.dealt_by(dealer, epoch)]
+        if peer.env.now < have_asked_s:
+            yield peer.env.until_time(have_asked_s)
         if is_in_time and peer.index in peer.history.seated:  # nothing else counts
             peer.chain.submit("beacon", "confirm", epoch, mask_words(mask_of(right)))
         for number, dealer in enumerate(sorted(wrong)):

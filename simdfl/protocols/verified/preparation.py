@@ -171,12 +171,12 @@ class Preparation:
         yield peer.spend("beacon", each * beacon.sharings(epoch) * len(receivers) * peer.device.group_exp_s)
         wrong = {dealer: place for dealer in posted if (place := self._find_wrong(epoch, dealer)) is not None}
         right = [dealer for dealer in posted if dealer not in wrong and beacon.dealt_by(dealer, epoch)]
+        for number, dealer in enumerate(sorted(wrong)):
+            self._dispute(number, epoch, dealer, wrong[dealer])
         if peer.env.now < have_asked_s:
             yield peer.env.until_time(have_asked_s)
         if is_in_time and peer.index in peer.history.seated:  # nothing else counts
             peer.chain.submit("beacon", "confirm", epoch, mask_words(mask_of(right)))
-        for number, dealer in enumerate(sorted(wrong)):
-            self._dispute(number, epoch, dealer, wrong[dealer])
 
     def _find_wrong(self, epoch: int, dealer: int) -> int | None:
         """Return the position of a dealer's last invalid dealing in an epoch, or None if one finds nothing wrong.

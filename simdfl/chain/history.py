@@ -109,12 +109,16 @@ class ChainHistory:
             (earlier for earlier in range(step - 1, -1, -1) if maker in self.roots.get(earlier, ())), None
         )
 
+    def was_drawn(self, validator: int, suspect: int, step: int) -> bool:
+        """Return whether a validator was drawn to check what a peer did in a step."""
+        return Draw(validator, suspect, step) in self.draws.get(step + 1, ())
+
     def may_ask(self, asker: int, whom: int, step: int) -> bool:
         """Return whether a peer has to be shown what another did in a step: it validates it, or judges it.
 
         Who judges a validator must see what that one has vouched for.
         """
-        if Draw(asker, whom, step) in self.draws.get(step + 1, ()):
+        if self.was_drawn(asker, whom, step):
             return True
         judged = [case for number, case in self.open_cases.items() if asker in self.judges.get(number, ())]
         return any(
@@ -181,8 +185,7 @@ class ChainHistory:
         self.secrets[fields["output"]][fields["dealer"]] = fields["secret"]
 
     def _on_accused(self, fields: dict[str, Any]) -> None:
-        accusation = Draw(fields["accuser"], fields["suspect"], fields["step"])
-        was_drawn = accusation in self.draws.get(fields["step"] + 1, ())
+        was_drawn = self.was_drawn(fields["accuser"], fields["suspect"], fields["step"])
         self.cases[fields["case"]] = {**fields, "was_drawn": was_drawn}
 
     def _on_hearing(self, fields: dict[str, Any]) -> None:

@@ -204,8 +204,8 @@ class Beacon:
         and go offline.
         """
         peer, wait_s = self.peer, self.peer.chain.pause_s
-        others = [other for other in peer.history.receivers[epoch] if other != peer.index]
         while self.dealt_by(dealer, epoch) is None and peer.env.now < until_s and not peer.over.triggered:
+            others = [other for other in peer.history.receivers[epoch] if other != peer.index]
             for other in others:
                 self._requests.ask(other, "DEALING?", "DEALING", epoch, dealer)
             again_s = min(until_s, peer.env.now + wait_s)

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from contracts_model.draw import Draw, lot_output
+from contracts_model.draw import lot_output
 from simdfl.crypto.hashing import sha256
 from simdfl.kernel.actor import Life
 from simdfl.learning.partition import BatchOpening
@@ -199,8 +199,7 @@ class Evidence:
                 peer.records_opened[step, whom] = len(content.leaves)
             size_bytes = evidence_bytes(peer.job.training, content)
             message = Message(EVIDENCE[what], step, peer.index, content, size_bytes, Traffic.CONTROL)
-            is_validator = Draw(whom, peer.index, step) in peer.history.draws.get(step + 1, ())
-            self._requests.answer(whom, message, step, is_urgent=is_validator)
+            self._requests.answer(whom, message, step, is_urgent=peer.history.was_drawn(whom, peer.index, step))
 
     def _find(self, step: int, what: str) -> Any:
         """Return what this peer has of a step, or None."""

@@ -219,7 +219,7 @@ def test_the_base_chain_waits_for_an_epoch_whose_dealing_begins_anew_again_and_a
     stage = Stage(9, deal_s=10_000).until_deal()
     while stage.phase == Phase.DEAL:
         stage.deadline()
-    assert 4.5 * stage.now < anchor_window_s(stage.terms), "liars can slow the channel's clock down so much"
+    assert 10.8 * stage.now < anchor_window_s(stage.terms), "liars can slow the channel's clock down so much"
 
 
 def test_the_base_chain_waits_for_a_case_that_waits_at_the_end():
@@ -227,4 +227,4 @@ def test_the_base_chain_waits_for_a_case_that_waits_at_the_end():
     while stage.phase < Phase.DONE:
         stage.deadline()
     ends_s = stage.job.ledger.clock.deadline_s + stage.terms.court_s
-    assert 4.5 * ends_s < anchor_window_s(stage.terms), "liars can slow the channel's clock down so much"
+    assert 10.8 * ends_s < anchor_window_s(stage.terms), "liars can slow the channel's clock down so much"

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import itertools
+from collections.abc import Collection
 from dataclasses import replace
 from functools import cache
 from typing import Any
 
 from contracts_model.formats import message_digest, read_mask
+from simdfl.chain.block import Block
 from simdfl.crypto.hashing import sha256
 from simdfl.learning.devices import DEVICES
 from simdfl.peers.behaviour import Byzantine
@@ -145,3 +147,33 @@ def default_channel(*more: str, seed: int = 1) -> Any:
     """Return a world with default settings, but for the channel, and for the cheap group and model."""
     cheap = ("protocol.anchoring.policy=epoch", "beacon.group=ideal", "learning.model.name=logistic")
     return build(loads("name: x", "x", (*cheap, *more), seed=seed).scenario)
+
+
+def stay_offline(world: World, peer: int, duration_s: float) -> None:
+    """Take a peer off the network for a while."""
+    world.network.set_down(peer, True)
+    world.env.at(world.env.now + duration_s, lambda: world.network.set_down(peer, False))
+
+
+def stay_offline_at(world: World, peers: Collection[int], for_s: float, event: str, **fields: int) -> None:
+    """Take peers off the network for a while when a contract logs an event with these fields."""
+    assert world.chain is not None
+
+    def interrupt(block: Block) -> None:
+        if any(logged.name == event and fields.items() <= logged.fields.items() for logged in block.events):
+            for peer in peers:
+                stay_offline(world, peer, for_s)
+
+    world.chain.on_block.append(interrupt)
+
+
+def refuse_requests(powers: Powers, coalition: Collection[int]) -> None:
+    """Let a liar answer only judges, validators and accomplices from now on."""
+    requests = powers._peer.exchange._requests  # type: ignore[attr-defined]
+    answer = requests.answer
+
+    def only_show(asker: int, message: Any, step: int | None = None, is_urgent: bool = False) -> None:
+        if step is not None or asker in coalition:
+            answer(asker, message, step, is_urgent)
+
+    requests.answer = only_show

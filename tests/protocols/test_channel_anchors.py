@@ -18,8 +18,9 @@ from small_runs import (
     playing,
     removed,
     run_small,
+    stay_offline,
 )
-from test_verified_members import lose_line_at, stay_offline
+from test_verified_members import lose_line_at
 
 from contracts_model import Event, Finding, Phase
 from contracts_model.anchor import anchor_window_s

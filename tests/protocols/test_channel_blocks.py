@@ -18,8 +18,8 @@ from small_runs import (
     rested,
     run_small,
     seated_at,
+    stay_offline_at,
 )
-from test_verified_members import stay_offline_at
 
 from contracts_model import Phase
 from contracts_model.formats import read_mask

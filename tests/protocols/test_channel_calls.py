@@ -23,8 +23,8 @@ from small_runs import (
     rested,
     run_small,
     seated_at,
+    stay_offline,
 )
-from test_verified_members import stay_offline
 
 from contracts_model import Call, Phase
 from simdfl.chain.block import Block

@@ -20,8 +20,8 @@ from small_runs import (
     rested,
     run_small,
     seated_at,
+    stay_offline,
 )
-from test_verified_members import stay_offline
 
 from contracts_model import Call, Phase
 from simdfl.chain.block import Block
@@ -511,7 +511,7 @@ def test_no_deadline_passes_while_every_peer_is_offline_at_its_turn(part_of_a_tu
 
 
 def slowness(world: World, from_s: float = 100.0, until_s: float = 200.0) -> float:
-    """Return how many times slower than real time the clock of the blocks is; 1 if the job is over before."""
+    """Return how many times slower than real time the clock of the blocks is; 1 if the job is done before."""
     stopped_s: list[float] = []
 
     def stop() -> None:
@@ -521,9 +521,10 @@ def slowness(world: World, from_s: float = 100.0, until_s: float = 200.0) -> flo
     world.env.at(from_s, lambda: stopped_s.append(world.chain.stopped_s))
     world.env.at(until_s, stop)
     with suppress(UserError):
-        world.run()
-    lost_s = stopped_s[1] - stopped_s[0] if len(stopped_s) == 2 else 0.0
-    return (until_s - from_s) / max(1e-9, until_s - from_s - lost_s)
+        assert world.run().completed
+        return 1.0
+    first_s, last_s = stopped_s  # nothing else has ended the run
+    return (until_s - from_s) / max(1e-9, until_s - from_s - (last_s - first_s))
 
 
 class Freezer(Secretive):

@@ -8,8 +8,17 @@ from typing import Any
 
 import numpy as np
 import pytest
-from small_runs import build_small, dealers, events, playing, removed, rested, run_small, seated_at
-from test_verified_members import stay_offline_at
+from small_runs import (
+    build_small,
+    dealers,
+    events,
+    playing,
+    removed,
+    rested,
+    run_small,
+    seated_at,
+    stay_offline_at,
+)
 
 from contracts_model import Phase
 from contracts_model.formats import mask_words

@@ -18,8 +18,8 @@ from small_runs import (
     removed,
     rested,
     run_small,
+    stay_offline_at,
 )
-from test_verified_members import stay_offline_at
 
 from contracts_model import Phase
 from contracts_model.court import Kind

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from small_runs import ask, events, playing, removed, rested
+from small_runs import ask, events, playing, refuse_requests, removed, rested
 
 from contracts_model import Event
 from contracts_model.formats import read_mask
@@ -22,14 +22,8 @@ class Clogger(Byzantine):
 
     def refuse_requests(self, powers: Powers) -> None:
         """Answer only judges, validators and accomplices from now on."""
-        self.history, requests = powers._peer.history, powers._peer.exchange._requests
-        answer = requests.answer
-
-        def only_show(asker: int, message: Any, step: int | None = None, is_urgent: bool = False) -> None:
-            if step is not None or asker in self.coalition.members:
-                answer(asker, message, step, is_urgent)
-
-        requests.answer = only_show
+        self.history = powers._peer.history
+        refuse_requests(powers, self.coalition.members)
 
     def acts_freely(self, powers: Powers) -> Any:
         """Act in every step from the first rest on."""

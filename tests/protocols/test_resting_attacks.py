@@ -8,7 +8,7 @@ from typing import Any
 
 import numpy as np
 import pytest
-from small_runs import ask, build_small, events, liars_of, playing, removed, rested, seated_at
+from small_runs import ask, build_small, events, liars_of, playing, refuse_requests, removed, rested, seated_at
 
 from contracts_model import Finding
 from contracts_model.court import Kind
@@ -404,14 +404,7 @@ class Starver(Byzantine):
     def acts_freely(self, powers: Powers) -> Any:
         """Show judges and validators all they need, and pass nothing else on (only the own peer is changed)."""
         self.coalition.notes["chain"] = powers._peer.history
-        requests = powers._peer.exchange._requests
-        answer = requests.answer
-
-        def only_show(asker: int, message: Any, step: int | None = None, is_urgent: bool = False) -> None:
-            if step is not None or asker in self.coalition.members:
-                answer(asker, message, step, is_urgent)
-
-        requests.answer = only_show
+        refuse_requests(powers, self.coalition.members)
 
     def sends_part(self, turn: Turn, receiver: int) -> bool:
         """Send to all who are at work, so that steps stay fast."""

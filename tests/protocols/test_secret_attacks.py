@@ -20,9 +20,9 @@ from small_runs import (
     reasons,
     removed,
     run_small,
+    stay_offline_at,
     weights_agree,
 )
-from test_verified_members import stay_offline_at
 
 from contracts_model import Phase
 from contracts_model.formats import read_mask

@@ -2,12 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Sequence
 from functools import partial
 from typing import Any, cast
 
 import pytest
-from small_runs import CHANNEL, SOON, attack, build_small, events, playing, removed, run_small, weights_agree
+from small_runs import (
+    CHANNEL,
+    SOON,
+    attack,
+    build_small,
+    events,
+    playing,
+    removed,
+    run_small,
+    stay_offline,
+    weights_agree,
+)
 
 from contracts_model import Event, Phase
 from contracts_model.court import Kind
@@ -284,24 +295,6 @@ def test_a_hearing_ends_although_all_peers_were_offline_when_its_time_was_over()
     result = world.run()
     assert result.completed
     assert removed(result, "banned", byzantine=True)
-
-
-def stay_offline(world: World, peer: int, duration_s: float) -> None:
-    """Take a peer off the network for a while."""
-    world.network.set_down(peer, True)
-    world.env.at(world.env.now + duration_s, lambda: world.network.set_down(peer, False))
-
-
-def stay_offline_at(world: World, peers: Collection[int], for_s: float, event: str, **fields: int) -> None:
-    """Take peers off the network for a while when a contract logs an event with these fields."""
-    assert world.chain is not None
-
-    def interrupt(block: Block) -> None:
-        if any(logged.name == event and fields.items() <= logged.fields.items() for logged in block.events):
-            for peer in peers:
-                stay_offline(world, peer, for_s)
-
-    world.chain.on_block.append(interrupt)
 
 
 def lose_secret(world: World) -> None:

@@ -56,7 +56,7 @@ their own; older ones are rarely asked for, and computed again: to fill new memo
 SCORED_TOGETHER = 1024
 """Records that are evaluated in one call at most: it bounds the memory of a deep model's activations."""
 
-Key = tuple[bytes, bytes, Poison | None, bytes]
+Key = tuple[bytes, bytes, type, Poison | None, bytes]
 MORE_TRIALS, SMALL_MODEL = 15, 20_000
 """A model with fewer parameters is tested so much more often: it can pass once by chance."""
 
@@ -198,7 +198,7 @@ class GradientEngine:
             If the state was never put, or is dropped from the cache and the gradient not remembered.
         """
         self.stats.requested += 1
-        key = (state, seed, poison, b"" if moments is None else _digest(moments))
+        key = (state, seed, type(poison), poison, b"" if moments is None else _digest(moments))
         slot = self._alive.get(key)
         if slot is not None:
             self.stats.served_from_memo += 1

@@ -137,6 +137,20 @@ def test_label_map_is_part_of_the_key():
         engine.request(state, b"y", Relabel((0, 1)))
 
 
+def test_a_poison_that_claims_to_be_none_replaces_no_honest_gradient():
+    class Disguised(Relabel):
+        def __eq__(self, other):
+            return True
+
+        def __hash__(self):
+            return hash(None)
+
+    engine = make_engine()
+    state = engine.put(start(engine))
+    poisoned, honest = engine.request(state, b"x", Disguised((2, 1, 0))), engine.request(state, b"x")
+    assert not np.array_equal(honest.value(), poisoned.value())
+
+
 def test_handles_outlive_both_caches():
     engine = make_engine(memo=2, states=1)
     first = engine.put(start(engine, 0))

@@ -14,6 +14,7 @@ from simdfl.errors import UserError
 from simdfl.learning.sampling import batch_indices
 from simdfl.network import Message, Traffic
 from simdfl.peers.behaviour import Byzantine
+from simdfl.protocols.verified.evidence import Evidence
 from simdfl.protocols.verified.job import Gradient, LeftOut, StepRecord
 from simdfl.protocols.verified.stretches import Place, drawn_stretch, walk
 
@@ -51,6 +52,23 @@ def test_liars_are_banned_and_nobody_else(names, steps):
     world, result = run_small(*ROUNDS, f"protocol.steps={steps}", "protocol.validators=3", TOP_K, liars(*names))
     assert {row["peer"] for row in result.removals} == set(range(10)) - world.honest
     assert weights_agree(world, result)
+
+
+def test_a_suspect_judges_itself_by_what_has_arrived(monkeypatch):
+    """A second copy of a liar had got from the first what it had never made itself, and the run crashed."""
+    left_out_before, own_cases = Evidence.left_out_before, []
+
+    def without_own_notes(evidence, step, whom):
+        with monkeypatch.context() as patch:
+            if whom == evidence._peer.index:
+                own_cases.append(step)
+                patch.setattr(evidence._peer, "left_out", {})
+            return left_out_before(evidence, step, whom)
+
+    monkeypatch.setattr(Evidence, "left_out_before", without_own_notes)
+    _, result = run_small(*ROUNDS, "protocol.steps=6", TOP_K, liars("false_accusation"))
+    assert own_cases
+    assert [row["byzantine"] for row in result.removals] == [True]
 
 
 SLOW_UPLINKS = (

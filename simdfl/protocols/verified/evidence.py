@@ -105,9 +105,10 @@ class Evidence:
 
     def shown(self, step: int, whom: int, what: str) -> Any:
         """Return what a peer has shown about a step, or what this peer could show; it must be here."""
-        if whom == self._peer.index:
+        arrived = self._peer.inbox.peek(EVIDENCE[what], step)
+        if whom == self._peer.index and whom not in arrived:
             return self._find(step, what)
-        return self._peer.inbox.peek(EVIDENCE[what], step)[whom].content
+        return arrived[whom].content
 
     def left_out_before(self, step: int, whom: int) -> bytes:
         """Return what the update of a peer before this one has left out; nothing before the first one."""

@@ -12,7 +12,7 @@ from contracts_model.formats import message_digest, read_mask
 from simdfl.chain.block import Block
 from simdfl.crypto.hashing import sha256
 from simdfl.learning.devices import DEVICES
-from simdfl.peers.behaviour import Byzantine
+from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.peers.powers import Powers
 from simdfl.protocols.verified.requests import request_digest
 from simdfl.scenario import loads
@@ -177,3 +177,18 @@ def refuse_requests(powers: Powers, coalition: Collection[int]) -> None:
             answer(asker, message, step, is_urgent)
 
     requests.answer = only_show
+
+
+class Silent(Byzantine):
+    """Keep one's secret, and do not help to put together those of others."""
+
+    def reveals(self, turn: Turn) -> bool:
+        """Do so from some step on."""
+        return turn.step < 3
+
+    def opened_share(self, output: int, dealer: int, share: bytes) -> None:
+        """Show nobody one's share."""
+
+    def acts_freely(self, powers: Powers) -> None:
+        """Do nothing when a secret is withheld."""
+        powers._peer.inbox.listen("chain:Withheld", lambda *event: None)

@@ -20,7 +20,6 @@ from small_runs import (
     run_small,
     stay_offline,
 )
-from test_verified_members import lose_line_at
 
 from contracts_model import Event, Finding, Phase
 from contracts_model.anchor import anchor_window_s
@@ -234,6 +233,24 @@ def test_the_last_anchor_comes_although_peers_were_offline_when_it_was_signed() 
     world.run()
     base = [event.name for event in base_events(world)]
     assert base.count("Withdrawn") == 10
+
+
+def lose_line_at(world: World, topic: str, peers: list[int]) -> set[int]:
+    """Take each of these peers off the network for a second when it sends something to all; return who did."""
+    missed: set[int] = set()
+
+    def interrupt(send: Any) -> Any:
+        def lose_connection(message: Message, *targets: Any) -> None:
+            if message.topic == topic and message.sender in set(peers) - missed:
+                missed.add(message.sender)
+                stay_offline(world, message.sender, 1.0)
+            send(message, *targets)
+
+        return lose_connection
+
+    world.network.broadcast = interrupt(world.network.broadcast)  # type: ignore[method-assign]
+    world.network.send_each = interrupt(world.network.send_each)  # type: ignore[method-assign]
+    return missed
 
 
 @pytest.mark.slow

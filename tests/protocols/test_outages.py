@@ -1,0 +1,204 @@
+"""Honest peers that are offline just when others need them."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import Any
+
+import pytest
+from small_runs import (
+    CHANNEL,
+    SOON,
+    Silent,
+    attack,
+    build_small,
+    events,
+    playing,
+    removed,
+    stay_offline,
+)
+
+from simdfl.chain.block import Block
+from simdfl.network import Message
+
+
+def test_the_job_goes_on_when_all_peers_were_offline_at_a_deadline() -> None:
+    """Each of them missed its turn to end the phase, and did not try again."""
+    world = build_small("protocol.steps=6", "faults=[{name: crash, count: 1, start_step: 2}]")
+    offline: list[Any] = []
+
+    def lose_connections() -> None:
+        offline.extend(peer for peer in world.peers if not world.network.is_down(peer.index))
+        for peer in offline:
+            world.network.set_down(peer.index, True)
+
+    def connect_again() -> None:
+        for peer in offline:
+            world.network.set_down(peer.index, False)
+
+    world.env.at(100.0, lose_connections)  # when they wait for the crashed peer
+    world.env.at(300.0, connect_again)
+    result = world.run()
+    assert result.completed
+    assert result.removals == []
+
+
+def test_a_hearing_ends_although_all_peers_were_offline_when_its_time_was_over() -> None:
+    """Else its parties waited for ever for their deposits."""
+    world = build_small(attack("sign_flip", count=2), *SOON)
+    assert world.chain is not None
+    hearings: list[int] = []
+
+    def connect(is_down: bool) -> None:
+        for peer in world.peers:
+            world.network.set_down(peer.index, is_down)
+
+    def watch(block: Any) -> None:
+        for event in block.events:
+            if event.name == "Hearing" and not hearings:
+                hearings.append(event.fields["deadline"])
+                world.env.at(hearings[0] - 5.0, lambda: connect(True))
+                world.env.at(hearings[0] + 60.0, lambda: connect(False))
+
+    world.chain.on_block.append(watch)
+    for peer in world.peers:
+        submit = peer.chain.submit
+
+        def vote_late(contract: str, function: str, *args: Any, submit: Any = submit, **more: Any) -> None:
+            late_s = hearings[0] + 60.0 if function == "vote" else 0.0
+            world.env.at(max(late_s, world.env.now), lambda: submit(contract, function, *args, **more))
+
+        peer.chain.submit = vote_late  # type: ignore[method-assign]
+    result = world.run()
+    assert result.completed
+    assert removed(result, "banned", byzantine=True)
+
+
+@pytest.mark.parametrize("function", ["commit", "reveal", "withdraw"])
+def test_who_is_offline_for_a_second_when_it_makes_a_call_makes_it_then(function: str) -> None:
+    """Else it lost its work, its seat, or all of its money."""
+    world = build_small("protocol.steps=8")
+    chain, missed = world.peers[3].chain, []
+    submit = chain.submit
+
+    def lose_connection(contract: str, called: str, *args: Any, **more: Any) -> None:
+        if called == function and not missed:
+            missed.append(called)
+            stay_offline(world, 3, 1.0)
+        submit(contract, called, *args, **more)
+
+    chain.submit = lose_connection  # type: ignore[method-assign]
+    result = world.run()
+    assert missed
+    assert result.removals == events(world, "Rests") == []
+    assert len(events(world, "Withdrawn")) == 10
+
+
+@pytest.mark.slow
+def test_who_is_offline_when_an_epoch_is_anchored_gets_its_stake_back() -> None:
+    """Its call got lost, and all later ones waited for that for ever."""
+    world = build_small(*CHANNEL, "protocol.steps=16")
+    assert world.chains is not None
+    assert world.chains.base is not None
+    missed: list[int] = []
+
+    def lose_connection(peer: int, submit: Any, *call: Any, **more: Any) -> None:
+        if call[1] == "anchor" and not missed:
+            missed.append(peer)
+            stay_offline(world, peer, 1.0)
+        submit(*call, **more)
+
+    for peer in world.peers:
+        base = peer.anchoring.base
+        base.submit = partial(lose_connection, peer.index, base.submit)
+    world.run()
+    assert missed
+    log = [event for block in world.chains.base.blocks for event in block.events]
+    assert {event.fields["peer"] for event in log if event.name == "Withdrawn"} == set(range(10))
+
+
+@pytest.mark.parametrize("lost_s", [60.0, 60.1])
+def test_who_is_offline_for_a_second_while_gradients_travel_delays_nobody(lost_s: float) -> None:
+    """It waited for them until the deadline, and all others waited for its secret."""
+    world = build_small("protocol.steps=8")
+    world.env.at(lost_s, lambda: stay_offline(world, 3, 1.0))
+    result = world.run()
+    assert events(world, "Rests") == []
+    assert result.summary["step_s"] == pytest.approx(4.0, abs=0.01)
+
+
+class Barrier(Silent):
+    """Pass nothing on, either."""
+
+    def relays(self, step: int, origin: int, neighbour: int) -> bool:
+        return False
+
+
+def test_a_secret_is_recovered_although_who_stands_between_the_others_is_offline() -> None:
+    """Their parts of it did not reach each other, and two liars that passed nothing on ended the job."""
+    ring = ("topology={name: ring, params: {}}", "protocol.steps=6", "contracts.assumed_byzantine=2")
+    world = build_small(*ring, f"adversaries=[{{name: '{__name__}:Barrier', peers: [0, 1]}}]")
+    assert world.chain is not None
+
+    def interrupt(block: Block) -> None:
+        if any(event.name == "Withheld" for event in block.events):
+            stay_offline(world, 5, 200.0)
+
+    world.chain.on_block.append(interrupt)
+    assert world.run().completed
+    assert events(world, "Recovered")
+
+
+def test_who_deals_when_all_its_neighbours_are_offline_for_a_second_need_not_rest() -> None:
+    """The others asked everybody for its dealings, but not itself."""
+    few = ("peers.count=8", "protocol.validators=1", "contracts.assumed_byzantine=2", "protocol.steps=2")
+    world = build_small(playing(Barrier, 2), *few)
+    near = {peer: world.honest & set(world.network.neighbours(peer)) for peer in world.honest}
+    alone = min(near, key=lambda peer: len(near[peer]))
+    broadcast, missed = world.network.broadcast, set[int]()
+
+    def interrupt(message: Message, *hops: Any) -> None:
+        if (message.topic, message.sender) == ("DEALING", alone) and not missed:
+            missed.update(near[alone])
+            for peer in near[alone]:
+                stay_offline(world, peer, 1.0)
+        broadcast(message, *hops)
+
+    world.network.broadcast = interrupt  # type: ignore[method-assign]
+    world.run()
+    assert len(missed) == 2
+    assert not events(world, "Rests")
+
+
+@pytest.mark.parametrize(("lost", "liar"), [("advance", "withhold_reveal"), ("close", "sign_flip")])
+def test_a_call_that_somebody_must_make_is_made_again(lost: str, liar: str) -> None:
+    """Each peer made it once. When all of these failed, the job stood still, or its court."""
+    world, has_lost = build_small(attack(liar, 2), "protocol.steps=12"), set[int]()
+
+    def lose_first(peer: int, submit: Any, *call: Any, **more: Any) -> None:
+        if call[1] == lost and peer not in has_lost:
+            has_lost.add(peer)
+        elif call[1] != "vote":  # so hearings end only by their deadlines
+            submit(*call, **more)
+
+    for peer in world.peers:
+        peer.chain.submit = partial(lose_first, peer.index, peer.chain.submit)
+    assert world.run().completed
+    assert len(has_lost) > 1
+    assert len(events(world, "Closed")) == len(events(world, "Accused"))
+
+
+def test_who_is_offline_for_a_second_need_not_rest_where_blocks_are_short() -> None:
+    """Others waited for its gradient for no longer than three blocks, which take a quarter of a second each."""
+    world = build_small("chain.profile=arbitrum", "contracts.deal_s=null", "protocol.steps=8")
+    assert world.chain is not None
+    turns = iter(range(1000))
+
+    def interrupt(block: Block) -> None:
+        if any(event.name == "Locked" and event.fields["output"] for event in block.events):
+            for _ in range(2):
+                stay_offline(world, next(turns) % 10, 1.0)
+
+    world.chain.on_block.append(interrupt)
+    assert world.run().completed
+    assert not events(world, "Rests")

@@ -139,6 +139,10 @@ class Blockchain(Actor):
         if not self.mempool.has(message.content):
             self._network.send(message, self._network.host)
 
+    def busy_until_s(self, peer: int) -> float:
+        """Return when all calls that a peer has made so far are on their way: here they leave at once."""
+        return 0.0
+
     def _receive(self, step: int, sender: int, message: Message) -> None:
         """Admit a transaction to the mempool if its calldata are right and its sender has an account."""
         transaction: Transaction = message.content

@@ -165,8 +165,12 @@ class PeerChannel(Blockchain):
         """Gossip a call when others pass on so much of this peer's calls; the next one waits until then."""
         if message.size_bytes <= LONGEST_CALL_BYTES:
             begins_s = max(self.env.now - KEPT_S, self._posted_s[message.sender])
-            ends_s = self._posted_s[message.sender] = begins_s + 8.0 * message.size_bytes / self.profile.calls_bps
+            ends_s = self._posted_s[message.sender] = begins_s + self.profile.sending_s(message.size_bytes)
             self.env.at(max(self.env.now, ends_s), lambda: self._release(message))
+
+    def busy_until_s(self, peer: int) -> float:
+        """Return when all calls that a peer has made so far are on their way."""
+        return self._posted_s[peer]
 
     def _release(self, message: Message) -> None:
         self._heard.setdefault(message.content.signature, set())

@@ -36,7 +36,7 @@ class ChainProfile:
     ``base_fee_wei`` at the start; ``priority_fee_wei`` what peers tip. ``source`` says when blocks are found;
     None is one every slot. ``reorgs`` are forced: pairs of time in seconds and depth in blocks, by time.
     ``demand`` is everybody else; a transaction that has waited for ``expiry_s`` is dropped. ``calls_bps`` is how
-    much of each sender's calls is passed on in a second.
+    much of each sender's calls is passed on in a second; a call may wait behind ``queued_bytes`` of earlier ones.
     """
 
     name: str
@@ -51,6 +51,7 @@ class ChainProfile:
     demand: DemandProfile | None = None
     expiry_s: float | None = None
     calls_bps: float = inf
+    queued_bytes: int = 0
 
     @property
     def may_wait(self) -> bool:
@@ -86,13 +87,17 @@ class ChainProfile:
         """Return seconds within which so many blocks are made, as a rule."""
         return self.timing.span_s(blocks)
 
+    def sending_s(self, size_bytes: int) -> float:
+        """Return how long it takes until so much of one sender's calls has been passed on."""
+        return 8.0 * size_bytes / self.calls_bps
+
     def inclusion_s(self) -> float:
         """Return seconds within which a call sent now is in a block, as a rule, whatever forks undo."""
-        return self.span_s(TURN_BLOCKS + self.depth) + 8.0 * CALL_BYTES / self.calls_bps
+        return self.span_s(TURN_BLOCKS + self.depth) + self.sending_s(self.queued_bytes + CALL_BYTES)
 
     def answer_s(self, blocks: int = TURN_BLOCKS, size_bytes: int = CALL_BYTES) -> float:
         """Return seconds within which so many blocks and calls are made, and peers have heard of them."""
-        waiting_s = self.timing.news_s + 8.0 * size_bytes / self.calls_bps
+        waiting_s = self.timing.news_s + self.sending_s(self.queued_bytes + size_bytes)
         return self.span_s(blocks + self.depth + self.confirmations) + waiting_s
 
 

@@ -14,7 +14,7 @@ from simdfl.chain.client import VALIDATOR_GAS_LIMIT
 from simdfl.chain.demand import DemandProfile
 from simdfl.chain.host import ChainHost
 from simdfl.chain.prices import PEERS_A_VALIDATOR, ProofPrices
-from simdfl.chain.profiles import PROFILES, ChainProfile
+from simdfl.chain.profiles import CALL_BYTES, PROFILES, ChainProfile
 from simdfl.chain.sources import SOURCES, BlockSource
 from simdfl.crypto.beacon import BeaconScheme, RandomBeacon, make_beacon
 from simdfl.errors import UserError
@@ -32,6 +32,10 @@ REFUNDED_GAS = 1_000_000
 """What the pot pays back in a step, at most as a rule."""
 CHANNEL_ROUND_S = 0.5
 """Pace of the peers' own channel."""
+VOTE_BYTES = 250
+"""Of a judge's vote."""
+SHARE_BYTES = 300
+"""Of a share and its proof, in a call that recovers a secret."""
 LARGEST_GAS = 16_000_000
 """No call may need more gas."""
 PROVEN_SCHEME = "pvss_ldei"
@@ -65,7 +69,10 @@ def main_profile(world: World, profile: ChainProfile) -> ChainProfile:
     scenario = world.scenario
     if scenario.protocol.anchoring.policy == "step":
         return profile
-    return channel_profile(CHANNEL_ROUND_S, world.network, assumed_liars(scenario, scenario.peers.count))
+    liars = assumed_liars(scenario, scenario.peers.count)
+    # Liars choose when a peer makes a long call, and can all have cases at once: its next call waits behind both.
+    queued_bytes = recovery_bytes(scenario) + liars * VOTE_BYTES
+    return replace(channel_profile(CHANNEL_ROUND_S, world.network, liars), queued_bytes=queued_bytes)
 
 
 def fund_rewards(chain: Blockchain, owner: Owner) -> None:
@@ -229,6 +236,11 @@ def sharing_bytes(scenario: Scenario) -> int:
     if not isinstance(scheme, BeaconScheme):
         return 0
     return scheme.sharing.transcript_bytes(scheme.group, scenario.peers.count, sharing_threshold(scenario))
+
+
+def recovery_bytes(scenario: Scenario) -> int:
+    """Return how long a call is that recovers a secret; honest peers make no longer one."""
+    return CALL_BYTES + sharing_bytes(scenario) + SHARE_BYTES * sharing_threshold(scenario)
 
 
 def sharing_gas(scenario: Scenario) -> tuple[int, int]:

@@ -28,7 +28,14 @@ from simdfl.protocols.verified.requests import ANSWERING_SHARE
 from simdfl.registry import find
 from simdfl.scenario import Scenario
 from simdfl.scenario.terms import USUAL_S, WINDOW_STEPS, assumed_liars
-from simdfl.simulation.chains import chain_profile, main_profile, sharing_bytes, sharing_gas, sharing_threshold
+from simdfl.simulation.chains import (
+    chain_profile,
+    main_profile,
+    recovery_bytes,
+    sharing_bytes,
+    sharing_gas,
+    sharing_threshold,
+)
 from simdfl.simulation.conditions import infrastructure_line
 from simdfl.simulation.manifest import make_valuation
 from simdfl.simulation.world import World
@@ -55,10 +62,8 @@ CROWDING = 3
 MOST_ASKED = 10
 """So many peers one may have to ask for a gradient, one after the other, until one has it and gives it."""
 BLOCKS_PER_STEP = 2
-VOTE_GAS, VOTE_BYTES = 80_000, 250
+VOTE_GAS = 80_000
 """Of a judge's vote."""
-SHARE_BYTES = 300
-"""Of a share and its proof, in a call that recovers a secret."""
 
 
 class Need(NamedTuple):
@@ -113,8 +118,7 @@ def needs_of(world: World) -> dict[str, Need]:
     chain = chain_profile(world.scenario)
     main = main_profile(world, chain)
     return {
-        # Deposits are on this chain, even if steps run in the peers' own channel.
-        "register_s": phase(chain, "to register"),
+        "register_s": registering(chain, main),
         "deal_s": dealing(world, main),
         "commit_s": committing(world, main),
         "reveal_s": revealing(world, main),
@@ -141,6 +145,12 @@ def phase(
     calls_s, ample_s = (2 * (chain.answer_s(blocks + more, size_bytes) + spare_s) for more in (bidding, spare))
     what = f"{what} ({work_s:.0f} s) and to get calls into blocks ({calls_s:.0f} s)"
     return Need(what, work_s + calls_s, 2 * work_s + ample_s)
+
+
+def registering(chain: ChainProfile, main: ChainProfile) -> Need:
+    """Return the need of registering: deposits are on the chain, even if steps run in the peers' own channel."""
+    need = phase(chain, "to register")
+    return need if main is chain else need.with_least(2 * main.answer_s(), "also in the peers' own channel")
 
 
 def dealing(world: World, chain: ChainProfile) -> Need:
@@ -177,19 +187,18 @@ def committing(world: World, chain: ChainProfile) -> Need:
     """Return the need of committing to a gradient, or to what one has found on somebody else's.
 
     Liars can send theirs to just so many peers that they count. All others must get them before they can go on.
-    They ask one peer after the other, and these use only a part of their lines for answers. And a peer's
-    commitment may wait behind its call to recover a secret.
+    They ask one peer after the other, and these use only a part of their lines for answers.
     """
     liars = assumed_liars(world.scenario, world.scenario.peers.count)
     fetching_s = CROWDING * ANSWERING_SHARE * liars * sending_s(world)
     own_s = durations(world).clipping_s(world.scenario.peers.count) + computing_s(world) + binding_s(world)
     work_s = (fetching_s + busy(world) * showing_s(world, 1) + own_s) / WAITING_SHARE
     asking_s, full = min(liars + 2, MOST_ASKED) * chain.pause_s / WAITING_SHARE, full_of_votes(world, chain)
-    what, size_bytes = "to get missing gradients and compute one", CALL_BYTES + recovery_bytes(world.scenario)
-    need = phase(chain, what, work_s + asking_s, full, size_bytes=size_bytes)
+    what = "to get missing gradients and compute one"
+    need = phase(chain, what, work_s + asking_s, full)
     # The spare blocks leave time to ask. What a suspect shows may have to wait behind all weights.
     weights_s = sending_s(world, world.training.state_bytes(world.training.genesis))
-    ample_s = phase(chain, what, work_s, full, size_bytes=size_bytes).ample_s + weights_s / WAITING_SHARE
+    ample_s = phase(chain, what, work_s, full).ample_s + weights_s / WAITING_SHARE
     return need._replace(ample_s=max(need.least_s, ample_s))
 
 
@@ -219,19 +228,14 @@ def recovering(world: World, chain: ChainProfile) -> Need:
     calls = assumed_liars(scenario, scenario.peers.count) + 1
     size_bytes = calls * recovery_bytes(scenario)
     need = phase(chain, "to recover the secrets of all liars", 0.0, full, MORE_SPARE_BLOCKS, size_bytes)
-    return after_turns(world, chain, need)
+    return after_turns(world, chain, need, recovery_bytes(scenario))
 
 
-def after_turns(world: World, chain: ChainProfile, need: Need) -> Need:
+def after_turns(world: World, chain: ChainProfile, need: Need, size_bytes: int = 0) -> Need:
     """Return a need with time for the turns that liars let pass, if they are the first in line to make a call."""
     first_honest = assumed_liars(world.scenario, world.scenario.peers.count) + 1
-    turns_s = (first_honest.bit_length() - 1) * TURN_BLOCKS * chain.block_time_s
+    turns_s = (first_honest.bit_length() - 1) * (TURN_BLOCKS * chain.block_time_s + chain.sending_s(size_bytes))
     return need.with_least(turns_s, "after turns that liars let pass")
-
-
-def recovery_bytes(scenario: Scenario) -> int:
-    """Return how long a call is that recovers a secret."""
-    return CALL_BYTES + sharing_bytes(scenario) + SHARE_BYTES * sharing_threshold(scenario)
 
 
 def hearing(world: World, chain: ChainProfile) -> Need:
@@ -247,8 +251,7 @@ def hearing(world: World, chain: ChainProfile) -> Need:
     # The last contributions are paid while one can still accuse somebody.
     work_s = max(work_s, valuing_s(world, chain))
     what = f"to show {judges} judges what they need and compute a gradient again"
-    votes_bytes = VOTE_BYTES * assumed_liars(world.scenario, judges + 1)
-    need = phase(chain, what, work_s, full_of_votes(world, chain), size_bytes=votes_bytes)
+    need = phase(chain, what, work_s, full_of_votes(world, chain))
     return after_turns(world, chain, need) if world.scenario.contracts.contribution else need
 
 

@@ -6,7 +6,6 @@ from collections import defaultdict
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
-from itertools import pairwise
 from typing import Any, cast
 
 import pytest
@@ -28,6 +27,7 @@ from small_runs import (
 
 from contracts_model import Call, Phase
 from simdfl.chain.block import Block
+from simdfl.chain.channel import KEPT_S
 from simdfl.chain.client import ChainClient
 from simdfl.errors import UserError
 from simdfl.learning.devices import DEVICES
@@ -134,7 +134,7 @@ def test_no_commitment_waits_behind_many_calls_that_recover_secrets() -> None:
     assert sum(row["calls"] for row in result.calls if row["function"] == "recover") <= 15
 
 
-def test_a_peer_makes_no_second_long_call_before_the_first_has_left(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_peer_makes_no_long_call_before_its_earlier_ones_have_left(monkeypatch: pytest.MonkeyPatch) -> None:
     made: dict[int, list[tuple[float, float]]] = defaultdict(list)
     narrow = ("network.uplink_mbps=0.3", "network.downlink_mbps=0.3", "protocol.anchoring.policy=epoch")
     world = build_small(*narrow, "contracts={}", "protocol.steps=4", attack("withhold_reveal", 3))
@@ -149,8 +149,11 @@ def test_a_peer_makes_no_second_long_call_before_the_first_has_left(monkeypatch:
     monkeypatch.setattr(ChainClient, "submit", note)
     monkeypatch.setattr(Member, "turns_before", lambda *arguments: 0)
     world.run()
+    # A peer may use the last second, in which it has sent nothing: that is enough for one such call.
     rooms_s = [
-        next_s - at_s - takes_s for calls in made.values() for (at_s, takes_s), (next_s, _) in pairwise(calls)
+        last_s - (at_s + takes_s + next_takes_s - KEPT_S)
+        for calls in made.values()
+        for (at_s, takes_s), (_, next_takes_s), (last_s, _) in zip(calls, calls[1:], calls[2:])
     ]
     assert min(rooms_s) > -1e-6
 

@@ -285,6 +285,15 @@ def test_there_is_time_to_put_all_secrets_of_liars_together_over_narrow_lines() 
     assert world.job.terms.recover_s / 2 > (world.job.terms.byzantine + 1) * call_s > 90
 
 
+@pytest.mark.parametrize("acts", ["empty", "censor", "last"])
+def test_secrets_have_longer_than_malicious_leaders_keep_them_out(acts: str) -> None:
+    """Who puts calls last does so too: an accomplice filled its blocks, and honest peers lost their seats."""
+    params = f"{{malicious: 0.25, slots_per_leader: 64, acts: {acts}, seed: 2}}"
+    world = make(f"chain.source={{name: shared_sequencer, params: {params}}}", "contracts={}")
+    source = world.chain.profile.timing
+    assert world.job.terms.reveal_s / 2 > source.longest_bad_run(10_000) * source.block_time_s > 90
+
+
 class Finisher(Byzantine):
     """Lie in the last step."""
 

@@ -22,8 +22,8 @@ from simdfl.crypto.hashing import digest
 
 MOST_LEADERS = 10_000
 LONGEST_TURN = 1_000
-DELAYING = frozenset({"empty", "censor"})
-"""What keeps calls out of a malicious leader's whole turn."""
+DELAYING = frozenset({"empty", "censor", "last"})
+"""What keeps calls out of a malicious leader's whole turn. To put them last does so if its blocks are full."""
 
 
 @dataclass(frozen=True)

@@ -75,7 +75,6 @@ class Member(Peer):
         """Steps on which this peer judges just now; others may close the case before it has finished."""
         self.ahead_s = 0.0
         """How long this peer has computed before the block that opened the step counted."""
-        self._calls_until_s = 0.0
         """Until when this peer's last long call is being passed on."""
         self.foresight: Callable[[int], ForesightSource]
         self.phase: tuple[int, int, float] = (0, 0, float("inf"))
@@ -247,17 +246,16 @@ class Member(Peer):
         `number` waits for the blocks of those before it: else honest peers would bid against each other.
 
         In the peers' own channel such a long call takes long to pass on, and its sender's next ones wait behind
-        it. So turns are longer there, and a peer makes no second one before the first has left.
+        it. So turns are longer there, and a peer makes one only when all its earlier calls have left.
         """
         chain = self.chain.blockchain
         size_bytes = len(chain.job.calldata(Call(self.keypair.address, "beacon", function, args)))
-        sending_s = 8.0 * size_bytes / chain.profile.calls_bps
+        sending_s = chain.profile.sending_s(size_bytes)
         begins_s = number // max(1, chain.profile.gas_limit // gas_limit) * self.chain.block_time_s
         yield self.env.sleep(begins_s + self.turns_before(function, number) * (self.turn_s + sending_s))
-        while self.env.now < self._calls_until_s:
-            yield self.env.until_time(self._calls_until_s)
+        while self.env.now < chain.busy_until_s(self.index):
+            yield self.env.until_time(chain.busy_until_s(self.index))
         if is_needed() and not self.over.triggered:
-            self._calls_until_s = self.env.now + sending_s
             self.chain.submit("beacon", function, *args, gas_limit=gas_limit, is_needed=is_needed)
 
     def happens(self, event: str, slot: int, need: int | Collection[int] = 1) -> Life:

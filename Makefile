@@ -32,8 +32,10 @@ test: $(VENV)/.installed-dev
 	$(BIN)/python -m pytest -n 2
 
 # The slow tests of protocols and audits: most of them play an attack that has worked once.
+# Then the free player must find attacks by itself, where a rule is switched off.
 attacks: $(VENV)/.installed-dev
 	$(BIN)/python -m pytest -n 2 -m "slow and not real" tests/protocols tests/auditing
+	$(BIN)/python -m pytest -n 2 -m slow -k without_a_rule tests/freeplay
 
 slow: $(VENV)/.installed-dev
 	$(BIN)/python -m pytest -n 2 -m "slow and not real"

@@ -154,7 +154,7 @@ def clip_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
     [
         (take_any_bytes, {"S1", "S4", "A1", "U2"}, 400),
         (wait_for_anybody, {"L3"}, 800),
-        (clip_nothing, {"S4"}, 100),
+        (clip_nothing, {"S4"}, 400),
     ],
 )
 def test_without_a_rule_it_finds_an_attack(

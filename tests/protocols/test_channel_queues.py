@@ -9,12 +9,14 @@ from collections.abc import Sequence
 from typing import Any
 
 import pytest
-from small_runs import default_channel, events
+from small_runs import default_channel, events, rested
 
 from contracts_model import Phase
+from simdfl.chain.profiles import CALL_BYTES
 from simdfl.crypto.beacon import make_beacon
 from simdfl.peers.behaviour import Byzantine, Dealer, Turn
 from simdfl.peers.powers import Powers
+from simdfl.simulation.chains import recovery_bytes
 
 
 def liars(*groups: tuple[type, int]) -> str:
@@ -33,6 +35,26 @@ class Narrow(Byzantine):
 
     def link_factor(self) -> float:
         return 2e-3
+
+
+@pytest.mark.parametrize("function", ["commit", "reveal"])
+def test_a_call_is_in_time_behind_the_longest_one(function: str) -> None:
+    """Whatever makes a peer send that just before."""
+    world = default_channel("peers.count=30", "protocol.steps=3", liars((Narrow, 1)))
+    chain, long_calls = world.peers[min(world.honest)].chain, []
+    submit = chain.submit
+
+    def after_a_long_call(contract: str, called: str, *args: Any, **more: Any) -> int:
+        if called == function and args[0] == 1:
+            long_calls.append(
+                submit("beacon", "dispute", 0, 0, bytes(recovery_bytes(world.scenario) - CALL_BYTES), b"", [])
+            )
+        return int(submit(contract, called, *args, **more))
+
+    chain.submit = after_a_long_call
+    result = world.run()
+    assert long_calls
+    assert not (rested(world) | {row["peer"] for row in result.removals}) & world.honest
 
 
 # ---- behind a dispute

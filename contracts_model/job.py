@@ -46,9 +46,12 @@ class Job(Deployment):
         clock = self.ledger.clock
         if clock.phase < Phase.DONE:
             return False
-        cases = [case for case in self.court.cases.data.values() if case]
-        ends_s = clock.deadline_s + (self.terms.court_s if cases else 0)
-        return time_s > ends_s and not any(case.deadline_s for case in cases)
+        ends_s = clock.deadline_s + (self.terms.court_s if any(self.court.cases.data.values()) else 0)
+        return time_s > ends_s and not self.is_judging()
+
+    def is_judging(self) -> bool:
+        """Return whether some case is being heard: one that waits for its suspect is not."""
+        return any(case and case.deadline_s for case in self.court.cases.data.values())
 
     def settlement(self, time_s: int) -> tuple[int, ...]:
         """Return what every member of a channel gets in the end, in wei; nothing before the job is over.

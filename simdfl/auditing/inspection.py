@@ -135,8 +135,7 @@ def _inspect(outcome: Outcome, progress: Progress) -> None:
     agreed = facts.steps[newest].agreed.hex() if newest >= 0 else published.manifest["genesis"]
     otherwise = "model.npy and optimiser.bin do not hold the state that the last majority named"
     findings.require("final weights", outcome.weights == agreed, otherwise)
-    # Until gradients are computed again, the court's word stands. In a channel an anchor must vouch for it.
-    convicted = sorted((step, maker) for step, maker in facts.convicted if maker in outcome.banned)
+    convicted = sorted(facts.convicted)  # until gradients are computed again, the court's word stands
     outcome.wrong = [WrongGradient(step, maker, was_caught=True) for step, maker in convicted]
     if published.settings.protocol.arithmetic.name != "tolerant":  # else honest peers can disagree
         for step, maker in convicted:
@@ -157,6 +156,7 @@ def _inspect(outcome: Outcome, progress: Progress) -> None:
 def _execute(published: Published, outcome: Outcome, progress: Progress) -> Facts:
     """Execute the contracts again, and see where they stand at the end."""
     findings, facts = outcome.findings, Facts()
+    base = _execute_base(published, outcome) if published.is_anchored else None
     chain = Chain(published, "chain", findings)
     job = chain.job
     assert isinstance(job, Job)
@@ -167,14 +167,18 @@ def _execute(published: Published, outcome: Outcome, progress: Progress) -> Fact
         for event in (event for call in calls for event in call.events):
             facts.record(event)
         progress("calls", len(facts.trained), published.terms.steps)
-        if published.is_anchored:
+        if base is not None:
             payouts = job.settlement(chain.time_s)
             history[chain.head] = Books(job.ledger.deciders(), job.registry.banned.mask(), payouts)
+            if chain.head == base.last_block:
+                break  # the real head does not bind what follows
     read_lots(published, job, facts, outcome.request.until_s)
     phase = job.ledger.phase()
     outcome.is_aborted = phase == Phase.ABORTED
     if phase < Phase.DONE:
         findings.leave_open("how the job ended: this copy of the chain stops too early")
+    elif not outcome.request.head and job.is_judging():
+        findings.leave_open("how the last cases ended: this copy of the chain stops in a hearing")
     elif not (outcome.request.head or _has_honest_end(published.terms, facts)):
         findings.leave_open(
             "whether the job really ended so early, or with so few peers: anybody can leave calls out of a copy "
@@ -190,9 +194,10 @@ def _execute(published: Published, outcome: Outcome, progress: Progress) -> Fact
     findings.derived["outputs and draws"] += sum(bool(step.randomness) for step in facts.steps.values())
     findings.derived["agreed states"] += sum(bool(step.agreed) for step in facts.steps.values())
     outcome.head, outcome.banned = chain.head.hex(), sorted(facts.banned)
-    if published.is_anchored:
-        outcome.channel = outcome.head
-        outcome.head = _check_anchors(published, outcome, history, facts.registered)
+    if base is not None:
+        _check_anchors(base, history, facts.registered, findings)
+        # Who is banned the last anchor says: the head that an auditor gives vouches for the base chain alone.
+        outcome.channel, outcome.head, outcome.banned = outcome.head, base.head.hex(), base.banned
     if outcome.request.head:
         otherwise = "this copy of the chain has another head than the one that you gave"
         findings.require("head", outcome.has_given_head, otherwise)
@@ -239,37 +244,44 @@ class Books(NamedTuple):
     payouts: tuple[int, ...]
 
 
-def _check_anchors(
-    published: Published, outcome: Outcome, history: dict[bytes, Books], registered: set[int]
-) -> str:
-    """Execute the base chain: its anchors must say of the channel what is true there. Return its head.
+class Base(NamedTuple):
+    """What the base chain says of a channel; `anchors` are the arguments of those that it has taken."""
 
-    Who has `registered` in the channel must have a stake. Who is banned the last anchor says: the head that an
-    auditor gives vouches for this chain alone.
-    """
-    findings = outcome.findings
-    base = Chain(published, "base", findings)
-    names_end, staked = False, set()
-    for calls in _execute_in_time(base, outcome.request):
+    head: bytes
+    anchors: list[tuple[Any, ...]]
+    staked: set[int]
+    banned: list[int]
+
+    @property
+    def last_block(self) -> bytes | None:
+        """The block with which the channel has ended: the one that the anchor with the payments names."""
+        return next((root for _, root, _, _, amounts in self.anchors if amounts), None)
+
+
+def _execute_base(published: Published, outcome: Outcome) -> Base:
+    """Execute the chain that has the stakes and the anchors."""
+    chain, anchors, staked = Chain(published, "base", outcome.findings), [], set()
+    for calls in _execute_in_time(chain, outcome.request):
         for call in calls:
             staked |= {event.fields["peer"] for event in call.events if event.name == "Staked"}
             if call.function == "anchor" and not call.reason:
-                epoch, root, seated, banned, amounts = call.arguments[:5]
-                books = history.get(root, Books(0, 0, ()))
-                findings.require("anchors", root in history, f"anchor {epoch} names no block of the channel")
-                names_end |= bool(amounts)
-                known = (read_words(seated), read_words(banned)) == books[:2]
-                findings.require("anchors", known, f"anchor {epoch} names other members than the channel")
-                right = not amounts or amounts == books.payouts
-                findings.require(
-                    "anchors", right, f"anchor {epoch} pays other amounts than the channel's contracts"
-                )
-    if not names_end:
+                anchors.append(call.arguments[:5])
+    assert isinstance(chain.job, AnchorJob)
+    return Base(chain.head, anchors, staked, list(members(chain.job.anchor.banned.mask())))
+
+
+def _check_anchors(base: Base, history: dict[bytes, Books], registered: set[int], findings: Findings) -> None:
+    """Check that anchors say of the channel what is true there, and that who has `registered` has a stake."""
+    for epoch, root, seated, banned, amounts in base.anchors:
+        books = history.get(root, Books(0, 0, ()))
+        findings.require("anchors", root in history, f"anchor {epoch} names no block of the channel")
+        known = (read_words(seated), read_words(banned)) == books[:2]
+        findings.require("anchors", known, f"anchor {epoch} names other members than the channel")
+        right = not amounts or amounts == books.payouts
+        findings.require("anchors", right, f"anchor {epoch} pays other amounts than the channel's contracts")
+    if base.last_block is None:
         findings.leave_open("how the channel ended: no anchor pays what it owes, so the peers alone vouch for it")
-    findings.require("anchors", registered <= staked, "some peers took part in the channel without a stake")
-    assert isinstance(base.job, AnchorJob)
-    outcome.banned = list(members(base.job.anchor.banned.mask()))
-    return base.head.hex()
+    findings.require("anchors", registered <= base.staked, "some peers took part in the channel without a stake")
 
 
 # ---- levels 1 and 2

@@ -6,6 +6,7 @@ error that was planted.
 
 from __future__ import annotations
 
+import os
 import time
 from typing import Any
 
@@ -17,18 +18,21 @@ from simdfl.auditing.published import Published, as_bytes
 from simdfl.auditing.reading import read_lines
 
 LOTS = "lots.jsonl.gz"
+KEYS = {"step", "maker", "secret", "transcript", "commitment", "path"}
 LONGEST_PATH = 64
 
 
 def read_lots(published: Published, job: Job, facts: Facts, until_s: float) -> None:
     """Add the published secrets to the facts; each must be what its dealer has posted."""
-    if not (published.folder / LOTS).exists():
+    if not os.path.lexists(published.folder / LOTS):
         return
     seen = set()
     for number, lot in enumerate(read_lines(published.folder, LOTS), 1):
         place, step, maker = f"{LOTS}, line {number}", lot.get("step"), lot.get("maker")
         if type(step) is not int or type(maker) is not int or not (0 <= step <= published.terms.steps - 2):
             raise Unusable(f"{place}: names no step and maker")
+        if lot.keys() - KEYS:
+            raise Unusable(f"{place}: says more than a secret and what proves it")
         if time.monotonic() > until_s:
             raise Unusable(f"{place}: the time was over; allow more with --time")
         if (step, maker) in seen:

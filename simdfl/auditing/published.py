@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -86,8 +87,8 @@ class Published:
         """Yield header and calls of every block of a chain, ``chain`` or ``base``."""
         for number, line in enumerate(read_lines(self.folder, FILES[chain]), 1):
             place, calls = f"{FILES[chain]}, line {number}", line.get("calls")
-            if not isinstance(calls, list):
-                raise Unusable(f"{place}: names no calls")
+            if not isinstance(calls, list) or line.keys() - {"header", "calls"}:
+                raise Unusable(f"{place}: names no calls, or says more than a block can")
             yield _read_header(place, line.get("header")), [_read_call(place, call) for call in calls]
 
 
@@ -141,7 +142,7 @@ def open_published(folder: Path) -> Published:
     """
     if not folder.is_dir():
         raise Unusable("there is no such folder; give the folder of a run")
-    if not (folder / "manifest.json").exists():
+    if not os.path.lexists(folder / "manifest.json"):
         raise Unusable(
             "manifest.json: is missing; give the folder of a run. Only the protocol 'verified' binds its weights "
             "to a chain; of other protocols, and with output.audit: false, there is nothing to check"

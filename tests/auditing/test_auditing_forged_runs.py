@@ -521,3 +521,4 @@ def test_votes_after_the_last_anchor_name_no_honest_peer(tmp_path: Path) -> None
     forged = Forger(real, tmp_path / "forged").blocks(lambda lines: lines.append(block))
     outcome = audit(forged, head=result.base_blocks[-1].hash.hex())
     assert (outcome.verdict, outcome.wrong) == ("clean", [])
+    assert outcome.channel == audit(real).channel  # else a certificate would call the true folder another one

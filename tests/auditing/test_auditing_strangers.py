@@ -355,3 +355,33 @@ def test_a_wide_letter_in_a_block_takes_no_memory(forger: Forger) -> None:
     _, peak_bytes = tracemalloc.get_traced_memory()
     tracemalloc.stop()
     assert peak_bytes < 4 * len(block)  # it took eight times as much
+
+
+def test_words_in_a_block(forger: Forger) -> None:
+    """People would believe them, and no audit reads them."""
+    words = {"events": [{"name": "Banned", "peer": 3}]}
+    assert audit(forger.blocks(lambda lines: lines[-1].update(words))).verdict == "not derived"
+
+
+@pytest.mark.parametrize("name", ["lots.jsonl.gz", "manifest.json"])
+def test_a_link_tells_nothing_of_the_auditors_files(tmp_path: Path, name: str) -> None:
+    """The answer depended on whether its target was there."""
+    folder, private = publish(tmp_path / "run", run_once()), tmp_path / "private"
+    (folder / name).unlink(missing_ok=True)
+    (folder / name).symlink_to(private)
+    without = as_text(audit(folder))
+    private.touch()
+    assert as_text(audit(folder)) == without
+
+
+def test_a_copy_that_ends_before_a_verdict(tmp_path: Path) -> None:
+    """A lie of the last step is judged when the job is done. Without these votes the run was clean at level 0."""
+    for peer in range(8):  # until a validator is drawn for it
+        result = build_run(f"adversaries=[{{name: sign_flip, peers: [{peer}], start_step: 5}}]").run()
+        closed = [block.number for block in result.blocks for event in block.events if event.name == "Closed"]
+        if closed:
+            break
+    real = publish(tmp_path / "real", result)
+    assert audit(real).verdict == "derived with lies"
+    cut = Forger(real, tmp_path / "cut").blocks(lambda lines: lines.__delitem__(slice(closed[0] - 1, None)))
+    assert audit(cut).verdict == "not derived"

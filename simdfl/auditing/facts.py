@@ -129,6 +129,11 @@ class Facts:
         """Take the maker of a wrong or hidden gradient for a liar, and all that have called it right."""
         self.proven_liars |= {maker} | self.called_right[step, maker]
 
+    def examples_of(self, step: int) -> tuple[bytes, int]:
+        """Return the output and the step that name a step's examples: they stay until some gradient counts."""
+        first = next((before + 1 for before in reversed(range(step)) if self.steps[before].counted), 0)
+        return self.steps[first].randomness, first
+
     def lot(self, step: int, maker: int) -> int | None:
         """Return the secret that decided whether a peer had to plant an error in a step, if it is known."""
         place = lot_output(step), maker

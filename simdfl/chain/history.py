@@ -103,6 +103,16 @@ class ChainHistory:
         """Whether there are open cases for which everybody waits: not one that waits for its suspect."""
         return bool(self.open_cases.keys() - self.waiting)
 
+    def examples_of(self, step: int) -> tuple[bytes, int]:
+        """Return the random output and the step that name the examples of a step.
+
+        After a step in which no gradient counted, all use the same ones again. Else liars that can spoil steps
+        would let only those count whose examples they like.
+        """
+        while step and not self.counted[step - 1]:
+            step -= 1
+        return self.randomness[step], step
+
     def posted_before(self, maker: int, step: int) -> int | None:
         """Return the last step before this one in which a peer has posted a root, or None."""
         return next(

@@ -69,7 +69,7 @@ def direction(job: Job, number: int) -> np.ndarray:
 
 def test_what_a_peer_owes() -> None:
     def owed(job: Job, moved, randomness, step, peer, device, left_out, lot) -> bytes:
-        record = StepRecord(step, state_after(job, moved), randomness, [])
+        record = StepRecord(step, state_after(job, moved), (randomness, step), [])
         return b"".join(job.owed(record, peer, device, job.pack(direction(job, left_out))[1], lot)[0].parts)
 
     inputs = {"moved": (0.0, 0.1), "randomness": (bytes(32), b"r" * 32), "step": (3, 4), "peer": (1, 2)}
@@ -81,7 +81,7 @@ def test_what_a_peer_owes() -> None:
 @pytest.mark.parametrize("how", [(DEVICES_DIFFER,), STRETCHES], ids=["a gradient", "a round"])
 def test_what_a_device_computes(how: tuple[str, ...]) -> None:
     def computed(job: Job, moved, randomness, step, peer, device, lot) -> bytes:
-        record = StepRecord(step, state_after(job, moved), randomness, [])
+        record = StepRecord(step, state_after(job, moved), (randomness, step), [])
         return job.gradient(record, peer, device, lot=lot).tobytes()
 
     inputs = {"moved": (0.0, 0.1), "randomness": (bytes(32), b"r" * 32), "step": (3, 4), "peer": (1, 2)}

@@ -297,7 +297,7 @@ class Member(Peer):
             return self.job.gradient(record, peer, device, poison)
 
         def ask(peer: int, poison: Poison) -> None:
-            seed = self.job.training.batch_seed(record.randomness, record.step, peer)
+            seed = self.job.training.batch_seed(*record.examples, peer)
             self.job.training.ask(record.state, seed, poison)
 
         foresight = self.foresight(record.step + 1) if self.behaviour.accomplices() else None

@@ -160,16 +160,19 @@ class Contributions:
         """Return the lot that asked a maker to plant an error, if it did."""
         terms, secret = self._published.terms, self._facts.lot(step, maker)
         randomness = self._facts.steps[step].randomness
-        if secret is None or not is_canary(terms.run, randomness, step, secret, terms.canary_permille):
+        if secret is None or not self._has_lot(step, maker):
             return None
-        return secret
+        return secret if is_canary(terms.run, randomness, step, secret, terms.canary_permille) else None
 
     def _lacks_lot(self, step: int, maker: int) -> bool:
         """Return whether a maker was away when the secret was due that says whether it had to plant an error."""
-        terms = self._published.terms
-        has_lot = terms.canary_permille > 0 and lot_output(step) <= terms.steps
-        has_dealt = (lot_output(step) // terms.epoch_outputs, maker) in self._facts.dealt
-        return has_lot and has_dealt and self._facts.lot(step, maker) is None
+        return self._has_lot(step, maker) and self._facts.lot(step, maker) is None
+
+    def _has_lot(self, step: int, maker: int) -> bool:
+        """Return whether a maker has dealt that secret in time: a later one can be chosen to excuse an error."""
+        terms, output = self._published.terms, lot_output(step)
+        is_dealt = self._facts.has_dealt_before(step, output // terms.epoch_outputs, maker)
+        return terms.canary_permille > 0 and output <= terms.steps and is_dealt
 
     def _left_out_before(self, step: int, maker: int) -> bytes | None:
         """Return what the maker's update before this one has left out, or None if that was not published."""

@@ -50,8 +50,9 @@ class Facts:
         """What a dealer opened on chain, by output and dealer."""
         self.lots: dict[tuple[int, int], int] = {}
         """Other secrets, by output and dealer: the folder has them, and no judge had to know them."""
-        self.dealt: set[tuple[int, int]] = set()
-        """Epochs and who has dealt for them: others have no lots there."""
+        self._locks = 0
+        self._locks_when_dealt: dict[tuple[int, int], int] = {}
+        """By epoch and dealer, how many outputs were locked when it dealt."""
         self.most_withheld = 0
         """For how many secrets of one output others had to send their parts, at most."""
         self.attested: dict[tuple[int, int], tuple[int, int]] = {}
@@ -88,7 +89,9 @@ class Facts:
             case "Counted":
                 self.steps[f["step"]].counted = read_mask(f["counted"])
             case "Dealt":
-                self.dealt.add((f["epoch"], f["dealer"]))
+                self._locks_when_dealt[f["epoch"], f["dealer"]] = self._locks
+            case "Locked":
+                self._locks += 1
             case "Revealed":
                 self.secrets[f["output"], f["dealer"]] = f["secret"]
             case "Withheld":
@@ -133,6 +136,10 @@ class Facts:
         """Return the output and the step that name a step's examples: they stay until some gradient counts."""
         first = next((before + 1 for before in reversed(range(step)) if self.steps[before].counted), 0)
         return self.steps[first].randomness, first
+
+    def has_dealt_before(self, step: int, epoch: int, dealer: int) -> bool:
+        """Return whether a peer has dealt for an epoch before the output was locked that opens a step."""
+        return self._locks_when_dealt.get((epoch, dealer), step + 1) <= step
 
     def lot(self, step: int, maker: int) -> int | None:
         """Return the secret that decided whether a peer had to plant an error in a step, if it is known."""

@@ -45,6 +45,8 @@ class ChainHistory:
         self.receivers: dict[int, list[int]] = {}
         self.dealing_ends: dict[int, int] = {}
         self.dealing_roots: dict[int, dict[int, bytes]] = defaultdict(dict)
+        self.unlocked_when_dealt: dict[tuple[int, int], int] = {}
+        """By epoch and dealer, the first output that was not locked yet when it dealt."""
         self.proofs: dict[tuple[int, int], bytes] = {}
         """By output and dealer, the call that proved a dealing."""
         self.attested: dict[tuple[int, int], int] = {}
@@ -190,6 +192,7 @@ class ChainHistory:
 
     def _on_dealt(self, fields: dict[str, Any]) -> None:
         self.dealing_roots[fields["epoch"]][fields["dealer"]] = fields["root"]
+        self.unlocked_when_dealt[fields["epoch"], fields["dealer"]] = len(self.dealers)
 
     def _on_revealed(self, fields: dict[str, Any]) -> None:
         self.secrets[fields["output"]][fields["dealer"]] = fields["secret"]

@@ -220,7 +220,7 @@ class Beacon:
     def lot(self, step: int) -> int | None:
         """Return the secret that decides whether one plants an error in a step, or None if there is none.
 
-        If one has dealt too late, none is on chain, and nobody could check it.
+        If one has dealt too late, it would excuse nothing.
         """
         return self.secrets.get(lot_output(step)) if self.peer.has_lot(self.peer.index, step) else None
 

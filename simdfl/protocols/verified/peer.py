@@ -124,8 +124,13 @@ class Member(Peer):
         return shards is None or self.history.shard_roots.get(peer) == shards.roots[peer]
 
     def has_lot(self, peer: int, step: int) -> bool:
-        """Return whether a peer has dealt the secret that decides whether it plants an error in a step."""
-        return peer in self.history.dealing_roots[lot_output(step) // self.job.terms.epoch_outputs]
+        """Return whether a peer has dealt in time the secret that decides whether it plants an error in a step.
+
+        That is before anybody can know the output that opens the step. Else a liar could choose its error, or
+        choose after the draw whether its gradient is wrong.
+        """
+        epoch = lot_output(step) // self.job.terms.epoch_outputs
+        return self.history.unlocked_when_dealt.get((epoch, peer), step + 1) <= step
 
     def left_out_before(self, step: int) -> bytes:
         """Return what the own update before this step's has left out, as the root on chain binds it."""

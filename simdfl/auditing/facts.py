@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
 from contracts_model.court import Kind
-from contracts_model.draw import Draw, lot_output, read_draws
+from contracts_model.draw import Draw, examples_output, lot_output, read_draws
 from contracts_model.formats import read_mask
 from contracts_model.other_beacons import KEPT_SECRET
 from contracts_model.runtime import Event
@@ -133,13 +133,13 @@ class Facts:
         self.proven_liars |= {maker} | self.called_right[step, maker]
 
     def examples_of(self, step: int) -> tuple[bytes, int]:
-        """Return the output and the step that name a step's examples: they stay until some gradient counts."""
-        first = next((before + 1 for before in reversed(range(step)) if self.steps[before].counted), 0)
-        return self.steps[first].randomness, first
+        """Return the random output that names the examples of a step, and its number."""
+        output = examples_output(step, lambda before: self.steps[before].counted)
+        return self.steps[output].randomness, output
 
     def has_dealt_before(self, step: int, epoch: int, dealer: int) -> bool:
-        """Return whether a peer has dealt for an epoch before the output was locked that opens a step."""
-        return self._locks_when_dealt.get((epoch, dealer), step + 1) <= step
+        """Return whether a peer has dealt for an epoch before anybody could know the examples of a step."""
+        return self._locks_when_dealt.get((epoch, dealer), step + 1) <= self.examples_of(step)[1]
 
     def lot(self, step: int, maker: int) -> int | None:
         """Return the secret that decided whether a peer had to plant an error in a step, if it is known."""

@@ -170,15 +170,13 @@ def _execute(published: Published, outcome: Outcome, progress: Progress) -> Fact
         if base is not None:
             payouts = job.settlement(chain.time_s)
             history[chain.head] = Books(job.ledger.deciders(), job.registry.banned.mask(), payouts)
-            if chain.head == base.last_block:
-                break  # the real head does not bind what follows
     read_lots(published, job, facts, outcome.request.until_s)
     phase = job.ledger.phase()
     outcome.is_aborted = phase == Phase.ABORTED
     if phase < Phase.DONE:
         findings.leave_open("how the job ended: this copy of the chain stops too early")
-    elif not outcome.request.head and job.is_judging():
-        findings.leave_open("how the last cases ended: this copy of the chain stops in a hearing")
+    elif chain.time_s <= job.ledger.clock.deadline_s or job.is_judging():
+        findings.leave_open("what the court finds in the last steps: this copy of the chain stops before that")
     elif not (outcome.request.head or _has_honest_end(published.terms, facts)):
         findings.leave_open(
             "whether the job really ended so early, or with so few peers: anybody can leave calls out of a copy "
@@ -281,6 +279,8 @@ def _check_anchors(base: Base, history: dict[bytes, Books], registered: set[int]
         findings.require("anchors", right, f"anchor {epoch} pays other amounts than the channel's contracts")
     if base.last_block is None:
         findings.leave_open("how the channel ended: no anchor pays what it owes, so the peers alone vouch for it")
+    elif base.last_block in history and base.last_block != next(reversed(history)):
+        findings.leave_open("the channel's blocks after its last anchor: the real head does not bind them")
     findings.require("anchors", registered <= base.staked, "some peers took part in the channel without a stake")
 
 

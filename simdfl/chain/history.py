@@ -12,7 +12,7 @@ from typing import Any
 
 from contracts_model import Event
 from contracts_model.court import Kind
-from contracts_model.draw import Draw, read_draws
+from contracts_model.draw import Draw, examples_output, read_draws
 from contracts_model.formats import read_mask
 from contracts_model.terms import Finding
 from simdfl.chain.transaction import Receipt
@@ -106,14 +106,9 @@ class ChainHistory:
         return bool(self.open_cases.keys() - self.waiting)
 
     def examples_of(self, step: int) -> tuple[bytes, int]:
-        """Return the random output and the step that name the examples of a step.
-
-        After a step in which no gradient counted, all use the same ones again. Else liars that can spoil steps
-        would let only those count whose examples they like.
-        """
-        while step and not self.counted[step - 1]:
-            step -= 1
-        return self.randomness[step], step
+        """Return the random output that names the examples of a step, and its number."""
+        output = examples_output(step, self.counted.get)
+        return self.randomness[output], output
 
     def posted_before(self, maker: int, step: int) -> int | None:
         """Return the last step before this one in which a peer has posted a root, or None."""

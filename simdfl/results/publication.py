@@ -35,7 +35,8 @@ def write_publication(folder: Path, result: RunResult) -> None:
     }
     write_json(folder / "manifest.json", result.manifest)
     write_json(folder / "deployment.json", deployment)
-    write_lines(folder / "chain.jsonl.gz", map(block_record, result.blocks))
+    last = next((block.number for block in result.blocks if block.hash == publication.last_block), None)
+    write_lines(folder / "chain.jsonl.gz", map(block_record, result.blocks[:last]))
     if result.base_blocks:
         write_lines(folder / "base_chain.jsonl.gz", map(block_record, result.base_blocks))
     (folder / "optimiser.bin").write_bytes(publication.optimiser)

@@ -176,7 +176,8 @@ def dealing(world: World, chain: ChainProfile) -> Need:
         disputes = full_blocks(world, chain, proof_gas)
         what = f"to get and check {n} dealings of {outputs} outputs"
         work_s = 2 * max(arriving_s, checking_s)
-        need = phase(chain, what, work_s, 2 * (1 + disputes), size_bytes=size_bytes)
+        # Peers first wait for the last roots, and then their own calls may have to wait as long.
+        need = phase(chain, what, work_s, 2 * (1 + disputes), size_bytes=size_bytes + chain.queued_bytes)
     if outputs > scenario.protocol.steps:  # there is one epoch
         return need
     step_s = BLOCKS_PER_STEP * ((chain.confirmations + 1) * chain.block_time_s + chain.timing.lag_s)

@@ -25,12 +25,14 @@ class Publication:
     them, as everybody gets every gradient. Those of private data stay unpublished: they tell of the records.
     ``remainders`` are what updates left out, as their makers show it: step, maker, the hash beside it, bytes.
     ``lots`` are secrets by step and maker that tell whether somebody had to plant an error, with their proofs.
+    ``last_block`` is the hash of the block with which an anchor has ended the peers' own channel, if one has.
     """
 
     aggregates: list[bytes] = field(default_factory=list)
     exceptions: list[tuple[int, int, bytes]] = field(default_factory=list)
     remainders: list[tuple[int, int, bytes]] = field(default_factory=list)
     lots: dict[tuple[int, int], ShownSecret] = field(default_factory=dict)
+    last_block: bytes = b""
     weights: bytes = b""
     optimiser: bytes = b""
     members: tuple[bytes, ...] = ()

@@ -9,6 +9,7 @@ from typing import Any
 import numpy as np
 
 from contracts_model.accounts import Accounts
+from contracts_model.anchor import AnchorJob
 from simdfl.chain.blockchain import Blockchain
 from simdfl.chain.sources import SharedSequencer
 from simdfl.network import Traffic
@@ -43,6 +44,9 @@ def collect_result(world: World, outcome: str) -> RunResult:
     if world.publication is not None and world.job is not None and world.chain is not None:
         agreed = {-1: world.job.training.genesis.digest, **world.chain.history.states}
         world.publication.close(world.job, agreed[max(agreed)])
+        base = world.chains and world.chains.base
+        if base and isinstance(base.job, AnchorJob) and base.job.anchor.is_settled:
+            world.publication.last_block = base.history.anchors[max(base.history.anchors)]
     final = observer.outcome()
     steps = observer.step_rows()
     return RunResult(

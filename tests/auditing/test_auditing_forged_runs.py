@@ -14,6 +14,7 @@ from contracts_model.deployment import Call
 from contracts_model.job import Job as Contracts
 from contracts_model.terms import Finding, Phase
 from simdfl.auditing.inspection import Request, inspect
+from simdfl.auditing.reading import read_lines
 from simdfl.auditing.report import LIMITS, as_record, as_text, limits_of, meaning_of
 from simdfl.chain.client import ChainClient
 from simdfl.chain.history import ChainHistory
@@ -513,12 +514,13 @@ def test_votes_after_the_last_anchor_name_no_honest_peer(tmp_path: Path) -> None
         result, history = world.run(), world.chain.history
         if history.waiting:
             break
-    [case], members, last = history.waiting, world.job.terms.members, result.blocks[-1]
-    real, senders = publish(tmp_path / "real", result), [r.sender for b in result.blocks for r in b.receipts]
+    real, head = publish(tmp_path / "real", result), result.base_blocks[-1].hash.hex()
+    blocks = result.blocks[: len(list(read_lines(real, "chain.jsonl.gz")))]
+    [case], members, last = history.waiting, world.job.terms.members, blocks[-1]
+    senders = [receipt.sender for block in blocks for receipt in block.receipts]
     vote = world.chain.job.calldata(Call(b"", "court", "vote", (case, int(Finding.GUILTY))))
     votes = [signed(real, judge, senders.count(members[judge]), "court", vote) for judge in history.judges[case]]
     block = {"header": [last.number + 1, last.timestamp_s, 0], "calls": votes}
-    forged = Forger(real, tmp_path / "forged").blocks(lambda lines: lines.append(block))
-    outcome = audit(forged, head=result.base_blocks[-1].hash.hex())
-    assert (outcome.verdict, outcome.wrong) == ("clean", [])
-    assert outcome.channel == audit(real).channel  # else a certificate would call the true folder another one
+    outcome = audit(Forger(real, tmp_path / "forged").blocks(lambda lines: lines.append(block)), head=head)
+    assert (audit(real, head=head).verdict, outcome.verdict) == ("clean", "not derived")
+    assert [one["maker"] for one in as_record(outcome)["exceptions"]] == [None]

@@ -384,4 +384,11 @@ def test_a_copy_that_ends_before_a_verdict(tmp_path: Path) -> None:
     real = publish(tmp_path / "real", result)
     assert audit(real).verdict == "derived with lies"
     cut = Forger(real, tmp_path / "cut").blocks(lambda lines: lines.__delitem__(slice(closed[0] - 1, None)))
+    assert audit(cut).verdict == audit(cut, head=audit(cut).head).verdict == "not derived"
+
+
+def test_a_copy_that_ends_while_one_can_still_accuse(forger: Forger) -> None:
+    """The last validator of a liar may have said nothing, and nobody has asked the court to check yet."""
+    done = max(block.number for block in run_once().blocks for event in block.events if event.name == "Phase")
+    cut = forger.blocks(lambda lines: lines.__delitem__(slice(done + 1, None)))
     assert audit(cut).verdict == "not derived"

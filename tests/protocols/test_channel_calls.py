@@ -60,7 +60,7 @@ def test_free_calls_do_not_fill_the_lines_of_all() -> None:
 @pytest.mark.parametrize("quiet_s", [1.0, 3600.0])
 def test_many_small_calls_leave_most_of_every_line_free(quiet_s: float) -> None:
     """All passed them on, until no block came any more. What liars had not sent for an hour was saved up."""
-    world = build_small(*CHANNEL, "network.uplink_mbps=2", "network.downlink_mbps=16")
+    world = build_small(*CHANNEL, "contracts.deal_s=16", "network.uplink_mbps=2", "network.downlink_mbps=16")
     world.env.run(until=quiet_s)
     before = world.network.bytes_by_class()["chain"]
     for liar in world.peers[:3]:

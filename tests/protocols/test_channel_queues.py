@@ -6,6 +6,7 @@ One of them has a narrow line. As all calls must fit through it, those of all pe
 from __future__ import annotations
 
 from collections.abc import Sequence
+from itertools import takewhile
 from typing import Any
 
 import pytest
@@ -16,6 +17,7 @@ from simdfl.chain.profiles import CALL_BYTES
 from simdfl.crypto.beacon import make_beacon
 from simdfl.peers.behaviour import Byzantine, Dealer, Turn
 from simdfl.peers.powers import Powers
+from simdfl.simulation import World
 from simdfl.simulation.chains import recovery_bytes
 
 
@@ -37,24 +39,45 @@ class Narrow(Byzantine):
         return 2e-3
 
 
-@pytest.mark.parametrize("function", ["commit", "reveal"])
-def test_a_call_is_in_time_behind_the_longest_one(function: str) -> None:
-    """Whatever makes a peer send that just before."""
-    world = default_channel("peers.count=30", "protocol.steps=3", liars((Narrow, 1)))
-    chain, long_calls = world.peers[min(world.honest)].chain, []
+def put_behind_long_call(world: World, peer: int, function: str, number: int) -> list[int]:
+    """Let a peer make the longest call just before that of a step or epoch; return the long ones' nonces."""
+    chain, junk, nonces = world.peers[peer].chain, bytes(recovery_bytes(world.scenario) - CALL_BYTES), []
     submit = chain.submit
 
     def after_a_long_call(contract: str, called: str, *args: Any, **more: Any) -> int:
-        if called == function and args[0] == 1:
-            long_calls.append(
-                submit("beacon", "dispute", 0, 0, bytes(recovery_bytes(world.scenario) - CALL_BYTES), b"", [])
-            )
+        if called == function and args[0] == number:
+            nonces.append(submit("beacon", "dispute", 0, 0, junk, b"", []))
         return int(submit(contract, called, *args, **more))
 
     chain.submit = after_a_long_call
+    return nonces
+
+
+@pytest.mark.parametrize("function", ["commit", "reveal"])
+def test_a_call_is_in_time_behind_the_longest_one(function: str) -> None:
+    world = default_channel("peers.count=30", "protocol.steps=3", liars((Narrow, 1)))
+    long_calls = put_behind_long_call(world, min(world.honest), function, 1)
     result = world.run()
     assert long_calls
     assert not (rested(world) | {row["peer"] for row in result.removals}) & world.honest
+
+
+class NarrowAndSilent(Narrow):
+    """Deal nothing: all wait for that before they confirm the other dealings."""
+
+    def transcript(self, dealer: Dealer) -> bytes:
+        return b""
+
+
+def test_a_confirmation_is_in_time_behind_the_longest_call() -> None:
+    world = default_channel("peers.count=30", "protocol.steps=2", liars((NarrowAndSilent, 1)))
+    peer = min(world.honest)
+    long_calls = put_behind_long_call(world, peer, "confirm", 0)
+    world.run()
+    logged = [event for block in world.chain.blocks for event in block.events]
+    before_lock = takewhile(lambda event: event.name != "Locked", logged)
+    assert long_calls
+    assert peer in {event.fields["receiver"] for event in before_lock if event.name == "Confirmed"}
 
 
 # ---- behind a dispute

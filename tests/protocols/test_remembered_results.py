@@ -16,6 +16,7 @@ from small_runs import DEVICES_DIFFER, SOON, STRETCHES, attack, build_small, run
 
 from simdfl.crypto.beacon import BeaconScheme
 from simdfl.crypto.signatures import Keypair, recover
+from simdfl.learning.poison import Relabel
 from simdfl.memo import Memo
 from simdfl.network import Traffic
 from simdfl.protocols.verified.job import Job, StepRecord
@@ -220,3 +221,16 @@ def test_a_run_is_the_same_if_nothing_is_remembered(
     monkeypatch.setattr(Memo, "get", lambda memo, key, compute: compute())
     _, forgetful = run_small(*settings)
     assert (forgetful.trace_digest, forgetful.blocks[-1].hash) == (usual.trace_digest, usual.blocks[-1].hash)
+
+
+def test_a_poison_without_a_name_replaces_no_honest_gradient() -> None:
+    """A liar asked what others would owe with other labels, and they were banned for what they then sent."""
+
+    class Nameless(Relabel):
+        def __repr__(self) -> str:
+            return ""
+
+    job = build_small(DEVICES_DIFFER).job
+    record = StepRecord(3, job.training.genesis, (bytes(32), 3), [])
+    poisoned = job.gradient(record, 1, 1, Nameless(tuple(range(9, -1, -1))))
+    assert not np.array_equal(job.gradient(record, 1, 1), poisoned)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from pathlib import Path
 from typing import Any
 
@@ -10,12 +11,19 @@ from small_runs import STRETCHES, build_small, events, playing, run_small
 
 from contracts_model import Finding
 from simdfl.auditing.inspection import Request, inspect
-from simdfl.learning.sampling import batch_indices
+from simdfl.learning.sampling import batch_indices, batch_seed
 from simdfl.peers.behaviour import Byzantine, Turn
+from simdfl.peers.powers import Powers
 from simdfl.results.publication import write_publication
 
 ALL_ARE_NEEDED = ("peers.count=6", "protocol.validators=1", "contracts.assumed_byzantine=2")
 """Five peers contribute, and a step needs five gradients."""
+
+
+def eights(training: Any, examples: tuple[bytes, int], peers: Iterable[int]) -> int:
+    """Return how many eights these peers draw."""
+    labels = training.engine.dataset.y_train
+    return sum(sum(labels[batch_indices(batch_seed(*examples, peer), len(labels), 4)] == 8) for peer in peers)
 
 
 class Spoiler(Byzantine):
@@ -28,15 +36,11 @@ class Spoiler(Byzantine):
 def test_liars_cannot_keep_a_digit_from_the_model_while_it_learns_the_others() -> None:
     """They spoiled each step in which somebody had drawn an eight. The model knew none, and the run was clean."""
     world = build_small(*ALL_ARE_NEEDED, "learning.batch_size=4", "protocol.steps=80")
-    training, liars = world.training, world.peers[:2]
-    labels = training.engine.dataset.y_train
 
     def has_no_eight(turn: Turn, receiver: int) -> bool:
-        examples = world.peers[turn.peer].records[turn.step].examples
-        seeds = [training.batch_seed(*examples, peer) for peer in turn.contributors]
-        return all(8 not in labels[batch_indices(seed, len(labels), 4)] for seed in seeds)
+        return not eights(world.training, world.chain.history.examples_of(turn.step), turn.contributors)
 
-    for liar in liars:
+    for liar in world.peers[:2]:
         liar.behaviour.sends_part = has_no_eight
     assert world.run().completed
     counted = [step for step, makers in world.chain.history.counted.items() if makers]
@@ -72,3 +76,43 @@ def test_examples_stay_until_a_step_counts() -> None:
         return any(sent(step - 1).get(peer) == gradient for peer, gradient in sent(step).items())
 
     assert [is_repeated(step) for step in range(1, 5)] == [False, True, True, False]
+
+
+class PicksTheNextExamples(Byzantine):
+    """Let a step count only if the examples that its last output would name have no eight.
+
+    One liar sends its right gradient to two of four honest peers, just before they stop waiting. So the step
+    counts only if the liars say that they have it. They say so with their secrets, when they know the output.
+    """
+
+    def sends_part(self, turn: Turn, receiver: int) -> bool:
+        return turn.peer != min(self.coalition.members & set(turn.contributors))
+
+    def reveals(self, turn: Turn) -> bool:
+        return False  # it does so below
+
+    def acts_freely(self, powers: Powers) -> Any:
+        me = powers._peer
+        honest = sorted(set(range(6)) - self.coalition.members)
+        for step in range(powers.deployment.terms.steps):
+            while step not in me.history.posted:
+                yield powers.next_block()
+            keeper = min(self.coalition.members & set(me.history.posted[step]))
+            yield powers.sleep(8.9 * me.chain.pause_s)
+            if keeper == powers.index:
+                powers.send(honest[:2], "GRADIENT", step, me.own_gradients[step])
+            foresight = me.foresight(step + 1)
+            while not foresight.others_have_opened():
+                yield powers.next_block()
+            dislikes = eights(me.job.training, (foresight.value(), step + 1), range(6))
+            me.opening._open(step + 1, [keeper] if dislikes else [])  # its own, ordinary call `reveal`
+
+
+def test_liars_cannot_choose_the_next_examples() -> None:
+    """They let a step count only if the output that ended it gave nobody an eight."""
+    how = ("learning.batch_size=4", "protocol.steps=80", playing(PicksTheNextExamples, 2))
+    world, _ = run_small(*ALL_ARE_NEEDED, *how)
+    history = world.chain.history
+    seen = [eights(world.training, history.examples_of(step), by) for step, by in history.counted.items() if by]
+    assert 4 <= len(seen) < 40
+    assert sum(seen[2:]) >= len(seen[2:])  # 20 examples have two eights on average

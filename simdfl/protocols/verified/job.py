@@ -134,7 +134,7 @@ class Job:
         if self.shows_rounds and poison is None:
             return self.round(record, peer, device, lot)[-1].moved
         seed = self.training.batch_seed(*record.examples, peer, lot)
-        key = record.state.digest + seed + repr(poison).encode() * (poison is not None)
+        key = record.state.digest + seed + (b"" if poison is None else f"poisoned by {poison!r}".encode())
         return self.arithmetic.on_device(device, self.training.gradient(record.state, seed, poison), key)
 
     def is_well_formed(self, gradient: Gradient) -> bool:
@@ -225,9 +225,10 @@ class Job:
 class StepRecord:
     """What a peer knows of one step; kept for as long as the step can be disputed.
 
-    ``state`` are the weights at its beginning, ``examples`` the random output and the step that name its batches,
-    and ``at_work`` who contributes or validates in it. A validator checks what its ``suspect`` made in the step
-    before. ``contributors`` have posted a root in time; the ``aggregate`` (d,) is None where the weights stayed.
+    ``state`` are the weights at its beginning, and ``at_work`` who contributes or validates in it. ``examples``
+    is the random output that names its batches, with its number. A validator checks what its ``suspect`` made in
+    the step before. ``contributors`` have posted a root in time; the ``aggregate`` (d,) is None where the weights
+    stayed.
     """
 
     step: int

@@ -75,7 +75,6 @@ class Member(Peer):
         """Steps on which this peer judges just now; others may close the case before it has finished."""
         self.ahead_s = 0.0
         """How long this peer has computed before the block that opened the step counted."""
-        """Until when this peer's last long call is being passed on."""
         self.foresight: Callable[[int], ForesightSource]
         self.phase: tuple[int, int, float] = (0, 0, float("inf"))
         """Phase, round and deadline in the newest block that this peer has."""
@@ -126,11 +125,11 @@ class Member(Peer):
     def has_lot(self, peer: int, step: int) -> bool:
         """Return whether a peer has dealt in time the secret that decides whether it plants an error in a step.
 
-        That is before anybody can know the output that opens the step. Else a liar could choose its error, or
-        choose after the draw whether its gradient is wrong.
+        That is before anybody can know the examples of that step. Else a liar could choose its error, or choose
+        after the draw whether its gradient is wrong.
         """
-        epoch = lot_output(step) // self.job.terms.epoch_outputs
-        return self.history.unlocked_when_dealt.get((epoch, peer), step + 1) <= step
+        epoch, (_, output) = lot_output(step) // self.job.terms.epoch_outputs, self.history.examples_of(step)
+        return self.history.unlocked_when_dealt.get((epoch, peer), step + 1) <= output
 
     def left_out_before(self, step: int) -> bytes:
         """Return what the own update before this step's has left out, as the root on chain binds it."""

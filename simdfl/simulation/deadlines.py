@@ -29,6 +29,7 @@ from simdfl.registry import find
 from simdfl.scenario import Scenario
 from simdfl.scenario.terms import USUAL_S, WINDOW_STEPS, assumed_liars
 from simdfl.simulation.chains import (
+    SHARE_BYTES,
     chain_profile,
     main_profile,
     recovery_bytes,
@@ -82,6 +83,10 @@ class Need(NamedTuple):
         least_s = self.least_s + more_s
         return Need(f"{self.what}, {why} ({more_s:.0f} s)", least_s, max(self.ample_s, least_s), self.worth_s)
 
+    def longer(self, more_s: float, why: str) -> Need:
+        """Return the need with more time for something that spare time does not cover."""
+        return self.with_least(more_s, why)._replace(ample_s=self.ample_s + more_s) if more_s else self
+
 
 def set_deadlines(world: World) -> Scenario:
     """Return a run's scenario with deadlines in place of those that the user has left out.
@@ -117,13 +122,18 @@ def needs_of(world: World) -> dict[str, Need]:
         )
     chain = chain_profile(world.scenario)
     main = main_profile(world, chain)
-    return {
-        "register_s": registering(chain, main),
+    needs = {
         "deal_s": dealing(world, main),
         "commit_s": committing(world, main),
         "reveal_s": revealing(world, main),
         "recover_s": recovering(world, main),
         "vote_s": hearing(world, main),
+    }
+    # Dealings travel beside the steps, and in either half of a phase a long call can share a line with them all.
+    # For less than a second, there is spare time.
+    more_s, why = 2 * math.floor(spreading_s(world)), "while dealings travel"
+    return {"register_s": registering(chain, main)} | {
+        key: need.longer(more_s, why) for key, need in needs.items()
     }
 
 
@@ -170,7 +180,7 @@ def dealing(world: World, chain: ChainProfile) -> Need:
         need = phase(chain, f"to verify {outputs * n} sharings on chain", proving_s)
     else:
         scheme, threshold = make_beacon(scenario.beacon.scheme, "ideal"), sharing_threshold(scenario)
-        dealings = math.ceil(outputs / scheme.packing(n, threshold)) * n
+        dealings = count_dealings(scenario)
         checking_s = scheme.verify_exponentiations(n, threshold) * dealings * device(world).group_exp_s
         arriving_s = sending_s(world, dealings * sharing_bytes(scenario))  # in the first half, or they are void
         disputes = full_blocks(world, chain, proof_gas)
@@ -220,15 +230,17 @@ def revealing(world: World, chain: ChainProfile) -> Need:
 def recovering(world: World, chain: ChainProfile) -> Need:
     """Return the need of recovering secrets: all liars may keep theirs, and one that is left ends the job.
 
-    If a peer is late, too, nobody begins before half of the time is over. One may have to make all these calls.
-    Liars know whose turn it is to make them, and can choose a step in which the first turns are theirs.
+    If a peer is late, too, nobody begins before half of the time is over. One may have to make all these calls,
+    after sending all others its parts. Liars know whose turn it is to make them, and can choose a step in which
+    the first turns are theirs.
     """
     scenario = world.scenario
     _, recovery_gas = sharing_gas(scenario)
     full = full_of_votes(world, chain) + 2 * full_blocks(world, chain, recovery_gas)
     calls = assumed_liars(scenario, scenario.peers.count) + 1
     size_bytes = calls * recovery_bytes(scenario)
-    need = phase(chain, "to recover the secrets of all liars", 0.0, full, MORE_SPARE_BLOCKS, size_bytes)
+    work_s = 2 * math.floor(sending_s(world, size_bytes + calls * scenario.peers.count * SHARE_BYTES))
+    need = phase(chain, "to recover the secrets of all liars", work_s, full, MORE_SPARE_BLOCKS, size_bytes)
     return after_turns(world, chain, need, recovery_bytes(scenario))
 
 
@@ -332,6 +344,22 @@ def sending_s(world: World, size_bytes: int | None = None) -> float:
     n, lines = world.scenario.peers.count, world.network.conditions
     slowest_bps = float(min(lines.up_bps[:n].min(), lines.down_bps[:n].min()))
     return busy(world) * 8.0 * size_bytes / slowest_bps
+
+
+def count_dealings(scenario: Scenario) -> int:
+    """Return how many dealings all peers make for an epoch."""
+    n, outputs = scenario.peers.count, min(scenario.beacon.epoch_outputs, scenario.protocol.steps + 1)
+    packed = make_beacon(scenario.beacon.scheme, "ideal").packing(n, sharing_threshold(scenario))
+    return math.ceil(outputs / packed) * n
+
+
+def spreading_s(world: World) -> float:
+    """Return how long a peer may need to pass on the dealings of an epoch to all its neighbours but one."""
+    scenario = world.scenario
+    if scenario.beacon.verification == "on_chain":
+        return 0.0
+    copies = max(len(world.network.neighbours(peer)) for peer in range(scenario.peers.count)) - 1
+    return sending_s(world, copies * count_dealings(scenario) * sharing_bytes(scenario))
 
 
 def showing_s(world: World, judges: int) -> float:

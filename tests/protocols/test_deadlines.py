@@ -9,11 +9,13 @@ from typing import Any
 import pytest
 from small_runs import events, playing, removed, rested
 
+from contracts_model import Phase
 from simdfl.auditing.inspection import Request, inspect
 from simdfl.auditing.published import open_published
 from simdfl.chain.profiles import PROFILES
 from simdfl.errors import UserError
 from simdfl.peers.behaviour import Byzantine, Turn
+from simdfl.peers.powers import Powers
 from simdfl.results.publication import write_publication
 from simdfl.scenario import load, loads
 from simdfl.scenario.terms import USUAL_S, deadlines
@@ -335,3 +337,49 @@ def test_chosen_deadlines_leave_time_to_clip_and_to_hash(job: tuple[str, ...]) -
     world = build(load("data_centre", job).scenario)
     world.run()
     assert not rested(world)
+
+
+class EarlyKeeper(Byzantine):
+    """Keep the secret of output 1, and end the time for recovering it as soon as that is over."""
+
+    def reveals(self, turn: Turn) -> bool:
+        return turn.step != 0
+
+    def relays(self, step: int, origin: int, neighbour: int) -> bool:
+        return False  # its own line stays free
+
+    def acts_freely(self, powers: Powers) -> Any:
+        ledger = powers.contracts["ledger"]
+        while ledger.phase() != Phase.RECOVER:
+            yield powers.next_block()
+        yield powers.sleep(ledger.clock.deadline_s - powers.now_s)
+        powers.call("ledger", "advance")
+
+
+def test_one_liar_does_not_end_the_job_while_dealings_travel() -> None:
+    """The calls that put its secret together shared their lines with hundreds of dealings, and came too late."""
+    narrow = ("peers.count=40", "network.uplink_mbps=0.06", "learning.model.name=logistic", "protocol.steps=31")
+    world = build(loads("name: x", "x", ("beacon.group=ideal", *narrow, playing(EarlyKeeper)), seed=1).scenario)
+    for actor in (*world.others, *world.peers):
+        actor.start()
+    history = world.chain.history
+    while history.open_step < 1 and not history.abort_reason:
+        world.env.run(until=world.env.now + 5.0)
+    assert events(world, "Recovered")
+    assert not history.abort_reason
+
+
+def test_every_deadline_outlasts_the_dealings_on_a_line() -> None:
+    """Seven peers proved a dealing wrong meanwhile. Their secrets waited for that, and they lost their seats."""
+    narrow = ("peers.count=24", "network.uplink_mbps=0.1", "topology={name: complete, params: {}}")
+    world = make(*narrow, "contracts={}", "protocol.steps=1")
+    terms, copies = world.job.terms, []
+    world.network.transport.on_copy = copies.append
+    world.run()
+    dealings = [copy for copy in copies if copy.message.topic == "DEALING"]
+    travel_s = max(copy.arrives_s for copy in dealings) - min(copy.asked_s for copy in dealings)
+    assert (
+        min(terms.commit_s, terms.reveal_s, terms.recover_s, terms.vote_s) / 2
+        > travel_s
+        > USUAL_S["recover_s"] / 2
+    )

@@ -134,10 +134,10 @@ class Contributions:
             parts, value, _ = self._learning.send(planted, before)
             if self._fits(step, maker, parts):
                 return Is.PLANTED, value
-        if not self._learning.is_tolerant:
+        if not self._learning.is_tolerant:  # else other bits are no lie
             self._learning.check_lanes(state, *examples, maker, lot)
-        if left_out:
-            self._honest.setdefault(maker, (step, left_out))
+            if left_out:
+                self._honest.setdefault(maker, (step, left_out))
         published = self._published_one(step, maker)
         if self._lacks_lot(step, maker) and not self._learning.is_tolerant:
             return Is.HIDDEN, published

@@ -219,3 +219,13 @@ def test_a_processor_that_computes_other_bits_calls_nothing_wrong(
         program, env=os.environ | older | path, capture_output=True, text=True, check=True
     ).stdout
     assert said.split() == ["not", "derived", "0", "0"]
+
+
+def test_devices_that_differ_have_moved_no_weights_by_lies(tmp_path: Path) -> None:
+    """No update has the auditor's bits, so it took what each had left out for the remains of a lie."""
+    result = run_once(
+        "protocol.arithmetic={name: tolerant, relative_error: 0.0001}",
+        "learning.compression={name: top_k, params: {chunk: 64, keep: 4}}",
+    )
+    outcome = audit(publish(tmp_path / "run", result), 2)
+    assert (outcome.wrong, outcome.effect) == ([], 0.0)

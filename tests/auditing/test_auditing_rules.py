@@ -519,6 +519,7 @@ def as_a_file(name: str, content: bytes) -> Callable[[Forger], Any]:
         (in_a_file("deployment.json", members=None), "members"),
         (in_a_file("deployment.json", latecomers=[8]), "latecomers"),
         (as_a_file("lots.jsonl.gz", gzip.compress(b'{"step":5,"maker":0}\n')), "no step and maker"),
+        (as_a_file("lots.jsonl.gz", gzip.compress(b'{"step":0,"maker":0,"lied":1}\n')), "says more"),
         (as_a_file("exceptions.bin", b"short"), "exceptions.bin"),
         (as_a_file("aggregates.f32", bytes(8)), "aggregates.f32, step 0"),
         (lambda forger: shutil.rmtree(forger.folder), "no such folder"),

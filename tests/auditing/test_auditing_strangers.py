@@ -383,7 +383,10 @@ def test_a_copy_that_ends_before_a_verdict(tmp_path: Path) -> None:
             break
     real = publish(tmp_path / "real", result)
     assert audit(real).verdict == "derived with lies"
-    cut = Forger(real, tmp_path / "cut").blocks(lambda lines: lines.__delitem__(slice(closed[0] - 1, None)))
+    much_later = {"header": [closed[0], result.blocks[-1].timestamp_s, 0], "calls": []}
+    cut = Forger(real, tmp_path / "cut").blocks(
+        lambda lines: lines.__setitem__(slice(closed[0] - 1, None), [much_later])
+    )
     assert audit(cut).verdict == audit(cut, head=audit(cut).head).verdict == "not derived"
 
 

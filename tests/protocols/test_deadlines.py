@@ -20,6 +20,8 @@ from simdfl.results.publication import write_publication
 from simdfl.scenario import load, loads
 from simdfl.scenario.terms import USUAL_S, deadlines
 from simdfl.simulation import RunResult, World, build
+from simdfl.simulation.chains import SHARE_BYTES, recovery_bytes
+from simdfl.simulation.deadlines import spreading_s
 
 TEXT = """
 name: patient
@@ -367,6 +369,16 @@ def test_one_liar_does_not_end_the_job_while_dealings_travel() -> None:
         world.env.run(until=world.env.now + 5.0)
     assert events(world, "Recovered")
     assert not history.abort_reason
+
+
+def test_there_is_time_to_send_all_parts_of_kept_secrets() -> None:
+    """All liars can keep theirs while dealings travel, and one peer may have to make all calls."""
+    narrow = ("peers.count=40", "network.uplink_mbps=0.02", "topology={name: ring, params: {}}")
+    world = make(*narrow, "contracts={}", "protocol.steps=1")
+    terms = world.job.terms
+    parts_bytes = terms.byzantine * (terms.n_peers - 1) * SHARE_BYTES
+    calls_bytes = terms.byzantine * recovery_bytes(world.scenario)
+    assert terms.recover_s / 2 > 8 * (parts_bytes + calls_bytes) / 0.02e6 + spreading_s(world)
 
 
 def test_every_deadline_outlasts_the_dealings_on_a_line() -> None:

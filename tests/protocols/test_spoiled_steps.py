@@ -64,6 +64,33 @@ def test_validators_and_audits_follow_examples_that_are_used_again(
     assert inspect(Request(tmp_path, level)).verdict == "clean"
 
 
+def test_validators_are_shown_the_private_examples_that_were_used_again() -> None:
+    world, _ = run_small(
+        *ALL_ARE_NEEDED, "protocol.steps=4", playing(Spoiler, 2), "learning.privacy.data=private"
+    )
+    training, history = world.training, world.chain.history
+    [(validator, suspect, step)] = history.draws[4]
+    shown = world.peers[validator].inbox.peek("SHOWN BATCH", step)[suspect].content
+    seed = training.batch_seed(history.randomness[1], 1, suspect)
+    assert training.is_batch_open(suspect, seed, history.shard_roots[suspect], shown)
+
+
+class SmallLiar(Spoiler):
+    """Lie a very little in the first step, too."""
+
+    def craft(self, turn: Turn) -> Any:
+        return turn.own_gradient() * (1.0 if turn.step else 1.0001)
+
+
+def test_the_training_without_lies_uses_examples_again_too(tmp_path: Path) -> None:
+    _, result = run_small(*ALL_ARE_NEEDED, "protocol.steps=6", playing(SmallLiar, 2))
+    write_publication(tmp_path, result)
+    outcome = inspect(Request(tmp_path, 2))
+    assert outcome.wrong
+    assert outcome.tested.right_without_lies == outcome.tested.right
+    assert outcome.effect < 0.1  # this much comes from leaving out two gradients
+
+
 def test_examples_stay_until_a_step_counts() -> None:
     world, _ = run_small(*ALL_ARE_NEEDED, "protocol.steps=5", playing(Spoiler, 2))
 

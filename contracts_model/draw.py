@@ -1,4 +1,4 @@
-"""Public draws from beacon outputs: who checks whom, who uses which examples, and who plants an error.
+"""Public draws from beacon outputs: who checks whom, and who plants an error.
 
 Pure functions of an output and of lists that were fixed before it opened, so contract, peers and auditors agree.
 """
@@ -6,8 +6,7 @@ Pure functions of an output and of lists that were fixed before it opened, so co
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Callable, Iterator, Sequence
-from itertools import chain, islice
+from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from contracts_model.runtime import Logged, sha256_gas
@@ -130,21 +129,6 @@ def count_checks(validators: int, founders: int, makers: int, contributors: int,
 def drawing_gas(listed: int, drawn: int) -> int:
     """Return what compiled code spends on drawing so many validators, where so many peers are listed."""
     return 8_200 + 700 * listed + drawn * (1_800 + 2 * sha256_gas(DRAW_INPUT_BYTES))
-
-
-def examples_output(step: int, has_counted: Callable[[int], object]) -> int:
-    """Return the output that names the examples of a step: as a rule, the one that opens it.
-
-    A step in which no gradient counts is made again with the same examples. And the output that ends the first
-    of these tries names the next ones, whichever try counts. Else liars that can spoil steps would choose the
-    examples: they see an output before they must say which gradients they have got.
-
-    >>> [examples_output(step, lambda before: before not in (1, 2)) for step in range(7)]
-    [0, 1, 1, 1, 2, 5, 6]
-    """
-    counted = chain(filter(has_counted, reversed(range(step))), (-1, -2))
-    _, last_but_one = islice(counted, 2)
-    return last_but_one + 2
 
 
 def lot_output(step: int) -> int:

@@ -27,7 +27,7 @@ learning:
 beacon:
   group: ideal
 contracts:
-  assumed_byzantine: 3 # so they cannot steer the model; they could make steps change nothing
+  assumed_byzantine: 3 # so they cannot outweigh the others; they could make steps change nothing
 
 # Without checks nobody sees a record, and nobody is caught.
 baselines:

@@ -27,7 +27,7 @@ learning:
 beacon:
   group: ideal
 contracts:
-  assumed_byzantine: 3 # so they cannot steer the model; they could make steps change nothing
+  assumed_byzantine: 3 # so they cannot outweigh the others; they could make steps change nothing
 
 baselines:
   stronger_drift:

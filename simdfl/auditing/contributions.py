@@ -110,7 +110,7 @@ class Contributions:
         """Find out what the gradients of some makers are; return those (d,) that can be known."""
         values = {}
         self.instead = {}
-        for maker, owed in self._learning.owed(state, *self._facts.examples_of(step), makers).items():
+        for maker, owed in self._learning.owed(state, self._facts.steps[step].randomness, step, makers).items():
             kind, value = self._tell(state, step, maker, owed)
             # Where devices differ, judges compute other numbers than an auditor, also if a maker has sent these.
             self.known[step, maker] = Is.GIVEN if self._learning.is_tolerant and kind is not Is.HIDDEN else kind
@@ -128,14 +128,14 @@ class Contributions:
         parts, value, left_out = self._learning.send(owed, before)
         if self._fits(step, maker, parts):
             return Is.OWED, value
-        lot, examples = self._lot(step, maker), self._facts.examples_of(step)
+        lot, randomness = self._lot(step, maker), self._facts.steps[step].randomness
         if lot is not None:
-            planted = self._learning.owed(state, *examples, [maker], lot)[maker]
+            planted = self._learning.owed(state, randomness, step, [maker], lot)[maker]
             parts, value, _ = self._learning.send(planted, before)
             if self._fits(step, maker, parts):
                 return Is.PLANTED, value
         if not self._learning.is_tolerant:  # else other bits are no lie
-            self._learning.check_lanes(state, *examples, maker, lot)
+            self._learning.check_lanes(state, randomness, step, maker, lot)
             if left_out:
                 self._honest.setdefault(maker, (step, left_out))
         published = self._published_one(step, maker)

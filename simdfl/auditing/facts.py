@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
 from contracts_model.court import Kind
-from contracts_model.draw import Draw, examples_output, lot_output, read_draws
+from contracts_model.draw import Draw, lot_output, read_draws
 from contracts_model.formats import read_mask
 from contracts_model.other_beacons import KEPT_SECRET
 from contracts_model.runtime import Event
@@ -36,6 +36,8 @@ class Step:
     roots: dict[int, bytes] = field(default_factory=dict)
     named: dict[int, bytes] = field(default_factory=dict)
     """By peer, the digest of the weights from which it says that it has begun."""
+    contributors: list[int] = field(default_factory=list)
+    """Who has posted a root in time, and is not on probation."""
     counted: list[int] | None = None
     agreed: bytes = b""
     """Digest of the weights at its beginning, for which a majority vouches."""
@@ -92,6 +94,8 @@ class Facts:
                 self._locks_when_dealt[f["epoch"], f["dealer"]] = self._locks
             case "Locked":
                 self._locks += 1
+                if f["output"]:
+                    self.steps[f["output"] - 1].contributors = read_mask(f["contributors"])
             case "Revealed":
                 self.secrets[f["output"], f["dealer"]] = f["secret"]
             case "Withheld":
@@ -132,14 +136,9 @@ class Facts:
         """Take the maker of a wrong or hidden gradient for a liar, and all that have called it right."""
         self.proven_liars |= {maker} | self.called_right[step, maker]
 
-    def examples_of(self, step: int) -> tuple[bytes, int]:
-        """Return the random output that names the examples of a step, and its number."""
-        output = examples_output(step, lambda before: self.steps[before].counted)
-        return self.steps[output].randomness, output
-
     def has_dealt_before(self, step: int, epoch: int, dealer: int) -> bool:
         """Return whether a peer has dealt for an epoch before anybody could know the examples of a step."""
-        return self._locks_when_dealt.get((epoch, dealer), step + 1) <= self.examples_of(step)[1]
+        return self._locks_when_dealt.get((epoch, dealer), step + 1) <= step
 
     def lot(self, step: int, maker: int) -> int | None:
         """Return the secret that decided whether a peer had to plant an error in a step, if it is known."""

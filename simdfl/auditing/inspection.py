@@ -29,6 +29,9 @@ from simdfl.rng import Rng
 
 OPTIMISER_FRAME_BYTES = 4096
 """An optimiser's state is at most three times the weights, and so many bytes."""
+MOST_UNUSED = 0.25
+"""Of the committed gradients: liars that keep some of them from counting choose among the examples."""
+CHOSEN_EXAMPLES = "whether chance chose the examples: over a quarter of the committed gradients did not count"
 EXIT_STATUS = {"clean": 0, "violation": 1, "not derived": 2, "derived with lies": 3}
 """All verdicts. Only a clean run ends with 0: nobody can tell what a lie has taught a model."""
 Progress = Callable[[str, int, int], None]
@@ -71,6 +74,8 @@ class Outcome:
     steps: int = 0
     gradients: int = 0
     """How many of them counted, in all steps together."""
+    unused: int = 0
+    """How many more were committed in time, and did not count."""
     checked: int = 0
     effect: float = 0.0
     data: str = ""
@@ -128,6 +133,7 @@ def _inspect(outcome: Outcome, progress: Progress) -> None:
     newest = facts.newest_agreed
     counted = [facts.steps[step].counted for step in facts.applied]
     outcome.steps, outcome.gradients = sum(map(bool, counted)), sum(len(makers or ()) for makers in counted)
+    outcome.unused = sum(len(facts.steps[step].contributors) for step in facts.applied) - outcome.gradients
     weights = read_weights(request.folder, "model.npy", published.n_parameters)
     limit = 12 * published.n_parameters + OPTIMISER_FRAME_BYTES
     optimiser = read_bytes(request.folder, "optimiser.bin", limit)
@@ -293,6 +299,8 @@ def _train(published: Published, facts: Facts, outcome: Outcome, weights: np.nda
     from simdfl.auditing.steps import Steps
 
     request, findings, settings = outcome.request, outcome.findings, published.settings
+    if outcome.unused > MOST_UNUSED * (outcome.unused + outcome.gradients):
+        findings.leave_open(CHOSEN_EXAMPLES)
     if settings.learning.privacy.data == "private":
         findings.leave_open("gradients and all that follows from them: the records are private")
         return

@@ -25,7 +25,7 @@ CANNOT_BE_PREVENTED = (
     "If more peers lie than the job must withstand, everything can be wrong.",
     "If a third of the peers put their parts of the secrets together, they may know random numbers early.",
     "A lie stays in the weights, also if it is found out. Clipping limits it, but a back door needs little.",
-    "Liars can hold back right gradients that they dislike. That is no lie, but it steers the weights a little.",
+    "Liars can keep right gradients from counting. That is no lie, but so they choose among the examples.",
     "A copy of a chain proves only that it fits together: compare its head with that of the real chain.",
     "Data, first weights, settings and members were chosen before the run: only people can judge them.",
     "Where training is unstable, rounding alone leads to other weights. A person with all keys can choose one.",
@@ -47,6 +47,7 @@ LIMITS = {
     "contribution": "what contributions are worth is what more than half of the peers agreed on",
     "data": "its data need not be published ones: only people who know them can judge them",
     "steps": "it made fewer steps than its settings ask for",
+    "unused": "some committed gradients did not count, so liars could leave out examples that they dislike",
     "channel": "between two anchors more than half of the peers vouch for the calls, and nobody else",
 }
 """What a run can leave open. A certificate holds no other words: a stranger signs what it likes."""
@@ -71,6 +72,7 @@ def limits_of(outcome: Outcome) -> list[str]:
         "contribution": contracts.contribution,
         "data": dataset.name == "text" or dataset.params.get("checksum") == "none",
         "steps": outcome.steps < protocol.steps,
+        "unused": outcome.unused,
         "channel": outcome.channel,
     }
     return [LIMITS[name] for name, holds in is_weak.items() if holds]
@@ -195,6 +197,8 @@ def as_record(outcome: Outcome) -> dict[str, Any]:
         "banned": _known_bans(outcome),
         "aborted": outcome.is_aborted,
         "steps": outcome.steps,
+        "gradients": outcome.gradients,
+        "gradients_unused": outcome.unused,
         "steps_checked": outcome.checked,
         "coin": request.coin,
         "clip_radius": radius if isfinite(radius) else None,
@@ -234,6 +238,8 @@ def as_text(outcome: Outcome) -> str:
         deposit = format_wei(outcome.settings.contracts.deposit_wei)
         lines += [f"The job made {made}{data}{given_up}. Liars that it withstands: {outcome.liars}."]
         lines += [f"Each peer had a deposit of {deposit}."]
+    if outcome.unused:
+        lines.append(f"Gradients that were committed and did not count: {outcome.unused:,}.")
     if outcome.checked < outcome.steps and outcome.request.level == 1:
         lines.append(
             f"Steps that were drawn: {outcome.checked}; --coin {outcome.request.coin} draws the same ones."

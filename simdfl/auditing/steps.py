@@ -166,10 +166,10 @@ class Steps:
                 return None
             found, rows = facts.steps[step], []
             makers = self._who_matters(found)
-            owed = learning.owed(state, *facts.examples_of(step), makers)
+            owed = learning.owed(state, found.randomness, step, makers)
             for maker in makers:
                 if self._known[step, maker] is Is.PLANTED:  # that is no lie
-                    owed |= learning.owed(state, *facts.examples_of(step), [maker], facts.lot(step, maker))
+                    owed |= learning.owed(state, found.randomness, step, [maker], facts.lot(step, maker))
                 _, values, left_out[maker] = learning.send(owed[maker], left_out[maker])
                 if maker in (found.counted or ()):
                     rows.append(values)

@@ -12,7 +12,7 @@ from typing import Any
 
 from contracts_model import Event
 from contracts_model.court import Kind
-from contracts_model.draw import Draw, examples_output, read_draws
+from contracts_model.draw import Draw, read_draws
 from contracts_model.formats import read_mask
 from contracts_model.terms import Finding
 from simdfl.chain.transaction import Receipt
@@ -104,11 +104,6 @@ class ChainHistory:
     def is_court_busy(self) -> bool:
         """Whether there are open cases for which everybody waits: not one that waits for its suspect."""
         return bool(self.open_cases.keys() - self.waiting)
-
-    def examples_of(self, step: int) -> tuple[bytes, int]:
-        """Return the random output that names the examples of a step, and its number."""
-        output = examples_output(step, self.counted.get)
-        return self.randomness[output], output
 
     def posted_before(self, maker: int, step: int) -> int | None:
         """Return the last step before this one in which a peer has posted a root, or None."""

@@ -63,18 +63,3 @@ def test_a_secret_that_is_dealt_after_the_draw_excuses_no_error(tmp_path: Path) 
     assert [(row["peer"], row["kind"]) for row in result.removals] == [(0, "banned")]
     outcome = audit(publish(tmp_path / "run", result), 2, head=result.blocks[-1].hash.hex())
     assert (outcome.verdict, {one.maker for one in outcome.wrong}) == ("derived with lies", {0})
-
-
-def test_a_secret_that_is_dealt_while_a_step_is_repeated_excuses_no_error(tmp_path: Path) -> None:
-    """Its examples are known by then, so a liar could choose the secret for its error."""
-    job = ("peers.count=6", "protocol.validators=1", "contracts={assumed_byzantine: 2}", "protocol.steps=8")
-    world = build_run(*job, "beacon.epoch_outputs=4", "protocol.canary_permille=1000")
-    for liar in world.peers[:2]:
-        liar.behaviour.sends_part = lambda turn, receiver: turn.step > 1
-        liar.has_lot = lambda peer, step: True  # it plants what that secret asks for
-    result = world.run()
-    planters = {peer.index for peer in world.peers if 2 in peer.planted}
-    assert planters
-    assert planters <= {0, 1}
-    wrong = audit(publish(tmp_path / "run", result), 2).wrong
-    assert {one.maker for one in wrong if one.step == 2} == planters

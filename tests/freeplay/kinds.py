@@ -104,7 +104,7 @@ def make_kind(player: Player) -> Kind:
         f"chain.finality_blocks={finality}",
     )
     is_plain = "beacon.verification=on_chain" not in beacon and chain not in CHAINS
-    deal_s = max((12 + 2 * waits) * block_s, 14) if is_plain else "null"
+    deal_s = max((12 + 2 * waits) * block_s, 14 + 2 * in_channel) if is_plain else "null"
     data = choose(player, "data", "public", "private")
     members = choose(player, "members that come late or leave", *MEMBERS)
     n_moving = sum(member.count("_step") for member in members)

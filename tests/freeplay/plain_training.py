@@ -66,11 +66,10 @@ def plain_weights(files: Mapping[str, bytes]) -> np.ndarray:
     aggregates = np.frombuffer(files["aggregates.f32"], "<f4").reshape(-1, size // 4)
     weights = model.init(rng.stream("initial-weights"))
     state = optimiser.init(weights)
-    first_try = naming = 0  # steps in which nothing counts are tried again; which output names their examples
     for place, step in enumerate(step for step in sorted(counted) if counted[step]):
         handle, rows = engine.put(weights), []
         for maker in counted[step]:
-            seed = digest("seed", outputs[naming], naming.to_bytes(8, "little"), maker.to_bytes(4, "little"))
+            seed = digest("seed", outputs[step], step.to_bytes(8, "little"), maker.to_bytes(4, "little"))
             owed = engine.request(handle, seed).value()
             for row in (owed, exceptions.get((step, maker), owed)):
                 if gradient_root(run, step, maker, [row.astype("<f4").tobytes()]) == roots[step][maker]:
@@ -80,7 +79,6 @@ def plain_weights(files: Mapping[str, bytes]) -> np.ndarray:
         if len(rows) == len(counted[step]):
             aggregate = clip_to_same_bits(np.stack(rows), settings.protocol.clip_radius)
         weights, state = optimiser.update(weights, state, aggregate)
-        naming, first_try = first_try + 1, step + 1
     return weights
 
 

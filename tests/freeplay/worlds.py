@@ -80,8 +80,8 @@ def is_looked_at(world: World, step: int, maker: int) -> bool:
 def check_audit(result: RunResult, is_derivable: bool, lies: set[tuple[int, int]]) -> None:
     """Look whether an audit finds fault with a run that its honest peers have made as they should.
 
-    If liars have done the model too much harm, nobody can say that the data have made it. If one of the `lies`,
-    each a step and its maker, has counted, the run is not clean.
+    If liars have done the model too much harm, or too few gradients have counted, nobody can say that the data
+    have made it. If one of the `lies`, each a step and its maker, has counted, the run is not clean.
     """
     with tempfile.TemporaryDirectory() as folder:
         write_publication(Path(folder), result)
@@ -90,7 +90,9 @@ def check_audit(result: RunResult, is_derivable: bool, lies: set[tuple[int, int]
     counts = [event.fields for block in result.blocks for event in block.events if event.name == "Counted"]
     counted = {(count["step"], maker) for count in counts for maker in read_mask(count["counted"])}
     derived = "derived with lies" if outcome.wrong or lies & counted else "clean"
-    expected = derived if is_derivable and outcome.effect < HALF else "not derived"
+    locks = [event.fields for block in result.blocks for event in block.events if event.name == "Locked"]
+    most_count = 4 * len(counted) >= 3 * sum(len(read_mask(lock["contributors"])) for lock in locks)
+    expected = derived if is_derivable and most_count and outcome.effect < HALF else "not derived"
     if outcome.verdict != expected:
         reasons = [found.what for found in outcome.findings.violations] or outcome.findings.not_derived
         raise Violation("U2", f"an honest run is not {expected} for an audit", "; ".join(reasons))

@@ -70,7 +70,7 @@ def direction(job: Job, number: int) -> np.ndarray:
 
 def test_what_a_peer_owes() -> None:
     def owed(job: Job, moved, randomness, step, peer, device, left_out, lot) -> bytes:
-        record = StepRecord(step, state_after(job, moved), (randomness, step), [])
+        record = StepRecord(step, state_after(job, moved), randomness, [])
         return b"".join(job.owed(record, peer, device, job.pack(direction(job, left_out))[1], lot)[0].parts)
 
     inputs = {"moved": (0.0, 0.1), "randomness": (bytes(32), b"r" * 32), "step": (3, 4), "peer": (1, 2)}
@@ -82,7 +82,7 @@ def test_what_a_peer_owes() -> None:
 @pytest.mark.parametrize("how", [(DEVICES_DIFFER,), STRETCHES], ids=["a gradient", "a round"])
 def test_what_a_device_computes(how: tuple[str, ...]) -> None:
     def computed(job: Job, moved, randomness, step, peer, device, lot) -> bytes:
-        record = StepRecord(step, state_after(job, moved), (randomness, step), [])
+        record = StepRecord(step, state_after(job, moved), randomness, [])
         return job.gradient(record, peer, device, lot=lot).tobytes()
 
     inputs = {"moved": (0.0, 0.1), "randomness": (bytes(32), b"r" * 32), "step": (3, 4), "peer": (1, 2)}
@@ -231,6 +231,6 @@ def test_a_poison_without_a_name_replaces_no_honest_gradient() -> None:
             return ""
 
     job = build_small(DEVICES_DIFFER).job
-    record = StepRecord(3, job.training.genesis, (bytes(32), 3), [])
+    record = StepRecord(3, job.training.genesis, bytes(32), [])
     poisoned = job.gradient(record, 1, 1, Nameless(tuple(range(9, -1, -1))))
     assert not np.array_equal(job.gradient(record, 1, 1), poisoned)

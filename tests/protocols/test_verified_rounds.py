@@ -104,7 +104,7 @@ def test_who_rested_for_long_still_has_what_its_last_update_left_out():
     for step in (1, 2):
         peer.history.roots[step][peer.index] = bytes(32)
         peer.left_out[step] = LeftOut(b"", ())
-    peer.keep(StepRecord(3 * peer.job.terms.window, peer.state, (bytes(32), 0), []))
+    peer.keep(StepRecord(3 * peer.job.terms.window, peer.state, bytes(32), []))
     assert set(peer.left_out) == {2}
 
 
@@ -308,7 +308,7 @@ def test_a_round_depends_on_all_that_it_is_made_of():
     others = {"state": moved, "randomness": bytes(31) + b"1", "step": 4, "peer": 2, "device": 2, "lot": 7}
 
     def end(state, randomness, step, peer, device, lot):
-        return job.round(StepRecord(step, state, (randomness, step), []), peer, device, lot)[-1].moved
+        return job.round(StepRecord(step, state, randomness, []), peer, device, lot)[-1].moved
 
     first = end(**usual)
     for name, value in others.items():
@@ -380,7 +380,7 @@ def test_private_records_of_the_drawn_stretch_are_shown():
     for draw in (draw for draws in history.draws.values() for draw in draws):
         shown = world.peers[draw.validator].inbox.peek("SHOWN BATCH", draw.step)[draw.suspect].content
         number = drawn_stretch(history.randomness[draw.step + 1], draw.suspect, 3)
-        seed = training.batch_seed(*history.examples_of(draw.step), draw.suspect)
+        seed = training.batch_seed(history.randomness[draw.step], draw.step, draw.suspect)
         places = batch_indices(
             digest("stretch", seed, number.to_bytes(4, "little")) if number else seed,
             len(training.shards.indices[draw.suspect]),

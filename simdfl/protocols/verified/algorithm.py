@@ -154,9 +154,9 @@ class VerifiedPeer(Member):
         step = yield from self.membership.catch_up(step)
         if self.index in self.history.unseated:
             raise Removed(self.history.unseated[self.index])
-        examples, at_work = self.history.examples_of(step), self.history.at_work[step]
+        randomness, at_work = self.history.randomness[step], self.history.at_work[step]
         drawn = {draw.validator: draw.suspect for draw in self.history.draws[step]}
-        record = StepRecord(step, self.state, examples, at_work, drawn.get(self.index))
+        record = StepRecord(step, self.state, randomness, at_work, drawn.get(self.index))
         self.keep(record)
         self.beacon.forget()
         self.court.after_step_opened(step)
@@ -169,7 +169,7 @@ class VerifiedPeer(Member):
         if self.newest_step > record.step or not (is_at_work or is_candidate) or not self.has_data(self.index):
             return
         turn, run = self.turn(record), self.job.terms.run
-        self.job.training.announce(record.state, *record.examples, turn.contributors)
+        self.job.training.announce(record.state, record.randomness, record.step, turn.contributors)
         yield from self.compute_gradient(self.job.training.engine, turn)
         gradient = self.own_gradients[record.step] = self.choose_gradient(record)
         yield self.spend("hash", self.durations.binding_s(self.job.training.stretches) + self.device.sign_s)
@@ -204,8 +204,8 @@ class VerifiedPeer(Member):
         """UPDATE the weights with the clipped mean of the gradients that count.
 
         A gradient counts if more than half of those who must open a secret say that they have it, and more than
-        there can be liars. If too few count, the weights stay as they are, and the next step has the same
-        examples. Nothing is taken back later: clipping limits what a liar can do until it is caught.
+        there can be liars. If too few count, the weights stay as they are. Nothing is taken back later: clipping
+        limits what a liar can do until it is caught.
         """
         counted = self.history.counted[record.step]
         if counted:
@@ -259,9 +259,9 @@ class VerifiedPeer(Member):
 
     def drawn_lot(self, turn: Turn, record: StepRecord) -> int | None:
         """Return the peer's lot if it asks for a planted error in this step, else None."""
-        terms, randomness = self.job.terms, self.history.randomness[record.step]
+        terms = self.job.terms
         lot = self.beacon.lot(record.step) if lot_output(record.step) <= terms.steps else None
         permille = terms.canary_permille if self.behaviour.plants(turn) else 0
-        if lot is None or not is_canary(terms.run, randomness, record.step, lot, permille):
+        if lot is None or not is_canary(terms.run, record.randomness, record.step, lot, permille):
             return None
         return lot

@@ -97,7 +97,7 @@ class Checks:
         state, history = (yield from self._membership.fetch(step)), self._peer.history
         if state is None:
             return None
-        return StepRecord(step, state, history.examples_of(step), history.at_work[step])
+        return StepRecord(step, state, history.randomness[step], history.at_work[step])
 
     def _examine(self, record: StepRecord, suspect: int, until_s: float, wide: float, narrow: float) -> Life:
         """Return what a peer finds about the gradient that `suspect` committed to in a step.
@@ -151,7 +151,7 @@ class Checks:
         With a `lot`, it had to plant an error.
         """
         job, me, number = self._peer.job, self._peer.index, self._evidence.drawn_stretch_of(record.step, suspect)
-        seed = job.training.batch_seed(*record.examples, suspect, lot)
+        seed = job.training.batch_seed(record.randomness, record.step, suspect, lot)
         steps = make_stretch(job.training, job.arithmetic, record.state, seed, me, number, shown.start)
         return is_same_stretch(job.arithmetic, shown.start, shown.end, steps, margin)
 
@@ -187,8 +187,7 @@ class Checks:
         lot = yield from self._lot_of(record.step, canary, until_s)
         if lot is None:
             return Finding.NOT_SHOWN
-        randomness = self._peer.history.randomness[record.step]
-        if not is_canary(terms.run, randomness, record.step, lot, terms.canary_permille):
+        if not is_canary(terms.run, record.randomness, record.step, lot, terms.canary_permille):
             return Finding.GUILTY
         needed = ("GRADIENT", "BATCH", "STRETCH", "LEFT OUT")
         if not (yield from self._evidence.get(record.step, canary, until_s, *needed)):

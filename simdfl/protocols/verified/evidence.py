@@ -123,7 +123,7 @@ class Evidence:
     def _checked_seed(self, step: int, suspect: int) -> bytes:
         """Return from which seed a suspect draws the batches that are checked: those of the drawn stretch."""
         peer = self._peer
-        seed = peer.job.training.batch_seed(*peer.history.examples_of(step), suspect)
+        seed = peer.job.training.batch_seed(peer.history.randomness[step], step, suspect)
         return peer.job.training.stretch_seed(seed, self.drawn_stretch_of(step, suspect))
 
     # ---- does it fit what is on the chain?

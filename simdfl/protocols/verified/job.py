@@ -133,7 +133,7 @@ class Job:
             poison = None  # its records are so already
         if self.shows_rounds and poison is None:
             return self.round(record, peer, device, lot)[-1].moved
-        seed = self.training.batch_seed(*record.examples, peer, lot)
+        seed = self.training.batch_seed(record.randomness, record.step, peer, lot)
         key = record.state.digest + seed + (b"" if poison is None else f"poisoned by {poison!r}".encode())
         return self.arithmetic.on_device(device, self.training.gradient(record.state, seed, poison), key)
 
@@ -174,7 +174,7 @@ class Job:
 
         With a `lot` it is that of who has to plant an error.
         """
-        state, seed = record.state, self.training.batch_seed(*record.examples, peer, lot)
+        state, seed = record.state, self.training.batch_seed(record.randomness, record.step, peer, lot)
         key = (state.digest, seed, self.arithmetic.device_key(device))
         return self._rounds.get(key, lambda: walk(self.training, self.arithmetic, state, seed, device))
 
@@ -186,7 +186,7 @@ class Job:
         It is computed on a peer's device, or without the errors of any; `left_out` is what the peer's update
         before this one has left out. With a `lot` it is that of who has to plant an error.
         """
-        state, seed = record.state, self.training.batch_seed(*record.examples, peer, lot)
+        state, seed = record.state, self.training.batch_seed(record.randomness, record.step, peer, lot)
 
         def compute() -> tuple[Gradient, bytes]:
             if device is None:
@@ -225,15 +225,14 @@ class Job:
 class StepRecord:
     """What a peer knows of one step; kept for as long as the step can be disputed.
 
-    ``state`` are the weights at its beginning, and ``at_work`` who contributes or validates in it. ``examples``
-    is the random output that names its batches, with its number. A validator checks what its ``suspect`` made in
-    the step before. ``contributors`` have posted a root in time; the ``aggregate`` (d,) is None where the weights
-    stayed.
+    ``state`` are the weights at its beginning, and ``at_work`` who contributes or validates in it. A validator
+    checks what its ``suspect`` made in the step before. ``contributors`` have posted a root in time; the
+    ``aggregate`` (d,) is None where the weights stayed.
     """
 
     step: int
     state: ModelState
-    examples: tuple[bytes, int]
+    randomness: bytes
     at_work: list[int]
     suspect: int | None = None
     contributors: list[int] = field(default_factory=list)

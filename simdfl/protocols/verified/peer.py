@@ -128,8 +128,8 @@ class Member(Peer):
         That is before anybody can know the examples of that step. Else a liar could choose its error, or choose
         after the draw whether its gradient is wrong.
         """
-        epoch, (_, output) = lot_output(step) // self.job.terms.epoch_outputs, self.history.examples_of(step)
-        return self.history.unlocked_when_dealt.get((epoch, peer), step + 1) <= output
+        epoch = lot_output(step) // self.job.terms.epoch_outputs
+        return self.history.unlocked_when_dealt.get((epoch, peer), step + 1) <= step
 
     def left_out_before(self, step: int) -> bytes:
         """Return what the own update before this step's has left out, as the root on chain binds it."""
@@ -301,7 +301,7 @@ class Member(Peer):
             return self.job.gradient(record, peer, device, poison)
 
         def ask(peer: int, poison: Poison) -> None:
-            seed = self.job.training.batch_seed(*record.examples, peer)
+            seed = self.job.training.batch_seed(record.randomness, record.step, peer)
             self.job.training.ask(record.state, seed, poison)
 
         foresight = self.foresight(record.step + 1) if self.behaviour.accomplices() else None

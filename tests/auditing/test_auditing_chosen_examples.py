@@ -1,0 +1,50 @@
+"""Liars that tell no lie, and choose the examples by keeping right gradients from counting."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+from audited_run import audit, build_run, publish, run_once
+
+from simdfl.auditing.inspection import CHOSEN_EXAMPLES
+from simdfl.auditing.report import LIMITS, as_record
+from simdfl.learning.sampling import batch_indices, batch_seed
+from simdfl.peers.behaviour import Turn
+from simdfl.scenario import load
+from simdfl.simulation import build
+
+ALL_ARE_NEEDED = ("peers.count=6", "protocol.validators=1", "contracts.assumed_byzantine=2")
+"""Five peers contribute, and a step needs five gradients. So who sends its own to nobody need not even rest."""
+
+
+def test_a_model_that_has_seen_no_eight_is_not_derived(tmp_path: Path) -> None:
+    """Two liars spoiled each step in which somebody had drawn one. The model knew none, and the run was clean."""
+    world = build(load("quick", [*ALL_ARE_NEEDED, "learning.batch_size=4", "protocol.steps=40"]).scenario)
+    labels, history = world.training.engine.dataset.y_train, world.chain.history
+
+    def has_no_eight(turn: Turn, receiver: int) -> bool:
+        seeds = [batch_seed(history.randomness[turn.step], turn.step, peer) for peer in turn.contributors]
+        return all(8 not in labels[batch_indices(seed, len(labels), 4)] for seed in seeds)
+
+    for liar in world.peers[:2]:
+        liar.behaviour.sends_part = has_no_eight
+    outcome = audit(publish(tmp_path / "run", world.run()), 2)
+    assert outcome.steps
+    assert (outcome.verdict, outcome.findings.not_derived) == ("not derived", [CHOSEN_EXAMPLES])
+
+
+@pytest.mark.parametrize(("spoiled", "verdict"), [(2, "clean"), (3, "not derived")])
+def test_an_audit_counts_the_gradients_that_were_not_used(tmp_path: Path, spoiled: int, verdict: str) -> None:
+    world = build_run(*ALL_ARE_NEEDED, "protocol.steps=9")
+    for liar in world.peers[:2]:
+        liar.behaviour.sends_part = lambda turn, receiver: not 1 <= turn.step <= spoiled
+    folder = publish(tmp_path / "run", world.run())
+    assert [audit(folder, level).verdict for level in (0, 1, 2)] == ["clean", verdict, verdict]
+    record = as_record(audit(folder))
+    assert (record["gradients"], record["gradients_unused"]) == (46 - 5 * spoiled, 5 * spoiled)
+    assert LIMITS["unused"] in record["limits"]
+
+
+def test_where_all_gradients_count_nothing_is_said_of_it(tmp_path: Path) -> None:
+    assert LIMITS["unused"] not in as_record(audit(publish(tmp_path / "run", run_once())))["limits"]

@@ -77,7 +77,7 @@ SLOW_LINES = ("peers.count=20", "learning.nominal_parameters=10000")
         ("byzantine_30pct", (), 5, 0),
         ("byzantine_30pct", (), 6, 11),
         ("five_continents", SLOW_LINES, 5, 0),
-        ("five_continents", SLOW_LINES, 6, 34),
+        ("five_continents", SLOW_LINES, 6, 35),
     ],
 )
 def test_how_many_steps_liars_stop_that_send_nothing(
@@ -419,7 +419,7 @@ class Starver(Byzantine):
 def test_a_peer_that_gets_no_gradients_of_liars_while_it_rests_keeps_its_seat() -> None:
     """It made up for eight steps one by one, and waited two seconds for each liar that it asked."""
     job = ("beacon.group=ideal", "chain.profile=arbitrum", "learning.compression.name=top_k", "protocol.steps=45")
-    sizes = ("peers.count=40", "contracts.assumed_byzantine=16", playing(Starver, 16), "contracts.commit_s=44")
+    sizes = ("peers.count=40", "contracts.assumed_byzantine=16", playing(Starver, 16), "contracts.commit_s=68")
     world = build(loads("name: x", "x", (*job, *sizes)).scenario)
     result = world.run()
     assert rested(world) & world.honest

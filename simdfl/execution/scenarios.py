@@ -9,6 +9,7 @@ from __future__ import annotations
 import os
 import queue
 import signal
+import sys
 import threading
 from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import FIRST_EXCEPTION, BrokenExecutor, wait
@@ -97,13 +98,14 @@ def _interruptible() -> Iterator[Callable[[], None]]:
     """Make sure that Ctrl-C ends what runs here.
 
     Libraries may catch what a signal handler raises, so the handler also leaves a note. What is yielded raises
-    again if there is one; so does the end of the block.
+    again if there is one; so does the end of the block. Python itself catches it while it collects garbage, and
+    would print it.
     """
     previous = signal.getsignal(signal.SIGINT)
     if threading.current_thread() is not threading.main_thread() or not callable(previous):
         yield lambda: None
         return
-    interrupted = False
+    interrupted, previous_hook = False, sys.unraisablehook
 
     def interrupt(number: int, frame: Any) -> None:
         nonlocal interrupted
@@ -114,12 +116,18 @@ def _interruptible() -> Iterator[Callable[[], None]]:
         if interrupted:
             raise KeyboardInterrupt
 
+    def tell_unless_interrupt(caught: Any) -> None:
+        if caught.exc_type is not KeyboardInterrupt:
+            previous_hook(caught)
+
     signal.signal(signal.SIGINT, interrupt)
+    sys.unraisablehook = tell_unless_interrupt
     try:
         yield check
         check()
     finally:
         signal.signal(signal.SIGINT, previous)
+        sys.unraisablehook = previous_hook
 
 
 def _run_in_workers(

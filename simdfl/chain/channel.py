@@ -100,7 +100,7 @@ def channel_profile(round_s: float, network: Network, liars: int) -> ChainProfil
     """
     n, lines = network.n_peers, network.conditions
     lines_bps, quorum = sorted(map(min, lines.up_bps[:n], lines.down_bps[:n])), min(n, quorum_of(n, liars))
-    copies = max(1, max(len(network.neighbours(peer)) for peer in range(n)) - 1)
+    copies = max(1, network.most_neighbours - 1)
     travelling_bytes = 2 * _proposal_bytes(n, quorum)  # its calls and its certificate travel, too
     least_bps = 8.0 * travelling_bytes * copies / USUAL_S
     if lines_bps[-quorum] < least_bps:

@@ -134,6 +134,11 @@ class Network:
         """Return the overlay neighbours of a peer, ascending."""
         return sorted(self.overlay.neighbors(peer))
 
+    @property
+    def most_neighbours(self) -> int:
+        """How many neighbours the peer with the most has."""
+        return max(len(self.neighbours(peer)) for peer in range(self.n_peers))
+
     def broadcast(self, message: Message, first_hops: Sequence[int] | None = None) -> None:
         """Flood a message over the overlay; the sender has it at once.
 

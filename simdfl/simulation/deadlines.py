@@ -170,7 +170,7 @@ def dealing(world: World, chain: ChainProfile) -> Need:
     begins only when its dealings have been checked.
     """
     scenario, n = world.scenario, world.scenario.peers.count
-    outputs = min(scenario.beacon.epoch_outputs, scenario.protocol.steps + 1)
+    outputs = count_outputs(scenario)
     proof_gas, _ = sharing_gas(scenario)
     size_bytes = CALL_BYTES + sharing_bytes(scenario)
     if scenario.beacon.verification == "on_chain":
@@ -299,7 +299,7 @@ def exchange(world: World) -> Need:
     elif name == "btard":
         copies = 2
     elif name in GOSSIP_PROTOCOLS:
-        copies = max(len(world.network.neighbours(peer)) for peer in range(n))
+        copies = world.network.most_neighbours
     seconds = copies * sending_s(world, size_bytes)
     if name == "parameter_server":
         _, _, server_bps = infrastructure_line(world.scenario)
@@ -346,11 +346,16 @@ def sending_s(world: World, size_bytes: int | None = None) -> float:
     return busy(world) * 8.0 * size_bytes / slowest_bps
 
 
+def count_outputs(scenario: Scenario) -> int:
+    """Return how many random outputs an epoch has, at most."""
+    return min(scenario.beacon.epoch_outputs, scenario.protocol.steps + 1)
+
+
 def count_dealings(scenario: Scenario) -> int:
     """Return how many dealings all peers make for an epoch."""
-    n, outputs = scenario.peers.count, min(scenario.beacon.epoch_outputs, scenario.protocol.steps + 1)
+    n = scenario.peers.count
     packed = make_beacon(scenario.beacon.scheme, "ideal").packing(n, sharing_threshold(scenario))
-    return math.ceil(outputs / packed) * n
+    return math.ceil(count_outputs(scenario) / packed) * n
 
 
 def spreading_s(world: World) -> float:
@@ -358,7 +363,7 @@ def spreading_s(world: World) -> float:
     scenario = world.scenario
     if scenario.beacon.verification == "on_chain":
         return 0.0
-    copies = max(len(world.network.neighbours(peer)) for peer in range(scenario.peers.count)) - 1
+    copies = world.network.most_neighbours - 1
     return sending_s(world, copies * count_dealings(scenario) * sharing_bytes(scenario))
 
 

@@ -40,6 +40,12 @@ def build_small(*overrides: str, seed: int = 1) -> World:
     return build(loads(SMALL, "small", overrides, seed=seed).scenario)
 
 
+def start(world: World) -> None:
+    """Start all actors of a world, for a test that lets only a part of its time pass."""
+    for actor in (*world.others, *world.peers):
+        actor.start()
+
+
 def run_small(*overrides: str, seed: int = 1) -> tuple[World, RunResult]:
     """Run a small world; money must be conserved in every one of them."""
     world = build_small(*overrides, seed=seed)

@@ -10,7 +10,7 @@ from itertools import takewhile
 from typing import Any
 
 import pytest
-from small_runs import default_channel, events, rested
+from small_runs import default_channel, events, rested, start
 
 from contracts_model import Phase
 from simdfl.chain.profiles import CALL_BYTES
@@ -230,7 +230,6 @@ class FirstToRegister(Byzantine):
 def test_one_liar_does_not_end_the_registration() -> None:
     """Its deadline left time only for the calls on the base chain."""
     world = default_channel("learning.privacy.data=private", "protocol.steps=3", liars((FirstToRegister, 1)))
-    for actor in (*world.others, *world.peers):
-        actor.start()
+    start(world)
     world.env.run(until=3_000.0)
     assert {fields["peer"] for fields in events(world, "Registered")} >= world.honest

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from small_runs import events, playing, removed, rested
+from small_runs import events, playing, removed, rested, start
 
 from contracts_model import Phase
 from simdfl.auditing.inspection import Request, inspect
@@ -362,8 +362,7 @@ def test_one_liar_does_not_end_the_job_while_dealings_travel() -> None:
     """The calls that put its secret together shared their lines with hundreds of dealings, and came too late."""
     narrow = ("peers.count=40", "network.uplink_mbps=0.06", "learning.model.name=logistic", "protocol.steps=31")
     world = build(loads("name: x", "x", ("beacon.group=ideal", *narrow, playing(EarlyKeeper)), seed=1).scenario)
-    for actor in (*world.others, *world.peers):
-        actor.start()
+    start(world)
     history = world.chain.history
     while history.open_step < 1 and not history.abort_reason:
         world.env.run(until=world.env.now + 5.0)

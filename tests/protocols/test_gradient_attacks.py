@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from dataclasses import replace
+from functools import partial
 from itertools import product
 from typing import Any
 
@@ -12,9 +14,11 @@ from small_runs import (
     ask,
     build_small,
     events,
+    liars_of,
     playing,
     reasons,
     removed,
+    rested,
     run_small,
     weights_agree,
 )
@@ -272,11 +276,8 @@ class LastMoment(Byzantine):
         inboxes = self.coalition.notes.setdefault("inboxes", [])
 
         def send_late(record: Any, gradient: Any) -> Any:
-            began_s = powers.now_s
-            yield peer.inbox.collect("GRADIENT", record.step, 2 * len(liars) + 1)
-            ends_s = min(peer.latest_s(), began_s + 3 * max(powers.now_s - began_s, peer.chain.pause_s))
             copies = len(self._holders(record.step)) + 1.5
-            yield powers.sleep(max(0.0, ends_s - copies * sending_s - 0.7 - powers.now_s))
+            yield powers.sleep(max(0.0, peer.latest_s() - copies * sending_s - 0.7 - powers.now_s))
             send(record, gradient)
             for inbox in inboxes:  # accomplices share all that they know
                 inbox.deliver(
@@ -451,7 +452,37 @@ class Saver(Byzantine):
         return turn.step % 3 != 1
 
 
-def test_nobody_waits_long_for_liars_that_send_nothing_where_few_contribute() -> None:
-    """Eight peers contributed, and all others waited for seven gradients until a step took 26 s, not 10 s."""
-    _, result = run_small(playing(Saver, 3), "protocol.steps=10")
-    assert result.summary["step_s"] < 15
+def test_liars_that_send_nothing_rest_for_it_and_those_who_wait_do_not() -> None:
+    world, result = run_small(playing(Saver, 3), "protocol.steps=10")
+    assert result.completed and not result.removals
+    assert rested(world) == liars_of(world)
+
+
+def delay_gradients(world: World, makers: Collection[int], step: int, delay_s: float) -> None:
+    """Hold back some gradients of a step on their way to every other peer."""
+
+    def hold_back(record: Any, gradient: Any, send: Any) -> None:
+        world.env.at(world.env.now + delay_s * (record.step == step), lambda: send(record, gradient))
+
+    for maker in makers:
+        exchange = world.peers[maker].exchange  # type: ignore[attr-defined]
+        exchange.send = partial(hold_back, send=exchange.send)
+
+
+@pytest.mark.parametrize("count", [1, 3, 6])
+@pytest.mark.parametrize("delay_s", [7.0, 20.0, 40.0])
+def test_who_delays_honest_gradients_does_not_choose_which_count(count: int, delay_s: float) -> None:
+    """Peers waited for 6 s. Liars left out every gradient with an eight, and the model knew no eights."""
+    world = build_small("protocol.steps=4")
+    delay_gradients(world, range(count), 0, delay_s)
+    result = world.run()
+    assert read_mask(events(world, "Counted")[0]["counted"]) == list(range(10))
+    assert not rested(world) and weights_agree(world, result)
+
+
+def test_a_gradient_that_takes_over_half_of_the_deadline_costs_only_its_maker_a_rest() -> None:
+    world = build_small("protocol.steps=4")
+    delay_gradients(world, [0], 0, 46.0)
+    assert not world.run().removals
+    assert read_mask(events(world, "Counted")[0]["counted"]) == list(range(1, 10))
+    assert rested(world) == {0}

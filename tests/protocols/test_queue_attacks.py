@@ -141,11 +141,8 @@ class FirstInLine(Byzantine):
                     ask(powers, honest, "WANT", step - 1, maker)
 
         def send_late(step: int, record: Any = None, gradient: Any = None) -> Any:
-            began_s = powers.now_s
-            yield peer.inbox.collect("GRADIENT", step, 2 * len(liars) + 1)
-            ends_s = min(peer.latest_s(), began_s + 3 * max(powers.now_s - began_s, peer.chain.pause_s))
             copies = len(self._holders(step)) + 0.4
-            yield powers.sleep(max(0.0, ends_s - copies * sending_s - 0.7 - powers.now_s))
+            yield powers.sleep(max(0.0, peer.latest_s() - copies * sending_s - 0.7 - powers.now_s))
             if gradient is not None:
                 send(record, gradient)
                 for inbox in inboxes:  # accomplices share all that they know

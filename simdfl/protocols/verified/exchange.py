@@ -10,9 +10,6 @@ from collections.abc import Sequence
 from functools import cached_property
 from math import inf
 
-from simpy.events import Event
-
-from contracts_model.terms import PATIENCE
 from simdfl.kernel.actor import Life
 from simdfl.network import Message, Traffic
 from simdfl.protocols.parts import own_first
@@ -97,54 +94,36 @@ class Exchange:
         return self._peer.job.training.message_bytes()
 
     def collect(self, record: StepRecord) -> Life:
-        """Wait for the gradients of a step; return whose are missing.
+        """Wait for the gradients of a step as long as the deadline allows; return whose are missing.
 
-        With b liars, most of the first 2b + 1 makers are honest. They set the pace, and the others get `PATIENCE`
-        times as long. While more than b gradients are missing, some makers of them are honest, and the wait goes
-        on as long as it can; then these set the pace, as liars and a few fast peers may have been the first.
-        A liar may have sent its gradient to all but this peer, so other peers are asked.
+        If peers gave up sooner, whoever can delay messages would choose which honest gradients count. A liar may
+        have sent its gradient to all but this peer, so others are asked for it when most have come. It costs
+        little to ask too early, as nobody else has what is still on its way.
         """
         peer, makers, liars = self._peer, record.contributors, self._peer.liars
-        enough = min(2 * liars + 1, len(makers))
         began_s, latest_s = peer.env.now, peer.latest_s() - peer.durations.hashing_s(len(makers))
-
-        def arrive(need: int | Sequence[int], until_s: float = inf) -> Event:
-            return peer.inbox.collect(TOPIC, record.step, need, min(latest_s, until_s))
-
-        # The pace: how long 2b + 1 gradients take. Fewer change nothing, so it is worth waiting for so many.
-        yield arrive(min(enough, len(makers) - liars))
-        yield arrive(enough, began_s + PATIENCE * max(peer.env.now - began_s, peer.chain.pause_s))
-        took_s = peer.env.now - began_s
-
-        # The others: they may be slow, or have sent to all but this peer. It costs little to ask other peers too
-        # early, as nobody else has what is still on its way.
-        yield arrive(makers, began_s + max(1.25 * took_s, 0.5 * peer.chain.pause_s))
+        yield peer.inbox.collect(TOPIC, record.step, min(2 * liars + 1, len(makers) - liars), latest_s)
+        asks_s = began_s + max(1.25 * (peer.env.now - began_s), 0.5 * peer.chain.pause_s)
+        yield peer.inbox.collect(TOPIC, record.step, makers, min(asks_s, latest_s))
+        yield from self.fetch(record, makers, latest_s)
         missing = peer.missing_gradients(record.step, makers)
-        if len(missing) > liars:
-            yield from self.fetch(record, makers, latest_s, may_miss=liars)
-            took_s = peer.env.now - began_s
-        if missing:
-            until_s = began_s + PATIENCE * max(took_s, peer.chain.pause_s)
-            yield from self.fetch(record, makers, min(latest_s, until_s))
-            missing = peer.missing_gradients(record.step, makers)
         yield peer.spend("hash", peer.durations.hashing_s(len(makers) - len(missing)))
         return missing
 
-    def fetch(self, record: StepRecord, makers: Sequence[int], until_s: float = inf, may_miss: int = 0) -> Life:
-        """Get the gradients that are not here yet; return whether all are here in the end, but for so many.
+    def fetch(self, record: StepRecord, makers: Sequence[int], until_s: float = inf) -> Life:
+        """Get the gradients that are not here yet; return whether all are here in the end.
 
         Those that count are with more than half of the peers at work, for as long as the step can be disputed.
         """
         peer, last = self._peer, record.step + self._peer.job.terms.window
         lines, bits = peer.network.conditions, 8.0 * self._size_bytes
         sending_s, receiving_s = bits / float(lines.up_bps[peer.index]), bits / float(lines.down_bps[peer.index])
-        while len(missing := peer.missing_gradients(record.step, makers)) > may_miss:
+        while missing := peer.missing_gradients(record.step, makers):
             if peer.over.triggered or peer.newest_step > last or peer.env.now >= until_s:
                 return False
             self._ask(record, missing)
             pause_s = max(peer.chain.pause_s, 2.0 * sending_s, len(missing) * receiving_s)
-            need = len(peer.inbox.peek(TOPIC, record.step)) + len(missing) - may_miss
-            yield peer.inbox.collect(TOPIC, record.step, need, min(until_s, peer.env.now + pause_s))
+            yield peer.inbox.collect(TOPIC, record.step, missing, min(until_s, peer.env.now + pause_s))
         return True
 
     def _ask(self, record: StepRecord, makers: Sequence[int]) -> None:

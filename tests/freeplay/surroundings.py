@@ -1,7 +1,7 @@
-"""What happens around the peers: lines that fail, and forks of the chain.
+"""What happens around the peers: lines that fail, gradients that come late, and forks of the chain.
 
-The player decides when. Honest peers must stand any outage of a second, and forks that are no deeper than the
-chain says. Who is *weak* may also be offline for long.
+The player decides when. Honest peers must stand any outage of a second, gradients that take a quarter of their
+deadline, and forks that are no deeper than the chain says. Who is *weak* may also be offline for long.
 """
 
 from __future__ import annotations
@@ -10,6 +10,7 @@ from collections import Counter
 
 from campaign import Player
 from kinds import Kind
+from small_runs import delay_next_gradient
 
 from simdfl.chain.block import Block
 from simdfl.simulation import World
@@ -20,10 +21,12 @@ SHORT_S, LONG_S = 1.0, (1.0, 30.0, 120.0, 400.0)
 """In the peers' channel, where steps take a second, a short outage lasts for one block."""
 REST_S = 20.0
 """So long a line works before it fails again."""
+DELAYS = (0.1, 0.25)
+"""For this part of the deadline a gradient is held back."""
 
 
 class Surroundings:
-    """Lets lines fail and the chain fork, as the tape says.
+    """Lets lines fail, gradients come late and the chain fork, as the tape says.
 
     Parameters
     ----------
@@ -54,13 +57,23 @@ class Surroundings:
         if rng is not None and moment not in tape.rows and rng.random() < self._freedom:
             tape.put(moment, tuple(int(x) for x in rng.integers(1, 1000, 5)))
         row = tape.at(moment)
-        choice = row.pick(3)
+        choice = row.pick(4)
         if choice == 1:
             peers = list(self._works_from_s)
             for peer in {peers[row.pick(len(peers))], peers[row.pick(len(peers))]}:
                 self._lose_line(peer, SOON_S[row.pick(len(SOON_S))], row.pick(len(LONG_S)), moment)
         elif choice == 2 and self._kind.deepest_fork:
             self._fork(1 + row.pick(self._kind.deepest_fork), moment)
+        elif choice == 3:
+            self._delay(1 + row.pick(len(self._works_from_s)), DELAYS[row.pick(len(DELAYS))], moment)
+
+    def _delay(self, count: int, share: float, moment: str) -> None:
+        """Hold back the next gradients of the first so many honest peers."""
+        assert self._world.job is not None
+        peers, delay_s = list(self._works_from_s)[:count], share * self._world.job.terms.reveal_s
+        self._player.say(moment, f"the next gradients of peers {peers} come {delay_s:g} s later")
+        for peer in peers:
+            delay_next_gradient(self._world, peer, delay_s)
 
     def _lose_line(self, peer: int, after_s: float, length: int, moment: str) -> None:
         env, network = self._world.env, self._world.network

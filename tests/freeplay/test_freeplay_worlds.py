@@ -142,6 +142,18 @@ def wait_for_anybody(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(StepLedger, "_keep_time", lambda *late: None)
 
 
+def give_up_soon(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Let peers ask for missing gradients for some seconds only."""
+    fetch = Exchange.fetch
+
+    def briefly(self, record, makers, until_s=math.inf):
+        return fetch(
+            self, record, makers, min(until_s, self._peer.env.now + 5) if until_s < math.inf else until_s
+        )
+
+    monkeypatch.setattr(Exchange, "fetch", briefly)
+
+
 def clip_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
     """Let peers and audit take the plain mean of all gradients."""
     for module in (job, learning):
@@ -154,6 +166,7 @@ def clip_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
     [
         (take_any_bytes, {"S1", "S4", "A1", "U2"}, 400),
         (wait_for_anybody, {"L3"}, 800),
+        (give_up_soon, {"S1", "L4"}, 400),
         (clip_nothing, {"S4"}, 400),
     ],
 )

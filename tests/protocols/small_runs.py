@@ -14,6 +14,7 @@ from simdfl.crypto.hashing import sha256
 from simdfl.learning.devices import DEVICES
 from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.peers.powers import Powers
+from simdfl.protocols.verified.exchange import Exchange
 from simdfl.protocols.verified.requests import request_digest
 from simdfl.scenario import loads
 from simdfl.simulation import RunResult, World, build
@@ -171,6 +172,17 @@ def stay_offline_at(world: World, peers: Collection[int], for_s: float, event: s
                 stay_offline(world, peer, for_s)
 
     world.chain.on_block.append(interrupt)
+
+
+def delay_next_gradient(world: World, peer: int, delay_s: float) -> None:
+    """Let a peer's next gradient reach the others so much later, in place of a delay that is still to come."""
+    exchange = world.peers[peer].exchange  # type: ignore[attr-defined]
+
+    def send_later(*message: Any) -> None:
+        del exchange.send
+        world.env.at(world.env.now + delay_s, lambda: Exchange.send(exchange, *message))
+
+    exchange.send = send_later
 
 
 def refuse_requests(powers: Powers, coalition: Collection[int]) -> None:

@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
 from dataclasses import replace
-from functools import partial
 from itertools import product
 from typing import Any
 
@@ -13,6 +11,7 @@ import pytest
 from small_runs import (
     ask,
     build_small,
+    delay_next_gradient,
     events,
     liars_of,
     playing,
@@ -454,19 +453,9 @@ class Saver(Byzantine):
 
 def test_liars_that_send_nothing_rest_for_it_and_those_who_wait_do_not() -> None:
     world, result = run_small(playing(Saver, 3), "protocol.steps=10")
-    assert result.completed and not result.removals
+    assert result.completed
+    assert not result.removals
     assert rested(world) == liars_of(world)
-
-
-def delay_gradients(world: World, makers: Collection[int], step: int, delay_s: float) -> None:
-    """Hold back some gradients of a step on their way to every other peer."""
-
-    def hold_back(record: Any, gradient: Any, send: Any) -> None:
-        world.env.at(world.env.now + delay_s * (record.step == step), lambda: send(record, gradient))
-
-    for maker in makers:
-        exchange = world.peers[maker].exchange  # type: ignore[attr-defined]
-        exchange.send = partial(hold_back, send=exchange.send)
 
 
 @pytest.mark.parametrize("count", [1, 3, 6])
@@ -474,15 +463,17 @@ def delay_gradients(world: World, makers: Collection[int], step: int, delay_s: f
 def test_who_delays_honest_gradients_does_not_choose_which_count(count: int, delay_s: float) -> None:
     """Peers waited for 6 s. Liars left out every gradient with an eight, and the model knew no eights."""
     world = build_small("protocol.steps=4")
-    delay_gradients(world, range(count), 0, delay_s)
+    for maker in range(count):
+        delay_next_gradient(world, maker, delay_s)
     result = world.run()
     assert read_mask(events(world, "Counted")[0]["counted"]) == list(range(10))
-    assert not rested(world) and weights_agree(world, result)
+    assert not rested(world)
+    assert weights_agree(world, result)
 
 
 def test_a_gradient_that_takes_over_half_of_the_deadline_costs_only_its_maker_a_rest() -> None:
     world = build_small("protocol.steps=4")
-    delay_gradients(world, [0], 0, 46.0)
+    delay_next_gradient(world, 0, 46.0)
     assert not world.run().removals
     assert read_mask(events(world, "Counted")[0]["counted"]) == list(range(1, 10))
     assert rested(world) == {0}

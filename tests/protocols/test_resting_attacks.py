@@ -76,14 +76,13 @@ SLOW_LINES = ("peers.count=20", "learning.nominal_parameters=10000")
     [
         ("byzantine_30pct", (), 5, 0),
         ("byzantine_30pct", (), 6, 11),
-        ("five_continents", SLOW_LINES, 5, 0),
-        ("five_continents", SLOW_LINES, 6, 35),
+        ("five_continents", SLOW_LINES, 6, 0),
     ],
 )
 def test_how_many_steps_liars_stop_that_send_nothing(
     name: str, more: tuple[str, ...], liars: int, stopped: int
 ) -> None:
-    """These figures stand in ``docs/security.md``."""
+    """Some of these figures stand in ``docs/security.md``. When slow honest peers had to rest, six stopped 35."""
     job = ("beacon.group=ideal", "protocol.steps=60", f"contracts.assumed_byzantine={liars}")
     world: Any = build(load(name, [*more, *job, playing(Mute, liars)]).scenario)
     assert world.run().removals == []

@@ -423,13 +423,14 @@ class StepLedger(Contract):
     def _keep_time(self, ctx: Context, clock: Clock, peer: int, acted: int) -> None:
         """Let the first 2b + 1 set the pace; who needs much longer, and more than half of the time, rests.
 
+        Honest peers wait half of the time for gradients, so a secret is late only after three quarters.
         A validator may have had to wait for what its suspect must show: then both rest, or neither.
         """
-        took_s = ctx.timestamp_s - clock.began_s
+        took_s, quarters = ctx.timestamp_s - clock.began_s, 3 if clock.phase == Phase.REVEAL else 2
         if not clock.pace_s:
             if acted > 2 * clock.liars:  # a ban may have taken the place of an act
                 self.clock = clock._replace(pace_s=max(1, took_s))
-        elif 2 * took_s > clock.deadline_s - clock.began_s and took_s > PATIENCE * clock.pace_s:
+        elif 4 * took_s > quarters * (clock.deadline_s - clock.began_s) and took_s > PATIENCE * clock.pace_s:
             may_have_waited = self.terms.shows and clock.phase == Phase.COMMIT and peer in self.validators
             self._rest(ctx, self._rest_together(peer) if may_have_waited else 1 << peer, "late")
 

@@ -285,7 +285,7 @@ def test_a_validator_whose_secret_is_late_rests_alone():
     [validator] = stage.draws()
     stage.until_opening()
     stage.reveal(*(peer for peer in stage.awaited if peer != validator))
-    stage.now = stage.job.ledger.clock.began_s + PHASE_S // 2 + 1
+    stage.now = stage.job.ledger.clock.began_s + PHASE_S - 1
     stage.reveal(validator)
     assert stage.peers("Rests", "peers") == [validator]
 
@@ -330,14 +330,15 @@ def test_who_is_as_slow_as_the_others_is_not_late_though_a_ban_takes_the_place_o
     assert not stage.events("Rests")
 
 
-def test_who_opens_its_secret_much_later_than_the_others_rests():
+@pytest.mark.parametrize("is_late", [False, True])
+def test_who_opens_its_secret_in_the_last_quarter_and_long_after_the_others_rests(is_late):
     stage = Stage(7, steps=12).until_step(0)
     stage.until_opening()
     began = stage.job.ledger.clock.began_s
     stage.reveal(*(peer for peer in stage.awaited if peer != 6))
-    stage.now = began + 60
+    stage.now = began + 3 * PHASE_S // 4 + is_late
     stage.reveal(6)
-    assert stage.peers("Rests", "peers") == [6]
+    assert (stage.standing(6) == "resting") == is_late
 
 
 # ---- validators that do not look

@@ -170,3 +170,13 @@ def test_the_books_are_closed_alike() -> None:
     stage.do(STRANGER, "ledger.close_books")
     stage.call(0, "ledger.close_books")
     stage.do(0, "ledger.withdraw")
+
+
+@pytest.mark.parametrize("is_late", [False, True])
+def test_secrets_are_late_alike(is_late: bool) -> None:
+    stage = Double(Revm(), n=7, steps=12).until_step(0)
+    stage.until_opening()
+    stage.reveal(*(peer for peer in stage.awaited if peer != 6))
+    stage.now = stage.job.ledger.clock.began_s + 3 * stage.terms.reveal_s // 4 + is_late
+    stage.reveal(6)
+    assert bool(stage.events("Rests")) == is_late

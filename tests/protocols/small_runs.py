@@ -185,6 +185,18 @@ def delay_next_gradient(world: World, peer: int, delay_s: float) -> None:
     exchange.send = send_later
 
 
+def delay_calls(world: World, senders: Collection[int], delay_s: float) -> None:
+    """Hold back all calls of some peers on their way to the chain; copies that offer more come with the first."""
+    chain: Any = world.chain
+    post, env, due_s = chain.post, world.env, {}
+
+    def post_later(message: Any) -> None:
+        first_s = due_s.setdefault((message.sender, message.content.nonce), env.now + delay_s)
+        env.at(max(env.now, first_s), lambda: post(message))
+
+    chain.post = lambda message: post_later(message) if message.sender in senders else post(message)
+
+
 def refuse_requests(powers: Powers, coalition: Collection[int]) -> None:
     """Let a liar answer only judges, validators and accomplices from now on."""
     requests = powers._peer.exchange._requests  # type: ignore[attr-defined]
@@ -195,6 +207,14 @@ def refuse_requests(powers: Powers, coalition: Collection[int]) -> None:
             answer(asker, message, step, is_urgent)
 
     requests.answer = only_show
+
+
+class Mute(Byzantine):
+    """Make right gradients."""
+
+    def sends_part(self, turn: Turn, receiver: int) -> bool:
+        """Send them to nobody."""
+        return False
 
 
 class Silent(Byzantine):

@@ -8,7 +8,18 @@ from typing import Any
 
 import numpy as np
 import pytest
-from small_runs import ask, build_small, events, liars_of, playing, refuse_requests, removed, rested, seated_at
+from small_runs import (
+    Mute,
+    ask,
+    build_small,
+    events,
+    liars_of,
+    playing,
+    refuse_requests,
+    removed,
+    rested,
+    seated_at,
+)
 
 from contracts_model import Finding
 from contracts_model.court import Kind
@@ -57,14 +68,6 @@ def test_as_many_liars_as_simdfl_assumes_spoil_no_round_of_a_large_job(
     assert result.completed
     assert result.removals == []
     assert sum(map(bool, counted.values())) >= least * len(counted)
-
-
-class Mute(Byzantine):
-    """Make right gradients."""
-
-    def sends_part(self, turn: Turn, receiver: int) -> bool:
-        """Send them to nobody."""
-        return False
 
 
 SLOW_LINES = ("peers.count=20", "learning.nominal_parameters=10000")

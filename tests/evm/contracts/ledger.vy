@@ -657,7 +657,8 @@ def _keep_time(old: Clock, peer: uint256, acted: uint256):
             c.pace = max(1, took)
             self._set_clock(c)
         return
-    if 2 * took > c.deadline - c.began and took > PATIENCE * c.pace:
+    quarters: uint256 = 3 if c.phase == REVEAL else 2
+    if 4 * took > quarters * (c.deadline - c.began) and took > PATIENCE * c.pace:
         late: uint256 = 1 << peer
         if TERMS.shows and c.phase == COMMIT and self.validators & late != 0:
             late = self._rest_together(peer)  # it may have had to wait for what its suspect must show

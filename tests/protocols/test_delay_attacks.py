@@ -1,0 +1,85 @@
+"""Liars delay honest calls by as many blocks as the deadlines leave time for."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+from small_runs import Mute, Silent, ask, delay_calls, events, playing, refuse_requests, rested
+
+from simdfl.peers.behaviour import Byzantine, Turn
+from simdfl.peers.powers import Powers
+from simdfl.scenario import loads
+from simdfl.simulation import World, build
+from simdfl.simulation.deadlines import SPARE_BLOCKS
+
+
+def usual_world(*more: str) -> World:
+    """Return a world with the deadlines and the number of liars that simdfl chooses."""
+    return build(loads("name: x", "x", ("beacon.group=ideal", "learning.model.name=logistic", *more)).scenario)
+
+
+@pytest.mark.parametrize("liar", [Mute, Silent])
+@pytest.mark.parametrize("victims", [2, 7])
+@pytest.mark.parametrize("block_s", [2, 12])
+def test_calls_that_come_eight_blocks_later_cost_nothing(
+    liar: type[Byzantine], victims: int, block_s: int
+) -> None:
+    more = ("peers.count=9", "protocol.steps=10", "beacon.epoch_outputs=8", f"chain.block_time_s={block_s}")
+    world = usual_world(playing(liar, 2), *more)
+    delay_calls(world, sorted(world.honest)[:victims], SPARE_BLOCKS * block_s)
+    result = world.run()
+    assert result.completed
+    assert all(removal["byzantine"] for removal in result.removals)
+    assert not rested(world) & world.honest
+
+
+class Starver(Byzantine):
+    """Give one's gradient to b + 1 honest peers, which set the pace, and keep these too busy to pass it on."""
+
+    def acts_freely(self, powers: Powers) -> Any:
+        """Open one's own secret at once."""
+        peer: Any = powers._peer
+        self.history, liars = peer.history, self.coalition.members
+        refuse_requests(powers, liars)
+        send, sixth_s = peer.exchange.send, peer.job.terms.reveal_s / 6
+        sending_s = 8.0 * peer.job.training.message_bytes() / peer.network.conditions.up_bps[powers.index]
+
+        def send_later(record: Any, gradient: Any) -> Any:
+            yield powers.sleep(0.55 * sixth_s)
+            send(record, gradient)
+
+        def keep_busy(record: Any) -> Any:
+            until_s = powers.now_s + 3 * sixth_s - 10
+            yield powers.sleep(0.7 * sixth_s)
+            while record.step + 1 not in self.history.randomness and powers.now_s < until_s:
+                for whom in sorted(self.history.seated - liars):
+                    for earlier in range(max(0, record.step - 2), record.step + 1):
+                        ask(powers, whom, "STATE?", earlier, None)
+                    for maker in record.contributors:
+                        ask(powers, whom, "WANT", record.step, maker)
+                yield powers.sleep(max(2.0, 6 * sending_s))
+
+        def wait_for_nobody(record: Any) -> Any:
+            peer.also(keep_busy(record))
+            yield from ()
+            return []
+
+        peer.exchange.send = lambda record, gradient: peer.also(send_later(record, gradient))
+        peer.exchange.collect = wait_for_nobody
+        yield from ()
+
+    def sends_part(self, turn: Turn, receiver: int) -> bool:
+        liars = self.coalition.members
+        honest = [other for other in self.history.dealers[turn.step + 1] if other not in liars]
+        return receiver in liars or receiver in honest[: len(liars) + 1]
+
+
+def test_who_has_waited_for_the_gradient_of_a_liar_is_not_late_with_its_secret() -> None:
+    """Two blocks of liars made it late. When enough honest peers rested, the liars spoiled steps."""
+    lines = ("network.uplink_mbps=100", "network.downlink_mbps=100", "learning.nominal_parameters=4000000")
+    world = usual_world(playing(Starver, 5), "peers.count=20", "protocol.steps=2", *lines)
+    delay_calls(world, sorted(world.honest)[6:], 2 * SPARE_BLOCKS)
+    world.run()
+    assert all(any(fields["counted"]) for fields in events(world, "Counted"))
+    assert not rested(world) & world.honest

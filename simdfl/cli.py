@@ -403,7 +403,7 @@ def _add_audit(commands: Any) -> None:
         help="how much to check; higher levels take longer (default 0)",
     )
     parser.add_argument("--steps", type=int, help="how many steps to compute again at level 1 (default 59)")
-    parser.add_argument("--head", default="", metavar="HASH", help="hash of the real chain's last block")
+    parser.add_argument("--head", metavar="HASH", help="hash of the real chain's last block")
     parser.add_argument(
         "--coin", type=int, help="seed that decides which steps are checked (default: a random one)"
     )
@@ -434,9 +434,7 @@ def _add_verify_certificate(commands: Any) -> None:
     parser = _add(commands, "verify-certificate", verify, "Check the signature of an audit's certificate.")
     parser.add_argument("file", type=Path, help="certificate")
     parser.add_argument("--folder", type=Path, help="check that it is about this run folder")
-    parser.add_argument(
-        "--auditor", default="", metavar="ADDRESS", help="check that it was signed by this address"
-    )
+    parser.add_argument("--auditor", metavar="ADDRESS", help="check that it was signed by this address")
     _add_budget(parser, "NOT DERIVED: the audit")
 
 

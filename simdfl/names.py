@@ -62,7 +62,7 @@ NOT_THE_USERS = {*ALWAYS, "rng", "n", "input_shape", "n_classes", "lanes", "lear
 
 
 def listing(what: str | None) -> Iterator[str]:
-    """Yield lines about a kind of names, about one name, or about the keys of a section of a scenario.
+    """Yield lines about a kind of names, about one name, or about keys of a scenario.
 
     Raises
     ------
@@ -70,21 +70,24 @@ def listing(what: str | None) -> Iterator[str]:
         If there is nothing of this name.
     """
     found = [(name, known[name]) for known in KINDS.values() for name in known if name == what]
+    every_key = [row for section in json_schema()["properties"] for row in keys(section)]
     if what is None:
         yield f"simdfl list KIND, with one of these kinds: {', '.join(KINDS)}"
         yield "simdfl list NAME, with a name that such a list has: its parameters, and what it does"
         yield f"simdfl list SECTION, with a section of a scenario: {', '.join(json_schema()['properties'])}"
+        yield "simdfl list KEY, such as protocol.validators: what it means; simdfl list keys prints all"
     elif what in KINDS:
         width = max(map(len, KINDS[what]))
         for name, thing in KINDS[what].items():
             yield f"{name:<{width}}  {_in_a_line(thing)}".strip()
-    elif what in json_schema()["properties"]:
-        yield from (" ".join([f"{key}:", *filter(None, about)]) for key, *about in keys(what))
+    elif settings := [row for row in every_key if what == "keys" or f"{row[0]}.".startswith(f"{what}.")]:
+        yield from (" ".join([f"{key}:", *filter(None, about)]) for key, *about in settings)
     elif found:
         for name, thing in found:
             yield f"{{name: {name}, params: {{{', '.join(offered(thing))}}}}}\n\n{documentation(thing)}"
     else:
         every = [*KINDS, *json_schema()["properties"], *(name for known in KINDS.values() for name in known)]
+        every += [key for key, *_ in every_key]
         raise UserError(f"list: there is no {what!r}{nearest(what, every)}; see what there is with: simdfl list")
 
 

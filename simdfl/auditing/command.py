@@ -32,12 +32,12 @@ def audit_folder(arguments: Namespace) -> int:
     """Audit a run folder and print the report; return the exit status."""
     if arguments.steps is not None and (arguments.level != 1 or arguments.steps < 1):
         raise UserError("--steps: takes a number above 0, together with --level 1")
-    if arguments.head and not re.fullmatch(r"(0x)?[0-9a-fA-F]{64}", arguments.head):
+    if arguments.head is not None and not re.fullmatch(r"(0x)?[0-9a-fA-F]{64}", arguments.head):
         raise UserError("--head: give the 64 hexadecimal digits that simdfl run has printed as 'Chain head'")
     if arguments.certificate is not None and arguments.certify is None:
         raise UserError("--certificate: says where to write one; give the key that signs it with --certify")
-    if not arguments.folder.exists():
-        raise UserError(f"{arguments.folder}: there is no such folder; give one that 'simdfl run' has written")
+    if not arguments.folder.is_dir():
+        raise UserError(f"{arguments.folder}: is no folder; give one that 'simdfl run' has written")
     key = None if arguments.certify is None else read_key(arguments.certify)
     folder = Path(os.path.abspath(arguments.folder))
     target = arguments.certificate or folder.with_name(f"{folder.name}.certificate.json")
@@ -47,7 +47,7 @@ def audit_folder(arguments: Namespace) -> int:
         _check_report(arguments.json)
     coin = fresh_seed() if arguments.coin is None else arguments.coin
     steps = arguments.steps or Request.steps
-    request = Request(arguments.folder, arguments.level, steps, coin, arguments.head)
+    request = Request(arguments.folder, arguments.level, steps, coin, arguments.head or "")
     outcome = _inspect_in_time(request, arguments)
     print(as_text(outcome), end="")
     if arguments.json is not None:
@@ -93,7 +93,7 @@ def _inspect_in_time(request: Request, arguments: Namespace) -> Outcome:
 
 def verify_certificate(arguments: Namespace) -> int:
     """Verify a certificate and say what it states; return the exit status."""
-    if arguments.auditor and not re.fullmatch(r"(0x)?[0-9a-fA-F]{40}", arguments.auditor):
+    if arguments.auditor is not None and not re.fullmatch(r"(0x)?[0-9a-fA-F]{40}", arguments.auditor):
         raise UserError("--auditor: give the 40 hexadecimal digits that --certify has printed as the address")
     auditor, statement = read_certificate(arguments.file)
     if arguments.auditor and arguments.auditor.lower().removeprefix("0x") != auditor:

@@ -125,7 +125,9 @@ def as_vector(place: str, data: bytes, n_parameters: int) -> np.ndarray:
     try:
         vector = from_canonical_float32(data)
     except CryptoError as error:
-        raise Unusable(f"{place}: not canonical float32 numbers") from error
+        raise Unusable(
+            f"{place}: holds something else than finite float32 numbers, or a negative zero"
+        ) from error
     if len(vector) != n_parameters:
         raise Unusable(f"{place}: not {n_parameters} numbers")
     return vector

@@ -108,7 +108,7 @@ def meaning_of(record: Mapping[str, Any]) -> tuple[str, str]:
         radius = record["clip_radius"]
         limit = "and nothing limits" if radius is None else f"but clipping (radius {radius:g}) limits"
         is_real = record["head_compared"] is True
-        sure = "all rules were followed" if is_real else "honest peers ended with these weights"
+        sure = "the contracts were run rightly" if is_real else "honest peers ended with these weights"
         return f"{sure}; the weights can hold lies, {limit} each of them", "these files fit together, and no more"
     if level == 2 or checked == steps:
         lies = ", and from the wrong gradients" if record["exceptions"] else ""
@@ -134,20 +134,23 @@ def premises(record: Mapping[str, Any]) -> list[str]:
     ]
 
 
-def lies_of(record: Mapping[str, Any], fault: str = "wrong or hidden") -> list[str]:
+def lies_of(record: Mapping[str, Any]) -> list[str]:
     """Return how many lies were found in which steps, and what they did, in sentences; none without lies."""
-    checked, steps, effect = record["steps_checked"], record["steps"], record["effect_of_exceptions"]
-    if not record["exceptions"]:
+    checked, lies, effect = record["steps_checked"], record["exceptions"], record["effect_of_exceptions"]
+    if not lies:
         return []
     moved = (
         "less than 0.1 %" if effect is not None and effect < 0.001 else percent(inf if effect is None else effect)
     )
     moved = f"moved the weights by {moved} of the way that the training has moved them"
-    found = f"{len(record['exceptions'])} {fault} gradients"
+    are_shown = all(isinstance(lie, dict) and lie.get("is_hidden") is False for lie in lies)
+    found = f"{len(lies)} {'wrong' if are_shown else 'wrong or hidden'} gradients"
     if not checked:
-        return [f"Lies: at least {found}. Level 2 looks for all of them.", LIES_ARE_UNKNOWN]
-    if checked < steps:
-        return [f"Lies: at least {found}. Those in the {checked} drawn steps {moved}.", LIES_ARE_UNKNOWN]
+        more = " Level 2 looks for all of them." * (record["level"] < 2)
+        return [f"Lies: at least {found}.{more}", LIES_ARE_UNKNOWN]
+    if checked < record["steps"]:
+        part = f"Those in the steps that were computed again ({checked} of {record['steps']}) {moved}."
+        return [f"Lies: at least {found}. {part} All others may have done much more.", LIES_ARE_UNKNOWN]
     return [f"Lies: {found}. They {moved}.", LIES_ARE_UNKNOWN]
 
 
@@ -222,12 +225,11 @@ def as_text(outcome: Outcome) -> str:
     findings, wrong, record = outcome.findings, outcome.wrong, as_record(outcome)
     head = f"head{'' if outcome.has_given_head else ' of this copy'} {outcome.head or 'unknown'}"
     lines = [f"{outcome.verdict.upper()} at level {outcome.request.level}, chain {head}"]
-    fault = name_fault(wrong)
-    lines += [*lies_of(record, fault), *quality_of(record), ""]
     violations = list(dict.fromkeys(findings.violations))[:SHOWN]
     lines += [f"Violation{_where(found.step)}: {found.what}" for found in violations]
     if findings.count > len(violations):
         lines.append(f"and {findings.count - len(violations):,} more violations")
+    lines += [*lies_of(record), *quality_of(record), ""]
     lines += [f"Not derived: {reason}" for reason in findings.not_derived]
     if outcome.run:
         lines += [f"Job      {outcome.run}", f"Weights  {outcome.weights or 'unknown'}"]
@@ -247,9 +249,9 @@ def as_text(outcome: Outcome) -> str:
     if banned := _known_bans(outcome):
         lines.append(f"Banned: peers {', '.join(map(str, banned))}")
     if findings.derived:
-        lines.append(f"{findings.derived.total():,} checks have found no fault; --json says which ones.")
+        lines.append(f"Checks that have found no fault: {findings.derived.total():,}; --json says which ones.")
     if wrong:
-        lines += ["", f"{fault.capitalize()} gradients:", *_list_by_step(record["exceptions"])]
+        lines += ["", f"{name_fault(wrong).capitalize()} gradients:", *_list_by_step(record["exceptions"])]
     if outcome.is_derived:
         lines += ["", *premises(record), NOT_CHECKED + ONLY_LATER * (outcome.request.level == 0)]
     if outcome.peers and not findings.count:  # else the chain has not told enough

@@ -86,7 +86,8 @@ class Steps:
         for step, maker in self._contributions.published():
             self._suspects[step].add(maker)
         self._training = Training(learning.initial)
-        self._without_wrong = learning.initial
+        self._with_wrong = self._without_wrong = learning.initial
+        """Where the updates have led that a majority has confirmed, and where they would have without lies."""
         self._is_all_derived = True
         """Whether all updates so far were computed again, bit for bit."""
         self._moved = 0.0
@@ -262,6 +263,7 @@ class Steps:
     def _measure_effect(self, state: State, aggregate: np.ndarray, instead: np.ndarray) -> None:
         """Make a step from `state` also without what was wrong in it, or in those before."""
         training = self._training
+        self._with_wrong = training.last
         if self._without_wrong is state and instead is aggregate:
             self._without_wrong = training.last
             return
@@ -274,10 +276,10 @@ class Steps:
         Lies may have made that way longer. With weight decay, most of it is that of forgetting the first weights.
         They can also act through the right gradients that follow: only the weights (d,) without lies show that.
         """
-        first = self._learning.initial.params
-        ends = [self._final] if without_lies is None else [self._final, without_lies]
+        first, last = self._learning.initial.params, self._with_wrong.params
+        ends = [last] if without_lies is None else [last, without_lies]
         way = min(_distance(end, start) for end in ends for start in (first, np.zeros_like(first)))
-        moved = self._moved if without_lies is None else max(self._moved, _distance(self._final, without_lies))
+        moved = self._moved if without_lies is None else max(self._moved, _distance(last, without_lies))
         return moved / way if 0.0 < way < inf else inf if moved else 0.0
 
 

@@ -10,6 +10,7 @@ import time
 from pathlib import Path
 from typing import Any
 
+import numpy as np
 import pytest
 from audited_run import Forger, audit, publish, run_once
 
@@ -17,7 +18,7 @@ from simdfl.auditing import command
 from simdfl.auditing.certificate import certify, read_certificate, read_key
 from simdfl.auditing.findings import Unusable
 from simdfl.auditing.inspection import Outcome, Request, inspect
-from simdfl.auditing.report import CANNOT_BE_PREVENTED, LIMITS, as_record, premises
+from simdfl.auditing.report import CANNOT_BE_PREVENTED, LIMITS, as_record, as_text, premises
 from simdfl.canonical import canonical_json
 from simdfl.cli import main
 from simdfl.crypto.hashing import digest
@@ -40,7 +41,9 @@ def test_the_first_line_names_verdict_level_and_head(
     assert capsys.readouterr().out.startswith("NOT DERIVED at level 0")
 
 
-@pytest.mark.parametrize("words", [["--head", "0x1234"], ["--steps", "5"], ["--certify", "missing.key"]])
+@pytest.mark.parametrize(
+    "words", [["--head", "0x1234"], ["--head", ""], ["--steps", "5"], ["--certify", "missing.key"]]
+)
 def test_a_mistyped_request_is_no_finding(
     words: list[str], run_folder: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -227,7 +230,7 @@ def test_a_certificate_says_in_how_many_steps_lies_were_looked_for(
     certificate = certify(audit(publish(tmp_path / "run", result), 1, steps=2), Keypair.from_seed(b"auditor"))
     (tmp_path / "certificate.json").write_text(json.dumps(certificate))
     assert main(["verify-certificate", str(tmp_path / "certificate.json")]) == 3
-    assert "in the 2 drawn steps" in capsys.readouterr().out
+    assert "computed again (2 of " in capsys.readouterr().out
 
 
 def test_a_run_with_lies_is_certified_as_that(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
@@ -237,7 +240,10 @@ def test_a_run_with_lies_is_certified_as_that(tmp_path: Path, capsys: pytest.Cap
     key.write_text("12" * 32)
     assert main(["audit", str(folder), "--level", "2", "--certify", str(key)]) == 3
     assert main(["verify-certificate", str(file), "--folder", str(folder)]) == 3
-    assert "clean" not in capsys.readouterr().out.lower()
+    said = capsys.readouterr().out.lower()
+    assert "clean" not in said
+    assert "hidden" not in said
+    assert main(["verify-certificate", str(file), "--auditor", ""]) == 2  # as from a variable that is not set
     signed = json.loads(file.read_text())
     signed["statement"]["verdict"] = "clean"
     said = digest("simdfl/certificate", canonical_json(signed["statement"]))
@@ -325,3 +331,13 @@ def test_words_beside_the_statement_of_a_certificate(run_folder: Path, tmp_path:
     path.write_text(json.dumps({"level": 2, **certificate}))
     with pytest.raises(Unusable, match="holds more"):
         read_certificate(path)
+
+
+def test_weights_that_were_swapped_are_not_blamed_on_the_liars(tmp_path: Path) -> None:
+    result = run_once("protocol.validators=0", "adversaries=[{name: wrong_batch, count: 1}]")
+    folder = publish(tmp_path / "run", result)
+    before = audit(folder, 2)
+    np.save(folder / "model.npy", np.zeros_like(np.load(folder / "model.npy")))
+    after = audit(folder, 2)
+    assert after.effect == before.effect > 0
+    assert "model.npy" in as_text(after).splitlines()[1]

@@ -77,6 +77,10 @@ def test_the_command_line_lists_names_and_keys(capsys: pytest.CaptureFixture[str
     assert "neighbours: n-f-2" in said["krum"]
     assert "protocol.steps: Training steps." in said["protocol"]
     assert "quick" in said["scenarios"]
+    assert main(["list", "protocol.steps"]) == 0
+    assert capsys.readouterr().out.splitlines() == [
+        line for line in said["protocol"].splitlines() if line.startswith("protocol.steps:")
+    ]
     assert main(["list", "krumm"]) == 2
     assert "did you mean 'krum'?" in capsys.readouterr().err
 

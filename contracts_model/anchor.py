@@ -152,12 +152,28 @@ class Anchor(Contract):
         else:
             require(ctx.timestamp_s > self.until_s, "the next anchor may still come")
             amount = 0 if peer in self.banned else self.terms.deposit_wei
-            staying = self.staked.mask() & ~self.banned.mask()
-            self.treasury.pay_rest(staying.bit_count() * self.terms.deposit_wei)
+            self._pay_owner()
         self.staked.discard(peer)
         require(amount, "nothing to take")
         self.treasury.pay_reward(ctx.sender, amount)
         self.log(ctx, "Withdrawn", peer=peer, amount=amount)
+
+    @external
+    def close_books(self, ctx: Context) -> None:
+        """Take back the pot as the job's owner, if no anchor comes any more or nobody has staked.
+
+        In the second case nobody can stake afterwards: there is nothing left to earn.
+        """
+        require(ctx.sender == self.terms.owner, "the sender is not the owner")
+        require(not self.is_settled and ctx.timestamp_s > self.until_s, "settled, or an anchor may still come")
+        if not self.until_s:
+            self.is_settled = 1
+        self._pay_owner()
+
+    def _pay_owner(self) -> None:
+        """Send the owner all but the stakes of those who are not banned."""
+        staying = self.staked.mask() & ~self.banned.mask()
+        self.treasury.pay_rest(staying.bit_count() * self.terms.deposit_wei)
 
 
 @dataclass

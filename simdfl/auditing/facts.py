@@ -163,6 +163,16 @@ class Facts:
         return {(step, maker) for step, maker in slots if maker in (self.steps[step].counted or ())}
 
     @property
+    def unheard(self) -> set[tuple[int, int]]:
+        """Steps and makers of the gradients that counted and were accused, but whose makers were banned already.
+
+        The court hears no case then, so a liar that has itself banned for something else is never convicted.
+        """
+        heard = {(case.step, case.suspect) for case in self.cases.values() if case.kind == Kind.GRADIENT}
+        slots = {slot for slot in {*self.attested, *self.unchecked} - heard if self.was_accused(*slot)}
+        return {(step, peer) for step, peer in slots if peer in self.banned & set(self.steps[step].counted or ())}
+
+    @property
     def trained(self) -> list[int]:
         """Steps whose gradients were counted, ascending."""
         return sorted(step for step, found in self.steps.items() if found.counted is not None)

@@ -78,8 +78,10 @@ def name_fault(wrong: Collection[WrongGradient]) -> str:
 
 
 def disputed(facts: Facts) -> dict[int, set[int]]:
-    """Return by step whose gradients must be known to judge all cases again, also those that are open."""
+    """Return by step whose gradients must be known to judge all cases again, also open and unheard ones."""
     needed: dict[int, set[int]] = defaultdict(set)
+    for step, maker in facts.unheard:
+        needed[step].add(maker)
     for case in facts.cases.values():
         slot = _gradient_of(facts, case)
         if slot is not None:

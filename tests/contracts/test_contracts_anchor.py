@@ -228,3 +228,30 @@ def test_the_base_chain_waits_for_a_case_that_waits_at_the_end():
         stage.deadline()
     ends_s = stage.job.ledger.clock.deadline_s + stage.terms.court_s
     assert 10.8 * ends_s < anchor_window_s(stage.terms), "liars can slow the channel's clock down so much"
+
+
+def test_the_owner_gets_its_money_back_if_nobody_stakes() -> None:
+    base = Base(staked=range(0))
+    base.now, owner = 1, base.job.terms.owner
+    base.refuse("not the owner", 0, "close_books")
+    assert base.call(owner, "anchor.close_books").succeeded
+    assert base.job.wallets.of(owner) == POT
+    base.refuse("settled", 0, "register", value=DEPOSIT)
+
+
+def test_the_owner_need_not_wait_for_liars_that_leave_their_stakes_there() -> None:
+    base = Base(staked=range(2))
+    base.now, owner = WINDOW_S, base.job.terms.owner
+    base.refuse("may still come", owner, "close_books")
+    base.now += 1
+    assert base.call(owner, "anchor.close_books").succeeded
+    assert base.job.wallets.of(owner) == POT
+    base.do(0, "withdraw")
+    assert base.job.wallets.of(base.keys[0].address) == 10 * DEPOSIT
+
+
+def test_the_owner_cannot_take_what_the_last_anchor_pays() -> None:
+    base = Base()
+    base.do(0, "anchor", *base.signed(0, range(3), amounts=[DEPOSIT + 5] * 5))
+    base.now = 10 * WINDOW_S
+    base.refuse("settled", base.job.terms.owner, "close_books")

@@ -98,7 +98,9 @@ def play_anchor() -> list[Measured]:
     base.now += 1000
     for peer in range(4):
         base.call(peer, "anchor.withdraw")
-    return base.rows
+    unused = AnchorDouble(EelsEvm()).fund()
+    unused.do(unused.terms.owner, "anchor.close_books")
+    return base.rows + unused.rows
 
 
 def main() -> None:

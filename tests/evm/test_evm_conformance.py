@@ -158,6 +158,19 @@ def test_a_contributor_that_takes_no_money_does_not_keep_others_from_theirs() ->
     let_last_call_pay_a_refuser(stage, 6, 0, "rewards.pay", 0, amounts)
 
 
+@pytest.mark.parametrize("stakers", [0, 2])
+def test_the_books_of_an_anchor_are_closed_alike(stakers: int) -> None:
+    stage = AnchorDouble(Revm()).fund()
+    for peer in range(stakers):
+        stage.do(peer, "anchor.register", value=stage.terms.deposit_wei)
+    for later_s in (1, 1000):
+        stage.now += later_s
+        stage.call(0, "anchor.close_books")
+        stage.call(stage.terms.owner, "anchor.close_books")
+        stage.call(3, "anchor.register", value=stage.terms.deposit_wei)
+    stage.call(0, "anchor.withdraw")
+
+
 def test_the_books_are_closed_alike() -> None:
     nobody_comes = Double(Revm(), n=6).fund()
     nobody_comes.now = nobody_comes.job.ledger.clock.deadline_s + 4 * nobody_comes.terms.vote_s + 1

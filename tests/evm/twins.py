@@ -173,9 +173,9 @@ def deploy_anchor(evm: Any, terms: Terms, window_s: int, first_nonce: int) -> Tw
     code = compile_vyper(SOURCES / "treasury.vy").init_code
     types = ["(address,uint256,uint256,uint256)", "(address,address,address,address,address)"]
     assert evm.deploy(code + encode(types, [made, (a["anchor"],) * 5])) == a["treasury"]
-    anchored = terms.run, terms.n_peers, mask_of(terms.latecomers), terms.deposit_wei, window_s
+    anchored = terms.run, terms.owner, terms.n_peers, mask_of(terms.latecomers), terms.deposit_wei, window_s
     code = compile_vyper(SOURCES / "anchor.vy").init_code
-    types = ["(bytes32,uint256,uint256,uint256,uint256)", "address[]", "address"]
+    types = ["(bytes32,address,uint256,uint256,uint256,uint256)", "address[]", "address"]
     assert evm.deploy(code + encode(types, [anchored, list(terms.members), a["treasury"]])) == a["anchor"]
     return Twins(a)
 

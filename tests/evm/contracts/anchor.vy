@@ -26,6 +26,7 @@ event Withdrawn:
 
 struct Terms:
     run: bytes32
+    owner: address
     n_peers: uint256
     latecomers: uint256
     deposit: uint256
@@ -185,8 +186,23 @@ def withdraw():
         assert block.timestamp > self.until_s, "the next anchor may still come"
         if self.banned & own == 0:
             amount = TERMS.deposit
-        extcall Treasury(TREASURY).pay_rest(bits.count(self.staked & ~self.banned) * TERMS.deposit)
+        self._pay_owner()
     self.staked &= ~own
     assert amount != 0, "nothing to take"
     assert extcall Treasury(TREASURY).pay_reward(caller, amount), "the account takes no money"
     log Withdrawn(peer=peer, amount=amount)
+
+
+@external
+def close_books():
+    """Take back the pot as the job's owner, if no anchor comes any more or nobody has staked."""
+    assert msg.sender == TERMS.owner, "the sender is not the owner"
+    assert self.is_settled == 0 and block.timestamp > self.until_s, "settled, or an anchor may still come"
+    if self.until_s == 0:
+        self.is_settled = 1
+    self._pay_owner()
+
+
+@internal
+def _pay_owner():
+    extcall Treasury(TREASURY).pay_rest(bits.count(self.staked & ~self.banned) * TERMS.deposit)

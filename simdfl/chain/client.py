@@ -163,6 +163,11 @@ class ChainClient(Account):
         if all(waiting.call != call for waiting in self._waiting.values()):
             self.submit(contract, function, *args, value_wei=value_wei)
 
+    def has_waiting_calls(self) -> bool:
+        """Return whether some of this peer's calls are in no block yet."""
+        self._forget_taken()
+        return bool(self._waiting)
+
     def _forget_taken(self) -> None:
         super()._forget_taken()
         self._needed = {nonce: is_needed for nonce, is_needed in self._needed.items() if nonce in self._waiting}

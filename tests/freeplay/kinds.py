@@ -75,6 +75,8 @@ class Kind:
     weak: frozenset[int]
     """Honest peers that may be offline for long; each takes the place of a liar."""
     deepest_fork: int
+    late_blocks: int
+    """So many blocks later the calls of every other honest peer come."""
 
 
 def choose(player: Player, setting: str, *choices: Choice) -> Choice:
@@ -103,7 +105,8 @@ def make_kind(player: Player) -> Kind:
         f"chain.block_time_s={block_s}",
         f"chain.finality_blocks={finality}",
     )
-    is_plain = "beacon.verification=on_chain" not in beacon and chain not in CHAINS
+    late_blocks = choose(player, "blocks by which honest calls come later", 0, 4, 7)
+    is_plain = "beacon.verification=on_chain" not in beacon and chain not in CHAINS and not late_blocks
     deal_s = max((12 + 2 * waits) * block_s, 14 + 2 * in_channel) if is_plain else "null"
     data = choose(player, "data", "public", "private")
     members = choose(player, "members that come late or leave", *MEMBERS)
@@ -143,4 +146,4 @@ def make_kind(player: Player) -> Kind:
     changes.append(f"topology={overlay}")
     seed = choose(player, "seed", *range(100))
     scenario = loads(RUN, "free_world", changes, seed=seed).scenario
-    return Kind(scenario, frozenset(liars), frozenset(range(n_weak)), deepest_fork)
+    return Kind(scenario, frozenset(liars), frozenset(range(n_weak)), deepest_fork, late_blocks)

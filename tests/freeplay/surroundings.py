@@ -1,7 +1,8 @@
 """What happens around the peers: lines that fail, gradients that come late, and forks of the chain.
 
 The player decides when. Honest peers must stand any outage of a second, gradients that take a quarter of their
-deadline, and forks that are no deeper than the chain says. Who is *weak* may also be offline for long.
+deadline, calls that come seven blocks later, and forks that are no deeper than the chain says.
+Who is *weak* may also be offline for long.
 """
 
 from __future__ import annotations
@@ -10,7 +11,7 @@ from collections import Counter
 
 from campaign import Player
 from kinds import Kind
-from small_runs import delay_next_gradient
+from small_runs import delay_calls, delay_next_gradient
 
 from simdfl.chain.block import Block
 from simdfl.simulation import World
@@ -47,6 +48,9 @@ class Surroundings:
         self.away: set[int] = set()
         """Honest peers that were offline for more than a second."""
         world.chains.main.on_block.append(self._after)
+        if kind.late_blocks:
+            delay_s = kind.late_blocks * world.chains.main.profile.block_time_s
+            delay_calls(world, sorted(world.honest)[::2], delay_s)
 
     def _after(self, block: Block) -> None:
         """Decide what happens after a block."""

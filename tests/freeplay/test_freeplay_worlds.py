@@ -234,6 +234,21 @@ def test_it_lets_a_liar_be_late_again_when_all_are_called_back_from_their_rest()
     assert broken_rule(whole_world, {**few, "setting: seed": (295,), "step 3, peer 4: goes_down": (1,)}) == ""
 
 
+def test_a_peer_stays_until_its_last_call_is_in_a_block() -> None:
+    """The run ended before that, and the deposit was still in the contracts."""
+    calls = (
+        "step 0, sender 2, function reveal",
+        "step 3, sender 0, function commit",
+        "step 4, sender 0, function withdraw",
+    )
+    late: Rows = {
+        "setting: peers": (2,),
+        "setting: outputs of an epoch": (1,),
+        "setting: blocks by which honest calls come later": (2,),
+    }
+    assert broken_rule(whole_world, late | {f"peer 6: includes ({call})": (1,) for call in calls}) == ""
+
+
 def test_it_finds_a_job_that_does_not_end(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(worlds, "LONGEST_S", 10)
     assert broken_rule(whole_world, {}) == "L1"

@@ -255,6 +255,7 @@ class Membership:
             if is_done or not peer.history.is_party(peer.index):
                 peer.chain.insist("ledger", "withdraw")
             yield peer.env.sleep(peer.chain.inclusion_s + peer.chain.answer_s)
-            while peer.network.is_down(peer.index):  # the call waits until it is back
+            until_s = peer.env.now + terms.vote_s  # liars may hold the call up; offline, it waits in any case
+            while peer.network.is_down(peer.index) or (peer.chain.has_waiting_calls() and peer.env.now < until_s):
                 yield peer.env.sleep(peer.chain.answer_s)
             is_done = is_done or not peer.contracts["treasury"].deposits[peer.index]

@@ -143,8 +143,8 @@ def _inspect(outcome: Outcome, progress: Progress) -> None:
     findings.require("final weights", outcome.weights == agreed, otherwise)
     convicted = sorted(facts.convicted)  # until gradients are computed again, the court's word stands
     outcome.wrong = [WrongGradient(step, maker, was_caught=True) for step, maker in convicted]
-    unheard = [slot for slot in sorted(facts.unheard) if slot[1] not in {maker for _, maker in convicted}]
-    outcome.wrong += [WrongGradient(step, maker, was_caught=True, is_hidden=True) for step, maker in unheard]
+    if not convicted:  # else the run is not clean anyway, and the court's word is the better one
+        outcome.wrong = [WrongGradient(*slot, was_caught=True, is_hidden=True) for slot in sorted(facts.unheard)]
     if published.settings.protocol.arithmetic.name != "tolerant":  # else honest peers can disagree
         for step, maker in convicted:
             facts.note_wrong(step, maker)

@@ -19,6 +19,7 @@ from contracts_model.merkle import merkle_path, merkle_root
 from contracts_model.registry import Registry
 from contracts_model.storage import members
 from contracts_model.terms import Finding
+from simdfl.auditing.facts import Case, Facts
 from simdfl.auditing.inspection import Request, inspect
 from simdfl.auditing.report import as_text, percent
 from simdfl.chain.host import ChainHost
@@ -670,3 +671,13 @@ def test_a_liar_that_has_itself_banned_before_its_case_is_not_clean(tmp_path: Pa
     (folder / "exceptions.bin").write_bytes(b"")
     for coin in range(3):
         assert lie.step in {one.step for one in inspect(Request(folder, 1, 1, coin)).wrong}
+
+
+def test_only_what_has_counted_and_whose_maker_is_banned_can_be_unheard() -> None:
+    facts = Facts()
+    facts.steps[3].counted, facts.banned = [0, 1, 2, 3, 4], {0, 1, 2, 3, 5}
+    facts.attested = {(3, maker): (9, Finding.GUILTY) for maker in (0, 3, 4, 5)} | {
+        (3, 2): (9, Finding.NOT_GUILTY)
+    }
+    facts.unchecked, facts.cases[1] = {(3, 1)}, Case(1, Kind.GRADIENT, 3, 3, 9)
+    assert facts.unheard == {(3, 0), (3, 1)}

@@ -145,6 +145,12 @@ class Facts:
         place = lot_output(step), maker
         return self.secrets.get(place, self.lots.get(place))
 
+    def count_unused(self, step: int) -> int:
+        """Return how many gradients were due in a step and did not count; of banned peers, only posted ones."""
+        found = self.steps[step]
+        due = {*found.at_work} - {draw.validator for draw in found.draws} - self.banned
+        return len(due.union(found.contributors).difference(found.counted or ()))
+
     def was_accused(self, step: int, maker: int) -> bool:
         """Return whether a validator found fault with a gradient, or has left it to the court."""
         _, found = self.attested.get((step, maker), (-1, Finding.NOT_GUILTY))
@@ -164,11 +170,12 @@ class Facts:
 
     @property
     def unheard(self) -> set[tuple[int, int]]:
-        """Steps and makers of the gradients that counted and were accused, but whose makers were banned already.
+        """Steps and makers of the gradients that counted and were accused, but whose makers were banned first.
 
-        The court hears no case then, so a liar that has itself banned for something else is never convicted.
+        The court gives no verdict then, so a liar that has itself banned for something else is never convicted.
         """
-        heard = {(case.step, case.suspect) for case in self.cases.values() if case.kind == Kind.GRADIENT}
+        decided = (self.cases[number] for number, found in self.verdicts.items() if found)
+        heard = {(case.step, case.suspect) for case in decided if case.kind == Kind.GRADIENT}
         slots = {slot for slot in {*self.attested, *self.unchecked} - heard if self.was_accused(*slot)}
         return {(step, peer) for step, peer in slots if peer in self.banned & set(self.steps[step].counted or ())}
 

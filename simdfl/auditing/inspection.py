@@ -30,8 +30,8 @@ from simdfl.rng import Rng
 OPTIMISER_FRAME_BYTES = 4096
 """An optimiser's state is at most three times the weights, and so many bytes."""
 MOST_UNUSED = 0.25
-"""Of the committed gradients: liars that keep some of them from counting choose among the examples."""
-CHOSEN_EXAMPLES = "whether chance chose the examples: over a quarter of the committed gradients did not count"
+"""Of the gradients that were due: liars that keep some of them from counting choose among the examples."""
+CHOSEN_EXAMPLES = "whether chance chose the examples: over a quarter of the gradients that were due did not count"
 EXIT_STATUS = {"clean": 0, "violation": 1, "not derived": 2, "derived with lies": 3}
 """All verdicts. Only a clean run ends with 0: nobody can tell what a lie has taught a model."""
 Progress = Callable[[str, int, int], None]
@@ -75,7 +75,7 @@ class Outcome:
     gradients: int = 0
     """How many of them counted, in all steps together."""
     unused: int = 0
-    """How many more were committed in time, and did not count."""
+    """How many more were due, and did not count."""
     checked: int = 0
     effect: float = 0.0
     data: str = ""
@@ -133,7 +133,7 @@ def _inspect(outcome: Outcome, progress: Progress) -> None:
     newest = facts.newest_agreed
     counted = [facts.steps[step].counted for step in facts.applied]
     outcome.steps, outcome.gradients = sum(map(bool, counted)), sum(len(makers or ()) for makers in counted)
-    outcome.unused = sum(len(facts.steps[step].contributors) for step in facts.applied) - outcome.gradients
+    outcome.unused = sum(map(facts.count_unused, facts.applied))
     weights = read_weights(request.folder, "model.npy", published.n_parameters)
     limit = 12 * published.n_parameters + OPTIMISER_FRAME_BYTES
     optimiser = read_bytes(request.folder, "optimiser.bin", limit)

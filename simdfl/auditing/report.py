@@ -47,7 +47,7 @@ LIMITS = {
     "contribution": "what contributions are worth is what more than half of the peers agreed on",
     "data": "its data need not be published ones: only people who know them can judge them",
     "steps": "it made fewer steps than its settings ask for",
-    "unused": "some committed gradients did not count, so liars could leave out examples that they dislike",
+    "unused": "some gradients did not count, so liars could leave out examples that they dislike",
     "channel": "between two anchors more than half of the peers vouch for the calls, and nobody else",
 }
 """What a run can leave open. A certificate holds no other words: a stranger signs what it likes."""
@@ -241,7 +241,7 @@ def as_text(outcome: Outcome) -> str:
         lines += [f"The job made {made}{data}{given_up}. Liars that it withstands: {outcome.liars}."]
         lines += [f"Each peer had a deposit of {deposit}."]
     if outcome.unused:
-        lines.append(f"Gradients that were committed and did not count: {outcome.unused:,}.")
+        lines.append(f"Gradients that were due and did not count: {outcome.unused:,}.")
     if outcome.checked < outcome.steps and outcome.request.level == 1:
         lines.append(
             f"Steps that were drawn: {outcome.checked}; --coin {outcome.request.coin} draws the same ones."

@@ -48,3 +48,12 @@ def test_an_audit_counts_the_gradients_that_were_not_used(tmp_path: Path, spoile
 
 def test_where_all_gradients_count_nothing_is_said_of_it(tmp_path: Path) -> None:
     assert LIMITS["unused"] not in as_record(audit(publish(tmp_path / "run", run_once())))["limits"]
+
+
+def test_gradients_that_were_never_committed_are_missed_too(tmp_path: Path) -> None:
+    """Whoever had an eight was kept offline until the lock. All committed gradients counted, and it was clean."""
+    world = build_run(*ALL_ARE_NEEDED, "protocol.steps=4")
+    world.peers[0].behaviour.delay_s = lambda turn: 100.0 * (turn.step == 0)
+    outcome = audit(publish(tmp_path / "run", world.run()))
+    assert world.chain.history.posted[0].keys() == {1, 2, 3, 4, 5}
+    assert outcome.unused == 1

@@ -680,4 +680,6 @@ def test_only_what_has_counted_and_whose_maker_is_banned_can_be_unheard() -> Non
         (3, 2): (9, Finding.NOT_GUILTY)
     }
     facts.unchecked, facts.cases[1] = {(3, 1)}, Case(1, Kind.GRADIENT, 3, 3, 9)
+    assert facts.unheard == {(3, 0), (3, 1), (3, 3)}
+    facts.verdicts[1] = Finding.NEITHER
     assert facts.unheard == {(3, 0), (3, 1)}

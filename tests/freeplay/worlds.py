@@ -90,8 +90,7 @@ def check_audit(result: RunResult, is_derivable: bool, lies: set[tuple[int, int]
     counts = [event.fields for block in result.blocks for event in block.events if event.name == "Counted"]
     counted = {(count["step"], maker) for count in counts for maker in read_mask(count["counted"])}
     derived = "derived with lies" if outcome.wrong or lies & counted else "clean"
-    locks = [event.fields for block in result.blocks for event in block.events if event.name == "Locked"]
-    most_count = 4 * len(counted) >= 3 * sum(len(read_mask(lock["contributors"])) for lock in locks)
+    most_count = len(counted) >= 3 * outcome.unused
     expected = derived if is_derivable and most_count and outcome.effect < HALF else "not derived"
     if outcome.verdict != expected:
         reasons = [found.what for found in outcome.findings.violations] or outcome.findings.not_derived

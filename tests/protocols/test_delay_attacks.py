@@ -34,6 +34,12 @@ def test_calls_that_come_eight_blocks_later_cost_nothing(
     assert not rested(world) & world.honest
 
 
+def wait_for_nobody(record: Any) -> Any:
+    """Say at once that no gradient is missing."""
+    yield from ()
+    return []
+
+
 class Starver(Byzantine):
     """Give one's gradient to b + 1 honest peers, which set the pace, and keep these too busy to pass it on."""
 
@@ -60,12 +66,11 @@ class Starver(Byzantine):
                         ask(powers, whom, "WANT", record.step, maker)
                 yield powers.sleep(max(2.0, 6 * sending_s))
 
-        def wait_for_nobody(record: Any) -> Any:
+        def begin(record: Any, gradient: Any) -> None:
+            peer.also(send_later(record, gradient))
             peer.also(keep_busy(record))
-            yield from ()
-            return []
 
-        peer.exchange.send = lambda record, gradient: peer.also(send_later(record, gradient))
+        peer.exchange.send = begin
         peer.exchange.collect = wait_for_nobody
         yield from ()
 
@@ -83,3 +88,40 @@ def test_who_has_waited_for_the_gradient_of_a_liar_is_not_late_with_its_secret()
     world.run()
     assert all(any(fields["counted"]) for fields in events(world, "Counted"))
     assert not rested(world) & world.honest
+
+
+class Teaser(Byzantine):
+    """Give one's gradient to b + 1 honest peers just before all stop waiting: the others must ask for it."""
+
+    def acts_freely(self, powers: Powers) -> Any:
+        """Answer no request."""
+        peer: Any = powers._peer
+        self.history, send = peer.history, peer.exchange.send
+        refuse_requests(powers, self.coalition.members)
+
+        def send_later(*what: Any) -> None:
+            peer.env.at(max(powers.now_s, peer.latest_s() - 0.4), lambda: send(*what))
+
+        peer.exchange.send = send_later
+        peer.exchange.collect = wait_for_nobody
+        yield from ()
+
+    sends_part = Starver.sends_part
+
+
+def test_who_must_ask_for_a_gradient_still_has_time_for_its_call() -> None:
+    """The deadline had the same spare blocks for both. Honest peers were late, and liars spoiled steps."""
+    world = usual_world(playing(Teaser, 5), "peers.count=20", "protocol.steps=20", "chain.block_time_s=4")
+    delay_calls(world, sorted(world.honest)[6:], 4 * SPARE_BLOCKS)
+    world.run()
+    assert not rested(world)
+
+
+def test_a_newcomer_whose_calls_are_held_up_gets_a_seat() -> None:
+    """Others waited for it for less than five blocks."""
+    joining = ("contracts.probation_steps=1", "membership=[{join_step: 7}]", "beacon.epoch_outputs=16")
+    world = usual_world("peers.count=8", "protocol.steps=50", "chain.profile=ethereum_l1", *joining)
+    delay_calls(world, world.chain.job.terms.latecomers, 12 * SPARE_BLOCKS)
+    world.run()
+    assert events(world, "Joined")
+    assert not rested(world)

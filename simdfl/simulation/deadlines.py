@@ -206,12 +206,13 @@ def committing(world: World, chain: ChainProfile) -> Need:
     work_s = (fetching_s + busy(world) * showing_s(world, 1) + own_s) / WAITING_SHARE
     asking_s, full = min(liars + 2, MOST_ASKED) * chain.pause_s / WAITING_SHARE, full_of_votes(world, chain)
     what = "to get missing gradients and compute one"
+    need = phase(chain, what, work_s + asking_s, full)
     # Peers wait for newcomers during a quarter of the time, so that quarter needs the spare blocks of a half.
     spare = CALL_BLOCKS + 2 * SPARE_BLOCKS if world.scenario.contracts.probation_steps else SPARE_BLOCKS
-    need = phase(chain, what, work_s, full, spare).longer(asking_s, "to ask several peers")
     # What a suspect shows may have to wait behind all weights.
     weights_s = sending_s(world, world.training.state_bytes(world.training.genesis))
-    return need._replace(ample_s=need.ample_s + weights_s / WAITING_SHARE)
+    ample_s = phase(chain, what, work_s, full, spare).ample_s + asking_s + weights_s / WAITING_SHARE
+    return need._replace(ample_s=max(need.least_s, ample_s))
 
 
 def revealing(world: World, chain: ChainProfile) -> Need:

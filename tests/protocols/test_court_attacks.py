@@ -568,14 +568,17 @@ def test_who_accuses_a_validator_as_late_as_possible_must_be_right() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("steps", "seed"), [(30, 18), (12, 3)])
-def test_a_second_lazy_validator_is_accused_when_the_first_case_is_over(steps: int, seed: int) -> None:
-    """Judges must be shown a gigabyte, so a case lasts for steps. Nobody can accuse twice at a time."""
+@pytest.mark.parametrize("seed", [23, 20])
+def test_a_second_lazy_validator_is_accused_when_the_first_case_is_over(seed: int) -> None:
+    """Judges must be shown a gigabyte, so a case lasts for steps. Nobody can accuse twice at a time.
+
+    With seed 20, the first case ends after the last step.
+    """
     large = ("learning.nominal_parameters=1000000000", "network.uplink_mbps=1000", "network.downlink_mbps=1000")
     shown = ("learning.compression={name: top_k, params: {chunk: 256, keep: 8}}", "learning.privacy.data=private")
     job = (
         "contracts.assumed_byzantine=3",
-        f"protocol.steps={steps}",
+        "protocol.steps=12",
         "protocol.canary_permille=500",
         f"seed={seed}",
     )
@@ -589,4 +592,11 @@ def test_a_second_lazy_validator_is_accused_when_the_first_case_is_over(steps: i
         and history.attested.get((step, draw.validator)) == Finding.NOT_GUILTY
         and draw.suspect in history.secrets[step + 1]
     }
-    assert set() < lazy <= removed(result, "banned", byzantine=True)
+    # Compression can drop a planted error: then honest validators call that gradient right, too.
+    assert set() < lazy - world.honest <= removed(result, "banned", byzantine=True)
+    step, waited = 0, []
+    for event in (event for block in result.blocks for event in block.events):
+        step += event.name == "StepOpened"
+        if event.name == "Accused" and event.fields["kind"] == Kind.CANARY:
+            waited.append(step - event.fields["step"])
+    assert max(waited) > 3, "no accusation had to wait with this seed: choose another one"

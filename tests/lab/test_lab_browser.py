@@ -21,7 +21,8 @@ from simdfl.lab.settings import Settings, Turn
 pytestmark = [pytest.mark.slow, needs_chromium]
 
 ROOT = Path(__file__).resolve().parents[2]
-PORT = 8723
+PORT = 8723 + int(os.environ.get("PYTEST_XDIST_WORKER", "0").removeprefix("gw"))
+"""Each process that runs tests has a lab of its own."""
 ADDRESS = f"http://127.0.0.1:{PORT}/"
 
 

@@ -20,6 +20,7 @@ from simpy.events import Event
 from surroundings import Surroundings
 from witness import Witness
 
+from contracts_model.draw import read_draws
 from contracts_model.formats import read_mask
 from contracts_model.terms import Phase
 from simdfl.auditing.inspection import Request, inspect
@@ -77,6 +78,19 @@ def is_looked_at(world: World, step: int, maker: int) -> bool:
     return drawn_stretch(randomness, maker, stretches) == stretches - 1
 
 
+def due_gradients(result: RunResult) -> set[tuple[int, int]]:
+    """Return steps and makers of the gradients that were posted in time, or owed by a peer that is not banned."""
+    logged = defaultdict(list)
+    for event in (event for block in result.blocks for event in block.events):
+        logged[event.name].append(event.fields)
+    due = {(lock["output"] - 1, peer) for lock in logged["Locked"] for peer in read_mask(lock["contributors"])}
+    banned = {ban["peer"] for ban in logged["Banned"]}
+    for opened in logged["StepOpened"][:-1]:  # nobody makes a gradient in the closing step
+        excused = banned | {draw.validator for draw in read_draws(opened["draws"])}
+        due |= {(opened["step"], peer) for peer in read_mask(opened["at_work"]) if peer not in excused}
+    return due
+
+
 def check_audit(result: RunResult, is_derivable: bool, lies: set[tuple[int, int]]) -> None:
     """Look whether an audit finds fault with a run that its honest peers have made as they should.
 
@@ -90,7 +104,7 @@ def check_audit(result: RunResult, is_derivable: bool, lies: set[tuple[int, int]
     counts = [event.fields for block in result.blocks for event in block.events if event.name == "Counted"]
     counted = {(count["step"], maker) for count in counts for maker in read_mask(count["counted"])}
     derived = "derived with lies" if outcome.wrong or lies & counted else "clean"
-    most_count = len(counted) >= 3 * outcome.unused
+    most_count = 4 * len(counted) >= 3 * len(due_gradients(result))
     expected = derived if is_derivable and most_count and outcome.effect < HALF else "not derived"
     if outcome.verdict != expected:
         reasons = [found.what for found in outcome.findings.violations] or outcome.findings.not_derived

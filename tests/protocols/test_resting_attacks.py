@@ -79,6 +79,7 @@ SLOW_LINES = ("peers.count=20", "learning.nominal_parameters=10000")
     [
         ("byzantine_30pct", (), 5, 0),
         ("byzantine_30pct", (), 6, 11),
+        ("five_continents", SLOW_LINES, 5, 0),
         ("five_continents", SLOW_LINES, 6, 0),
     ],
 )

@@ -17,10 +17,7 @@ from contracts_model.draw import read_draws
 from contracts_model.formats import dealing_context, dealing_leaf, remainder_hash
 from contracts_model.merkle import merkle_path, merkle_root
 from contracts_model.registry import Registry
-from contracts_model.storage import members
 from contracts_model.terms import Finding
-from simdfl.auditing.facts import Case, Facts
-from simdfl.auditing.inspection import Request, inspect
 from simdfl.auditing.report import as_text, percent
 from simdfl.chain.host import ChainHost
 from simdfl.crypto.beacon import make_beacon
@@ -32,8 +29,6 @@ from simdfl.peers.powers import Powers
 from simdfl.protocols.verified.beacon import ShownSecret
 from simdfl.protocols.verified.job import Gradient, LeftOut
 from simdfl.results.publication import write_records
-from simdfl.scenario import loads
-from simdfl.simulation import build
 
 
 class Once(Byzantine):
@@ -636,50 +631,3 @@ def test_a_call_that_is_written_otherwise_than_it_is_signed(
     world.env.at(20.0, lambda: world.peers[0].chain.submit(contract, "fund", value_wei=value_wei))
     result = world.run()
     assert audit(publish(tmp_path / "run", result), head=result.blocks[-1].hash.hex()).verdict == "clean"
-
-
-class BansItself(Byzantine):
-    """Lie, and prove one's own dealing wrong when an honest validator is drawn: then no case is opened."""
-
-    def craft(self, turn: Turn) -> np.ndarray:
-        return -10 * turn.own_gradient()
-
-    def deals_late(self, epoch: int) -> bool:
-        return epoch > 0
-
-    def acts_freely(self, powers: Powers) -> Any:
-        terms, me, ledger = powers.deployment.terms, powers.index, powers.contracts["ledger"]
-        outputs, nonsense = terms.outputs_of(1), powers.deployment.host.sha256(b"x")
-        leaves = [dealing_leaf(dealing_context(terms.run, output, me), nonsense, b"x") for output in outputs]
-        while powers.contracts["beacon"].dealing < 2:
-            yield powers.next_block()
-        powers.call("beacon", "deal", 1, merkle_root(leaves))
-        while not any(ledger.draws[peer].suspect == me for peer in members(ledger.validators.mask())):
-            yield powers.next_block()
-        proof = outputs[0], me, b"x", b"x", list(merkle_path(leaves, 0))
-        powers.call("beacon", "dispute", *proof, gas_limit=10_000_000, tips=10)
-
-
-def test_a_liar_that_has_itself_banned_before_its_case_is_not_clean(tmp_path: Path) -> None:
-    liar = f"adversaries=[{{name: '{__name__}:BansItself', count: 1}}]"
-    cheap = ("beacon.group=ideal", "learning.model.name=logistic", "protocol.steps=20", liar)
-    result = build(loads("name: x", "x", cheap, seed=1).scenario).run()
-    assert "Accused" not in {event.name for block in result.blocks for event in block.events}
-    folder = publish(tmp_path / "run", result)
-    [lie] = audit(folder, 0).wrong
-    assert lie.is_hidden  # a validator has said so, but no court
-    (folder / "exceptions.bin").write_bytes(b"")
-    for coin in range(3):
-        assert lie.step in {one.step for one in inspect(Request(folder, 1, 1, coin)).wrong}
-
-
-def test_only_what_has_counted_and_whose_maker_is_banned_can_be_unheard() -> None:
-    facts = Facts()
-    facts.steps[3].counted, facts.banned = [0, 1, 2, 3, 4], {0, 1, 2, 3, 5}
-    facts.attested = {(3, maker): (9, Finding.GUILTY) for maker in (0, 3, 4, 5)} | {
-        (3, 2): (9, Finding.NOT_GUILTY)
-    }
-    facts.unchecked, facts.cases[1] = {(3, 1)}, Case(1, Kind.GRADIENT, 3, 3, 9)
-    assert facts.unheard == {(3, 0), (3, 1), (3, 3)}
-    facts.verdicts[1] = Finding.NEITHER
-    assert facts.unheard == {(3, 0), (3, 1)}

@@ -150,10 +150,15 @@ def rested(world: World) -> set[int]:
     return {peer for fields in events(world, "Rests") for peer in read_mask(fields["peers"])}
 
 
-def default_channel(*more: str, seed: int = 1) -> Any:
-    """Return a world with default settings, but for the channel, and for the cheap group and model."""
-    cheap = ("protocol.anchoring.policy=epoch", "beacon.group=ideal", "learning.model.name=logistic")
+def usual_world(*more: str, seed: int = 1) -> Any:
+    """Return a world with default settings, but for the cheap group and model."""
+    cheap = ("beacon.group=ideal", "learning.model.name=logistic")
     return build(loads("name: x", "x", (*cheap, *more), seed=seed).scenario)
+
+
+def default_channel(*more: str, seed: int = 1) -> Any:
+    """Return such a world whose contracts run in the peers' own channel."""
+    return usual_world("protocol.anchoring.policy=epoch", *more, seed=seed)
 
 
 def stay_offline(world: World, peer: int, duration_s: float) -> None:

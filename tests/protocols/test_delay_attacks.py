@@ -5,18 +5,11 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from small_runs import Mute, Silent, ask, delay_calls, events, playing, refuse_requests, rested
+from small_runs import Mute, Silent, ask, delay_calls, events, playing, refuse_requests, rested, usual_world
 
 from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.peers.powers import Powers
-from simdfl.scenario import loads
-from simdfl.simulation import World, build
 from simdfl.simulation.deadlines import SPARE_BLOCKS
-
-
-def usual_world(*more: str) -> World:
-    """Return a world with the deadlines and the number of liars that simdfl chooses."""
-    return build(loads("name: x", "x", ("beacon.group=ideal", "learning.model.name=logistic", *more)).scenario)
 
 
 @pytest.mark.parametrize("liar", [Mute, Silent])
@@ -90,7 +83,7 @@ def test_who_has_waited_for_the_gradient_of_a_liar_is_not_late_with_its_secret()
     assert not rested(world) & world.honest
 
 
-class Teaser(Byzantine):
+class Teaser(Starver):
     """Give one's gradient to b + 1 honest peers just before all stop waiting: the others must ask for it."""
 
     def acts_freely(self, powers: Powers) -> Any:
@@ -105,8 +98,6 @@ class Teaser(Byzantine):
         peer.exchange.send = send_later
         peer.exchange.collect = wait_for_nobody
         yield from ()
-
-    sends_part = Starver.sends_part
 
 
 def test_who_must_ask_for_a_gradient_still_has_time_for_its_call() -> None:

@@ -16,7 +16,7 @@ from simdfl.units import format_wei
 
 REPORT_FORMAT = "simdfl.audit.v4"
 NOT_CHECKED = "Not checked: the summary, report and tables in the folder. Nobody has signed them."
-ONLY_LATER = " Level 0 checks no update and no gradient; level 2 checks all."
+ONLY_LATER = "Level 0 checks no update and no gradient; level 2 checks all."
 LIES_ARE_UNKNOWN = "No audit can tell what they have taught the model: a few small ones can decide its answers."
 SHOWN = 10
 """Violations and steps with exceptions that the text lists; the JSON has more."""
@@ -144,7 +144,7 @@ def lies_of(record: Mapping[str, Any]) -> list[str]:
     )
     moved = f"moved the weights by {moved} of the way that the training has moved them"
     are_shown = all(isinstance(lie, dict) and lie.get("is_hidden") is False for lie in lies)
-    found = f"{len(lies)} {'wrong' if are_shown else 'wrong or hidden'} gradients"
+    found = f"{len(lies)} {'wrong' if are_shown else 'wrong or hidden'} gradient{'s' * (len(lies) > 1)}"
     if not checked:
         more = " Level 2 looks for all of them." * (record["level"] < 2)
         return [f"Lies: at least {found}.{more}", LIES_ARE_UNKNOWN]
@@ -229,6 +229,8 @@ def as_text(outcome: Outcome) -> str:
     lines += [f"Violation{_where(found.step)}: {found.what}" for found in violations]
     if findings.count > len(violations):
         lines.append(f"and {findings.count - len(violations):,} more violations")
+    if outcome.is_derived and outcome.request.level == 0:
+        lines.append(ONLY_LATER)
     lines += [*lies_of(record), *quality_of(record), ""]
     lines += [f"Not derived: {reason}" for reason in findings.not_derived]
     if outcome.run:
@@ -253,7 +255,7 @@ def as_text(outcome: Outcome) -> str:
     if wrong:
         lines += ["", f"{name_fault(wrong).capitalize()} gradients:", *_list_by_step(record["exceptions"])]
     if outcome.is_derived:
-        lines += ["", *premises(record), NOT_CHECKED + ONLY_LATER * (outcome.request.level == 0)]
+        lines += ["", *premises(record), NOT_CHECKED]
     if outcome.peers and not findings.count:  # else the chain has not told enough
         lines += [f"Of this run: {limit}." for limit in record["limits"]]
     if outcome.is_derived and not outcome.request.head:

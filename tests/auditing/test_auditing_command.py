@@ -32,6 +32,7 @@ def test_the_first_line_names_verdict_level_and_head(
     assert main(["audit", str(run_folder), "--head", f"0x{head}"]) == 0
     said = capsys.readouterr().out
     assert said.splitlines()[0] == f"CLEAN at level 0, chain head {head}"
+    assert "no gradient" in said.splitlines()[1]
     assert "Of this run: its secrets were not encrypted" in said
     assert main(["audit", str(run_folder)]) == 0
     assert "chain head of this copy" in capsys.readouterr().out.splitlines()[0]

@@ -44,6 +44,17 @@ class Clock(NamedTuple):
     liars: int = 0
     """How many liars are assumed to be left (b)."""
 
+    def is_late(self, took_s: int) -> bool:
+        """Return whether a peer needed much longer than the first 2b + 1, and more than half of the time.
+
+        Honest peers may wait half of the time for gradients before they open their secrets. So a secret is late
+        only in the last quarter, and a quarter after the others.
+        """
+        allowed_s = self.deadline_s - self.began_s
+        if self.phase == Phase.REVEAL:
+            return 4 * took_s > 3 * allowed_s and 4 * (took_s - self.pace_s) > allowed_s
+        return 2 * took_s > allowed_s and took_s > PATIENCE * self.pace_s
+
 
 class Work(NamedTuple):
     """What a peer has done: its last step, and in how many it worked."""
@@ -421,16 +432,15 @@ class StepLedger(Contract):
             self.end_recovery(ctx)
 
     def _keep_time(self, ctx: Context, clock: Clock, peer: int, acted: int) -> None:
-        """Let the first 2b + 1 set the pace; who needs much longer, and more than half of the time, rests.
+        """Let the first 2b + 1 set the pace; who is late rests.
 
-        Honest peers wait half of the time for gradients, so a secret is late only after three quarters.
         A validator may have had to wait for what its suspect must show: then both rest, or neither.
         """
-        took_s, quarters = ctx.timestamp_s - clock.began_s, 3 if clock.phase == Phase.REVEAL else 2
+        took_s = ctx.timestamp_s - clock.began_s
         if not clock.pace_s:
             if acted > 2 * clock.liars:  # a ban may have taken the place of an act
                 self.clock = clock._replace(pace_s=max(1, took_s))
-        elif 4 * took_s > quarters * (clock.deadline_s - clock.began_s) and took_s > PATIENCE * clock.pace_s:
+        elif clock.is_late(took_s):
             may_have_waited = self.terms.shows and clock.phase == Phase.COMMIT and peer in self.validators
             self._rest(ctx, self._rest_together(peer) if may_have_waited else 1 << peer, "late")
 

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from enum import IntEnum
 
 PATIENCE = 3
-"""Nobody has to be faster than so many times the time that the first 2b + 1 peers take."""
+"""Nobody has to commit faster than in so many times the time that the first 2b + 1 peers take."""
 
 
 class Phase(IntEnum):

@@ -331,12 +331,15 @@ def test_who_is_as_slow_as_the_others_is_not_late_though_a_ban_takes_the_place_o
 
 
 @pytest.mark.parametrize("is_late", [False, True])
-def test_who_opens_its_secret_in_the_last_quarter_and_long_after_the_others_rests(is_late):
+@pytest.mark.parametrize(("others_s", "latest_s"), [(0, 75), (50, 75), (60, 85)])
+def test_who_opens_its_secret_in_the_last_quarter_and_long_after_the_others_rests(others_s, latest_s, is_late):
     stage = Stage(7, steps=12).until_step(0)
     stage.until_opening()
     began = stage.job.ledger.clock.began_s
+    assert stage.job.ledger.clock.deadline_s == began + 100
+    stage.now = began + others_s
     stage.reveal(*(peer for peer in stage.awaited if peer != 6))
-    stage.now = began + 3 * PHASE_S // 4 + is_late
+    stage.now = began + latest_s + is_late
     stage.reveal(6)
     assert (stage.standing(6) == "resting") == is_late
 

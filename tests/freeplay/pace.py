@@ -78,6 +78,9 @@ class Pace:
     def _is_long(self, stretch: Stretch, end_s: int) -> bool:
         first = 2 * self.terms.byzantine + 1
         honest_s = stretch.acts_s[first - 1] - stretch.began_s if len(stretch.acts_s) >= first else 0
-        share = 0.75 if stretch.phase == Phase.REVEAL else 0.5
-        most_s = max(share * (stretch.deadline_s - stretch.began_s), PATIENCE * honest_s)
+        allowed_s = stretch.deadline_s - stretch.began_s
+        if stretch.phase == Phase.REVEAL:
+            most_s = max(allowed_s / 2, honest_s) + allowed_s / 4
+        else:
+            most_s = max(allowed_s / 2, PATIENCE * honest_s)
         return end_s - stretch.began_s > most_s

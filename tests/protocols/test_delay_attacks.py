@@ -5,7 +5,19 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from small_runs import Mute, Silent, ask, delay_calls, events, playing, refuse_requests, rested, usual_world
+from small_runs import (
+    Mute,
+    Silent,
+    ask,
+    delay_calls,
+    events,
+    liars_of,
+    playing,
+    refuse_requests,
+    rested,
+    stay_offline_at,
+    usual_world,
+)
 
 from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.peers.powers import Powers
@@ -116,3 +128,68 @@ def test_a_newcomer_whose_calls_are_held_up_gets_a_seat() -> None:
     world.run()
     assert events(world, "Joined")
     assert not rested(world)
+
+
+class Dawdler(Byzantine):
+    """Send one's gradient just before all stop waiting for it, and open one's secret just before the deadline."""
+
+    def acts_freely(self, powers: Powers) -> Any:
+        """Put off both."""
+        peer: Any = powers._peer
+        send, reveal = peer.exchange.send, peer.opening.reveal
+
+        def last_s() -> float:
+            return float(peer.chain.when_s(peer.phase[2]) - 3 * peer.chain.block_time_s)
+
+        peer.exchange.send = lambda *what: peer.env.at(peer.latest_s() - 1.0, lambda: send(*what))
+        peer.opening.reveal = lambda *what: peer.env.at(last_s(), lambda: reveal(*what))
+        peer.exchange.collect = wait_for_nobody
+        yield from ()
+
+
+def test_who_makes_all_others_slow_cannot_be_slower_still_for_nothing() -> None:
+    """It was late only after three times their time, so it used the whole deadline in every step."""
+    world = usual_world(playing(Dawdler), "peers.count=8", "protocol.steps=6")
+    world.run()
+    assert rested(world) == liars_of(world)
+    assert {fields["reason"] for fields in events(world, "Rests")} == {"late"}
+
+
+class Cold(Byzantine):
+    """Give one's gradients only to those who open a secret, and answer no request."""
+
+    def acts_freely(self, powers: Powers) -> Any:
+        """Answer no request."""
+        self.history = powers._peer.history  # type: ignore[attr-defined]
+        refuse_requests(powers, self.coalition.members)
+        yield from ()
+
+    def sends_part(self, turn: Turn, receiver: int) -> bool:
+        return receiver in self.history.dealers[turn.step + 1] or receiver in self.coalition.members
+
+
+def hold_blocks_before_rest_ends(world: Any, victim: int) -> None:
+    """Keep the blocks of the last three steps of its rest from a peer, so that it must ask for weights."""
+    chain, listeners, held = world.chain, world.peers[victim].inbox._listeners, []
+    take = listeners[f"BLOCK:{chain.name}"]
+
+    def hold(*message: Any) -> None:
+        held.append(message)
+        if not any(0 < rest["until"] - chain.history.open_step <= 3 for rest in events(world, "Rests")):
+            while held:
+                take(*held.pop(0))
+
+    listeners[f"BLOCK:{chain.name}"] = hold
+
+
+@pytest.mark.parametrize("seed", [0, 9])
+def test_who_comes_back_from_a_rest_has_time_to_ask_liars_for_weights(seed: int) -> None:
+    """It waited two blocks for each one that gave no answer, however slow the chain was."""
+    more = ("peers.count=20", "protocol.steps=14", "chain.block_time_s=12")
+    world = usual_world(playing(Cold, 5), *more, seed=seed)
+    victim = min(world.honest)
+    hold_blocks_before_rest_ends(world, victim)
+    stay_offline_at(world, [victim], world.chain.job.terms.commit_s + 60, "StepOpened", step=1)
+    delay_calls(world, [victim], 12 * SPARE_BLOCKS)
+    world.run()
+    assert len(events(world, "Rests")) == 1

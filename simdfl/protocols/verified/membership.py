@@ -178,10 +178,11 @@ class Membership:
         return next((message.content for message in self._peer.inbox.peek("STATE", step).values()), None)
 
     def _patience_s(self) -> float:
+        """Return how long to wait for weights before the next peer is asked: no longer for a slow chain."""
         peer = self._peer
         size_bytes = peer.job.training.state_bytes(peer.state)
         down_bps = float(peer.network.conditions.down_bps[peer.index])
-        return 2.0 * peer.chain.block_time_s + 2.0 * 8.0 * size_bytes / down_bps
+        return 2.0 * min(peer.chain.block_time_s, peer.chain.pause_s) + 2.0 * 8.0 * size_bytes / down_bps
 
     def _is_expected(self, step: int, sender: int, size_bytes: int) -> bool:
         """Return whether this peer still needs weights that somebody begins to send.

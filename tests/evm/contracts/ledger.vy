@@ -657,8 +657,11 @@ def _keep_time(old: Clock, peer: uint256, acted: uint256):
             c.pace = max(1, took)
             self._set_clock(c)
         return
-    quarters: uint256 = 3 if c.phase == REVEAL else 2
-    if 4 * took > quarters * (c.deadline - c.began) and took > PATIENCE * c.pace:
+    allowed: uint256 = c.deadline - c.began
+    is_late: bool = 2 * took > allowed and took > PATIENCE * c.pace
+    if c.phase == REVEAL:
+        is_late = 4 * took > 3 * allowed and 4 * took > allowed + 4 * c.pace
+    if is_late:
         late: uint256 = 1 << peer
         if TERMS.shows and c.phase == COMMIT and self.validators & late != 0:
             late = self._rest_together(peer)  # it may have had to wait for what its suspect must show

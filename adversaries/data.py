@@ -32,7 +32,7 @@ class DataAttack(Byzantine, ABC):
     def private_poison(self, peer: int) -> Poison | None:
         """Return what this accomplice does to its private records before it commits to them, or None.
 
-        Who attacks only in some steps has committed to the right ones.
+        A liar that attacks only in some steps has committed to the right ones.
         """
         attacks_always = (self.start_step, self.stop_step, self.period) == (0, None, 1)
         return self.poison(peer) if attacks_always else None

@@ -84,7 +84,9 @@ class Anchor(Contract):
         require(not self.is_settled, "the job is settled")
         self.treasury.take_stake(ctx)
         self.staked.add(peer)
-        if not self.until_s:  # later stakes put nothing off: who takes its own back could stake again for ever
+        if (
+            not self.until_s
+        ):  # later stakes put nothing off: a peer that takes its own back could stake again for ever
             self.until_s = ctx.timestamp_s + self.window_s
         self.log(ctx, "Staked", peer=peer)
 
@@ -103,7 +105,7 @@ class Anchor(Contract):
         """Anchor a later epoch, with the signatures of more than half of those whom the last anchor named.
 
         One that never came, as too few could sign it in time, does not stop those that follow.
-        With `amounts`, one a member, it is the last one. Who has no stake gets nothing, whatever it says.
+        With `amounts`, one a member, it is the last one. A peer that has no stake gets nothing, whatever it says.
         What is left goes to the owner.
         """
         self._member(ctx)

@@ -3,9 +3,9 @@
 Secrets are *dealt* long before they are needed: each peer shares one for every output of an epoch among all who
 have a seat, and posts one Merkle root over its dealings. The transcripts travel beside the chain. Dealings count
 when more receivers have *confirmed* them than there can be liars: so an honest one has got them and found them
-right, and gives them to who lacks them. A wrong one is shown in a dispute (EthDKG's pattern: a hash on chain, one
-proof of fraud). When an output is *locked*, all that it decides over is fixed, and only then are the secrets
-*opened*. What a dealer withholds, others *recover* from their shares, so the output is the same.
+right, and gives them to any peer that lacks them. A wrong one is shown in a dispute (EthDKG's pattern: a hash on
+chain, one proof of fraud). When an output is *locked*, all that it decides over is fixed, and only then are the
+secrets *opened*. What a dealer withholds, others *recover* from their shares, so the output is the same.
 
 Other beacons, which treat withheld secrets otherwise, are in :mod:`contracts_model.other_beacons`.
 """
@@ -178,7 +178,7 @@ class Beacon(Contract):
 
     @linked
     def checked_at_s(self, ctx: Context) -> int:
-        """Return when the dealings of the next epoch have been checked: it does not begin before.
+        """Fix whose dealings count, if their time is over; return when the next epoch can begin.
 
         If more are missing than the job withstands liars, or liars may have made half of those that count, the
         others get another chance: somebody may have filled all blocks. To choose the dealers, it must pay again.
@@ -231,7 +231,7 @@ class Beacon(Contract):
     ) -> None:
         """Open one's secret of an output, and name the contributors whose gradients one did not get.
 
-        Who comes too late can still open it while others recover it: output and price are the same.
+        A peer that comes too late can still open it while others recover it: output and price are the same.
         """
         dealer = self._require_awaited(ctx, output)
         self._require_dealt(ctx, output, dealer, transcript_digest, commitment, path)

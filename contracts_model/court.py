@@ -29,6 +29,8 @@ from contracts_model.terms import Finding, Phase, Terms
 HEARINGS = 2
 """When the first one ends, judges can know whether the error was planted. The second gives them time to vote."""
 VERDICTS = (Finding.GUILTY, Finding.NOT_GUILTY, Finding.NEITHER)
+NO_VERDICT = 0
+"""What a case ends with if no majority agrees."""
 VOTE_GAS, CHECK_GAS = 45_000, 150_000
 """What it costs at least to vote, and to ask for a check."""
 
@@ -98,7 +100,7 @@ class Court(Contract):
 
     @external
     def check(self, ctx: Context, step: Uint, suspect: Uint) -> None:
-        """Have all judges check a gradient whose validator has said nothing; who asks for that risks nothing."""
+        """Have all judges check a gradient whose validator has said nothing; the caller risks nothing."""
         self.registry.member(ctx)
         require(suspect < self.terms.n_peers and self.ledger.is_unchecked(step, suspect), "no check is missing")
         require(not self.about[int(Kind.GRADIENT), step, suspect], "there is such a case already")
@@ -147,16 +149,16 @@ class Court(Contract):
         self.cases[number] = case._replace(hearing=hearing, deadline_s=deadline_s)
         self.log(ctx, "Hearing", case=number, hearing=hearing, judges=mask_bytes(judges), deadline=deadline_s)
 
-    def _open_case(self, number: int) -> Case:
+    def _require_open(self, number: int) -> Case:
         case: Case = self.cases[number]
         require(case, "no open case")
         return case
 
     @external
     def vote(self, ctx: Context, case: Uint, finding: Uint) -> None:
-        """Say what one finds, once; who has been shown nothing says so, and judges when it has."""
+        """Say what one finds, once; a judge that has been shown nothing says so, and judges when it has."""
         judge = self.registry.member(ctx)
-        held = self._open_case(case)
+        held = self._require_open(case)
         require(finding in list(Finding), "no such finding")
         judges, votes = self.judges[case], self.votes[case, finding]
         require(judge in judges and judge not in votes, "not a judge of this case, or it has voted")
@@ -174,7 +176,7 @@ class Court(Contract):
         Else slow steps use up all the time, and nobody can be accused of the same again.
         """
         self.registry.member(ctx)
-        held = self._open_case(case)
+        held = self._require_open(case)
         require(held.deadline_s and ctx.timestamp_s > held.deadline_s, "no hearing is overdue")
         lots_are_open = self.beacon.output(lot_output(held.step)) or self.ledger.phase() >= Phase.DONE
         require(lots_are_open, "judges cannot know yet whether the error was planted")
@@ -186,8 +188,8 @@ class Court(Contract):
     def _decide(self, ctx: Context, number: int, case: Case, is_over: bool) -> None:
         """Close the case if more than half of all judges agree.
 
-        When its time is over, it waits for its suspect if most of them find that guilty or were shown nothing.
-        Else it ends, and nobody loses anything. So does a case that waits, if most judges clear the suspect, but
+        When the time is over and most judges have voted "guilty" or "not shown", the case waits for its suspect.
+        Else it ends, and nobody loses anything. A case that waits also ends if most judges clear the suspect, but
         do not agree on its accuser.
         """
         banned = self.registry.banned_peers()
@@ -197,13 +199,13 @@ class Court(Contract):
         agree, finding = max((found[each], each) for each in VERDICTS)
         against = found[Finding.GUILTY] + (votes[Finding.NOT_SHOWN] & self.judges[number].mask()).bit_count()
         if 2 * agree > in_all:
-            self._close(ctx, number, case, finding)
+            self._pass_verdict(ctx, number, case, finding)
         elif is_over and 2 * against > in_all:
             self._adjourn(ctx, number, case)
         elif is_over or (
             not case.deadline_s and 2 * (found[Finding.NOT_GUILTY] + found[Finding.NEITHER]) > in_all
         ):
-            self._end(ctx, number, case, 0)
+            self._end(ctx, number, case, NO_VERDICT)
 
     def _adjourn(self, ctx: Context, number: int, case: Case) -> None:
         """Let the case wait for its suspect, which loses its seat; nobody else has to wait for that.
@@ -217,7 +219,7 @@ class Court(Contract):
 
     # ---- verdicts
 
-    def _close(self, ctx: Context, number: int, case: Case, finding: Finding) -> None:
+    def _pass_verdict(self, ctx: Context, number: int, case: Case, finding: Finding) -> None:
         """Take the loser's deposit."""
         self._end(ctx, number, case, int(finding))
         if finding == Finding.GUILTY:

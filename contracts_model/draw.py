@@ -131,12 +131,16 @@ def drawing_gas(listed: int, drawn: int) -> int:
     return 8_200 + 700 * listed + drawn * (1_800 + 2 * sha256_gas(DRAW_INPUT_BYTES))
 
 
+LOT_DELAY = 2
+"""Steps from a planted error until the secret is open that asked for it."""
+
+
 def lot_output(step: int) -> int:
     """Return the output whose secrets say who must plant an error in `step`.
 
     They are opened in the next step, after the validators have said what they found.
     """
-    return step + 2
+    return step + LOT_DELAY
 
 
 def is_canary(run: bytes, randomness: bytes, step: int, secret: int, permille: int) -> bool:

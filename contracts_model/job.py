@@ -56,8 +56,8 @@ class Job(Deployment):
     def settlement(self, time_s: int) -> tuple[int, ...]:
         """Return what every member of a channel gets in the end, in wei; nothing before the job is over.
 
-        It came with its stake alone. Who has not taken out yet what is its own gets it all the same, as far as it
-        could now: it may be offline.
+        It came with its stake alone. A peer that has not taken out yet what is its own gets it all the same, as
+        far as it could now: it may be offline.
         """
         if not self.is_over(time_s):
             return ()

@@ -286,7 +286,7 @@ class StepLedger(Contract):
             self.registry.miss_deadline(ctx, silent, output, "no commitment")
         if output % self.terms.epoch_outputs == 0:
             self.beacon.begin_epoch(ctx, output)
-        roster = self.registry.call_to_work(ctx, output)
+        roster = self.registry.call_to_work(output)
         if roster.at_work.bit_count() < self.terms.fewest(roster.liars):
             self._abort(ctx, "the liars that may be left could be half of the contributors")
             return
@@ -384,8 +384,8 @@ class StepLedger(Contract):
     def _count_gradients(self, ctx: Context, clock: Clock) -> None:
         """Say which gradients count: those that more than half of the dealers have got, and an honest one.
 
-        Who has no secret to open can say nothing, and does not count as if it lacked them. If fewer than 2b + 1
-        gradients count, the weights stay as they are.
+        A peer that has no secret to open can say nothing, and does not count as if it lacked them. If fewer than
+        2b + 1 gradients count, the weights stay as they are.
         """
         contributors, openers = self.contributors.mask(), clock.workers - clock.silent
         doubted, needed = members(self.doubted.mask()), max(clock.workers, 2 * clock.liars)
@@ -432,7 +432,7 @@ class StepLedger(Contract):
             self.end_recovery(ctx)
 
     def _keep_time(self, ctx: Context, clock: Clock, peer: int, acted: int) -> None:
-        """Let the first 2b + 1 set the pace; who is late rests.
+        """Let the first 2b + 1 set the pace; a peer that is late rests.
 
         A validator may have had to wait for what its suspect must show: then both rest, or neither.
         """
@@ -490,10 +490,10 @@ class StepLedger(Contract):
 
     @external
     def close_books(self, ctx: Context) -> None:
-        """Send the job's owner what is left in the pot when all can be paid that is owed; anybody may call.
+        """Send the job's owner what the pot holds beyond unpaid rewards, when the court's time is over.
 
-        The court gets its time before: the pot pays back what votes cost. What it gets later can be sent again.
-        If nobody has registered, nobody can end the job either.
+        Until then the pot pays back what votes cost. Anybody may call, also more than once. It also works if
+        nobody has registered, as nobody can end such a job.
         """
         clock, banned = self.clock, self.registry.banned_peers() | self.registry.absent_peers()
         ended_s = clock.deadline_s + self.terms.court_s

@@ -101,7 +101,7 @@ class TrustedDealer(Beacon):
 
     @linked
     def end_reveal(self, ctx: Context, liars: int) -> Phase:
-        """Give the word to the owner; who has not said in time what is missing rests."""
+        """Give the word to the owner; a peer that has not said in time what is missing rests."""
         self.registry.miss_deadline(ctx, self.awaited.mask(), self.next, "no answer")
         return Phase.RECOVER
 

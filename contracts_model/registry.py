@@ -196,7 +196,7 @@ class Registry(Contract):
     # ---- work and rest
 
     @linked
-    def call_to_work(self, ctx: Context, step: int) -> Roster:
+    def call_to_work(self, step: int) -> Roster:
         """Return who works in `step`: the seated who do not rest.
 
         If they are too few for honest contributors to be in the majority, all come back from their rest.
@@ -221,7 +221,7 @@ class Registry(Contract):
 
     @linked
     def rest(self, ctx: Context, peers: int, until: int, reason: str) -> None:
-        """Send peers to rest until a step; also who has just left, as it may come back."""
+        """Send peers to rest until a step; also one that has just left, as it may come back."""
         tired = peers & ~self.banned.mask() & ~self.resting.mask()
         if tired:
             self.resting.write(self.resting.mask() | tired)
@@ -230,7 +230,7 @@ class Registry(Contract):
 
     @linked
     def miss_deadline(self, ctx: Context, peers: int, step: int, reason: str) -> None:
-        """Let peers rest from `step` on that missed a deadline; who had just come back loses its seat.
+        """Let peers rest from `step` on that missed a deadline; one that had just come back loses its seat.
 
         More than b who miss it together cannot all be liars: their calls were held back, and no seat is lost.
         """

@@ -1,8 +1,8 @@
 """Rewards for contribution: all peers are paid what a majority of them computes, at once or not at all.
 
-After every so many steps a round ends. Who had a seat in its last step posts the digest of the amounts that it
-computed; when more than half have posted the same one, anybody shows the amounts, and one call pays all of them
-out of the pot. The contract cannot compute the values, it counts who agrees.
+After every so many steps a round ends. Every peer that had a seat in its last step posts the digest of the
+amounts that it computed; when more than half have posted the same one, anybody shows the amounts, and one call
+pays all of them out of the pot. The contract cannot compute the values, it counts who agrees.
 
 References
 ----------
@@ -72,7 +72,7 @@ class Rewards(Contract):
 
     @external
     def pay(self, ctx: Context, round: Uint, amounts: Uints) -> None:
-        """Pay everybody the agreed amounts of a round, once; who was banned since gets nothing.
+        """Pay everybody the agreed amounts of a round, once; a peer that was banned since gets nothing.
 
         Reverts as a whole, so that nobody is paid, where they are not the agreed ones, exceed the round's
         budget, or the pot is short. It has no deadline, as liars can let their turns to call it pass.

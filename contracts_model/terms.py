@@ -66,7 +66,7 @@ class Terms:
     deposit_wei, reward_wei : int
         Of a peer, and for a step's work.
     reporter_percent : int
-        The part of a lost deposit that goes to who reported it; the rest goes into the pot.
+        The part of a lost deposit that goes to the peer that reported it; the rest goes into the pot.
     register_s, deal_s, commit_s, reveal_s, recover_s, vote_s : int
         The longest that a phase, or a hearing of the court, may last.
     withheld : Withheld

@@ -1,7 +1,8 @@
 """Treasury: holds deposits and the pot. Money is conserved by construction.
 
 The pot pays rewards for work, and gives back the gas of calls that serve everybody. What liars lose goes into it,
-except for the part of who reported them: so they pay for the court that convicts them, and nobody gains by it.
+except for the part of the peer that reported them: so they pay for the court that convicts them, and nobody gains
+by it.
 """
 
 from __future__ import annotations
@@ -61,7 +62,7 @@ class Treasury(Contract):
         A reporter gets at most half, so a culprit whose accomplice reports it loses all the same.
         """
         deposit = self.deposits[peer]
-        lost = deposit if share == 1 else min(deposit, self.terms.deposit_wei // share)
+        lost = min(deposit, self.terms.deposit_wei // share)
         reward = lost * self.terms.reporter_percent // 100 if reporter else 0
         self.deposits[peer] = deposit - lost
         self.pot += lost - reward

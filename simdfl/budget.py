@@ -18,7 +18,7 @@ GIGABYTE = 1e9
 LOOKS_EVERY_S = 0.01
 LONGEST_ALARM_S = 1e9
 GRACE = 1.5
-"""Who does not end by itself, because a single step takes too long, is ended after so many times the budget."""
+"""If a single step takes too long, the process is ended after this many times the budget."""
 
 
 def fork_and_watch(what: str, time_s: float, memory_gb: float) -> None:

@@ -98,7 +98,7 @@ def has_shape(answer: Any, *shapes: tuple[int, ...]) -> bool:
     >>> has_shape([[1, 2], [3, 4]], (2, 2)), has_shape([[1, 2], [3]], (2, 2))
     (True, False)
     """
-    import numpy as np  # who only asks for help does not wait for it
+    import numpy as np  # anyone who only asks for help does not wait for it
 
     try:
         return np.shape(answer) in shapes

@@ -41,8 +41,9 @@ Progress = Callable[[str, int, int], None]
 class Request:
     """What the auditor asks for.
 
-    ``steps`` are computed again at level 1, drawn by ``coin``. ``head`` is the hash of the real chain's last
-    block; ``until_s`` is when the audit gives up, on the clock of :func:`time.monotonic`.
+    ``steps`` are computed again at level 1, drawn by ``coin``; 59 are the fewest with 0.95^steps < 0.05. ``head``
+    is the hash of the real chain's last block.
+    ``until_s`` is when the audit gives up, on the clock of :func:`time.monotonic`.
     """
 
     folder: Path
@@ -143,7 +144,8 @@ def _inspect(outcome: Outcome, progress: Progress) -> None:
     findings.require("final weights", outcome.weights == agreed, otherwise)
     convicted = sorted(facts.convicted)  # until gradients are computed again, the court's word stands
     outcome.wrong = [WrongGradient(step, maker, was_caught=True) for step, maker in convicted]
-    if not convicted:  # else the run is not clean anyway, and the court's word is the better one
+    if not convicted:
+        # A liar that was banned before its case was heard has no verdict, and yet the run is not clean.
         outcome.wrong = [WrongGradient(*slot, was_caught=True, is_hidden=True) for slot in sorted(facts.unheard)]
     if published.settings.protocol.arithmetic.name != "tolerant":  # else honest peers can disagree
         for step, maker in convicted:
@@ -202,7 +204,7 @@ def _execute(published: Published, outcome: Outcome, progress: Progress) -> Fact
     outcome.head, outcome.banned = chain.head.hex(), sorted(facts.banned)
     if base is not None:
         _check_anchors(base, history, facts.registered, findings)
-        # Who is banned the last anchor says: the head that an auditor gives vouches for the base chain alone.
+        # The last anchor says who is banned: the head that an auditor gives vouches for the base chain alone.
         outcome.channel, outcome.head, outcome.banned = outcome.head, base.head.hex(), base.banned
     if outcome.request.head:
         otherwise = "this copy of the chain has another head than the one that you gave"
@@ -277,7 +279,7 @@ def _execute_base(published: Published, outcome: Outcome) -> Base:
 
 
 def _check_anchors(base: Base, history: dict[bytes, Books], registered: set[int], findings: Findings) -> None:
-    """Check that anchors say of the channel what is true there, and that who has `registered` has a stake."""
+    """Check that anchors say of the channel what is true there, and that all `registered` peers have stakes."""
     for epoch, root, seated, banned, amounts in base.anchors:
         books = history.get(root, Books(0, 0, ()))
         findings.require("anchors", root in history, f"anchor {epoch} names no block of the channel")

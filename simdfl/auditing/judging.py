@@ -140,7 +140,9 @@ def _right_findings(case: Case, gradient: Is | None) -> set[Finding]:
     """Return what a court may find: then nobody is banned who was right, and no liar goes free."""
     if gradient is CONVICTING[Kind(case.kind)]:
         return {Finding.GUILTY}
-    if gradient is Is.PLANTED and case.was_drawn:  # who was drawn must accuse, also for a planted error
+    if (
+        gradient is Is.PLANTED and case.was_drawn
+    ):  # a validator that was drawn must accuse, also for a planted error
         return {Finding.NEITHER}
     return {Finding.NOT_GUILTY, Finding.NEITHER} if case.accuser < 0 else {Finding.NOT_GUILTY}
 
@@ -181,7 +183,7 @@ def judge_exceptions(
     otherwise = f"{caught} of {len(drawn)} {fault} gradients were caught: fair draws catch more"
     had_slow_court = could_be_luck(len(drawn), accused, mean)
     makers = {gradient.maker for gradient in wrong}
-    # Who sends its lies to few can let just those count that nobody checks.
+    # A liar that sends its lies to few can let just those count that nobody checks.
     could_choose = any(
         makers & step.roots.keys() - {*step.counted} for step in facts.steps.values() if step.counted is not None
     )
@@ -196,8 +198,9 @@ def judge_exceptions(
 def _chance_to_meet(facts: Facts, step: int, liars: int) -> float:
     """Return how probably an honest validator was drawn for a wrong gradient of this step.
 
-    A maker is checked only if it is not drawn as a validator itself; those on probation never are. If many are
-    banned, fewer liars are left: the contracts see to it that most of those at work are honest.
+    A maker is checked only if it is not drawn as a validator itself. Peers on probation are never validators, so
+    they can always be checked. If many are banned, fewer liars are left: the contracts see to it that most of
+    those at work are honest.
     """
     makers, following = facts.steps[step].roots, facts.steps.get(step + 1)
     if following is None or len(following.at_work) < 2:

@@ -10,7 +10,7 @@ import os
 import time
 from typing import Any
 
-from contracts_model.draw import lot_output
+from contracts_model.draw import LOT_DELAY, lot_output
 from contracts_model.job import Job
 from simdfl.auditing.facts import Facts
 from simdfl.auditing.findings import Unusable
@@ -26,10 +26,10 @@ def read_lots(published: Published, job: Job, facts: Facts, until_s: float) -> N
     """Add the published secrets to the facts; each must be what its dealer has posted."""
     if not os.path.lexists(published.folder / LOTS):
         return
-    seen = set()
+    seen, last_step = set(), published.terms.steps - LOT_DELAY
     for number, lot in enumerate(read_lines(published.folder, LOTS), 1):
         place, step, maker = f"{LOTS}, line {number}", lot.get("step"), lot.get("maker")
-        if type(step) is not int or type(maker) is not int or not (0 <= step <= published.terms.steps - 2):
+        if type(step) is not int or type(maker) is not int or not 0 <= step <= last_step:
             raise Unusable(f"{place}: names no step and maker")
         if lot.keys() - KEYS:
             raise Unusable(f"{place}: says more than a secret and what proves it")

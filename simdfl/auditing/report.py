@@ -67,7 +67,7 @@ def limits_of(outcome: Outcome) -> list[str]:
         "threshold": are_shared and beacon.group != "ideal" and min(needed, 100 - needed) < THIRD_PERCENT,
         "validators": not protocol.validators,
         "clipping": protocol.clip_radius > LARGEST_RADIUS,
-        "deposits": contracts.deposit_wei <= _least_deposit(outcome),
+        "deposits": contracts.deposit_wei < max(1, _least_deposit(outcome)),
         "planted": protocol.canary_permille > 0,
         "contribution": contracts.contribution,
         "data": dataset.name == "text" or dataset.params.get("checksum") == "none",

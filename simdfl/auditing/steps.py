@@ -149,8 +149,8 @@ class Steps:
     def _has_fair_draws(self) -> bool:
         """Return whether nobody could foresee or choose who is checked, if no more peers lied than assumed.
 
-        Who has the parts of a secret also knows those that are packed with it: if that happened to all honest
-        ones, liars knew the next outputs.
+        A peer that has the parts of a secret also knows those that are packed with it: if that happened to all
+        honest ones, liars knew the next outputs.
         """
         terms = self._published.terms
         is_secret = self._published.settings.beacon.group != "ideal"

@@ -1,8 +1,8 @@
 """Everybody else on the chain: transactions that compete with the job's for the gas of blocks.
 
 Outsiders arrive as a Poisson stream, each with a gas, a cap on the fee and a tip. They go into a block by what
-they tip now, as the job's calls do; their gas drives the base fee. They are elastic: who does not want to pay the
-next block's base fee leaves. What they do is not simulated, and what they pay is not booked.
+they tip now, as the job's calls do; their gas drives the base fee. They are elastic: anyone who does not want to
+pay the next block's base fee leaves. What they do is not simulated, and what they pay is not booked.
 
 References
 ----------

@@ -49,8 +49,8 @@ class Execution:
     ) -> list[Receipt]:
         """Execute a block of those of the first `arrivals` transactions that its proposer includes.
 
-        ``outside_gas`` is then what the others used of it. Who is put behind all others, by a first rank above 0,
-        is also behind the outsiders.
+        ``outside_gas`` is then what the others used of it. A sender that is put behind all others, by a first
+        rank above 0, is also behind the outsiders.
         """
         demand = self._demand
         if demand is not None:

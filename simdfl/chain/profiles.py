@@ -19,7 +19,7 @@ from simdfl.chain.sources import BlockSource, Rollup, Slots
 GWEI = 10**9
 SHORTEST_PAUSE_S = 2.0
 LONGEST_PAUSE_S = 3.0
-TURN_BLOCKS = 2
+INCLUSION_BLOCKS = 2
 """Until a call is in a block: the next one may be made before it arrives."""
 CALL_BYTES = 1_000
 """Of an ordinary call, at most."""
@@ -93,9 +93,9 @@ class ChainProfile:
 
     def inclusion_s(self) -> float:
         """Return seconds within which a call sent now is in a block, as a rule, whatever forks undo."""
-        return self.span_s(TURN_BLOCKS + self.depth) + self.sending_s(self.queued_bytes + CALL_BYTES)
+        return self.span_s(INCLUSION_BLOCKS + self.depth) + self.sending_s(self.queued_bytes + CALL_BYTES)
 
-    def answer_s(self, blocks: int = TURN_BLOCKS, size_bytes: int = CALL_BYTES) -> float:
+    def answer_s(self, blocks: int = INCLUSION_BLOCKS, size_bytes: int = CALL_BYTES) -> float:
         """Return seconds within which so many blocks and calls are made, and peers have heard of them."""
         waiting_s = self.timing.news_s + self.sending_s(self.queued_bytes + size_bytes)
         return self.span_s(blocks + self.depth + self.confirmations) + waiting_s

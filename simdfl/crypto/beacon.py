@@ -306,7 +306,7 @@ class CommitScheme(RandomBeacon):
 
     A transcript *is* its commitment, H(context, secret): bound to job, output and dealer, so that copying
     somebody else's is of no use. The contract leaves out what is withheld; with ``commit_reveal`` it also takes
-    the deposit of who withheld it. ``ideal`` has no dealers at all.
+    the deposit of the peer that withheld it. ``ideal`` has no dealers at all.
 
     References
     ----------

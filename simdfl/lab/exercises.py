@@ -38,7 +38,7 @@ class Solution:
     right : str
         The answer.
     wrong : sequence of str
-        Answers that somebody could come to who has overlooked something.
+        Answers that somebody who has overlooked something could give.
     why : str
         One sentence.
     step : int

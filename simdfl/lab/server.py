@@ -77,7 +77,7 @@ class Handler(RequestHandler):
         return connection.stream
 
     def flush(self, include_footers: bool = False) -> asyncio.Future[None]:
-        """Send what is written; who does not take it in time is let go, and with it the connection."""
+        """Send what is written; anyone who does not take it in time is let go, and with it the connection."""
         late = asyncio.get_running_loop().call_later(READING_S, self._stream.close)
         sent = super().flush(include_footers)
         sent.add_done_callback(lambda _: late.cancel())

@@ -39,7 +39,7 @@ MAX_SIZE = 2**27
 
 @lru_cache(1 << 14)
 def batch_seed(randomness: bytes, step: int, peer: int, lot: int | None = None) -> bytes:
-    """Return the public seed of a peer's batch in a step; with a secret `lot`, of who has to plant an error."""
+    """Return the public seed of a peer's batch in a step; with a secret `lot`, that for a planted error."""
     seed = digest("seed", randomness, step.to_bytes(8, "little"), peer.to_bytes(4, "little"))
     return seed if lot is None else seed + digest("planted", seed, lot.to_bytes(32, "little"))
 

@@ -32,7 +32,7 @@ def own_rows(n_peers: int) -> int:
 
 
 class Vector:
-    """A vector (d,) with its copies on devices; who holds it can use it whatever the caches drop."""
+    """A vector (d,) with its copies on devices; anyone who holds it can use it whatever the caches drop."""
 
     def __init__(self, content: np.ndarray) -> None:
         self.content = content

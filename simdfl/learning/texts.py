@@ -182,8 +182,8 @@ def load_python_reference(
 ) -> Dataset:
     """Return the windows of the language reference that every Python carries for its ``help()``.
 
-    About 400,000 characters. Each version of Python has its own text: who audits a run needs the version that
-    made it. Parameters as in :func:`load_text`.
+    About 400,000 characters. Each version of Python has its own text: anyone who audits a run needs the version
+    that made it. Parameters as in :func:`load_text`.
     """
     from pydoc_data.topics import topics
 

@@ -53,7 +53,7 @@ from simdfl.network.tcp import SHORT_BYTES
 
 @machine_code
 def complete(s, time, link, message):  # type: ignore[no-untyped-def]
-    """Deliver; return whether Python has to do it, or to keep it for who is offline."""
+    """Deliver; return whether Python has to do it, or to keep it for a peer that is offline."""
     target = np.int64(s.ends[link, TARGET])
     if s.hosts[target, IS_DOWN]:
         return True

@@ -75,7 +75,7 @@ class Push(Gossip):
 
 
 class AnnouncePull(Gossip):
-    """Name a message to all neighbours; who lacks it asks the first who named it, then the next.
+    """Name a message to all neighbours; a peer that lacks it asks the first who named it, then the next.
 
     Parameters
     ----------

@@ -1,7 +1,7 @@
 """Conditions that change at stated times: splits that begin and heal, slower links, narrower lines, losses.
 
-Spells that overlap multiply. One split at a time: who is in no group is on a side of its own together with all
-others in no group; the infrastructure host is on every side.
+Spells that overlap multiply. One split at a time: a peer that is in no group is on a side of its own together
+with all others in no group; the infrastructure host is on every side.
 """
 
 from __future__ import annotations

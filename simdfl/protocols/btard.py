@@ -6,7 +6,7 @@ stand here in its order; begin with :meth:`BtardPeer.train` (algorithm 1). A ste
 =================  ==========================================================================================
 COMPUTE            the gradient of a public batch; or, as a validator, somebody else's gradient once more
 COMMIT             tell all peers the hashes of its parts
-BUTTERFLY_CLIP     send part j to peer j, which aggregates it by CenteredClip; who lacks something, ELIMINATEs
+BUTTERFLY_CLIP     send part j to peer j, which aggregates it by CenteredClip; ELIMINATE if a part is missing
 TOSS               MPRNG: all commit to secrets and open them; together they make the random r^t
 PROJECT            tell all peers how far one's own parts are from the aggregates, along directions drawn from r^t
 VERIFY             three checks of these reports (V1 to V3), then ACCUSE and CheckAveraging where one fails

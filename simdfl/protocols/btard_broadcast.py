@@ -117,7 +117,8 @@ class Speaker(Peer):
         """Wait for what all active peers say on a topic, and return it by peer: the same for every honest one.
 
         When everybody has spoken, or time is up, all vote: each names whom it has not heard, and the hash of all
-        that it has. What more than half of the active peers have heard counts, and who is not in it is removed.
+        that it has. What more than half of the active peers have heard counts, and a peer that is not in it is
+        removed.
         """
         slot, until_s = self.slot(topic), self.env.now + patience_s
         yield self.inbox.collect(slot, self.step, self.active, until_s)
@@ -171,7 +172,7 @@ class Speaker(Peer):
         return None
 
     def heard(self, slot: str) -> dict[int, bytes]:
-        """Return the hashes of what active peers have said; who has contradicted itself has said nothing."""
+        """Return the hashes of what active peers have said; to contradict oneself is to say nothing."""
         first = self.inbox.peek(slot, self.step)
         speakers = [peer for peer in self.active if peer in first and peer not in self.two_faced]
         return {peer: first[peer].digest for peer in speakers if self.job.is_genuine(first[peer])}
@@ -218,7 +219,7 @@ class Speaker(Peer):
             yield self.env.sleep(min(LOOK_AGAIN_S, until_s - self.env.now))
 
     def remove(self, peer: int, kind: str, reason: str, reporter: int = -1) -> None:
-        """Strike a peer off the list of the active, as all honest peers do now; who is struck off leaves."""
+        """Strike a peer off the list of the active, as all honest peers do now; that peer then leaves."""
         if peer not in self.active:
             return
         self.active.remove(peer)

@@ -152,7 +152,7 @@ class Training:
         """Return xi_i^t = H(r^{t-1}, "seed", t, i): the public seed of a peer's batch.
 
         With private data it draws from the peer's shard; seeds of peers that do not exist draw from all records.
-        With a `lot` it is the seed of who has to plant an error.
+        With a `lot` it is the seed of a peer that has to plant an error.
         """
         seed = batch_seed(randomness, step, peer, lot)
         if self.shards is not None and peer < len(self.shards):

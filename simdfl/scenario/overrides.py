@@ -1,9 +1,9 @@
 """Changes on top of a scenario: ``--set key.path=value`` and the blocks of the baselines.
 
-A mapping is merged key by key; any other value, and the empty mapping, replaces what was there. Who changes
-a ``name`` starts with fresh ``params``, as those of the old name mean nothing to the new one; what the same
-batch of changes sets among them stays. A new size of a group of peers takes the place of the old one in the same
-way.
+A mapping is merged key by key; any other value, and the empty mapping, replaces what was there. Anyone who
+changes a ``name`` starts with fresh ``params``, as those of the old name mean nothing to the new one; what the
+same batch of changes sets among them stays. A new size of a group of peers takes the place of the old one in the
+same way.
 """
 
 from __future__ import annotations

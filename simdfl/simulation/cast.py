@@ -71,7 +71,7 @@ def _deal_out(groups: Sequence[PeerGroup], order: list[int], n: int) -> list[lis
 def draw_plans(
     scenario: Scenario, honest: frozenset[int], behaviours: Sequence[Behaviour], rng: Rng
 ) -> dict[int, MembershipPlan]:
-    """Return the plan of every peer that has one, by peer; who fails has no other plans.
+    """Return the plan of every peer that has one, by peer; a peer that fails has no other plans.
 
     Raises
     ------

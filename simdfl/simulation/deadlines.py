@@ -63,7 +63,7 @@ CROWDING = 3
 MOST_ASKED = 10
 """So many peers one may have to ask for a gradient, one after the other, until one has it and gives it."""
 BLOCKS_PER_STEP = 2
-VOTE_GAS = 80_000
+MOST_VOTE_GAS = 80_000
 """Of a judge's vote."""
 
 
@@ -78,14 +78,14 @@ class Need(NamedTuple):
     ample_s: float
     worth_s: float = math.inf
 
-    def with_least(self, more_s: float, why: str) -> Need:
+    def within_spare(self, more_s: float, why: str) -> Need:
         """Return the need with more time for something that a careful user's spare time covers, as a rule."""
         least_s = self.least_s + more_s
         return Need(f"{self.what}, {why} ({more_s:.0f} s)", least_s, max(self.ample_s, least_s), self.worth_s)
 
-    def longer(self, more_s: float, why: str) -> Need:
+    def beyond_spare(self, more_s: float, why: str) -> Need:
         """Return the need with more time for something that spare time does not cover."""
-        return self.with_least(more_s, why)._replace(ample_s=self.ample_s + more_s) if more_s else self
+        return self.within_spare(more_s, why)._replace(ample_s=self.ample_s + more_s) if more_s else self
 
 
 def set_deadlines(world: World) -> Scenario:
@@ -118,7 +118,8 @@ def needs_of(world: World) -> dict[str, Need]:
     protocol = world.scenario.protocol.name
     if protocol != "verified":
         return dict.fromkeys(
-            ("commit_s", "reveal_s", "vote_s") if protocol == "btard" else ("reveal_s",), exchange(world)
+            ("commit_s", "reveal_s", "vote_s") if protocol == "btard" else ("reveal_s",),
+            need_without_chain(world),
         )
     chain = chain_profile(world.scenario)
     main = main_profile(world, chain)
@@ -133,11 +134,11 @@ def needs_of(world: World) -> dict[str, Need]:
     # For less than a second, there is spare time.
     more_s, why = 2 * math.floor(spreading_s(world)), "while dealings travel"
     return {"register_s": registering(chain, main)} | {
-        key: need.longer(more_s, why) for key, need in needs.items()
+        key: need.beyond_spare(more_s, why) for key, need in needs.items()
     }
 
 
-def phase(
+def phase_need(
     chain: ChainProfile,
     what: str,
     work_s: float = 0.0,
@@ -159,8 +160,8 @@ def phase(
 
 def registering(chain: ChainProfile, main: ChainProfile) -> Need:
     """Return the need of registering: deposits are on the chain, even if steps run in the peers' own channel."""
-    need = phase(chain, "to register")
-    return need if main is chain else need.with_least(2 * main.answer_s(), "also in the peers' own channel")
+    need = phase_need(chain, "to register")
+    return need if main is chain else need.within_spare(2 * main.answer_s(), "also in the peers' own channel")
 
 
 def dealing(world: World, chain: ChainProfile) -> Need:
@@ -177,7 +178,7 @@ def dealing(world: World, chain: ChainProfile) -> Need:
         # Blocks that are full for long are half full on average (EIP-1559). A dealer proves one after the other.
         blocks = math.ceil(outputs * n * proof_gas / (chain.gas_limit // 2))
         proving_s = max(chain.span_s(blocks), outputs * chain.answer_s(size_bytes=size_bytes))
-        need = phase(chain, f"to verify {outputs * n} sharings on chain", proving_s)
+        need = phase_need(chain, f"to verify {outputs * n} sharings on chain", proving_s)
     else:
         scheme, threshold = make_beacon(scenario.beacon.scheme, "ideal"), sharing_threshold(scenario)
         dealings = count_dealings(scenario)
@@ -187,7 +188,7 @@ def dealing(world: World, chain: ChainProfile) -> Need:
         what = f"to get and check {n} dealings of {outputs} outputs"
         work_s = 2 * max(arriving_s, checking_s)
         # Peers first wait for the last roots, and then their own calls may have to wait as long.
-        need = phase(chain, what, work_s, 2 * (1 + disputes), size_bytes=size_bytes + chain.queued_bytes)
+        need = phase_need(chain, what, work_s, 2 * (1 + disputes), size_bytes=size_bytes + chain.queued_bytes)
     if outputs > scenario.protocol.steps:  # there is one epoch
         return need
     step_s = BLOCKS_PER_STEP * ((chain.confirmations + 1) * chain.block_time_s + chain.timing.lag_s)
@@ -200,33 +201,33 @@ def committing(world: World, chain: ChainProfile) -> Need:
     Liars can send theirs to just so many peers that they count. All others must get them before they can go on.
     They ask one peer after the other, and these use only a part of their lines for answers.
     """
-    liars = assumed_liars(world.scenario, world.scenario.peers.count)
+    liars = most_liars(world)
     fetching_s = CROWDING * ANSWERING_SHARE * liars * sending_s(world)
     own_s = durations(world).clipping_s(world.scenario.peers.count) + computing_s(world) + binding_s(world)
     work_s = (fetching_s + busy(world) * showing_s(world, 1) + own_s) / WAITING_SHARE
     asking_s, full = min(liars + 2, MOST_ASKED) * chain.pause_s / WAITING_SHARE, full_of_votes(world, chain)
     what = "to get missing gradients and compute one"
-    need = phase(chain, what, work_s + asking_s, full)
+    need = phase_need(chain, what, work_s + asking_s, full)
     # Peers wait for newcomers during a quarter of the time, so that quarter needs the spare blocks of a half.
     spare = CALL_BLOCKS + 2 * SPARE_BLOCKS if world.scenario.contracts.probation_steps else SPARE_BLOCKS
     # What a suspect shows may have to wait behind all weights.
     weights_s = sending_s(world, world.training.state_bytes(world.training.genesis))
-    ample_s = phase(chain, what, work_s, full, spare).ample_s + asking_s + weights_s / WAITING_SHARE
+    ample_s = phase_need(chain, what, work_s, full, spare).ample_s + asking_s + weights_s / WAITING_SHARE
     return need._replace(ample_s=max(need.least_s, ample_s))
 
 
 def revealing(world: World, chain: ChainProfile) -> Need:
     """Return the need of sending gradients and opening secrets.
 
-    Others wait for them only for a part of the phase. Who opens its secret too late loses its seat and pays, so
-    liars must not make all blocks that are left then.
+    Others wait for them only for a part of the phase. A peer that opens its secret too late loses its seat and
+    pays, so liars must not make all blocks that are left then.
     """
     others = world.scenario.peers.count - 1
     late_s = LATE_LOCK_S[world.scenario.protocol.anchoring.policy]
     work_s = (late_s + others * sending_s(world) + durations(world).hashing_s(others + 1)) / WAITING_SHARE
     what = f"to send {others} gradients over the slowest line"
-    need = phase(chain, what, work_s, full_of_votes(world, chain), MORE_SPARE_BLOCKS)
-    return need.with_least(SPARE_S / WAITING_SHARE, "when peers have heard of the lock")
+    need = phase_need(chain, what, work_s, full_of_votes(world, chain), MORE_SPARE_BLOCKS)
+    return need.within_spare(SPARE_S / WAITING_SHARE, "when peers have heard of the lock")
 
 
 def recovering(world: World, chain: ChainProfile) -> Need:
@@ -239,18 +240,18 @@ def recovering(world: World, chain: ChainProfile) -> Need:
     scenario = world.scenario
     _, recovery_gas = sharing_gas(scenario)
     full = full_of_votes(world, chain) + 2 * full_blocks(world, chain, recovery_gas)
-    calls = assumed_liars(scenario, scenario.peers.count) + 1
+    calls = most_liars(world) + 1
     size_bytes = calls * recovery_bytes(scenario)
     work_s = 2 * math.floor(sending_s(world, size_bytes + calls * scenario.peers.count * SHARE_BYTES))
-    need = phase(chain, "to recover the secrets of all liars", work_s, full, MORE_SPARE_BLOCKS, size_bytes)
+    need = phase_need(chain, "to recover the secrets of all liars", work_s, full, MORE_SPARE_BLOCKS, size_bytes)
     return after_turns(world, chain, need, recovery_bytes(scenario))
 
 
 def after_turns(world: World, chain: ChainProfile, need: Need, size_bytes: int = 0) -> Need:
     """Return a need with time for the turns that liars let pass, if they are the first in line to make a call."""
-    first_honest = assumed_liars(world.scenario, world.scenario.peers.count) + 1
+    first_honest = most_liars(world) + 1
     turns_s = (first_honest.bit_length() - 1) * (TURN_BLOCKS * chain.block_time_s + chain.sending_s(size_bytes))
-    return need.with_least(turns_s, "after turns that liars let pass")
+    return need.within_spare(turns_s, "after turns that liars let pass")
 
 
 def hearing(world: World, chain: ChainProfile) -> Need:
@@ -266,7 +267,7 @@ def hearing(world: World, chain: ChainProfile) -> Need:
     # The last contributions are paid while one can still accuse somebody.
     work_s = max(work_s, valuing_s(world, chain))
     what = f"to show {judges} judges what they need and compute a gradient again"
-    need = phase(chain, what, work_s, full_of_votes(world, chain))
+    need = phase_need(chain, what, work_s, full_of_votes(world, chain))
     return after_turns(world, chain, need) if world.scenario.contracts.contribution else need
 
 
@@ -292,7 +293,7 @@ def valuing_s(world: World, chain: ChainProfile) -> float:
     return work_s
 
 
-def exchange(world: World) -> Need:
+def need_without_chain(world: World) -> Need:
     """Return the need of protocols without a chain: what comes late is left out without a word."""
     n, training, name = world.scenario.peers.count, world.training, world.scenario.protocol.name
     size_bytes, copies = training.message_bytes(), 1
@@ -311,6 +312,11 @@ def exchange(world: World) -> Need:
 
 
 # ---- what phases have in common
+
+
+def most_liars(world: World) -> int:
+    """Return for how many liars a deadline leaves time; with latecomers, more than the contracts assume."""
+    return assumed_liars(world.scenario, world.scenario.peers.count)
 
 
 def device(world: World) -> DeviceProfile:
@@ -378,7 +384,7 @@ def showing_s(world: World, judges: int) -> float:
 
 def full_blocks(world: World, chain: ChainProfile, gas: int) -> int:
     """Return how many blocks are full if a call of so much gas is needed for each liar that a job withstands."""
-    return assumed_liars(world.scenario, world.scenario.peers.count) // (chain.gas_limit // gas) if gas else 0
+    return most_liars(world) // (chain.gas_limit // gas) if gas else 0
 
 
 def full_of_votes(world: World, chain: ChainProfile) -> int:
@@ -387,4 +393,4 @@ def full_of_votes(world: World, chain: ChainProfile) -> int:
     What else they have to do waits for these votes.
     """
     n = world.scenario.peers.count
-    return assumed_liars(world.scenario, n) * n * VOTE_GAS // chain.gas_limit
+    return most_liars(world) * n * MOST_VOTE_GAS // chain.gas_limit

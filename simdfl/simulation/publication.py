@@ -89,7 +89,7 @@ def _shown_gradients(
     """Return by maker the gradients of a step that a peer has, and those that others made on probation."""
     step, missing = record.step, peer.missing_gradients(record.step, record.contributors)
     arrived = [maker for maker in record.contributors if maker not in missing]
-    shown = dict(zip(arrived, peer.exchange.gradients(step, arrived), strict=True))
+    shown = dict(zip(arrived, peer.arrived_gradients(step, arrived), strict=True))
     for maker in set(peer.history.roots[step]) - set(record.contributors):
         own = peers[maker].own_gradients.get(step)
         if own is not None and peer.job.is_well_formed(own):

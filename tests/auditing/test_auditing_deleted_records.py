@@ -111,7 +111,7 @@ def leave_behind(victim: int, step: int, *more: str) -> Any:
         yield from peer.exchange.fetch(record, counted)
         others = [maker for maker in counted if maker]
         roots = [peer.history.roots[step][maker] for maker in others]
-        record.aggregate, name = peer.job.aggregate(roots, lambda: peer.exchange.gradients(step, others))
+        record.aggregate, name = peer.job.aggregate(roots, lambda: peer.arrived_gradients(step, others))
         peer.state = peer.job.training.update(record.state, record.aggregate, name)
         peer.job.trace(peer.env.now, StepFinished(step, peer.index, peer.state.digest))
 
@@ -188,7 +188,7 @@ def test_a_long_gradient_with_the_auditors_bits(more: tuple[str, ...], tmp_path:
         gradient = job.owed(record, liar.index, None)[0]  # None: without the errors of a device
         return job.pack(1e8 * job.values(gradient))[0] if record.step == 0 and "mlp" in more[0] else gradient
 
-    liar.choose_gradient = choose
+    liar.choice.gradient = choose
     result = world.run()
     assert [row["peer"] for row in result.removals] == [3]
     assert found(audit(publish(tmp_path / "run", result), 2, head=result.blocks[-1].hash.hex())) == []
@@ -242,7 +242,7 @@ def test_a_liar_tells_the_publisher_another_remainder(tmp_path: Path) -> None:
     world = build(load("open_model", settings).scenario)
     liar = world.peers[min(world.honest)]
     world.observer.note_liar(liar.index)
-    packing, true, lied = world.training.packing, liar.left_out_before, []
+    packing, true, lied = world.training.packing, liar.choice.left_out_before, []
     false = packing.remainder.pack(np.ones(packing.size, np.float32))
 
     def left_out_before(step: int) -> bytes:
@@ -250,7 +250,7 @@ def test_a_liar_tells_the_publisher_another_remainder(tmp_path: Path) -> None:
             lied.append(step)
         return false if step in lied else true(step)
 
-    liar.left_out_before = left_out_before
+    liar.choice.left_out_before = left_out_before
     result = world.run()
     outcome = audit(publish(tmp_path / "run", result), 2, head=result.blocks[-1].hash.hex())
     assert UNPUBLISHED not in outcome.findings.not_derived

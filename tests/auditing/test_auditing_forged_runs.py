@@ -11,6 +11,7 @@ import pytest
 from audited_run import Forger, audit, audit_alone, build_run, declare, found, publish, run_once, signed
 
 from contracts_model.deployment import Call
+from contracts_model.incentives import MINUTE_WEI, derive_deposit, finding_probability
 from contracts_model.job import Job as Contracts
 from contracts_model.terms import Finding, Phase
 from simdfl.auditing.inspection import Request, inspect
@@ -437,6 +438,15 @@ def test_a_deposit_must_be_enough_while_the_founders_are_alone(late: int, pays: 
     run = build_run(*job, *money, *joining, "beacon.epoch_outputs=6", "protocol.steps=20").run()
     outcome = audit(publish(tmp_path / "run", run))
     assert (outcome.peers, LIMITS["deposits"] in limits_of(outcome)) == (10, pays)
+
+
+@pytest.mark.parametrize("less_wei", [0, 1])
+def test_the_least_deposit_at_which_lying_does_not_pay_is_enough(less_wei: int, tmp_path: Path) -> None:
+    least_wei = derive_deposit(MINUTE_WEI, finding_probability(8, 2, 1, 1), 50)
+    job = ("peers.count=8", "contracts.assumed_byzantine=2", "protocol.validators=1", "protocol.steps=1")
+    money = ("contracts.reward_wei=0", "contracts.reporter_percent=50")
+    run = build_run(*job, *money, f"contracts.deposit_wei={least_wei - less_wei}").run()
+    assert (LIMITS["deposits"] in limits_of(audit(publish(tmp_path / "run", run)))) == bool(less_wei)
 
 
 def test_a_deposit_can_be_too_low_where_steps_earn_nothing(tmp_path: Path) -> None:

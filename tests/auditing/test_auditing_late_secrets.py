@@ -50,7 +50,7 @@ def deal_after_the_draw(liar: Any) -> None:
         dealt = liar.beacon.dealt[epoch] = make(epoch, excuses[epoch] if is_drawn else 0)
         liar.chain.submit("beacon", "deal", epoch, dealt.root)
 
-    liar.drawn_lot, preparation._deal = drawn_lot, deal_late
+    liar.choice.drawn_lot, preparation._deal = drawn_lot, deal_late
 
 
 def test_a_secret_that_is_dealt_after_the_draw_excuses_no_error(tmp_path: Path) -> None:

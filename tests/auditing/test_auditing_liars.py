@@ -187,7 +187,7 @@ def test_a_remainder_of_another_length(length: int | None, more: tuple[bytes, ..
     """
     world = build_run(*REMAINDERS, "protocol.clip_radius=1")
     liar, run = world.peers[4], world.job.terms.run
-    honest = liar.bind_left_out
+    honest = liar.choice.bind_left_out
 
     def bind(turn: Turn, gradient: Gradient, left_out: bytes) -> Gradient:
         if turn.step != 2:
@@ -196,7 +196,7 @@ def test_a_remainder_of_another_length(length: int | None, more: tuple[bytes, ..
         liar.left_out[turn.step] = LeftOut(left_out[:length], gradient.path(run, turn.step, 4))
         return gradient
 
-    liar.bind_left_out = bind
+    liar.choice.bind_left_out = bind
     outcome = audit(publish(tmp_path / "run", world.run()), 2)
     assert outcome.verdict == "derived with lies"
     assert {one.maker for one in outcome.wrong} == {4}
@@ -210,13 +210,13 @@ def test_a_hash_of_another_length(more: tuple[str, ...], who: int, tmp_path: Pat
     """It stands among the published gradients that nobody can compute again, and no audit could read these."""
     world = build_run(*REMAINDERS, "protocol.clip_radius=1", *more)
     liar = world.peers[who]
-    honest = liar.bind_left_out
+    honest = liar.choice.bind_left_out
 
     def bind(turn: Turn, gradient: Gradient, left_out: bytes) -> Gradient:
         gradient = honest(turn, gradient, left_out)
         return gradient if turn.step != 2 else Gradient(gradient.content, (b"short",))
 
-    liar.bind_left_out = bind
+    liar.choice.bind_left_out = bind
     assert audit(publish(tmp_path / "run", world.run()), 2).verdict == "derived with lies"
 
 
@@ -398,7 +398,7 @@ def test_a_planted_error_that_no_judge_can_see(tmp_path: Path) -> None:
     assert job is not None
 
     def choose(record: Any) -> Any:
-        lot = liar.drawn_lot(liar.turn(record), record)
+        lot = liar.choice.drawn_lot(liar.turn(record), record)
         return job.owed(record, liar.index, None, b"", lot)[0]  # None: without the errors of a device
 
     def accuse(step: int) -> None:
@@ -406,7 +406,7 @@ def test_a_planted_error_that_no_judge_can_see(tmp_path: Path) -> None:
             if (draw.suspect, liar.history.attested.get((step - 1, draw.validator))) == (3, Finding.NOT_GUILTY):
                 liar.chain.submit("court", "accuse", int(Kind.CANARY), step - 1, draw.validator)
 
-    liar.choose_gradient, liar.court.after_step_opened = choose, accuse
+    liar.choice.gradient, liar.court.after_step_opened = choose, accuse
     result = world.run()
     banned = [(row["peer"], row["reason"]) for row in result.removals if row["kind"] == "banned"]
     assert banned == [(3, "false accusation")]
@@ -531,7 +531,7 @@ def test_a_remainder_with_a_short_node_in_its_path(tmp_path: Path) -> None:
     """Who published a run counted the nodes, and did not measure them: nobody could read any remainder."""
     world = build_run("learning.compression={name: top_k, params: {chunk: 16, keep: 2}}")
     liar = world.peers[4]
-    honest = liar.bind_left_out
+    honest = liar.choice.bind_left_out
 
     def bind(turn: Turn, gradient: Any, left_out: bytes) -> Any:
         gradient = honest(turn, gradient, left_out)
@@ -539,7 +539,7 @@ def test_a_remainder_with_a_short_node_in_its_path(tmp_path: Path) -> None:
             liar.left_out[turn.step] = LeftOut(left_out, (b"short",))
         return gradient
 
-    liar.bind_left_out = bind
+    liar.choice.bind_left_out = bind
     outcome = audit(publish(tmp_path / "run", world.run()), 2)
     assert outcome.verdict == "clean"
 

@@ -17,6 +17,7 @@ from simdfl.chain.profiles import CALL_BYTES
 from simdfl.crypto.beacon import make_beacon
 from simdfl.peers.behaviour import Byzantine, Dealer, Turn
 from simdfl.peers.powers import Powers
+from simdfl.protocols.verified.peer import SeenPhase
 from simdfl.simulation import World
 from simdfl.simulation.chains import recovery_bytes
 
@@ -65,7 +66,7 @@ def test_a_call_is_in_time_behind_the_longest_one(function: str) -> None:
 def test_peers_stop_waiting_for_others_while_their_call_can_still_pass_a_long_one() -> None:
     world = default_channel("peers.count=30", liars((Narrow, 1)))
     peer, deadline_s = world.peers[min(world.honest)], world.job.terms.reveal_s
-    peer.phase = (Phase.REVEAL, 1, deadline_s)
+    peer.phase = SeenPhase(Phase.REVEAL, 1, deadline_s)
     both_s = world.chain.profile.sending_s(recovery_bytes(world.scenario) + CALL_BYTES)
     assert peer.latest_s() + both_s < deadline_s / 2  # else it would count as late
 

@@ -139,7 +139,7 @@ class Dawdler(Byzantine):
         send, reveal = peer.exchange.send, peer.opening.reveal
 
         def last_s() -> float:
-            return float(peer.chain.when_s(peer.phase[2]) - 3 * peer.chain.block_time_s)
+            return float(peer.chain.when_s(peer.phase.deadline_s) - 3 * peer.chain.block_time_s)
 
         peer.exchange.send = lambda *what: peer.env.at(peer.latest_s() - 1.0, lambda: send(*what))
         peer.opening.reveal = lambda *what: peer.env.at(last_s(), lambda: reveal(*what))

@@ -104,7 +104,7 @@ def test_a_place_at_which_devices_differ_costs_no_validator_its_deposit() -> Non
     world = build_small(playing(Leaper, 2), *JOB, *rounds, "protocol.steps=6", seed=2)
     give_liars_the_usual_device(world)
     for liar in liars_of(world):
-        world.peers[liar].choose_gradient = partial(leap, world.peers[liar])
+        world.peers[liar].choice.gradient = partial(leap, world.peers[liar])
     assert_validators_check_and_stay(world)
 
 

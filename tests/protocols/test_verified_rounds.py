@@ -16,6 +16,7 @@ from simdfl.network import Message, Traffic
 from simdfl.peers.behaviour import Byzantine
 from simdfl.protocols.verified.evidence import Evidence
 from simdfl.protocols.verified.job import Gradient, LeftOut, StepRecord
+from simdfl.protocols.verified.peer import SeenPhase
 from simdfl.protocols.verified.stretches import Place, drawn_stretch, walk
 
 ROUNDS = (
@@ -95,7 +96,7 @@ def test_validators_do_not_miss_their_deadline_while_they_wait_for_a_liar():
 
 def test_a_validator_waits_for_a_suspect_only_while_it_can_still_look():
     peer = build_small(*ROUNDS, TOP_K, *SLOW_UPLINKS, "learning.nominal_flops=10_000_000_000").peers[0]
-    peer.phase = (Phase.COMMIT, 1, float(peer.job.terms.commit_s))
+    peer.phase = SeenPhase(Phase.COMMIT, 1, float(peer.job.terms.commit_s))
     assert peer.checks._waits_until_s() + peer.gradient_s(peer.job.training.engine) <= peer.latest_s()
 
 
@@ -347,7 +348,7 @@ def test_messages_and_remainders_of_any_bytes_harm_nobody(spoil, is_tolerant, is
     idle = "adversaries=[{name: withhold_vote, peers: [4], start_step: 99}]"  # its lie is below
     world = build_small(*ROUNDS, *more, *checks, idle)
     liar, run = world.peers[4], world.job.terms.run
-    honest, spoiled = liar.choose_gradient, []
+    honest, spoiled = liar.choice.gradient, []
 
     def choose(record):
         gradient = honest(record)
@@ -358,7 +359,7 @@ def test_messages_and_remainders_of_any_bytes_harm_nobody(spoil, is_tolerant, is
             liar.left_out[record.step] = LeftOut(left_out, gradient.path(run, record.step, 4))
         return gradient
 
-    liar.choose_gradient = choose
+    liar.choice.gradient = choose
     result = world.run()
     assert result.completed
     assert weights_agree(world, result)

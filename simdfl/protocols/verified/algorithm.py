@@ -6,13 +6,14 @@ did not get. All secrets together give a random output that nobody can foresee o
 average the gradients that count. The output decides who uses which examples in the next step, and who computes
 whose gradient again. A liar that is caught loses its deposit.
 
-This order makes the protocol safe. A gradient is fixed before its maker sees another one. Who can be checked,
-and for what, is fixed before the first secret is opened. The output comes after both, so nobody can prepare.
+This order makes the protocol safe. A gradient is fixed before its maker sees another one. The list of gradients
+that can be checked is fixed before the first secret is opened. The output comes after both: nobody can prepare.
 
 This file says what happens in a step. These modules say how:
 
 * :mod:`~simdfl.protocols.verified.job`: what all peers of a run share.
 * :mod:`~simdfl.protocols.verified.peer`: what a single one keeps, and how it waits for the chain.
+* :mod:`~simdfl.protocols.verified.choice`: which gradient it commits to.
 * :mod:`~simdfl.protocols.verified.exchange`: how gradients travel.
 * :mod:`~simdfl.protocols.verified.requests`: how peers ask each other for what did not arrive.
 * :mod:`~simdfl.protocols.verified.beacon`: what a peer knows of its own secrets and those of others.
@@ -24,6 +25,10 @@ This file says what happens in a step. These modules say how:
 * :mod:`~simdfl.protocols.verified.court`: how peers accuse and judge each other.
 * :mod:`~simdfl.protocols.verified.membership`: how peers join, leave and come back.
 * :mod:`~simdfl.protocols.verified.anchoring`: how peers can run the contracts in a chain of their own.
+
+A first reading needs none of the others. ``arithmetic`` and ``stretches`` are for devices that compute different
+numbers, ``contributions`` and ``payout`` for rewards, and ``durations`` says how long work takes. Only liars use
+``foresight`` and ``false_dealings``, and only comparisons use ``trusted_dealer``.
 
 ``docs/protocol.md`` explains the rules and the attacks that they prevent, and has a list of words.
 
@@ -38,21 +43,21 @@ from __future__ import annotations
 
 from functools import partial
 
-from contracts_model.draw import is_canary, lot_output
 from simdfl.chain.blockchain import Blockchain
-from simdfl.errors import ProtocolAborted, UserError
+from simdfl.errors import ProtocolAborted
 from simdfl.kernel.actor import Life
-from simdfl.peers.behaviour import Behaviour, Turn
+from simdfl.peers.behaviour import Behaviour
 from simdfl.peers.peer import Seat
 from simdfl.protocols.events import PeerLeft, StepFinished
 from simdfl.protocols.verified.anchoring import Anchoring
 from simdfl.protocols.verified.beacon import Beacon, DealtEpoch
 from simdfl.protocols.verified.checks import Checks
+from simdfl.protocols.verified.choice import Choice
 from simdfl.protocols.verified.court import Court
 from simdfl.protocols.verified.evidence import Evidence, evidence_bytes
 from simdfl.protocols.verified.exchange import Exchange
 from simdfl.protocols.verified.foresight import Foresight
-from simdfl.protocols.verified.job import Gradient, Job, StepRecord
+from simdfl.protocols.verified.job import Job, StepRecord
 from simdfl.protocols.verified.membership import Membership
 from simdfl.protocols.verified.opening import Opening
 from simdfl.protocols.verified.payout import Payout
@@ -61,7 +66,7 @@ from simdfl.protocols.verified.preparation import Preparation
 from simdfl.protocols.verified.recovery import Recovery
 from simdfl.protocols.verified.requests import Requests
 
-NOTHING = bytes(32)
+NO_ROOT = bytes(32)
 """What stands in place of a gradient's root in the closing step."""
 
 
@@ -88,6 +93,7 @@ class VerifiedPeer(Member):
         self.opening = Opening(self, self.beacon)
         self.recovery = Recovery(self, self.beacon)
         self.foresight = partial(Foresight, self.beacon)
+        self.choice = Choice(self, self.beacon)
         self.exchange = Exchange(self, requests)
         self.membership = Membership(self, self.beacon, requests)
         evidence = Evidence(self, self.beacon, requests)
@@ -121,7 +127,7 @@ class VerifiedPeer(Member):
             yield anchored
 
     def train(self) -> Life:
-        """Make the steps one after the other; who loses its seat may come back by way of probation."""
+        """Make the steps one after the other; a peer that loses its seat may come back by way of probation."""
         try:
             record = yield from self.during("BEGIN", self.begin(max(self.newest_step, 0)))
             while record.step < self.job.terms.steps:
@@ -136,14 +142,13 @@ class VerifiedPeer(Member):
     def make_step(self, record: StepRecord) -> Life:
         """Make one step that has begun."""
         if record.suspect is not None:
-            yield from self.during("VALIDATE", self.checks.validate(record, record.suspect))
+            yield from self.during("VALIDATE", self.validate(record))
         else:
             yield from self.during("COMPUTE and COMMIT", self.compute_and_commit(record))
         self.ahead_s = 0.0  # nothing that follows was done ahead
         yield from self.during("LOCK", self.until("Locked", record.step + 1))  # the lock before output step + 1
         missing = yield from self.during("EXCHANGE", self.exchange_gradients(record))
-        self.opening.reveal(record, missing)
-        yield from self.during("REVEAL", self.await_next_step(record))
+        yield from self.during("REVEAL", self.reveal(record, missing))
         yield from self.during("UPDATE", self.update(record))
 
     # ---- one step, phase by phase
@@ -164,14 +169,18 @@ class VerifiedPeer(Member):
         return record
 
     def compute_and_commit(self, record: StepRecord) -> Life:
-        """COMPUTE the gradient, and COMMIT to it by its hash on the chain; nobody else sees it yet."""
+        """COMPUTE the gradient, and COMMIT to it by its hash on the chain; nobody else sees it yet.
+
+        If the job asks for it, a secret draw now and then tells a peer to plant an error in its gradient. That
+        exposes validators that do not look.
+        """
         is_at_work, is_candidate = self.index in record.at_work, self.index in self.history.candidates
         if self.newest_step > record.step or not (is_at_work or is_candidate) or not self.has_data(self.index):
             return
         turn, run = self.turn(record), self.job.terms.run
         self.job.training.announce(record.state, record.randomness, record.step, turn.contributors)
         yield from self.compute_gradient(self.job.training.engine, turn)
-        gradient = self.own_gradients[record.step] = self.choose_gradient(record)
+        gradient = self.own_gradients[record.step] = self.choice.gradient(record)
         yield self.spend("hash", self.durations.binding_s(self.job.training.stretches) + self.device.sign_s)
         yield from self.hold_back(turn)
         root = gradient.root(run, record.step, self.index)
@@ -183,6 +192,15 @@ class VerifiedPeer(Member):
             self.chain.submit("ledger", "probe", record.step, root, tips=2)
         self.court.accuse_falsely(record)  # only some liars do
 
+    def validate(self, record: StepRecord) -> Life:
+        """VALIDATE: compute again the suspect's gradient of the step before, and post the finding.
+
+        The finding "wrong" is an accusation, and opens a case in the court. While the steps go on, all peers that
+        had a seat compute that gradient too, and vote. If more than half of them agree, that is the verdict: the
+        suspect loses its deposit, or the validator does.
+        """
+        yield from self.checks.validate(record)
+
     def exchange_gradients(self, record: StepRecord) -> Life:
         """EXCHANGE: send one's gradient to all, and wait for theirs; return whose are missing."""
         record.contributors = list(self.history.posted[record.step])
@@ -191,21 +209,23 @@ class VerifiedPeer(Member):
             self.exchange.send(record, own)
         return (yield from self.exchange.collect(record)) if self.newest_step <= record.step else []
 
-    def await_next_step(self, record: StepRecord) -> Life:
-        """Wait until the next step opens.
+    def reveal(self, record: StepRecord, missing: list[int]) -> Life:
+        """REVEAL one's secret and whose gradients are missing, and wait until the next step opens.
 
-        Everybody knows its output before the block that opens it is final, and computes already in that time.
+        If a peer keeps its secret, the others put it together from their parts, so the output stays the same.
+        Everybody knows the output before the block that opens the step is final, and computes in that time.
         """
+        self.opening.reveal(record, missing)
         began_s = self.env.now
         yield from self.until("StepOpened", record.step + 1)
         self.ahead_s = min(self.env.now - began_s, self.chain.confirmation_s)
 
     def update(self, record: StepRecord) -> Life:
-        """UPDATE the weights with the clipped mean of the gradients that count.
+        """UPDATE the weights with CenteredClip (Gorbunov et al.) of the gradients that count.
 
         A gradient counts if more than half of those who must open a secret say that they have it, and more than
-        there can be liars. If too few count, the weights stay as they are. Nothing is taken back later: clipping
-        limits what a liar can do until it is caught.
+        there can be liars (b). If fewer than 2b + 1 count, the weights stay as they are. Nothing is taken back
+        later: clipping limits what a liar can do until it is caught.
         """
         counted = self.history.counted[record.step]
         if counted:
@@ -215,7 +235,7 @@ class VerifiedPeer(Member):
             yield self.spend("aggregation", self.durations.clipping_s(len(counted)))
             roots = [self.history.roots[record.step][maker] for maker in counted]
             record.aggregate, name = self.job.aggregate(
-                roots, lambda: self.exchange.gradients(record.step, counted)
+                roots, lambda: self.arrived_gradients(record.step, counted)
             )
             self.state = self.job.training.update(record.state, record.aggregate, name)
             self.payout.after(record, counted)
@@ -224,44 +244,7 @@ class VerifiedPeer(Member):
     def close(self, record: StepRecord) -> Life:
         """Make the closing step: validators publish their last findings, and a majority confirms the weights."""
         if record.suspect is not None:
-            yield from self.checks.validate(record, record.suspect)
+            yield from self.validate(record)
         elif self.index in record.at_work:
-            self.chain.submit("ledger", "commit", record.step, NOTHING, record.state.digest)
+            self.chain.submit("ledger", "commit", record.step, NO_ROOT, record.state.digest)
         yield self.over
-
-    # ---- which gradient
-
-    def choose_gradient(self, record: StepRecord) -> Gradient:
-        """Return the gradient to commit to: the one that is owed, or now and then one with an error.
-
-        Such a planted error exposes validators that do not look. The output that opened the step decides who
-        plants one, together with the *lot*: the peer's secret for the output after next. Nobody else knows that
-        one in time.
-        """
-        turn, job = self.turn(record), self.job
-        owed = job.gradient(record, self.index, self.index)
-        chosen = self.behaviour.gradient(turn)
-        if chosen.ndim != 1 or not len(chosen):
-            raise UserError(f"adversary: gradient() must return a vector (d,), got shape {chosen.shape}")
-        before = self.left_out_before(record.step)
-        lot = None
-        if chosen is owed:  # who lies plants nothing
-            lot = self.drawn_lot(turn, record)
-            gradient, left_out = job.owed(record, self.index, self.index, before, lot)
-        else:
-            gradient, left_out = job.pack(chosen, before)
-        if lot is not None:
-            self.planted.add(record.step)
-            chosen = job.gradient(record, self.index, self.index, lot=lot)
-        if job.shows_rounds:
-            gradient = self.bind_round(record, chosen, gradient, lot)
-        return self.bind_left_out(turn, gradient, left_out) if left_out else gradient
-
-    def drawn_lot(self, turn: Turn, record: StepRecord) -> int | None:
-        """Return the peer's lot if it asks for a planted error in this step, else None."""
-        terms = self.job.terms
-        lot = self.beacon.lot(record.step) if lot_output(record.step) <= terms.steps else None
-        permille = terms.canary_permille if self.behaviour.plants(turn) else 0
-        if lot is None or not is_canary(terms.run, record.randomness, record.step, lot, permille):
-            return None
-        return lot

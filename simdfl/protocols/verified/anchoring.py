@@ -112,7 +112,7 @@ class Anchoring:
             left_s = contract.until_s + self.base.answer_s - peer.env.now
 
     def _insist(self, epoch: int, content: Content) -> Life:
-        """Sign an anchor until it or a later one has come, or it is too late: who was offline lacks signatures.
+        """Sign an anchor until it or a later one has come, or it is too late: an offline peer misses signatures.
 
         The pauses become longer, as every call that fails costs fees.
         """

@@ -66,7 +66,7 @@ class DealtEpoch:
 
 @dataclass(frozen=True)
 class ShownSecret:
-    """A secret as its dealer shows it to who must check an error that it asked for."""
+    """A secret as its dealer shows it to a peer that must check an error that it asked for."""
 
     secret: int
     transcript_digest: bytes
@@ -199,9 +199,9 @@ class Beacon:
     def get(self, epoch: int, dealer: int, until_s: float) -> Life:
         """Get dealings that did not come: a liar may have sent them to too few for a recovery.
 
-        All others are asked again, always after twice the time: they may not have it yet. Who gets it offers it
-        to all, and those take it that have asked. Else it might vouch for dealings that no other honest peer has,
-        and go offline.
+        All others are asked again, always after twice the time: they may not have it yet. A peer that gets it
+        offers it to all, and those take it that have asked. Else it might vouch for dealings that no other honest
+        peer has, and go offline.
         """
         peer, wait_s = self.peer, self.peer.chain.pause_s
         while self.dealt_by(dealer, epoch) is None and peer.env.now < until_s and not peer.over.triggered:

@@ -52,10 +52,10 @@ class Checks:
 
     # ---- validation
 
-    def validate(self, record: StepRecord, suspect: int) -> Life:
+    def validate(self, record: StepRecord) -> Life:
         """Compute again what a suspect made in the step before, and post what one found, unless it is late."""
-        peer, turn = self._peer, self._peer.turn(record)
-        if peer.newest_step > record.step:
+        peer, turn, suspect = self._peer, self._peer.turn(record), record.suspect
+        if suspect is None or peer.newest_step > record.step:
             return
         while (checked := (yield from self.record_of(record.step - 1))) is None:
             if record.step + 1 in peer.history.dealers or peer.over.triggered:
@@ -90,7 +90,7 @@ class Checks:
     def record_of(self, step: int) -> Life:
         """Return the record of a step that is to be checked, or None if nobody gives it.
 
-        Who was not there asks others for its weights.
+        A peer that was not there asks others for its weights.
         """
         if step in self._peer.records:
             return self._peer.records[step]
@@ -143,9 +143,7 @@ class Checks:
             return is_within(margin * tolerance(job.arithmetic, job.values(owed)), sent, job.values(owed))
         return owed.root(job.terms.run, *slot) == peer.history.roots[record.step][suspect]
 
-    def _is_close(
-        self, record: StepRecord, suspect: int, shown: Stretch, margin: float, lot: int | None = None
-    ) -> bool:
+    def _is_close(self, record: StepRecord, suspect: int, shown: Stretch, margin: float, lot: int | None) -> bool:
         """Return whether the drawn stretch leads from where the suspect began it to where it says.
 
         With a `lot`, it had to plant an error.

@@ -57,7 +57,7 @@ class ContributionGame:
         self._rounds = Memo(8)
 
     def weights(self, state: ModelState, randomness: bytes, updates: Mapping[int, np.ndarray]) -> dict[int, int]:
-        """Return each contributor's value in units of 2^-40 nats, 0 for who adds nothing.
+        """Return each contributor's value in units of 2^-40 nats, 0 for a peer that adds nothing.
 
         Parameters
         ----------

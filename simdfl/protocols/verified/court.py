@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Any
 
 from contracts_model.court import Kind
-from contracts_model.draw import lot_output
+from contracts_model.draw import LOT_DELAY, lot_output
 from contracts_model.formats import read_mask
 from contracts_model.terms import Finding
 from simdfl.kernel.actor import Life
@@ -64,7 +64,7 @@ class Court:
     def _judge(self, case: dict[str, Any]) -> Life:
         """Judge as soon as one can.
 
-        Who is shown nothing says so, and goes on to ask for it, always for twice the time.
+        A judge that is shown nothing says so, and goes on to ask for it, always for twice the time.
         """
         peer, number, has_told = self._peer, case["case"], False
         judge = self._checks.judge_gradient if case["kind"] == Kind.GRADIENT else self._judge_validator
@@ -77,7 +77,7 @@ class Court:
             if found is not None and found != Finding.NOT_SHOWN:
                 self._submit(number, self._vote(case, found))
                 return
-            # Who has planted an error may be offline, or have a narrow line: nobody is guilty of that.
+            # A peer that has planted an error may be offline, or have a narrow line: nobody is guilty of that.
             if found == Finding.NOT_SHOWN and case["kind"] == Kind.GRADIENT and not has_told:
                 self._submit(number, found)
                 has_told = True
@@ -107,7 +107,7 @@ class Court:
         history, validator, step = self._peer.history, case["suspect"], case["step"]
         draw = next((draw for draw in history.draws[step] if draw.validator == validator), None)
         has_approved = history.attested.get((step, validator)) == Finding.NOT_GUILTY
-        if draw is None or not has_approved or draw.suspect not in history.secrets[step + 1]:
+        if draw is None or not has_approved or draw.suspect not in history.secrets[lot_output(step - 1)]:
             return Finding.NOT_GUILTY
         checked = yield from self._checks.record_of(step - 1)
         if checked is None:
@@ -155,14 +155,16 @@ class Court:
 
     def after_step_opened(self, step: int) -> None:
         """Accuse validators that found a planted error right, if it can be seen."""
-        me, history, record = self._peer.index, self._peer.history, self._peer.records.get(step - 2)
+        planted_step = step - LOT_DELAY
+        checked_step = planted_step + 1
+        me, history, record = self._peer.index, self._peer.history, self._peer.records.get(planted_step)
         margin = VISIBLE + ACCUSATION_MARGIN  # so all judges see it, too
-        if step - 2 in self._peer.planted and me in history.secrets[step] and record is not None:
-            for draw in history.draws[step - 1]:
-                found = history.attested.get((step - 1, draw.validator))
+        if planted_step in self._peer.planted and me in history.secrets[step] and record is not None:
+            for draw in history.draws[checked_step]:
+                found = history.attested.get((checked_step, draw.validator))
                 missed_it = (draw.suspect, found) == (me, Finding.NOT_GUILTY)
                 if missed_it and self._checks.is_visible(record, me, margin):
-                    self._peer.also(self._accuse_validator(step - 1, draw.validator))
+                    self._peer.also(self._accuse_validator(checked_step, draw.validator))
 
     def _accuse_validator(self, step: int, validator: int) -> Life:
         """Accuse one as soon as the own last case is over: the contract allows one at a time."""

@@ -66,15 +66,10 @@ class Exchange:
             content.fits = slot
         return True
 
-    def gradients(self, step: int, makers: Sequence[int]) -> list[Gradient]:
-        """Return the gradients of these makers, which must have arrived."""
-        arrived = self._peer.inbox.peek(TOPIC, step)
-        return [arrived[maker].content for maker in makers]
-
     def send(self, record: StepRecord, gradient: Gradient) -> None:
         """Send one's gradient to all who follow the job, beginning with the next peer after oneself.
 
-        Who has just left still opens a secret, and says then whose gradients it has.
+        A peer that has just left still opens a secret, and says then whose gradients it has.
         """
         peer, turn = self._peer, self._peer.turn(record)
         instead = peer.behaviour.sent_gradient(turn)
@@ -113,7 +108,8 @@ class Exchange:
     def fetch(self, record: StepRecord, makers: Sequence[int], until_s: float = inf) -> Life:
         """Get the gradients that are not here yet; return whether all are here in the end.
 
-        Those that count are with more than half of the peers at work, for as long as the step can be disputed.
+        Most peers have every gradient that counts, and keep it while the step can be disputed. So it is enough to
+        ask them in turn.
         """
         peer, last = self._peer, record.step + self._peer.job.terms.window
         lines, bits = peer.network.conditions, 8.0 * self._size_bytes

@@ -68,7 +68,7 @@ class Gradient:
 
 @dataclass(frozen=True)
 class LeftOut:
-    """What an update has left out, shown to who must compute the next one: with the path to the posted root."""
+    """What an update has left out, shown to those who check the next one, with the path to the posted root."""
 
     content: bytes
     path: tuple[bytes, ...]
@@ -127,7 +127,7 @@ class Job:
     ) -> np.ndarray:
         """Return the gradient (d,) that `peer` owes in a step, computed on a peer's device.
 
-        With a `lot` it is that of who has to plant an error.
+        With a `lot`, it has the planted error.
         """
         if poison == self.training.poisons.get(peer):
             poison = None  # its records are so already
@@ -172,7 +172,7 @@ class Job:
     def round(self, record: StepRecord, peer: int, device: int, lot: int | None = None) -> list[Place]:
         """Return the places of the round that `peer` owes in a step, on a peer's device.
 
-        With a `lot` it is that of who has to plant an error.
+        With a `lot`, it has the planted error.
         """
         state, seed = record.state, self.training.batch_seed(record.randomness, record.step, peer, lot)
         key = (state.digest, seed, self.arithmetic.device_key(device))
@@ -184,7 +184,7 @@ class Job:
         """Return what `peer` owes in a step as it would travel, and its remainder.
 
         It is computed on a peer's device, or without the errors of any; `left_out` is what the peer's update
-        before this one has left out. With a `lot` it is that of who has to plant an error.
+        before this one has left out. With a `lot`, it has the planted error.
         """
         state, seed = record.state, self.training.batch_seed(record.randomness, record.step, peer, lot)
 

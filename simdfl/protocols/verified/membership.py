@@ -66,7 +66,9 @@ class Membership:
             return False
         peer.inbox.discard("chain:ProbationBegun", 0, peer.index)
         begun = peer.inbox.collect("chain:ProbationBegun", 0, {peer.index})
-        while not (begun.triggered or peer.over.triggered):  # who accuses it just before makes the call fail
+        while not (
+            begun.triggered or peer.over.triggered
+        ):  # anyone who accuses it just before makes the call fail
             if not peer.history.is_party(peer.index):
                 held_wei = peer.contracts["treasury"].deposits[peer.index]
                 missing_wei = max(0, peer.job.terms.deposit_wei - held_wei)
@@ -99,8 +101,8 @@ class Membership:
     def catch_up(self, step: int) -> Life:
         """Return the step to go on with: the newest one, with its agreed weights, if this peer lacks too much.
 
-        Their majority may need this very peer, or wait for it. Then it soon takes older ones, and makes the steps
-        since then.
+        The others may need this peer to agree on the newest weights, or wait for it. Then it soon takes older
+        agreed weights, and makes the steps since then.
         """
         peer = self._peer
         is_known = peer.has_weights and (step == 0 or step - 1 in peer.records)
@@ -162,7 +164,7 @@ class Membership:
     def fetch(self, step: int, is_for_newest: bool = False) -> Life:
         """Get the agreed weights of a step from whoever has them; return them, or None.
 
-        Who asks because it needs the newest ones gives up when the next step opens.
+        A peer that asks because it needs the newest ones gives up when the next step opens.
         """
         peer, newest = self._peer, self._peer.newest_step
         self._wanted.add(step)
@@ -215,7 +217,8 @@ class Membership:
     def follow_plan(self, record: StepRecord) -> Life:
         """Leave, or crash for a while, if the plan or one's luck says so in this step."""
         peer = self._peer
-        if self._plan.leave_step == record.step:
+        if self._plan.leave_step is not None and record.step >= self._plan.leave_step:  # it may have missed steps
+            self._plan = MembershipPlan()
             peer.chain.submit("registry", "leave")
         if peer.behaviour.goes_down(peer.turn(record)):
             peer.network.set_down(peer.index, True)

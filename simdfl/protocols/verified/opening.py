@@ -36,7 +36,7 @@ class Opening:
             self._open(0, [])
 
     def reveal(self, record: StepRecord, missing: list[int]) -> None:
-        """REVEAL one's secret of the output that ends this step, and whose gradients one did not get."""
+        """Open one's secret of the output that ends this step, and whose gradients one did not get."""
         peer, output = self._peer, record.step + 1
         turn = peer.turn(record)
         named = self._name(turn, missing)
@@ -59,7 +59,7 @@ class Opening:
     def _open_last(self, output: int, record: StepRecord, missing: list[int]) -> Life:
         """Wait until all others have opened, then open or not: the attack on a beacon that can be bent."""
         peer, foresight = self._peer, self._peer.foresight(output)
-        latest_s = peer.chain.when_s(peer.phase[2]) - HOLD_BLOCKS * peer.chain.block_time_s
+        latest_s = peer.chain.when_s(peer.phase.deadline_s) - HOLD_BLOCKS * peer.chain.block_time_s
         while peer.env.now < latest_s and not foresight.others_have_opened():
             yield peer.env.sleep(peer.chain.block_time_s / 2)
         if output not in peer.history.randomness and peer.behaviour.opens(peer.turn(record), foresight):

@@ -26,7 +26,7 @@ class Payout:
         self._peer = peer
 
     def after(self, record: StepRecord, counted: list[int]) -> None:
-        """Value the contributions of a step that ends a round; who rests has a vote on it, too."""
+        """Value the contributions of a step that ends a round; a peer that rests has a vote on it, too."""
         every = self._peer.job.terms.contribution_every
         if every and (record.step + 1) % every == 0 and self._peer.index in self._peer.history.seated:
             self._peer.also(self._value(record, counted))
@@ -35,8 +35,8 @@ class Payout:
         peer, terms, game = self._peer, self._peer.job.terms, self._peer.job.game
         assert game is not None
         round_ = (record.step + 1) // terms.contribution_every - 1
-        arrived = peer.inbox.peek("GRADIENT", record.step)
-        updates = {maker: peer.job.values(arrived[maker].content) for maker in counted}
+        arrived = peer.arrived_gradients(record.step, counted)
+        updates = dict(zip(counted, map(peer.job.values, arrived), strict=True))
         engine = peer.job.training.engine
         gradients = game.valuation.takes(len(updates), engine.records_a_round)
         yield peer.spend("verification", gradients * peer.gradient_s(engine))

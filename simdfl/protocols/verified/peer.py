@@ -3,21 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping, Sequence
-from typing import Any
+from typing import Any, NamedTuple
 
 import numpy as np
 from simpy.events import Event
 
 from contracts_model import Call, Phase
 from contracts_model.draw import lot_output
-from contracts_model.formats import remainder_hash
 from simdfl.chain.blockchain import Blockchain
 from simdfl.chain.channel import make_client
 from simdfl.chain.client import ChainClient
 from simdfl.crypto.hashing import digest
 from simdfl.errors import ProtocolAborted
 from simdfl.kernel.actor import Life
-from simdfl.learning.compression import bounded
 from simdfl.learning.poison import Poison
 from simdfl.network import Message
 from simdfl.peers.behaviour import ForesightSource, Turn
@@ -30,11 +28,19 @@ from simdfl.protocols.verified.stretches import Place
 TURN_BLOCKS = 3
 """Blocks after which others make a call that nobody has made."""
 WAITING_SHARE = 0.5
-"""Peers wait for others for this part of a phase at most: who acts in the rest of it can count as late."""
+"""Peers wait for others for this part of a phase at most: a call in the rest of it can count as late."""
 
 
 class Removed(Exception):
     """A peer has lost its seat."""
+
+
+class SeenPhase(NamedTuple):
+    """The ledger's phase, as the newest block that a peer has tells it."""
+
+    phase: int
+    round: int
+    deadline_s: float
 
 
 class Member(Peer):
@@ -76,8 +82,7 @@ class Member(Peer):
         self.ahead_s = 0.0
         """How long this peer has computed before the block that opened the step counted."""
         self.foresight: Callable[[int], ForesightSource]
-        self.phase: tuple[int, int, float] = (0, 0, float("inf"))
-        """Phase, round and deadline in the newest block that this peer has."""
+        self.phase = SeenPhase(0, 0, float("inf"))
         self.newest_step = -1
         """The last step that has opened in the blocks that this peer has."""
         self.own_step = -1
@@ -112,6 +117,11 @@ class Member(Peer):
             for neighbour in self.network.neighbours(self.index):
                 self.network.send(message, neighbour)
 
+    def arrived_gradients(self, step: int, makers: Sequence[int]) -> list[Gradient]:
+        """Return the gradients of these makers, which must have arrived."""
+        arrived = self.inbox.peek("GRADIENT", step)
+        return [arrived[maker].content for maker in makers]
+
     def missing_gradients(self, step: int, makers: Sequence[int]) -> list[int]:
         """Return those of the makers whose gradients have not arrived."""
         arrived = self.inbox.peek("GRADIENT", step)
@@ -130,33 +140,6 @@ class Member(Peer):
         """
         epoch = lot_output(step) // self.job.terms.epoch_outputs
         return self.history.unlocked_when_dealt.get((epoch, peer), step + 1) <= step
-
-    def left_out_before(self, step: int) -> bytes:
-        """Return what the own update before this step's has left out, as the root on chain binds it."""
-        earlier = self.history.posted_before(self.index, step)
-        return b"" if earlier not in self.left_out else self.left_out[earlier].content
-
-    def bind_left_out(self, turn: Turn, gradient: Gradient, left_out: bytes) -> Gradient:
-        """Return the own update with the hash of what it leaves out, as the behaviour tells it; remember that."""
-        packing = self.job.training.packing
-        real = packing.unpack_remainder(left_out)
-        said = self.behaviour.leaves_out(turn, real)
-        if said is not real:
-            left_out = packing.remainder.pack(bounded(said))
-            gradient = Gradient(gradient.content, (remainder_hash(left_out), *gradient.bound[1:]))
-        self.left_out[turn.step] = LeftOut(left_out, gradient.path(self.job.terms.run, turn.step, self.index))
-        return gradient
-
-    def bind_round(
-        self, record: StepRecord, sent: np.ndarray, gradient: Gradient, lot: int | None = None
-    ) -> Gradient:
-        """Return the own update with the hashes of the round's places; a liar ends where it likes."""
-        places = self.job.round(record, self.index, self.index, lot)
-        if sent is not places[-1].moved:
-            places = [*places[:-1], Place(bounded(sent))]
-        self.rounds[record.step] = places
-        hashes = (place.hash for place in places[1:])
-        return Gradient(gradient.content, (*gradient.bound, *hashes))
 
     # ---- how long things take
 
@@ -182,7 +165,7 @@ class Member(Peer):
     def _on_phase(self, slot: int, source: int, event: Any) -> None:
         """Take note of phase and deadline; end the phase when it is overdue and nobody else does."""
         fields = event.fields
-        self.phase = (fields["phase"], fields["round"], float(fields["deadline"]))
+        self.phase = SeenPhase(fields["phase"], fields["round"], float(fields["deadline"]))
         if fields["phase"] >= Phase.DONE:
             if not self.over.triggered:
                 self.over.succeed()
@@ -190,16 +173,16 @@ class Member(Peer):
         self.newest_step = max(self.newest_step, fields["round"] - 1)
         self._end_when_overdue(self.phase)
 
-    def _end_when_overdue(self, phase: tuple[int, int, float]) -> None:
+    def _end_when_overdue(self, seen: SeenPhase) -> None:
         """End a phase that is still the present one when this peer's turn comes, after its deadline."""
 
         def wait() -> None:
             if is_present():
-                wait_s = self.tick_s + self.turns_before("advance", *phase[:2]) * self.turn_s
-                self.env.at(max(self.env.now, self.chain.when_s(phase[2])) + wait_s, call)
+                wait_s = self.tick_s + self.turns_before("advance", seen.phase, seen.round) * self.turn_s
+                self.env.at(max(self.env.now, self.chain.when_s(seen.deadline_s)) + wait_s, call)
 
         def call() -> None:
-            if self.env.now < self.chain.when_s(phase[2] + 1.0):  # the clock has stood still
+            if self.env.now < self.chain.when_s(seen.deadline_s + 1.0):  # the clock has stood still
                 wait()
             elif is_present():
                 self.chain.insist("ledger", "advance")
@@ -207,9 +190,9 @@ class Member(Peer):
 
         def is_present() -> bool:
             clock = self.contracts["ledger"].clock
-            return not self.over.triggered and (clock.phase, clock.round, float(clock.deadline_s)) == phase
+            return not self.over.triggered and (clock.phase, clock.round, float(clock.deadline_s)) == seen
 
-        self.env.at(max(phase[2], self.env.now), wait)
+        self.env.at(max(seen.deadline_s, self.env.now), wait)
 
     @property
     def tick_s(self) -> float:
@@ -283,7 +266,8 @@ class Member(Peer):
         """Return until when one can wait for others in the present phase, and still make one's call in time.
 
         Liars that make the last blocks before the deadline could leave it out: a secret, or what a validator has
-        found. Who hears late that the phase has begun has less time: for the contract, it began with its block.
+        found. A peer that hears late that the phase has begun has less time: for the contract, it began with its
+        block.
         """
         (phase, _, deadline_s), terms = self.phase, self.job.terms
         lasts_s = {Phase.COMMIT: terms.commit_s, Phase.REVEAL: terms.reveal_s}.get(Phase(phase), terms.recover_s)

@@ -117,7 +117,7 @@ class Preparation:
     def _prove_all(self, epoch: int, dealt: DealtEpoch) -> Life:
         """Prove one's dealings to the contract, one after the other: none counts before.
 
-        Who came too late for some begins again there when it gets another chance.
+        A peer that came too late for some begins again there when it gets another chance.
         """
         peer, proven_before = self._peer, self._peer.contracts["beacon"].proven
         self._chances[epoch] += 1

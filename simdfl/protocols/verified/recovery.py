@@ -2,11 +2,12 @@
 
 So the output is the same, and nobody gains anything by keeping a secret.
 
-One dealing can hold the secrets of several outputs, and who puts one together knows all of them. If more dealers
-are late than there can be liars, they get time to open theirs themselves: else liars would know the next outputs.
+One dealing can hold the secrets of several outputs, and anyone who puts one together knows all of them. If more
+dealers are late than there can be liars, they get time to open theirs themselves: else liars would know the next
+outputs.
 
 Only dealings that an honest peer has found right count. One without a valid proof could be made of the parts that
-others have dealt, and who decrypts it would give away their secrets.
+others have dealt, and anyone who decrypts it would give away their secrets.
 """
 
 from __future__ import annotations
@@ -65,7 +66,7 @@ class Recovery:
             peer.also(self._recover(dealers.index(dealer), output, dealer))
 
     def _recover(self, number: int, output: int, dealer: int) -> Life:
-        """Decrypt one's share of a secret for all; who has enough of them can call the contract."""
+        """Decrypt one's share of a secret for all; a peer that has enough of them can call the contract."""
         peer, job, beacon = self._peer, self._peer.job, self._beacon
         contract = peer.contracts["beacon"]
 
@@ -77,7 +78,7 @@ class Recovery:
         receivers = peer.history.receivers[epoch]
         if peer.index not in receivers or peer.index == dealer or not is_kept():
             return
-        yield from beacon.get(epoch, dealer, peer.chain.when_s(peer.phase[2]))
+        yield from beacon.get(epoch, dealer, peer.chain.when_s(peer.phase.deadline_s))
         setting, dealt = beacon.setting(output, dealer), beacon.dealt_by(dealer, epoch)
         if setting is None or dealt is None:
             return

@@ -72,7 +72,7 @@ def write_figure(figure: Any, name: str, trials: int, seed: int, folder: Path, c
     write_whole(folder / f"{name}.csv", content.encode())
     write_whole(folder / f"{name}.png", picture)
     if hasattr(figure, "tables") and page.is_file():
-        kept = pd.read_csv(io.StringIO(content))  # who reads the file later gets the same digits
+        kept = pd.read_csv(io.StringIO(content))  # anyone who reads the file later gets the same digits
         write_whole(page, fill(page.read_text(encoding="utf-8"), figure.tables(kept)).encode())
     return len(table)
 

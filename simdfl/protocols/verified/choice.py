@@ -1,0 +1,95 @@
+"""Which gradient a peer commits to: the one that it owes, one with a planted error, or a lie.
+
+Its root also binds what validators need to check it: what compression has left out, and the places of a round.
+"""
+
+from __future__ import annotations
+
+import numpy as np
+
+from contracts_model.draw import is_canary, lot_output
+from contracts_model.formats import remainder_hash
+from simdfl.errors import UserError
+from simdfl.learning.compression import bounded
+from simdfl.peers.behaviour import Turn
+from simdfl.protocols.verified.beacon import Beacon
+from simdfl.protocols.verified.job import Gradient, LeftOut, StepRecord
+from simdfl.protocols.verified.peer import Member
+from simdfl.protocols.verified.stretches import Place
+
+
+class Choice:
+    """One peer's choice of its gradients.
+
+    Parameters
+    ----------
+    peer : Member
+        Who chooses.
+    beacon : Beacon
+        Has its secrets.
+    """
+
+    def __init__(self, peer: Member, beacon: Beacon) -> None:
+        self._peer, self._beacon = peer, beacon
+
+    def gradient(self, record: StepRecord) -> Gradient:
+        """Return the gradient to commit to: the one that is owed, or now and then one with an error.
+
+        Such a planted error exposes validators that do not look. The output that opened the step decides who
+        plants one, together with the *lot*: the peer's secret for the output after next. Nobody else knows that
+        one in time.
+        """
+        peer, job, me = self._peer, self._peer.job, self._peer.index
+        turn, owed = peer.turn(record), job.gradient(record, me, me)
+        chosen = peer.behaviour.gradient(turn)
+        if chosen.ndim != 1 or not len(chosen):
+            raise UserError(f"adversary: gradient() must return a vector (d,), got shape {chosen.shape}")
+        before = self.left_out_before(record.step)
+        lot = None
+        if chosen is owed:  # a liar plants nothing
+            lot = self.drawn_lot(turn, record)
+            gradient, left_out = job.owed(record, me, me, before, lot)
+        else:
+            gradient, left_out = job.pack(chosen, before)
+        if lot is not None:
+            peer.planted.add(record.step)
+            chosen = job.gradient(record, me, me, lot=lot)
+        if job.shows_rounds:
+            gradient = self._bind_round(record, chosen, gradient, lot)
+        return self.bind_left_out(turn, gradient, left_out) if left_out else gradient
+
+    def drawn_lot(self, turn: Turn, record: StepRecord) -> int | None:
+        """Return the peer's lot if it asks for a planted error in this step, else None."""
+        terms = self._peer.job.terms
+        lot = self._beacon.lot(record.step) if lot_output(record.step) <= terms.steps else None
+        permille = terms.canary_permille if self._peer.behaviour.plants(turn) else 0
+        if lot is None or not is_canary(terms.run, record.randomness, record.step, lot, permille):
+            return None
+        return lot
+
+    def left_out_before(self, step: int) -> bytes:
+        """Return what the own update before this step's has left out, as the root on chain binds it."""
+        peer = self._peer
+        earlier = peer.history.posted_before(peer.index, step)
+        return b"" if earlier not in peer.left_out else peer.left_out[earlier].content
+
+    def bind_left_out(self, turn: Turn, gradient: Gradient, left_out: bytes) -> Gradient:
+        """Return the own update with the hash of what it leaves out, as the behaviour tells it; remember that."""
+        peer, packing = self._peer, self._peer.job.training.packing
+        real = packing.unpack_remainder(left_out)
+        said = peer.behaviour.leaves_out(turn, real)
+        if said is not real:
+            left_out = packing.remainder.pack(bounded(said))
+            gradient = Gradient(gradient.content, (remainder_hash(left_out), *gradient.bound[1:]))
+        peer.left_out[turn.step] = LeftOut(left_out, gradient.path(peer.job.terms.run, turn.step, peer.index))
+        return gradient
+
+    def _bind_round(self, record: StepRecord, sent: np.ndarray, gradient: Gradient, lot: int | None) -> Gradient:
+        """Return the own update with the hashes of the round's places; a liar ends where it likes."""
+        peer = self._peer
+        places = peer.job.round(record, peer.index, peer.index, lot)
+        if sent is not places[-1].moved:
+            places = [*places[:-1], Place(bounded(sent))]
+        peer.rounds[record.step] = places
+        hashes = (place.hash for place in places[1:])
+        return Gradient(gradient.content, (*gradient.bound, *hashes))

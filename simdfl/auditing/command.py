@@ -36,7 +36,7 @@ def audit_folder(arguments: Namespace) -> int:
         raise UserError("--head: give the 64 hexadecimal digits that simdfl run has printed as 'Chain head'")
     if arguments.certificate is not None and arguments.certify is None:
         raise UserError("--certificate: says where to write one; give the key that signs it with --certify")
-    if not arguments.folder.is_dir():
+    if not os.path.isdir(arguments.folder):
         raise UserError(f"{arguments.folder}: is no folder; give one that 'simdfl run' has written")
     key = None if arguments.certify is None else read_key(arguments.certify)
     folder = Path(os.path.abspath(arguments.folder))
@@ -61,9 +61,14 @@ def audit_folder(arguments: Namespace) -> int:
     return outcome.exit_status
 
 
+def _is_plain_file(path: Path) -> bool:
+    """Return whether a file exists and is no link. A stranger's name for a folder can be too long to ask that."""
+    return os.path.isfile(path) and not os.path.islink(path)
+
+
 def _check_target(target: Path, level: int) -> None:
     """Refuse to write a certificate over any file but a certificate that says no more."""
-    if target.is_symlink() or not target.is_file():
+    if not _is_plain_file(target):
         return
     cure = "name a new file with --certificate"
     try:
@@ -76,7 +81,7 @@ def _check_target(target: Path, level: int) -> None:
 
 def _check_report(target: Path) -> None:
     """Refuse to write a report over any file but an empty one, or an earlier report."""
-    if target.is_symlink() or not target.is_file() or not target.stat().st_size:
+    if not _is_plain_file(target) or not target.stat().st_size:
         return
     try:
         read_json(target.parent, target.name, REPORT_FORMAT)

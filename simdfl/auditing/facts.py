@@ -38,6 +38,8 @@ class Step:
     """By peer, the digest of the weights from which it says that it has begun."""
     contributors: list[int] = field(default_factory=list)
     """Who has posted a root in time, and is not on probation."""
+    due: set[int] = field(default_factory=set)
+    """Whose gradients were due at the lock: those that were posted, and those of peers that were not banned."""
     counted: list[int] | None = None
     agreed: bytes = b""
     """Digest of the weights at its beginning, for which a majority vouches."""
@@ -95,7 +97,10 @@ class Facts:
             case "Locked":
                 self._locks += 1
                 if f["output"]:
-                    self.steps[f["output"] - 1].contributors = read_mask(f["contributors"])
+                    step = self.steps[f["output"] - 1]
+                    step.contributors = read_mask(f["contributors"])
+                    excused = self.banned | {draw.validator for draw in step.draws}
+                    step.due = set(step.at_work).difference(excused).union(step.contributors)
             case "Revealed":
                 self.secrets[f["output"], f["dealer"]] = f["secret"]
             case "Withheld":
@@ -146,10 +151,8 @@ class Facts:
         return self.secrets.get(place, self.lots.get(place))
 
     def count_unused(self, step: int) -> int:
-        """Return how many gradients were due in a step and did not count; of banned peers, only posted ones."""
-        found = self.steps[step]
-        due = {*found.at_work} - {draw.validator for draw in found.draws} - self.banned
-        return len(due.union(found.contributors).difference(found.counted or ()))
+        """Return how many gradients were due in a step and did not count."""
+        return len(self.steps[step].due.difference(self.steps[step].counted or ()))
 
     def was_accused(self, step: int, maker: int) -> bool:
         """Return whether a validator found fault with a gradient, or has left it to the court."""

@@ -66,7 +66,8 @@ class Outcome:
     weights: str = ""
     peers: int = 0
     """How many have worked."""
-    founders: int = 0
+    fewest: int = 0
+    """How many were at work when they were fewest."""
     liars: int = 0
     settings: Any = None
     """What the run declares."""
@@ -127,10 +128,10 @@ def _inspect(outcome: Outcome, progress: Progress) -> None:
     request, findings = outcome.request, outcome.findings
     published = open_published(request.folder)
     terms = published.terms
-    outcome.run, outcome.founders, outcome.liars = terms.run.hex(), terms.n_founders, terms.byzantine
-    outcome.settings = published.settings
+    outcome.run, outcome.liars, outcome.settings = terms.run.hex(), terms.byzantine, published.settings
     facts = _execute(published, outcome, progress)
     outcome.peers = len({peer for step in facts.steps.values() for peer in step.at_work})
+    outcome.fewest = min((len(facts.steps[step].at_work) for step in facts.trained), default=terms.n_founders)
     newest = facts.newest_agreed
     counted = [facts.steps[step].counted for step in facts.applied]
     outcome.steps, outcome.gradients = sum(map(bool, counted)), sum(len(makers or ()) for makers in counted)
@@ -142,14 +143,7 @@ def _inspect(outcome: Outcome, progress: Progress) -> None:
     agreed = facts.steps[newest].agreed.hex() if newest >= 0 else published.manifest["genesis"]
     otherwise = "model.npy and optimiser.bin do not hold the state that the last majority named"
     findings.require("final weights", outcome.weights == agreed, otherwise)
-    convicted = sorted(facts.convicted)  # until gradients are computed again, the court's word stands
-    outcome.wrong = [WrongGradient(step, maker, was_caught=True) for step, maker in convicted]
-    if not convicted:
-        # A liar that was banned before its case was heard has no verdict, and yet the run is not clean.
-        outcome.wrong = [WrongGradient(*slot, was_caught=True, is_hidden=True) for slot in sorted(facts.unheard)]
-    if published.settings.protocol.arithmetic.name != "tolerant":  # else honest peers can disagree
-        for step, maker in convicted:
-            facts.note_wrong(step, maker)
+    _take_the_word_of_peers(published, facts, outcome)
     if not outcome.peers:
         findings.leave_open("the training: this job never began")
     elif request.level:
@@ -161,6 +155,19 @@ def _inspect(outcome: Outcome, progress: Progress) -> None:
 
 
 # ---- level 0
+
+
+def _take_the_word_of_peers(published: Published, facts: Facts, outcome: Outcome) -> None:
+    """List the lies that the chain tells of; levels 1 and 2 replace them by those that they find."""
+    outcome.wrong = [WrongGradient(step, maker, was_caught=True) for step, maker in sorted(facts.convicted)]
+    if not outcome.wrong:
+        # A liar that was banned before its case was heard has no verdict, and yet the run is not clean.
+        objected_to = sorted(facts.unheard & facts.attested.keys())
+        outcome.wrong = [WrongGradient(*slot, was_caught=True, is_hidden=True) for slot in objected_to]
+    if published.settings.protocol.arithmetic.name != "tolerant":  # else honest peers can disagree
+        for lie in outcome.wrong:
+            if not (lie.is_hidden and outcome.request.level):
+                facts.note_wrong(lie.step, lie.maker)
 
 
 def _execute(published: Published, outcome: Outcome, progress: Progress) -> Facts:

@@ -82,8 +82,8 @@ def _least_deposit(outcome: Outcome) -> int:
     """Return the deposit below which reward and saved work pay for lying, wei; 0 if nobody was checked."""
     contracts, rounds = outcome.settings.contracts, outcome.settings.learning.local_steps
     validators, stretches = outcome.settings.protocol.validators, rounds.stretches if rounds else 1
-    # Before latecomers were there, and after. Among fewer than 2b + 2 peers nobody is checked.
-    sizes = [max(n, 2 * outcome.liars + 2) for n in (outcome.founders, outcome.peers)]
+    # Peers come and go. Among fewer than 2b + 2 peers nobody is checked.
+    sizes = [max(n, 2 * outcome.liars + 2) for n in (outcome.fewest, outcome.peers)]
     caught = min(finding_probability(n, outcome.liars, validators, stretches) for n in sizes)
     return derive_deposit(contracts.reward_wei + MINUTE_WEI, caught, contracts.reporter_percent) if caught else 0
 
@@ -108,7 +108,7 @@ def meaning_of(record: Mapping[str, Any]) -> tuple[str, str]:
         radius = record["clip_radius"]
         limit = "and nothing limits" if radius is None else f"but clipping (radius {radius:g}) limits"
         is_real = record["head_compared"] is True
-        sure = "the contracts were run rightly" if is_real else "honest peers ended with these weights"
+        sure = "the contracts were run rightly" if is_real else "honest peers had these weights"
         return f"{sure}; the weights can hold lies, {limit} each of them", "these files fit together, and no more"
     if level == 2 or checked == steps:
         lies = ", and from the wrong gradients" if record["exceptions"] else ""

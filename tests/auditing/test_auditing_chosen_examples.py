@@ -57,3 +57,17 @@ def test_gradients_that_were_never_committed_are_missed_too(tmp_path: Path) -> N
     outcome = audit(publish(tmp_path / "run", world.run()))
     assert world.chain.history.posted[0].keys() == {1, 2, 3, 4, 5}
     assert outcome.unused == 1
+
+
+def test_gradients_that_never_came_count_though_their_makers_are_banned_later(tmp_path: Path) -> None:
+    """For 30 steps only five of 15 gradients came. Then those who were left out kept their secrets: clean."""
+    job = ("peers.count=16", "protocol.validators=1", "contracts.assumed_byzantine=2", "protocol.steps=44")
+    world = build_run(*job, "beacon.scheme=commit_reveal", "beacon.epoch_outputs=50")
+    for peer in world.peers:
+        peer.behaviour.delay_s = lambda turn: 100.0 * (turn.step < 30 and turn.peer not in turn.contributors[:5])
+        peer.behaviour.attests = lambda turn, target, is_right: None if turn.step < 30 else is_right
+        peer.behaviour.reveals = lambda turn: turn.peer < 4 or turn.step != 38 + (15 - turn.peer) // 2
+    outcome = audit(publish(tmp_path / "run", world.run()), 2)
+    assert len(outcome.banned) > 8
+    assert outcome.unused > outcome.gradients
+    assert CHOSEN_EXAMPLES in outcome.findings.not_derived

@@ -180,6 +180,15 @@ def test_a_stranger_signs_what_it_likes_and_it_is_no_certificate(
     assert "\x1b" not in captured.out + captured.err
 
 
+def test_a_name_that_is_too_long_for_a_certificate_is_no_violation(tmp_path: Path) -> None:
+    """A stranger names the folder. The audit crashed, with the exit status of a violation."""
+    folder = publish(tmp_path / ("x" * 250), run_once())
+    (tmp_path / "key").write_text("11" * 32)
+    assert main(["audit", str(folder), "--certify", str(tmp_path / "key")]) == 2
+    assert main(["audit", str(folder), "--json", str(tmp_path / ("x" * 300))]) == 2
+    assert main(["audit", str(tmp_path / ("x" * 300))]) == 2
+
+
 def test_a_link_beside_the_folder_is_not_followed(run_folder: Path, tmp_path: Path) -> None:
     """Who packs a folder can pack more than that, and links in it too."""
     folder, key, mine = tmp_path / "run", tmp_path / "my.key", tmp_path / "mine.txt"

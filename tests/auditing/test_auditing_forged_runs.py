@@ -440,6 +440,14 @@ def test_a_deposit_must_be_enough_while_the_founders_are_alone(late: int, pays: 
     assert (outcome.peers, LIMITS["deposits"] in limits_of(outcome)) == (10, pays)
 
 
+@pytest.mark.parametrize(("leaving", "pays"), [(0, False), (4, True)])
+def test_a_deposit_must_be_enough_when_peers_have_left(leaving: int, pays: bool, tmp_path: Path) -> None:
+    job = ("peers.count=10", "contracts.assumed_byzantine=2", "contracts.reporter_percent=50")
+    plan = [f"membership=[{{count: {leaving}, leave_step: 0}}]"] if leaving else []
+    run = build_run(*job, *plan, f"contracts.deposit_wei={63 * 10**15}").run()
+    assert (LIMITS["deposits"] in limits_of(audit(publish(tmp_path / "run", run)))) == pays
+
+
 @pytest.mark.parametrize("less_wei", [0, 1])
 def test_the_least_deposit_at_which_lying_does_not_pay_is_enough(less_wei: int, tmp_path: Path) -> None:
     least_wei = derive_deposit(MINUTE_WEI, finding_probability(8, 2, 1, 1), 50)

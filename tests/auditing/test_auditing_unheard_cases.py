@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Any
 
 import numpy as np
-from audited_run import audit, publish
+from audited_run import audit, build_run, publish
 
 from contracts_model.court import Kind
 from contracts_model.formats import dealing_context, dealing_leaf
@@ -15,6 +15,7 @@ from contracts_model.storage import members
 from contracts_model.terms import Finding
 from simdfl.auditing.facts import Case, Facts
 from simdfl.auditing.inspection import Request, inspect
+from simdfl.auditing.judging import TOO_MANY_LIARS
 from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.peers.powers import Powers
 from simdfl.scenario import loads
@@ -66,3 +67,30 @@ def test_only_what_has_counted_and_whose_maker_is_banned_can_be_unheard() -> Non
     assert facts.unheard == {(3, 0), (3, 1), (3, 3)}
     facts.verdicts[1] = Finding.NEITHER
     assert facts.unheard == {(3, 0), (3, 1)}
+
+
+def test_a_silent_validator_makes_no_liar_of_a_peer_that_was_offline(tmp_path: Path) -> None:
+    """That peer had missed its secret, and was banned for it. Level 0 said "derived with lies"."""
+    world = build_run("beacon.scheme=commit_reveal", "peers.count=10", "seed=12")
+    world.peers[0].behaviour.reveals = lambda turn: turn.step != 2
+    for peer in world.peers:
+        peer.behaviour.attests = lambda turn, target, is_right: (
+            None if (turn.step, target) == (3, 0) else is_right
+        )
+    result = world.run()
+    assert "Unchecked" in {event.name for block in result.blocks for event in block.events}
+    folder, head = publish(tmp_path / "run", result), result.blocks[-1].hash.hex()
+    assert [audit(folder, level, head=head).verdict for level in (0, 2)] == ["clean", "clean"]
+
+
+def test_level_zero_counts_the_makers_of_unheard_lies(tmp_path: Path) -> None:
+    """It listed lies of more makers than the job withstands, and derived the run all the same."""
+    job = ("peers.count=12", "protocol.validators=5", "contracts.assumed_byzantine=1", "seed=3")
+    world = build_run(*job, "beacon.scheme=commit_reveal")
+    for liar in world.peers[:3]:
+        liar.behaviour.gradient = lambda turn: turn.own_gradient() * np.float32(1 - 2 * (turn.step == turn.peer))
+        liar.behaviour.reveals = lambda turn: turn.step != turn.peer
+    result = world.run()
+    outcome = audit(publish(tmp_path / "run", result), 0, head=result.blocks[-1].hash.hex())
+    assert len({lie.maker for lie in outcome.wrong if lie.is_hidden}) > 1
+    assert TOO_MANY_LIARS in outcome.findings.not_derived

@@ -88,7 +88,7 @@ def count_the_votes_cast(monkeypatch: pytest.MonkeyPatch) -> None:
         cast = sum(votes.bit_count() for votes in found.values())
         for finding in (Finding.GUILTY, Finding.NOT_GUILTY):
             if 2 * found[finding].bit_count() > cast:
-                self._close(ctx, number, case, finding)
+                self._pass_verdict(ctx, number, case, finding)
                 return
         decide(self, ctx, number, case, is_over)
 

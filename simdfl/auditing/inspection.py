@@ -32,6 +32,10 @@ OPTIMISER_FRAME_BYTES = 4096
 MOST_UNUSED = 0.25
 """Of the gradients that were due: liars that keep some of them from counting choose among the examples."""
 CHOSEN_EXAMPLES = "whether chance chose the examples: over a quarter of the gradients that were due did not count"
+CHOSEN_LOTS = (
+    "whether peers had to plant the errors that they did: liars can put other secrets into a copy of the chain. "
+    "Give the real chain's head by --head"
+)
 EXIT_STATUS = {"clean": 0, "violation": 1, "not derived": 2, "derived with lies": 3}
 """All verdicts. Only a clean run ends with 0: nobody can tell what a lie has taught a model."""
 Progress = Callable[[str, int, int], None]
@@ -331,3 +335,5 @@ def _train(published: Published, facts: Facts, outcome: Outcome, weights: np.nda
     found = steps.run(set(chosen), request.until_s, lambda step: progress("steps", step + 1, len(facts.trained)))
     outcome.checked, outcome.wrong, outcome.effect = found.checked, found.wrong, found.effect
     outcome.tested = found.tested
+    if found.has_planted_errors and not request.head:
+        findings.leave_open(CHOSEN_LOTS)

@@ -77,6 +77,11 @@ def audit(folder: Path, level: int = 0, **more: Any) -> Outcome:
     return inspect(Request(folder, level, coin=COIN, **more))
 
 
+def audit_with_head(folder: Path, result: RunResult, level: int = 2) -> Outcome:
+    """Publish a run, and audit it with the head of its real chain."""
+    return audit(publish(folder, result), level, head=(result.base_blocks or result.blocks)[-1].hash.hex())
+
+
 def found(outcome: Outcome) -> list[str]:
     """Return all violations as texts."""
     return [violation.what for violation in outcome.findings.violations]

@@ -7,6 +7,9 @@ from pathlib import Path
 import pytest
 from audited_run import audit, build_run, publish, run_once
 
+from contracts_model import Event
+from contracts_model.formats import mask_bytes
+from simdfl.auditing.facts import Facts
 from simdfl.auditing.inspection import CHOSEN_EXAMPLES
 from simdfl.auditing.report import LIMITS, as_record
 from simdfl.learning.sampling import batch_indices, batch_seed
@@ -71,3 +74,10 @@ def test_gradients_that_never_came_count_though_their_makers_are_banned_later(tm
     assert len(outcome.banned) > 8
     assert outcome.unused > outcome.gradients
     assert CHOSEN_EXAMPLES in outcome.findings.not_derived
+
+
+def test_of_banned_peers_only_gradients_are_due_that_they_have_posted() -> None:
+    facts = Facts()
+    facts.steps[3].at_work, facts.steps[3].counted, facts.banned = [0, 1, 2, 3, 4], [0], {2, 3, 4}
+    facts.record(Event("ledger", "Locked", {"output": 4, "contributors": mask_bytes(0b00101)}))
+    assert facts.count_unused(3) == 2  # of peers 1 and 2

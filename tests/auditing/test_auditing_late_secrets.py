@@ -1,15 +1,26 @@
-"""A liar that deals so late that it can choose the secret which asks for a planted error."""
+"""Liars that choose the secret which asks for a planted error: they deal it late, or again in a copy."""
 
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import partial
 from itertools import count
 from pathlib import Path
 from typing import Any
 
-from audited_run import audit, build_run, publish
+import pytest
+from audited_run import Forger, audit, audit_with_head, build_run, publish, run_once
 
+from contracts_model.deployment import Call
 from contracts_model.draw import is_canary, lot_output
+from contracts_model.formats import dealing_context, dealing_leaf
+from contracts_model.merkle import merkle_path, merkle_root
+from simdfl.auditing.chain import Chain
+from simdfl.auditing.inspection import CHOSEN_LOTS
+from simdfl.auditing.published import open_published
+from simdfl.crypto.encoding import Writer
+from simdfl.crypto.hashing import digest
+from simdfl.learning.sampling import batch_indices, batch_seed
 from simdfl.rng import Rng
 
 
@@ -63,3 +74,85 @@ def test_a_secret_that_is_dealt_after_the_draw_excuses_no_error(tmp_path: Path) 
     assert [(row["peer"], row["kind"]) for row in result.removals] == [(0, "banned")]
     outcome = audit(publish(tmp_path / "run", result), 2, head=result.blocks[-1].hash.hex())
     assert (outcome.verdict, {one.maker for one in outcome.wrong}) == ("derived with lies", {0})
+
+
+def leave_out_a_class(world: Any, liar: Any, label: int) -> dict[int, int]:
+    """Let a liar drop a record of one class from its batches; return by output the lots that would excuse it.
+
+    It has never dealt these: it searches for them when it knows its examples.
+    """
+    engine, terms, excuses = world.training.engine, liar.job.terms, {}
+
+    def drawn_lot(turn: Any, record: Any) -> int | None:
+        def how_many(lot: int | None) -> int:
+            seed = batch_seed(record.randomness, record.step, liar.index, lot)
+            records = batch_indices(seed, engine.dataset.n_train, engine.batch_size)
+            return int((engine.dataset.y_train[records] == label).sum())
+
+        if lot_output(record.step) > terms.steps or not 0 < how_many(None) < engine.batch_size:
+            return None
+        asks = partial(is_canary, terms.run, record.randomness, record.step)
+        lots = (lot for lot in count(1) if asks(lot, terms.canary_permille))
+        excuses[lot_output(record.step)] = lot = next(lot for lot in lots if how_many(lot) < how_many(None))
+        return lot
+
+    liar.choice.drawn_lot = drawn_lot
+    return excuses
+
+
+def deal_again(world: Any, result: Any, forger: Forger, excuses: dict[int, int]) -> Path:
+    """Give peer 0 these secrets in a copy, and peer 1 such that no output changes. No other key is used."""
+    chain = Chain(open_published(forger.folder), "chain")
+    job, group, changed = chain.job, world.job.scheme.group, {}
+    receipts = [receipt for block in result.blocks for receipt in block.receipts]
+    real = world.chain.history.secrets
+    for peer in (0, 1):
+        key = world.peers[peer].keypair
+        own = [receipt for receipt in receipts if receipt.sender == key.address]
+        secrets = {output: real[output][peer] for output in range(job.terms.steps + 1)}
+        for output, lot in excuses.items():
+            secrets[output] = lot if peer == 0 else (real[output][0] + real[output][1] - lot) % group.order
+        points = [group.encode(group.mul(secret, group.g)) for secret in secrets.values()]
+        leaves = [dealing_leaf(dealing_context(job.terms.run, k, peer), bytes(32), points[k]) for k in secrets]
+        for receipt in (receipt for receipt in own if receipt.function in ("deal", "reveal")):
+            k, _, *rest = job.decode_call(key.address, "beacon", receipt.calldata).args
+            args: tuple[Any, ...] = (0, merkle_root(leaves))
+            if receipt.function == "reveal":
+                args = (k, secrets[k], rest[0], bytes(32), points[k], merkle_path(leaves, k))
+            calldata = job.calldata(Call(key.address, "beacon", receipt.function, args))
+            body = Writer().u64(receipt.nonce, receipt.gas_limit, receipt.max_fee_wei, receipt.priority_fee_wei)
+            signed = body.var(b"beacon").raw(bytes(32)).var(calldata).done()
+            signature = key.sign(digest("simdfl/transaction", chain.id, signed))
+            changed[receipt.signature.hex()] = (signature + signed).hex()
+
+    def replace_calls(lines: list[dict[str, Any]]) -> None:
+        for line in lines:
+            line["calls"] = [changed.get(call[:130], call) for call in line["calls"]]
+
+    (forger.folder / "exceptions.bin").write_bytes(b"")
+    (forger.folder / "lots.jsonl.gz").unlink(missing_ok=True)
+    return forger.blocks(replace_calls)
+
+
+@pytest.mark.slow
+def test_two_liars_do_not_make_their_lies_seem_planted_in_a_copy(tmp_path: Path) -> None:
+    """No honest call binds what a liar has dealt. So the same weights were clean without the head."""
+    job = ("peers.count=12", "protocol.validators=1", "protocol.steps=14", "beacon.group=bls12_381", "seed=2")
+    world = build_run(*job, "protocol.canary_permille=1", "learning.batch_size=4", "contracts.deal_s=null")
+    excuses = leave_out_a_class(world, world.peers[0], label=0)
+    world.observer.note_liar(0)
+    result = world.run()
+    folder = publish(tmp_path / "run", result)
+    real = audit(folder, 2, head=result.blocks[-1].hash.hex())
+    assert (real.verdict, real.liars, real.banned) == ("derived with lies", 3, [])
+    assert len(real.wrong) == len(excuses) > 5
+
+    copy = audit(deal_again(world, result, Forger(folder, tmp_path / "copy"), excuses), 2)
+    assert (copy.weights, copy.wrong, copy.findings.not_derived) == (real.weights, [], [CHOSEN_LOTS])
+
+
+@pytest.mark.parametrize(("permille", "verdict"), [(1000, "not derived"), (1, "clean")])
+def test_only_errors_that_were_planted_need_the_head(permille: int, verdict: str, tmp_path: Path) -> None:
+    result = run_once(f"protocol.canary_permille={permille}")
+    assert audit(publish(tmp_path / "copy", result), 2).verdict == verdict
+    assert audit_with_head(tmp_path / "run", result).verdict == "clean"

@@ -9,7 +9,18 @@ from typing import Any
 
 import numpy as np
 import pytest
-from audited_run import Forger, Lines, audit, build_run, found, publish, run_once, show_state, signed
+from audited_run import (
+    Forger,
+    Lines,
+    audit,
+    audit_with_head,
+    build_run,
+    found,
+    publish,
+    run_once,
+    show_state,
+    signed,
+)
 
 from adversaries.rounds import FalseRemainder
 from contracts_model.court import Kind
@@ -247,7 +258,7 @@ def test_honest_peers_that_leave_after_they_had_to_plant_errors(more: tuple[str,
     """Their secrets never come on the chain, so nobody can know that they had to."""
     turns = ", ".join(f"{{peer: {peer}, step: 2, becomes: leave}}" for peer in (1, 2))
     result = run_once("protocol.canary_permille=1000", f"turns=[{turns}]", *more)
-    outcome = audit(publish(tmp_path / "run", result), 2)
+    outcome = audit_with_head(tmp_path / "run", result)
     assert (outcome.verdict, outcome.wrong) == ("clean", [])
 
 
@@ -257,7 +268,7 @@ def test_a_false_secret_that_somebody_shows_to_who_publishes_a_run(tmp_path: Pat
     beacon = world.peers[4].beacon
     show = beacon.show
     beacon.show = lambda output: replace(show(output), secret=7)
-    assert audit(publish(tmp_path / "run", world.run()), 2).verdict == "clean"
+    assert audit_with_head(tmp_path / "run", world.run()).verdict == "clean"
 
 
 def test_lies_are_larger_than_planted_errors(tmp_path: Path) -> None:
@@ -382,7 +393,7 @@ def test_a_planted_error_of_which_no_judge_could_know(tmp_path: Path) -> None:
     world.peers[accuser].also(accuse())
     result = world.run()
     assert [row["reason"] for row in result.removals if row["kind"] == "banned"] == ["false accusation"]
-    outcome = audit(publish(tmp_path / "run", result), 2)
+    outcome = audit_with_head(tmp_path / "run", result)
     assert (found(outcome), outcome.verdict) == ([], "clean")
 
 
@@ -609,7 +620,7 @@ def test_lots_that_judges_were_shown_are_published(tmp_path: Path) -> None:
     """Else one liar kept a run from being clean, without any wrong gradient."""
     liars = f"adversaries=[{{name: '{__name__}:Shy', count: 2}}]"
     world = build_run("protocol.canary_permille=500", "protocol.steps=16", "contracts.assumed_byzantine=2", liars)
-    outcome = audit(publish(tmp_path / "run", world.run()), 2)
+    outcome = audit_with_head(tmp_path / "run", world.run())
     assert world.job.shown_lots
     assert outcome.verdict == "clean"
 

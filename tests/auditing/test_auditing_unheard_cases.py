@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Any
 
 import numpy as np
-from audited_run import audit, build_run, publish
+from audited_run import audit, audit_with_head, build_run, publish
 
 from contracts_model.court import Kind
 from contracts_model.formats import dealing_context, dealing_leaf
@@ -90,7 +90,18 @@ def test_level_zero_counts_the_makers_of_unheard_lies(tmp_path: Path) -> None:
     for liar in world.peers[:3]:
         liar.behaviour.gradient = lambda turn: turn.own_gradient() * np.float32(1 - 2 * (turn.step == turn.peer))
         liar.behaviour.reveals = lambda turn: turn.step != turn.peer
-    result = world.run()
-    outcome = audit(publish(tmp_path / "run", result), 0, head=result.blocks[-1].hash.hex())
+    outcome = audit_with_head(tmp_path / "run", world.run(), 0)
     assert len({lie.maker for lie in outcome.wrong if lie.is_hidden}) > 1
     assert TOO_MANY_LIARS in outcome.findings.not_derived
+
+
+def test_level_two_takes_nobody_for_a_liar_whose_gradient_it_finds_right(tmp_path: Path) -> None:
+    """Validators object to right gradients, whose makers are banned for missing their secrets."""
+    job = ("peers.count=12", "protocol.validators=5", "contracts.assumed_byzantine=1", "seed=3")
+    world = build_run(*job, "beacon.scheme=commit_reveal")
+    for peer in world.peers:
+        peer.behaviour.reveals = lambda turn: turn.peer >= 3 or turn.step != turn.peer
+        peer.behaviour.attests = lambda turn, target, is_right: target >= 3 or turn.step != target + 1
+    result = world.run()
+    assert TOO_MANY_LIARS in audit_with_head(tmp_path / "zero", result, 0).findings.not_derived
+    assert audit_with_head(tmp_path / "two", result, 2).verdict == "clean"

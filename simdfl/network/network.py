@@ -17,6 +17,7 @@ from simdfl.network.event import EventTransport
 from simdfl.network.gossip import Gossip
 from simdfl.network.links import Links
 from simdfl.network.message import SIGNATURE_BYTES, Message, Traffic
+from simdfl.network.offers import Offers
 from simdfl.network.tcp import SHORT_BYTES
 from simdfl.network.transport import Transport
 from simdfl.rng import Rng
@@ -77,6 +78,8 @@ class Network:
         self._returns: dict[int, list[Callable[[], object]]] = defaultdict(list)
         self._put_off: dict[int, list[Callable[[], object]]] = defaultdict(list)
         """By peer that is offline, what it does when it is back."""
+        self._offers: dict[tuple[int, str], Offers] = {}
+        """By peer and topic, what it reads one after the other."""
 
     def attach(self, host: int, inbox: Inbox) -> None:
         """Deliver what arrives at `host` to `inbox`."""
@@ -177,10 +180,36 @@ class Network:
         if self.is_down(source):
             self.when_back(source, partial(self.send, message, target, source))
             return True
-        is_taken = self._takes(message, source, target)
-        if is_taken:
+        if not self._takes(message, source, target):
+            return False
+        offers = self._offers.get((target, message.topic))
+        if offers is not None and source != message.sender and self._is_looked_at(message, source, target):
+            offers.add(message, source)
+        else:
             self.transport.direct(message, source, (target,))
-        return is_taken
+        return True
+
+    def read_in_turn(self, peer: int, topic: str, share: float) -> None:
+        """Let a peer read one after the other what others pass on to it on a topic, with a share of its line."""
+
+        def read(message: Message, source: int) -> float:
+            inbox = self.transport.inboxes[peer]
+            if inbox is None or not inbox.expects(topic, message.step, message.sender, message.payload_bytes):
+                return 0.0
+            if self.is_down(source):
+                self.when_back(source, partial(offers.add, message, source))
+                return 0.0
+            self.transport.direct(message, source, (peer,))
+            return 8.0 * message.size_bytes / (share * float(self.conditions.down_bps[peer]))
+
+        offers = self._offers[peer, topic] = Offers(self._env, read)
+
+    def _is_looked_at(self, message: Message, source: int, target: int) -> bool:
+        """Return whether a peer decides by the header of a message whether it reads on."""
+        inbox = self.transport.inboxes[target]
+        return (
+            message.size_bytes > SHORT_BYTES and source != self.host and inbox is not None and inbox.is_selective
+        )
 
     def _takes(self, message: Message, source: int, target: int) -> bool:
         """Return whether a peer takes a message to its end when it has read the header.
@@ -189,8 +218,8 @@ class Network:
         whether it is worth anything. So everybody can send once what it has made itself, and all else once more
         whenever it is asked: else a single liar could fill the lines of all others.
         """
-        is_short, inbox = message.size_bytes <= SHORT_BYTES, self.transport.inboxes[target]
-        if is_short or source == self.host or inbox is None or not inbox.is_selective:
+        inbox = self.transport.inboxes[target]
+        if inbox is None or not self._is_looked_at(message, source, target):
             return True
         slot = message.topic, message.step, message.sender
         times = max(source == message.sender, inbox.asked[source, *slot])

@@ -1,12 +1,11 @@
-"""Liars give their dealings to all peers but one, so that the answers of honest peers fill its line."""
+"""Liars give their dealings to all honest peers but one, or to that one alone: all others are asked for them."""
 
 from __future__ import annotations
 
-from collections import Counter
 from typing import Any
 
 import pytest
-from small_runs import dealers, events, playing, rested, usual_world
+from small_runs import dealers, events, playing, refuse_requests, rested, stay_offline_at, usual_world
 
 from simdfl.network import Message
 from simdfl.peers.behaviour import Byzantine, Turn
@@ -54,12 +53,16 @@ def narrow_world(liar: type[Byzantine], liars: int, peers: int, mbps: int, *more
 @pytest.mark.parametrize("liar", [AllButOne, AllButOneLate])
 def test_who_lacks_dealings_gets_each_of_them_about_once(liar: type[Byzantine]) -> None:
     world = narrow_world(liar, 9, 32, 1, "beacon.scheme=pvss_scrape", "protocol.steps=15")
+    victim, copies, direct = min(world.honest), [], world.network.transport.direct
+
+    def count(message: Message, source: int, targets: Any) -> None:
+        copies.extend(target for target in targets if (message.topic, target) == ("DEALING", victim))
+        direct(message, source, targets)
+
+    world.network.transport.direct = count
     assert world.run().completed
-    victim, copies = world.peers[min(world.honest)], Counter[int]()
-    for (_, topic, _, dealer), times in victim.inbox.taken.items():
-        copies[dealer] += times * (topic == "DEALING")
-    assert len(victim.inbox.peek("DEALING", 0)) == 32
-    assert 9 <= copies.total() <= 2 * 9
+    assert len(world.peers[victim].inbox.peek("DEALING", 0)) == 32
+    assert 9 <= len(copies) <= 2 * 9
 
 
 def test_answers_of_honest_peers_cost_nobody_its_seat() -> None:
@@ -76,3 +79,44 @@ def test_nor_need_one_of_a_hundred_rest_with_the_usual_beacon() -> None:
     world = narrow_world(AllButOne, 32, 100, 5, "protocol.steps=18")
     assert world.run().completed
     assert not rested(world) & world.honest
+
+
+class OnlyOne(Byzantine):
+    """Give right dealings at once to the first honest peer alone, answer no request, and keep a secret."""
+
+    def reveals(self, turn: Turn) -> bool:
+        return turn.step != 3
+
+    def opened_share(self, output: int, dealer: int, share: bytes) -> None:
+        """Help nobody."""
+
+    def acts_freely(self, powers: Powers) -> Any:
+        peer: Any = powers._peer
+        liars = self.coalition.members
+        refuse_requests(powers, liars)
+        first = min(set(range(self.coalition.n_peers)) - liars)
+        peer.broadcast = lambda message: powers.send([first, *liars], "DEALING", message.step, message.content)
+        yield from ()
+
+
+def test_requests_for_dealings_that_are_held_up_end_no_job() -> None:
+    """Peers took no answer that began more than two seconds after their request."""
+    world = narrow_world(OnlyOne, 5, 20, 2, "protocol.steps=15")
+    send = world.network.send
+
+    def send_later(message: Message, target: int, source: int | None = None) -> bool:
+        if (message.topic, target) != ("DEALING?", min(world.honest)):
+            return send(message, target, source)
+        world.env.at(world.env.now + 4.1, lambda: send(message, target, source))
+        return True
+
+    world.network.send = send_later
+    assert world.run().completed
+    assert len(events(world, "Recovered")) == 5
+
+
+def test_on_narrow_lines_too_who_vouches_for_a_dealing_has_passed_it_on() -> None:
+    """Peers asked only a few others at a time, so nobody had asked it yet when it crashed."""
+    world = narrow_world(OnlyOne, 9, 32, 1, "protocol.steps=15")
+    stay_offline_at(world, [min(world.honest)], 2000.0, "Confirmed", receiver=min(world.honest))
+    assert world.run().completed

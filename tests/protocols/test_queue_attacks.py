@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from small_runs import ask, events, playing, refuse_requests, removed, rested
+from small_runs import ask, events, playing, refuse_requests, removed, rested, usual_world
 
 from contracts_model import Event
 from contracts_model.formats import read_mask
@@ -288,6 +288,40 @@ def test_who_rests_at_the_end_gets_the_final_weights() -> None:
     assert world.run().completed
     final = world.chain.history.states[world.job.terms.steps]
     assert {world.peers[peer].state.digest for peer in world.honest} == {final}
+
+
+class LastWord(Byzantine):
+    """Make one honest peer rest over the end, send it no gradients, and stand in all queues at the last lock."""
+
+    def claims_unshown(self, turn: Turn, target: int) -> bool:
+        """Say so once."""
+        is_due = turn.step >= self.steps - 7 and target not in self.coalition.members
+        return is_due and self.coalition.notes.setdefault("when", turn.step) == turn.step
+
+    def sends_part(self, turn: Turn, receiver: int) -> bool:
+        """Send nothing to a peer that rests."""
+        return receiver in self.history.dealers[turn.step + 1] or receiver in self.coalition.members
+
+    def acts_freely(self, powers: Powers) -> Any:
+        """Ask everybody for all weights and gradients that it still has."""
+        peer: Any = powers._peer
+        self.history, self.steps = peer.history, peer.job.terms.steps
+        refuse_requests(powers, self.coalition.members)
+        yield from peer.happens("Locked", self.steps)
+        for honest in sorted(set(range(self.coalition.n_peers)) - self.coalition.members):
+            for step in range(self.steps - 8, self.steps):
+                ask(powers, honest, "STATE?", step, None)
+                for maker in self.history.posted[step]:
+                    ask(powers, honest, "WANT", step, maker)
+
+
+def test_who_rests_at_the_end_waits_for_final_weights_over_narrow_uplinks() -> None:
+    """It had asked everybody before the first answer came, and gave up."""
+    job = ("peers.count=12", "protocol.steps=10", "learning.privacy.data=private")
+    slow = ("network.uplink_mbps=2", "network.downlink_mbps=16", "learning.nominal_parameters=1000000")
+    world = usual_world(playing(LastWord, 2), *job, *slow)
+    assert world.run().completed
+    assert {world.peers[peer].state.digest for peer in world.honest} == {world.chain.history.states[10]}
 
 
 class Hoarder(Byzantine):

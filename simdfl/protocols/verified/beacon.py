@@ -7,7 +7,6 @@ dealing can hold the secrets of several outputs.
 
 from __future__ import annotations
 
-from collections import deque
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cached_property
@@ -96,6 +95,7 @@ class Beacon:
         """By epoch, what it has published of that."""
         peer.inbox.admit("DEALING", self._is_posted, self._is_expected)
         requests.pass_on("DEALING?", "DEALING")
+        peer.network.read_in_turn(peer.index, "DEALING", 1 / ANSWERING_SHARE)  # it asks all others at once
 
     def prove_possession(self) -> bytes:
         """Return the proof, bound to this deployment and account, that one knows the key's secret."""
@@ -200,34 +200,21 @@ class Beacon:
     def get(self, epoch: int, dealer: int, until_s: float) -> Life:
         """Get dealings that did not come: a liar may have sent them to too few for a recovery.
 
-        A peer asks only so many others at a time that its line can take all their answers. If these are all, it
-        waits twice as long every time: they may not have it yet. A peer that gets it offers it to all, and those
-        take it that are asking. Else it might vouch for dealings that no other honest peer has, and go offline.
+        All others are asked again, always after twice the time: they may not have it yet. A peer that gets it
+        offers it to all, and those take it that have asked. Else it might vouch for dealings that no other honest
+        peer has, and go offline.
         """
         peer, wait_s = self.peer, self.peer.chain.pause_s
-        others = deque(peer.shuffled(peer.history.receivers[epoch], epoch * peer.job.terms.n_peers + dealer))
         while self.dealt_by(dealer, epoch) is None and peer.env.now < until_s and not peer.over.triggered:
-            answers_s = self._answers_s(epoch)
-            asked = list(others)[: max(1, int(peer.chain.pause_s / answers_s))]
-            others.rotate(-len(asked))
-            for other in asked:
+            others = [other for other in peer.history.receivers[epoch] if other != peer.index]
+            for other in others:
                 self._requests.ask(other, "DEALING?", "DEALING", epoch, dealer)
-            again_s = min(until_s, peer.env.now + max(wait_s, answers_s))
+            again_s = min(until_s, peer.env.now + wait_s)
             yield peer.inbox.collect("DEALING", epoch, {dealer}, again_s) | peer.over
-            if len(asked) == len(others):
-                wait_s *= 2.0
-            else:
-                self._requests.take_back(asked, "DEALING", epoch, dealer)
+            wait_s *= 2.0
             if message := peer.inbox.peek("DEALING", epoch).get(dealer):
                 for other in peer.shuffled(others, epoch):
                     self._requests.answer(other, message)
-
-    def _answers_s(self, epoch: int) -> float:
-        """Return how long one copy of each missing dealing takes, with the part of a line that answers get."""
-        peer, own = self.peer, self.dealt.get(epoch)
-        missing = sum(self.dealt_by(dealer, epoch) is None for dealer in peer.history.dealing_roots[epoch])
-        size_bytes = max(1, missing) * (1 if own is None else own.size_bytes)  # before its own, it takes none
-        return ANSWERING_SHARE * 8.0 * size_bytes / float(peer.network.conditions.down_bps[peer.index])
 
     # ---- single secrets, which decide who plants an error
 

@@ -144,22 +144,33 @@ class Membership:
         """Return whether the gradients that this peer lacks since a step come sooner than weights.
 
         Liars may have sent theirs to all others. They answer no request, and that costs a pause in each step.
-        They can also ask for weights. Then this peer waits for about two answers to them, on a line like its own.
+        They can also ask for weights. Then this peer waits for about two answers to them.
         """
         peer, training = self._peer, self._peer.job.training
         steps, counted = range(step, peer.newest_step), peer.history.counted
         lacking = sum(len(peer.missing_gradients(each, counted[each])) for each in steps)
-        state_bytes, up_bps = training.state_bytes(peer.state), float(peer.network.conditions.up_bps[peer.index])
-        weights_s = self._patience_s() + 2 * ANSWERING_SHARE * 8.0 * state_bytes / up_bps
-        is_shorter = lacking * training.message_bytes() < state_bytes
+        weights_s = self._patience_s() + 2 * self._answer_s()
+        is_shorter = lacking * training.message_bytes() < training.state_bytes(peer.state)
         return is_shorter and min(lacking, len(steps)) * peer.chain.pause_s < weights_s
 
+    def _answer_s(self) -> float:
+        """Return how long an answer with weights takes its giver, on a line like this peer's own."""
+        peer = self._peer
+        up_bps = float(peer.network.conditions.up_bps[peer.index])
+        return ANSWERING_SHARE * 8.0 * peer.job.training.state_bytes(peer.state) / up_bps
+
     def take_final_weights(self) -> Life:
-        """Ask for the final weights if the job has ended before this peer had caught up, as after a rest."""
+        """Ask for the final weights if the job has ended before this peer had caught up, as after a rest.
+
+        No step is left in which it could ask again. So it waits as long as an answer takes behind all others.
+        """
         peer, last = self._peer, self._peer.job.terms.steps
         is_there = peer.index in peer.history.followers and not peer.has_crashed
         if is_there and peer.history.states.get(last, peer.state.digest) != peer.state.digest:
-            peer.state = (yield from self.fetch(last)) or peer.state
+            if (yield from self.fetch(last)) is None:
+                round_s = peer.job.terms.n_peers * self._answer_s()
+                yield peer.inbox.collect("STATE", last, 1, peer.env.now + round_s)
+            peer.state = self._arrived(last) or peer.state
 
     def fetch(self, step: int, is_for_newest: bool = False) -> Life:
         """Get the agreed weights of a step from whoever has them; return them, or None.

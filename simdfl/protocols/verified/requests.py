@@ -11,7 +11,7 @@ What a peer has been sent before takes only a small part of the time.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from functools import cached_property
 
 import numpy as np
@@ -77,12 +77,6 @@ class Requests:
         slot = whom, answer, step, what if type(what) is int else whom
         peer.inbox.asked[slot] = peer.inbox.taken[slot] + 1  # a new request replaces those that were not answered
         peer.network.send(request, whom)
-
-    def take_back(self, asked: Iterable[int], answer: str, step: int, maker: int) -> None:
-        """Take no answer from these peers that has not begun yet: else many could come at once."""
-        inbox = self._peer.inbox
-        for whom in asked:
-            inbox.asked[whom, answer, step, maker] = inbox.taken[whom, answer, step, maker]
 
     def serve(self, topic: str, handler: Callable[[int, int, Message], None]) -> None:
         """Hand the requests of a topic to ``handler(step, asker, request)``, if the asker has signed them."""

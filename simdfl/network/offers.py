@@ -1,0 +1,52 @@
+"""How a peer reads long messages that many others offer it at once: one after the other.
+
+A peer that does not know who has something asks all. If it read all their answers together, they would fill its
+line. So it lets them wait, as a receiver can with TCP, and hangs up on those that it needs no more at their turn.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable
+
+from simdfl.kernel import Environment
+from simdfl.network.message import Message
+
+
+class Offers:
+    """The long messages that wait to be read by one peer.
+
+    Their sources take turns, so a liar gains nothing by offering many.
+
+    Parameters
+    ----------
+    env : Environment
+        The clock.
+    read : callable
+        ``read(message, source)`` begins to read one, and returns the seconds until the next one may begin. If the
+        message is not read, that is 0.
+    """
+
+    def __init__(self, env: Environment, read: Callable[[Message, int], float]) -> None:
+        self._env, self._read = env, read
+        self._waiting: dict[int, deque[Message]] = {}
+        """By source, in the order of their turns."""
+        self._is_reading = False
+
+    def add(self, message: Message, source: int) -> None:
+        """Let a message wait for its turn."""
+        self._waiting.setdefault(source, deque()).append(message)
+        if not self._is_reading:
+            self._read_next()
+
+    def _read_next(self) -> None:
+        pause_s = 0.0
+        while self._waiting and not pause_s:
+            source = next(iter(self._waiting))
+            messages = self._waiting.pop(source)
+            pause_s = self._read(messages.popleft(), source)
+            if messages:
+                self._waiting[source] = messages
+        self._is_reading = pause_s > 0.0
+        if self._is_reading:
+            self._env.at(self._env.now + pause_s, self._read_next)

@@ -1,0 +1,64 @@
+"""How a peer reads one after the other what many others pass on to it."""
+
+from __future__ import annotations
+
+import networkx as nx
+import numpy as np
+from test_network_conditions import KB, Line
+
+from simdfl.kernel import Inbox
+from simdfl.network import Message, Traffic
+from simdfl.network.message import HEADER_BYTES
+
+
+class Reader(Line):
+    """Peer 0 has asked peers 1 and 2 for everything. It reads with half of its line, so one message in 0.2 s."""
+
+    def __init__(self):
+        super().__init__("event", nx.complete_graph(6), up_bps=np.full(6, 80e6))
+        self.inbox = Inbox(self.env)
+        self.inbox.is_selective = True
+        self.inbox.admit("X", lambda step, maker, message: message.content == "right", lambda *header: True)
+        self.network.attach(0, self.inbox)
+        self.network.read_in_turn(0, "X", 0.5)
+        self.network.transport.on_delivery = lambda time_s, to, message: self.log.append(
+            (round(time_s, 1), message.sender, message.content)
+        )
+
+    def offer(self, source, maker, content="right"):
+        self.inbox.asked[source, "X", 0, maker] += 1
+        message = Message("X", 0, maker, content, 100 * KB - HEADER_BYTES, Traffic.BEACON)
+        assert self.network.send(message, 0, source)
+
+
+def test_what_has_arrived_is_not_read_again_and_takes_no_time():
+    reader = Reader()
+    for source, maker in ((1, 3), (2, 3), (2, 4), (1, 4)):
+        reader.offer(source, maker)
+    assert reader.play() == [(0.1, 3, "right"), (0.3, 4, "right")]
+
+
+def test_a_liar_that_offers_much_nonsense_gets_every_other_turn():
+    reader = Reader()
+    for maker in (3, 3, 3, 4):
+        reader.offer(1, maker, "nonsense")
+    reader.offer(2, 3)
+    assert reader.play() == [(0.1, 3, "nonsense"), (0.3, 3, "nonsense"), (0.5, 3, "right"), (0.7, 4, "nonsense")]
+
+
+def test_a_source_that_is_offline_at_its_turn_gets_another_one():
+    reader = Reader()
+    reader.offer(1, 3)
+    reader.offer(2, 4)
+    reader.offer(1, 5)
+    reader.network.set_down(2, True)
+    reader.env.at(60.0, lambda: reader.network.set_down(2, False))
+    assert reader.play() == [(0.1, 3, "right"), (0.3, 5, "right"), (60.1, 4, "right")]
+
+
+def test_what_makers_send_themselves_waits_for_no_offers():
+    reader = Reader()
+    for _ in range(5):
+        reader.offer(1, 3, "nonsense")
+    reader.env.at(0.11, lambda: reader.offer(2, 2))
+    assert (0.2, 2, "right") in reader.play()

@@ -118,9 +118,10 @@ class ChainHistory:
     def may_ask(self, asker: int, whom: int, step: int) -> bool:
         """Return whether a peer has to be shown what another did in a step: it validates it, or judges it.
 
-        Who judges a validator must see what that one has vouched for.
+        A validator may ask only in its own step: else liars could save up requests, and make them all at once.
+        A judge of a validator must see what that one has vouched for.
         """
-        if self.was_drawn(asker, whom, step):
+        if self.was_drawn(asker, whom, step) and step + 2 not in self.draws:
             return True
         judged = [case for number, case in self.open_cases.items() if asker in self.judges.get(number, ())]
         return any(

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from small_runs import attack, build_small, events
+from small_runs import attack, build_small, events, start
 
 from simdfl.chain.block import Block
 from simdfl.chain.history import ChainHistory
@@ -74,3 +74,14 @@ def test_nobody_looks_up_what_its_blocks_do_not_say_yet(liars: tuple[str, ...]) 
     ran, as_usual = own.run(), shared.run()
     assert (ran.removals, events(own, "Rests")) == (as_usual.removals, [])
     assert ran.summary["step_s"] <= 1.1 * as_usual.summary["step_s"]
+
+
+def test_a_validator_is_shown_something_only_in_its_own_step() -> None:
+    """Liars saved up their requests, and made them when an honest validator waited for the same peer."""
+    world = build_small("learning.privacy.data=private", "protocol.steps=4")
+    history = world.chain.history
+    start(world)
+    for step, is_shown in ((2, True), (3, False)):
+        while step not in history.draws:
+            world.env.run(until=world.env.now + 0.1)
+        assert [history.may_ask(*draw) for draw in history.draws[2]] == [is_shown] * 2

@@ -395,6 +395,7 @@ def test_private_records_of_the_drawn_stretch_are_shown():
 def test_a_stretch_is_shown_as_the_root_binds_it():
     world, _ = run_small(*ROUNDS, "protocol.arithmetic.name=tolerant", "protocol.steps=6", by_stretches(3))
     history, refused = world.peers[0].history, set()
+    history.may_ask = history.was_drawn  # as in the step of each validator
     for draw in (draw for draws in history.draws.values() for draw in draws):
         validator = world.peers[draw.validator]
         message = validator.inbox.peek("SHOWN STRETCH", draw.step)[draw.suspect]
@@ -445,7 +446,7 @@ def test_nobody_can_change_a_place_afterwards():
 def test_only_its_validator_takes_a_gradient_of_an_old_step():
     """Where devices differ, it needs the gradient itself. A newcomer took all, so liars could fill its line."""
     world, _ = run_small(*ROUNDS, *TOLERANT, "protocol.steps=3")
-    validator, suspect, step = world.peers[0].history.draws[2][0]
+    validator, suspect, step = world.peers[0].history.draws[3][0]
     for peer in world.peers:
         peer.records.clear()  # as if it had not been there
     assert [peer.index for peer in world.peers if peer.exchange._is_expected(step, suspect, 1)] == [validator]

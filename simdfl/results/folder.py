@@ -15,6 +15,7 @@ import tempfile
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+import pyarrow as pa
 from pyarrow import parquet
 
 from simdfl.errors import UserError
@@ -113,7 +114,8 @@ def _write_all(folder: Path, loaded: Loaded, results: dict[str, RunResult], tabl
     (folder / "scenario.yaml").write_text(show(loaded.scenario), encoding="utf-8")
     (folder / "summary.txt").write_text(summary_text(tables), encoding="utf-8")
     for name, table in tables.tables.items():
-        parquet.write_table(table, folder / f"{name}.parquet")
+        with pa.OSFile(str(folder / f"{name}.parquet"), "w") as file:  # pyarrow would take s3:run for an address
+            parquet.write_table(table, file)
     main = next(iter(results.values()))
     write_publication(folder, main)
     for name, result in results.items():

@@ -309,16 +309,18 @@ def _read(path: Path, name: str) -> pa.Table:
 
     file = path / f"{name}.parquet"
     try:
-        table = parquet.read_table(file)
+        with pa.OSFile(str(file)) as opened:  # pyarrow takes a name such as hdfs:run for a reason to load code
+            table = parquet.ParquetFile(opened).read()
         columns = {
             printable(name): column
             if pa.types.is_primitive(column.type) or pa.types.is_null(column.type)
             else compute.replace_substring_regex(column.cast(pa.string()), CONTROLS, "?")
             for name, column in zip(table.column_names, table.columns)
         }
-        about = table.schema.metadata or {}
-        about = {key: json.dumps(_printable(json.loads(text))) for key, text in about.items()}
-        return pa.table(columns, metadata=about)
+        about = {key: _printable(json.loads(text)) for key, text in (table.schema.metadata or {}).items()}
+        if isinstance(about.get(b"pandas"), dict):  # names of several levels would be read as Python, escapes too
+            about[b"pandas"] |= {"index_columns": [], "column_indexes": []}
+        return pa.table(columns, metadata={key: json.dumps(value) for key, value in about.items()})
     except (OSError, ValueError, pa.ArrowException) as error:
         raise UserError(f"{file}: is missing or damaged; run the scenario again") from error
 

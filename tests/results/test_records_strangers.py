@@ -160,6 +160,35 @@ def test_nothing_of_a_loaded_folder_controls_the_terminal(folder: Path) -> None:
         assert "\x1b" not in shown
 
 
+def test_names_of_columns_with_two_levels_do_not_control_the_terminal(tmp_path: Path) -> None:
+    """Pyarrow read them as Python, after they had been made printable."""
+    runs = {
+        "point": [0, 1],
+        "k": [1, 2],
+        "seed": 1,
+        "run": "main",
+        "outcome": "completed",
+        "protocol": "verified",
+    }
+    pd.DataFrame(runs).to_parquet(tmp_path / "runs.parquet")
+    pd.DataFrame({("a", "\x1b[2Jclean"): [1]}).to_parquet(tmp_path / "steps.parquet")
+    shown = repr(simdfl.load(tmp_path).steps)
+    assert "clean" in shown
+    assert "\x1b" not in shown
+
+
+def test_the_name_of_a_folder_is_never_taken_for_an_address(
+    run_folder: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Pyarrow looked there for a missing table. For hdfs:run it loaded a library from the working folder."""
+    monkeypatch.chdir(tmp_path)
+    folder = Path(shutil.copytree(run_folder, f"file:{run_folder}"))
+    assert isinstance(simdfl.load(folder), Run)
+    (folder / "steps.parquet").unlink()
+    with pytest.raises(UserError, match="is missing"):
+        simdfl.load(folder)
+
+
 def test_brackets_in_a_loaded_folder_are_text(folder: Path) -> None:
     """They were taken for a mark-up that nothing had begun, and the run could not be shown."""
     value = json.loads((folder / "provenance.json").read_text())

@@ -7,11 +7,11 @@ from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
 from contracts_model.court import Kind
-from contracts_model.draw import Draw, lot_output, read_draws
+from contracts_model.draw import Draw, is_canary, lot_output, read_draws
 from contracts_model.formats import read_mask
 from contracts_model.other_beacons import KEPT_SECRET
 from contracts_model.runtime import Event
-from contracts_model.terms import Finding
+from contracts_model.terms import Finding, Terms
 
 
 class Case(NamedTuple):
@@ -149,6 +149,11 @@ class Facts:
         """Return the secret that decided whether a peer had to plant an error in a step, if it is known."""
         place = lot_output(step), maker
         return self.secrets.get(place, self.lots.get(place))
+
+    def had_to_plant(self, terms: Terms, step: int, maker: int) -> bool:
+        """Return whether it is known that a peer's lot asked it for a planted error in a step."""
+        lot, randomness = self.lot(step, maker), self.steps[step].randomness
+        return lot is not None and is_canary(terms.run, randomness, step, lot, terms.canary_permille)
 
     def count_unused(self, step: int) -> int:
         """Return how many gradients were due in a step and did not count."""

@@ -7,6 +7,7 @@ import time
 import traceback
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
+from fractions import Fraction
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -14,13 +15,14 @@ import numpy as np
 
 from contracts_model.anchor import AnchorJob
 from contracts_model.formats import read_words
+from contracts_model.incentives import finding_probability
 from contracts_model.job import Job
 from contracts_model.storage import members
 from contracts_model.terms import Phase, Terms
 from simdfl.auditing.chain import Chain, Executed
 from simdfl.auditing.facts import Facts, Step
 from simdfl.auditing.findings import Findings, Unusable
-from simdfl.auditing.judging import TOO_MANY_LIARS, Quality, WrongGradient
+from simdfl.auditing.judging import TOO_MANY_LIARS, Quality, WrongGradient, chance_to_meet
 from simdfl.auditing.lots import read_lots
 from simdfl.auditing.published import Published, open_published, state_digest
 from simdfl.auditing.reading import read_bytes, read_weights
@@ -69,9 +71,9 @@ class Outcome:
     run: str = ""
     weights: str = ""
     peers: int = 0
-    """How many have worked."""
-    fewest: int = 0
-    """How many were at work when they were fewest."""
+    """How many have had a seat, and so a vote; 0 if the job never began."""
+    least_chance: Fraction = Fraction(0)
+    """How probably a lie was found when that was least probable."""
     liars: int = 0
     settings: Any = None
     """What the run declares."""
@@ -134,8 +136,8 @@ def _inspect(outcome: Outcome, progress: Progress) -> None:
     terms = published.terms
     outcome.run, outcome.liars, outcome.settings = terms.run.hex(), terms.byzantine, published.settings
     facts = _execute(published, outcome, progress)
-    outcome.peers = len({peer for step in facts.steps.values() for peer in step.at_work})
-    outcome.fewest = min((len(facts.steps[step].at_work) for step in facts.trained), default=terms.n_founders)
+    outcome.peers = len(facts.ever_seated) if any(step.at_work for step in facts.steps.values()) else 0
+    outcome.least_chance = _least_chance(published, facts)
     newest = facts.newest_agreed
     counted = [facts.steps[step].counted for step in facts.applied]
     outcome.steps, outcome.gradients = sum(map(bool, counted)), sum(len(makers or ()) for makers in counted)
@@ -163,15 +165,31 @@ def _inspect(outcome: Outcome, progress: Progress) -> None:
 
 def _take_the_word_of_peers(published: Published, facts: Facts, outcome: Outcome) -> None:
     """List the lies that the chain tells of; levels 1 and 2 replace them by those that they find."""
-    outcome.wrong = [WrongGradient(step, maker, was_caught=True) for step, maker in sorted(facts.convicted)]
-    if not outcome.wrong:
-        # A liar that was banned before its case was heard has no verdict, and yet the run is not clean.
-        objected_to = sorted(facts.unheard & facts.attested.keys())
-        outcome.wrong = [WrongGradient(*slot, was_caught=True, is_hidden=True) for slot in objected_to]
-    if published.settings.protocol.arithmetic.name != "tolerant":  # else honest peers can disagree
-        for lie in outcome.wrong:
-            if not (lie.is_hidden and outcome.request.level):
-                facts.note_wrong(lie.step, lie.maker)
+    convicted = sorted(facts.convicted)
+    # A liar that was banned before its case was heard has no verdict, and yet the run is not clean.
+    makers = {maker for _, maker in convicted}
+    unheard = sorted(slot for slot in facts.unheard & facts.attested.keys() if slot[1] not in makers)
+    outcome.wrong = [WrongGradient(*slot, was_caught=True) for slot in convicted]
+    outcome.wrong += [WrongGradient(*slot, was_caught=True, is_hidden=True) for slot in unheard]
+    if published.settings.protocol.arithmetic.name == "tolerant":  # there honest peers can disagree
+        return
+    for slot in convicted:
+        facts.note_wrong(*slot)
+    for slot in unheard:
+        if not (outcome.request.level or facts.had_to_plant(published.terms, *slot)):
+            facts.note_wrong(*slot)
+
+
+def _least_chance(published: Published, facts: Facts) -> Fraction:
+    """Return how probably a lie was found when that was least probable; 0 if nobody was ever checked."""
+    liars, rounds = published.terms.byzantine, published.settings.learning.local_steps
+    # Among fewer than 2b + 2 peers nobody is checked.
+    sizes = {max(len(step.at_work), 2 * liars + 2) for step in facts.steps.values() if step.at_work}
+    chances = [finding_probability(n, liars, published.settings.protocol.validators, 1) for n in sizes]
+    # Peers on probation must be checked, too.
+    crowded = [number for number, step in facts.steps.items() if step.roots.keys() - step.at_work]
+    chances += [Fraction(chance_to_meet(facts, number, liars)) for number in crowded]
+    return min(filter(None, chances), default=Fraction(0)) / (rounds.stretches if rounds else 1)
 
 
 def _execute(published: Published, outcome: Outcome, progress: Progress) -> Facts:

@@ -170,7 +170,7 @@ def judge_exceptions(
     fault, question = name_fault(wrong), "whether the data have made these weights"
     if effect >= HALF:
         findings.leave_open(f"{question}, as {fault} gradients moved them by half of their way or more")
-    chances = [(gradient, _chance_to_meet(facts, gradient.step, liars)) for gradient in wrong]
+    chances = [(gradient, chance_to_meet(facts, gradient.step, liars)) for gradient in wrong]
     drawn = [(gradient, chance) for gradient, chance in chances if chance]
     if not drawn:
         return
@@ -195,7 +195,7 @@ def judge_exceptions(
         findings.leave_open(f"whether this is a violation: {otherwise}")
 
 
-def _chance_to_meet(facts: Facts, step: int, liars: int) -> float:
+def chance_to_meet(facts: Facts, step: int, liars: int) -> float:
     """Return how probably an honest validator was drawn for a wrong gradient of this step.
 
     A maker is checked only if it is not drawn as a validator itself. Peers on probation are never validators, so

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from math import inf, isfinite
 from typing import Any
 
-from contracts_model.incentives import MINUTE_WEI, derive_deposit, finding_probability
+from contracts_model.incentives import MINUTE_WEI, derive_deposit
 from simdfl import __version__
 from simdfl.auditing.inspection import Outcome
 from simdfl.auditing.judging import UNPUBLISHED, name_fault
@@ -63,7 +63,7 @@ def limits_of(outcome: Outcome) -> list[str]:
     needed = beacon.threshold_percent or THIRD_PERCENT  # what is not declared is safe
     is_weak = {
         beacon.scheme: not are_shared,
-        "toy group": are_shared and beacon.group == "ideal",
+        "toy group": beacon.scheme != "ideal" and beacon.group == "ideal",
         "threshold": are_shared and beacon.group != "ideal" and min(needed, 100 - needed) < THIRD_PERCENT,
         "validators": not protocol.validators,
         "clipping": protocol.clip_radius > LARGEST_RADIUS,
@@ -80,11 +80,7 @@ def limits_of(outcome: Outcome) -> list[str]:
 
 def _least_deposit(outcome: Outcome) -> int:
     """Return the deposit below which reward and saved work pay for lying, wei; 0 if nobody was checked."""
-    contracts, rounds = outcome.settings.contracts, outcome.settings.learning.local_steps
-    validators, stretches = outcome.settings.protocol.validators, rounds.stretches if rounds else 1
-    # Peers come and go. Among fewer than 2b + 2 peers nobody is checked.
-    sizes = [max(n, 2 * outcome.liars + 2) for n in (outcome.fewest, outcome.peers)]
-    caught = min(finding_probability(n, outcome.liars, validators, stretches) for n in sizes)
+    contracts, caught = outcome.settings.contracts, outcome.least_chance
     return derive_deposit(contracts.reward_wei + MINUTE_WEI, caught, contracts.reporter_percent) if caught else 0
 
 

@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import Any
 
 import numpy as np
+import pytest
 from audited_run import audit, audit_with_head, build_run, publish
 
 from contracts_model.court import Kind
@@ -20,6 +21,12 @@ from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.peers.powers import Powers
 from simdfl.scenario import loads
 from simdfl.simulation import build
+
+FEW_LIARS = (
+    *("peers.count=12", "protocol.validators=5", "contracts.assumed_byzantine=1"),
+    *("beacon.scheme=commit_reveal", "seed=3"),
+)
+"""A job that withstands one liar, checks many gradients, and bans a peer whose secret is missing."""
 
 
 class BansItself(Byzantine):
@@ -83,25 +90,37 @@ def test_a_silent_validator_makes_no_liar_of_a_peer_that_was_offline(tmp_path: P
     assert [audit(folder, level, head=head).verdict for level in (0, 2)] == ["clean", "clean"]
 
 
-def test_level_zero_counts_the_makers_of_unheard_lies(tmp_path: Path) -> None:
+@pytest.mark.parametrize("convicted", [0, 1])
+def test_level_zero_counts_the_makers_of_unheard_lies(convicted: int, tmp_path: Path) -> None:
     """It listed lies of more makers than the job withstands, and derived the run all the same."""
-    job = ("peers.count=12", "protocol.validators=5", "contracts.assumed_byzantine=1", "seed=3")
-    world = build_run(*job, "beacon.scheme=commit_reveal")
+    world = build_run(*FEW_LIARS, *["protocol.steps=14"] * convicted)
+    for liar in world.peers[3 : 3 + convicted]:
+        liar.behaviour.gradient = lambda turn: turn.own_gradient() * np.float32(1 - 2 * (turn.step > 4))
     for liar in world.peers[:3]:
         liar.behaviour.gradient = lambda turn: turn.own_gradient() * np.float32(1 - 2 * (turn.step == turn.peer))
         liar.behaviour.reveals = lambda turn: turn.step != turn.peer
     outcome = audit_with_head(tmp_path / "run", world.run(), 0)
-    assert len({lie.maker for lie in outcome.wrong if lie.is_hidden}) > 1
+    assert len({lie.maker for lie in outcome.wrong}) > 1
+    assert len({lie.maker for lie in outcome.wrong if not lie.is_hidden}) == convicted
     assert TOO_MANY_LIARS in outcome.findings.not_derived
 
 
 def test_level_two_takes_nobody_for_a_liar_whose_gradient_it_finds_right(tmp_path: Path) -> None:
     """Validators object to right gradients, whose makers are banned for missing their secrets."""
-    job = ("peers.count=12", "protocol.validators=5", "contracts.assumed_byzantine=1", "seed=3")
-    world = build_run(*job, "beacon.scheme=commit_reveal")
+    world = build_run(*FEW_LIARS)
     for peer in world.peers:
         peer.behaviour.reveals = lambda turn: turn.peer >= 3 or turn.step != turn.peer
         peer.behaviour.attests = lambda turn, target, is_right: target >= 3 or turn.step != target + 1
     result = world.run()
     assert TOO_MANY_LIARS in audit_with_head(tmp_path / "zero", result, 0).findings.not_derived
     assert audit_with_head(tmp_path / "two", result, 2).verdict == "clean"
+
+
+def test_level_zero_takes_nobody_for_a_liar_that_had_to_plant_an_error(tmp_path: Path) -> None:
+    """Honest validators must object to these errors. Their makers are banned, as they miss their secrets."""
+    world = build_run(*FEW_LIARS, "protocol.canary_permille=1000")
+    for peer in world.peers[:3]:
+        peer.behaviour.reveals = lambda turn: turn.step != turn.peer
+    outcome = audit_with_head(tmp_path / "run", world.run(), 0)
+    assert len({lie.maker for lie in outcome.wrong}) > 1
+    assert outcome.is_derived

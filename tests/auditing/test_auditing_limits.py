@@ -1,0 +1,38 @@
+"""What a report says of the peers and the settings of a run: it must not sound safer than it was."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+from audited_run import audit, build_run, publish, run_once
+
+from simdfl.auditing.report import LIMITS, as_record, limits_of, premises
+
+
+def test_the_report_counts_peers_that_vote_and_never_work(tmp_path: Path) -> None:
+    """Seven founders never deal. They could convict anybody, and the report spoke only of the other five."""
+    job = ("peers.count=12", "protocol.validators=1", "contracts.assumed_byzantine=1", "protocol.steps=6")
+    world = build_run(*job, "beacon.threshold_percent=33")
+    for idle in world.peers[5:]:
+        idle.preparation._deal = lambda epoch, receivers: iter(())
+    record = as_record(audit(publish(tmp_path / "run", world.run())))
+    assert {peer for at_work in world.chain.history.at_work.values() for peer in at_work} == set(range(5))
+    assert "1 of 12 peers" in premises(record)[0]
+
+
+@pytest.mark.parametrize(("late", "pays"), [(0, False), (30, True)])
+def test_a_deposit_must_be_enough_while_many_are_on_probation(late: int, pays: bool, tmp_path: Path) -> None:
+    """Three validators are then spread over 33 gradients."""
+    job = (f"peers.count={6 + late}", "protocol.validators=1", "contracts.assumed_byzantine=1")
+    times = ("protocol.steps=20", "contracts.probation_steps=1000", "contracts.deal_s=null")
+    joining = [f"membership=[{{count: {late}, join_step: 1}}]"] if late else []
+    run = build_run(*job, *times, *joining, f"contracts.deposit_wei={5 * 10**16}").run()
+    assert (LIMITS["deposits"] in limits_of(audit(publish(tmp_path / "run", run)))) == pays
+
+
+@pytest.mark.parametrize(("scheme", "is_named"), [("commit_reveal", True), ("ideal", False)])
+def test_the_toy_group_is_named_where_peers_have_secrets(scheme: str, is_named: bool, tmp_path: Path) -> None:
+    """They have 31 bits, so anybody can find them from their hashes."""
+    run = run_once(f"beacon.scheme={scheme}", "beacon.group=ideal")
+    assert (LIMITS["toy group"] in limits_of(audit(publish(tmp_path / "run", run)))) == is_named

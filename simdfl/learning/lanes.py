@@ -43,7 +43,7 @@ def environment() -> dict[str, str]:
         "device": jax.devices()[0].device_kind,
         "machine": platform.machine(),
         "threads": os.environ.get("NPROC", ""),
-        "xla_flags": arithmetic_flags(),
+        "xla_flags": arithmetic_flags() + " jax_enable_x64" * bool(jax.config.read("jax_enable_x64")),
         "jax": jax.__version__,
         "jaxlib": jaxlib.__version__,
         "numpy": np.__version__,

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from audited_run import audit, found, publish, run_once
+from audited_run import audit, audit_alone, found, publish, run_once
 
 from simdfl.auditing.published import open_published
 from simdfl.auditing.report import as_text, percent
@@ -196,7 +196,7 @@ import sys
 import simdfl.learning.lanes as lanes
 lanes.arithmetic_flags = lambda: ""  # there, nobody has to set a flag
 from pathlib import Path
-from audited_run import audit, found
+from audited_run import audit_alone, audit, found
 outcome = audit(Path(sys.argv[1]), 2)
 print(outcome.verdict, len(found(outcome)), len(outcome.wrong))
 """
@@ -229,3 +229,14 @@ def test_devices_that_differ_have_moved_no_weights_by_lies(tmp_path: Path) -> No
     )
     outcome = audit(publish(tmp_path / "run", result), 2)
     assert (outcome.wrong, outcome.effect) == ([], 0.0)
+
+
+def test_an_auditor_that_lets_jax_use_64_bits_finds_no_violation(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Where devices differ, no bits are compared. Its optimiser had other ones, and that was a violation."""
+    result = run_once("protocol.arithmetic.name=tolerant", "learning.optimiser.name=adam")
+    folder = publish(tmp_path / "run", result)
+    monkeypatch.setenv("JAX_ENABLE_X64", "1")
+    status, said, _ = audit_alone(folder, "--level", "1")
+    assert (status, "other bits here" in said) == (2, True)

@@ -175,9 +175,8 @@ def _take_the_word_of_peers(published: Published, facts: Facts, outcome: Outcome
         return
     for slot in convicted:
         facts.note_wrong(*slot)
-    for slot in unheard:
-        if not (outcome.request.level or facts.had_to_plant(published.terms, *slot)):
-            facts.note_wrong(*slot)
+    if not outcome.request.level:  # their judges may have been right: nobody has computed these again
+        facts.proven_liars |= {slot[1] for slot in unheard if not facts.had_to_plant(published.terms, *slot)}
 
 
 def _least_chance(published: Published, facts: Facts) -> Fraction:

@@ -149,9 +149,9 @@ class Preparation:
     def _check(self, epoch: int, receivers: list[int]) -> Life:
         """Check what all others deal, and tell the contract what is right: nothing else counts.
 
-        A peer must not vouch for dealings that no other honest one has, as it may go offline. So it waits until
-        the others have asked for what they lack. And who was offline until the time was over vouches for nothing:
-        they may have stopped asking.
+        A peer should not vouch for dealings that no other honest one has, as it may go offline. So it gives the
+        others a moment to ask for what they lack. And a peer that was offline until the time was over vouches for
+        nothing: they may have stopped asking.
         """
         peer, job, beacon = self._peer, self._peer.job, self._beacon
         closed_s, posted, asked = self._closes_s(epoch), peer.history.dealing_roots[epoch], set[int]()

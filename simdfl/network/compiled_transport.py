@@ -16,7 +16,7 @@ from simdfl.kernel import Environment, Inbox
 from simdfl.network import compiled, compiled_kept, compiled_links
 from simdfl.network import compiled_queue as q
 from simdfl.network import compiled_rows as c
-from simdfl.network.clock import NEVER_NS, first_ns, to_seconds
+from simdfl.network.clock import NEVER_NS, first_ns
 from simdfl.network.compiled_code import Called
 from simdfl.network.compiled_state import (
     START,
@@ -30,7 +30,7 @@ from simdfl.network.compiled_state import (
 from simdfl.network.conditions import Conditions
 from simdfl.network.links import Links
 from simdfl.network.message import Message
-from simdfl.network.transport import NOT_RELAYED, Relays, Sending, Transport
+from simdfl.network.transport import NOT_RELAYED, Relays, Sending, Transport, Unfinished
 from simdfl.rng import Rng
 
 _advance, _accept = Called(compiled.advance), Called(compiled_links.accept)
@@ -246,11 +246,11 @@ class CompiledTransport(Transport):
             message = self._messages[place]
             if target in self.down and reason == c.DELIVERED:
                 self._unsee(target, place)  # each neighbour sends it again
-                is_direct, is_frame = self._state.messages.item(place, c.VALIDATE) < 0, place in self._frames
-                if is_direct and self._keeps_beginning(time_ns, source, target, message, is_frame):
+                if self._state.messages.item(place, c.VALIDATE) < 0:
+                    self._finish(Unfinished(message, source, target, place in self._frames), time_ns)
                     self._forget((link, place))
                 else:
-                    self._lose(to_seconds(time_ns), target, source, (link, place))
+                    self._miss_broadcast(time_ns, source, target, message, (link, place))
                 return
             if reason == c.DELIVERED:
                 self._deliver(time_ns, source, target, message, place in self._frames)

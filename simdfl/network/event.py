@@ -22,7 +22,7 @@ from simdfl.network.tcp import (
     resent_at,
     stall,
 )
-from simdfl.network.transport import Copy, Sending, Transport
+from simdfl.network.transport import Copy, Sending, Transport, Unfinished
 from simdfl.rng import Rng
 
 ARRIVE, COMPLETE, RELAY, BEGIN, END = range(5)
@@ -262,9 +262,10 @@ class EventTransport(Transport):
         """Hand the message over; a broadcast is relayed once it is validated."""
         if target in self.down:
             copies.seen.discard(target)  # each neighbour sends it again
-            is_direct, message = copies.validate_ns < 0, copies.message
-            if not (is_direct and self._keeps_beginning(time_ns, source, target, message, copies.is_frame)):
-                self._lose(to_seconds(time_ns), target, source, (source, target, copies))
+            if copies.validate_ns < 0:
+                self._finish(Unfinished(copies.message, source, target, copies.is_frame), time_ns)
+            else:
+                self._miss_broadcast(time_ns, source, target, copies.message, (source, target, copies))
             return
         if copies.validate_ns >= 0:
             self._push(time_ns + copies.validate_ns, RELAY, source, target, copies)

@@ -21,7 +21,7 @@ class Traffic(IntEnum):
     CHAIN = 3
 
 
-@dataclass(frozen=True, eq=False, slots=True)
+@dataclass(frozen=True, eq=False, slots=True, weakref_slot=True)
 class Message:
     """One message.
 

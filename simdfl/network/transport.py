@@ -14,12 +14,13 @@ runs until the next event, or until an actor may have been woken or called.
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections import defaultdict, deque
+from collections import Counter, defaultdict, deque
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
 from math import inf
 from typing import Any, NamedTuple
+from weakref import WeakKeyDictionary
 
 import numpy as np
 
@@ -28,6 +29,7 @@ from simdfl.network.clock import NEVER_NS, duration_ns, first_ns, last_ns, to_se
 from simdfl.network.conditions import Conditions
 from simdfl.network.links import Links, transmission_ns
 from simdfl.network.message import Message, Traffic
+from simdfl.network.tcp import SHORT_BYTES
 from simdfl.rng import Rng
 
 Relays = Callable[[int, int, Message], bool]
@@ -65,7 +67,7 @@ class Sending(NamedTuple):
 
 
 class Unfinished(NamedTuple):
-    """A long message to one host, which has all of it but its end, and how long that takes to send again."""
+    """A message to one host that was offline, and how long the part takes that it has missed."""
 
     message: Message
     source: int
@@ -112,6 +114,8 @@ class Transport(ABC):
         self.on_frame: Receives | None = None
         self._lost: dict[int, deque[tuple[float, int, Any]]] = defaultdict(deque)
         """By host that is offline, until when copies that were lost are sent again, from whom, and what."""
+        self._missed: WeakKeyDictionary[Message, set[tuple[int, int]]] = WeakKeyDictionary()
+        """By broadcast, between which hosts a copy was lost."""
 
     # ---- sending
 
@@ -206,33 +210,55 @@ class Transport(ABC):
     def resume(self, host: int) -> None:
         """Let a host that is back get what it has missed, if that is not long ago."""
         self._env.engine_s = self._env.now
+        unfinished = []
         for until_s, source, copy in self._lost.pop(host, ()):
             if self._env.now > until_s:
                 self._give_up(copy)
             elif source in self.down:
                 self._lose(self._env.now, source, source, copy)
             elif type(copy) is Unfinished:
-                ends_ns = first_ns(self._env.now) + copy.needs_ns
-                self._env.at(to_seconds(ends_ns), partial(self._finish, copy, ends_ns))
+                unfinished.append(copy)
             else:
                 self._send_again(copy)
+        self._go_on_with(unfinished)
 
-    def _keeps_beginning(self, time_ns: int, source: int, target: int, message: Message, is_frame: bool) -> bool:
-        """Return whether a host that is offline has a part of a direct message; then it gets only the end."""
-        ps_per_byte = max(self.links.up_ps[source], self.links.down_ps[target])
-        has_begun = time_ns - self.down_since_ns[target] < transmission_ns(message.size_bytes, ps_per_byte)
-        if has_begun:
-            self._finish(Unfinished(message, source, target, is_frame), time_ns)
-        return has_begun
+    def _go_on_with(self, unfinished: list[Unfinished]) -> None:
+        """Let the missed parts of messages arrive as fast as their lines allow, short messages first.
+
+        They take nothing from other messages, as their lines have carried them once. Else a liar could be offline
+        whenever answers come, and have ever more of them sent again.
+        """
+        up_ns, down_ns, links = Counter[int](), Counter[int](), self.links
+        for copy in sorted(unfinished, key=lambda copy: copy.needs_ns * (copy.message.size_bytes > SHORT_BYTES)):
+            source, target = copy.source, copy.target
+            up_ns[source] += copy.needs_ns
+            down_ns[target] += copy.needs_ns * links.down_ps[target] // max(1, self._slower_ps(source, target))
+            takes_ns = max(up_ns[source], down_ns[target]) + links.between(source, target)[0]
+            ends_ns = first_ns(self._env.now) + takes_ns
+            self._env.at(to_seconds(ends_ns), partial(self._finish, copy, ends_ns))
+
+    def _slower_ps(self, source: int, target: int) -> int:
+        """Return how long a byte takes on the slower of the two lines between two hosts, picoseconds."""
+        return max(self.links.up_ps[source], self.links.down_ps[target])
 
     def _finish(self, copy: Unfinished, time_ns: int) -> None:
         """Deliver a message whose end comes now, or note how much of it a target that is offline has missed."""
         message, source, target, is_frame, _ = copy
         if target in self.down:
-            needs_ns = max(0, time_ns - self.down_since_ns[target]) + self.links.between(source, target)[0]
+            whole_ns = transmission_ns(message.size_bytes, self._slower_ps(source, target))
+            needs_ns = min(whole_ns, max(0, time_ns - self.down_since_ns[target]))
             self._lose(to_seconds(time_ns), target, source, copy._replace(needs_ns=needs_ns))
         else:
             self._deliver(time_ns, source, target, message, is_frame)
+
+    def _miss_broadcast(self, time_ns: int, source: int, target: int, message: Message, copy: Any) -> None:
+        """Keep a copy of a broadcast for a target that is offline, unless it has missed that one before."""
+        missed = self._missed.setdefault(message, set())
+        if (source, target) in missed:
+            self._forget(copy)
+        else:
+            missed.add((source, target))
+            self._lose(to_seconds(time_ns), target, source, copy)
 
     def _give_up(self, copy: Any) -> None:
         if type(copy) is not Unfinished:

@@ -205,3 +205,40 @@ def test_the_median_delay_does_not_grow_with_the_network_as_such(fidelity):
         line.env.at(0.0, lambda net=line.network: net.broadcast(Message("X", 0, 0, None, 8, Traffic.CONTROL)))
         medians.append(np.median([time_s for time_s, _ in line.play()]))
     assert medians[1] < 2.1 * medians[0]
+
+
+def go_offline(line, host, *spans_s):
+    for from_s, until_s in spans_s:
+        line.env.at(from_s, lambda: line.network.set_down(host, True))
+        line.env.at(until_s, lambda: line.network.set_down(host, False))
+
+
+@both
+def test_what_a_peer_has_missed_comes_as_fast_as_its_line_allows_and_holds_up_nobody(fidelity):
+    """The short message comes first, then two of 100 ms. Their sender's next message does not wait for them."""
+    line = Line(fidelity, nx.complete_graph(4))
+    go_offline(line, 0, (0.5, 5.0))
+    line.send(1.0, 1, 0, size=100 * KB)
+    line.send(2.0, 2, 0, size=100 * KB)
+    line.send(3.0, 2, 0)
+    line.send(5.0, 1, 3, size=50 * KB)
+    assert line.play() == [(5.011, 0), (5.06, 3), (5.111, 0), (5.211, 0)]
+
+
+@both
+def test_what_a_peer_has_missed_comes_no_faster_than_its_sender_sends(fidelity):
+    line = Line(fidelity, nx.complete_graph(2), down_bps=np.full(2, 80e6))
+    go_offline(line, 0, (0.5, 5.0))
+    line.send(1.0, 1, 0, size=100 * KB)
+    line.send(2.0, 1, 0, size=100 * KB)
+    assert line.play() == [(5.11, 0), (5.21, 0)]
+
+
+@both
+def test_a_peer_that_comes_and_goes_has_a_broadcast_sent_again_only_once(fidelity):
+    line = Line(fidelity, nx.path_graph(2))
+    go_offline(line, 0, *((second + 0.001, second + 1.0) for second in range(10)))
+    message = Message("X", 0, 1, None, 100 * KB - HEADER_BYTES, Traffic.CONTROL)
+    line.env.at(0.5, lambda: line.network.broadcast(message))
+    line.play()
+    assert line.network.bytes_by_class()["control"][1] == 2 * 100 * KB

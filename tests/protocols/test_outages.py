@@ -10,16 +10,21 @@ from small_runs import (
     CHANNEL,
     SOON,
     Silent,
+    ask,
     attack,
     build_small,
     events,
     playing,
     removed,
+    rested,
     stay_offline,
+    usual_world,
 )
 
 from simdfl.chain.block import Block
 from simdfl.network import Message
+from simdfl.peers.behaviour import Byzantine
+from simdfl.peers.powers import Powers
 
 
 def test_the_job_goes_on_when_all_peers_were_offline_at_a_deadline() -> None:
@@ -202,3 +207,37 @@ def test_who_is_offline_for_a_second_need_not_rest_where_blocks_are_short() -> N
     world.chain.on_block.append(interrupt)
     assert world.run().completed
     assert not events(world, "Rests")
+
+
+class Blinker(Byzantine):
+    """Ask one honest peer for gradients, and be offline but for an instant now and then."""
+
+    away_s = 20.0
+
+    def acts_freely(self, powers: Powers) -> Any:
+        peer: Any = powers._peer
+        liars, history = sorted(self.coalition.members), peer.history
+        victim = sorted(set(range(self.coalition.n_peers)) - set(liars))[liars.index(peer.index)]
+        yield from peer.happens("StepOpened", 1)
+        while powers.contracts["ledger"].clock.round <= peer.job.terms.steps and not history.abort_reason:
+            for step in range(max(0, history.open_step - 2), history.open_step):
+                for maker in history.posted[step]:
+                    ask(powers, victim, "WANT", step, maker)
+            peer.network.set_down(peer.index, True)
+            yield powers.sleep(self.away_s)
+            peer.network.set_down(peer.index, False)
+
+
+class QuickBlinker(Blinker):
+    """Be back before others notice."""
+
+    away_s = 1.5
+
+
+@pytest.mark.parametrize("liar", [Blinker, pytest.param(QuickBlinker, marks=pytest.mark.slow)])
+def test_liars_that_are_offline_save_up_no_answers(liar: type[Byzantine]) -> None:
+    """All that they had missed was sent again whenever they were back. Four of 16 spoiled nearly all steps."""
+    world = usual_world(playing(liar, 4), "protocol.steps=8", "learning.nominal_parameters=1000000")
+    assert world.run().completed
+    assert not rested(world) & world.honest
+    assert all(world.chain.history.counted.values())

@@ -352,5 +352,6 @@ def _train(published: Published, facts: Facts, outcome: Outcome, weights: np.nda
     found = steps.run(set(chosen), request.until_s, lambda step: progress("steps", step + 1, len(facts.trained)))
     outcome.checked, outcome.wrong, outcome.effect = found.checked, found.wrong, found.effect
     outcome.tested = found.tested
-    if found.has_planted_errors and not request.head:
+    posted = ((number, maker) for number, step in facts.steps.items() for maker in step.roots)
+    if not request.head and any(facts.had_to_plant(published.terms, *slot) for slot in posted):
         findings.leave_open(CHOSEN_LOTS)

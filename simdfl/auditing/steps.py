@@ -54,7 +54,6 @@ class Training:
     wrong: list[WrongGradient] = field(default_factory=list)
     effect: float = 0.0
     tested: Quality | None = None
-    has_planted_errors: bool = False
 
 
 class Steps:
@@ -102,7 +101,6 @@ class Steps:
             training.effect = self._effect(None)
             return training
         judge_cases(facts, self._known, findings)
-        training.has_planted_errors = Is.PLANTED in self._known.values()
         if not terms.shows:  # else nobody can tell afterwards what judges were shown
             judge_adjournments(facts, self._known, findings)
         is_complete = training.checked == sum(bool(facts.steps[step].counted) for step in facts.applied)

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from audited_run import audit, audit_alone, found, publish, run_once
+from audited_run import audit, audit_alone, audit_with_head, found, publish, run_once
 
 from simdfl.auditing.published import open_published
 from simdfl.auditing.report import as_text, percent
@@ -143,8 +143,7 @@ def test_level_1_computes_as_many_steps_as_it_is_told(tmp_path: Path) -> None:
 def test_rounds_on_devices_that_differ_are_derived_but_for_their_updates(tmp_path: Path) -> None:
     tolerant = "protocol.arithmetic.name=tolerant"
     stretches = "learning.local_steps={count: 4, stretches: 2, optimiser: {name: sgd, learning_rate: 0.05}}"
-    folder = publish(tmp_path / "run", run_once(*RUNS["rounds"], tolerant, stretches))
-    outcome = audit(folder, 2)
+    outcome = audit_with_head(tmp_path / "run", run_once(*RUNS["rounds"], tolerant, stretches))
     assert (found(outcome), outcome.verdict) == ([], "not derived")
     assert len(outcome.findings.not_derived) == 1
     assert outcome.findings.derived["aggregates"] == outcome.steps > 0

@@ -156,3 +156,10 @@ def test_only_errors_that_were_planted_need_the_head(permille: int, verdict: str
     result = run_once(f"protocol.canary_permille={permille}")
     assert audit(publish(tmp_path / "copy", result), 2).verdict == verdict
     assert audit_with_head(tmp_path / "run", result).verdict == "clean"
+
+
+def test_level_one_needs_the_head_also_for_errors_in_steps_that_it_does_not_draw(tmp_path: Path) -> None:
+    result = run_once("protocol.canary_permille=10", "protocol.steps=20", "protocol.validators=1", "seed=2")
+    folder = publish(tmp_path / "run", result)
+    (folder / "exceptions.bin").write_bytes(b"")
+    assert audit(folder, 1, steps=5).findings.not_derived == [CHOSEN_LOTS]

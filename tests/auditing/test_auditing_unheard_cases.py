@@ -124,3 +124,39 @@ def test_level_zero_takes_nobody_for_a_liar_that_had_to_plant_an_error(tmp_path:
     outcome = audit_with_head(tmp_path / "run", world.run(), 0)
     assert len({lie.maker for lie in outcome.wrong}) > 1
     assert outcome.is_derived
+
+
+class Martyr(Byzantine):
+    """Make right gradients. Show a validator nothing, and only b judges the records; then have oneself banned."""
+
+    def shows(self, turn: Turn, whom: int) -> bool:
+        if self.history.was_drawn(whom, turn.peer, turn.step):
+            return not self.is_ready
+        if len(self.judges) < self.b and whom != turn.peer:
+            self.judges.add(whom)
+        return whom in self.judges
+
+    def deals_late(self, epoch: int) -> bool:
+        return epoch > 0
+
+    def acts_freely(self, powers: Powers) -> Any:
+        terms, me = powers.deployment.terms, powers.index
+        self.history, self.judges, self.is_ready, self.b = powers._peer.history, set(), False, terms.byzantine
+        outputs, nonsense = terms.outputs_of(1), powers.deployment.host.sha256(b"x")
+        leaves = [dealing_leaf(dealing_context(terms.run, output, me), nonsense, b"x") for output in outputs]
+        while powers.contracts["beacon"].dealing < 2:
+            yield powers.next_block()
+        powers.call("beacon", "deal", 1, merkle_root(leaves))
+        self.is_ready = True
+        while not any(len(votes.keys() - {me}) >= self.b for votes in self.history.votes.values()):
+            yield powers.next_block()
+        proof = outputs[0], me, b"x", b"x", list(merkle_path(leaves, 0))
+        powers.call("beacon", "dispute", *proof, gas_limit=10_000_000, tips=10)
+
+
+def test_level_zero_takes_no_judge_for_a_liar_that_called_an_unheard_gradient_right(tmp_path: Path) -> None:
+    """They were right. With private data, no other level can derive a run."""
+    liar = f"adversaries=[{{name: '{__name__}:Martyr', count: 1}}]"
+    job = ("beacon.group=ideal", "learning.model.name=logistic", "learning.privacy.data=private")
+    result = build(loads("name: x", "x", (*job, "protocol.steps=20", liar), seed=1).scenario).run()
+    assert audit_with_head(tmp_path / "run", result, 0).verdict == "derived with lies"

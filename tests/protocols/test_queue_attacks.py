@@ -324,6 +324,31 @@ def test_who_rests_at_the_end_waits_for_final_weights_over_narrow_uplinks() -> N
     assert {world.peers[peer].state.digest for peer in world.honest} == {world.chain.history.states[10]}
 
 
+class QuietLastWord(LastWord):
+    """Ask for nothing."""
+
+    def acts_freely(self, powers: Powers) -> None:
+        """Answer no request."""
+        self.history, self.steps = powers._peer.history, powers.deployment.terms.steps
+        refuse_requests(powers, self.coalition.members)
+
+
+def test_the_final_weights_come_though_requests_are_held_up_for_seven_slow_blocks() -> None:
+    job = ("peers.count=12", "protocol.steps=10", "learning.privacy.data=private", "chain.profile=ethereum_l1")
+    world = usual_world(playing(QuietLastWord, 2), *job)
+    send = world.network.send
+
+    def send_later(message: Any, target: int, source: int | None = None) -> bool:
+        if (message.topic, message.step) not in {("WANT", 9), ("STATE?", 10)}:
+            return bool(send(message, target, source))
+        world.env.at(world.env.now + 84.0, lambda: send(message, target, source))
+        return True
+
+    world.network.send = send_later
+    assert world.run().completed
+    assert {world.peers[peer].state.digest for peer in world.honest} == {world.chain.history.states[10]}
+
+
 class Hoarder(Byzantine):
     """Compute right gradients, show judges nothing, and save their requests up; then answer all with nonsense."""
 

@@ -162,14 +162,15 @@ class Membership:
     def take_final_weights(self) -> Life:
         """Ask for the final weights if the job has ended before this peer had caught up, as after a rest.
 
-        No step is left in which it could ask again. So it waits as long as an answer takes behind all others.
+        No step is left in which it could ask again. So it waits as long as an answer takes behind all others,
+        and for the time of a phase: liars may hold up its requests.
         """
         peer, last = self._peer, self._peer.job.terms.steps
         is_there = peer.index in peer.history.followers and not peer.has_crashed
         if is_there and peer.history.states.get(last, peer.state.digest) != peer.state.digest:
             if (yield from self.fetch(last)) is None:
-                round_s = peer.job.terms.n_peers * self._answer_s()
-                yield peer.inbox.collect("STATE", last, 1, peer.env.now + round_s)
+                wait_s = peer.job.terms.n_peers * self._answer_s() + peer.job.terms.commit_s
+                yield peer.inbox.collect("STATE", last, 1, peer.env.now + wait_s)
             peer.state = self._arrived(last) or peer.state
 
     def fetch(self, step: int, is_for_newest: bool = False) -> Life:

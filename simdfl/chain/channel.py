@@ -25,7 +25,7 @@ from collections import defaultdict
 from collections.abc import Callable, Mapping, Sequence
 from copy import deepcopy
 from dataclasses import dataclass, field, replace
-from functools import partial
+from functools import cached_property, partial
 from math import ceil, inf
 from typing import Any
 
@@ -44,6 +44,7 @@ from simdfl.errors import UserError
 from simdfl.kernel import Inbox
 from simdfl.kernel.actor import Life
 from simdfl.network import Message, Network, Traffic
+from simdfl.network.transport import LASTS_S
 
 HASH_BYTES = 32
 SIGNATURE_BYTES = 65
@@ -497,6 +498,11 @@ class ChannelClient(ChainClient):
             self._asks_s = env.now + self.pause_s
             env.at(self._asks_s, self._ask_all)
 
+    @cached_property
+    def _on_its_way_s(self) -> dict[tuple[int, int], float]:
+        """By neighbour and number of a block that it has sent, until when that may still come."""
+        return {}
+
     def _ask_all(self) -> None:
         """Ask all neighbours for the blocks that one still lacks: a single one may be a liar."""
         for neighbour in self._online_neighbours():
@@ -515,9 +521,15 @@ class ChannelClient(ChainClient):
             self._fetched += 1
 
     def _ask(self, neighbour: int, last: int) -> None:
-        """Get from a neighbour what it has of the blocks between one's head and the last one."""
-        giver = self._chain.clients[neighbour]
+        """Get from a neighbour what it has of the blocks between one's head and the last one.
+
+        It sends no block again that may still be on its way: else a liar could come and go, and fill its line.
+        """
+        giver, now_s = self._chain.clients[neighbour], self._chain.env.now
         for block in self._chain.blocks[self.head : min(last, giver.head)]:
+            if now_s < self._on_its_way_s.get((neighbour, block.number), 0.0):
+                continue
+            self._on_its_way_s[neighbour, block.number] = now_s + LASTS_S
             size = BLOCK_HEADER_BYTES + HASH_BYTES * len(block.receipts)
             copy = Message("CERTIFICATE", block.number, neighbour, block, size, Traffic.CHAIN)
             # This peer takes long ones too, as it has asked for them.

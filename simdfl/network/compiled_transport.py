@@ -30,7 +30,7 @@ from simdfl.network.compiled_state import (
 from simdfl.network.conditions import Conditions
 from simdfl.network.links import Links
 from simdfl.network.message import Message
-from simdfl.network.transport import NOT_RELAYED, Relays, Sending, Transport, Unfinished
+from simdfl.network.transport import NOT_RELAYED, Relays, Sending, Transport
 from simdfl.rng import Rng
 
 _advance, _accept = Called(compiled.advance), Called(compiled_links.accept)
@@ -247,7 +247,7 @@ class CompiledTransport(Transport):
             if target in self.down and reason == c.DELIVERED:
                 self._unsee(target, place)  # each neighbour sends it again
                 if self._state.messages.item(place, c.VALIDATE) < 0:
-                    self._finish(Unfinished(message, source, target, place in self._frames), time_ns)
+                    self._deliver_or_keep(time_ns, source, target, message, place in self._frames)
                     self._forget((link, place))
                 else:
                     self._miss_broadcast(time_ns, source, target, message, (link, place))

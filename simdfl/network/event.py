@@ -22,7 +22,7 @@ from simdfl.network.tcp import (
     resent_at,
     stall,
 )
-from simdfl.network.transport import Copy, Sending, Transport, Unfinished
+from simdfl.network.transport import Copy, Sending, Transport
 from simdfl.rng import Rng
 
 ARRIVE, COMPLETE, RELAY, BEGIN, END = range(5)
@@ -263,7 +263,7 @@ class EventTransport(Transport):
         if target in self.down:
             copies.seen.discard(target)  # each neighbour sends it again
             if copies.validate_ns < 0:
-                self._finish(Unfinished(copies.message, source, target, copies.is_frame), time_ns)
+                self._deliver_or_keep(time_ns, source, target, copies.message, copies.is_frame)
             else:
                 self._miss_broadcast(time_ns, source, target, copies.message, (source, target, copies))
             return

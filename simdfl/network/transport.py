@@ -19,6 +19,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
 from math import inf
+from operator import itemgetter
 from typing import Any, NamedTuple
 from weakref import WeakKeyDictionary
 
@@ -29,7 +30,7 @@ from simdfl.network.clock import NEVER_NS, duration_ns, first_ns, last_ns, to_se
 from simdfl.network.conditions import Conditions
 from simdfl.network.links import Links, transmission_ns
 from simdfl.network.message import Message, Traffic
-from simdfl.network.tcp import SHORT_BYTES
+from simdfl.network.tcp import SHORT_BYTES, resent_at
 from simdfl.rng import Rng
 
 Relays = Callable[[int, int, Message], bool]
@@ -66,14 +67,14 @@ class Sending(NamedTuple):
     is_frame: bool
 
 
-class Unfinished(NamedTuple):
-    """A message to one host that was offline, and how long the part takes that it has missed."""
+class Missed(NamedTuple):
+    """A direct message whose end would have come so long after its target had gone offline."""
 
     message: Message
     source: int
     target: int
     is_frame: bool
-    needs_ns: int = 0
+    after_ns: int
 
 
 class Transport(ABC):
@@ -113,8 +114,8 @@ class Transport(ABC):
         self.on_copy: Callable[[Copy], None] | None = None
         self.on_frame: Receives | None = None
         self._lost: dict[int, deque[tuple[float, int, Any]]] = defaultdict(deque)
-        """By host that is offline, until when copies that were lost are sent again, from whom, and what."""
-        self._missed: WeakKeyDictionary[Message, set[tuple[int, int]]] = WeakKeyDictionary()
+        """By host that is offline, until when what it has missed is kept, from whom, and what."""
+        self._missed_broadcasts: WeakKeyDictionary[Message, set[tuple[int, int]]] = WeakKeyDictionary()
         """By broadcast, between which hosts a copy was lost."""
 
     # ---- sending
@@ -210,50 +211,53 @@ class Transport(ABC):
     def resume(self, host: int) -> None:
         """Let a host that is back get what it has missed, if that is not long ago."""
         self._env.engine_s = self._env.now
-        unfinished = []
+        missed = []
         for until_s, source, copy in self._lost.pop(host, ()):
             if self._env.now > until_s:
                 self._give_up(copy)
             elif source in self.down:
                 self._lose(self._env.now, source, source, copy)
-            elif type(copy) is Unfinished:
-                unfinished.append(copy)
+            elif type(copy) is Missed:
+                missed.append(copy)
             else:
                 self._send_again(copy)
-        self._go_on_with(unfinished)
+        self._catch_up(missed)
 
-    def _go_on_with(self, unfinished: list[Unfinished]) -> None:
-        """Let the missed parts of messages arrive as fast as their lines allow, short messages first.
+    def _catch_up(self, missed: list[Missed]) -> None:
+        """Let direct messages arrive as late as the outage has made them, or sooner if their lines allow.
 
         They take nothing from other messages, as their lines have carried them once. Else a liar could be offline
         whenever answers come, and have ever more of them sent again.
         """
-        up_ns, down_ns, links = Counter[int](), Counter[int](), self.links
-        for copy in sorted(unfinished, key=lambda copy: copy.needs_ns * (copy.message.size_bytes > SHORT_BYTES)):
-            source, target = copy.source, copy.target
-            up_ns[source] += copy.needs_ns
-            down_ns[target] += copy.needs_ns * links.down_ps[target] // max(1, self._slower_ps(source, target))
-            takes_ns = max(up_ns[source], down_ns[target]) + links.between(source, target)[0]
-            ends_ns = first_ns(self._env.now) + takes_ns
-            self._env.at(to_seconds(ends_ns), partial(self._finish, copy, ends_ns))
+        links, now_ns, sent_bytes, got_bytes = self.links, first_ns(self._env.now), Counter[int](), Counter[int]()
+        # Each source sends its short messages first. Sources take turns, by the bytes that they have sent.
+        queue = []
+        for copy in sorted(missed, key=lambda copy: copy.message.size_bytes > SHORT_BYTES):
+            sent_bytes[copy.source] += copy.message.size_bytes
+            queue.append((sent_bytes[copy.source], copy))
+        for sent, (message, source, target, is_frame, after_ns) in sorted(queue, key=itemgetter(0)):
+            got_bytes[target] += message.size_bytes
+            up_ns = transmission_ns(sent, links.up_ps[source])
+            down_ns = transmission_ns(got_bytes[target], links.down_ps[target])
+            start_ns, latency_ns = now_ns, links.between(source, target)[0]
+            if links.is_cut(source, target):
+                start_ns = resent_at(now_ns, 2 * latency_ns, links.heals_ns)
+            if start_ns < NEVER_NS:
+                ends_ns = start_ns + min(after_ns, max(up_ns, down_ns)) + latency_ns
+                arrive = partial(self._deliver_or_keep, ends_ns, source, target, message, is_frame)
+                self._env.at(to_seconds(ends_ns), arrive)
 
-    def _slower_ps(self, source: int, target: int) -> int:
-        """Return how long a byte takes on the slower of the two lines between two hosts, picoseconds."""
-        return max(self.links.up_ps[source], self.links.down_ps[target])
-
-    def _finish(self, copy: Unfinished, time_ns: int) -> None:
-        """Deliver a message whose end comes now, or note how much of it a target that is offline has missed."""
-        message, source, target, is_frame, _ = copy
+    def _deliver_or_keep(self, time_ns: int, source: int, target: int, message: Message, is_frame: bool) -> None:
+        """Deliver a direct message whose end comes now, or keep it for a target that is offline."""
         if target in self.down:
-            whole_ns = transmission_ns(message.size_bytes, self._slower_ps(source, target))
-            needs_ns = min(whole_ns, max(0, time_ns - self.down_since_ns[target]))
-            self._lose(to_seconds(time_ns), target, source, copy._replace(needs_ns=needs_ns))
+            missed = Missed(message, source, target, is_frame, max(0, time_ns - self.down_since_ns[target]))
+            self._lose(to_seconds(time_ns), target, source, missed)
         else:
             self._deliver(time_ns, source, target, message, is_frame)
 
     def _miss_broadcast(self, time_ns: int, source: int, target: int, message: Message, copy: Any) -> None:
         """Keep a copy of a broadcast for a target that is offline, unless it has missed that one before."""
-        missed = self._missed.setdefault(message, set())
+        missed = self._missed_broadcasts.setdefault(message, set())
         if (source, target) in missed:
             self._forget(copy)
         else:
@@ -261,7 +265,7 @@ class Transport(ABC):
             self._lose(to_seconds(time_ns), target, source, copy)
 
     def _give_up(self, copy: Any) -> None:
-        if type(copy) is not Unfinished:
+        if type(copy) is not Missed:
             self._forget(copy)
 
     def _lose(self, now_s: float, absent: int, source: int, copy: Any) -> None:
@@ -273,7 +277,7 @@ class Transport(ABC):
 
     @abstractmethod
     def _send_again(self, copy: Any) -> None:
-        """Send a copy that was lost."""
+        """Send a copy of a broadcast that was lost."""
 
     @abstractmethod
     def _forget(self, copy: Any) -> None:

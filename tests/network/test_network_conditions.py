@@ -242,3 +242,34 @@ def test_a_peer_that_comes_and_goes_has_a_broadcast_sent_again_only_once(fidelit
     line.env.at(0.5, lambda: line.network.broadcast(message))
     line.play()
     assert line.network.bytes_by_class()["control"][1] == 2 * 100 * KB
+
+
+@both
+def test_messages_that_share_a_line_are_late_only_by_the_time_of_an_outage(fidelity):
+    """Three of a second each would end after three seconds. Each was taken to have missed the whole outage."""
+    line = Line(fidelity, nx.complete_graph(4))
+    for source in (1, 2, 3):
+        line.send(0.0, source, 0, size=1000 * KB)
+    go_offline(line, 0, (2.8, 3.3))
+    assert 3.5 <= line.play()[-1][0] <= 3.53
+
+
+@both
+def test_what_a_peer_has_missed_does_not_wait_for_all_that_one_sender_has_sent(fidelity):
+    line, got_s = Line(fidelity, nx.complete_graph(3)), {}
+    go_offline(line, 0, (0.5, 5.0))
+    for number in range(500):
+        line.send(1.0 + 0.004 * number, 1, 0, 2 * KB)
+    line.send(4.5, 2, 0)
+    line.network.transport.on_delivery = lambda time_s, _, message: got_s.update({message.sender: time_s})
+    line.play()
+    assert got_s == pytest.approx({2: 5.011, 1: 6.011})
+
+
+@both
+def test_what_a_peer_has_missed_does_not_cross_a_split(fidelity):
+    line = Line(fidelity, nx.path_graph(2))
+    go_offline(line, 0, (1.0, 5.0))
+    Schedule(line.env, line.network, [Spell(3.0, 30.0, split=((0,), (1,)))])
+    line.send(2.0, 1, 0)
+    assert line.play()[0][0] > 33.0

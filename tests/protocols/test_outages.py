@@ -13,6 +13,7 @@ from small_runs import (
     ask,
     attack,
     build_small,
+    default_channel,
     events,
     playing,
     removed,
@@ -241,3 +242,27 @@ def test_liars_that_are_offline_save_up_no_answers(liar: type[Byzantine]) -> Non
     assert world.run().completed
     assert not rested(world) & world.honest
     assert all(world.chain.history.counted.values())
+
+
+class Fetcher(Byzantine):
+    """Miss some blocks of the channel. Then come back for an instant, again and again."""
+
+    def acts_freely(self, powers: Powers) -> Any:
+        network, me = powers._peer.network, powers.index
+        network.set_down(me, True)
+        while powers.contracts["ledger"].clock.round < 6:
+            yield powers.sleep(0.25)
+        for _ in range(3000):
+            network.set_down(me, False)
+            network.set_down(me, True)
+
+
+@pytest.mark.slow
+def test_a_liar_that_comes_and_goes_is_not_sent_the_same_blocks_again_and_again() -> None:
+    """Each of its neighbours sent 18 MB in place of 0.4 MB, and had to rest."""
+    lines = ("network.uplink_mbps=1", "network.downlink_mbps=20")
+    few = "topology={name: random_regular, params: {degree: 3}}"
+    world = default_channel(playing(Fetcher), "peers.count=10", "protocol.steps=10", few, *lines)
+    assert world.run().completed
+    assert not rested(world) & world.honest
+    assert world.network.bytes_by_class()["chain"].max() < 2e6

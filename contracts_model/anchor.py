@@ -84,9 +84,8 @@ class Anchor(Contract):
         require(not self.is_settled, "the job is settled")
         self.treasury.take_stake(ctx)
         self.staked.add(peer)
-        if (
-            not self.until_s
-        ):  # later stakes put nothing off: a peer that takes its own back could stake again for ever
+        # Later stakes put nothing off: a peer that takes its own back could stake again for ever.
+        if not self.until_s:
             self.until_s = ctx.timestamp_s + self.window_s
         self.log(ctx, "Staked", peer=peer)
 

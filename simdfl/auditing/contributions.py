@@ -10,7 +10,7 @@ from pathlib import Path
 
 import numpy as np
 
-from contracts_model.draw import is_canary, lot_output
+from contracts_model.draw import lot_output
 from contracts_model.formats import gradient_root, part_leaf, remainder_hash
 from contracts_model.merkle import merkle_path, verify_path
 from simdfl.auditing.facts import Facts
@@ -158,11 +158,8 @@ class Contributions:
 
     def _lot(self, step: int, maker: int) -> int | None:
         """Return the lot that asked a maker to plant an error, if it did."""
-        terms, secret = self._published.terms, self._facts.lot(step, maker)
-        randomness = self._facts.steps[step].randomness
-        if secret is None or not self._has_lot(step, maker):
-            return None
-        return secret if is_canary(terms.run, randomness, step, secret, terms.canary_permille) else None
+        had_to = self._has_lot(step, maker) and self._facts.had_to_plant(self._published.terms, step, maker)
+        return self._facts.lot(step, maker) if had_to else None
 
     def _lacks_lot(self, step: int, maker: int) -> bool:
         """Return whether a maker was away when the secret was due that says whether it had to plant an error."""

@@ -36,8 +36,6 @@ class Step:
     roots: dict[int, bytes] = field(default_factory=dict)
     named: dict[int, bytes] = field(default_factory=dict)
     """By peer, the digest of the weights from which it says that it has begun."""
-    contributors: list[int] = field(default_factory=list)
-    """Who has posted a root in time, and is not on probation."""
     due: set[int] = field(default_factory=set)
     """Whose gradients were due at the lock: those that were posted, and those of peers that were not banned."""
     counted: list[int] | None = None
@@ -98,9 +96,8 @@ class Facts:
                 self._locks += 1
                 if f["output"]:
                     step = self.steps[f["output"] - 1]
-                    step.contributors = read_mask(f["contributors"])
                     excused = self.banned | {draw.validator for draw in step.draws}
-                    step.due = set(step.at_work).difference(excused).union(step.contributors)
+                    step.due = set(step.at_work).difference(excused).union(read_mask(f["contributors"]))
             case "Revealed":
                 self.secrets[f["output"], f["dealer"]] = f["secret"]
             case "Withheld":

@@ -140,9 +140,8 @@ def _right_findings(case: Case, gradient: Is | None) -> set[Finding]:
     """Return what a court may find: then nobody is banned who was right, and no liar goes free."""
     if gradient is CONVICTING[Kind(case.kind)]:
         return {Finding.GUILTY}
-    if (
-        gradient is Is.PLANTED and case.was_drawn
-    ):  # a validator that was drawn must accuse, also for a planted error
+    # A validator that was drawn must accuse, also for a planted error.
+    if gradient is Is.PLANTED and case.was_drawn:
         return {Finding.NEITHER}
     return {Finding.NOT_GUILTY, Finding.NEITHER} if case.accuser < 0 else {Finding.NOT_GUILTY}
 

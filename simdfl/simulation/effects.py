@@ -89,9 +89,8 @@ def concerns(name: str) -> tuple[str, ...]:
     else:
         attack = find("attack", name, ADVERSARIES, Byzantine)
         decisions = changes(attack, Byzantine) if isinstance(attack, type) else frozenset({"gradient"})
-    lies = (
-        decisions - COVER or decisions or {"attests"}
-    )  # a liar that changes nothing covers its accomplices, as all do
+    # A liar that changes nothing covers its accomplices, as all do.
+    lies = decisions - COVER or decisions or {"attests"}
     asking = EVERYWHERE.intersection(*(ASKED_BY.get(lie, CHECKED) for lie in lies))
     return tuple(protocol for protocol in PROTOCOLS if protocol in asking & ONLY.get(name, EVERYWHERE))
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import itertools
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 from dataclasses import replace
 from functools import cache
 from typing import Any
@@ -188,6 +188,20 @@ def delay_next_gradient(world: World, peer: int, delay_s: float) -> None:
         world.env.at(world.env.now + delay_s, lambda: Exchange.send(exchange, *message))
 
     exchange.send = send_later
+
+
+def delay_messages(world: World, delay_s: float, is_held: Callable[[Any, int], bool]) -> None:
+    """Hold back the direct messages for which ``is_held(message, target)`` is true."""
+    network: Any = world.network
+    send = network.send
+
+    def send_later(message: Any, target: int, source: int | None = None) -> bool:
+        if not is_held(message, target):
+            return bool(send(message, target, source))
+        world.env.at(world.env.now + delay_s, lambda: send(message, target, source))
+        return True
+
+    network.send = send_later
 
 
 def delay_calls(world: World, senders: Collection[int], delay_s: float) -> None:

@@ -5,7 +5,16 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from small_runs import dealers, events, playing, refuse_requests, rested, stay_offline_at, usual_world
+from small_runs import (
+    dealers,
+    delay_messages,
+    events,
+    playing,
+    refuse_requests,
+    rested,
+    stay_offline_at,
+    usual_world,
+)
 
 from simdfl.network import Message
 from simdfl.peers.behaviour import Byzantine, Turn
@@ -102,15 +111,7 @@ class OnlyOne(Byzantine):
 def test_requests_for_dealings_that_are_held_up_end_no_job() -> None:
     """Peers took no answer that began more than two seconds after their request."""
     world = narrow_world(OnlyOne, 5, 20, 2, "protocol.steps=15")
-    send = world.network.send
-
-    def send_later(message: Message, target: int, source: int | None = None) -> bool:
-        if (message.topic, target) != ("DEALING?", min(world.honest)):
-            return send(message, target, source)
-        world.env.at(world.env.now + 4.1, lambda: send(message, target, source))
-        return True
-
-    world.network.send = send_later
+    delay_messages(world, 4.1, lambda message, target: (message.topic, target) == ("DEALING?", min(world.honest)))
     assert world.run().completed
     assert len(events(world, "Recovered")) == 5
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from small_runs import ask, events, playing, refuse_requests, removed, rested, usual_world
+from small_runs import ask, delay_messages, events, playing, refuse_requests, removed, rested, usual_world
 
 from contracts_model import Event
 from contracts_model.formats import read_mask
@@ -336,15 +336,8 @@ class QuietLastWord(LastWord):
 def test_the_final_weights_come_though_requests_are_held_up_for_seven_slow_blocks() -> None:
     job = ("peers.count=12", "protocol.steps=10", "learning.privacy.data=private", "chain.profile=ethereum_l1")
     world = usual_world(playing(QuietLastWord, 2), *job)
-    send = world.network.send
-
-    def send_later(message: Any, target: int, source: int | None = None) -> bool:
-        if (message.topic, message.step) not in {("WANT", 9), ("STATE?", 10)}:
-            return bool(send(message, target, source))
-        world.env.at(world.env.now + 84.0, lambda: send(message, target, source))
-        return True
-
-    world.network.send = send_later
+    held = {("WANT", 9), ("STATE?", 10)}
+    delay_messages(world, 84.0, lambda message, target: (message.topic, message.step) in held)
     assert world.run().completed
     assert {world.peers[peer].state.digest for peer in world.honest} == {world.chain.history.states[10]}
 

@@ -66,9 +66,8 @@ class Membership:
             return False
         peer.inbox.discard("chain:ProbationBegun", 0, peer.index)
         begun = peer.inbox.collect("chain:ProbationBegun", 0, {peer.index})
-        while not (
-            begun.triggered or peer.over.triggered
-        ):  # anyone who accuses it just before makes the call fail
+        # Anyone who accuses it just before makes the call fail.
+        while not (begun.triggered or peer.over.triggered):
             if not peer.history.is_party(peer.index):
                 held_wei = peer.contracts["treasury"].deposits[peer.index]
                 missing_wei = max(0, peer.job.terms.deposit_wei - held_wei)

@@ -55,8 +55,10 @@ class Facts:
         self._locks = 0
         self._locks_when_dealt: dict[tuple[int, int], int] = {}
         """By epoch and dealer, how many outputs were locked when it dealt."""
-        self.most_withheld = 0
-        """For how many secrets of one output others had to send their parts, at most."""
+        self._dealers: dict[int, set[int]] = {}
+        """By output, whose secrets make it."""
+        self._withheld: dict[int, list[int]] = {}
+        """By output, for whose secrets others had to send their parts."""
         self.attested: dict[tuple[int, int], tuple[int, int]] = {}
         """By checked step and suspect: the validator, and what it found in the step after."""
         self.called_right: dict[tuple[int, int], set[int]] = defaultdict(set)
@@ -94,6 +96,7 @@ class Facts:
                 self._locks_when_dealt[f["epoch"], f["dealer"]] = self._locks
             case "Locked":
                 self._locks += 1
+                self._dealers[f["output"]] = set(read_mask(f["dealers"]))
                 if f["output"]:
                     step = self.steps[f["output"] - 1]
                     excused = self.banned | {draw.validator for draw in step.draws}
@@ -101,7 +104,7 @@ class Facts:
             case "Revealed":
                 self.secrets[f["output"], f["dealer"]] = f["secret"]
             case "Withheld":
-                self.most_withheld = max(self.most_withheld, len(read_mask(f["dealers"])))
+                self._withheld[f["output"]] = read_mask(f["dealers"])
             case "Attested":
                 self.attested[f["step"] - 1, f["suspect"]] = f["validator"], f["finding"]
                 self.steps[f["step"]].named[f["validator"]] = f["state"]
@@ -141,6 +144,20 @@ class Facts:
     def has_dealt_before(self, step: int, epoch: int, dealer: int) -> bool:
         """Return whether a peer has dealt for an epoch before anybody could know the examples of a step."""
         return self._locks_when_dealt.get((epoch, dealer), step + 1) <= step
+
+    def could_foresee(self, liars: int, epoch_outputs: int) -> bool:
+        """Return whether so many liars may have known an output early, where a dealing holds several secrets.
+
+        Who has the parts of one secret knows the others in its dealing. An output is safe while one honest
+        secret of it is still unknown.
+        """
+        known: defaultdict[int, set[int]] = defaultdict(set)
+        for output, dealers in self._dealers.items():
+            in_epoch = known[output // epoch_outputs]
+            if dealers & in_epoch and len(dealers - in_epoch) <= liars:
+                return True
+            in_epoch.update(self._withheld.get(output, ()))
+        return False
 
     def lot(self, step: int, maker: int) -> int | None:
         """Return the secret that decided whether a peer had to plant an error in a step, if it is known."""

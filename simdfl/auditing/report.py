@@ -34,6 +34,8 @@ CANNOT_BE_PREVENTED = (
 THIRD_PERCENT = 33
 LARGEST_RADIUS = 100
 """Gradients seldom have a length of more than some units, so nothing is clipped at this one."""
+LONGEST_STEP = 10
+"""Radius times learning rate. Who declares tiny updates and a huge rate has no clipping either."""
 LIMITS = {
     "commit_reveal": "whoever opened last could choose between two outputs, at the price of its deposit",
     "randao": "whoever opened last chose between two outputs in every step",
@@ -58,7 +60,7 @@ def limits_of(outcome: Outcome) -> list[str]:
     if outcome.settings is None:
         return []
     beacon, protocol, contracts = outcome.settings.beacon, outcome.settings.protocol, outcome.settings.contracts
-    dataset = outcome.settings.learning.dataset
+    dataset, rate = outcome.settings.learning.dataset, outcome.settings.learning.optimiser.learning_rate
     are_shared = beacon.scheme not in COMMIT_SCHEMES
     needed = beacon.threshold_percent or THIRD_PERCENT  # what is not declared is safe
     is_weak = {
@@ -66,7 +68,7 @@ def limits_of(outcome: Outcome) -> list[str]:
         "toy group": beacon.scheme != "ideal" and beacon.group == "ideal",
         "threshold": are_shared and beacon.group != "ideal" and min(needed, 100 - needed) < THIRD_PERCENT,
         "validators": not protocol.validators,
-        "clipping": protocol.clip_radius > LARGEST_RADIUS,
+        "clipping": protocol.clip_radius > min(LARGEST_RADIUS, LONGEST_STEP / rate),
         "deposits": contracts.deposit_wei < max(1, _least_deposit(outcome)),
         "planted": protocol.canary_permille > 0,
         "contribution": contracts.contribution,

@@ -147,14 +147,10 @@ class Steps:
         return True
 
     def _has_fair_draws(self) -> bool:
-        """Return whether nobody could foresee or choose who is checked, if no more peers lied than assumed.
-
-        A peer that has the parts of a secret also knows those that are packed with it: if that happened to all
-        honest ones, liars knew the next outputs.
-        """
+        """Return whether nobody could foresee or choose who is checked, if no more peers lied than assumed."""
         terms = self._published.terms
         is_secret = self._published.settings.beacon.group != "ideal"
-        were_open_early = terms.can_pack and self._facts.most_withheld > terms.byzantine
+        were_open_early = terms.can_pack and self._facts.could_foresee(terms.byzantine, terms.epoch_outputs)
         return is_secret and not were_open_early and terms.withheld == Withheld.RECOVER
 
     def _train_without_lies(self, until_s: float) -> np.ndarray | None:

@@ -9,6 +9,8 @@ from typing import Any
 
 import pandas as pd
 
+from simdfl.errors import printable
+
 MOST_CHARACTERS = 24
 SIZES = ("count", "share", "fraction")
 
@@ -61,7 +63,7 @@ def group_names(frame: pd.DataFrame, keys: Iterable[str]) -> pd.Series:
 def _short(text: str) -> str:
     if text[:1] in ("[", "{"):
         with contextlib.suppress(ValueError):
-            text = _describe(json.loads(text))
+            text = printable(_describe(json.loads(text))).replace("\n", " ")
     return text if len(text) <= MOST_CHARACTERS else f"{text[: MOST_CHARACTERS - 1]}…"
 
 

@@ -283,7 +283,14 @@ def main_run(path: Path) -> str:
     return str(next(iter(_read_provenance(path / PROVENANCE)["runs"])))
 
 
+def _refuse_link(file: Path) -> None:
+    """Refuse a link: in a stranger's folder it can lead to the reader's own files."""
+    if file.is_symlink():
+        raise UserError(f"{file}: is a link, and simdfl follows none in a folder of results; put the file there")
+
+
 def _read_provenance(path: Path) -> dict[str, Any]:
+    _refuse_link(path)
     try:
         provenance: dict[str, Any] = json.loads(path.read_text(encoding="utf-8"))
         known = provenance["format"] == FORMAT
@@ -308,6 +315,7 @@ def _read(path: Path, name: str) -> pa.Table:
     from pyarrow import compute
 
     file = path / f"{name}.parquet"
+    _refuse_link(file)
     try:
         with pa.OSFile(str(file)) as opened:  # pyarrow takes a name such as hdfs:run for a reason to load code
             table = parquet.ParquetFile(opened).read()

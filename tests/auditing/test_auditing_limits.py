@@ -36,3 +36,15 @@ def test_the_toy_group_is_named_where_peers_have_secrets(scheme: str, is_named: 
     """They have 31 bits, so anybody can find them from their hashes."""
     run = run_once(f"beacon.scheme={scheme}", "beacon.group=ideal")
     assert (LIMITS["toy group"] in limits_of(audit(publish(tmp_path / "run", run)))) == is_named
+
+
+@pytest.mark.parametrize(("local_rate", "rate", "is_named"), [(0.1, 1, False), (0.0001, 1000, True)])
+def test_clipping_is_weak_where_updates_are_declared_tiny(
+    local_rate: float, rate: float, is_named: bool, tmp_path: Path
+) -> None:
+    """Both train alike. But in the second, one lie that is too short to be clipped can write any weights."""
+    run = run_once(
+        f"learning.local_steps={{count: 1, optimiser: {{name: sgd, learning_rate: {local_rate}}}}}",
+        f"learning.optimiser={{name: sgd, learning_rate: {rate}}}",
+    )
+    assert (LIMITS["clipping"] in limits_of(audit(publish(tmp_path / "run", run)))) == is_named

@@ -22,7 +22,9 @@ from hypothesis import strategies as st
 import simdfl.auditing.learning as learning
 from contracts_model.court import Kind
 from contracts_model.draw import Draw
+from contracts_model.formats import mask_bytes
 from contracts_model.runtime import Event
+from contracts_model.storage import mask_of
 from contracts_model.terms import Finding, Withheld
 from simdfl.aggregation.same_bits import clip_to_same_bits
 from simdfl.auditing.facts import Case, Facts, Step
@@ -555,23 +557,40 @@ def test_any_changed_byte_is_noticed(run_folder: Path, tmp_path: Path) -> None:
             assert audit(forger.folder).verdict != "clean", (name, at, bit)
 
 
-@pytest.mark.parametrize(("recovered", "is_fair"), [(2, True), (3, False)])
+@pytest.mark.parametrize(
+    ("recovered", "is_fair"),
+    [
+        ({}, True),
+        ({0: [0, 1, 2, 3]}, True),
+        ({0: [0, 1, 2, 3, 4]}, False),
+        ({0: [0, 1], 1: [2, 3], 2: [4]}, False),
+        ({2: [0, 1, 2], 4: [3, 4]}, True),
+        ({3: [0, 1, 2, 3, 4]}, True),
+    ],
+    ids=["none", "one is left", "at once", "in turn", "in two epochs", "at the end of an epoch"],
+)
 def test_draws_are_not_fair_when_the_secrets_of_honest_peers_were_put_together(
-    recovered: int, is_fair: bool
+    recovered: dict[int, list[int]], is_fair: bool
 ) -> None:
     """One dealing holds the secrets of several outputs: liars knew these before they chose where to lie.
 
-    The parts travel also if their dealers are back in time, and open their secrets themselves.
+    The parts travel also if their dealers are back in time, and open their secrets themselves. Of seven dealers
+    two may be liars, and in the last output there are only two.
     """
     steps, facts = Steps.__new__(Steps), Facts()
-    facts.record(Event("beacon", "Withheld", {"output": 3, "dealers": bytes([2**recovered - 1])}))
-    terms = SimpleNamespace(can_pack=True, byzantine=2, withheld=Withheld.RECOVER)
+    for output in range(9):
+        dealers = mask_bytes(mask_of(range(7 if output < 8 else 2)))
+        facts.record(Event("ledger", "Locked", {"output": output, "dealers": dealers, "contributors": b""}))
+        if output in recovered:
+            withheld = mask_bytes(mask_of(recovered[output]))
+            facts.record(Event("beacon", "Withheld", {"output": output, "dealers": withheld}))
+    terms = SimpleNamespace(can_pack=True, byzantine=2, withheld=Withheld.RECOVER, epoch_outputs=4)
     declared: Any = SimpleNamespace(beacon=SimpleNamespace(group="bls12_381"))
     published: Any = SimpleNamespace(terms=terms, settings=declared)
     steps._facts, steps._published = facts, published
     assert steps._has_fair_draws() == is_fair
-    for withheld in (Withheld.SKIP, Withheld.TRUSTED):  # there, somebody can choose the draws
-        terms.withheld = withheld
+    for rule in (Withheld.SKIP, Withheld.TRUSTED):  # there, somebody can choose the draws
+        terms.withheld = rule
         assert not steps._has_fair_draws()
 
 

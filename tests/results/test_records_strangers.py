@@ -229,3 +229,21 @@ def test_a_chain_without_an_end_takes_no_longer_than_allowed(folder: Path) -> No
     ended = subprocess.run(command, capture_output=True, text=True, timeout=300, env=os.environ)
     assert ended.returncode == 2
     assert "more than 1 second" in ended.stdout
+
+
+@pytest.mark.parametrize("name", ["provenance.json", "steps.parquet"])
+def test_nothing_is_read_through_a_link(folder: Path, run_folder: Path, name: str) -> None:
+    """What stood in another run of the reader's was written into a page in the stranger's folder."""
+    (folder / name).unlink()
+    (folder / name).symlink_to(run_folder / name)
+    assert [main([command, str(folder)]) for command in ("report", "replay")] == [2, 2]
+
+
+def test_json_in_the_cells_of_a_sweep_does_not_control_the_terminal(tmp_path: Path) -> None:
+    """Its escapes became control characters after the cell had been made printable."""
+    values = [json.dumps(["\x1b[2J\nCLEAN"]), "b"]
+    told = {"seed": 1, "run": "main", "outcome": "completed", "protocol": "verified", "step": 0}
+    runs = pd.DataFrame({"point": [0, 1], "k": values, **told, "accuracy": 0.5, "loss": 1.0})
+    for name in ("runs", "steps"):
+        runs.to_parquet(tmp_path / f"{name}.parquet")
+    assert "?[2J CLEAN" in repr(simdfl.load(tmp_path))

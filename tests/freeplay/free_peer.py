@@ -9,20 +9,20 @@ from __future__ import annotations
 
 import inspect
 from collections import Counter
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from itertools import islice
 from typing import Any
 
 import numpy as np
 from campaign import Player
 from free_calls import FreeCalls, in_words
+from nuisance import Nuisance, Overheard
 from odd_messages import changed as odd
 from small_runs import ask
 from tape import Row
 
 from contracts_model import Outcome
 from simdfl.chain.block import Block
-from simdfl.network import Message
 from simdfl.peers.behaviour import Behaviour, Byzantine, Turn
 from simdfl.peers.powers import Powers
 
@@ -31,8 +31,8 @@ AMOUNTS = (1, 10, 1000)
 WAITS_S = (1.0, 5.0, 30.0, 60.0, 1000.0)
 MOST_ODD = 300
 """Of so many odd contents of a message the player takes one."""
-Overheard = Mapping[str, Sequence[Message]]
-"""The last messages between any peers, by topic."""
+MOST_WAITING = 20
+"""A peer makes no more calls while so many wait, as they do when it has spent its money."""
 
 
 def changed(answer: Any, kind: str, row: Row, turn: Turn | None) -> Any:
@@ -133,6 +133,7 @@ class FreePeer(Byzantine):
         job = powers.deployment
         calls = FreeCalls(job, [powers.keypair.address], player)
         moments: Counter[str] = Counter()
+        Nuisance(player, powers, self.accomplices(), self.overheard).begin()
         while True:
             block = yield powers.next_block()
             for receipt in block.receipts:
@@ -146,7 +147,7 @@ class FreePeer(Byzantine):
                 tape.put(moment, (1, *call) if call else (2, *(int(x) for x in rng.integers(0, 1 << 16, 8))))
             row = tape.at(moment)
             choice = row.pick(3)
-            if choice == 1:
+            if choice == 1 and len(powers._client._waiting) < MOST_WAITING:
                 call = calls.named(row)
                 tips, replaces = (1, 9)[row.pick(2)], row.pick(4) == 1
                 player.say(moment, in_words(call, "it") + " in place of its last call" * replaces)

@@ -39,6 +39,7 @@ LINES = (
     ("network.latency_ms=200",),
     ("network.uplink_mbps=5", "network.downlink_mbps=5", "learning.nominal_parameters=20000"),
     ("network.loss=0.05",),
+    ("learning.nominal_parameters=3000000",),
 )
 CHAINS = (
     (),

@@ -1,7 +1,8 @@
-"""What happens around the peers: lines that fail, gradients that come late, and forks of the chain.
+"""What happens around the peers: lines that fail, messages that come late, and forks of the chain.
 
 The player decides when. Honest peers must stand any outage of a second, gradients that take a quarter of their
-deadline, calls that come seven blocks later, and forks that are no deeper than the chain says.
+deadline, messages and calls that are held up for eight blocks in a phase, and forks that are no deeper than the
+chain says.
 Who is *weak* may also be offline for long.
 """
 
@@ -11,7 +12,7 @@ from collections import Counter
 
 from campaign import Player
 from kinds import Kind
-from small_runs import delay_calls, delay_next_gradient
+from small_runs import delay_calls, delay_next_gradient, hold_up
 
 from simdfl.chain.block import Block
 from simdfl.simulation import World
@@ -24,6 +25,15 @@ REST_S = 20.0
 """So long a line works before it fails again."""
 DELAYS = (0.1, 0.25)
 """For this part of the deadline a gradient is held back."""
+HELD_BLOCKS = 8
+"""For so many blocks in a phase, messages and calls may be held up."""
+HELD_TOPICS = (
+    ("",),
+    ("BLOCK", "CERTIFICATE"),
+    ("WANT", "SHOW", "STATE?", "DEALING?", "SYNC"),
+    ("DEALING", "SHARE"),
+)
+"""How the topics of the messages begin that are held up together."""
 
 
 class Surroundings:
@@ -47,6 +57,8 @@ class Surroundings:
         self._freedom = 0.0 if player.rng is None else float(player.rng.choice([0, 0.01, 0.05]))
         self.away: set[int] = set()
         """Honest peers that were offline for more than a second."""
+        self._was_held = False
+        """Whether messages were held up in this phase."""
         world.chains.main.on_block.append(self._after)
         if kind.late_blocks:
             delay_s = kind.late_blocks * world.chains.main.profile.block_time_s
@@ -61,7 +73,8 @@ class Surroundings:
         if rng is not None and moment not in tape.rows and rng.random() < self._freedom:
             tape.put(moment, tuple(int(x) for x in rng.integers(1, 1000, 5)))
         row = tape.at(moment)
-        choice = row.pick(4)
+        self._was_held &= not any(event.name == "Phase" for event in block.events)
+        choice = row.pick(5)
         if choice == 1:
             peers = list(self._works_from_s)
             for peer in {peers[row.pick(len(peers))], peers[row.pick(len(peers))]}:
@@ -70,6 +83,17 @@ class Surroundings:
             self._fork(1 + row.pick(self._kind.deepest_fork), moment)
         elif choice == 3:
             self._delay(1 + row.pick(len(self._works_from_s)), DELAYS[row.pick(len(DELAYS))], moment)
+        elif choice == 4 and not self._was_held:
+            self._hold_up(1 + row.pick(len(self._works_from_s)), HELD_TOPICS[row.pick(len(HELD_TOPICS))], moment)
+
+    def _hold_up(self, count: int, topics: tuple[str, ...], moment: str) -> None:
+        """Hold up messages to the first so many honest peers, for as long as late calls leave time."""
+        assert self._world.chains is not None
+        blocks, peers = HELD_BLOCKS - self._kind.late_blocks, list(self._works_from_s)[:count]
+        self._player.say(moment, f"messages {topics} to peers {peers} are held up for {blocks} blocks")
+        self._was_held = True
+        for peer in peers:
+            hold_up(self._world, peer, blocks * self._world.chains.main.profile.block_time_s, topics)
 
     def _delay(self, count: int, share: float, moment: str) -> None:
         """Hold back the next gradients of the first so many honest peers."""

@@ -204,6 +204,28 @@ def delay_messages(world: World, delay_s: float, is_held: Callable[[Any, int], b
     network.send = send_later
 
 
+def hold_up(world: World, peer: int, for_s: float, topics: tuple[str, ...]) -> None:
+    """Let messages whose topics begin so reach a peer only after a while, unless some are held up already."""
+    inbox: Any = world.peers[peer].inbox
+    if "deliver" in vars(inbox):
+        return
+    deliver, held = inbox.deliver, []
+
+    def keep(topic: str, *more: Any) -> None:
+        if topic.startswith(topics) and more[1] != peer:
+            held.append((topic, *more))
+        else:
+            deliver(topic, *more)
+
+    def release() -> None:
+        del inbox.deliver
+        for delivery in held:
+            deliver(*delivery)
+
+    inbox.deliver = keep
+    world.env.at(world.env.now + for_s, release)
+
+
 def delay_calls(world: World, senders: Collection[int], delay_s: float) -> None:
     """Hold back all calls of some peers on their way to the chain; copies that offer more come with the first."""
     chain: Any = world.chain

@@ -79,5 +79,5 @@ def test_gradients_that_never_came_count_though_their_makers_are_banned_later(tm
 def test_of_banned_peers_only_gradients_are_due_that_they_have_posted() -> None:
     facts = Facts()
     facts.steps[3].at_work, facts.steps[3].counted, facts.banned = [0, 1, 2, 3, 4], [0], {2, 3, 4}
-    facts.record(Event("ledger", "Locked", {"output": 4, "contributors": mask_bytes(0b00101)}))
+    facts.record(Event("ledger", "Locked", {"output": 4, "dealers": b"", "contributors": mask_bytes(0b00101)}))
     assert facts.count_unused(3) == 2  # of peers 1 and 2

@@ -116,8 +116,9 @@ def test_requests_for_dealings_that_are_held_up_end_no_job() -> None:
     assert len(events(world, "Recovered")) == 5
 
 
-def test_on_narrow_lines_too_who_vouches_for_a_dealing_has_passed_it_on() -> None:
-    """Peers asked only a few others at a time, so nobody had asked it yet when it crashed."""
-    world = narrow_world(OnlyOne, 9, 32, 1, "protocol.steps=15")
+@pytest.mark.parametrize("seed", [1, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(2, 7))])
+def test_on_narrow_lines_too_who_vouches_for_a_dealing_has_passed_it_on(seed: int) -> None:
+    """When it crashed, nobody had asked it yet; or it had sent some dealings several times, and one never."""
+    world = narrow_world(OnlyOne, 9, 32, 1, "protocol.steps=15", f"seed={seed}")
     stay_offline_at(world, [min(world.honest)], 2000.0, "Confirmed", receiver=min(world.honest))
     assert world.run().completed

@@ -589,3 +589,12 @@ def test_evidence_cannot_travel_in_fewer_bytes_than_it_has(topic: str, job: tupl
     world.network.send = lambda message, *more, **named: sent.append(message)
     Powers(peer).send(1, topic, shown.step, shown.content, size_bytes=1)
     assert sent[0].payload_bytes == shown.payload_bytes > 1000
+
+
+def test_liars_learn_no_order_from_another_one() -> None:
+    """A peer asked for the gradients and for the weights of step 3 in the order in which it offered dealings."""
+    peer: Any = build_small().peers[0]
+    occasions = [("ask for gradients", 3), ("ask for weights", 3), ("ask for weights", 4)]
+    orders = [peer.shuffled(range(10), *occasion) for occasion in (*occasions, occasions[0])]
+    assert len({tuple(order) for order in orders}) == 3
+    assert orders[0] == orders[-1]

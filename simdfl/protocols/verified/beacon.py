@@ -213,7 +213,7 @@ class Beacon:
             yield peer.inbox.collect("DEALING", epoch, {dealer}, again_s) | peer.over
             wait_s *= 2.0
             if message := peer.inbox.peek("DEALING", epoch).get(dealer):
-                for other in peer.shuffled(others, epoch):
+                for other in peer.shuffled(others, "offer dealings", epoch, dealer):
                     self._requests.answer(other, message)
 
     # ---- single secrets, which decide who plants an error

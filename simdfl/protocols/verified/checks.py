@@ -108,9 +108,10 @@ class Checks:
         step = record.step
         if not self._peer.has_data(suspect):
             return Finding.GUILTY
+        self._evidence.request(step, suspect, "LEFT OUT")  # it is needed only when this peer has computed
         if not (yield from self._evidence.get(step, suspect, until_s, "GRADIENT", "BATCH")):
             return Finding.NOT_SHOWN
-        self._evidence.request(step, suspect, "STRETCH", "LEFT OUT")  # they travel while this peer computes
+        self._evidence.request(step, suspect, "STRETCH")  # it travels while this peer computes
         yield from self.compute_again()
         if not (yield from self._evidence.get(step, suspect, until_s, "STRETCH", "LEFT OUT")):
             return Finding.NOT_SHOWN
@@ -187,9 +188,9 @@ class Checks:
             return Finding.NOT_SHOWN
         if not is_canary(terms.run, record.randomness, record.step, lot, terms.canary_permille):
             return Finding.GUILTY
-        needed = ("GRADIENT", "BATCH", "STRETCH", "LEFT OUT")
-        if not (yield from self._evidence.get(record.step, canary, until_s, *needed)):
-            return Finding.NOT_SHOWN
+        for needed in (("GRADIENT", "BATCH", "LEFT OUT"), ("STRETCH",)):  # a stretch must fit the gradient
+            if not (yield from self._evidence.get(record.step, canary, until_s, *needed)):
+                return Finding.NOT_SHOWN
         was_planted = self._is_right(record, canary, ACCUSATION_MARGIN, lot)
         return Finding.NEITHER if was_planted else Finding.GUILTY
 

@@ -71,10 +71,13 @@ class Evidence:
     # ---- asking
 
     def get(self, step: int, whom: int, until_s: float, *what: str) -> Life:
-        """Have a peer show one thing after the other; return whether all that is needed came in time."""
+        """Have a peer show some things; return whether all that is needed came in time.
+
+        They are asked for at once, as liars can hold up each request and each answer.
+        """
+        self.request(step, whom, *what)
         for one in what:
             if self._is_lacking(step, whom, one):
-                self.request(step, whom, one)
                 shown = yield self._peer.inbox.collect(EVIDENCE[one], step, {whom}, until_s)
                 if not shown.complete:
                     return False

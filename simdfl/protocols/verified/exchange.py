@@ -125,7 +125,7 @@ class Exchange:
     def _ask(self, record: StepRecord, makers: Sequence[int]) -> None:
         """Ask another peer for each of these makers' gradients, a different one every time."""
         self._asked += 1
-        others = self._peer.shuffled(record.at_work, record.step)
+        others = self._peer.shuffled(record.at_work, "ask for gradients", record.step)
         for place, maker in enumerate(makers):
             holders = [other for other in others if other != maker]
             if holders:

@@ -179,7 +179,7 @@ class Membership:
         """
         peer, newest = self._peer, self._peer.newest_step
         self._wanted.add(step)
-        for other in peer.shuffled(peer.history.seated, step):
+        for other in peer.shuffled(peer.history.seated, "ask for weights", step):
             self._requests.ask(other, "STATE?", "STATE", step)
             got = yield peer.inbox.collect("STATE", step, 1, peer.env.now + self._patience_s())
             if got.complete or (is_for_newest and peer.newest_step > newest):

@@ -219,9 +219,12 @@ class Member(Peer):
         place = order.index(self.index) if self.index in order else len(order)
         return int(place + 1).bit_length() - 1
 
-    def shuffled(self, others: Collection[int], step: int) -> list[int]:
-        """Return other peers in an order that nobody else knows: else it would be liars that one asks first."""
-        order: list[int] = self.job.rng.stream("order", self.index, step).permutation(sorted(others)).tolist()
+    def shuffled(self, others: Collection[int], *occasion: str | int) -> list[int]:
+        """Return other peers in an order that nobody else knows: else it would be liars that one asks first.
+
+        It is the same only on the same occasion, so liars learn nothing from one that they have seen.
+        """
+        order = self.job.rng.stream("order", self.index, *occasion).permutation(sorted(others)).tolist()
         return [other for other in order if other != self.index]
 
     def call_for_all(

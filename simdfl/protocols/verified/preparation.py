@@ -161,7 +161,7 @@ class Preparation:
             got = yield peer.inbox.collect("DEALING", epoch, receivers, times_s.pop(0))
             until_s = closed_s + (peer.chain.blockchain.stopped_s - stopped_s)
             # A liar may have sent them to few, who could not recover its secrets alone.
-            for dealer in peer.shuffled(posted.keys() - asked, epoch):
+            for dealer in peer.shuffled(posted.keys() - asked, "ask for dealings", epoch, len(times_s)):
                 peer.also(beacon.get(epoch, dealer, until_s + job.terms.deal_s))
             asked |= posted.keys()
             clock_is_behind = until_s > max(closed_s, peer.env.now)

@@ -62,7 +62,7 @@ class Recovery:
         peer = self._peer
         if len(dealers) > peer.liars:
             yield from peer.chain.sleep(peer.latest_s() - peer.env.now)
-        for dealer in peer.shuffled(dealers, output):
+        for dealer in peer.shuffled(dealers, "recover", output):
             peer.also(self._recover(dealers.index(dealer), output, dealer))
 
     def _recover(self, number: int, output: int, dealer: int) -> Life:

@@ -1,0 +1,87 @@
+"""Hearings and dealings last for several steps, in each of which liars can hold messages up."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+from small_runs import (
+    DEVICES_DIFFER,
+    STRETCHES,
+    delay_calls,
+    delay_messages,
+    events,
+    hold_up,
+    playing,
+    removed,
+    rested,
+    usual_world,
+)
+
+from contracts_model import Phase
+from simdfl.chain.block import Block
+from simdfl.peers.behaviour import Byzantine, Turn
+from simdfl.peers.powers import Powers
+
+PRIVATE = "learning.privacy.data=private"
+
+
+class SawNothing(Byzantine):
+    """As a validator, say once that an honest peer has shown nothing."""
+
+    def claims_unshown(self, turn: Turn, target: int) -> bool:
+        is_time, me = turn.step >= 3 and target not in self.accomplices(), (turn.step, turn.peer)
+        return is_time and self.coalition.notes.setdefault("by", me) == me
+
+    def votes(self, case: dict[str, Any], guilty: Any) -> Any:
+        return [case["suspect"]]
+
+    def acts_freely(self, powers: Powers) -> Any:
+        """End each hearing as soon as its time is over."""
+        while powers.contracts["ledger"].clock.phase < Phase.DONE:
+            yield powers.next_block()
+            case = powers.contracts["court"].cases[1]
+            if case and 0 < case.deadline_s < powers.now_s + 12:
+                powers.call("court", "close", 1)
+
+
+@pytest.mark.parametrize(
+    "shown",
+    [(PRIVATE, "learning.compression.name=top_k"), (PRIVATE, DEVICES_DIFFER), STRETCHES],
+    ids=["records and what was left out", "records and a gradient", "a stretch"],
+)
+def test_a_suspect_keeps_its_seat_when_all_that_it_shows_is_held_up(shown: tuple[str, ...]) -> None:
+    """Judges asked for one thing after the other, and hearings had time for one hold-up in each half."""
+    world = usual_world("chain.profile=ethereum_l1", "protocol.steps=16", *shown, playing(SawNothing, 3))
+
+    def is_held(message: Any, target: int) -> bool:
+        return message.topic.startswith("SHOW") and any(
+            case["step"] == message.step for case in world.chain.history.open_cases.values()
+        )
+
+    def hold(block: Block) -> None:
+        if any(event.name == "Accused" for event in block.events):
+            for peer in world.honest:
+                hold_up(world, peer, held_s, ("BLOCK",))
+
+    held_s = 8 * world.chain.profile.block_time_s
+    world.chain.on_block.append(hold)
+    delay_messages(world, held_s, is_held)
+    delay_calls(world, world.honest, held_s)
+    result = world.run()
+    assert events(world, "Accused")
+    assert not removed(result, "unseated", byzantine=False)
+
+
+@pytest.mark.parametrize("topics", [("BLOCK",), ("DEALING",)])
+def test_dealings_stand_a_hold_up_of_eight_blocks(topics: tuple[str]) -> None:
+    world = usual_world("peers.count=10", "protocol.steps=20")
+
+    def hold(block: Block) -> None:
+        if any(event.name == "EpochOpened" and event.fields["epoch"] == 1 for event in block.events):
+            for peer in range(7):
+                hold_up(world, peer, 8 * world.chain.profile.block_time_s, topics)
+
+    world.chain.on_block.append(hold)
+    assert world.run().completed
+    assert not rested(world)

@@ -171,9 +171,12 @@ class Blockchain(Actor):
         return transaction.paying_more(self.base_fee_wei, *limits_wei, blocks=max(1, waited))
 
     def _had_room(self, gas: int) -> bool:
-        """Return whether the newest block had room for this gas; where forks happen, it has not run yet."""
-        has_run = 0 < len(self.blocks) == self.tree.head.number
-        return has_run and self.blocks[-1].gas_used + gas <= self.profile.gas_limit
+        """Return whether the newest block that counts had room for this gas.
+
+        Where forks happen, that one is older. If newer ones were taken for full, liars would only have to hold
+        calls up to make them dear.
+        """
+        return not self.blocks or self.blocks[-1].gas_used + gas <= self.profile.gas_limit
 
     def _pool(self, transaction: Transaction) -> bool:
         """Add a transaction to the mempool; return whether it is new there.

@@ -147,7 +147,8 @@ def test_nobody_pays_more_for_a_call_than_being_late_would_cost():
         ({}, {}, {}, False),
         ({"max_fee_wei": GWEI // 10}, {}, {}, True),  # the base fee is higher
         ({}, {"gas_limit": 990_000}, {}, True),  # it waits behind a call for which there was no room
-        ({}, {}, {"reorgs": ((100.0, 1),)}, True),  # nobody knows yet how full the newest block is
+        ({}, {}, {"reorgs": ((100.0, 1),)}, False),  # the newest block that counts tells
+        ({}, {"gas_limit": 990_000}, {"reorgs": ((100.0, 1),)}, True),
     ],
 )
 def test_when_a_block_had_room_a_higher_tip_does_not_help(call, before_it, profile, is_raised):

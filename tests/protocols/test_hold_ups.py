@@ -1,4 +1,4 @@
-"""Hearings and dealings last for several steps, in each of which liars can hold messages up."""
+"""What liars gain by holding up messages and calls. Hearings and dealings give them several steps for that."""
 
 from __future__ import annotations
 
@@ -85,3 +85,12 @@ def test_dealings_stand_a_hold_up_of_eight_blocks(topics: tuple[str]) -> None:
     world.chain.on_block.append(hold)
     assert world.run().completed
     assert not rested(world)
+
+
+def test_calls_that_are_held_up_cost_no_more_where_forks_happen() -> None:
+    """Every block counted as full there, so tips grew 65,536-fold. Peers spent all that they had."""
+    world = usual_world("peers.count=8", "protocol.steps=3", "chain.reorgs=[{at_s: 1000000, depth: 1}]")
+    delay_calls(world, world.honest, 8 * world.chain.profile.block_time_s)
+    assert world.run().completed
+    receipts = [receipt for block in world.chain.blocks for receipt in block.receipts]
+    assert max(receipt.priority_fee_wei for receipt in receipts) <= 4 * world.chain.profile.priority_fee_wei

@@ -161,7 +161,7 @@ class Blockchain(Actor):
         next full block it makes up for that: else every block of a liar would make it cheaper to fill the others.
         """
         most_gas = max(call.gas_limit for call in waiting)
-        if transaction.max_fee_wei >= self.base_fee_wei and self._had_room(most_gas):
+        if transaction.max_fee_wei >= self.base_fee_wei and self._had_room(most_gas, transaction):
             return transaction
         free_wei = self.job.wallets.of(transaction.call.sender) - sum(call.call.value_wei for call in waiting)
         worth_wei = min(free_wei, self.job.terms.deposit_wei // SECRET_SHARE or free_wei)
@@ -170,13 +170,21 @@ class Blockchain(Actor):
         limits_wei = worth_wei // len(waiting), free_wei // len(waiting)
         return transaction.paying_more(self.base_fee_wei, *limits_wei, blocks=max(1, waited))
 
-    def _had_room(self, gas: int) -> bool:
-        """Return whether the newest block that counts had room for this gas.
+    def _had_room(self, gas: int, transaction: Transaction) -> bool:
+        """Return whether the newest block that counts had room for this gas, or gave it to cheaper calls.
 
-        Where forks happen, that one is older. If newer ones were taken for full, liars would only have to hold
-        calls up to make them dear.
+        These have kept nobody out: else liars could hold calls up, and make them dear with blocks that
+        cost them nothing. Nor do they gain by newer blocks that a fork can undo.
         """
-        return not self.blocks or self.blocks[-1].gas_used + gas <= self.profile.gas_limit
+        if not self.blocks:
+            return True
+        block = self.blocks[-1]
+
+        def tip_wei(call: Transaction | Receipt) -> int:
+            return min(call.priority_fee_wei, call.max_fee_wei - block.base_fee_wei)
+
+        cheaper_gas = sum(other.gas_used for other in block.receipts if tip_wei(other) < tip_wei(transaction))
+        return block.gas_used - cheaper_gas + gas <= self.profile.gas_limit
 
     def _pool(self, transaction: Transaction) -> bool:
         """Add a transaction to the mempool; return whether it is new there.

@@ -267,20 +267,20 @@ def hearing(world: World, chain: ChainProfile) -> Need:
     # The last contributions are paid while one can still accuse somebody.
     work_s = max(work_s, valuing_s(world, chain))
     what = f"to show {judges} judges what they need and compute a gradient again"
-    spare = max(SPARE_BLOCKS, SPARE_BLOCKS * messages_in_turn(world) // 4)  # two hearings have four halves
-    need = phase_need(chain, what, work_s, full_of_votes(world, chain), spare)
+    need = phase_need(chain, what, work_s, full_of_votes(world, chain), spare_in_hearing(world))
     return after_turns(world, chain, need) if world.scenario.contracts.contribution else need
 
 
-def messages_in_turn(world: World) -> int:
-    """Return how many messages of a case wait for each other, at most: liars can hold up each of them.
+def spare_in_hearing(world: World) -> int:
+    """Return the spare blocks in each half of a hearing: liars can hold up each message that waits for another.
 
-    These are the block that opens it, a request with its answer, and the vote. Judges ask for a stretch only when
-    they have the gradient, and for a lot only when they have found an error.
+    As a rule there are four in the four halves of two hearings: the block with the case, a request, its answer,
+    and the vote. A stretch needs one more request and answer. A lot may be asked for only in the second hearing.
     """
-    scenario = world.scenario
-    has_stretches = scenario.protocol.arithmetic.name == "tolerant" and world.training.shows_places
-    return 4 + 2 * has_stretches + 2 * (scenario.protocol.canary_permille > 0)
+    if world.scenario.protocol.canary_permille:
+        return 2 * SPARE_BLOCKS
+    has_stretches = world.scenario.protocol.arithmetic.name == "tolerant" and world.training.shows_places
+    return 3 * SPARE_BLOCKS // 2 if has_stretches else SPARE_BLOCKS
 
 
 def valuing_s(world: World, chain: ChainProfile) -> float:

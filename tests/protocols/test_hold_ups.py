@@ -94,3 +94,39 @@ def test_calls_that_are_held_up_cost_no_more_where_forks_happen() -> None:
     assert world.run().completed
     receipts = [receipt for block in world.chain.blocks for receipt in block.receipts]
     assert max(receipt.priority_fee_wei for receipt in receipts) <= 4 * world.chain.profile.priority_fee_wei
+
+
+class FreeFiller(Byzantine):
+    """Fill the first seven blocks of each step, without a tip."""
+
+    def acts_freely(self, powers: Powers) -> Any:
+        nonsense = (0, powers.index, b"\x01" * 98_000, b"", [])
+        while powers.contracts["ledger"].clock.phase < Phase.DONE:
+            block = yield powers.next_block()
+            for _ in range(7 * any(event.name == "StepOpened" for event in block.events)):
+                for _ in range(15):
+                    powers.call("beacon", "dispute", *nonsense, gas_limit=3_990_000, tips=0)
+                yield powers.next_block()
+
+
+def test_blocks_that_are_full_of_cheaper_calls_raise_no_tip() -> None:
+    """While honest calls were held up, a liar filled blocks for nothing. Peers paid 100 times their reward."""
+    world = usual_world("peers.count=8", "protocol.steps=2", playing(FreeFiller))
+    profile = world.chain.profile
+    delay_calls(world, world.honest, 8 * profile.block_time_s)
+    assert world.run().completed
+    honest = {world.job.terms.members[peer] for peer in world.honest}
+    receipts = [receipt for block in world.chain.blocks for receipt in block.receipts if receipt.sender in honest]
+    assert sum(block.gas_used > 0.98 * profile.gas_limit for block in world.chain.blocks) >= 7
+    assert max(receipt.priority_fee_wei for receipt in receipts) <= 4 * profile.priority_fee_wei
+
+
+@pytest.mark.parametrize(
+    ("shown", "messages"),
+    [((PRIVATE,), 4), (STRETCHES, 6), (("protocol.canary_permille=200",), 8)],
+    ids=["records", "a stretch", "a lot, for which only the second hearing is left"],
+)
+def test_two_hearings_have_time_for_a_hold_up_of_each_message(shown: tuple[str, ...], messages: int) -> None:
+    """Beside these, calls and messages need twelve blocks."""
+    world = usual_world("chain.profile=ethereum_l1", *shown)
+    assert 2 * world.job.terms.vote_s >= (8 * messages + 12) * world.chain.profile.block_time_s

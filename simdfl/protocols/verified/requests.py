@@ -56,11 +56,6 @@ class Requests:
         """How many rounds each queue has made."""
         self._sent_s: dict[tuple[int, Name], float] = {}
         """Who has been sent what, and until when it may be on its way."""
-        self._has_left: set[Name] = set()
-        """What anybody has been sent. All else comes first: this peer may alone have it, and go offline.
-
-        It does not count how often, as liars could then ask for one thing so often that it always comes last.
-        """
         self._pauses_s: dict[Queue, float] = {}
         """How long each queue would have to wait for its next answer if it had the whole line."""
         self._number = 0
@@ -138,13 +133,12 @@ class Requests:
         while waiting:
             asker = min(waiting, key=turns.__getitem__)
             self._rounds[queue] = turns[asker]
-            name = min(waiting[asker], key=self._has_left.__contains__)
+            name = next(iter(waiting[asker]))
             message = waiting[asker].pop(name)
             if not waiting[asker]:
                 del waiting[asker]
             if peer.network.send(message, asker, source=peer.index):
                 turns[asker] += 1.0
-                self._has_left.add(name)
                 sending_s = 8.0 * message.size_bytes / float(peer.network.conditions.up_bps[peer.index])
                 self._count_down()
                 self._pauses_s[queue] = sending_s

@@ -173,8 +173,8 @@ class Blockchain(Actor):
     def _had_room(self, gas: int, transaction: Transaction) -> bool:
         """Return whether the newest block that counts had room for this gas, or gave it to cheaper calls.
 
-        These have kept nobody out: else liars could hold calls up, and make them dear with blocks that
-        cost them nothing. Nor do they gain by newer blocks that a fork can undo.
+        Else liars could hold calls up, and make them dear with blocks that cost them nothing. Newer blocks,
+        which a fork can undo, are not taken for full either.
         """
         if not self.blocks:
             return True

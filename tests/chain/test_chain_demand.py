@@ -160,6 +160,17 @@ def test_when_a_block_had_room_a_higher_tip_does_not_help(call, before_it, profi
     assert (stage.chain.raise_bid(waiting[1], waiting) is not waiting[1]) == is_raised
 
 
+@pytest.mark.parametrize(("paid_wei", "is_raised"), [(0, False), (5 * GWEI, True)])
+def test_only_tips_that_are_paid_keep_a_call_out(paid_wei, is_raised):
+    """A liar can name any tip, and leave no room for it under the most that it pays."""
+    stage = ChainStage()
+    stage.send(stage.make(1, 0, priority_fee_wei=5 * GWEI, max_fee_wei=stage.chain.base_fee_wei + paid_wei))
+    stage.run(2.5)
+    assert stage.chain.blocks[-1].receipts
+    waiting = stage.make(0, 0, gas_limit=990_000)
+    assert (stage.chain.raise_bid(waiting, [waiting]) is not waiting) == is_raised
+
+
 def test_after_a_full_block_a_peer_makes_up_for_those_that_had_room():
     """Else each block of a liar made it four times cheaper to fill all later ones."""
     stage = ChainStage()

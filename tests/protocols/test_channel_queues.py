@@ -201,7 +201,7 @@ class NarrowAndLeaves(Narrow):
 def test_a_caught_liar_is_banned_though_judges_recover_secrets() -> None:
     settings = ("peers.count=18", "protocol.canary_permille=10", "protocol.steps=10")
     world = default_channel(
-        *settings, "learning.model.name=mlp", liars((NarrowAndLeaves, 1), (Escapes, 4)), seed=6
+        *settings, "learning.model.name=mlp", liars((NarrowAndLeaves, 1), (Escapes, 4)), seed=7
     )
     world.run()
     case = events(world, "Accused")[0]

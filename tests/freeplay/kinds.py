@@ -107,7 +107,9 @@ def make_kind(player: Player) -> Kind:
         f"chain.finality_blocks={finality}",
     )
     late_blocks = choose(player, "blocks by which honest calls come later", 0, 4, 7)
-    is_plain = "beacon.verification=on_chain" not in beacon and chain not in CHAINS and not late_blocks
+    lines = choose(player, "lines", *LINES)
+    is_slow = chain in CHAINS or late_blocks or "network.uplink_mbps=5" in lines
+    is_plain = "beacon.verification=on_chain" not in beacon and not is_slow
     deal_s = max((12 + 2 * waits) * block_s, 14 + 2 * in_channel) if is_plain else "null"
     data = choose(player, "data", "public", "private")
     members = choose(player, "members that come late or leave", *MEMBERS)
@@ -134,7 +136,7 @@ def make_kind(player: Player) -> Kind:
         *choose(player, "updates", *UPDATES),
         *chain,
         *beacon,
-        *choose(player, "lines", *LINES),
+        *lines,
         *choose(player, "devices", *DEVICES),
         *members,
         *choose(player, "rewards", *REWARDS),

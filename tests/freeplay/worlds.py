@@ -155,6 +155,9 @@ def whole_world(player: Player) -> None:
     events = [event for block in paid.blocks for event in block.events]
     came = {event.fields["peer"] for event in events if event.name in ("Registered", "Staked")}
     got = {event.fields["peer"] for event in events if event.name == "Withdrawn"}
+    if paid is not chain and kind.deepest_fork:  # a fork can put off the last calls until the run has ended
+        calls = [transaction.call for transaction in paid.mempool.pending()]
+        got |= {terms.members.index(call.sender) for call in calls if call.function == "withdraw"}
     too_late = away if paid is not chain else set()  # after the last anchor, nobody gets a deposit back any more
     if (world.honest & came) - too_late - got:
         raise Violation("M2", "an honest peer has not got its deposit back")

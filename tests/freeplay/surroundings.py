@@ -57,7 +57,8 @@ class Surroundings:
         self._freedom = 0.0 if player.rng is None else float(player.rng.choice([0, 0.01, 0.05]))
         self.away: set[int] = set()
         """Honest peers that were offline for more than a second."""
-        self._way = ""
+        self.way = ""
+        """How this play delays messages, if it does."""
         self._was_held = False
         """Whether messages were held up in this phase."""
         world.chains.main.on_block.append(self._after)
@@ -89,8 +90,8 @@ class Surroundings:
 
     def _may(self, way: str) -> bool:
         """Return whether this is the play's one way to delay messages: both together would take too long."""
-        self._way = self._way or way
-        return self._way == way
+        self.way = self.way or way
+        return self.way == way
 
     def _hold_up(self, count: int, topics: tuple[str, ...], moment: str) -> None:
         """Hold up messages to the first so many honest peers, for as long as late calls leave time."""

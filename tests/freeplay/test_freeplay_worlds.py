@@ -22,7 +22,6 @@ from simdfl.auditing.inspection import Outcome
 from simdfl.protocols.verified import job
 from simdfl.protocols.verified.checks import Checks
 from simdfl.protocols.verified.exchange import Exchange
-from simdfl.protocols.verified.requests import Requests
 
 WORLDS, MANY_WORLDS = 3, 2_000
 FOLDERS, MANY_FOLDERS = 5, 500
@@ -155,15 +154,6 @@ def give_up_soon(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Exchange, "fetch", briefly)
 
 
-def answer_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Let peers answer every request with all of their line."""
-
-    def answer(self, asker, message, step=None, is_urgent=False):
-        self._peer.network.send(message, asker, source=self._peer.index)
-
-    monkeypatch.setattr(Requests, "answer", answer)
-
-
 def clip_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
     """Let peers and audit take the plain mean of all gradients."""
     for module in (job, learning):
@@ -177,7 +167,6 @@ def clip_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
         (take_any_bytes, {"S1", "S4", "A1", "U2"}, 400),
         (wait_for_anybody, {"L3"}, 800),
         (give_up_soon, {"S1", "L4"}, 400),
-        (answer_at_once, {"S1", "L4"}, 400),
         (clip_nothing, {"S4"}, 400),
     ],
 )

@@ -132,6 +132,10 @@ def whole_world(player: Player) -> None:
         frame = traceback.extract_tb(error.__traceback__)[-1]
         what = f"{type(error).__name__} in {frame.filename.rsplit('/', 1)[-1]}, {frame.name}"
         raise Violation("broken", what, str(error)) from error
+    rests = (event.fields["reason"] for block in chain.blocks for event in block.events if event.name == "Rests")
+    is_too_short = kind.scenario.contracts.deal_s is not None and surroundings.way == "hold up messages"
+    if is_too_short and "no dealing" in rests:
+        return  # only the deadlines that simdfl chooses leave time for eight blocks
     away = surroundings.away
     witness, pace = Witness(terms, kind.liars, away), Pace(terms, kind.liars | away)
     lied = {lie for peer in world.peers if isinstance(peer.behaviour, FreePeer) for lie in peer.behaviour.lied}

@@ -279,8 +279,7 @@ def spare_in_hearing(world: World) -> int:
     """
     if world.scenario.protocol.canary_permille:
         return 2 * SPARE_BLOCKS
-    has_stretches = world.scenario.protocol.arithmetic.name == "tolerant" and world.training.shows_places
-    return 3 * SPARE_BLOCKS // 2 if has_stretches else SPARE_BLOCKS
+    return 3 * SPARE_BLOCKS // 2 if durations(world).shows_rounds else SPARE_BLOCKS
 
 
 def valuing_s(world: World, chain: ChainProfile) -> float:

@@ -61,6 +61,11 @@ def printable(text: str) -> str:
     return "".join(letter if letter.isprintable() or letter in "\n\t" else "?" for letter in text)
 
 
+def on_one_line(text: str) -> str:
+    """Return a printable text that cannot pretend to be the next row of a table."""
+    return printable(text).replace("\n", " ")
+
+
 def nearest(name: str, known: Iterable[str]) -> str:
     """Return `` (did you mean 'x'?)`` for the known name nearest to `name`, or an empty string.
 

@@ -52,7 +52,6 @@ class Facts:
         """What a dealer opened on chain, by output and dealer."""
         self.lots: dict[tuple[int, int], int] = {}
         """Other secrets, by output and dealer: the folder has them, and no judge had to know them."""
-        self._locks = 0
         self._locks_when_dealt: dict[tuple[int, int], int] = {}
         """By epoch and dealer, how many outputs were locked when it dealt."""
         self._dealers: dict[int, set[int]] = {}
@@ -93,9 +92,8 @@ class Facts:
             case "Counted":
                 self.steps[f["step"]].counted = read_mask(f["counted"])
             case "Dealt":
-                self._locks_when_dealt[f["epoch"], f["dealer"]] = self._locks
+                self._locks_when_dealt[f["epoch"], f["dealer"]] = len(self._dealers)
             case "Locked":
-                self._locks += 1
                 self._dealers[f["output"]] = set(read_mask(f["dealers"]))
                 if f["output"]:
                     step = self.steps[f["output"] - 1]

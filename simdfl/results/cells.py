@@ -9,7 +9,7 @@ from typing import Any
 
 import pandas as pd
 
-from simdfl.errors import printable
+from simdfl.errors import on_one_line
 
 MOST_CHARACTERS = 24
 SIZES = ("count", "share", "fraction")
@@ -63,7 +63,7 @@ def group_names(frame: pd.DataFrame, keys: Iterable[str]) -> pd.Series:
 def _short(text: str) -> str:
     if text[:1] in ("[", "{"):
         with contextlib.suppress(ValueError):
-            text = printable(_describe(json.loads(text))).replace("\n", " ")
+            text = on_one_line(_describe(json.loads(text)))
     return text if len(text) <= MOST_CHARACTERS else f"{text[: MOST_CHARACTERS - 1]}…"
 
 

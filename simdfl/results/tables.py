@@ -22,7 +22,7 @@ import pyarrow as pa
 from pyarrow import parquet
 
 from simdfl import __version__
-from simdfl.errors import SimdflError, UserError, printable
+from simdfl.errors import SimdflError, UserError, on_one_line, printable
 from simdfl.registry import load_named
 from simdfl.results.arrays import make_array
 from simdfl.results.columns import RUN_COLUMNS, TABLES
@@ -308,7 +308,7 @@ def _printable(value: Any) -> Any:
         return {printable(name): _printable(item) for name, item in value.items()}
     if isinstance(value, list):
         return [_printable(item) for item in value]
-    return printable(value).replace("\n", " ") if isinstance(value, str) else value
+    return on_one_line(value) if isinstance(value, str) else value
 
 
 def _read(path: Path, name: str) -> pa.Table:

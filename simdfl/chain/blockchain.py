@@ -8,7 +8,6 @@ so they know a little more than they could.
 
 from __future__ import annotations
 
-from bisect import bisect_right
 from collections.abc import Callable, Collection, Sequence
 
 from contracts_model import Event
@@ -25,7 +24,7 @@ from simdfl.chain.mempool import Precedence, by_tip
 from simdfl.chain.profiles import ChainProfile
 from simdfl.chain.proposer import ProposerPolicy
 from simdfl.chain.sources import Found
-from simdfl.chain.transaction import Receipt, Transaction
+from simdfl.chain.transaction import Receipt, Transaction, tip_paid_wei
 from simdfl.crypto.hashing import digest
 from simdfl.crypto.signatures import recover
 from simdfl.errors import CryptoError
@@ -159,16 +158,17 @@ class Blockchain(Actor):
         For all its calls that are `waiting`, it tips no more together than one can lose by being late. After a
         block that had room for them it offers no more: else liars would earn tips by leaving calls out. After the
         next full block it makes up for that: else every block of a liar would make it cheaper to fill the others.
+        So it does for the blocks that do not count yet. If one of these has the call, it pays the old tip there.
         """
         most_gas = max(call.gas_limit for call in waiting)
         if transaction.max_fee_wei >= self.base_fee_wei and self._had_room(most_gas, transaction):
             return transaction
         free_wei = self.job.wallets.of(transaction.call.sender) - sum(call.call.value_wei for call in waiting)
         worth_wei = min(free_wei, self.job.terms.deposit_wei // SECRET_SHARE or free_wei)
-        since_s = self._arrived_s.get(transaction.signature, self.env.now)
-        waited = len(self._times_s) - bisect_right(self._times_s, since_s)
         limits_wei = worth_wei // len(waiting), free_wei // len(waiting)
-        return transaction.paying_more(self.base_fee_wei, *limits_wei, blocks=max(1, waited))
+        left_out, unsettled = self.mempool.left_out(transaction), self.tree.head.number - len(self.blocks)
+        blocks = left_out + unsettled if left_out else 1
+        return transaction.paying_more(self.base_fee_wei, *limits_wei, blocks=blocks)
 
     def _had_room(self, gas: int, transaction: Transaction) -> bool:
         """Return whether the newest block that counts had room for this gas, or gave it to cheaper calls.
@@ -179,12 +179,9 @@ class Blockchain(Actor):
         if not self.blocks:
             return True
         block = self.blocks[-1]
-
-        def tip_wei(call: Transaction | Receipt) -> int:
-            return min(call.priority_fee_wei, call.max_fee_wei - block.base_fee_wei)
-
-        cheaper_gas = sum(other.gas_used for other in block.receipts if tip_wei(other) < tip_wei(transaction))
-        return block.gas_used - cheaper_gas + gas <= self.profile.gas_limit
+        tip_wei = tip_paid_wei(transaction, block.base_fee_wei)
+        cheaper = [call for call in block.receipts if tip_paid_wei(call, block.base_fee_wei) < tip_wei]
+        return block.gas_used - sum(call.gas_used for call in cheaper) + gas <= self.profile.gas_limit
 
     def _pool(self, transaction: Transaction) -> bool:
         """Add a transaction to the mempool; return whether it is new there.

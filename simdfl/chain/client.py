@@ -21,6 +21,8 @@ DEFAULT_GAS_LIMIT = 1_500_000
 EMPTY_GAS_LIMIT = 100_000
 BUMP_BLOCKS = 1
 """A call that has waited for so many blocks is replaced by one that pays more."""
+SOON = 0.1
+"""A peer looks at a block when this part of the time until the next one has passed."""
 PEER_GAS_LIMIT = 10_000
 VALIDATOR_GAS_LIMIT = 25_000
 """Together these cover every ordinary call, also the one that happens to end a phase: it may have to send every
@@ -163,10 +165,10 @@ class ChainClient(Account):
         if all(waiting.call != call for waiting in self._waiting.values()):
             self.submit(contract, function, *args, value_wei=value_wei)
 
-    def has_waiting_calls(self) -> bool:
-        """Return whether some of this peer's calls are in no block yet."""
+    def has_waiting_calls(self, function: str | None = None) -> bool:
+        """Return whether some of this peer's calls, or of those to one function, are in no block yet."""
         self._forget_taken()
-        return bool(self._waiting)
+        return any(function in (None, waiting.call.function) for waiting in self._waiting.values())
 
     def _forget_taken(self) -> None:
         super()._forget_taken()
@@ -181,9 +183,13 @@ class ChainClient(Account):
             self._look_after(transaction, self._chain.tree.head.number + BUMP_BLOCKS)
 
     def _look_after(self, transaction: Transaction, last: int) -> None:
-        """Come back to a call that waits when that last block should be there."""
-        env, left = self._chain.env, last - self._chain.tree.head.number
-        env.at(env.now + left * self.block_time_s, lambda: self._bump(transaction, last))
+        """Come back to a call that waits soon after that last block should be there.
+
+        Just before a block, a higher offer would miss it: then tips would grow only with every other one.
+        """
+        env, head = self._chain.env, self._chain.tree.head
+        begun_s = env.now - (env.now - head.at_s) % self.block_time_s
+        env.at(begun_s + (last - head.number + SOON) * self.block_time_s, lambda: self._bump(transaction, last))
 
     def _bump(self, transaction: Transaction, last: int) -> None:
         """Replace a call that still waits by one that pays more.

@@ -8,7 +8,7 @@ from contracts_model.deployment import Deployment
 from simdfl.chain.demand import Demand
 from simdfl.chain.mempool import Mempool, Precedence, by_tip
 from simdfl.chain.profiles import ChainProfile
-from simdfl.chain.transaction import Receipt, Transaction
+from simdfl.chain.transaction import Receipt, Transaction, tip_paid_wei
 
 PROPOSER = b"simdfl-proposer-acct"
 FEE_BURN = b"simdfl-basefee-burnt"
@@ -59,7 +59,7 @@ class Execution:
         left = self.profile.gas_limit
         self.outside_gas = 0
         for transaction in self.mempool.ready(self.nonces, self.base_fee_wei, arrivals, precedence):
-            tip_wei = self._tip_wei(transaction)
+            tip_wei = tip_paid_wei(transaction, self.base_fee_wei)
             is_last = precedence(transaction, tip_wei)[0] > 0
             left -= self._let_others_in(-1 if is_last else tip_wei, left)
             if transaction.gas_limit > left or not self._can_pay(transaction) or not includes(transaction):
@@ -71,6 +71,7 @@ class Execution:
         if demand is not None:
             demand.close_block()
         self.mempool.remove_included(self.nonces)
+        self.mempool.count_left_out(self.nonces, arrivals)
         gas_used = self.profile.gas_limit - left
         self.base_fee_wei = next_base_fee_wei(self.base_fee_wei, gas_used, self.profile.gas_limit)
         return receipts
@@ -80,9 +81,6 @@ class Execution:
         gas = 0 if self._demand is None else self._demand.take(tip_wei, left)
         self.outside_gas += gas
         return gas
-
-    def _tip_wei(self, transaction: Transaction) -> int:
-        return min(transaction.priority_fee_wei, transaction.max_fee_wei - self.base_fee_wei)
 
     def _can_pay(self, transaction: Transaction) -> bool:
         most = transaction.most_wei + self._data_fee_wei(transaction)
@@ -99,7 +97,7 @@ class Execution:
             call, timestamp_s, transaction.gas_limit, transaction.calldata, self.base_fee_wei
         )
         self.nonces[call.sender] = transaction.nonce + 1
-        tip_wei = self._tip_wei(transaction)
+        tip_wei = tip_paid_wei(transaction, self.base_fee_wei)
         self.job.wallets.move(call.sender, FEE_BURN, outcome.gas_used * self.base_fee_wei)
         self.job.wallets.move(call.sender, PROPOSER, outcome.gas_used * tip_wei)
         data_wei = self._data_fee_wei(transaction)

@@ -15,6 +15,11 @@ TIMES = 4
 ten blocks."""
 
 
+def tip_paid_wei(call: Transaction | Receipt, base_fee_wei: int) -> int:
+    """Return what a call tips for each unit of gas: what it offers, as far as its cap leaves room (EIP-1559)."""
+    return min(call.priority_fee_wei, call.max_fee_wei - base_fee_wei)
+
+
 @lru_cache(1024)
 def _signing_digest(chain_id: bytes, body: bytes) -> bytes:
     return digest("simdfl/transaction", chain_id, body)

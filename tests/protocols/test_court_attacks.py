@@ -568,11 +568,12 @@ def test_who_accuses_a_validator_as_late_as_possible_must_be_right() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", [48, 62])
+@pytest.mark.parametrize("seed", [48, 62, 236])
 def test_a_second_lazy_validator_is_accused_when_the_first_case_is_over(seed: int) -> None:
     """Judges must be shown a gigabyte, so a case lasts for steps. Nobody can accuse twice at a time.
 
-    With seed 62, the first case ends after the last step.
+    With seed 62, the first case ends after the last step. With 236, one peer has to accuse three validators: it
+    accused the last two at once, and one of them went free.
     """
     large = ("learning.nominal_parameters=1000000000", "network.uplink_mbps=1000", "network.downlink_mbps=1000")
     shown = ("learning.compression={name: top_k, params: {chunk: 256, keep: 8}}", "learning.privacy.data=private")

@@ -169,6 +169,10 @@ class Court:
     def _accuse_validator(self, step: int, validator: int) -> Life:
         """Accuse one as soon as the own last case is over: the contract allows one at a time."""
         peer = self._peer
-        while peer.contracts["court"].accuses[peer.index] and peer.newest_step < step + peer.job.terms.window:
+
+        def is_busy() -> bool:
+            return peer.contracts["court"].accuses[peer.index] or peer.chain.has_waiting_calls("accuse")
+
+        while is_busy() and peer.newest_step < step + peer.job.terms.window:
             yield peer.env.sleep(peer.turn_s)  # a case can also end after the last step
         peer.chain.submit("court", "accuse", int(Kind.CANARY), step, validator)

@@ -57,8 +57,10 @@ class Surroundings:
         self._freedom = 0.0 if player.rng is None else float(player.rng.choice([0, 0.01, 0.05]))
         self.away: set[int] = set()
         """Honest peers that were offline for more than a second."""
-        self.way = ""
+        self._way = ""
         """How this play delays messages, if it does."""
+        self._has_time_for_hold_ups = kind.scenario.contracts.deal_s is None
+        """Only the deadlines that simdfl chooses leave time for eight blocks."""
         self._was_held = False
         """Whether messages were held up in this phase."""
         world.chains.main.on_block.append(self._after)
@@ -85,13 +87,13 @@ class Surroundings:
             self._fork(1 + row.pick(self._kind.deepest_fork), moment)
         elif choice == 3 and self._may("delay gradients"):
             self._delay(1 + row.pick(len(self._works_from_s)), DELAYS[row.pick(len(DELAYS))], moment)
-        elif choice == 4 and not self._was_held and self._may("hold up messages"):
+        elif choice == 4 and self._has_time_for_hold_ups and not self._was_held and self._may("hold up messages"):
             self._hold_up(1 + row.pick(len(self._works_from_s)), HELD_TOPICS[row.pick(len(HELD_TOPICS))], moment)
 
     def _may(self, way: str) -> bool:
         """Return whether this is the play's one way to delay messages: both together would take too long."""
-        self.way = self.way or way
-        return self.way == way
+        self._way = self._way or way
+        return self._way == way
 
     def _hold_up(self, count: int, topics: tuple[str, ...], moment: str) -> None:
         """Hold up messages to the first so many honest peers, for as long as late calls leave time."""

@@ -132,10 +132,6 @@ def whole_world(player: Player) -> None:
         frame = traceback.extract_tb(error.__traceback__)[-1]
         what = f"{type(error).__name__} in {frame.filename.rsplit('/', 1)[-1]}, {frame.name}"
         raise Violation("broken", what, str(error)) from error
-    rests = (event.fields["reason"] for block in chain.blocks for event in block.events if event.name == "Rests")
-    is_too_short = kind.scenario.contracts.deal_s is not None and surroundings.way == "hold up messages"
-    if is_too_short and "no dealing" in rests:
-        return  # only the deadlines that simdfl chooses leave time for eight blocks
     away = surroundings.away
     witness, pace = Witness(terms, kind.liars, away), Pace(terms, kind.liars | away)
     lied = {lie for peer in world.peers if isinstance(peer.behaviour, FreePeer) for lie in peer.behaviour.lied}
@@ -159,9 +155,6 @@ def whole_world(player: Player) -> None:
     events = [event for block in paid.blocks for event in block.events]
     came = {event.fields["peer"] for event in events if event.name in ("Registered", "Staked")}
     got = {event.fields["peer"] for event in events if event.name == "Withdrawn"}
-    if paid is not chain and kind.deepest_fork:  # a fork can put off the last calls until the run has ended
-        calls = [transaction.call for transaction in paid.mempool.pending()]
-        got |= {terms.members.index(call.sender) for call in calls if call.function == "withdraw"}
     too_late = away if paid is not chain else set()  # after the last anchor, nobody gets a deposit back any more
     if (world.honest & came) - too_late - got:
         raise Violation("M2", "an honest peer has not got its deposit back")

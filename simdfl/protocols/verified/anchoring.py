@@ -80,6 +80,9 @@ class Anchoring:
                 yield from self._insist(epoch, self._contents[self._last])
         yield from self._until_settled()
         self.base.submit("anchor", "withdraw")
+        until_s = peer.env.now + terms.register_s  # a fork can put the call off, and liars can hold it up
+        while self.base.has_waiting_calls() and peer.env.now < until_s:
+            yield peer.env.sleep(self.base.block_time_s)
 
     def _until_last_block(self) -> Life:
         """Wait for the block that the last anchor is about, as long as the base chain waits for that.

@@ -80,13 +80,13 @@ class Beacon(Contract):
 
     @external
     def deal(self, ctx: Context, epoch: Uint, root: Bytes32) -> None:
-        """Post the Merkle root over one's dealings for `epoch`, once, in the first half of the dealing time.
+        """Post the Merkle root over one's dealings for `epoch`, once, before that epoch begins.
 
-        The second half is for checking them: nobody could confirm a root that is posted just before the lock.
+        Peers check what is posted in the first half of the dealing time. A later root waits for the next chance.
         """
         dealer = self.registry.may_deal(ctx)
         require(self.dealing == epoch + 1, "this epoch is not being dealt")
-        require(ctx.timestamp_s <= self.since_s + self.terms.deal_s // 2, "too late: dealings are being checked")
+        require(self.next <= epoch * self.terms.epoch_outputs, "this epoch has begun")
         require(not self.roots[epoch, dealer] and root != bytes(32), "already dealt, or an empty root")
         self.roots[epoch, dealer] = root
         self.log(ctx, "Dealt", epoch=epoch, dealer=dealer, root=root)
@@ -180,8 +180,9 @@ class Beacon(Contract):
     def checked_at_s(self, ctx: Context) -> int:
         """Fix whose dealings count, if their time is over; return when the next epoch can begin.
 
-        If more are missing than the job withstands liars, or liars may have made half of those that count, the
-        others get another chance: somebody may have filled all blocks. To choose the dealers, it must pay again.
+        Who is missing gets a second chance: liars may have held up its messages. There are more chances while
+        more are missing than the job withstands liars, or liars may have made half of those that count. Somebody
+        may have filled all blocks then: to choose the dealers, it must pay again.
         """
         epoch, now_s, deal_s = self.dealing - 1, ctx.timestamp_s, self.terms.deal_s
         if now_s >= self.since_s + deal_s:
@@ -190,8 +191,9 @@ class Beacon(Contract):
             self.dealt[epoch].write(dealers)
             missing = self.registry.seated_peers() & ~dealers
             are_too_few = dealers.bit_count() <= 2 * liars or missing.bit_count() > self.terms.byzantine
-            if are_too_few and self.chances[epoch] < MOST_CHANCES:
-                self.chances[epoch] += 1
+            chances = self.chances[epoch]
+            if (are_too_few or (missing and not chances)) and chances < MOST_CHANCES:
+                self.chances[epoch] = chances + 1
                 self.since_s = now_s
                 self.log(ctx, "DealingReopened", epoch=epoch, until=now_s + deal_s // 2)
         return int(self.since_s) + deal_s

@@ -291,6 +291,11 @@ class Stage:
         self.now = max(self.now, self.job.ledger.clock.deadline_s + 1)
         return self.do(who, "ledger.advance")
 
+    def both_chances(self, who: int = 0) -> None:
+        """Let the time for dealing pass, and the second chance of those that are missing."""
+        assert "DealingReopened" in self.deadline(who)
+        self.deadline(who)
+
     # ---- longer scenes
 
     def until_deal(self) -> Stage:

@@ -20,23 +20,23 @@ from simdfl.crypto.sharing.opening import reconstruct
 # ---- dealing
 
 
-def test_one_deals_once_in_the_first_half_of_the_time():
-    stage = Stage().until_deal()
+def test_one_deals_once_and_before_the_epoch_begins():
+    stage = Stage(7, steps=1).until_deal()
     root = stage.prepare(0, 0)
     stage.refuse("not being dealt", 0, "beacon.deal", 1, root)
     stage.refuse("an empty root", 0, "beacon.deal", 0, bytes(32))
     stage.deal(0, 0)
     stage.refuse("already dealt", 0, "beacon.deal", 0, h("another"))
-    stage.now = PHASE_S // 2
-    stage.deal(0, 1)
-    stage.now += 1
-    stage.refuse("too late", 2, "beacon.deal", 0, stage.prepare(2, 0))
+    stage.now = PHASE_S - 1
+    stage.deal(0, 1, 2, 3, 4, 5)
+    stage.both_chances()
+    stage.refuse("has begun", 6, "beacon.deal", 0, stage.prepare(6, 0))
 
 
 def test_who_has_not_dealt_rests_and_has_nothing_to_open():
     stage = Stage(7).until_deal()
     stage.deal(0, 0, 1, 2, 3, 4, 5)
-    stage.deadline()
+    stage.both_chances()
     assert stage.standing(6) == "resting"
     assert stage.awaited == [0, 1, 2, 3, 4, 5]
 
@@ -49,7 +49,7 @@ def test_a_dealing_counts_if_more_receivers_than_there_can_be_liars_have_found_i
     stage.confirm(0, -1, 5, 6)
     stage.confirm(0, -1, 5, 6)  # saying it again changes nothing
     twice = stage.copy()
-    stage.deadline()
+    stage.both_chances()
     assert stage.awaited == [0, 1, 2, 3, 4, 5]
     twice.confirm(0, -1, 0)
     twice.deadline()
@@ -66,7 +66,7 @@ def test_who_is_banned_or_has_no_part_of_a_secret_cannot_confirm_it():
     stage.do(1, "beacon.dispute", 1, 0, *stage.shown(0, 1)[1:])
     stage.refuse("is banned", 0, "beacon.confirm", 0, [-1 % (1 << 256)])
     stage.refuse("not registered", 8, "beacon.confirm", 0, [-1 % (1 << 256)])
-    stage.deadline(1)
+    stage.both_chances(1)
     assert stage.awaited == [1, 2, 3, 4, 5, 6]
 
 
@@ -364,9 +364,9 @@ def test_a_dealer_counts_when_all_of_its_dealings_are_proven():
     stage.deal(0, 1, 2, 3, 4, 5)
     partly = stage.copy()
     stage.do(0, "beacon.prove", *stage.shown(0, 1))
-    for play, dealers in ((partly, [1, 2, 3, 4, 5]), (stage, [0, 1, 2, 3, 4, 5])):
-        play.deadline()
-        assert play.awaited == dealers
+    partly.both_chances()
+    stage.deadline()
+    assert (partly.awaited, stage.awaited) == ([1, 2, 3, 4, 5], [0, 1, 2, 3, 4, 5])
 
 
 def test_an_invalid_dealing_bans_its_dealer_by_its_own_call():
@@ -439,13 +439,14 @@ def test_liars_alone_make_no_output_with_one_of_them_banned():
     assert stage.phase == Phase.ABORTED
 
 
-@pytest.mark.parametrize(("missing", "has_another_chance"), [(2, False), (3, True)])
-def test_more_dealings_are_missing_than_there_can_be_liars(missing, has_another_chance):
+@pytest.mark.parametrize(("missing", "more_chances"), [(0, 0), (1, 1), (2, 1), (3, MOST_CHANCES)])
+def test_more_dealings_are_missing_than_there_can_be_liars(missing, more_chances):
     """Liars filled the blocks, and so chose who deals."""
     stage = Stage(9, byzantine=2).until_deal()
     stage.deal(0, *range(missing, 9))
-    stage.deadline()
-    assert bool(stage.events("DealingReopened")) == has_another_chance
+    while stage.phase == Phase.DEAL:
+        stage.deadline()
+    assert len(stage.events("DealingReopened")) == more_chances
 
 
 def test_who_rests_opens_a_secret_if_only_liars_at_work_have_dealt(monkeypatch):
@@ -485,7 +486,7 @@ def test_nobody_proves_a_dealing_whose_output_is_locked():
     stage = Stage(7, proves_dealings=True).until_deal()
     stage.do(6, "beacon.deal", 0, stage.prepare(6, 0))
     stage.deal(0, *range(6))
-    stage.deadline()
+    stage.both_chances()
     stage.refuse("locked already", 6, "beacon.prove", *stage.shown(6, 0))
 
 
@@ -495,7 +496,7 @@ def test_who_is_on_probation_does_not_deal_yet():
     stage.refuse("does not deal", 6, "beacon.deal", 1, h("root"))
 
 
-def test_one_peer_that_is_offline_puts_off_no_epoch_when_all_liars_are_banned():
+def test_one_peer_that_is_offline_puts_off_an_epoch_only_once_when_all_liars_are_banned():
     stage = Stage(7, byzantine=1, epoch_outputs=4, steps=6).until_reveal()
     stage.reveal()
     stage.deal(1, *range(6))
@@ -505,10 +506,10 @@ def test_one_peer_that_is_offline_puts_off_no_epoch_when_all_liars_are_banned():
     stage.vote(1, Finding.GUILTY)
     while stage.current < 4:
         stage.commit()
-        if stage.phase == Phase.COMMIT:
+        while stage.phase == Phase.COMMIT:
             stage.deadline(1)
-        assert not stage.events("DealingReopened")
         stage.reveal()
+    assert len(stage.events("DealingReopened")) == 1
 
 
 def test_who_is_banned_for_a_secret_that_did_not_come_may_have_been_honest():

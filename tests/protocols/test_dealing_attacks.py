@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from functools import partial
+from itertools import takewhile
 from typing import Any
 
 import numpy as np
@@ -119,12 +120,19 @@ class Later(Early):
     epoch = 1
 
 
+def dealt_late(world: Any) -> set[int]:
+    """Return whose root came only after the first half of the time for dealing, in some epoch."""
+    until_s = {fields["epoch"]: fields["until"] for fields in events(world, "EpochOpened")}
+    logged = ((block.timestamp_s, event) for block in world.chain.blocks for event in block.events)
+    roots = ((time_s, event.fields) for time_s, event in logged if event.name == "Dealt")
+    return {fields["dealer"] for time_s, fields in roots if time_s > until_s[fields["epoch"]]}
+
+
 @pytest.mark.parametrize("liar", [Early, Later])
 def test_who_could_not_deal_in_time_gets_another_chance(liar: type[Byzantine]) -> None:
     """One liar ended the job for the gas of some blocks."""
     world, result = run_small(playing(liar), "protocol.steps=10")
-    assert result.completed
-    assert events(world, "DealingReopened")
+    assert (result.completed, dealt_late(world), rested(world)) == (True, world.honest, set())
 
 
 class Last(Byzantine):
@@ -230,8 +238,9 @@ def test_who_comes_back_when_nobody_asks_for_dealings_any_more_vouches_for_none(
     world = build_small("protocol.steps=34", "beacon.epoch_outputs=32")
     interrupt_dealing(world, 1, 70.0)
     assert world.run().completed
-    confirmed = {fields["receiver"] for fields in events(world, "Confirmed") if fields["epoch"] == 1}
-    assert confirmed == set(range(1, 10))
+    logged = [event for block in world.chain.blocks for event in block.events if event.fields.get("epoch") == 1]
+    first_chance = takewhile(lambda event: event.name != "DealingReopened", logged)
+    assert {event.fields["receiver"] for event in first_chance if event.name == "Confirmed"} == set(range(1, 10))
 
 
 class Denier(Byzantine):
@@ -252,7 +261,7 @@ def test_who_has_dealt_nothing_is_no_witness_against_a_gradient(monkeypatch: pyt
     world = build_small(playing(Denier, 2), *OUTAGE)
     interrupt_dealing(world, 3, 35.0)
     result = world.run()
-    assert sum(fields["epoch"] == 1 for fields in events(world, "Dealt")) == 7
+    assert len(dealers(world, 16)) == 7
     assert result.completed
     assert all(int.from_bytes(fields["counted"], "little") for fields in events(world, "Counted"))
 
@@ -368,7 +377,7 @@ class Timekeeper(Byzantine):
 
 
 def test_who_fills_twelve_blocks_with_tiny_tips_takes_no_seat() -> None:
-    """To be late for dealing twice cost a seat, and half of that time has few blocks."""
+    """Half of the time for dealing has few blocks. Who missed them had to rest, and twice it cost its seat."""
     job = ("peers.count=16", "contracts.assumed_byzantine=null", "contracts.deal_s=null", "protocol.steps=10")
     chain = (
         "chain.profile=optimism",
@@ -377,7 +386,8 @@ def test_who_fills_twelve_blocks_with_tiny_tips_takes_no_seat() -> None:
         "network.downlink_mbps=200",
     )
     world, result = run_small(seated_at(Timekeeper, [12, 13, 14, 15]), *job, *chain, seed=8)
-    assert (rested(world), result.removals) == (set(Timekeeper.victims), [])
+    assert dealt_late(world) >= set(Timekeeper.victims)
+    assert (rested(world), result.removals) == (set(), [])
 
 
 class KeyThief(Byzantine):

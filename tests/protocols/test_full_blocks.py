@@ -194,7 +194,7 @@ def test_who_deals_nonsense_does_not_fill_the_blocks() -> None:
     assert (result.completed, result.removals, dealers(world)) == (True, [], world.honest)
     assert world.chain is not None
     calls = [(r.sender, r.function) for block in world.chain.blocks for r in block.receipts]
-    assert max(calls.count((each, "confirm")) for each, _ in calls) == 1
+    assert max(calls.count((each, "confirm")) for each, _ in calls) == 2  # one for each chance
     assert "dispute" not in dict(map(reversed, calls))
 
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
+from functools import partial
 from typing import Any
 
 import pytest
@@ -130,3 +132,62 @@ def test_two_hearings_have_time_for_a_hold_up_of_each_message(shown: tuple[str, 
     """Beside these, calls and messages need twelve blocks."""
     world = usual_world("chain.profile=ethereum_l1", *shown)
     assert 2 * world.job.terms.vote_s >= (8 * messages + 12) * world.chain.profile.block_time_s
+
+
+def hold_up_calls_of(world: Any, function: str, senders: Collection[int]) -> None:
+    """Let the calls of one function come eight blocks late; copies that offer more come with the first."""
+    post, env, due_s = world.chain.post, world.env, {}
+
+    def post_later(message: Any) -> None:
+        if message.sender not in senders or message.content.call.function != function:
+            return post(message)
+        late_s = env.now + 8 * world.chain.profile.block_time_s
+        first_s = due_s.setdefault((message.sender, message.content.nonce), late_s)
+        return env.at(max(env.now, first_s), lambda: post(message))
+
+    world.chain.post = post_later
+
+
+@pytest.mark.parametrize("profile", ["ethereum_l1", "optimism", "arbitrum"])
+@pytest.mark.parametrize("victims", [2, 8])
+def test_nobody_rests_when_each_message_about_its_dealing_is_held_up(profile: str, victims: int) -> None:
+    """Steps go on meanwhile, so liars could do so. Up to b peers had to rest, and then liars spoiled steps."""
+    world = usual_world("peers.count=10", "protocol.steps=18", f"chain.profile={profile}")
+    held_s, about_dealing = 8 * world.chain.profile.block_time_s, {"EpochOpened", "Dealt", "DealingReopened"}
+
+    def deliver_later(deliver: Any, peer: int, topic: str, step: int, sender: int, message: Any) -> None:
+        logged = {event.name for event in message.content.events} if topic.startswith("BLOCK") else set()
+        is_held = topic.startswith("DEALING") or (peer < victims and bool(logged & about_dealing))
+        world.env.at(world.env.now + held_s * is_held, lambda: deliver(topic, step, sender, message))
+
+    for peer in world.peers:
+        peer.inbox.deliver = partial(deliver_later, peer.inbox.deliver, peer.index)
+    hold_up_calls_of(world, "deal", range(victims))
+    hold_up_calls_of(world, "confirm", range(10))
+    assert world.run().completed
+    assert "no dealing" not in {fields["reason"] for fields in events(world, "Rests")}
+
+
+class Ambusher(Byzantine):
+    """Fill a single block with calls that tip a little more than usual, when others have waited for seven."""
+
+    def acts_freely(self, powers: Powers) -> Any:
+        while not any(event.name == "Locked" for event in (yield powers.next_block()).events):
+            pass
+        for _ in range(7):
+            yield powers.next_block()
+        for _ in range(15):
+            powers.call(
+                "beacon", "dispute", 0, powers.index, b"\x01" * 98_000, b"", [], gas_limit=3_990_000, tips=2
+            )
+
+
+def test_calls_behind_one_that_is_held_up_have_not_been_left_out() -> None:
+    """After one full block they made up for eight, and peers paid over twice their rewards in tips."""
+    world = usual_world("peers.count=8", "protocol.steps=17", playing(Ambusher))
+    profile = world.chain.profile
+    hold_up_calls_of(world, "deal", world.honest)
+    assert world.run().completed
+    assert any(block.gas_used > 0.98 * profile.gas_limit for block in world.chain.blocks)
+    tips = [receipt.priority_fee_wei for block in world.chain.blocks for receipt in block.receipts]
+    assert 2 * profile.priority_fee_wei < max(tips) <= 17 * profile.priority_fee_wei

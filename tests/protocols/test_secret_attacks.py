@@ -200,7 +200,8 @@ def test_who_is_late_for_a_draw_can_still_show_that_its_error_was_planted() -> N
     assert result.removals == []
 
 
-def test_who_could_not_deal_in_time_plants_no_error() -> None:
+@pytest.mark.parametrize(("late_s", "rests"), [(36.0, set()), (70.0, {"no dealing"})])
+def test_who_could_not_deal_in_time_plants_no_error(late_s: float, rests: set[str]) -> None:
     """Liars that make two blocks in a row can leave its dealing out: then nobody could check its lot."""
     more = ("protocol.canary_permille=1000", "protocol.validators=4", "contracts.assumed_byzantine=2")
     world = build_small(*more, "protocol.steps=18")
@@ -208,12 +209,12 @@ def test_who_could_not_deal_in_time_plants_no_error() -> None:
         in_time = world.peers[late].preparation._deal
 
         def deal(epoch: int, receivers: list[int], in_time: Any = in_time) -> Any:
-            yield world.env.sleep(20.0 * (epoch == 1))
+            yield world.env.sleep(late_s * (epoch == 1))
             yield from in_time(epoch, receivers)
 
         world.peers[late].preparation._deal = deal
     assert not world.run().removals
-    assert {fields["reason"] for fields in events(world, "Rests")} == {"no dealing"}
+    assert {fields["reason"] for fields in events(world, "Rests")} == rests
 
 
 def test_a_withheld_secret_stops_no_job_whose_dealings_are_proven_on_chain() -> None:

@@ -7,7 +7,6 @@ to check them.
 
 from __future__ import annotations
 
-from collections import Counter
 from math import inf
 
 from contracts_model.formats import mask_words
@@ -35,10 +34,8 @@ class Preparation:
     def __init__(self, peer: Member, beacon: Beacon) -> None:
         self._peer, self._beacon = peer, beacon
         self._prices = ProofPrices(peer.job.scheme)
-        self._chances: Counter[int] = Counter()
-        """By epoch, how often this peer has begun to prove its dealings on chain."""
         peer.inbox.listen("chain:Dealt", lambda epoch, dealer, event: self._send(epoch, dealer))
-        peer.inbox.listen("chain:DealingReopened", lambda epoch, source, event: self._go_on(epoch))
+        peer.inbox.listen("chain:DealingReopened", lambda epoch, source, event: self._check_again(epoch))
 
     def run(self) -> Life:
         """Deal for every epoch that one is a receiver of, and check what the others have dealt."""
@@ -53,15 +50,10 @@ class Preparation:
                 yield from self._deal(epoch, receivers)
             epoch += 1
 
-    def _go_on(self, epoch: int) -> None:
-        """Post one's root if it came too late, and check again what others have dealt."""
-        peer, dealt, receivers = self._peer, self._beacon.dealt.get(epoch), self._peer.history.receivers[epoch]
-        if dealt is not None and peer.index not in peer.history.dealing_roots[epoch]:
-            peer.chain.submit("beacon", "deal", epoch, dealt.root)
-        if dealt is not None and self._peers_check:
-            peer.also(self._check(epoch, receivers))
-        if dealt is not None and peer.job.terms.proves_dealings:
-            peer.also(self._prove_all(epoch, dealt))
+    def _check_again(self, epoch: int) -> None:
+        """Check what others have dealt when they get another chance: more may have come meanwhile."""
+        if epoch in self._beacon.dealt and self._peers_check:
+            self._peer.also(self._check(epoch, self._peer.history.receivers[epoch]))
 
     @property
     def _peers_check(self) -> bool:
@@ -115,18 +107,9 @@ class Preparation:
             peer.broadcast(message)
 
     def _prove_all(self, epoch: int, dealt: DealtEpoch) -> Life:
-        """Prove one's dealings to the contract, one after the other: none counts before.
-
-        A peer that came too late for some begins again there when it gets another chance.
-        """
-        peer, proven_before = self._peer, self._peer.contracts["beacon"].proven
-        self._chances[epoch] += 1
-        chance = self._chances[epoch]
+        """Prove one's dealings to the contract, one after the other: none counts before."""
+        peer = self._peer
         for position, output in enumerate(dealt.outputs):
-            if self._chances[epoch] != chance:
-                return
-            if position < proven_before[epoch, peer.index]:
-                continue
             proof = dealt.proof(position)
             peer.chain.submit("beacon", "prove", output, *proof, gas_limit=self._proof_gas(epoch, proof[0]))
             proven = peer.inbox.collect("chain:Proven", output, {peer.index})
@@ -151,7 +134,7 @@ class Preparation:
 
         A peer should not vouch for dealings that no other honest one has, as it may go offline. So it gives the
         others a moment to ask for what they lack. And a peer that was offline until the time was over vouches for
-        nothing: they may have stopped asking.
+        nothing: they may have stopped asking. Nor have they asked for a root that came after that time.
         """
         peer, job, beacon = self._peer, self._peer.job, self._beacon
         closed_s, posted, asked = self._closes_s(epoch), peer.history.dealing_roots[epoch], set[int]()
@@ -170,7 +153,7 @@ class Preparation:
         each = job.scheme.verify_exponentiations(len(receivers), job.terms.threshold(len(receivers)))
         yield peer.spend("beacon", each * beacon.sharings(epoch) * len(receivers) * peer.device.group_exp_s)
         wrong = {dealer: place for dealer in posted if (place := self._find_wrong(epoch, dealer)) is not None}
-        right = [dealer for dealer in posted if dealer not in wrong and beacon.dealt_by(dealer, epoch)]
+        right = [dealer for dealer in asked if dealer not in wrong and beacon.dealt_by(dealer, epoch)]
         for number, dealer in enumerate(sorted(wrong)):
             self._dispute(number, epoch, dealer, wrong[dealer])
         if peer.env.now < have_asked_s:

@@ -157,10 +157,10 @@ def open_epoch(epoch: uint256) -> bool:
 
 @external
 def deal(epoch: uint256, root: bytes32):
-    """Post the Merkle root over one's dealings for an epoch, once, in the first half of the dealing time."""
+    """Post the Merkle root over one's dealings for an epoch, once, before that epoch begins."""
     dealer: uint256 = staticcall Registry(REGISTRY).may_deal(msg.sender)
     assert epoch != max_value(uint256) and self.dealing == unsafe_add(epoch, 1), "this epoch is not being dealt"
-    assert block.timestamp <= self.since_s + TERMS.deal_s // 2, "too late: dealings are being checked"
+    assert self.next <= epoch * TERMS.epoch_outputs, "this epoch has begun"
     assert self.roots[epoch][dealer] == empty(bytes32) and root != empty(bytes32), "already dealt, or an empty root"
     self.roots[epoch][dealer] = root
     log Dealt(epoch=epoch, dealer=dealer, root=root)
@@ -328,7 +328,7 @@ def _opens(root: bytes32, leaf: bytes32, place: uint256, size: uint256, path: Dy
 
 @external
 def checked_at_s() -> uint256:
-    """When the dealings of the next epoch have been checked. If too few have dealt, they get another chance."""
+    """When the dealings of the next epoch have been checked."""
     assert msg.sender == LEDGER
     epoch: uint256 = self.dealing - 1
     if block.timestamp >= self.since_s + TERMS.deal_s:
@@ -339,11 +339,12 @@ def checked_at_s() -> uint256:
 
 @internal
 def _end_dealing(epoch: uint256, dealers: uint256, liars: uint256):
-    """Let these dealings count; if they are too few, the others get another chance."""
+    """Let these dealings count; who is missing gets a second chance, and more if too few count."""
     self.dealt[epoch] = dealers
     chances: uint256 = self.chances[epoch]
     missing: uint256 = staticcall Registry(REGISTRY).seated() & ~dealers
-    if (bits.count(dealers) <= 2 * liars or bits.count(missing) > TERMS.byzantine) and chances < MOST_CHANCES:
+    are_too_few: bool = bits.count(dealers) <= 2 * liars or bits.count(missing) > TERMS.byzantine
+    if (are_too_few or (missing != 0 and chances == 0)) and chances < MOST_CHANCES:
         self.chances[epoch] = chances + 1
         self.since_s = block.timestamp
         log DealingReopened(epoch=epoch, until=block.timestamp + TERMS.deal_s // 2)

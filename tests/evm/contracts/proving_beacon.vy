@@ -39,7 +39,7 @@ def __init__(terms: beacon.Terms, treasury: address, registry: address, ledger: 
 
 @external
 def checked_at_s() -> uint256:
-    """When all dealings of the next epoch have been proven. If too few are, their dealers get another chance."""
+    """When all dealings of the next epoch have been proven."""
     assert msg.sender == beacon.LEDGER
     epoch: uint256 = beacon.dealing - 1
     if block.timestamp >= beacon.since_s + beacon.TERMS.deal_s:

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
 from contracts_model.court import Kind
-from contracts_model.draw import Draw, is_canary, lot_output, read_draws
+from contracts_model.draw import Draw, count_checks, is_canary, lot_output, read_draws
 from contracts_model.formats import read_mask
 from contracts_model.other_beacons import KEPT_SECRET
 from contracts_model.runtime import Event
@@ -33,6 +33,8 @@ class Step:
     randomness: bytes = b""
     at_work: list[int] = field(default_factory=list)
     draws: list[Draw] = field(default_factory=list)
+    validators: int = 0
+    """How many were drawn. The `draws` are fewer if too few makers were left for them to check."""
     roots: dict[int, bytes] = field(default_factory=dict)
     named: dict[int, bytes] = field(default_factory=dict)
     """By peer, the digest of the weights from which it says that it has begun."""
@@ -54,8 +56,9 @@ class Facts:
         """Other secrets, by output and dealer: the folder has them, and no judge had to know them."""
         self._locks_when_dealt: dict[tuple[int, int], int] = {}
         """By epoch and dealer, how many outputs were locked when it dealt."""
-        self._dealers: dict[int, set[int]] = {}
-        """By output, whose secrets make it."""
+        self._locks: list[tuple[dict[str, Any], int]] = []
+        """What each lock has logged, and how many fewer liars the contracts assumed then than at first."""
+        self._newcomers: set[int] = set()
         self._withheld: dict[int, list[int]] = {}
         """By output, for whose secrets others had to send their parts."""
         self.attested: dict[tuple[int, int], tuple[int, int]] = {}
@@ -92,9 +95,9 @@ class Facts:
             case "Counted":
                 self.steps[f["step"]].counted = read_mask(f["counted"])
             case "Dealt":
-                self._locks_when_dealt[f["epoch"], f["dealer"]] = len(self._dealers)
+                self._locks_when_dealt[f["epoch"], f["dealer"]] = len(self._locks)
             case "Locked":
-                self._dealers[f["output"]] = set(read_mask(f["dealers"]))
+                self._locks.append((f, max(0, len(self.proven_liars) - len(self._newcomers))))
                 if f["output"]:
                     step = self.steps[f["output"] - 1]
                     excused = self.banned | {draw.validator for draw in step.draws}
@@ -129,11 +132,22 @@ class Facts:
                 if not self.steps:
                     self.ever_seated.add(f["peer"])
             case "Joined":
+                self._newcomers |= {f["peer"]} - self.ever_seated
                 self.ever_seated.add(f["peer"])
             case "Banned":
                 self.banned.add(f["peer"])
                 if f["reason"] != KEPT_SECRET:
                     self.proven_liars |= {f["peer"]} & self.ever_seated
+
+    def count_validators(self, terms: Terms) -> None:
+        """Note how many validators each lock has asked for, when all events are recorded."""
+        for lock, fewer_liars in self._locks:
+            if lock["output"] in self.steps:
+                sizes = (len(read_mask(lock[peers])) for peers in ("makers", "contributors", "at_work"))
+                makers, contributors, at_work = sizes
+                liars = max(0, terms.byzantine - fewer_liars)
+                count = count_checks(terms.validators, terms.n_founders, makers, contributors, at_work, liars)
+                self.steps[lock["output"]].validators = count
 
     def note_wrong(self, step: int, maker: int) -> None:
         """Take the maker of a wrong or hidden gradient for a liar, and all that have called it right."""
@@ -150,7 +164,8 @@ class Facts:
         secret of it is still unknown.
         """
         known: defaultdict[int, set[int]] = defaultdict(set)
-        for output, dealers in self._dealers.items():
+        for lock, _ in self._locks:
+            output, dealers = lock["output"], set(read_mask(lock["dealers"]))
             in_epoch = known[output // epoch_outputs]
             if dealers & in_epoch and len(dealers - in_epoch) <= liars:
                 return True

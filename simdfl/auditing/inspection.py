@@ -208,6 +208,7 @@ def _execute(published: Published, outcome: Outcome, progress: Progress) -> Fact
         if base is not None:
             payouts = job.settlement(chain.time_s)
             history[chain.head] = Books(job.ledger.deciders(), job.registry.banned.mask(), payouts)
+    facts.count_validators(published.terms)
     read_lots(published, job, facts, outcome.request.until_s)
     phase = job.ledger.phase()
     outcome.is_aborted = phase == Phase.ABORTED

@@ -199,12 +199,12 @@ def chance_to_meet(facts: Facts, step: int, liars: int) -> float:
 
     A maker is checked only if it is not drawn as a validator itself. Peers on probation are never validators, so
     they can always be checked. If many are banned, fewer liars are left: the contracts see to it that most of
-    those at work are honest.
+    those at work are honest. Nothing here may depend on the draw itself, as who has all keys chooses that.
     """
     makers, following = facts.steps[step].roots, facts.steps.get(step + 1)
     if following is None or len(following.at_work) < 2:
         return 0.0
-    n, drawn = len(following.at_work), len(following.draws)
+    n, drawn = len(following.at_work), following.validators
     checkable = len(makers) - drawn / n * len(makers.keys() & following.at_work)
     return (1 - drawn / n) * min(1.0, drawn / max(checkable, 1.0)) * max(n - liars, n // 2 + 1) / (n - 1)
 

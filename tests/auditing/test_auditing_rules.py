@@ -268,7 +268,8 @@ def drawn_steps(count: int) -> Facts:
     facts = Facts()
     for step in range(count + 1):
         draws = [Draw(0, 2, step - 1), Draw(1, 3, step - 1)]
-        facts.steps[step] = Step(at_work=list(range(20)), draws=draws, roots=dict.fromkeys(range(2, 20), b""))
+        makers = dict.fromkeys(range(2, 20), b"")
+        facts.steps[step] = Step(at_work=list(range(20)), draws=draws, validators=2, roots=makers)
     return facts
 
 
@@ -296,7 +297,7 @@ def test_liars_can_let_only_those_lies_count_that_nobody_checks(
 
 def test_a_step_with_fewer_checks_excuses_nothing_in_the_others() -> None:
     findings, facts = Findings(), drawn_steps(250)
-    del facts.steps[1].draws[1:]
+    facts.steps[1].validators = 1
     judge_exceptions(facts, [WrongGradient(step, 2, False) for step in range(250)], 0.0, 8, findings)
     assert findings.violations
 
@@ -306,7 +307,7 @@ def test_liars_that_are_banned_excuse_nothing_that_others_do() -> None:
     findings, facts = Findings(), Facts()
     for step in range(101):
         makers = dict.fromkeys(range(2, 5), b"")
-        facts.steps[step] = Step(at_work=list(range(5)), draws=[Draw(0, 3, step - 1)], roots=makers)
+        facts.steps[step] = Step(at_work=list(range(5)), validators=1, roots=makers)
     judge_exceptions(facts, [WrongGradient(step, 2, False) for step in range(100)], 0.0, 5, findings)
     assert findings.violations
 
@@ -326,8 +327,7 @@ def test_a_contributor_is_checked_more_seldom_where_many_are_on_probation() -> N
     findings, facts = Findings(), Facts()
     makers = dict.fromkeys((*range(10), *range(20, 25)), b"")
     for step in range(21):
-        draws = [Draw(10 + number, maker, step - 1) for number, maker in enumerate(list(makers)[5:])]
-        facts.steps[step] = Step(at_work=list(range(20)), draws=draws, roots=makers)
+        facts.steps[step] = Step(at_work=list(range(20)), validators=10, roots=makers)
     judge_exceptions(facts, [WrongGradient(step, 0, False) for step in range(15)], 0.0, 1, findings)
     assert not findings.violations
 
@@ -336,7 +336,7 @@ def test_in_the_first_step_nobody_validates_and_more_can_be_missed() -> None:
     """All six have made a gradient, and three of them are checked."""
     findings, facts, peers = Findings(), Facts(), list(range(6))
     facts.steps[0] = Step(at_work=peers, roots=dict.fromkeys(peers, b""))
-    facts.steps[1] = Step(at_work=peers, draws=[Draw(0, 3, 0), Draw(1, 4, 0), Draw(2, 5, 0)])
+    facts.steps[1] = Step(at_work=peers, validators=3)
     judge_exceptions(facts, [WrongGradient(0, 1, False)], 0.0, 1, findings)
     assert not findings.violations
 

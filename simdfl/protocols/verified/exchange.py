@@ -109,9 +109,9 @@ class Exchange:
         """Get the gradients that are not here yet; return whether all are here in the end.
 
         Most peers have every gradient that counts, and keep it while the step can be disputed. So it is enough to
-        ask them in turn.
+        ask them in turn. They still have it when a peer is back at work that has rested since then.
         """
-        peer, last = self._peer, record.step + self._peer.job.terms.window
+        peer, last = self._peer, record.step + self._peer.job.terms.window + 1
         lines, bits = peer.network.conditions, 8.0 * self._size_bytes
         sending_s, receiving_s = bits / float(lines.up_bps[peer.index]), bits / float(lines.down_bps[peer.index])
         while missing := peer.missing_gradients(record.step, makers):

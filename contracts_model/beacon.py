@@ -191,8 +191,8 @@ class Beacon(Contract):
             self.dealt[epoch].write(dealers)
             missing = self.registry.seated_peers() & ~dealers
             are_too_few = dealers.bit_count() <= 2 * liars or missing.bit_count() > self.terms.byzantine
-            chances = self.chances[epoch]
-            if (are_too_few or (missing and not chances)) and chances < MOST_CHANCES:
+            chances, awaited = self.chances[epoch], self.receivers[epoch].mask() & ~self.registry.banned_peers()
+            if (are_too_few or (awaited & ~dealers and not chances)) and chances < MOST_CHANCES:
                 self.chances[epoch] = chances + 1
                 self.since_s = now_s
                 self.log(ctx, "DealingReopened", epoch=epoch, until=now_s + deal_s // 2)

@@ -8,6 +8,7 @@ so they know a little more than they could.
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections.abc import Callable, Collection, Sequence
 
 from contracts_model import Event
@@ -37,6 +38,8 @@ from simdfl.trace import Tracer
 BLOCK_HEADER_BYTES = 512
 EVENT_BYTES = 96
 """A log entry as a light client receives it: topic, address and the proof's share."""
+MOST_BLOCKS = 3
+"""After one full block, a call makes up for so many at most. Else a few cheap ones would cost peers a fortune."""
 BARRIERS = {"Locked", "StepOpened"}
 """Events that let a step go on: all commitments, or the beacon's output are there."""
 
@@ -166,8 +169,9 @@ class Blockchain(Actor):
         free_wei = self.job.wallets.of(transaction.call.sender) - sum(call.call.value_wei for call in waiting)
         worth_wei = min(free_wei, self.job.terms.deposit_wei // SECRET_SHARE or free_wei)
         limits_wei = worth_wei // len(waiting), free_wei // len(waiting)
-        left_out, unsettled = self.mempool.left_out(transaction), self.tree.head.number - len(self.blocks)
-        blocks = left_out + unsettled if left_out else 1
+        since_s = self._arrived_s.get(transaction.signature, self.env.now)
+        waited = len(self._times_s) - bisect_right(self._times_s, since_s)
+        blocks = min(MOST_BLOCKS, waited + self.tree.head.number - len(self.blocks)) if waited else 1
         return transaction.paying_more(self.base_fee_wei, *limits_wei, blocks=blocks)
 
     def _had_room(self, gas: int, transaction: Transaction) -> bool:

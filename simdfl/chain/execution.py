@@ -71,7 +71,6 @@ class Execution:
         if demand is not None:
             demand.close_block()
         self.mempool.remove_included(self.nonces)
-        self.mempool.count_left_out(self.nonces, arrivals)
         gas_used = self.profile.gas_limit - left
         self.base_fee_wei = next_base_fee_wei(self.base_fee_wei, gas_used, self.profile.gas_limit)
         return receipts

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Callable, Iterator
 from heapq import heappop, heappush
 from math import inf
@@ -34,8 +33,6 @@ class Mempool:
     def __init__(self) -> None:
         self._by_sender: dict[bytes, dict[int, list[Entry]]] = {}
         """By sender and nonce, a transaction and those that have replaced it, in the order of their arrival."""
-        self._left_out: Counter[bytes] = Counter()
-        """By signature, how many blocks could have had a transaction that still waits."""
         self.arrivals = 0
 
     def __len__(self) -> int:
@@ -100,23 +97,6 @@ class Mempool:
             yield transaction
             if nonces.get(transaction.call.sender, 0) > transaction.nonce:
                 push(transaction.call.sender)
-
-    def count_left_out(self, nonces: dict[bytes, int], arrivals: int) -> None:
-        """Count a block for those of the first `arrivals` transactions that it could have had, and has not.
-
-        It could not have had any behind one that has not come yet.
-        """
-        before, self._left_out = self._left_out, Counter()
-        for sender, pending in self._by_sender.items():
-            nonce = nonces.get(sender, 0)
-            while nonce in pending and pending[nonce][0][0] <= arrivals:
-                arrival, newest = pending[nonce][-1]
-                self._left_out[newest.signature] = before[newest.signature] + (arrival <= arrivals)
-                nonce += 1
-
-    def left_out(self, transaction: Transaction) -> int:
-        """Return how many blocks in a row could have had a transaction."""
-        return self._left_out[transaction.signature]
 
     def remove_included(self, nonces: dict[bytes, int]) -> None:
         """Forget the transactions whose nonce is used."""

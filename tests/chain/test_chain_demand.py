@@ -179,7 +179,7 @@ def test_after_a_full_block_a_peer_makes_up_for_those_that_had_room():
     stage.clients[0].submit("treasury", "fund", value_wei=7)
     stage.run(20.0)
     [receipt] = [receipt for block in stage.chain.blocks for receipt in block.receipts]
-    assert receipt.priority_fee_wei // stage.chain.profile.priority_fee_wei in (4**5, 4**6)
+    assert receipt.priority_fee_wei // stage.chain.profile.priority_fee_wei == 4**3 * 4  # three at most
 
 
 def test_who_is_offline_whenever_it_would_offer_more_does_so_when_it_is_back():
@@ -189,8 +189,8 @@ def test_who_is_offline_whenever_it_would_offer_more_does_so_when_it_is_back():
     crowd_out(stage, lambda transaction: transaction.priority_fee_wei > usual_wei)
     stage.clients[0].submit("treasury", "fund", value_wei=7)
     for block in range(1, 20):
-        stage.env.at(block * block_s - 0.1, lambda: stage.network.set_down(0, True))
-        stage.env.at(block * block_s + 0.1, lambda: stage.network.set_down(0, False))
+        stage.env.at(block * block_s + 0.1, lambda: stage.network.set_down(0, True))
+        stage.env.at(block * block_s + 0.3, lambda: stage.network.set_down(0, False))
     stage.run(10 * block_s)
     assert stage.job.treasury.held_wei() == 7
 

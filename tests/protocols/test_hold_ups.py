@@ -148,46 +148,35 @@ def hold_up_calls_of(world: Any, function: str, senders: Collection[int]) -> Non
     world.chain.post = post_later
 
 
+def hold_up_dealing_of(world: Any, victims: Collection[int]) -> None:
+    """Hold up all dealings and confirmations, the roots of some peers, and the blocks that tell these to deal."""
+    held_s, about_dealing = 8 * world.chain.profile.block_time_s, {"EpochOpened", "Dealt", "DealingReopened"}
+
+    def deliver_later(deliver: Any, peer: int, topic: str, step: int, sender: int, message: Any) -> None:
+        logged = {event.name for event in message.content.events} if topic.startswith("BLOCK") else set()
+        is_held = topic.startswith("DEALING") or (peer in victims and bool(logged & about_dealing))
+        world.env.at(world.env.now + held_s * is_held, lambda: deliver(topic, step, sender, message))
+
+    for peer in world.peers:
+        peer.inbox.deliver = partial(deliver_later, peer.inbox.deliver, peer.index)
+    hold_up_calls_of(world, "deal", victims)
+    hold_up_calls_of(world, "confirm", range(len(world.peers)))
+
+
 @pytest.mark.parametrize("profile", ["ethereum_l1", "optimism", "arbitrum"])
 @pytest.mark.parametrize("victims", [2, 8])
 def test_nobody_rests_when_each_message_about_its_dealing_is_held_up(profile: str, victims: int) -> None:
     """Steps go on meanwhile, so liars could do so. Up to b peers had to rest, and then liars spoiled steps."""
     world = usual_world("peers.count=10", "protocol.steps=18", f"chain.profile={profile}")
-    held_s, about_dealing = 8 * world.chain.profile.block_time_s, {"EpochOpened", "Dealt", "DealingReopened"}
-
-    def deliver_later(deliver: Any, peer: int, topic: str, step: int, sender: int, message: Any) -> None:
-        logged = {event.name for event in message.content.events} if topic.startswith("BLOCK") else set()
-        is_held = topic.startswith("DEALING") or (peer < victims and bool(logged & about_dealing))
-        world.env.at(world.env.now + held_s * is_held, lambda: deliver(topic, step, sender, message))
-
-    for peer in world.peers:
-        peer.inbox.deliver = partial(deliver_later, peer.inbox.deliver, peer.index)
-    hold_up_calls_of(world, "deal", range(victims))
-    hold_up_calls_of(world, "confirm", range(10))
+    hold_up_dealing_of(world, range(victims))
     assert world.run().completed
     assert "no dealing" not in {fields["reason"] for fields in events(world, "Rests")}
 
 
-class Ambusher(Byzantine):
-    """Fill a single block with calls that tip a little more than usual, when others have waited for seven."""
-
-    def acts_freely(self, powers: Powers) -> Any:
-        while not any(event.name == "Locked" for event in (yield powers.next_block()).events):
-            pass
-        for _ in range(7):
-            yield powers.next_block()
-        for _ in range(15):
-            powers.call(
-                "beacon", "dispute", 0, powers.index, b"\x01" * 98_000, b"", [], gas_limit=3_990_000, tips=2
-            )
-
-
-def test_calls_behind_one_that_is_held_up_have_not_been_left_out() -> None:
-    """After one full block they made up for eight, and peers paid over twice their rewards in tips."""
-    world = usual_world("peers.count=8", "protocol.steps=17", playing(Ambusher))
-    profile = world.chain.profile
-    hold_up_calls_of(world, "deal", world.honest)
+def test_a_newcomer_gets_a_second_chance_to_deal() -> None:
+    """Only those with a seat did, so liars could keep it on probation for ever."""
+    joins = ("membership=[{count: 1, join_step: 2}]", "contracts.probation_steps=2")
+    world = usual_world("peers.count=10", "protocol.steps=34", *joins)
+    hold_up_dealing_of(world, world.job.terms.latecomers)
     assert world.run().completed
-    assert any(block.gas_used > 0.98 * profile.gas_limit for block in world.chain.blocks)
-    tips = [receipt.priority_fee_wei for block in world.chain.blocks for receipt in block.receipts]
-    assert 2 * profile.priority_fee_wei < max(tips) <= 17 * profile.priority_fee_wei
+    assert events(world, "Joined")

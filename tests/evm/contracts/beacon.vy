@@ -344,7 +344,8 @@ def _end_dealing(epoch: uint256, dealers: uint256, liars: uint256):
     chances: uint256 = self.chances[epoch]
     missing: uint256 = staticcall Registry(REGISTRY).seated() & ~dealers
     are_too_few: bool = bits.count(dealers) <= 2 * liars or bits.count(missing) > TERMS.byzantine
-    if (are_too_few or (missing != 0 and chances == 0)) and chances < MOST_CHANCES:
+    awaited: uint256 = self.receivers[epoch] & ~(staticcall Registry(REGISTRY).banned_peers())
+    if (are_too_few or (awaited & ~dealers != 0 and chances == 0)) and chances < MOST_CHANCES:
         self.chances[epoch] = chances + 1
         self.since_s = block.timestamp
         log DealingReopened(epoch=epoch, until=block.timestamp + TERMS.deal_s // 2)

@@ -187,9 +187,10 @@ class Contributions:
         return content if is_bound else None
 
     def _posted_before(self, step: int, maker: int) -> int | None:
-        """Return the last step before this one in which a maker has posted a root, or None."""
+        """Return the last step before this one in which a maker has posted a root, but not on probation."""
         steps = self._facts.steps
-        return next((k for k in range(step - 1, -1, -1) if k in steps and maker in steps[k].roots), None)
+        last = next((k for k in range(step - 1, -1, -1) if k in steps and maker in steps[k].roots), None)
+        return last if last is not None and maker in steps[last].at_work else None
 
     def _published_one(self, step: int, maker: int) -> np.ndarray | None:
         """Return the published gradient (d,) of a maker, if it is the one that counted."""

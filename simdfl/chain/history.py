@@ -106,10 +106,14 @@ class ChainHistory:
         return bool(self.open_cases.keys() - self.waiting)
 
     def posted_before(self, maker: int, step: int) -> int | None:
-        """Return the last step before this one in which a peer has posted a root, or None."""
-        return next(
-            (earlier for earlier in range(step - 1, -1, -1) if maker in self.roots.get(earlier, ())), None
-        )
+        """Return the step from which a peer takes over what compression has left out, or None.
+
+        That is the last one in which it has posted a root, unless it was on probation then: nobody owes such
+        gradients, so it could choose which examples get into the weights.
+        """
+        steps = (earlier for earlier in range(step - 1, -1, -1) if maker in self.roots.get(earlier, ()))
+        last = next(steps, None)
+        return last if last is not None and maker in self.at_work[last] else None
 
     def was_drawn(self, validator: int, suspect: int, step: int) -> bool:
         """Return whether a validator was drawn to check what a peer did in a step."""

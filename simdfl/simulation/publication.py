@@ -58,7 +58,9 @@ class Publication:
             for maker in peer.history.roots[step]:
                 gradient = shown_gradients.get(maker)
                 if gradient is not None:
-                    if _is_owed(job, record, maker, gradient, self._left_out.get(maker, b"")):
+                    is_first = peer.history.posted_before(maker, step) is None
+                    before = b"" if is_first else self._left_out.get(maker, b"")
+                    if _is_owed(job, record, maker, gradient, before):
                         continue
                     self.exceptions.append((step, maker, b"".join(gradient.parts)))
                 lot = peers[maker].beacon.show(lot_output(step)) if job.terms.canary_permille else None

@@ -103,7 +103,7 @@ def test_a_validator_waits_for_a_suspect_only_while_it_can_still_look():
 def test_who_rested_for_long_still_has_what_its_last_update_left_out():
     peer = build_small(*ROUNDS, TOP_K).peers[0]
     for step in (1, 2):
-        peer.history.roots[step][peer.index] = bytes(32)
+        peer.history.roots[step][peer.index], peer.history.at_work[step] = bytes(32), [peer.index]
         peer.left_out[step] = LeftOut(b"", ())
     peer.keep(StepRecord(3 * peer.job.terms.window, peer.state, bytes(32), []))
     assert set(peer.left_out) == {2}

@@ -1,0 +1,37 @@
+"""Nobody owes a gradient on probation, so nothing of it may get into the weights."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+from audited_run import audit, build_run, publish
+
+JOB = (
+    *("peers.count=8", "protocol.steps=12", "protocol.validators=0", "contracts.assumed_byzantine=1"),
+    *("beacon.epoch_outputs=4", "membership=[{count: 1, join_step: 1}]", "contracts.probation_steps=1"),
+    "learning.compression={name: top_k, params: {keep: 4}}",
+)
+
+
+def test_what_compression_leaves_out_on_probation_is_dropped(tmp_path: Path) -> None:
+    """Liars posted only the gradients that they liked, and steered a run that an audit called clean."""
+    weights = set()
+    for skipped in (5, 6):
+        world: Any = build_run(*JOB)
+        (newcomer,) = world.job.terms.latecomers
+        client = world.peers[newcomer].chain
+
+        def submit(*call: Any, submit: Any = client.submit, skipped: int = skipped, **more: Any) -> None:
+            if call[1:3] != ("probe", skipped):
+                submit(*call, **more)
+
+        client.submit = submit
+        result = world.run()
+        history = world.chain.history
+        assert [newcomer in history.roots[step] for step in (5, 6)] == [skipped != 5, skipped != 6]
+        assert any(newcomer in counted for counted in history.counted.values())
+        outcome = audit(publish(tmp_path / str(skipped), result), 2, head=result.blocks[-1].hash.hex())
+        assert (outcome.verdict, result.removals, result.publication.exceptions) == ("clean", [], [])
+        weights.add(outcome.weights)
+    assert len(weights) == 1

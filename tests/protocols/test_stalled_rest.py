@@ -61,8 +61,12 @@ def queue_up(powers: Powers, giver: int, step: int) -> None:
 
 
 @pytest.mark.slow
-def test_who_rests_and_is_online_keeps_its_seat() -> None:
-    """It gave up on a gradient one step before the others forget it. Weights came too late for its next step."""
+@pytest.mark.parametrize("are_all_late", [False, True])
+def test_who_rests_and_is_online_keeps_its_seat(are_all_late: bool) -> None:
+    """It gave up on a gradient one step before the others forget it, and took none that came a step late.
+
+    So it needed all weights, and these came too late for its next step.
+    """
     job = ("chain.profile=ethereum_l1", "protocol.steps=30", "beacon.epoch_outputs=32", "output.audit=false")
     small = ("learning.dataset={name: digits}", "learning.model={name: logistic}", "learning.local_steps.count=2")
     world = build(load("open_model", [*job, *small, playing(Staller, 3), "seed=6"]).scenario)
@@ -78,6 +82,11 @@ def test_who_rests_and_is_online_keeps_its_seat() -> None:
             is_request = (message.topic, message.sender) == ("WANT", victim)
             is_answer = (message.topic, message.sender, target) == ("GRADIENT", notes["giver"], victim)
             delay_s = (is_request or is_answer) * (held_s if history.open_step < step + 9 else 5.0)
+        if (message.topic, target) == (
+            "GRADIENT",
+            victim,
+        ) and step < message.step == history.open_step < step + 9:
+            delay_s = are_all_late * (held_s if message.step < step + 6 else 13.0)
         if (message.topic, message.sender) == ("STATE?", victim) and target in world.honest:
             for liar in notes["liars"]:  # they see the request, and overtake it
                 queue_up(liar, target, history.open_step)
@@ -92,7 +101,13 @@ def test_who_rests_and_is_online_keeps_its_seat() -> None:
         if notes.get("step", -9) + 1 in opened:
             hold_up(world, notes["victim"], held_s, ("BLOCK",))
 
+    def send_each_later(message: Any, targets: list[int]) -> None:
+        for target in targets:
+            send_later(message, target)
+
     network.send = send_later
+    if are_all_late:
+        network.send_each = send_each_later
     chain.on_block.append(hold_news)
     result = world.run()
     assert notes["victim"] in rested(world)

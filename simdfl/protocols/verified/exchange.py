@@ -39,15 +39,18 @@ class Exchange:
         requests.pass_on("WANT", TOPIC)
 
     def _is_expected(self, step: int, maker: int, size_bytes: int) -> bool:
-        """Return whether a gradient may be sent now: it is new, or this peer makes its step, or must check it.
+        """Return whether a gradient may be sent now: it is new, or this peer will use it, or must check it.
 
         Else liars could save up gradients of many steps, and fill all lines with them at once.
         """
         peer = self._peer
-        is_due = (
-            step >= peer.newest_step or step == peer.own_step or peer.history.may_ask(peer.index, maker, step)
-        )
+        first = peer.own_step if self._is_kept(peer.own_step) else peer.newest_step
+        is_due = step >= first or peer.history.may_ask(peer.index, maker, step)
         return is_due and self._is_posted(step, maker, size_bytes)
+
+    def _is_kept(self, step: int) -> bool:
+        """Return whether others still have the gradients of a step: until a rest is over that began with it."""
+        return self._peer.newest_step <= step + self._peer.job.terms.window + 1
 
     def _is_posted(self, step: int, maker: int, size_bytes: int) -> bool:
         return maker in self._peer.history.roots.get(step, ()) and size_bytes <= self._size_bytes
@@ -109,13 +112,13 @@ class Exchange:
         """Get the gradients that are not here yet; return whether all are here in the end.
 
         Most peers have every gradient that counts, and keep it while the step can be disputed. So it is enough to
-        ask them in turn. They still have it when a peer is back at work that has rested since then.
+        ask them in turn.
         """
-        peer, last = self._peer, record.step + self._peer.job.terms.window + 1
+        peer = self._peer
         lines, bits = peer.network.conditions, 8.0 * self._size_bytes
         sending_s, receiving_s = bits / float(lines.up_bps[peer.index]), bits / float(lines.down_bps[peer.index])
         while missing := peer.missing_gradients(record.step, makers):
-            if peer.over.triggered or peer.newest_step > last or peer.env.now >= until_s:
+            if peer.over.triggered or not self._is_kept(record.step) or peer.env.now >= until_s:
                 return False
             self._ask(record, missing)
             pause_s = max(peer.chain.pause_s, 2.0 * sending_s, len(missing) * receiving_s)

@@ -570,6 +570,12 @@ def test_two_liars_that_hide_two_blocks_make_no_distant_peer_rest() -> None:
     assert not rested(world) & world.honest
 
 
+def test_gossip_that_sends_each_call_dozens_of_times_is_refused() -> None:
+    """With push, the calls that liars may make filled all lines: steps were spoiled, and seats lost."""
+    with pytest.raises(UserError, match="with push"):
+        default_channel("network.gossip.name=push")
+
+
 def test_lines_that_are_too_narrow_for_the_channel_are_refused() -> None:
     """Peers asked for votes again before their last messages had left, so no gradient came in time."""
     job = ("peers.count=10", "protocol.steps=1")

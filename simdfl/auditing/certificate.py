@@ -85,7 +85,7 @@ def read_certificate(path: Path) -> tuple[str, dict[str, Any]]:
     if not (is_derived and are_numbers and 0 <= level <= 2 and 0 <= checked <= steps):
         raise Unusable("the certificate does not state that an audit has derived a run")
     effect = statement.get("effect_of_exceptions")
-    is_small = type(effect) is float and 0 <= effect < HALF
+    is_small = (type(effect) is float and 0 <= effect < HALF) or (effect is None and not checked)
     if not isinstance(exceptions, list) or not isinstance(limits, list) or not is_small:
         raise Unusable("the certificate does not say what the run left open")
     if len(limits) > len(LIMITS) or not all(limit in LIMITS.values() for limit in limits):

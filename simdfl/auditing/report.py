@@ -205,7 +205,7 @@ def as_record(outcome: Outcome) -> dict[str, Any]:
         "clip_radius": radius if isfinite(radius) else None,
         "data": outcome.data,
         "tested": None if tested is None else tested._asdict(),
-        "effect_of_exceptions": outcome.effect if isfinite(outcome.effect) else None,
+        "effect_of_exceptions": outcome.effect if outcome.checked and isfinite(outcome.effect) else None,
         "exceptions": _exceptions(outcome),
         "derived": dict(findings.derived),
         "violations": [{"step": found.step, "what": found.what} for found in findings.violations],

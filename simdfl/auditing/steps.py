@@ -293,8 +293,10 @@ def is_explained(aggregate: np.ndarray, known: list[np.ndarray], unknown: int, r
     # Not by the length of the aggregate or of a wrong gradient: huge ones would excuse anything.
     rounding = (len(known) + unknown) * ROUNDING * (radius + float(np.median(np.linalg.norm(rows, axis=1))))
     # Distances are those of rounded rows, and every entry may be off by a part of the largest one in its row.
-    largest = np.minimum(1.0, np.abs(rows).max(axis=1) / np.maximum(lengths, radius))
-    rounding += (largest.sum() + unknown) * radius * sqrt(len(aggregate)) / 2**BITS
+    entries = np.abs(rows).max(axis=1)
+    most = max(1.0, float(np.median(entries)) / radius)
+    largest = np.minimum(most, entries / np.maximum(lengths, radius))
+    rounding += (largest.sum() + unknown * most) * radius * sqrt(len(aggregate)) / 2**BITS
     return bool(np.linalg.norm(clipped.sum(axis=0)) <= unknown * radius + rounding)
 
 

@@ -159,6 +159,7 @@ def test_a_certificate_says_what_nobody_can_prevent(
         {"effect_of_exceptions": "little"},
         {"effect_of_exceptions": float("nan")},
         {"effect_of_exceptions": 1e300},
+        {"effect_of_exceptions": None, "steps_checked": 1},
         {"peers": "everybody"},
         {"assumed_liars": 10**400},
         {"clip_radius": "\x1b[2J"},
@@ -351,3 +352,8 @@ def test_weights_that_were_swapped_are_not_blamed_on_the_liars(tmp_path: Path) -
     after = audit(folder, 2)
     assert after.effect == before.effect > 0
     assert "model.npy" in as_text(after).splitlines()[1]
+
+
+def test_an_audit_that_computes_no_step_names_no_effect_of_lies(run_folder: Path) -> None:
+    """Its certificate stated 0, also beside a list of lies."""
+    assert [as_record(audit(run_folder, level))["effect_of_exceptions"] for level in (0, 2)] == [None, 0.0]

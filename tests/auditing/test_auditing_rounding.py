@@ -1,0 +1,37 @@
+"""Liars can hide in the rounding of CenteredClip. An audit that lacks their gradients must allow for that."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import numpy as np
+import pytest
+from audited_run import audit, build_run, found, publish
+
+from simdfl.aggregation.same_bits import BITS
+
+SETTINGS = (
+    *("peers.count=16", "protocol.steps=3", "protocol.clip_radius=0.001", "contracts.deal_s=40"),
+    "learning.dataset={name: synthetic, params: {n_train: 1, dim: 2, n_classes: 20000}}",
+)
+"""Honest gradients that are (nearly) equal, a few large entries among many, and a small radius."""
+
+
+def at_the_edge(gradient: np.ndarray) -> np.ndarray:
+    """Return a vector that is rounded to the same 16 bits, and as far away as that allows."""
+    unit = np.ldexp(1.0, np.frexp(np.abs(gradient).max())[1] - BITS)
+    return ((np.rint(gradient / unit) + 0.49) * unit).astype(np.float32)
+
+
+@pytest.mark.slow
+def test_a_true_aggregate_is_no_violation(tmp_path: Path) -> None:
+    """The audit allowed each gradient to be off by a part of the radius, and not of its largest entry."""
+    world = build_run(*SETTINGS)
+    assert world.job.terms.byzantine == 4
+    for liar in world.peers[:4]:
+        liar.behaviour.gradient = lambda turn: (np.asarray if turn.step else at_the_edge)(turn.own_gradient())
+    result = world.run()
+    folder, head = publish(tmp_path / "run", result), result.blocks[-1].hash.hex()
+    assert audit(folder, 2, head=head).verdict == "derived with lies"
+    (folder / "exceptions.bin").write_bytes(b"")
+    assert found(audit(folder, 2, head=head)) == []

@@ -191,12 +191,18 @@ class Beacon(Contract):
             self.dealt[epoch].write(dealers)
             missing = self.registry.seated_peers() & ~dealers
             are_too_few = dealers.bit_count() <= 2 * liars or missing.bit_count() > self.terms.byzantine
-            chances, awaited = self.chances[epoch], self.receivers[epoch].mask() & ~self.registry.banned_peers()
-            if (are_too_few or (awaited & ~dealers and not chances)) and chances < MOST_CHANCES:
+            chances = self.chances[epoch]
+            is_missing = not chances and (missing or self._lacks_newcomer(epoch, dealers))
+            if (are_too_few or is_missing) and chances < MOST_CHANCES:
                 self.chances[epoch] = chances + 1
                 self.since_s = now_s
                 self.log(ctx, "DealingReopened", epoch=epoch, until=now_s + deal_s // 2)
         return int(self.since_s) + deal_s
+
+    def _lacks_newcomer(self, epoch: int, dealers: int) -> bool:
+        """Return whether a posted root does not count yet. A newcomer that has posted none may be gone."""
+        others = self.receivers[epoch].mask() & ~dealers & ~self.registry.banned_peers()
+        return any(self.roots[epoch, peer] for peer in members(others))
 
     @linked
     def begin_epoch(self, ctx: Context, output: int) -> None:

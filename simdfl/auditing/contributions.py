@@ -187,7 +187,7 @@ class Contributions:
         return content if is_bound else None
 
     def _posted_before(self, step: int, maker: int) -> int | None:
-        """Return the last step before this one in which a maker has posted a root, but not on probation."""
+        """Return the last step before this one in which a maker has posted a root; None if on probation."""
         steps = self._facts.steps
         last = next((k for k in range(step - 1, -1, -1) if k in steps and maker in steps[k].roots), None)
         return last if last is not None and maker in steps[last].at_work else None

@@ -45,7 +45,7 @@ CONVICTING = {Kind.GRADIENT: Is.WRONG, Kind.CANARY: Is.PLANTED}
 
 @dataclass(frozen=True)
 class WrongGradient:
-    """One that counted, or that acts on later ones through what compression has left out.
+    """One that counted; or any wrong one, where later ones take in what compression has left out.
 
     ``was_caught`` says whether a draw brought it to court, and its maker was removed.
     Nobody can tell whether one that is *hidden* is wrong: the folder lacks it, or what was left out before it.

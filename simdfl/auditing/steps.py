@@ -167,7 +167,8 @@ class Steps:
             for maker in makers:
                 if self._known[step, maker] is Is.PLANTED:  # that is no lie
                     owed |= learning.owed(state, found.randomness, step, [maker], facts.lot(step, maker))
-                _, values, left_out[maker] = learning.send(owed[maker], left_out[maker])
+                _, values, rest = learning.send(owed[maker], left_out[maker])
+                left_out[maker] = rest if maker in found.at_work else b""  # on probation it is dropped
                 if maker in (found.counted or ()):
                     rows.append(values)
             if rows:
@@ -195,7 +196,7 @@ class Steps:
     # ---- one step
 
     def _who_matters(self, found: Step) -> Collection[int]:
-        """Return whose gradients count in a step, or by what they leave out in those that follow."""
+        """Return whose gradients count in a step; all makers, where a gradient depends on those before it."""
         return found.roots if self._learning.packing.feedback else found.counted or ()
 
     def _spare_who_had_other_weights(self, step: int, state: State) -> None:

@@ -35,3 +35,13 @@ def test_what_compression_leaves_out_on_probation_is_dropped(tmp_path: Path) -> 
         assert (outcome.verdict, result.removals, result.publication.exceptions) == ("clean", [], [])
         weights.add(outcome.weights)
     assert len(weights) == 1
+
+
+def test_a_lie_on_probation_moves_no_weights(tmp_path: Path) -> None:
+    """The training without lies took over what compression had left out there, and so ended elsewhere."""
+    world: Any = build_run(*JOB)
+    (newcomer,) = world.job.terms.latecomers
+    world.peers[newcomer].behaviour.gradient = lambda turn: turn.own_gradient() * (-1 if turn.step == 4 else 1)
+    result = world.run()
+    outcome = audit(publish(tmp_path / "run", result), 2, head=result.blocks[-1].hash.hex())
+    assert ([(lie.step, lie.maker) for lie in outcome.wrong], outcome.effect) == ([(4, newcomer)], 0.0)

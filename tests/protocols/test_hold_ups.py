@@ -17,6 +17,7 @@ from small_runs import (
     playing,
     removed,
     rested,
+    stay_offline_at,
     usual_world,
 )
 
@@ -180,3 +181,14 @@ def test_a_newcomer_gets_a_second_chance_to_deal() -> None:
     hold_up_dealing_of(world, world.job.terms.latecomers)
     assert world.run().completed
     assert events(world, "Joined")
+
+
+def test_a_newcomer_that_has_crashed_puts_off_no_epoch() -> None:
+    """It is admitted to each one again."""
+    joins = ("membership=[{count: 1, join_step: 1}]", "contracts.probation_steps=2", "beacon.epoch_outputs=8")
+    world = usual_world("peers.count=10", "protocol.steps=17", *joins)
+    (newcomer,) = world.job.terms.latecomers
+    stay_offline_at(world, [newcomer], 200.0, "StepOpened", step=6)
+    assert world.run().completed
+    assert newcomer in world.chain.history.receivers[2]
+    assert not events(world, "DealingReopened")

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from small_runs import ask, hold_up, liars_of, playing, refuse_requests, rested
+from small_runs import ask, hold_up, liars_of, playing, refuse_requests, rested, usual_world
 
 from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.peers.powers import Powers
@@ -112,3 +112,26 @@ def test_who_rests_and_is_online_keeps_its_seat(are_all_late: bool) -> None:
     result = world.run()
     assert notes["victim"] in rested(world)
     assert (result.completed, result.removals) == (True, [])
+
+
+def test_who_waits_for_weights_takes_no_old_gradients() -> None:
+    """Else liars could save up theirs, and fill its line just then."""
+    world = usual_world("peers.count=10", "protocol.steps=8")
+    peer, history, taken = world.peers[0], world.chain.history, []
+
+    def interrupt(block: Any) -> None:
+        world.network.set_down(0, 1 <= history.open_step < 6)
+
+    world.chain.on_block.append(interrupt)
+    fetch = peer.membership.fetch
+
+    def look(step: int, is_for_newest: bool = False) -> Any:
+        old = [
+            (each, maker) for each in range(peer.own_step + 1, peer.newest_step) for maker in history.roots[each]
+        ]
+        taken.extend(peer.inbox.expects("GRADIENT", *slot, 8) for slot in old)
+        return fetch(step, is_for_newest)
+
+    peer.membership.fetch = look
+    assert world.run().completed
+    assert set(taken) == {False}

@@ -44,7 +44,7 @@ class Exchange:
         Else liars could save up gradients of many steps, and fill all lines with them at once.
         """
         peer = self._peer
-        first = peer.own_step if self._is_kept(peer.own_step) else peer.newest_step
+        first = peer.newest_step if peer.skips_steps or not self._is_kept(peer.own_step) else peer.own_step
         is_due = step >= first or peer.history.may_ask(peer.index, maker, step)
         return is_due and self._is_posted(step, maker, size_bytes)
 

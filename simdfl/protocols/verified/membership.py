@@ -107,6 +107,7 @@ class Membership:
         is_known = peer.has_weights and (step == 0 or step - 1 in peer.records)
         if is_known and (peer.newest_step - step < FAR_BEHIND or self._lacks_little(step)):
             return step
+        peer.skips_steps = True
         asked: list[int] = []
         while True:
             newest = peer.newest_step

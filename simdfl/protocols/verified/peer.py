@@ -65,6 +65,8 @@ class Member(Peer):
         self.state: ModelState = job.training.genesis
         self.has_crashed = False
         """Whether it never comes back."""
+        self.skips_steps = True
+        """Whether it will go on with newer weights, and so needs no gradients of the steps until then."""
         self.has_weights = True
         """Whether ``state`` is that of the step which comes next."""
         self.records: dict[int, StepRecord] = {}
@@ -95,7 +97,7 @@ class Member(Peer):
 
     def keep(self, record: StepRecord) -> None:
         """Remember a step for as long as it, or a check of it, can be disputed or is; and forget older ones."""
-        self.records[record.step], self.own_step = record, record.step
+        self.records[record.step], self.own_step, self.skips_steps = record, record.step, False
         history, oldest = self.history, record.step - self.job.terms.window - 1
         disputed = {case["step"] for case in history.open_cases.values()} | set(self.judging)
         disputed |= {step - 1 for step in disputed}  # what an accused validator had checked

@@ -338,14 +338,29 @@ def checked_at_s() -> uint256:
 
 
 @internal
+@view
+def _lacks_newcomer(epoch: uint256, dealers: uint256) -> bool:
+    """Return whether a posted root does not count yet."""
+    others: uint256 = self.receivers[epoch] & ~dealers & ~(staticcall Registry(REGISTRY).banned_peers())
+    for _: uint256 in range(256):
+        if others == 0:
+            break
+        low: uint256 = others & unsafe_sub(0, others)
+        others ^= low
+        if self.roots[epoch][bits.position(low)] != empty(bytes32):
+            return True
+    return False
+
+
+@internal
 def _end_dealing(epoch: uint256, dealers: uint256, liars: uint256):
     """Let these dealings count; who is missing gets a second chance, and more if too few count."""
     self.dealt[epoch] = dealers
     chances: uint256 = self.chances[epoch]
     missing: uint256 = staticcall Registry(REGISTRY).seated() & ~dealers
     are_too_few: bool = bits.count(dealers) <= 2 * liars or bits.count(missing) > TERMS.byzantine
-    awaited: uint256 = self.receivers[epoch] & ~(staticcall Registry(REGISTRY).banned_peers())
-    if (are_too_few or (awaited & ~dealers != 0 and chances == 0)) and chances < MOST_CHANCES:
+    is_missing: bool = chances == 0 and (missing != 0 or self._lacks_newcomer(epoch, dealers))
+    if (are_too_few or is_missing) and chances < MOST_CHANCES:
         self.chances[epoch] = chances + 1
         self.since_s = block.timestamp
         log DealingReopened(epoch=epoch, until=block.timestamp + TERMS.deal_s // 2)

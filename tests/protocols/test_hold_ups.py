@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Collection
 from functools import partial
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
 from small_runs import (
     DEVICES_DIFFER,
     STRETCHES,
+    default_channel,
     delay_calls,
     delay_messages,
     events,
@@ -22,6 +24,7 @@ from small_runs import (
 )
 
 from contracts_model import Phase
+from contracts_model.formats import read_mask
 from simdfl.chain.block import Block
 from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.peers.powers import Powers
@@ -192,3 +195,31 @@ def test_a_newcomer_that_has_crashed_puts_off_no_epoch() -> None:
     assert world.run().completed
     assert newcomer in world.chain.history.receivers[2]
     assert not events(world, "DealingReopened")
+
+
+def test_nobody_vouches_for_a_root_that_came_when_others_had_stopped_asking() -> None:
+    """A liar could give such a dealing to a single peer that is still checking."""
+    world = usual_world("peers.count=10", "protocol.steps=1")
+    slow, late = world.peers[0], world.peers[9]
+    spend, deal = slow.spend, late.preparation._deal
+
+    def deal_late(epoch: int, receivers: list[int]) -> Any:
+        yield world.env.sleep(late.preparation._closes_s(epoch) + 1.0 - world.env.now)
+        yield from deal(epoch, receivers)
+
+    def spend_long(work: str, duration_s: float) -> Any:
+        return spend(work, duration_s + 10.0 * (work == "beacon" and bool(slow.beacon.dealt)))
+
+    slow.spend = spend_long
+    late.preparation._deal = deal_late
+    assert world.run().completed
+    confirmed = [read_mask(fields["dealers"]) for fields in events(world, "Confirmed") if fields["receiver"] == 0]
+    assert [9 in dealers for dealers in confirmed] == [False, True]
+
+
+def test_peers_of_a_channel_wait_until_they_have_their_money() -> None:
+    """A run could end while these calls were on their way."""
+    world = default_channel("peers.count=7", "protocol.steps=2")
+    hold_up_calls_of(SimpleNamespace(chain=world.chains.base, env=world.env), "withdraw", range(7))
+    assert world.run().completed
+    assert sum(event.name == "Withdrawn" for block in world.chains.base.blocks for event in block.events) == 7

@@ -126,10 +126,8 @@ def test_who_waits_for_weights_takes_no_old_gradients() -> None:
     fetch = peer.membership.fetch
 
     def look(step: int, is_for_newest: bool = False) -> Any:
-        old = [
-            (each, maker) for each in range(peer.own_step + 1, peer.newest_step) for maker in history.roots[each]
-        ]
-        taken.extend(peer.inbox.expects("GRADIENT", *slot, 8) for slot in old)
+        for skipped in range(peer.own_step + 1, peer.newest_step):
+            taken.extend(peer.exchange._is_expected(skipped, maker, 8) for maker in history.roots[skipped])
         return fetch(step, is_for_newest)
 
     peer.membership.fetch = look

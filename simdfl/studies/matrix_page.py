@@ -94,7 +94,7 @@ NOTES = {
     "shift_under_v3": (
         "this is the largest shift that the check V3 lets pass. The less strict V3 is, the larger it is"
     ),
-    "crash": "who is offline loses its seat and keeps its deposit. The same holds for `churn`",
+    "crash": "a peer that is offline loses its seat and keeps its deposit. The same holds for `churn`",
 }
 """Why a row is as it is, where it may surprise."""
 

@@ -49,8 +49,8 @@ class Exchange:
         return is_due and self._is_posted(step, maker, size_bytes)
 
     def _is_kept(self, step: int) -> bool:
-        """Return whether others still have the gradients of a step: until a rest is over that began with it."""
-        return self._peer.newest_step <= step + self._peer.job.terms.window + 1
+        """Return whether others still have the gradients of a step."""
+        return step >= self._peer.oldest_kept(self._peer.newest_step)
 
     def _is_posted(self, step: int, maker: int, size_bytes: int) -> bool:
         return maker in self._peer.history.roots.get(step, ()) and size_bytes <= self._size_bytes

@@ -95,10 +95,14 @@ class Member(Peer):
         self.history = chain.history
         self.chain = make_client(seat.index, seat.keypair, chain, seat.network, self.inbox)
 
+    def oldest_kept(self, step: int) -> int:
+        """Return the oldest step that all peers remember in this one: a peer that has rested may be there."""
+        return step - self.job.terms.window - 1
+
     def keep(self, record: StepRecord) -> None:
         """Remember a step for as long as it, or a check of it, can be disputed or is; and forget older ones."""
         self.records[record.step], self.own_step, self.skips_steps = record, record.step, False
-        history, oldest = self.history, record.step - self.job.terms.window - 1
+        history, oldest = self.history, self.oldest_kept(record.step)
         disputed = {case["step"] for case in history.open_cases.values()} | set(self.judging)
         disputed |= {step - 1 for step in disputed}  # what an accused validator had checked
         for step in [step for step in self.records if step < oldest and step not in disputed]:

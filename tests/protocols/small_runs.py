@@ -226,16 +226,33 @@ def hold_up(world: World, peer: int, for_s: float, topics: tuple[str, ...]) -> N
     world.env.at(world.env.now + for_s, release)
 
 
-def delay_calls(world: World, senders: Collection[int], delay_s: float) -> None:
-    """Hold back all calls of some peers on their way to the chain; copies that offer more come with the first."""
-    chain: Any = world.chain
-    post, env, due_s = chain.post, world.env, {}
+def delay_some_calls(chain: Any, delay_s: float, is_held: Callable[[Any], bool]) -> None:
+    """Hold back the calls for whose messages `is_held` is true; copies that offer more come with the first."""
+    post, env, due_s = chain.post, chain.env, {}
 
     def post_later(message: Any) -> None:
         first_s = due_s.setdefault((message.sender, message.content.nonce), env.now + delay_s)
         env.at(max(env.now, first_s), lambda: post(message))
 
-    chain.post = lambda message: post_later(message) if message.sender in senders else post(message)
+    chain.post = lambda message: post_later(message) if is_held(message) else post(message)
+
+
+def delay_calls(world: World, senders: Collection[int], delay_s: float) -> None:
+    """Hold back all calls of some peers on their way to the chain."""
+    delay_some_calls(world.chain, delay_s, lambda message: message.sender in senders)
+
+
+def call_nonsense(powers: Powers, tips: int, calls: int = 15) -> None:
+    """Make long calls that fail; fifteen fill a usual block."""
+    nonsense = (0, powers.index, b"\x01" * 98_000, b"", [])
+    for _ in range(calls):
+        powers.call("beacon", "dispute", *nonsense, gas_limit=3_990_000, tips=tips)
+
+
+def fees_wei(world: Any, peers: Collection[int]) -> int:
+    """Return what some peers have paid for all their calls."""
+    senders = {world.job.terms.members[peer] for peer in peers}
+    return sum(call.fee_wei for block in world.chain.blocks for call in block.receipts if call.sender in senders)
 
 
 def refuse_requests(powers: Powers, coalition: Collection[int]) -> None:

@@ -6,31 +6,16 @@ from functools import partial
 from typing import Any
 
 import pytest
-from small_runs import liars_of, playing, usual_world
+from small_runs import call_nonsense, delay_some_calls, fees_wei, liars_of, playing, usual_world
 
 from simdfl.peers.behaviour import Byzantine
 from simdfl.peers.powers import Powers
-
-
-def fill(powers: Powers, tips: int) -> None:
-    """Fill the next block."""
-    nonsense = (0, powers.index, b"\x01" * 98_000, b"", [])
-    for _ in range(15):
-        powers.call("beacon", "dispute", *nonsense, gas_limit=3_990_000, tips=tips)
 
 
 def prepare(powers: Powers) -> None:
     """Let one's ordinary calls not stand in the way, and never offer more."""
     client: Any = powers._client
     client.submit, client._look_after = partial(client.submit, tips=6), lambda *call: None
-
-
-def paid(world: Any) -> tuple[int, int]:
-    """Return the fees of honest peers and of liars."""
-    liars = {world.job.terms.members[peer] for peer in liars_of(world)}
-    calls = [call for block in world.chain.blocks for call in block.receipts]
-    liars_wei = sum(call.fee_wei for call in calls if call.sender in liars)
-    return sum(call.fee_wei for call in calls) - liars_wei, liars_wei
 
 
 class Wedger(Byzantine):
@@ -42,23 +27,20 @@ class Wedger(Byzantine):
             block = yield powers.next_block()
             if any(event.name == "EpochOpened" and event.fields["epoch"] for event in block.events):
                 for tips in (2, 2, 2, 2, 2, 2, 2, 5):
-                    fill(powers, tips)
+                    call_nonsense(powers, tips)
                     yield powers.next_block()
 
 
 def hold_up_higher_offers(world: Any) -> None:
     """Let each commitment come at once, and higher offers for it seven blocks after the first of them."""
-    post, env, due_s, profile = world.chain.post, world.env, {}, world.chain.profile
+    profile = world.chain.profile
 
-    def post_later(message: Any) -> None:
+    def is_held(message: Any) -> bool:
         call = message.content
         is_first = message.sender in world.honest and call.call.function in ("commit", "attest")
-        if not is_first or call.priority_fee_wei == profile.priority_fee_wei:
-            return post(message)
-        late_s = due_s.setdefault((message.sender, call.nonce), env.now + 7 * profile.block_time_s)
-        return env.at(max(env.now, late_s), lambda: post(message))
+        return is_first and call.priority_fee_wei != profile.priority_fee_wei
 
-    world.chain.post = post_later
+    delay_some_calls(world.chain, 7 * profile.block_time_s, is_held)
 
 
 @pytest.mark.parametrize("profile", ["app_chain", "optimism"])
@@ -67,8 +49,8 @@ def test_calls_that_wait_behind_one_that_is_held_up_cost_less_than_the_full_bloc
     world = usual_world("protocol.steps=17", f"chain.profile={profile}", playing(Wedger))
     hold_up_higher_offers(world)
     assert world.run().completed
-    honest_wei, liar_wei = paid(world)
-    assert honest_wei < liar_wei
+    liar_wei = fees_wei(world, liars_of(world))
+    assert world.chain.fees_wei - liar_wei < liar_wei
 
 
 class Plugger(Byzantine):
@@ -80,7 +62,7 @@ class Plugger(Byzantine):
             block = yield powers.next_block()
             if any(event.name == "StepOpened" and event.fields["step"] % 4 == 1 for event in block.events):
                 for _ in range(powers._chain.profile.depth + 1):
-                    fill(powers, 2)
+                    call_nonsense(powers, 2)
                     yield powers.next_block()
 
 
@@ -90,5 +72,5 @@ def test_where_forks_happen_full_blocks_cost_their_filler_more_than_the_others(d
     forks = f"chain.reorgs=[{{at_s: 1000000, depth: {depth}}}]"
     world = usual_world("protocol.steps=16", forks, playing(Plugger))
     assert world.run().completed
-    honest_wei, liar_wei = paid(world)
-    assert honest_wei < liar_wei
+    liar_wei = fees_wei(world, liars_of(world))
+    assert world.chain.fees_wei - liar_wei < liar_wei

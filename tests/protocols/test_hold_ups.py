@@ -4,16 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Collection
 from functools import partial
-from types import SimpleNamespace
 from typing import Any
 
 import pytest
 from small_runs import (
     DEVICES_DIFFER,
     STRETCHES,
+    call_nonsense,
     default_channel,
     delay_calls,
     delay_messages,
+    delay_some_calls,
     events,
     hold_up,
     playing,
@@ -106,12 +107,10 @@ class FreeFiller(Byzantine):
     """Fill the first seven blocks of each step, without a tip."""
 
     def acts_freely(self, powers: Powers) -> Any:
-        nonsense = (0, powers.index, b"\x01" * 98_000, b"", [])
         while powers.contracts["ledger"].clock.phase < Phase.DONE:
             block = yield powers.next_block()
             for _ in range(7 * any(event.name == "StepOpened" for event in block.events)):
-                for _ in range(15):
-                    powers.call("beacon", "dispute", *nonsense, gas_limit=3_990_000, tips=0)
+                call_nonsense(powers, tips=0)
                 yield powers.next_block()
 
 
@@ -138,18 +137,13 @@ def test_two_hearings_have_time_for_a_hold_up_of_each_message(shown: tuple[str, 
     assert 2 * world.job.terms.vote_s >= (8 * messages + 12) * world.chain.profile.block_time_s
 
 
-def hold_up_calls_of(world: Any, function: str, senders: Collection[int]) -> None:
-    """Let the calls of one function come eight blocks late; copies that offer more come with the first."""
-    post, env, due_s = world.chain.post, world.env, {}
+def hold_up_calls_of(chain: Any, function: str, senders: Collection[int]) -> None:
+    """Let the calls of one function come eight blocks late."""
 
-    def post_later(message: Any) -> None:
-        if message.sender not in senders or message.content.call.function != function:
-            return post(message)
-        late_s = env.now + 8 * world.chain.profile.block_time_s
-        first_s = due_s.setdefault((message.sender, message.content.nonce), late_s)
-        return env.at(max(env.now, first_s), lambda: post(message))
+    def is_held(message: Any) -> bool:
+        return message.sender in senders and message.content.call.function == function
 
-    world.chain.post = post_later
+    delay_some_calls(chain, 8 * chain.profile.block_time_s, is_held)
 
 
 def hold_up_dealing_of(world: Any, victims: Collection[int]) -> None:
@@ -163,8 +157,8 @@ def hold_up_dealing_of(world: Any, victims: Collection[int]) -> None:
 
     for peer in world.peers:
         peer.inbox.deliver = partial(deliver_later, peer.inbox.deliver, peer.index)
-    hold_up_calls_of(world, "deal", victims)
-    hold_up_calls_of(world, "confirm", range(len(world.peers)))
+    hold_up_calls_of(world.chain, "deal", victims)
+    hold_up_calls_of(world.chain, "confirm", range(len(world.peers)))
 
 
 @pytest.mark.parametrize("profile", ["ethereum_l1", "optimism", "arbitrum"])
@@ -220,6 +214,6 @@ def test_nobody_vouches_for_a_root_that_came_when_others_had_stopped_asking() ->
 def test_peers_of_a_channel_wait_until_they_have_their_money() -> None:
     """A run could end while these calls were on their way."""
     world = default_channel("peers.count=7", "protocol.steps=2")
-    hold_up_calls_of(SimpleNamespace(chain=world.chains.base, env=world.env), "withdraw", range(7))
+    hold_up_calls_of(world.chains.base, "withdraw", range(7))
     assert world.run().completed
     assert sum(event.name == "Withdrawn" for block in world.chains.base.blocks for event in block.events) == 7

@@ -6,7 +6,7 @@ from functools import partial
 from typing import Any
 
 import pytest
-from small_runs import events, liars_of, playing, usual_world
+from small_runs import call_nonsense, events, fees_wei, liars_of, playing, usual_world
 
 from contracts_model import Phase
 from simdfl.network import Traffic
@@ -58,8 +58,7 @@ class Outbidder(Byzantine):
         if is_last:
             powers.call("ledger", "advance", tips=2 * tips, gas_limit=300_000)
             return
-        for _ in range(4 - (powers.index == min(self.accomplices()))):
-            powers.call("beacon", "dispute", 0, 0, b"\x01" * 98_000, b"", [], gas_limit=3_990_000, tips=tips)
+        call_nonsense(powers, tips, calls=4 - (powers.index == min(self.accomplices())))
 
 
 @pytest.mark.parametrize(("fork", "held_blocks"), [(0, 8), (4, 8), (4, 2)])
@@ -80,6 +79,5 @@ def test_to_keep_secrets_out_costs_more_than_it_harms(fork: int, held_blocks: in
 
     chain.post = hold
     world.run()
-    liars = {world.job.terms.members[peer] for peer in liars_of(world)}
-    paid_wei = sum(call.fee_wei for block in chain.blocks for call in block.receipts if call.sender in liars)
+    paid_wei = fees_wei(world, liars_of(world))
     assert paid_wei > 10 * sum(fine["amount"] for fine in events(world, "Fined")) > 0

@@ -82,10 +82,8 @@ def test_who_rests_and_is_online_keeps_its_seat(are_all_late: bool) -> None:
             is_request = (message.topic, message.sender) == ("WANT", victim)
             is_answer = (message.topic, message.sender, target) == ("GRADIENT", notes["giver"], victim)
             delay_s = (is_request or is_answer) * (held_s if history.open_step < step + 9 else 5.0)
-        if (message.topic, target) == (
-            "GRADIENT",
-            victim,
-        ) and step < message.step == history.open_step < step + 9:
+        is_of_its_rest = step < message.step == history.open_step < step + 9
+        if is_of_its_rest and (message.topic, target) == ("GRADIENT", victim):
             delay_s = are_all_late * (held_s if message.step < step + 6 else 13.0)
         if (message.topic, message.sender) == ("STATE?", victim) and target in world.honest:
             for liar in notes["liars"]:  # they see the request, and overtake it

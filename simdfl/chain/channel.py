@@ -98,7 +98,13 @@ def channel_profile(round_s: float, network: Network, liars: int) -> ChainProfil
     UserError
         If a quorum cannot pass on a block in the usual time. Peers would ask for votes again and again, and
         fill their lines with that. Nor may they wait longer: liars could then make the clock too slow.
+        Also if the gossip sends a neighbour the same call more than once.
     """
+    if network.gossip is not None and not network.gossip.sends_once:
+        raise UserError(
+            "network.gossip: with this one, peers may pass on each call of their own channel many times, and "
+            "liars could fill all lines for nothing; use another one, or protocol.anchoring.policy: step"
+        )
     n, lines = network.n_peers, network.conditions
     lines_bps, quorum = sorted(map(min, lines.up_bps[:n], lines.down_bps[:n])), min(n, quorum_of(n, liars))
     copies = max(1, network.most_neighbours - 1)

@@ -83,6 +83,8 @@ class AnnouncePull(Gossip):
         After this time the next is asked.
     """
 
+    sends_once = True
+
     def __init__(self, *, timeout_s: float = 2.0) -> None:
         if not timeout_s > 0:
             raise UserError(f"network.gossip: timeout_s={timeout_s} leaves no time to answer; use a positive one")

@@ -33,8 +33,12 @@ class Gossip(ABC):
     ----------
     sent : Counter
         Frames sent so far, by kind.
+    sends_once : bool
+        Whether a peer gives a message to each neighbour once at most, unless that one asks for it. The peers' own
+        channel counts on that.
     """
 
+    sends_once = False
     beat_s: float | None = None
     rest_s = 5.0
 

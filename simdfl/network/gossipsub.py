@@ -113,6 +113,8 @@ class Gossipsub(Gossip):
         Fields of :class:`~Parameters`.
     """
 
+    sends_once = True
+
     def __init__(self, **parameters: Any) -> None:
         self.p = Parameters(**parameters)
         self.score_p = self.p.scoring()

@@ -69,11 +69,6 @@ def main_profile(world: World, profile: ChainProfile) -> ChainProfile:
     scenario = world.scenario
     if scenario.protocol.anchoring.policy == "step":
         return profile
-    if scenario.network.gossip.name == "push":
-        raise UserError(
-            "network.gossip: with push, peers would pass on each call of their own channel dozens of times, and "
-            "liars could fill all lines for nothing; use another one, or protocol.anchoring.policy: step"
-        )
     liars = assumed_liars(scenario, scenario.peers.count)
     # Liars choose when a peer makes a long call, and can all have cases at once: its next call waits behind both.
     queued_bytes = recovery_bytes(scenario) + liars * VOTE_BYTES

@@ -32,6 +32,7 @@ from simdfl.chain.channel import (
 )
 from simdfl.errors import UserError
 from simdfl.network import Message
+from simdfl.network.strategies import STRATEGIES
 from simdfl.peers.behaviour import Byzantine
 from simdfl.peers.powers import Powers
 
@@ -572,8 +573,18 @@ def test_two_liars_that_hide_two_blocks_make_no_distant_peer_rest() -> None:
 
 def test_gossip_that_sends_each_call_dozens_of_times_is_refused() -> None:
     """With push, the calls that liars may make filled all lines: steps were spoiled, and seats lost."""
-    with pytest.raises(UserError, match="with push"):
+    with pytest.raises(UserError, match="many times"):
         default_channel("network.gossip.name=push")
+
+
+@pytest.mark.parametrize("name", ["announce_pull", "gossipsub"])
+def test_other_gossip_is_taken_only_if_it_says_that_it_sends_once(
+    name: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    default_channel(f"network.gossip.name={name}")
+    monkeypatch.delattr(STRATEGIES[name], "sends_once")
+    with pytest.raises(UserError, match="many times"):
+        default_channel(f"network.gossip.name={name}")
 
 
 def test_lines_that_are_too_narrow_for_the_channel_are_refused() -> None:

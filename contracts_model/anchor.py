@@ -19,7 +19,7 @@ from contracts_model.beacon import MOST_CHANCES
 from contracts_model.deployment import Deployment
 from contracts_model.formats import mask_bytes, message_digest, read_words
 from contracts_model.runtime import WORD_BYTES, Context, Contract, external, payable, require
-from contracts_model.storage import Machine, Mapping, PeerSet, Variable, mask_of
+from contracts_model.storage import Machine, Mapping, PeerSet, Variable, mask_of, members
 from contracts_model.terms import Terms
 from contracts_model.treasury import Treasury
 
@@ -161,20 +161,23 @@ class Anchor(Contract):
 
     @external
     def close_books(self, ctx: Context) -> None:
-        """Take back the pot as the job's owner, if no anchor comes any more or nobody has staked.
+        """Take back as the job's owner what no peer can claim, if no anchor comes any more or nobody has staked.
 
         In the second case nobody can stake afterwards: there is nothing left to earn.
         """
         require(ctx.sender == self.terms.owner, "the sender is not the owner")
-        require(not self.is_settled and ctx.timestamp_s > self.until_s, "settled, or an anchor may still come")
+        require(self.is_settled or ctx.timestamp_s > self.until_s, "an anchor may still come")
         if not self.until_s:
             self.is_settled = 1
         self._pay_owner()
 
     def _pay_owner(self) -> None:
-        """Send the owner all but the stakes of those who are not banned."""
-        staying = self.staked.mask() & ~self.banned.mask()
-        self.treasury.pay_rest(staying.bit_count() * self.terms.deposit_wei)
+        """Send the owner all but what peers have not taken yet: their payouts, or else their stakes."""
+        if self.is_settled:
+            owed = sum(self.payouts[peer] for peer in members(self.staked.mask()))
+        else:
+            owed = (self.staked.mask() & ~self.banned.mask()).bit_count() * self.terms.deposit_wei
+        self.treasury.pay_rest(owed)
 
 
 @dataclass

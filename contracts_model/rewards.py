@@ -68,6 +68,7 @@ class Rewards(Contract):
         agree = self.votes[round, digest].mask() & electorate
         if not self.agreed[round] and 2 * agree.bit_count() > electorate.bit_count():
             self.agreed[round] = digest
+            self.treasury.keep(self.terms.contribution_wei)
             self.log(ctx, "ContributionAgreed", round=round, digest=digest)
 
     @external
@@ -84,6 +85,7 @@ class Rewards(Contract):
         require(payout_digest(ctx.sha256, round, amounts) == self.agreed[round], "not the agreed amounts")
         require(sum(amounts) <= self.terms.contribution_wei, "above the budget")
         self.paid[round] = 1
+        self.treasury.keep(-self.terms.contribution_wei)
         banned = self.registry.banned_peers()
         paid = [peer for peer, amount in enumerate(amounts) if amount and not banned >> peer & 1]
         for peer in paid:

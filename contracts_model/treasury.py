@@ -19,6 +19,7 @@ class Treasury(Contract):
 
     pot = Variable()
     paid = Variable()  # rewards so far: so much less is still promised
+    kept = Variable()  # for contributions that are agreed and not paid yet
     deposits = Mapping()
 
     def __init__(self, name: str, machine: Machine, terms: Terms, wallets: Wallets) -> None:
@@ -88,6 +89,11 @@ class Treasury(Contract):
         self.wallets.send(VAULT, account, amount_wei)
 
     @linked
+    def keep(self, amount_wei: int) -> None:
+        """Keep so much more from the owner; a negative amount sets it free again."""
+        self.kept += amount_wei
+
+    @linked
     def pay_out(self, peer: int, account: bytes, reward_wei: int) -> int:
         """Return the deposit of a peer with its reward, of which it gets as much as the pot holds."""
         reward = min(reward_wei, self.pot)
@@ -101,8 +107,8 @@ class Treasury(Contract):
 
     @linked
     def pay_rest(self, owed_wei: int) -> int:
-        """Pay the owner what the pot holds above what is owed; return how much that is."""
-        amount = max(0, self.pot - owed_wei)
+        """Pay the owner what the pot holds above what is owed or kept; return how much that is."""
+        amount = max(0, self.pot - owed_wei - self.kept)
         if amount:
             self.pot -= amount
             self.wallets.send(VAULT, self.terms.owner, amount)

@@ -250,8 +250,16 @@ def test_the_owner_need_not_wait_for_liars_that_leave_their_stakes_there() -> No
     assert base.job.wallets.of(base.keys[0].address) == 10 * DEPOSIT
 
 
-def test_the_owner_cannot_take_what_the_last_anchor_pays() -> None:
+def test_after_the_last_anchor_the_owner_takes_only_what_it_has_paid_since() -> None:
+    """That lay in the pot for ever."""
     base = Base()
     base.do(0, "anchor", *base.signed(0, range(3), amounts=[DEPOSIT + 5] * 5))
-    base.now = 10 * WINDOW_S
-    base.refuse("settled", base.job.terms.owner, "close_books")
+    base.do(1, "withdraw")
+    owner, wallets = base.job.terms.owner, base.job.wallets
+    before = wallets.of(owner)
+    assert base.call(owner, "treasury.fund", value=77).succeeded
+    assert base.call(owner, "anchor.close_books").succeeded
+    assert wallets.of(owner) == before
+    for peer in (0, 2, 3, 4):
+        base.do(peer, "withdraw")
+        assert wallets.of(base.keys[peer].address) == 10 * DEPOSIT + 5

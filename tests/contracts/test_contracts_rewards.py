@@ -48,6 +48,21 @@ def test_what_a_majority_posts_is_paid_at_once_and_once() -> None:
     made.refuse("already paid", 0, "rewards.pay", 0, AMOUNTS)
 
 
+def test_the_owner_cannot_take_back_what_is_agreed_and_not_paid_yet() -> None:
+    """While all honest peers were offline it did, and the pot was short when they came back."""
+    made = stage(steps=2)
+    agree(made, AMOUNTS)
+    made.until_done()
+    made.now = made.job.ledger.clock.deadline_s + made.terms.court_s + 1
+    made.do(5, "ledger.close_books")
+    for peer in range(6):
+        made.do(peer, "ledger.withdraw")
+    assert made.job.treasury.held_wei() == BUDGET
+    made.do(4, "rewards.pay", 0, AMOUNTS)
+    made.do(5, "ledger.close_books")
+    assert made.job.treasury.held_wei() == 0
+
+
 def test_what_is_agreed_is_paid_however_many_steps_later() -> None:
     """Liars that were first in line let their turns pass, until nobody could pay any more."""
     made = stage(steps=14)

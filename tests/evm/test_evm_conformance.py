@@ -171,6 +171,32 @@ def test_the_books_of_an_anchor_are_closed_alike(stakers: int) -> None:
     stage.call(0, "anchor.withdraw")
 
 
+@pytest.mark.parametrize("is_paid", [False, True])
+def test_agreed_contributions_are_kept_from_the_owner_alike(is_paid: bool) -> None:
+    stage = Double(Revm(), n=7, steps=2, contribution_percent=50, contribution_every=1).until_step(1)
+    amounts = [1000] * 7
+    for peer in range(4):
+        stage.do(peer, "rewards.post", 0, payout_digest(stage.job.host.sha256, 0, amounts))
+    stage.until_done()
+    stage.now = stage.job.ledger.clock.deadline_s + stage.terms.court_s + 1
+    if is_paid:
+        stage.do(0, "rewards.pay", 0, amounts)
+    stage.do(0, "ledger.close_books")
+    assert stage.call(0, "rewards.pay", 0, amounts).succeeded != is_paid
+
+
+def test_what_an_owner_pays_after_the_last_anchor_goes_back_alike() -> None:
+    stage = AnchorDouble(Revm()).fund()
+    for peer in range(stage.terms.n_peers):
+        stage.do(peer, "anchor.register", value=stage.terms.deposit_wei)
+    play = AnchorPlay(stage, Random(1))
+    while not stage.job.anchor.is_settled:
+        stage.call(0, "anchor.anchor", *play.signed())
+    stage.do(2, "anchor.withdraw")
+    stage.do(stage.terms.owner, "treasury.fund", value=77)
+    stage.do(stage.terms.owner, "anchor.close_books")
+
+
 def test_the_books_are_closed_alike() -> None:
     nobody_comes = Double(Revm(), n=6).fund()
     nobody_comes.now = nobody_comes.job.ledger.clock.deadline_s + 4 * nobody_comes.terms.vote_s + 1

@@ -195,9 +195,9 @@ def withdraw():
 
 @external
 def close_books():
-    """Take back the pot as the job's owner, if no anchor comes any more or nobody has staked."""
+    """Take back as the job's owner what no peer can claim, if no anchor comes any more or nobody has staked."""
     assert msg.sender == TERMS.owner, "the sender is not the owner"
-    assert self.is_settled == 0 and block.timestamp > self.until_s, "settled, or an anchor may still come"
+    assert self.is_settled != 0 or block.timestamp > self.until_s, "an anchor may still come"
     if self.until_s == 0:
         self.is_settled = 1
     self._pay_owner()
@@ -205,4 +205,12 @@ def close_books():
 
 @internal
 def _pay_owner():
-    extcall Treasury(TREASURY).pay_rest(bits.count(self.staked & ~self.banned) * TERMS.deposit)
+    owed: uint256 = 0
+    staked: uint256 = self.staked
+    if self.is_settled != 0:
+        for peer: uint256 in range(TERMS.n_peers, bound=64):
+            if staked & (1 << peer) != 0:
+                owed += self.payouts[peer]
+    else:
+        owed = bits.count(staked & ~self.banned) * TERMS.deposit
+    extcall Treasury(TREASURY).pay_rest(owed)

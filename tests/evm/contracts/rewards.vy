@@ -16,6 +16,7 @@ interface Ledger:
 
 interface Treasury:
     def pay_reward(account: address, amount: uint256) -> bool: nonpayable
+    def keep(amount: int256): nonpayable
     def refund(units: uint256): nonpayable
 
 event ContributionAgreed:
@@ -81,6 +82,7 @@ def post(round: uint256, digest: bytes32):
     if self.agreed[round] == empty(bytes32):
         if 2 * bits.count(votes & electorate) > bits.count(electorate):
             self.agreed[round] = digest
+            extcall Treasury(TREASURY).keep(convert(TERMS.budget, int256))
             log ContributionAgreed(round=round, digest=digest)
 
 
@@ -97,6 +99,7 @@ def pay(round: uint256, amounts: DynArray[uint256, 64]):
         total += amount
     assert total <= TERMS.budget, "above the budget"
     self.paid[round] = 1
+    extcall Treasury(TREASURY).keep(-convert(TERMS.budget, int256))
     banned: uint256 = staticcall Registry(REGISTRY).banned_peers()
     payments: uint256 = 0
     for peer: uint256 in range(len(amounts), bound=64):

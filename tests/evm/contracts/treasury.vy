@@ -29,6 +29,7 @@ USERS: immutable(Users)
 deposits: public(HashMap[uint256, uint256])
 pot: public(uint256)
 paid: uint256
+kept: public(uint256)
 
 
 @deploy
@@ -121,6 +122,13 @@ def pay_reward(account: address, amount: uint256) -> bool:
 
 
 @external
+def keep(amount: int256):
+    """Keep so much more from the owner; a negative amount sets it free again."""
+    assert msg.sender == USERS.rewards
+    self.kept = convert(convert(self.kept, int256) + amount, uint256)
+
+
+@external
 def pay_out(peer: uint256, account: address, due: uint256) -> uint256:
     """Return the deposit of a peer with its reward, of which it gets as much as the pot holds."""
     assert msg.sender == USERS.ledger
@@ -136,12 +144,13 @@ def pay_out(peer: uint256, account: address, due: uint256) -> uint256:
 
 @external
 def pay_rest(owed: uint256) -> uint256:
-    """Pay the owner what the pot holds above what is owed; return how much that is."""
+    """Pay the owner what the pot holds above what is owed or kept; return how much that is."""
     assert msg.sender == USERS.ledger
-    if self.pot <= owed:
+    staying: uint256 = owed + self.kept
+    if self.pot <= staying:
         return 0
-    amount: uint256 = self.pot - owed
-    self.pot = owed
+    amount: uint256 = self.pot - staying
+    self.pot = staying
     return amount if self._pay(TERMS.owner, amount) else 0
 
 

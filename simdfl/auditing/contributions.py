@@ -146,7 +146,7 @@ class Contributions:
     def _follow(self, step: int, maker: int, update: np.ndarray) -> None:
         """Compute what an update would be if its maker had never lied."""
         last, left_out = self._honest.pop(maker, (-1, b""))
-        if left_out and last == self._posted_before(step, maker):
+        if left_out and last == self._facts.posted_before(step, maker):
             _, self.instead[maker], left_out = self._learning.send(update, left_out)
             self._honest[maker] = step, left_out
 
@@ -173,7 +173,7 @@ class Contributions:
 
     def _left_out_before(self, step: int, maker: int) -> bytes | None:
         """Return what the maker's update before this one has left out, or None if that was not published."""
-        earlier = self._posted_before(step, maker) if self._has_remainders else None
+        earlier = self._facts.posted_before(step, maker) if self._has_remainders else None
         return b"" if earlier is None else self._left_out_by(earlier, maker)
 
     def _left_out_by(self, step: int, maker: int) -> bytes | None:
@@ -185,12 +185,6 @@ class Contributions:
         leaf = part_leaf(self._published.terms.run, step, maker, 1, remainder_hash(content))
         is_bound = verify_path(self._facts.steps[step].roots[maker], leaf, 1, self._parts, path)
         return content if is_bound else None
-
-    def _posted_before(self, step: int, maker: int) -> int | None:
-        """Return the last step before this one in which a maker has posted a root; None if on probation."""
-        steps = self._facts.steps
-        last = next((k for k in range(step - 1, -1, -1) if k in steps and maker in steps[k].roots), None)
-        return last if last is not None and maker in steps[last].at_work else None
 
     def _published_one(self, step: int, maker: int) -> np.ndarray | None:
         """Return the published gradient (d,) of a maker, if it is the one that counted."""

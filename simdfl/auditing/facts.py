@@ -153,6 +153,16 @@ class Facts:
         """Take the maker of a wrong or hidden gradient for a liar, and all that have called it right."""
         self.proven_liars |= {maker} | self.called_right[step, maker]
 
+    def posted_before(self, step: int, maker: int) -> int | None:
+        """Return the step from which a maker takes over what compression has left out, or None.
+
+        That is the last one in which it has posted a root, unless it was on probation then.
+        """
+        last = next(
+            (k for k in range(step - 1, -1, -1) if k in self.steps and maker in self.steps[k].roots), None
+        )
+        return last if last is not None and maker in self.steps[last].at_work else None
+
     def has_dealt_before(self, step: int, epoch: int, dealer: int) -> bool:
         """Return whether a peer has dealt for an epoch before anybody could know the examples of a step."""
         return self._locks_when_dealt.get((epoch, dealer), step + 1) <= step

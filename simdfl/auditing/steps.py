@@ -167,8 +167,8 @@ class Steps:
             for maker in makers:
                 if self._known[step, maker] is Is.PLANTED:  # that is no lie
                     owed |= learning.owed(state, found.randomness, step, [maker], facts.lot(step, maker))
-                _, values, rest = learning.send(owed[maker], left_out[maker])
-                left_out[maker] = rest if maker in found.at_work else b""  # on probation it is dropped
+                before = b"" if facts.posted_before(step, maker) is None else left_out[maker]
+                _, values, left_out[maker] = learning.send(owed[maker], before)
                 if maker in (found.counted or ()):
                     rows.append(values)
             if rows:

@@ -623,7 +623,10 @@ def incentives(arguments: argparse.Namespace) -> int:
     price_wei = MINUTE_WEI if arguments.compute_wei is None else arguments.compute_wei
     if price_wei < 0:
         raise UserError(f"--compute-wei: got {price_wei}; allowed is 0 or more")
-    print(table(list(verified_stakes(arguments.scenario, price_wei))))
+    stakes = list(verified_stakes(arguments.scenario, price_wei))
+    if not stakes:
+        raise UserError("only the protocol verified has deposits; give a scenario that uses it, such as quick")
+    print(table(stakes))
     return DONE
 
 

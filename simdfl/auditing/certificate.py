@@ -14,7 +14,7 @@ from simdfl.auditing.inspection import Outcome
 from simdfl.auditing.judging import HALF
 from simdfl.auditing.published import as_bytes
 from simdfl.auditing.reading import MAX_JSON_BYTES, parse_json, read_bytes
-from simdfl.auditing.report import LIMITS, as_record, premises, quality_of
+from simdfl.auditing.report import LIMITS, as_record, lies_of, premises, quality_of
 from simdfl.canonical import canonical_json
 from simdfl.crypto.hashing import digest
 from simdfl.crypto.signatures import Keypair, verify
@@ -91,7 +91,7 @@ def read_certificate(path: Path) -> tuple[str, dict[str, Any]]:
     if len(limits) > len(LIMITS) or not all(limit in LIMITS.values() for limit in limits):
         raise Unusable("the certificate holds other words than those of an audit")
     try:
-        sentences = premises(statement) + quality_of(statement)
+        sentences = lies_of(statement) + quality_of(statement) + premises(statement)
     except (ArithmeticError, LookupError, TypeError, ValueError):
         sentences = []
     if not sentences or max(map(len, sentences)) > LONGEST:

@@ -15,7 +15,7 @@ from contracts_model.formats import gradient_root, part_leaf, remainder_hash
 from contracts_model.merkle import merkle_path, verify_path
 from simdfl.auditing.facts import Facts
 from simdfl.auditing.findings import Unusable
-from simdfl.auditing.judging import Is, Slot
+from simdfl.auditing.judging import LIES, Is, Slot
 from simdfl.auditing.learning import Learning, State
 from simdfl.auditing.published import Published
 from simdfl.auditing.reading import open_file, size_of
@@ -71,7 +71,8 @@ class Contributions:
     """The gradients of a run; ``known`` says what those are that were looked at.
 
     A lie about what an update left out goes on working in the updates that follow, each of which is what its
-    maker then owed. ``instead`` has, of the step that was looked at last, what these would have been without it.
+    maker then owed. ``instead`` has, of the step that was looked at last, what these would have been without it,
+    and what the makers of wrong or hidden gradients owed.
 
     Parameters
     ----------
@@ -116,6 +117,8 @@ class Contributions:
             self.known[step, maker] = Is.GIVEN if self._learning.is_tolerant and kind is not Is.HIDDEN else kind
             if value is not None:
                 values[maker] = value
+            if self.known[step, maker] in LIES and maker not in self.instead:
+                self.instead[maker] = self._learning.send(owed, self._left_out_before(step, maker) or b"")[1]
         return values
 
     def _tell(self, state: State, step: int, maker: int, owed: np.ndarray) -> tuple[Is, np.ndarray | None]:

@@ -38,8 +38,6 @@ class Step:
     roots: dict[int, bytes] = field(default_factory=dict)
     named: dict[int, bytes] = field(default_factory=dict)
     """By peer, the digest of the weights from which it says that it has begun."""
-    due: set[int] = field(default_factory=set)
-    """Whose gradients were due at the lock: those that were posted, and those of peers that were not banned."""
     counted: list[int] | None = None
     agreed: bytes = b""
     """Digest of the weights at its beginning, for which a majority vouches."""
@@ -98,10 +96,6 @@ class Facts:
                 self._locks_when_dealt[f["epoch"], f["dealer"]] = len(self._locks)
             case "Locked":
                 self._locks.append((f, max(0, len(self.proven_liars) - len(self._newcomers))))
-                if f["output"]:
-                    step = self.steps[f["output"] - 1]
-                    excused = self.banned | {draw.validator for draw in step.draws}
-                    step.due = set(step.at_work).difference(excused).union(read_mask(f["contributors"]))
             case "Revealed":
                 self.secrets[f["output"], f["dealer"]] = f["secret"]
             case "Withheld":
@@ -193,8 +187,13 @@ class Facts:
         return lot is not None and is_canary(terms.run, randomness, step, lot, terms.canary_permille)
 
     def count_unused(self, step: int) -> int:
-        """Return how many gradients were due in a step and did not count."""
-        return len(self.steps[step].due.difference(self.steps[step].counted or ()))
+        """Return how many gradients were due in a step and did not count.
+
+        That of a peer which is banned during the step is due, too: a liar can choose that when it sees its batch.
+        """
+        found = self.steps[step]
+        validators = {draw.validator for draw in found.draws}
+        return len(set(found.at_work) - validators - set(found.counted or ()))
 
     def was_accused(self, step: int, maker: int) -> bool:
         """Return whether a validator found fault with a gradient, or has left it to the court."""
@@ -223,6 +222,13 @@ class Facts:
         heard = {(case.step, case.suspect) for case in decided if case.kind == Kind.GRADIENT}
         slots = {slot for slot in {*self.attested, *self.unchecked} - heard if self.was_accused(*slot)}
         return {(step, peer) for step, peer in slots if peer in self.banned & set(self.steps[step].counted or ())}
+
+    @property
+    def has_undecided_case(self) -> bool:
+        """Whether a case about a gradient that counted has ended undecided, and its maker is not banned."""
+        undecided = (self.cases[number] for number, found in self.verdicts.items() if not found)
+        slots = {(case.step, case.suspect) for case in undecided if case.kind == Kind.GRADIENT}
+        return any(peer in set(self.steps[step].counted or ()) - self.banned for step, peer in slots)
 
     @property
     def trained(self) -> list[int]:

@@ -226,6 +226,11 @@ def _execute(published: Published, outcome: Outcome, progress: Progress) -> Fact
             "whether an honest peer has named the weights: no more peers have than there can be liars. "
             "Level 2 computes them again"
         )
+    if not (outcome.request.level or outcome.request.head) and facts.has_undecided_case:
+        findings.leave_open(
+            "whether the court really left a case undecided: anybody can leave votes out of a copy of the chain. "
+            "Give the real chain's head by --head, or use level 1"
+        )
     if _has_other_data(published, facts):
         findings.leave_open("which data were used: a peer has committed to others than the manifest declares")
     findings.derived["outputs and draws"] += sum(bool(step.randomness) for step in facts.steps.values())

@@ -37,6 +37,7 @@ class Is(Enum):
     GIVEN = "as published: only its maker's device gives the same bits"
 
 
+LIES = (Is.WRONG, Is.UNSHOWN, Is.HIDDEN)
 Slot = tuple[int, int]
 """A step and a maker."""
 CONVICTING = {Kind.GRADIENT: Is.WRONG, Kind.CANARY: Is.PLANTED}

@@ -38,7 +38,7 @@ LONGEST_STEP = 10
 """Radius times learning rate. Who declares tiny updates and a huge rate has no clipping either."""
 LIMITS = {
     "commit_reveal": "whoever opened last could choose between two outputs, at the price of its deposit",
-    "randao": "whoever opened last chose between two outputs in every step",
+    "randao": "whoever opened last could choose between two outputs in every step",
     "ideal": "a trusted dealer chose every random output",
     "toy group": "its secrets were not encrypted (beacon.group: ideal): anybody could know random outputs early",
     "threshold": "less than a third of the peers together could read random outputs early",

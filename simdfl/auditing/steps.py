@@ -24,6 +24,7 @@ from simdfl.auditing.contributions import Contributions
 from simdfl.auditing.facts import Facts, Step
 from simdfl.auditing.findings import Findings
 from simdfl.auditing.judging import (
+    LIES,
     UNPUBLISHED,
     Is,
     Quality,
@@ -215,7 +216,7 @@ class Steps:
         lies = []
         for maker in sorted(makers):
             kind = self._known[step, maker]
-            if kind in (Is.WRONG, Is.UNSHOWN, Is.HIDDEN):
+            if kind in LIES:
                 self._facts.note_wrong(step, maker)
                 is_hidden = kind is not Is.WRONG
                 lies.append(WrongGradient(step, maker, self._facts.was_caught(step, maker), is_hidden))
@@ -230,7 +231,7 @@ class Steps:
         known: dict[int, np.ndarray],
         aggregate: np.ndarray,
     ) -> np.ndarray:
-        """Compute the aggregate again; return what it would be (d,) without wrong gradients."""
+        """Compute the aggregate again; return what it would be (d,) if all had sent what they owed."""
         findings = self._findings
         lies = [lie for lie in lies if lie.maker in makers]
         wrong, shown = {lie.maker for lie in lies}, sum(not lie.is_hidden for lie in lies)
@@ -252,10 +253,10 @@ class Steps:
             otherwise = f"no value of {unknown} unpublished gradients explains the aggregate"
             findings.require("aggregates", False, otherwise, step)
         instead = self._contributions.instead
-        right = [instead.get(maker, gradients[maker]) for maker in gradients if maker not in wrong]
-        if not (wrong or instead):
+        if instead.keys().isdisjoint(makers):
             return aggregate
-        return self._learning.aggregate(right) if right else np.zeros_like(aggregate)
+        right = gradients | instead
+        return self._learning.aggregate([right[maker] for maker in makers if maker in right])
 
     def _measure_effect(self, state: State, aggregate: np.ndarray, instead: np.ndarray) -> None:
         """Make a step from `state` also without what was wrong in it, or in those before."""

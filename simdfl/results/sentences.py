@@ -132,11 +132,12 @@ def accounts_sentence(tables: RunTables) -> str:
             least, mean, most = map(_rounded, (min(nets), sum(nets) // len(nets), max(nets)))
             span = f" ({least} to {most})" if least != most else ""
             parts.append(f"{name} peers {mean} on average{span}")
-    lost, shares = (
-        format_wei(sum(int(row[f"{key}_wei"]) for row in accounts)) for key in ("forfeited", "reporter")
-    )
+    # To a base chain, all that the last anchor pays above a deposit is a reward. Only the channel knows what for.
+    in_channel = [row for row in tables.rows(tables.main, "accounts") if row["where"] == "channel"]
+    books = in_channel if in_channel and any(int(row["reward_wei"]) for row in accounts) else accounts
+    lost, shares = (format_wei(sum(int(row[f"{key}_wei"]) for row in books)) for key in ("forfeited", "reporter"))
     earned = f"Earned after fees: {', '.join(parts)}."
-    if not any(int(row["forfeited_wei"]) for row in accounts):
+    if not any(int(row["forfeited_wei"]) for row in books):
         return earned
     return f"{earned} Of the lost deposits, {lost} went into the pot and {shares} to peers that reported a liar."
 

@@ -7,9 +7,6 @@ from pathlib import Path
 import pytest
 from audited_run import audit, build_run, publish, run_once
 
-from contracts_model import Event
-from contracts_model.formats import mask_bytes
-from simdfl.auditing.facts import Facts
 from simdfl.auditing.inspection import CHOSEN_EXAMPLES
 from simdfl.auditing.report import LIMITS, as_record
 from simdfl.learning.sampling import batch_indices, batch_seed
@@ -76,8 +73,11 @@ def test_gradients_that_never_came_count_though_their_makers_are_banned_later(tm
     assert CHOSEN_EXAMPLES in outcome.findings.not_derived
 
 
-def test_of_banned_peers_only_gradients_are_due_that_they_have_posted() -> None:
-    facts = Facts()
-    facts.steps[3].at_work, facts.steps[3].counted, facts.banned = [0, 1, 2, 3, 4], [0], {2, 3, 4}
-    facts.record(Event("ledger", "Locked", {"output": 4, "dealers": b"", "contributors": mask_bytes(0b00101)}))
-    assert facts.count_unused(3) == 2  # of peers 1 and 2
+def test_the_gradient_of_a_peer_that_is_banned_during_the_step_is_missed(tmp_path: Path) -> None:
+    """Liars that disliked their batches had themselves banned, and the report said that all gradients counted."""
+    world = build_run("adversaries=[{name: sign_flip, count: 1}]", "protocol.steps=24", "protocol.validators=2")
+    outcome, history = audit(publish(tmp_path / "run", world.run())), world.chain.history
+    [liar] = history.banned
+    last = max(step for step, at_work in history.at_work.items() if liar in at_work)
+    assert liar not in history.counted[last]
+    assert outcome.unused == 1

@@ -334,6 +334,17 @@ def test_a_certificate_replaces_no_key_and_no_better_one(run_folder: Path, tmp_p
     assert main(["audit", str(run_folder), "--certificate", str(certificate)]) == 2
 
 
+def test_a_signed_statement_that_lacks_a_part_is_refused_or_shown(run_folder: Path, tmp_path: Path) -> None:
+    """Without the effect of lies, the command said "clean" and then ended with a traceback."""
+    key, path = Keypair.from_seed(b"stranger"), tmp_path / "certificate.json"
+    whole = certify(audit(run_folder), key)
+    for lacking in whole["statement"]:
+        statement = {name: value for name, value in whole["statement"].items() if name != lacking}
+        signature = key.sign(digest("simdfl/certificate", canonical_json(statement))).hex()
+        path.write_text(json.dumps(whole | {"statement": statement, "signature": signature}))
+        assert main(["verify-certificate", str(path)]) in (0, 2), lacking
+
+
 def test_words_beside_the_statement_of_a_certificate(run_folder: Path, tmp_path: Path) -> None:
     """No signature covers them, and people who open the file read them first."""
     path, certificate = tmp_path / "certificate.json", certify(audit(run_folder), Keypair.from_seed(b"auditor"))

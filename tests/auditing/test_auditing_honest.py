@@ -9,12 +9,14 @@ import sys
 from pathlib import Path
 from typing import Any
 
+import numpy as np
 import pytest
 from audited_run import audit, audit_alone, audit_with_head, found, publish, run_once
 
 from simdfl.auditing.published import open_published
 from simdfl.auditing.report import as_text, percent
 from simdfl.learning.lanes import Lanes
+from simdfl.peers.behaviour import Byzantine, Turn
 
 RUNS = {
     "liars": ("protocol.steps=12", "adversaries=[{name: sign_flip, count: 2}]", "contracts.assumed_byzantine=2"),
@@ -121,6 +123,24 @@ def test_wrong_gradients_are_listed_and_what_they_did(tmp_path: Path) -> None:
     assert outcome.findings.derived["verdicts"] >= len(outcome.banned) > 0
     told = f"{len(outcome.wrong)} wrong gradients. They moved the weights by {percent(outcome.effect)} "
     assert told in as_text(outcome).splitlines()[1]
+
+
+class SmallestLie(Byzantine):
+    """Change the last bit of one number."""
+
+    def craft(self, turn: Turn) -> np.ndarray:
+        gradient = turn.own_gradient().copy()
+        gradient[-1] = np.nextafter(gradient[-1], np.float32(9))
+        return gradient
+
+
+@pytest.mark.parametrize("level", [1, 2])
+def test_a_tiny_lie_has_a_tiny_effect(level: int, tmp_path: Path) -> None:
+    """The audit left such gradients out, and so found that they had moved the weights by 9 %."""
+    result = run_once(f"adversaries=[{{name: '{__name__}:SmallestLie', count: 1}}]")
+    outcome = audit(publish(tmp_path / "run", result), level)
+    assert outcome.verdict == "derived with lies"
+    assert outcome.effect < 1e-4
 
 
 @pytest.mark.parametrize("rest", [b"", b"\1"])

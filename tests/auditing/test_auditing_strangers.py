@@ -374,20 +374,36 @@ def test_a_link_tells_nothing_of_the_auditors_files(tmp_path: Path, name: str) -
     assert as_text(audit(folder)) == without
 
 
-def test_a_copy_that_ends_before_a_verdict(tmp_path: Path) -> None:
-    """A lie of the last step is judged when the job is done. Without these votes the run was clean at level 0."""
-    for peer in range(8):  # until a validator is drawn for it
-        result = build_run(f"adversaries=[{{name: sign_flip, peers: [{peer}], start_step: 5}}]").run()
+@pytest.mark.parametrize("closes", [0, 2])
+def test_a_copy_that_ends_before_a_verdict(closes: int, tmp_path: Path) -> None:
+    """A lie of the last step is judged when the job is done. Without these votes the run was clean at level 0.
+
+    It was so, too, if the liar then closed its case with two calls of its own.
+    """
+    for liar in range(8):  # until a validator is drawn for it
+        world = build_run(f"adversaries=[{{name: sign_flip, peers: [{liar}], start_step: 5}}]")
+        result = world.run()
         closed = [block.number for block in result.blocks for event in block.events if event.name == "Closed"]
         if closed:
             break
     real = publish(tmp_path / "real", result)
     assert audit(real).verdict == "derived with lies"
-    much_later = {"header": [closed[0], result.blocks[-1].timestamp_s, 0], "calls": []}
+    kept = [receipt for block in result.blocks[: closed[0] - 1] for receipt in block.receipts]
+    nonce = sum(receipt.sender == world.peers[liar].keypair.address for receipt in kept)
+    close = world.chain.job.calldata(Call(b"", "court", "close", (1,)))
+    much_later = [
+        {
+            "header": [closed[0] + more, result.blocks[-1].timestamp_s + 1000 * more, 0],
+            "calls": [signed(real, liar, nonce + more, "court", close)] if closes else [],
+        }
+        for more in range(2)
+    ]
     cut = Forger(real, tmp_path / "cut").blocks(
-        lambda lines: lines.__setitem__(slice(closed[0] - 1, None), [much_later])
+        lambda lines: lines.__setitem__(slice(closed[0] - 1, None), much_later)
     )
-    assert audit(cut).verdict == audit(cut, head=audit(cut).head).verdict == "not derived"
+    assert audit(cut).verdict == "not derived"
+    assert audit(cut, head=audit(cut).head).verdict == ("clean" if closes else "not derived")
+    assert audit(cut, 1).verdict != "clean"
 
 
 def test_a_copy_that_ends_while_one_can_still_accuse(forger: Forger) -> None:

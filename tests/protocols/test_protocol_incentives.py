@@ -167,6 +167,8 @@ def test_the_command_prints_a_row_a_scenario(capsys: pytest.CaptureFixture[str])
     assert "| quick | 6 | 1 | 1 | 20.00% | 32 ETH | 0.005333 ETH |" in capsys.readouterr().out
     assert main(["incentives", quick, "--compute-wei", "-1"]) == 2
     assert "--compute-wei: got -1; allowed is 0 or more" in capsys.readouterr().err
+    assert main(["incentives", "gossip_learning"]) == 2
+    assert not capsys.readouterr().out
 
 
 @pytest.mark.slow

@@ -88,8 +88,16 @@ def test_who_lied_has_lost_its_deposit_and_who_proved_it_has_the_share() -> None
     assert {row["role"] for row in honest} == {"honest"}
     assert all(int(row["reward_wei"]) > 0 for row in honest)
     assert all(int(row["data_fee_wei"]) > 0 for row in honest)
-    tables = collect(loads(TEXT.replace("POLICY", "step"), "books"), {"main": result}, 1.0)
-    assert f"{format_wei(24 * ETHER * len(banned))} went into the pot" in accounts_sentence(tables)
+
+
+@pytest.mark.parametrize("policy", ["step", "epoch"])
+def test_the_summary_says_where_lost_deposits_went(policy: str) -> None:
+    """With anchors, it said that the reporters had got nothing."""
+    _, result = lived(policy)
+    banned = sum(row["kind"] == "banned" for row in result.removals)
+    tables = collect(loads(TEXT.replace("POLICY", policy), "books"), {"main": result}, 1.0)
+    lost, shares = (format_wei(each * ETHER * banned) for each in (24, 8))
+    assert f"{lost} went into the pot and {shares} to" in accounts_sentence(tables)
 
 
 # ---- the books by themselves

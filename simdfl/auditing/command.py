@@ -40,7 +40,7 @@ def audit_folder(arguments: Namespace) -> int:
         raise UserError(f"{arguments.folder}: is no folder; give one that 'simdfl run' has written")
     key = None if arguments.certify is None else read_key(arguments.certify)
     folder = Path(os.path.abspath(arguments.folder))
-    target = arguments.certificate or folder.with_name(f"{folder.name}.certificate.json")
+    target = arguments.certificate or Path(f"{folder}.certificate.json")
     if key is not None:
         _check_target(target, arguments.level)
     if arguments.json is not None:

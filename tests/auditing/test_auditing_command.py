@@ -368,3 +368,7 @@ def test_weights_that_were_swapped_are_not_blamed_on_the_liars(tmp_path: Path) -
 def test_an_audit_that_computes_no_step_names_no_effect_of_lies(run_folder: Path) -> None:
     """Its certificate stated 0, also beside a list of lies."""
     assert [as_record(audit(run_folder, level))["effect_of_exceptions"] for level in (0, 2)] == [None, 0.0]
+
+
+def test_a_folder_without_a_name_is_no_violation() -> None:
+    assert main(["audit", "/"]) == 2

@@ -25,7 +25,7 @@ from collections import defaultdict
 from collections.abc import Callable, Mapping, Sequence
 from copy import deepcopy
 from dataclasses import dataclass, field, replace
-from functools import cached_property, partial
+from functools import partial
 from math import ceil, inf
 from typing import Any
 
@@ -44,7 +44,6 @@ from simdfl.errors import UserError
 from simdfl.kernel import Inbox
 from simdfl.kernel.actor import Life
 from simdfl.network import Message, Network, Traffic
-from simdfl.network.transport import LASTS_S
 
 HASH_BYTES = 32
 SIGNATURE_BYTES = 65
@@ -54,6 +53,8 @@ USUAL_S = 1.0
 """For so long after a block the clock goes on, even if few peers have its certificate."""
 CALLS_SHARE = 6
 """The calls of all liars take one part in so many of a line, at most."""
+OLD_BLOCKS_SHARE = 18
+"""Blocks that others have missed take one part in so many of a peer's line, at most."""
 KEPT_S = 1.0
 """What a peer has not sent of its part in the last second it can still send; what is older is lost."""
 LONGEST_CALL_BYTES = 1 << 16
@@ -432,9 +433,13 @@ class ChannelClient(ChainClient):
     """The newest block that somebody has proposed to this peer."""
     _asks_s = 0.0
     """When it asks its neighbours for blocks that it lacks, or has asked."""
+    _is_giving = False
+    """Whether it will look again for old blocks that it owes."""
 
     def _listen(self) -> None:
         self._chain.clients[self.peer] = self
+        self._owed: dict[int, range] = {}
+        """By neighbour that has asked, in the order of their turns, the places of the blocks that it will get."""
         self._inbox.admit("TX", is_call)
         self._inbox.admit(
             "PROPOSAL", lambda number, sender, message: self._chain.proposes(number, message.content)
@@ -504,11 +509,6 @@ class ChannelClient(ChainClient):
             self._asks_s = env.now + self.pause_s
             env.at(self._asks_s, self._ask_all)
 
-    @cached_property
-    def _on_its_way_s(self) -> dict[tuple[int, int], float]:
-        """By neighbour and number of a block that it has sent, until when that may still come."""
-        return {}
-
     def _ask_all(self) -> None:
         """Ask all neighbours for the blocks that one still lacks: a single one may be a liar."""
         for neighbour in self._online_neighbours():
@@ -527,19 +527,31 @@ class ChannelClient(ChainClient):
             self._fetched += 1
 
     def _ask(self, neighbour: int, last: int) -> None:
-        """Get from a neighbour what it has of the blocks between one's head and the last one.
+        """Get from a neighbour what it has of the blocks between one's head and the last one."""
+        giver = self._chain.clients[neighbour]
+        giver._owed[self.peer] = range(self.head, min(last, giver.head))
+        if not giver._is_giving:
+            giver._give_next()
 
-        It sends no block again that may still be on its way: else a liar could come and go, and fill its line.
+    def _give_next(self) -> None:
+        """Send an old block to the neighbour whose turn it is, and pause.
+
+        Else a liar could ask for thousands, and one's calls and votes would wait behind them.
         """
-        giver, now_s = self._chain.clients[neighbour], self._chain.env.now
-        for block in self._chain.blocks[self.head : min(last, giver.head)]:
-            if now_s < self._on_its_way_s.get((neighbour, block.number), 0.0):
-                continue
-            self._on_its_way_s[neighbour, block.number] = now_s + LASTS_S
+        self._owed = {asker: places for asker, places in self._owed.items() if places}
+        self._is_giving = bool(self._owed)
+        if self._owed and self._network.is_down(self.peer):
+            self._network.when_back(self.peer, self._give_next)
+        elif self._owed:
+            asker = next(iter(self._owed))
+            places = self._owed.pop(asker)
+            self._owed[asker], block = places[1:], self._chain.blocks[places[0]]
             size = BLOCK_HEADER_BYTES + HASH_BYTES * len(block.receipts)
-            copy = Message("CERTIFICATE", block.number, neighbour, block, size, Traffic.CHAIN)
-            # This peer takes long ones too, as it has asked for them.
-            self._network.send_each(copy, giver.whom("shows_certificate", block, [self.peer]))
+            copy = Message("CERTIFICATE", block.number, self.peer, block, size, Traffic.CHAIN)
+            # The asker takes long ones too, as it has asked for them.
+            self._network.send_each(copy, self.whom("shows_certificate", block, [asker]))
+            sending_s = 8.0 * copy.size_bytes / float(self._network.conditions.up_bps[self.peer])
+            self._chain.env.at(self._chain.env.now + OLD_BLOCKS_SHARE * sending_s, self._give_next)
 
 
 def make_client(peer: int, keypair: Keypair, chain: Blockchain, network: Network, inbox: Inbox) -> ChainClient:

@@ -475,16 +475,66 @@ def test_who_was_offline_gets_its_blocks_although_its_first_neighbours_are_liars
     assert behind[1] <= 2
 
 
-def test_nobody_gives_a_block_that_it_does_not_have() -> None:
+def after_a_run() -> tuple[Any, list[tuple[float, Message, int]]]:
+    """Return a world whose job is over, and a list that will get time, message and target of all that is sent."""
     world = build_small(*CHANNEL, "topology={name: complete}", "protocol.steps=4")
-    channel: Any = world.chain
     world.run()
-    given: list[int] = []
-    world.network.send_each = lambda message, peers: given.append(message.sender)  # type: ignore[method-assign]
-    channel.clients[0].head, channel.clients[1].head = 0, 2
-    for neighbour in (1, 2):
-        channel.clients[0]._ask(neighbour, 5)
-    assert given == [1] * 2 + [2] * 5
+    sent: list[tuple[float, Message, int]] = []
+
+    def note(message: Message, peers: Sequence[int]) -> None:
+        sent.extend((world.env.now, message, peer) for peer in peers)
+
+    world.env.run(world.env.now + 10.0)
+    world.network.send_each = note  # type: ignore[method-assign,assignment]
+    return world, sent
+
+
+def ask_for_blocks(world: Any, asker: int, giver: int, head: int, last: int) -> None:
+    """Let a peer ask another one as if it had only so many blocks."""
+    client = world.chain.clients[asker]
+    head, client.head = client.head, head
+    client._ask(giver, last)
+    client.head = head
+
+
+def test_nobody_gives_a_block_that_it_does_not_have() -> None:
+    world, sent = after_a_run()
+    world.chain.clients[1].head = 2
+    for giver in (1, 2):
+        ask_for_blocks(world, 0, giver, 0, 5)
+    world.env.run(world.env.now + 0.4)
+    given = sorted((message.sender, message.step) for _, message, peer in sent if peer == 0)
+    assert given == [(1, 1), (1, 2), (2, 1), (2, 2), (2, 3), (2, 4), (2, 5)]
+
+
+def test_old_blocks_take_a_small_part_of_a_line_however_often_liars_ask() -> None:
+    """A liar asked for thousands, and the secret of an honest peer waited behind them until it lost its seat."""
+    world, sent = after_a_run()
+    for asker in [1, 2, 3] * 3:
+        ask_for_blocks(world, asker, 0, 0, 10)
+    world.env.run(world.env.now + 10.0)
+    sent_bps = 8 * sum(message.size_bytes for _, message, _ in sent[:-1]) / (sent[-1][0] - sent[0][0])
+    assert sent_bps == pytest.approx(world.network.conditions.up_bps[0] / 18)
+
+
+def test_who_lacks_one_block_does_not_wait_until_a_liar_has_all() -> None:
+    world, sent = after_a_run()
+    ask_for_blocks(world, 1, 0, 0, 10)
+    ask_for_blocks(world, 2, 0, 9, 10)
+    ask_for_blocks(world, 1, 0, 0, 10)
+    world.env.run(world.env.now + 10.0)
+    assert [peer for _, _, peer in sent].index(2) <= 2
+
+
+def test_old_blocks_do_not_pile_up_while_their_giver_is_offline() -> None:
+    world, sent = after_a_run()
+    ask_for_blocks(world, 1, 0, 0, 10)
+    world.network.set_down(0, True)
+    world.env.run(world.env.now + 10.0)
+    assert len(sent) == 1
+    world.network.set_down(0, False)
+    world.env.run(world.env.now + 10.0)
+    assert [message.step for _, message, _ in sent] == [*range(1, 11)]
 
 
 @pytest.mark.slow

@@ -48,11 +48,11 @@ class Clock(NamedTuple):
         """Return whether a peer needed much longer than the first 2b + 1, and more than half of the time.
 
         Honest peers may wait half of the time for gradients before they open their secrets. So a secret is late
-        only in the last quarter, and a quarter after the others.
+        only in the last eighth, and a quarter after the others: liars would have to pay for many full blocks.
         """
         allowed_s = self.deadline_s - self.began_s
         if self.phase == Phase.REVEAL:
-            return 4 * took_s > 3 * allowed_s and 4 * (took_s - self.pace_s) > allowed_s
+            return 8 * took_s > 7 * allowed_s and 4 * (took_s - self.pace_s) > allowed_s
         return 2 * took_s > allowed_s and took_s > PATIENCE * self.pace_s
 
 

@@ -331,8 +331,8 @@ def test_who_is_as_slow_as_the_others_is_not_late_though_a_ban_takes_the_place_o
 
 
 @pytest.mark.parametrize("is_late", [False, True])
-@pytest.mark.parametrize(("others_s", "latest_s"), [(0, 75), (50, 75), (60, 85)])
-def test_who_opens_its_secret_in_the_last_quarter_and_long_after_the_others_rests(others_s, latest_s, is_late):
+@pytest.mark.parametrize(("others_s", "latest_s"), [(0, 87), (50, 87), (70, 95)])
+def test_who_opens_its_secret_in_the_last_eighth_and_long_after_the_others_rests(others_s, latest_s, is_late):
     stage = Stage(7, steps=12).until_step(0)
     stage.until_opening()
     began = stage.job.ledger.clock.began_s

@@ -216,6 +216,6 @@ def test_secrets_are_late_alike(is_late: bool) -> None:
     stage = Double(Revm(), n=7, steps=12).until_step(0)
     stage.until_opening()
     stage.reveal(*(peer for peer in stage.awaited if peer != 6))
-    stage.now = stage.job.ledger.clock.began_s + 3 * stage.terms.reveal_s // 4 + is_late
+    stage.now = stage.job.ledger.clock.began_s + 7 * stage.terms.reveal_s // 8 + is_late
     stage.reveal(6)
     assert bool(stage.events("Rests")) == is_late

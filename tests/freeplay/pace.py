@@ -80,7 +80,7 @@ class Pace:
         honest_s = stretch.acts_s[first - 1] - stretch.began_s if len(stretch.acts_s) >= first else 0
         allowed_s = stretch.deadline_s - stretch.began_s
         if stretch.phase == Phase.REVEAL:
-            most_s = max(allowed_s / 2, honest_s) + allowed_s / 4
+            most_s = max(7 * allowed_s / 8, honest_s + allowed_s / 4)
         else:
             most_s = max(allowed_s / 2, PATIENCE * honest_s)
         return end_s - stretch.began_s > most_s

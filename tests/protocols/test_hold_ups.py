@@ -18,6 +18,7 @@ from small_runs import (
     events,
     hold_up,
     playing,
+    refuse_requests,
     removed,
     rested,
     stay_offline_at,
@@ -217,3 +218,44 @@ def test_peers_of_a_channel_wait_until_they_have_their_money() -> None:
     hold_up_calls_of(world.chains.base, "withdraw", range(7))
     assert world.run().completed
     assert sum(event.name == "Withdrawn" for block in world.chains.base.blocks for event in block.events) == 7
+
+
+class Latecomer(Byzantine):
+    """Let all wait for one gradient in step 2; then fill seven blocks, from the end of a hold-up of eight on."""
+
+    def sends_part(self, turn: Turn, receiver: int) -> bool:
+        return turn.step != 2 or turn.peer != min(self.accomplices() & set(turn.contributors))
+
+    def acts_freely(self, powers: Powers) -> Any:
+        ledger: Any = powers.contracts["ledger"]
+        peer: Any = powers._peer
+        chain, profile, terms = powers._chain, powers._chain.profile, powers.deployment.terms
+        refuse_requests(powers, self.accomplices())
+        while (ledger.step(), ledger.phase()) != (2, Phase.REVEAL):
+            yield powers.next_block()
+        began_s, waiting_s = ledger.clock.began_s, terms.reveal_s / 2 - profile.inclusion_s() - 0.5
+        if powers.index == min(self.accomplices() & set(chain.history.posted[2])):
+            yield powers.sleep(began_s + waiting_s - powers.now_s)  # it counts, so that no liar has to rest
+            powers.send(range(terms.n_peers), "GRADIENT", 2, peer.own_gradients[2])
+        if powers.index == max(self.accomplices()):
+            first = int(waiting_s // profile.block_time_s) + 1 + 8
+            for block in range(first, first + 7):
+                yield powers.sleep(began_s + (block - 0.6) * profile.block_time_s - powers.now_s)
+                tips = [tx.priority_fee_wei for tx in chain.mempool.pending() if tx.call.function == "reveal"]
+                call_nonsense(powers, max(tips, default=0) // profile.priority_fee_wei + 2)
+
+
+def test_a_few_full_blocks_after_a_hold_up_make_no_secret_late() -> None:
+    """Five were enough, for 0.02 ETH: six of twelve honest peers had to rest."""
+    world = usual_world("protocol.steps=5", playing(Latecomer, 4), "chain.profile=optimism", seed=1)
+    victims = sorted(world.honest)[:6]
+
+    def is_held(message: Any) -> bool:
+        call = message.content.call
+        return message.sender in victims and call.function == "reveal" and call.args[0] == 3
+
+    delay_some_calls(world.chain, 8 * world.chain.profile.block_time_s, is_held)
+    assert world.run().completed
+    opening = [block for block in world.chain.blocks if any(event.name == "StepOpened" for event in block.events)]
+    assert opening[3].timestamp_s - opening[2].timestamp_s > 0.8 * world.job.terms.reveal_s
+    assert not rested(world) & world.honest

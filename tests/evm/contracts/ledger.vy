@@ -660,7 +660,7 @@ def _keep_time(old: Clock, peer: uint256, acted: uint256):
     allowed: uint256 = c.deadline - c.began
     is_late: bool = 2 * took > allowed and took > PATIENCE * c.pace
     if c.phase == REVEAL:
-        is_late = 4 * took > 3 * allowed and 4 * took > allowed + 4 * c.pace
+        is_late = 8 * took > 7 * allowed and 4 * took > allowed + 4 * c.pace
     if is_late:
         late: uint256 = 1 << peer
         if TERMS.shows and c.phase == COMMIT and self.validators & late != 0:

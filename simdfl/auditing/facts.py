@@ -213,22 +213,21 @@ class Facts:
         return {(step, maker) for step, maker in slots if maker in (self.steps[step].counted or ())}
 
     @property
-    def unheard(self) -> set[tuple[int, int]]:
-        """Steps and makers of the gradients that counted and were accused, but whose makers were banned first.
-
-        The court gives no verdict then, so a liar that has itself banned for something else is never convicted.
-        """
-        decided = (self.cases[number] for number, found in self.verdicts.items() if found)
-        heard = {(case.step, case.suspect) for case in decided if case.kind == Kind.GRADIENT}
-        slots = {slot for slot in {*self.attested, *self.unchecked} - heard if self.was_accused(*slot)}
-        return {(step, peer) for step, peer in slots if peer in self.banned & set(self.steps[step].counted or ())}
+    def unjudged(self) -> set[tuple[int, int]]:
+        """Steps and makers of the gradients that counted and were accused, but on which there is no verdict."""
+        cases = [case for case in self.cases.values() if case.kind == Kind.GRADIENT]
+        accused = {slot for slot in {*self.attested, *self.unchecked} if self.was_accused(*slot)}
+        accused |= {(case.step, case.suspect) for case in cases}
+        accused -= {(case.step, case.suspect) for case in cases if self.verdicts.get(case.number)}
+        return {(step, maker) for step, maker in accused if maker in (self.steps[step].counted or ())}
 
     @property
-    def has_undecided_case(self) -> bool:
-        """Whether a case about a gradient that counted has ended undecided, and its maker is not banned."""
-        undecided = (self.cases[number] for number, found in self.verdicts.items() if not found)
-        slots = {(case.step, case.suspect) for case in undecided if case.kind == Kind.GRADIENT}
-        return any(peer in set(self.steps[step].counted or ()) - self.banned for step, peer in slots)
+    def unheard(self) -> set[tuple[int, int]]:
+        """Those of them that a validator has left to the court, and whose makers are banned.
+
+        A case ends with a ban, so a liar that has itself banned for something else is never convicted.
+        """
+        return {slot for slot in self.unjudged if slot[1] in self.banned and self.was_accused(*slot)}
 
     @property
     def trained(self) -> list[int]:

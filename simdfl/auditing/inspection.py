@@ -226,9 +226,10 @@ def _execute(published: Published, outcome: Outcome, progress: Progress) -> Fact
             "whether an honest peer has named the weights: no more peers have than there can be liars. "
             "Level 2 computes them again"
         )
-    if not (outcome.request.level or outcome.request.head) and facts.has_undecided_case:
+    is_undecided = any(maker not in facts.banned for _, maker in facts.unjudged)
+    if is_undecided and not (outcome.request.level or outcome.request.head):
         findings.leave_open(
-            "whether the court really left a case undecided: anybody can leave votes out of a copy of the chain. "
+            "whether the court really left a case undecided: anybody can leave calls out of a copy of the chain. "
             "Give the real chain's head by --head, or use level 1"
         )
     if _has_other_data(published, facts):

@@ -79,9 +79,9 @@ def name_fault(wrong: Collection[WrongGradient]) -> str:
 
 
 def disputed(facts: Facts) -> dict[int, set[int]]:
-    """Return by step whose gradients must be known to judge all cases again, also open and unheard ones."""
+    """Return by step whose gradients must be known to judge all cases again, also those without a verdict."""
     needed: dict[int, set[int]] = defaultdict(set)
-    for step, maker in facts.unheard:
+    for step, maker in facts.unjudged:
         needed[step].add(maker)
     for case in facts.cases.values():
         slot = _gradient_of(facts, case)

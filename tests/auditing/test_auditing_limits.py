@@ -48,3 +48,13 @@ def test_clipping_is_weak_where_updates_are_declared_tiny(
         f"learning.optimiser={{name: sgd, learning_rate: {rate}}}",
     )
     assert (LIMITS["clipping"] in limits_of(audit(publish(tmp_path / "run", run)))) == is_named
+
+
+@pytest.mark.parametrize(
+    ("limit", "setting"),
+    [("tolerance", "protocol.arithmetic={name: tolerant}"), ("private", "learning.privacy.data=private")],
+)
+def test_settings_with_which_validators_miss_lies_are_named(limit: str, setting: str, tmp_path: Path) -> None:
+    """Three liars turned all their gradients round. Level 0 was clean, and warned of nothing."""
+    assert LIMITS[limit] in limits_of(audit(publish(tmp_path / "weak", run_once(setting))))
+    assert LIMITS[limit] not in limits_of(audit(publish(tmp_path / "usual", run_once())))

@@ -1,0 +1,85 @@
+"""A liar that has only its own key, and was convicted, makes a copy of the chain in which it was not."""
+
+from __future__ import annotations
+
+from functools import cache
+from pathlib import Path
+from typing import Any
+
+import pytest
+from audited_run import Forger, audit, publish, signed
+
+from contracts_model.deployment import Call
+from contracts_model.terms import Finding
+from simdfl.auditing.inspection import Request, inspect
+from simdfl.results.publication import signed_call
+from simdfl.scenario import loads
+from simdfl.simulation import build
+
+LAST = 7
+
+
+@cache
+def convicted_at_the_end() -> tuple[Any, Any, int]:
+    """Return a run with the usual settings in which one liar lies in the last step, and is convicted."""
+    for liar in range(16):  # until a validator is drawn for it
+        lies = f"adversaries=[{{name: sign_flip, peers: [{liar}], start_step: {LAST}}}]"
+        world = build(loads("name: x", "x", (f"protocol.steps={LAST + 1}", lies), seed=1).scenario)
+        result = world.run()
+        if world.chain.history.banned:
+            return world, result, liar
+    raise AssertionError
+
+
+def copy_without(tmp_path: Path, keeps: Any, own: list[list[tuple[Any, ...]]]) -> Path:
+    """Return a copy with only some of the last calls, and later blocks with calls that the liar signs."""
+    world, result, liar = convicted_at_the_end()
+    real, me = publish(tmp_path / "real", result), world.job.terms.members[liar]
+    assert audit(real).verdict == "derived with lies"
+    lines, stopped, nonce = [], set(), 0
+    for block in result.blocks:
+        calls = []
+        for receipt in block.receipts:
+            if receipt.sender in stopped or not keeps(receipt, me):
+                stopped.add(receipt.sender)
+            else:
+                calls.append(signed_call(receipt).hex())
+                nonce += receipt.sender == me
+        lines.append({"header": [block.number, block.timestamp_s, block.base_fee_wei], "calls": calls})
+    for calls in [*own, []]:
+        number, time_s, _ = lines[-1]["header"]
+        lines.append({"header": [number + 1, time_s + 1000, 0], "calls": []})
+        for contract, function, *arguments in calls:
+            calldata = world.chain.job.calldata(Call(me, contract, function, tuple(arguments)))
+            lines[-1]["calls"].append(signed(real, liar, nonce, contract, calldata))
+            nonce += 1
+    copy = Forger(real, tmp_path / "copy").blocks(lambda old: old.__setitem__(slice(None), lines))
+    (copy / "exceptions.bin").write_bytes(b"")
+    return copy
+
+
+def test_a_copy_in_which_the_case_waits_for_ever(tmp_path: Path) -> None:
+    """The liar keeps half of the votes, and says itself that it was shown nothing: the case is adjourned."""
+    votes = []
+
+    def keeps(receipt: Any, me: bytes) -> bool:
+        if receipt.function == "vote" and receipt.sender != me:
+            votes.append(receipt)
+            return len(votes) <= 8
+        return receipt.function not in ("vote", "withdraw")
+
+    own = [[("court", "vote", 1, int(Finding.NOT_SHOWN)), ("court", "close", 1)], [("court", "close", 1)]]
+    copy = copy_without(tmp_path, keeps, own)
+    assert audit(copy).verdict == "not derived"
+    assert audit(copy, head=audit(copy).head).is_derived  # so nothing else is wrong with it
+
+
+@pytest.mark.parametrize("level", [0, 1])
+def test_a_copy_without_the_objection(level: int, tmp_path: Path) -> None:
+    """The liar leaves out what its validator has found, and ends the closing step by its deadline."""
+
+    def keeps(receipt: Any, me: bytes) -> bool:
+        return receipt.function not in ("vote", "withdraw") and "Accused" not in [e.name for e in receipt.events]
+
+    copy = copy_without(tmp_path, keeps, [[("ledger", "advance")]])
+    assert "clean" not in {inspect(Request(copy, level, steps=3, coin=coin)).verdict for coin in range(3)}

@@ -143,6 +143,8 @@ def load_text(
             f"{WHERE}.file: {file!r} is no path inside the data folder; give the file's name here and its "
             "folder as the environment's SIMDFL_DATA"
         )
+    if ":" in file:
+        raise UserError(f"{WHERE}.file: an audit takes {file!r} for code because of its colon; rename the file")
     raw = read_file(f"{WHERE}.file", folder / path)
     return _as_dataset("text", raw, rng, tokens, context, stride, test_fraction, n_train, n_test)
 

@@ -11,12 +11,14 @@ from typing import Any
 
 import numpy as np
 import pytest
-from audited_run import audit, audit_alone, audit_with_head, found, publish, run_once
+from audited_run import audit, audit_alone, audit_with_head, build_run, found, publish, run_once
 
 from simdfl.auditing.published import open_published
 from simdfl.auditing.report import as_text, percent
+from simdfl.kernel.actor import Life
 from simdfl.learning.lanes import Lanes
 from simdfl.peers.behaviour import Byzantine, Turn
+from simdfl.peers.powers import Powers
 
 RUNS = {
     "liars": ("protocol.steps=12", "adversaries=[{name: sign_flip, count: 2}]", "contracts.assumed_byzantine=2"),
@@ -111,6 +113,19 @@ def test_who_was_invited_and_never_came_is_not_counted(tmp_path: Path) -> None:
     """Else a report could speak of a thousand peers that nobody has ever seen."""
     late = ("membership=[{count: 2, join_step: 50}]", "contracts.probation_steps=2")
     assert audit(publish(tmp_path / "run", run_once(*late))).peers == 6
+
+
+def test_who_registered_and_left_before_the_first_step_is_not_counted(tmp_path: Path) -> None:
+    world = build_run("peers.count=8", "contracts.assumed_byzantine=1", "contracts.deal_s=null")
+
+    def leave(powers: Powers) -> Life:
+        while not powers.try_call("registry", "leave").succeeded:
+            yield powers.next_block()
+        powers.call("registry", "leave")
+
+    for peer in world.peers[6:]:
+        peer.also(leave(Powers(peer)))
+    assert audit(publish(tmp_path / "run", world.run())).peers == 6
 
 
 def test_wrong_gradients_are_listed_and_what_they_did(tmp_path: Path) -> None:

@@ -58,6 +58,7 @@ def test_windows_and_what_follows(folder):
         ({"file": "b.txt"}, r"params.file: .*b.txt cannot be read \(no such file\).*SIMDFL_DATA"),
         ({"file": "../a.txt"}, "no path inside the data folder"),
         ({"file": "/etc/hostname"}, "no path inside the data folder"),
+        ({"file": "log 12:30.txt"}, "because of its colon; rename the file"),
         ({"context": 0}, "context and stride must be at least 1"),
         ({"stride": 0}, "context and stride must be at least 1"),
         ({"test_fraction": 1.0}, "test_fraction between 0 and 1"),

@@ -151,9 +151,14 @@ class Registry(Contract):
 
     @linked
     def count_probe(self, ctx: Context) -> int:
-        """Count one gradient of the calling candidate; return who it is."""
+        """Count one gradient of the calling candidate; return who it is.
+
+        Nobody rests on probation. So it must wait for its case: else it could pile up cases, and let all votes on
+        them fall due at once.
+        """
         peer = self.member(ctx)
         require(peer in self.candidates, "not on probation")
+        require(self.court.is_free(peer), "a case of the sender is open")
         self.probes[peer] += 1
         return peer
 

@@ -7,6 +7,7 @@ from typing import Any
 
 from contracts_model import Call, Event
 from contracts_model.abi import AbiError
+from simdfl.chain import mempool
 from simdfl.chain.account import Account
 from simdfl.chain.block import WAKING_EVENTS, Block
 from simdfl.chain.blockchain import Blockchain, sync_digest
@@ -175,8 +176,14 @@ class ChainClient(Account):
         self._needed = {nonce: is_needed for nonce, is_needed in self._needed.items() if nonce in self._waiting}
 
     def _post(self, transaction: Transaction) -> None:
-        """Send a transaction; look after it where others can pay more."""
+        """Send a transaction when the mempool has room for it; look after it where others can pay more.
+
+        One that the mempool dropped would keep all later calls of this peer out.
+        """
         self._waiting[transaction.nonce] = transaction
+        if transaction.nonce >= self._chain.nonces.get(self.keypair.address, 0) + mempool.MOST_WAITING:
+            self._chain.env.at(self._chain.env.now + self.block_time_s, lambda: self._post(transaction))
+            return
         size = transaction.size_bytes
         self._chain.post(Message("TX", transaction.nonce, self.peer, transaction, size, Traffic.CHAIN))
         if self._chain.profile.base_fee_wei or self._chain.profile.may_wait:

@@ -62,6 +62,19 @@ def test_no_validator_rests_because_of_who_is_on_probation():
     assert stage.last("Accused")["suspect"] == 6
 
 
+def test_a_probation_stands_still_while_a_case_is_open():
+    """Else a liar there gets a new case in every step, and shows its judges all that they need at once."""
+    stage = Stage(7, latecomers=(6,), probation_steps=9, steps=60, shows=True).until_step(0)
+    stage.register(6)
+    while not any(draw.suspect == 6 for draw in stage.draws().values()):
+        probing(stage, 6)
+    [validator] = [draw.validator for draw in stage.draws().values() if draw.suspect == 6]
+    stage.attest(validator, Finding.NOT_SHOWN)
+    stage.refuse("a case of the sender is open", 6, "ledger.probe", stage.current, h("probe"))
+    stage.vote(1, Finding.NOT_GUILTY, 0, 1, 2, 3)
+    stage.do(6, "ledger.probe", stage.current, h("probe"))
+
+
 def test_nobody_commits_twice_in_a_step():
     """Who leaves and comes back at once is at work, and on probation too."""
     stage = Stage(7, probation_steps=1, steps=12).until_step(0)

@@ -101,6 +101,16 @@ def test_a_case_that_waits_for_its_suspect_runs_alike(findings: tuple[Finding, .
     assert stage.last("Closed")["case"] == 1
 
 
+def test_a_probation_stands_still_alike() -> None:
+    stage = Double(Revm(), n=7, latecomers=(6,), probation_steps=9, steps=60, shows=True).until_step(0)
+    stage.register(6)
+    while not (drawn := [draw.validator for draw in stage.draws().values() if draw.suspect == 6]):
+        stage.do(6, "ledger.probe", stage.current, bytes([1] * 32))
+        stage.play_step()
+    stage.attest(drawn[0], Finding.NOT_SHOWN)
+    assert not stage.call(6, "ledger.probe", stage.current, bytes([1] * 32)).succeeded
+
+
 def test_a_job_that_a_kept_secret_ends_runs_alike() -> None:
     assert len(Double(Revm(), n=9, byzantine=2).until_nobody_recovers(4, 5).events("Fined")) == 2
 

@@ -29,6 +29,7 @@ from contracts_model import Call, Phase
 from simdfl.chain.block import Block
 from simdfl.chain.channel import KEPT_S
 from simdfl.chain.client import ChainClient
+from simdfl.chain.mempool import MOST_WAITING
 from simdfl.errors import UserError
 from simdfl.learning.devices import DEVICES
 from simdfl.network import Message
@@ -266,3 +267,19 @@ def test_contributions_are_paid_with_the_longest_valuation_that_is_accepted() ->
             break
     world.run()
     assert len(events(world, "ContributionPaid")) == world.job.terms.contribution_rounds
+
+
+def test_a_peer_loses_no_call_if_it_makes_more_at_once_than_can_wait() -> None:
+    """Liars let hundreds of votes fall due at once. One was dropped, and no later call of that judge got in."""
+    world = build_small(*CHANNEL, "protocol.steps=8", "network.uplink_mbps=1000", "network.downlink_mbps=1000")
+    client = world.peers[3].chain
+
+    def call_often() -> Any:
+        yield from world.peers[3].happens("StepOpened", 2)
+        for _ in range(MOST_WAITING + 20):
+            client.submit("court", "vote", 1, 1)
+
+    world.env.process(call_often())
+    result = world.run()
+    votes = [each for block in result.blocks for each in block.receipts if each.function == "vote"]
+    assert (len(votes), result.completed, result.removals) == (MOST_WAITING + 20, True, [])

@@ -193,6 +193,7 @@ def count_probe(account: address) -> uint256:
     assert msg.sender == LEDGER
     peer: uint256 = self._member(account)
     assert self.candidates & (1 << peer) != 0, "not on probation"
+    assert staticcall Court(COURT).is_free(peer), "a case of the sender is open"
     self.probes[peer] += 1
     return peer
 

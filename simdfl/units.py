@@ -26,11 +26,13 @@ def format_bytes(size_bytes: float) -> str:
 
 
 def format_wei(amount_wei: int) -> str:
-    """Return an amount in ether, exact up to six decimals, rounded towards zero beyond.
+    """Return an amount in ether, exact up to six decimals, rounded towards zero beyond; a tiny one in wei.
 
-    >>> format_wei(15 * 10**17)
-    '1.5 ETH'
+    >>> format_wei(15 * 10**17), format_wei(-32), format_wei(0)
+    ('1.5 ETH', '-32 wei', '0 ETH')
     """
+    if 0 < abs(amount_wei) < ETHER // 10**6:
+        return f"{amount_wei:,} wei"
     whole, rest = divmod(abs(amount_wei), ETHER)
     decimals = f"{rest:018d}"[:6].rstrip("0")
     sign = "-" if amount_wei < 0 else ""

@@ -28,6 +28,7 @@ def sentences(tables: RunTables) -> list[str]:
     makers = (
         setting_sentence,
         removal_sentence,
+        leaving_sentence,
         gossip_sentence,
         overhead_sentence,
         sequencer_sentence,
@@ -59,6 +60,13 @@ def removal_sentence(tables: RunTables) -> str:
         f"{figures['byzantine_removed']} of {figures['byzantine']} Byzantine peers were removed. "
         f"{figures['honest_banned']} honest peers were banned, and {figures['honest_unseated']} lost their seat."
     )
+
+
+def leaving_sentence(tables: RunTables) -> str:
+    """Return how many peers have gone although nobody has removed them."""
+    out = {row["peer"] for row in tables.rows(tables.main, "peers") if row["standing"] == "out"}
+    left = len(out - {row["peer"] for row in tables.rows(tables.main, "removals") if row["kind"] != "fined"})
+    return f"{left} {'peer' if left == 1 else 'peers'} chose to leave." if left else ""
 
 
 def gossip_sentence(tables: RunTables) -> str:

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Sequence
+from decimal import Decimal
 from typing import Annotated, Any
 
 from pydantic import (
@@ -112,9 +113,18 @@ def first_repeated(items: Sequence[int]) -> int | None:
     return None
 
 
+def _as_written(value: Any) -> Any:
+    """Return an amount with an exponent as the whole number that was written, not as the nearest float.
+
+    >>> _as_written(1.23e25), _as_written(0.5)
+    (12300000000000000000000000, 0.5)
+    """
+    return int(Decimal(repr(value))) if type(value) is float and value.is_integer() and value >= 1e9 else value
+
+
 Count = Annotated[int, Field(ge=1, le=MAX_WHOLE)]
 Whole = Annotated[int, Field(ge=0, le=MAX_WHOLE)]
-Wei = Annotated[int, Field(ge=0, le=MAX_WEI)]
+Wei = Annotated[int, Field(ge=0, le=MAX_WEI), BeforeValidator(_as_written)]
 Nominal = Annotated[int, Field(ge=1, le=10**12)]
 BlockGas = Annotated[int, Field(ge=2_000_000, le=MAX_WHOLE)]
 Fee = Annotated[int, Field(ge=0, le=10**18)]

@@ -502,7 +502,7 @@ class Contribution(Section):
 class Contracts(Section):
     """Stakes, rewards and deadlines, fixed before the first registration."""
 
-    deposit_wei: Wei = Field(default=32 * 10**18, description="Stake of each peer, wei.")
+    deposit_wei: Wei = Field(default=32 * 10**18, description="Stake of each peer, wei; 32e18 is 32 ETH.")
     reward_wei: Wei = Field(default=10**15, description="Reward of a peer for a step, wei.")
     reporter_percent: int = Field(default=25, ge=0, le=50, description="Reporter's part of a slashed stake, %.")
     probation_steps: Whole = Field(

@@ -64,7 +64,7 @@ from simdfl.simulation.conditions import (
     narrow_links,
 )
 from simdfl.simulation.deadlines import set_deadlines
-from simdfl.simulation.effects import without_effect
+from simdfl.simulation.effects import too_late, without_effect
 from simdfl.simulation.gossip import add_gossip
 from simdfl.simulation.gossip_observer import GossipObserver
 from simdfl.simulation.manifest import (
@@ -116,6 +116,7 @@ def build(scenario: Scenario, progress: Progress | None = None, store: Nothing =
     device = find("peers.device", scenario.peers.device, DEVICES)
     training, notices = _make_training(scenario, rng)
     notices += [f"{sentence}." for sentence, _ in without_effect(scenario)]
+    notices += too_late(scenario)
     groups = draw_byzantine(scenario, rng)
     byzantine = frozenset(peer for members in groups for peer in members)
     honest = frozenset(range(n)) - byzantine

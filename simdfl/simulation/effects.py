@@ -113,6 +113,15 @@ def without_effect(scenario: Scenario) -> Iterator[tuple[str, frozenset[str]]]:
             yield f"{key} has no effect in the protocol {section.name!r}", protocols
 
 
+def too_late(scenario: Scenario) -> Iterator[str]:
+    """Yield a sentence for each attack or fault that is to begin when the run has ended."""
+    steps = scenario.protocol.steps
+    for key, groups in (("adversaries", scenario.adversaries), ("faults", scenario.faults)):
+        for index, group in enumerate(groups):
+            if group.start_step > steps:
+                yield f"{key}.{index} ({group.name}) is to begin in step {group.start_step}, after all {steps} steps."
+
+
 def check_effects(scenarios: Iterable[Scenario]) -> None:
     """Refuse settings that none of these runs uses; what one of several protocols ignores is a fair comparison.
 

@@ -12,7 +12,7 @@ import pytest
 from recorded_run import TEXT, small_run, small_tables
 from rich.console import Console
 
-from simdfl.results.sentences import assurance_sentence, overhead_sentence
+from simdfl.results.sentences import assurance_sentence, overhead_sentence, sentences
 from simdfl.results.sheets import Sheet, cost_sheet, outcome_sheet, summary_sheets
 from simdfl.results.summary import MOST_ROWS, print_summary, shortened, summary_html, summary_text
 from simdfl.results.tables import RunTables, collect, setting_of
@@ -45,6 +45,17 @@ def test_a_run_says_if_it_has_more_liars_than_its_job_withstands(assumed: int) -
     loaded = loads(TEXT, "small", [f"contracts.assumed_byzantine={assumed}", "protocol.steps=1"])
     said = assurance_sentence(collect(loaded, {"main": build(loaded.scenario).run()}, 1.0))
     assert ("3 liars" in said) == (assumed < 3)
+
+
+@pytest.mark.parametrize("start_step", [2, 4])
+def test_a_run_says_who_has_left_and_whether_an_attack_comes_too_late(start_step: int) -> None:
+    liar = f"adversaries=[{{name: withhold_reveal, count: 1, start_step: {start_step}}}]"
+    changes = [liar, "membership=[{leave_step: 1}]", "protocol.steps=3", "contracts.deposit_wei=12.3e24"]
+    loaded = loads(TEXT, "small", changes)
+    said = " ".join(sentences(collect(loaded, {"main": build(loaded.scenario).run()}, 1.0)))
+    assert "1 peer chose to leave" in said
+    assert "deposit is 12300000 ETH" in said
+    assert ("after all 3 steps" in said) == (start_step == 4)
 
 
 def test_main_facts_are_told() -> None:

@@ -36,6 +36,8 @@ class Pace:
     def __init__(self, terms: Terms, liars: Collection[int]) -> None:
         self.terms, self.n_liars = terms, len(liars)
         self.now: Stretch | None = None
+        self.newest: tuple[int, int] | None = None
+        """The phase and the round that began last."""
         self.long: dict[int, list[int]] = {phase: [] for phase in LONG_PHASES}
         """By phase, the rounds in which it took too long."""
         self.rests: dict[int, int] = {}
@@ -61,7 +63,8 @@ class Pace:
         if event.name != "Phase" or self.terms.withheld == Withheld.SKIP:
             return  # there, a liar may be silent in every step
         phase, round, deadline_s = (event.fields[name] for name in ("phase", "round", "deadline"))
-        if self.now is not None and (self.now.phase, self.now.round) == (phase, round):
+        before, self.newest = self.newest, (phase, round)
+        if self.newest == before:  # its deadline has moved, which can happen more than once
             if deadline_s > time_s:
                 self.now = None  # it waits for the dealings of the next epoch, and that is nobody's fault
             return

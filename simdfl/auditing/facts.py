@@ -70,6 +70,8 @@ class Facts:
         self.registered: set[int] = set()
         self.banned: set[int] = set()
         self.ever_seated: set[int] = set()
+        self.voters: set[int] = set()
+        """Who has had a seat, but not those that gave it up before the job began."""
         self.proven_liars: set[int] = set()
         """Who is banned for what nobody does by mistake, or has made or approved a wrong or hidden gradient."""
         self.adjourned: set[int] = set()
@@ -125,7 +127,11 @@ class Facts:
                 self.registered.add(f["peer"])
                 if not self.steps:
                     self.ever_seated.add(f["peer"])
+                    self.voters.add(f["peer"])
+            case "Left" if not self._locks:
+                self.voters.discard(f["peer"])
             case "Joined":
+                self.voters.add(f["peer"])
                 self._newcomers |= {f["peer"]} - self.ever_seated
                 self.ever_seated.add(f["peer"])
             case "Banned":

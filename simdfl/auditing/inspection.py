@@ -136,7 +136,7 @@ def _inspect(outcome: Outcome, progress: Progress) -> None:
     terms = published.terms
     outcome.run, outcome.liars, outcome.settings = terms.run.hex(), terms.byzantine, published.settings
     facts = _execute(published, outcome, progress)
-    outcome.peers = len({peer for step in facts.steps.values() for peer in step.at_work})
+    outcome.peers = len(facts.voters) if any(step.at_work for step in facts.steps.values()) else 0
     outcome.least_chance = _least_chance(published, facts)
     newest = facts.newest_agreed
     counted = [facts.steps[step].counted for step in facts.applied]

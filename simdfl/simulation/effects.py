@@ -119,7 +119,8 @@ def too_late(scenario: Scenario) -> Iterator[str]:
     for key, groups in (("adversaries", scenario.adversaries), ("faults", scenario.faults)):
         for index, group in enumerate(groups):
             if group.start_step > steps:
-                yield f"{key}.{index} ({group.name}) is to begin in step {group.start_step}, after all {steps} steps."
+                attack = f"{key}.{index} ({group.name})"
+                yield f"{attack} is to begin in step {group.start_step}, after all {steps} steps."
 
 
 def check_effects(scenarios: Iterable[Scenario]) -> None:

@@ -234,7 +234,7 @@ class HonestSide:
             can_probe = peer in registry.candidates and peer not in ledger.probes and peer not in ledger.at_work
             if not registry.keys[peer, 0]:
                 yield Duty(peer, "join", "registry", "register", self.stage.registration(peer), DEPOSIT)
-            elif can_probe and step < self.terms.steps:
+            elif can_probe and step < self.terms.steps and not self.job.court.open_cases[peer]:
                 args = (step, self._root(step, peer))
                 yield Duty(peer, "make a gradient on probation", "ledger", "probe", args, 0, deadline)
 

@@ -494,10 +494,10 @@ def test_the_last_anchor_leaves_time_to_a_case_that_waits(hearings: int, is_paid
                 stay_offline(world, event.fields["suspect"], hearings * world.job.terms.vote_s)
 
     world.chain.on_block.append(cut_off)
-    write_publication(tmp_path, world.run())
+    write_publication(tmp_path, result := world.run())
     [case] = events(world, "Accused")
     assert events(world, "Adjourned")
     paid = {event.fields["peer"] for event in base_events(world) if event.name == "Withdrawn"}
     assert paid >= world.honest - {case["suspect"]}
     assert (case["suspect"] in paid) == is_paid
-    assert inspect(Request(tmp_path)).verdict == "clean"
+    assert inspect(Request(tmp_path, head=result.base_blocks[-1].hash.hex())).verdict == "clean"

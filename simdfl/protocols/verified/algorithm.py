@@ -174,7 +174,8 @@ class VerifiedPeer(Member):
         If the job asks for it, a secret draw now and then tells a peer to plant an error in its gradient. That
         exposes validators that do not look.
         """
-        is_at_work, is_candidate = self.index in record.at_work, self.index in self.history.candidates
+        is_at_work = self.index in record.at_work
+        is_candidate = self.index in self.history.candidates and not self.history.is_party(self.index)
         if self.newest_step > record.step or not (is_at_work or is_candidate) or not self.has_data(self.index):
             return
         turn, run = self.turn(record), self.job.terms.run

@@ -50,9 +50,9 @@ class Account:
         next_nonce = self._chain.nonces.get(self.keypair.address, 0)
         self._waiting = {nonce: call for nonce, call in self._waiting.items() if nonce >= next_nonce}
 
-    def _raise_bid(self, transaction: Transaction) -> Transaction:
+    def _raise_bid(self, transaction: Transaction, spare_gas: int = 0) -> Transaction:
         """Return a waiting call that pays more, or as it is if that is as much as one pays."""
-        raised = self._chain.raise_bid(transaction, self._waiting.values())
+        raised = self._chain.raise_bid(transaction, self._waiting.values(), spare_gas)
         return transaction if raised is transaction else self._signed(raised)
 
 

@@ -40,6 +40,8 @@ EVENT_BYTES = 96
 """A log entry as a light client receives it: topic, address and the proof's share."""
 MOST_BLOCKS = 3
 """After one full block, a call makes up for so many at most. Else a few cheap ones would cost peers a fortune."""
+ORDINARY_GAS = 100_000
+"""What a call takes, as a rule, if it does not end a phase."""
 BARRIERS = {"Locked", "StepOpened"}
 """Events that let a step go on: all commitments, or the beacon's output are there."""
 
@@ -155,24 +157,29 @@ class Blockchain(Actor):
         """Put a transaction into the mempool without a way over the network: the owner's, whose host this is."""
         self._pool(transaction)
 
-    def raise_bid(self, transaction: Transaction, waiting: Collection[Transaction]) -> Transaction:
+    def raise_bid(
+        self, transaction: Transaction, waiting: Collection[Transaction], spare_gas: int = 0
+    ) -> Transaction:
         """Return a call that waits for a higher fee, unsigned, or as it is if that is as much as its sender pays.
 
         For all its calls that are `waiting`, it tips no more together than one can lose by being late. After a
         block that had room for them it offers no more: else liars would earn tips by leaving calls out. After the
         next full block it makes up for that: else every block of a liar would make it cheaper to fill the others.
         So it does for the blocks that do not count yet. If one of these has the call, it pays the old tip there.
+
+        Each call has `spare_gas` in case it ends a phase, but only one of them does. If that counted for all,
+        liars could make a peer offer next to nothing, by giving it many cases to vote on.
         """
         most_gas = max(call.gas_limit for call in waiting)
         if transaction.max_fee_wei >= self.base_fee_wei and self._had_room(most_gas, transaction):
             return transaction
         free_wei = self.job.wallets.of(transaction.call.sender) - sum(call.call.value_wei for call in waiting)
         worth_wei = min(free_wei, self.job.terms.deposit_wei // SECRET_SHARE or free_wei)
-        limits_wei = worth_wei // len(waiting), free_wei // len(waiting)
+        gas = spare_gas + sum(max(ORDINARY_GAS, call.gas_limit - spare_gas) for call in waiting)
         since_s = self._arrived_s.get(transaction.signature, self.env.now)
         waited = len(self._times_s) - bisect_right(self._times_s, since_s)
         blocks = min(MOST_BLOCKS, waited + self.tree.head.number - len(self.blocks)) if waited else 1
-        return transaction.paying_more(self.base_fee_wei, *limits_wei, blocks=blocks)
+        return transaction.paying_more(self.base_fee_wei, worth_wei // gas, free_wei // gas, blocks)
 
     def _had_room(self, gas: int, transaction: Transaction) -> bool:
         """Return whether the newest block that counts had room for this gas, or gave it to cheaper calls.

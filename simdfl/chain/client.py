@@ -10,7 +10,7 @@ from contracts_model.abi import AbiError
 from simdfl.chain import mempool
 from simdfl.chain.account import Account
 from simdfl.chain.block import WAKING_EVENTS, Block
-from simdfl.chain.blockchain import Blockchain, sync_digest
+from simdfl.chain.blockchain import ORDINARY_GAS, Blockchain, sync_digest
 from simdfl.chain.transaction import Transaction
 from simdfl.crypto.signatures import Keypair
 from simdfl.errors import UserError
@@ -19,7 +19,6 @@ from simdfl.kernel.actor import Life
 from simdfl.network import Message, Network, Traffic
 
 DEFAULT_GAS_LIMIT = 1_500_000
-EMPTY_GAS_LIMIT = 100_000
 BUMP_BLOCKS = 1
 """A call that has waited for so many blocks is replaced by one that pays more."""
 SOON = 0.1
@@ -213,7 +212,8 @@ class ChainClient(Account):
             self._network.when_back(self.peer, lambda: self._bump(transaction, last))
             return
         is_needed = self._needed.get(transaction.nonce, lambda: True)()
-        raised = self._raise_bid(transaction) if is_needed else self._take_back(transaction)
+        spare_gas = self.gas_limit() - ORDINARY_GAS
+        raised = self._raise_bid(transaction, spare_gas) if is_needed else self._take_back(transaction)
         if raised is not transaction:
             self.raised.add(raised.signature)
         self._post(raised)
@@ -224,7 +224,7 @@ class ChainClient(Account):
         call, tip_wei = Call(self.keypair.address, "treasury", "fund"), transaction.replacing_tip_wei
         fees_wei = transaction.max_fee_wei + tip_wei - transaction.priority_fee_wei, tip_wei
         calldata = self._chain.job.calldata(call)
-        return self._signed(Transaction(call, calldata, transaction.nonce, EMPTY_GAS_LIMIT, *fees_wei))
+        return self._signed(Transaction(call, calldata, transaction.nonce, ORDINARY_GAS, *fees_wei))
 
     def sign(
         self,

@@ -59,18 +59,18 @@ class Transaction:
         """A tip that is just enough for another call to take this one's place: a tenth more."""
         return self.priority_fee_wei * 11 // 10 + 1
 
-    def paying_more(self, base_fee_wei: int, worth_wei: int, free_wei: int, blocks: int = 1) -> Transaction:
+    def paying_more(self, base_fee_wei: int, most_tip_wei: int, most_fee_wei: int, blocks: int) -> Transaction:
         """Return the same call for a higher fee after so many blocks, or this one if it offers enough.
 
         The tip grows until it is what the call is worth: soon it is dear to fill all blocks until a deadline.
         The cap follows the base fee, which everybody must pay, as far as there is money for it. Else all later
-        calls would wait behind this one for ever.
+        calls would wait behind this one for ever. All amounts are for a unit of gas.
         """
-        tip_wei = min(TIMES**blocks * self.priority_fee_wei + 1, worth_wei // self.gas_limit)
+        tip_wei = min(TIMES**blocks * self.priority_fee_wei + 1, most_tip_wei)
         if tip_wei < self.replacing_tip_wei and self.max_fee_wei >= base_fee_wei:
             return self
         tip_wei = max(tip_wei, self.replacing_tip_wei)
-        cap_wei = min(2 * base_fee_wei + tip_wei, free_wei // self.gas_limit)
+        cap_wei = min(2 * base_fee_wei + tip_wei, most_fee_wei)
         if cap_wei < max(base_fee_wei, tip_wei):
             return self
         return replace(self, max_fee_wei=cap_wei, priority_fee_wei=tip_wei, signature=b"")

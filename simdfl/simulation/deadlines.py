@@ -22,6 +22,7 @@ from simdfl.learning.devices import DEVICES, DeviceProfile
 from simdfl.protocols import GOSSIP_PROTOCOLS
 from simdfl.protocols.training import SHOWN_PLACES
 from simdfl.protocols.verified.checks import JUDGES_PATIENCE
+from simdfl.protocols.verified.court import MOST_VOTE_GAS, VOTES_A_CASE, between_votes_s
 from simdfl.protocols.verified.durations import Durations
 from simdfl.protocols.verified.peer import TURN_BLOCKS, WAITING_SHARE
 from simdfl.protocols.verified.requests import ANSWERING_SHARE
@@ -63,8 +64,6 @@ CROWDING = 3
 MOST_ASKED = 10
 """So many peers one may have to ask for a gradient, one after the other, until one has it and gives it."""
 BLOCKS_PER_STEP = 2
-MOST_VOTE_GAS = 80_000
-"""Of a judge's vote."""
 
 
 class Need(NamedTuple):
@@ -268,6 +267,9 @@ def hearing(world: World, chain: ChainProfile) -> Need:
     work_s = max(work_s, valuing_s(world, chain))
     what = f"to show {judges} judges what they need and compute a gradient again"
     need = phase_need(chain, what, work_s, full_of_votes(world, chain), spare_in_hearing(world))
+    # For less than a block, there is spare time.
+    votes_s = VOTES_A_CASE * most_liars(world) * between_votes_s(chain, judges + 1)
+    need = need.beyond_spare(votes_s - votes_s % chain.block_time_s, "while votes on other cases go first")
     return after_turns(world, chain, need) if world.scenario.contracts.contribution else need
 
 

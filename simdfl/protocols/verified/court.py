@@ -11,12 +11,26 @@ from contracts_model.court import Kind
 from contracts_model.draw import LOT_DELAY, lot_output
 from contracts_model.formats import read_mask
 from contracts_model.terms import Finding
+from simdfl.chain.profiles import ChainProfile
 from simdfl.kernel.actor import Life
 from simdfl.protocols.verified.arithmetic import VISIBLE
 from simdfl.protocols.verified.checks import ACCUSATION_MARGIN, JUDGES_PATIENCE, Checks
 from simdfl.protocols.verified.evidence import EVIDENCE, Evidence
 from simdfl.protocols.verified.job import StepRecord
 from simdfl.protocols.verified.peer import Member
+
+MOST_VOTE_GAS = 80_000
+"""Of a judge's vote."""
+VOTES_SHARE = 0.25
+"""The part of a block that all votes may take. A full block makes them four times as dear, so who fills blocks
+pays more than the judges."""
+VOTES_A_CASE = 2
+"""A judge may first say that it was shown nothing."""
+
+
+def between_votes_s(chain: ChainProfile, n_peers: int) -> float:
+    """Return how long each judge waits between two votes."""
+    return chain.block_time_s * n_peers * MOST_VOTE_GAS / (VOTES_SHARE * chain.gas_limit)
 
 
 class Court:
@@ -34,6 +48,7 @@ class Court:
 
     def __init__(self, peer: Member, checks: Checks, evidence: Evidence) -> None:
         self._peer, self._checks, self._evidence = peer, checks, evidence
+        self._next_vote_s = 0.0
         peer.inbox.listen("chain:Hearing", lambda hearing, case, event: self._hear(event.fields))
         peer.inbox.listen("chain:Adjourned", lambda case, source, event: self._show(case))
         peer.inbox.listen(
@@ -85,8 +100,25 @@ class Court:
             wait_s *= 2.0
 
     def _submit(self, number: int, vote: Finding | None) -> None:
-        if vote is not None and number not in self._peer.history.closed:
-            self._peer.chain.submit("court", "vote", number, int(vote))
+        """Vote, but not too soon after the last vote: else judges would fill blocks and bid against each other.
+
+        Liars can open a case each at no cost. No vote waits for longer than those on so many cases take.
+        """
+        peer, terms = self._peer, self._peer.job.terms
+        if vote is None or number in peer.history.closed:
+            return
+
+        def send() -> None:
+            if number not in peer.history.closed:
+                peer.chain.submit("court", "vote", number, int(vote))
+
+        now_s, gap_s = peer.env.now, between_votes_s(peer.chain.blockchain.profile, terms.n_peers)
+        leaves_s = min(max(now_s, self._next_vote_s), now_s + VOTES_A_CASE * terms.byzantine * gap_s)
+        self._next_vote_s = leaves_s + gap_s
+        if leaves_s > now_s:
+            peer.env.at(leaves_s, send)
+        else:
+            send()
 
     def _vote(self, case: dict[str, Any], found: Finding) -> Finding | None:
         """Return what a behaviour votes in a case, given the right finding; None if it abstains."""

@@ -226,7 +226,8 @@ def _execute(published: Published, outcome: Outcome, progress: Progress) -> Fact
             "whether an honest peer has named the weights: no more peers have than there can be liars. "
             "Level 2 computes them again"
         )
-    is_undecided = any(maker not in facts.banned for _, maker in facts.unjudged)
+    # A liar can have itself banned in a copy. That excuses only what the report lists as hidden.
+    is_undecided = facts.unjudged - (facts.unheard & facts.attested.keys())
     if is_undecided and not (outcome.request.level or outcome.request.head):
         findings.leave_open(
             "whether the court really left a case undecided: anybody can leave calls out of a copy of the chain. "

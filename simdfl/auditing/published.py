@@ -13,6 +13,7 @@ from contracts_model.terms import Terms
 from simdfl import __version__
 from simdfl.auditing.findings import Unusable
 from simdfl.auditing.reading import read_json, read_lines
+from simdfl.chain.profiles import PROFILES
 from simdfl.crypto.encoding import Reader
 from simdfl.crypto.hashing import digest
 from simdfl.errors import CryptoError, UserError
@@ -22,6 +23,7 @@ from simdfl.scenario.terms import make_terms, name_run
 FILES = {"chain": "chain.jsonl.gz", "base": "base_chain.jsonl.gz"}
 MOST_HEADER_NUMBERS = 16
 SIGNATURE_BYTES = 65
+OWN_NAME = r"[\w.]+:[\w.<>-]+"
 MANIFEST = {
     "format": str,
     "version": str,
@@ -182,4 +184,6 @@ def open_published(folder: Path) -> Published:
         raise Unusable("manifest.json: declares half of the peers or more as validators, which no job may have")
     if settings.protocol.name != "verified":
         raise Unusable("manifest.json: declares another protocol than 'verified', which alone can be audited")
+    if settings.chain.profile not in PROFILES and not re.fullmatch(OWN_NAME, settings.chain.profile):
+        raise Unusable("manifest.json: declares a chain.profile that is neither a known one nor module:Name")
     return Published(folder, manifest, settings, terms)

@@ -17,6 +17,8 @@ from simdfl.units import format_wei
 REPORT_FORMAT = "simdfl.audit.v4"
 NOT_CHECKED = "Not checked: the summary, report and tables in the folder. Nobody has signed them."
 ONLY_LATER = "Level 0 checks no update and no gradient; level 2 checks all."
+ONLY_A_COPY = "Compare the head with that of the real chain, or give that one with --head: this is only a copy."
+MAY_LACK_VERDICTS = " A liar can make a copy in which it was never caught."
 LIES_ARE_UNKNOWN = "No audit can tell what they have taught the model: a few small ones can decide its answers."
 SHOWN = 10
 """Violations and steps with exceptions that the text lists; the JSON has more."""
@@ -261,9 +263,7 @@ def as_text(outcome: Outcome) -> str:
     if outcome.peers and not findings.count:  # else the chain has not told enough
         lines += [f"Of this run: {limit}." for limit in record["limits"]]
     if outcome.is_derived and not outcome.request.head:
-        lines.append(
-            "Compare the head with that of the real chain, or give that one with --head: this is only a copy."
-        )
+        lines.append(ONLY_A_COPY + MAY_LACK_VERDICTS * (outcome.request.level < 2))
     return "\n".join(lines) + "\n"
 
 

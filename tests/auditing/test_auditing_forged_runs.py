@@ -304,6 +304,25 @@ def test_what_a_manifest_declares_without_an_effect(
     assert audit(publish(tmp_path / "run", build_run("protocol.steps=1").run()), 2).verdict == "not derived"
 
 
+@pytest.mark.parametrize(
+    ("name", "verdict"),
+    [("chains:Own", "clean"), ("object:ChainProfile-0a1b2c3d", "clean"), ("confirmed: 99.9 %", "not derived")],
+)
+def test_words_in_the_name_of_the_chain(
+    name: str, verdict: str, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    """A user can have a chain of its own, but no run can have a sentence for its name."""
+    declare(monkeypatch, lambda manifest: manifest["configuration"].update(chain={"profile": name}))
+
+    def with_name(tag: str, *parts: bytes) -> bytes:
+        return digest(tag, *((parts[0], name.encode(), *parts[2:]) if tag == "simdfl/run" else parts))
+
+    monkeypatch.setattr("simdfl.scenario.terms.digest", with_name)
+    folder = publish(tmp_path / "run", build_run("protocol.steps=1").run())
+    monkeypatch.undo()
+    assert audit(folder, 2).verdict == verdict
+
+
 def test_stretches_that_are_declared_and_not_made(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     """Adam's moments would begin at zero four times in a round. No run takes this setting, but the audit did."""
 

@@ -10,6 +10,7 @@ from chain_stage import GWEI, ChainStage
 
 from contracts_model.registry import SECRET_SHARE
 from simdfl.chain.account import Owner
+from simdfl.chain.blockchain import ORDINARY_GAS
 from simdfl.chain.demand import Demand, DemandProfile
 from simdfl.chain.execution import next_base_fee_wei
 from simdfl.chain.sources import Poisson
@@ -129,6 +130,19 @@ def test_a_call_that_has_waited_for_seven_blocks_pays_a_thousand_times_the_usual
     stage.run(20.0)
     [receipt] = [receipt for block in stage.chain.blocks for receipt in block.receipts]
     assert receipt.priority_fee_wei > 1000 * stage.chain.profile.priority_fee_wei
+
+
+def test_calls_that_wait_together_share_what_it_would_cost_to_be_late():
+    """Only one of them can end a phase. So twenty pay no more than that together, and not much less."""
+    stage = ChainStage(deposit_wei=4 * 10**9 * GWEI)
+    crowd_out(stage, lambda transaction: stage.env.now > 200.0)
+    for _ in range(20):
+        stage.clients[0].submit("treasury", "fund", value_wei=7)
+    stage.run(199.0)
+    calls, worth_wei = stage.chain.mempool.pending(), stage.job.terms.deposit_wei // SECRET_SHARE
+    most_wei = calls[0].priority_fee_wei * (calls[0].gas_limit + 19 * ORDINARY_GAS)
+    assert len(calls) == 20
+    assert worth_wei / 2 < most_wei <= worth_wei
 
 
 def test_nobody_pays_more_for_a_call_than_being_late_would_cost():

@@ -9,9 +9,10 @@ from small_runs import events, fees_wei, liars_of, playing, usual_world
 
 from contracts_model import Phase
 from contracts_model.court import Kind
-from contracts_model.terms import most_liars
+from contracts_model.terms import Finding, most_liars
 from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.peers.powers import Powers
+from simdfl.protocols.verified.court import MOST_VOTE_GAS
 
 STEP, HELD_BLOCKS = 2, 8
 NONSENSE = (0, 0, b"\x01" * 25_000, b"", [])
@@ -160,5 +161,41 @@ def test_who_fills_blocks_pays_more_than_the_judges(peers: int) -> None:
     """Votes filled blocks, and so judges outbid each other: with 100 peers, 0.16 ETH cost them 6.2."""
     world = private_world(peers, Auctioneer)
     assert world.run().completed
-    assert len(events(world, "Voted")) > len(world.honest) * len(liars_of(world))
+    assert len(events(world, "Voted")) > len(world.honest) * len(liars_of(world)) / 2
     assert fees_wei(world, world.honest) < fees_wei(world, liars_of(world))
+
+
+def votes_sent(votes: list[tuple[int, Finding]], peers: int = 100) -> tuple[Any, list[tuple[float, int, int]]]:
+    """Return a world, and when which votes leave if one of its judges comes to all these at once."""
+    world, sent = usual_world(f"peers.count={peers}", "protocol.steps=1"), []
+    judge = world.peers[0]
+    judge.chain.submit = lambda contract, function, *args: sent.append((world.env.now, *args))
+    judge.chain.insist = lambda *call: None  # the job has not begun
+    for number, finding in votes:
+        judge.court._submit(number, finding)
+    world.env.run(until=world.job.terms.vote_s)
+    return world, sent
+
+
+def test_votes_of_all_judges_on_the_cases_of_all_liars_leave_room_in_each_block() -> None:
+    world, sent = votes_sent([(number, Finding.NOT_GUILTY) for number in range(40)])
+    profile = world.chain.profile
+    blocks = (sent[-1][0] - sent[0][0]) / profile.block_time_s
+    assert [number for _, number, _ in sent] == list(range(40))
+    assert 39 * 100 * MOST_VOTE_GAS / blocks == pytest.approx(profile.gas_limit / 4)
+
+
+@pytest.mark.parametrize("peers", [100, 200])
+def test_no_vote_misses_its_hearing_however_many_wait(peers: int) -> None:
+    world, sent = votes_sent([(number, Finding.NOT_SHOWN) for number in range(1000)], peers)
+    assert len(sent) == 1000
+    assert sent[-1][0] + 2 * world.chain.profile.answer_s(8) < world.job.terms.vote_s
+
+
+def test_a_vote_that_convicts_waits_for_no_other_and_a_verdict_replaces_what_still_waits() -> None:
+    waiting = [(number, Finding.NOT_SHOWN) for number in range(3)]
+    _, sent = votes_sent([*waiting, (2, Finding.GUILTY), (1, Finding.NOT_GUILTY), (3, Finding.NEITHER)])
+    order = [(2, Finding.GUILTY), (0, Finding.NOT_SHOWN), (1, Finding.NOT_GUILTY), (3, Finding.NEITHER)]
+    assert [vote[1:] for vote in sent] == order
+    assert sent[0][0] == 0.0
+    assert sent[3][0] == pytest.approx(3 * sent[2][0])

@@ -48,6 +48,8 @@ class Court:
 
     def __init__(self, peer: Member, checks: Checks, evidence: Evidence) -> None:
         self._peer, self._checks, self._evidence = peer, checks, evidence
+        self._votes: dict[int, Finding] = {}
+        """By case, a vote that waits for its turn."""
         self._next_vote_s = 0.0
         peer.inbox.listen("chain:Hearing", lambda hearing, case, event: self._hear(event.fields))
         peer.inbox.listen("chain:Adjourned", lambda case, source, event: self._show(case))
@@ -102,23 +104,25 @@ class Court:
     def _submit(self, number: int, vote: Finding | None) -> None:
         """Vote, but not too soon after the last vote: else judges would fill blocks and bid against each other.
 
-        Liars can open a case each at no cost. No vote waits for longer than those on so many cases take.
+        Liars can open a case each at no cost. No vote waits for longer than those on so many cases take. And
+        "guilty" does not wait at all, as the suspect can go on lying in the meantime.
         """
         peer, terms = self._peer, self._peer.job.terms
         if vote is None or number in peer.history.closed:
             return
-
-        def send() -> None:
-            if number not in peer.history.closed:
-                peer.chain.submit("court", "vote", number, int(vote))
-
+        has_its_turn, self._votes[number] = number in self._votes, vote
         now_s, gap_s = peer.env.now, between_votes_s(peer.chain.blockchain.profile, terms.n_peers)
-        leaves_s = min(max(now_s, self._next_vote_s), now_s + VOTES_A_CASE * terms.byzantine * gap_s)
-        self._next_vote_s = leaves_s + gap_s
-        if leaves_s > now_s:
-            peer.env.at(leaves_s, send)
-        else:
-            send()
+        if vote == Finding.GUILTY:
+            self._send(number)
+        elif not has_its_turn:
+            wait_s = min(max(0.0, self._next_vote_s - now_s), VOTES_A_CASE * terms.byzantine * gap_s)
+            self._next_vote_s = now_s + wait_s + gap_s
+            peer.env.at(now_s + wait_s, lambda: self._send(number))
+
+    def _send(self, number: int) -> None:
+        vote = self._votes.pop(number, None)
+        if vote is not None and number not in self._peer.history.closed:
+            self._peer.chain.submit("court", "vote", number, int(vote))
 
     def _vote(self, case: dict[str, Any], found: Finding) -> Finding | None:
         """Return what a behaviour votes in a case, given the right finding; None if it abstains."""

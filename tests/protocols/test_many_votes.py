@@ -165,14 +165,17 @@ def test_who_fills_blocks_pays_more_than_the_judges(peers: int) -> None:
     assert fees_wei(world, world.honest) < fees_wei(world, liars_of(world))
 
 
-def votes_sent(votes: list[tuple[int, Finding]], peers: int = 100) -> tuple[Any, list[tuple[float, int, int]]]:
-    """Return a world, and when which votes leave if one of its judges comes to all these at once."""
+def votes_sent(
+    votes: list[tuple[int, Finding]], peers: int = 100, ended: int | None = None
+) -> tuple[Any, list[tuple[float, int, int]]]:
+    """Return a world, and when which votes leave if a judge comes to all these at once; then a case ends."""
     world, sent = usual_world(f"peers.count={peers}", "protocol.steps=1"), []
     judge = world.peers[0]
     judge.chain.submit = lambda contract, function, *args: sent.append((world.env.now, *args))
     judge.chain.insist = lambda *call: None  # the job has not begun
     for number, finding in votes:
         judge.court._submit(number, finding)
+    judge.history.closed[ended] = Finding.NOT_GUILTY
     world.env.run(until=world.job.terms.vote_s)
     return world, sent
 
@@ -199,3 +202,8 @@ def test_a_vote_that_convicts_waits_for_no_other_and_a_verdict_replaces_what_sti
     assert [vote[1:] for vote in sent] == order
     assert sent[0][0] == 0.0
     assert sent[3][0] == pytest.approx(3 * sent[2][0])
+
+
+def test_nobody_pays_for_a_vote_whose_case_has_ended_while_it_waited() -> None:
+    _, sent = votes_sent([(number, Finding.NOT_GUILTY) for number in range(3)], ended=1)
+    assert [number for _, number, _ in sent] == [0, 2]

@@ -177,11 +177,14 @@ class StepLedger(Contract):
 
     @external
     def commit(self, ctx: Context, step: Uint, root: Bytes32, state: Bytes32) -> None:
-        """Commit to one's gradient, and name the weights from which it was computed."""
+        """Commit to one's gradient, and name the weights from which it was computed.
+
+        The closing step has no gradients. There the root is the hash of the block that opened it, for auditors.
+        """
         peer = self._act(ctx, step, state)
         require(peer not in self.validators, "a validator does not contribute")
         is_closing = step == self.terms.steps
-        require((root == bytes(32)) == is_closing, "a root is needed in every step but the closing one")
+        require(root != bytes(32) or is_closing, "a root is needed in every step but the closing one")
         self.log(ctx, "Committed", step=step, peer=peer, root=root, state=state)
         self._end_commit_if_complete(ctx)
 

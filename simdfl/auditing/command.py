@@ -36,6 +36,8 @@ def audit_folder(arguments: Namespace) -> int:
         raise UserError("--head: give the 64 hexadecimal digits that simdfl run has printed as 'Chain head'")
     if arguments.certificate is not None and arguments.certify is None:
         raise UserError("--certificate: says where to write one; give the key that signs it with --certify")
+    if arguments.coin is not None and arguments.certify is not None:
+        raise UserError("--coin: a certificate needs steps that nobody could know before; leave --coin out")
     if not os.path.isdir(arguments.folder):
         raise UserError(f"{arguments.folder}: is no folder; give one that 'simdfl run' has written")
     key = None if arguments.certify is None else read_key(arguments.certify)

@@ -30,6 +30,8 @@ class Case(NamedTuple):
 class Step:
     """One step as the chain has it: who works, who checks whom, roots by maker, whose gradients count."""
 
+    opened_in: bytes = b""
+    """The hash of the block that opened it."""
     randomness: bytes = b""
     at_work: list[int] = field(default_factory=list)
     draws: list[Draw] = field(default_factory=list)
@@ -71,7 +73,7 @@ class Facts:
         self.banned: set[int] = set()
         self.ever_seated: set[int] = set()
         self.voters: set[int] = set()
-        """Who has had a seat, but not those that gave it up before the job began."""
+        """Who has had a seat, but not those that gave it up before they were ever at work."""
         self.proven_liars: set[int] = set()
         """Who is banned for what nobody does by mistake, or has made or approved a wrong or hidden gradient."""
         self.adjourned: set[int] = set()
@@ -128,7 +130,7 @@ class Facts:
                 if not self.steps:
                     self.ever_seated.add(f["peer"])
                     self.voters.add(f["peer"])
-            case "Left" if not self._locks:
+            case "Left" if not any(f["peer"] in step.at_work for step in self.steps.values()):
                 self.voters.discard(f["peer"])
             case "Joined":
                 self.voters.add(f["peer"])

@@ -34,9 +34,9 @@ OPTIMISER_FRAME_BYTES = 4096
 MOST_UNUSED = 0.25
 """Of the gradients that were due: liars that keep some of them from counting choose among the examples."""
 CHOSEN_EXAMPLES = "whether chance chose the examples: over a quarter of the gradients that were due did not count"
-CHOSEN_LOTS = (
-    "whether peers had to plant the errors that they did: liars can put other secrets into a copy of the chain. "
-    "Give the real chain's head by --head"
+OTHER_STORY = (
+    "whether the job went as this copy of the chain says: no more peers have signed it in the closing step than "
+    "there can be liars. Give the real chain's head by --head"
 )
 EXIT_STATUS = {"clean": 0, "violation": 1, "not derived": 2, "derived with lies": 3}
 """All verdicts. Only a clean run ends with 0: nobody can tell what a lie has taught a model."""
@@ -171,6 +171,12 @@ def _take_the_word_of_peers(published: Published, facts: Facts, outcome: Outcome
     unheard = sorted(slot for slot in facts.unheard & facts.attested.keys() if slot[1] not in makers)
     outcome.wrong = [WrongGradient(*slot, was_caught=True) for slot in convicted]
     outcome.wrong += [WrongGradient(*slot, was_caught=True, is_hidden=True) for slot in unheard]
+    undecided = {maker for _, maker in facts.unjudged} - {lie.maker for lie in outcome.wrong}
+    if undecided and not (outcome.request.level or outcome.request.head):
+        outcome.findings.leave_open(
+            "whether the court really left a case undecided: anybody can leave calls out of a copy of the chain. "
+            "Give the real chain's head by --head, or use level 1"
+        )
     if published.settings.protocol.arithmetic.name == "tolerant":  # there honest peers can disagree
         return
     for slot in convicted:
@@ -204,6 +210,8 @@ def _execute(published: Published, outcome: Outcome, progress: Progress) -> Fact
     for calls in _execute_in_time(chain, outcome.request):
         for event in (event for call in calls for event in call.events):
             facts.record(event)
+            if event.name == "StepOpened":
+                facts.steps[event.fields["step"]].opened_in = chain.head
         progress("calls", len(facts.trained), published.terms.steps)
         if base is not None:
             payouts = job.settlement(chain.time_s)
@@ -221,17 +229,12 @@ def _execute(published: Published, outcome: Outcome, progress: Progress) -> Fact
             "whether the job really ended so early, or with so few peers: anybody can leave calls out of a copy "
             "of its chain. Give the real chain's head by --head"
         )
+    elif not (outcome.request.head or _is_signed_by_many(published.terms, facts)):
+        findings.leave_open(OTHER_STORY)
     elif outcome.request.level < 2 and facts.newest_agreed >= 0 and not _is_named_by_many(published.terms, facts):
         findings.leave_open(
             "whether an honest peer has named the weights: no more peers have than there can be liars. "
             "Level 2 computes them again"
-        )
-    # A liar can have itself banned in a copy. That excuses only what the report lists as hidden.
-    is_undecided = facts.unjudged - (facts.unheard & facts.attested.keys())
-    if is_undecided and not (outcome.request.level or outcome.request.head):
-        findings.leave_open(
-            "whether the court really left a case undecided: anybody can leave calls out of a copy of the chain. "
-            "Give the real chain's head by --head, or use level 1"
         )
     if _has_other_data(published, facts):
         findings.leave_open("which data were used: a peer has committed to others than the manifest declares")
@@ -270,6 +273,15 @@ def _is_named_by_many(terms: Terms, facts: Facts) -> bool:
     """Return whether more peers have named the newest weights than there can be liars."""
     end = facts.steps.get(facts.newest_agreed, Step())
     return list(end.named.values()).count(end.agreed) > terms.byzantine
+
+
+def _is_signed_by_many(terms: Terms, facts: Facts) -> bool:
+    """Return whether an honest peer has seen just this chain until the closing step, if no more than b lied.
+
+    Other calls of honest peers fit into many stories: liars can deal other secrets there, or change places.
+    """
+    closing = facts.steps[terms.steps]
+    return sum(closing.roots.get(peer) == closing.opened_in for peer in closing.at_work) > terms.byzantine
 
 
 def _execute_in_time(chain: Chain, request: Request) -> Iterator[list[Executed]]:
@@ -360,6 +372,3 @@ def _train(published: Published, facts: Facts, outcome: Outcome, weights: np.nda
     found = steps.run(set(chosen), request.until_s, lambda step: progress("steps", step + 1, len(facts.trained)))
     outcome.checked, outcome.wrong, outcome.effect = found.checked, found.wrong, found.effect
     outcome.tested = found.tested
-    posted = ((number, maker) for number, step in facts.steps.items() for maker in step.roots)
-    if not request.head and any(facts.had_to_plant(published.terms, *slot) for slot in posted):
-        findings.leave_open(CHOSEN_LOTS)

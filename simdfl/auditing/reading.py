@@ -90,10 +90,16 @@ def parse_json(place: str, data: bytes) -> dict[str, Any]:
 
 
 def read_json(folder: Path, name: str, kind: str) -> dict[str, Any]:
-    """Return the JSON object of a file, which must be of the given format."""
-    value = parse_json(name, read_bytes(folder, name, MAX_JSON_BYTES))
+    """Return the JSON object of a file, which must be of the given format.
+
+    People read these files, too. With a carriage return or a thousand spaces, a terminal would not show all.
+    """
+    data = read_bytes(folder, name, MAX_JSON_BYTES)
+    value = parse_json(name, data)
     if value.get("format") != kind:
         raise Unusable(f"{name}: not of the format {kind}; use the version of simdfl that wrote it")
+    if data.replace(b"\r\n", b"\n") != json.dumps(value, indent=2).encode() + b"\n":
+        raise Unusable(f"{name}: is not laid out as simdfl writes it, and so can hide things from its reader")
     return value
 
 

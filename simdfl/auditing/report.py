@@ -18,7 +18,8 @@ REPORT_FORMAT = "simdfl.audit.v4"
 NOT_CHECKED = "Not checked: the summary, report and tables in the folder. Nobody has signed them."
 ONLY_LATER = "Level 0 checks no update and no gradient; level 2 checks all."
 ONLY_A_COPY = "Compare the head with that of the real chain, or give that one with --head: this is only a copy."
-MAY_LACK_VERDICTS = " A liar can make a copy in which it was never caught."
+MAY_LACK_VERDICTS = " It can lack a verdict on the last steps."
+KNOWN_COIN = "Who knew this number before could forge all others."
 LIES_ARE_UNKNOWN = "No audit can tell what they have taught the model: a few small ones can decide its answers."
 SHOWN = 10
 """Violations and steps with exceptions that the text lists; the JSON has more."""
@@ -249,9 +250,8 @@ def as_text(outcome: Outcome) -> str:
     if outcome.unused:
         lines.append(f"Gradients that were due and did not count: {outcome.unused:,}.")
     if outcome.checked < outcome.steps and outcome.request.level == 1:
-        lines.append(
-            f"Steps that were drawn: {outcome.checked}; --coin {outcome.request.coin} draws the same ones."
-        )
+        again = f"--coin {outcome.request.coin} draws the same ones"
+        lines.append(f"Steps that were drawn: {outcome.checked}; {again}. {KNOWN_COIN}")
     if banned := _known_bans(outcome):
         lines.append(f"Banned: peers {', '.join(map(str, banned))}")
     if findings.derived:

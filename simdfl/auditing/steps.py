@@ -19,6 +19,7 @@ import jax.numpy as jnp
 import numpy as np
 
 from contracts_model.terms import Withheld
+from simdfl.aggregation.clipping import MOST_ITERATIONS
 from simdfl.aggregation.same_bits import BITS
 from simdfl.auditing.contributions import Contributions
 from simdfl.auditing.facts import Facts, Step
@@ -291,9 +292,13 @@ def is_explained(aggregate: np.ndarray, known: list[np.ndarray], unknown: int, r
     rows = np.stack(known).astype(np.float64)
     differences = rows - aggregate
     lengths = np.linalg.norm(differences, axis=1)
-    clipped = differences * np.minimum(1.0, radius / np.maximum(lengths, 1e-300))[:, None]
+    pulls = np.minimum(1.0, radius / np.maximum(lengths, 1e-300))
+    clipped = differences * pulls[:, None]
     # Not by the length of the aggregate or of a wrong gradient: huge ones would excuse anything.
-    rounding = (len(known) + unknown) * ROUNDING * (radius + float(np.median(np.linalg.norm(rows, axis=1))))
+    usual = radius + float(np.median(np.linalg.norm(rows, axis=1)))
+    rounding = (len(known) + unknown) * ROUNDING * usual
+    # Liars can make the iteration creep until it is cut off. Its steps are short then: it has not far to go.
+    rounding += (pulls.sum() + unknown) * usual / MOST_ITERATIONS
     # Distances are those of rounded rows, and every entry may be off by a part of the largest one in its row.
     entries = np.abs(rows).max(axis=1)
     most = max(1.0, float(np.median(entries)) / radius)

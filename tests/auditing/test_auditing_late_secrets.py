@@ -9,14 +9,14 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from audited_run import Forger, audit, audit_with_head, build_run, publish, run_once
+from audited_run import Forger, audit, build_run, publish, run_once
 
 from contracts_model.deployment import Call
 from contracts_model.draw import is_canary, lot_output
 from contracts_model.formats import dealing_context, dealing_leaf
 from contracts_model.merkle import merkle_path, merkle_root
 from simdfl.auditing.chain import Chain
-from simdfl.auditing.inspection import CHOSEN_LOTS
+from simdfl.auditing.inspection import OTHER_STORY
 from simdfl.auditing.published import open_published
 from simdfl.crypto.encoding import Writer
 from simdfl.crypto.hashing import digest
@@ -148,18 +148,9 @@ def test_two_liars_do_not_make_their_lies_seem_planted_in_a_copy(tmp_path: Path)
     assert len(real.wrong) == len(excuses) > 5
 
     copy = audit(deal_again(world, result, Forger(folder, tmp_path / "copy"), excuses), 2)
-    assert (copy.weights, copy.wrong, copy.findings.not_derived) == (real.weights, [], [CHOSEN_LOTS])
+    assert (copy.weights, copy.wrong, copy.findings.not_derived) == (real.weights, [], [OTHER_STORY])
 
 
-@pytest.mark.parametrize(("permille", "verdict"), [(1000, "not derived"), (1, "clean")])
-def test_only_errors_that_were_planted_need_the_head(permille: int, verdict: str, tmp_path: Path) -> None:
-    result = run_once(f"protocol.canary_permille={permille}")
-    assert audit(publish(tmp_path / "copy", result), 2).verdict == verdict
-    assert audit_with_head(tmp_path / "run", result).verdict == "clean"
-
-
-def test_level_one_needs_the_head_also_for_errors_in_steps_that_it_does_not_draw(tmp_path: Path) -> None:
-    result = run_once("protocol.canary_permille=10", "protocol.steps=20", "protocol.validators=1", "seed=2")
-    folder = publish(tmp_path / "run", result)
-    (folder / "exceptions.bin").write_bytes(b"")
-    assert audit(folder, 1, steps=5).findings.not_derived == [CHOSEN_LOTS]
+def test_planted_errors_do_not_need_the_head(tmp_path: Path) -> None:
+    result = run_once("protocol.canary_permille=1000")
+    assert audit(publish(tmp_path / "copy", result), 2).verdict == "clean"

@@ -1,20 +1,23 @@
-"""A convicted liar makes a copy of the chain with its own key alone, and deals other secrets in it."""
+"""Liars tell another story in a copy of the chain, with their own keys and the true calls of all others."""
 
 from __future__ import annotations
 
 from collections import deque
-from functools import cache
+from dataclasses import replace
+from functools import cache, partial
 from itertools import count
 from pathlib import Path
 from typing import Any
 
-from audited_run import audit, publish, signed
+import pytest
+from audited_run import audit, audit_with_head, build_run, publish, signed
 
 from contracts_model.deployment import Call
 from contracts_model.draw import read_draws
-from contracts_model.formats import dealing_context, dealing_leaf
+from contracts_model.formats import dealing_context, dealing_leaf, gradient_root
 from contracts_model.merkle import merkle_path, merkle_root
 from simdfl.auditing.chain import Chain
+from simdfl.auditing.inspection import OTHER_STORY
 from simdfl.auditing.published import open_published
 from simdfl.auditing.report import MAY_LACK_VERDICTS, as_text
 from simdfl.crypto.hashing import sha256
@@ -150,14 +153,103 @@ def forge(folder: Path, lie: int, is_redrawn: bool) -> Path:
     return folder
 
 
-def test_a_copy_in_which_the_liar_was_never_checked(tmp_path: Path) -> None:
-    """Level 0 cannot see that. Its report warns of it, and level 2 and the head both turn the copy away."""
-    copy, (_, result, _) = forge(tmp_path / "copy", 2, is_redrawn=True), convicted_of(2)
-    assert MAY_LACK_VERDICTS in as_text(audit(copy))
-    assert not audit(copy, 2).is_derived
-    assert not audit(copy, head=result.blocks[-1].hash.hex()).is_derived
+@pytest.mark.parametrize("lie", [2, STEPS - 1])
+def test_a_copy_in_which_the_liar_was_never_checked(lie: int, tmp_path: Path) -> None:
+    """With other secrets, nobody was drawn for its lie. Level 0 was clean."""
+    assert OTHER_STORY in audit(forge(tmp_path / "copy", lie, is_redrawn=True)).findings.not_derived
 
 
 def test_a_copy_without_the_objection_in_which_the_liar_is_banned(tmp_path: Path) -> None:
     """The liar leaves out its validator's call, and then proves its own dealing wrong. Level 0 was clean."""
     assert audit(forge(tmp_path / "copy", STEPS - 1, is_redrawn=False)).verdict == "not derived"
+
+
+def run_with_a_stand_in(liar: int, first: int) -> tuple[Any, Any]:
+    """From step `first` on, a liar uses the examples of the next peer, its accomplice, which has left."""
+    leaves = f"turns=[{{peer: {liar + 1}, step: {first - 1}, becomes: leave}}]"
+    world = build(loads("name: x", "x", (f"protocol.steps={STEPS}", leaves), seed=1).scenario)
+    world.peers[liar].behaviour.gradient = lambda turn: turn.gradient_of(liar + (turn.step >= first))
+    return world, world.run()
+
+
+def change_places(folder: Path, world: Any, result: Any, liar: int, first: int) -> None:
+    """Write a copy in which the liar has left, and its accomplice has stayed. Only these two sign anything."""
+    job, other = world.chain.job, liar + 1
+    run, members = job.terms.run, job.terms.members
+    lies = {step: content for step, _, content in result.publication.exceptions}
+    blocks: list[tuple[int, list[Any]]] = []
+    silenced, opened = set(), {}
+    for block in result.blocks:
+        blocks.append((block.timestamp_s, []))
+        for receipt in block.receipts:
+            if any(event.name == "Accused" for event in receipt.events):
+                silenced.add(receipt.sender)
+            if receipt.sender not in (members[liar], members[other]) or receipt.function == "register":
+                blocks[-1][1].extend([receipt] * (receipt.sender not in silenced))
+                continue
+            call = job.decode_call(receipt.sender, receipt.contract, receipt.calldata)
+            who = members.index(call.sender)
+            if call.function == "leave":
+                who = liar
+            elif call.function in ("commit", "attest", "reveal"):
+                who = other if call.args[0] >= first + (call.function == "reveal") else who
+            if call.function == "commit" and call.args[0] in lies:
+                step, _, state = call.args
+                call = replace(call, args=(step, gradient_root(run, step, other, [lies[step]]), state))
+            if call.function == "reveal" and who == other:
+                opened[call.args[0]] = call.args[3:5]
+            blocks[-1][1].append((who, call))
+    end_s = blocks[-1][0]
+    blocks += [(end_s + 1000, [(other, Call(b"", "ledger", "advance"))]), (end_s + 2000, [])]
+    leaves = [dealing_leaf(dealing_context(run, k, other), *opened[k]) for k in range(STEPS + 1)]
+    nonces, lines = {liar: 1, other: 1}, []
+    for time_s, calls in blocks:
+        lines.append({"header": [len(lines) + 1, time_s, 0], "calls": []})
+        for each in calls:
+            if not isinstance(each, tuple):
+                lines[-1]["calls"].append(signed_call(each).hex())
+                continue
+            who, call = each
+            if (who, call.function) == (other, "deal"):
+                call = replace(call, args=(0, merkle_root(leaves)))
+            if (who, call.function) == (other, "reveal"):
+                call = replace(call, args=(*call.args[:5], merkle_path(leaves, call.args[0])))
+            lines[-1]["calls"].append(signed(folder, who, nonces[who], call.contract, job.calldata(call)))
+            nonces[who] += 1
+    write_lines(folder / "chain.jsonl.gz", lines)
+    (folder / "exceptions.bin").write_bytes(b"")
+
+
+@pytest.mark.parametrize(("first", "is_convicted"), [(2, False), (STEPS - 1, True)])
+def test_two_liars_change_places_in_a_copy(tmp_path: Path, first: int, is_convicted: bool) -> None:
+    """One used the examples of the other. In the copy these were right, and level 2 was clean."""
+    for liar in range(15):
+        world, result = run_with_a_stand_in(liar, first)
+        if bool(world.chain.history.cases) == is_convicted and result.publication.exceptions:
+            break
+    folder = tmp_path / "run"
+    real, weights = audit_with_head(folder, result), (folder / "model.npy").read_bytes()
+    assert (real.verdict, real.banned) == ("derived with lies", [liar] * is_convicted)
+    change_places(folder, world, result, liar, first)
+    assert (folder / "model.npy").read_bytes() == weights
+    assert audit(folder, 2).findings.not_derived == [OTHER_STORY]
+
+
+@pytest.mark.parametrize(("others", "verdict"), [(0, "not derived"), (1, "clean")])
+def test_a_copy_needs_more_signatures_than_there_can_be_liars(others: int, verdict: str, tmp_path: Path) -> None:
+    """With the head it needs none."""
+    world, signers = build_run(), []
+
+    def sign(submit: Any, contract: str, function: str, *args: Any, **more: Any) -> Any:
+        if function == "commit" and args[0] == world.job.terms.steps:
+            signers.append(submit)
+            args = args if len(signers) <= world.job.terms.byzantine + others else (args[0], bytes(32), args[2])
+        return submit(contract, function, *args, **more)
+
+    for peer in world.peers:
+        peer.chain.submit = partial(sign, peer.chain.submit)
+    result = world.run()
+    copy = audit(publish(tmp_path / "copy", result))
+    assert copy.verdict == verdict
+    assert (MAY_LACK_VERDICTS in as_text(copy)) == copy.is_derived
+    assert audit_with_head(tmp_path / "run", result).verdict == "clean"

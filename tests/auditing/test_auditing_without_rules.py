@@ -30,6 +30,7 @@ def believe(claim: str) -> SwitchOff:
 
 def believe_any_end(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(inspection, "_has_honest_end", lambda terms, facts: True)
+    patch.setattr(inspection, "_is_signed_by_many", lambda terms, facts: True)
 
 
 def repeat_what_is_wrong(patch: pytest.MonkeyPatch) -> None:

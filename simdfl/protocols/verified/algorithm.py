@@ -66,9 +66,6 @@ from simdfl.protocols.verified.preparation import Preparation
 from simdfl.protocols.verified.recovery import Recovery
 from simdfl.protocols.verified.requests import Requests
 
-NO_ROOT = bytes(32)
-"""What stands in place of a gradient's root in the closing step."""
-
 
 class VerifiedPeer(Member):
     """One peer of the verified protocol.
@@ -243,9 +240,13 @@ class VerifiedPeer(Member):
         self.job.trace(self.env.now, StepFinished(record.step, self.index, self.state.digest))
 
     def close(self, record: StepRecord) -> Life:
-        """Make the closing step: validators publish their last findings, and a majority confirms the weights."""
+        """Make the closing step: validators publish their last findings, and a majority confirms the weights.
+
+        With them, peers sign the chain as they have seen it. So liars cannot tell another story in a copy of it.
+        """
         if record.suspect is not None:
             yield from self.validate(record)
         elif self.index in record.at_work:
-            self.chain.submit("ledger", "commit", record.step, NO_ROOT, record.state.digest)
+            seen = self.chain.opened_in[record.step].hash
+            self.chain.submit("ledger", "commit", record.step, seen, record.state.digest)
         yield self.over

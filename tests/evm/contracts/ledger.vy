@@ -297,7 +297,7 @@ def commit(step: uint256, root: bytes32, state: bytes32):
     """Commit to one's gradient, and name the weights from which it was computed."""
     peer: uint256 = self._act(msg.sender, step, state)
     assert self.validators & (1 << peer) == 0, "a validator does not contribute"
-    assert (root == empty(bytes32)) == (step == TERMS.steps), "a root is needed in every step but the closing one"
+    assert root != empty(bytes32) or step == TERMS.steps, "a root is needed in every step but the closing one"
     log Committed(step=step, peer=peer, root=root, state=state)
     if self.awaited == 0:
         self._end_commit()

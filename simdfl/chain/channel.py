@@ -53,6 +53,8 @@ USUAL_S = 1.0
 """For so long after a block the clock goes on, even if few peers have its certificate."""
 CALLS_SHARE = 6
 """The calls of all liars take one part in so many of a line, at most."""
+BLOCKS_SHARE = 3
+"""New blocks and their certificates take one part in so many of a line, if every round has one."""
 OLD_BLOCKS_SHARE = 18
 """Blocks that others have missed take one part in so many of a peer's line, at most."""
 KEPT_S = 1.0
@@ -97,8 +99,8 @@ def channel_profile(round_s: float, network: Network, liars: int) -> ChainProfil
     Raises
     ------
     UserError
-        If a quorum cannot pass on a block in the usual time. Peers would ask for votes again and again, and
-        fill their lines with that. Nor may they wait longer: liars could then make the clock too slow.
+        If a line is too narrow for a block in every round, which one liar can bring about. Its peer would fall
+        behind the clock of the others. Nor may they wait for it: liars could then make the clock too slow.
         Also if the gossip sends a neighbour the same call more than once.
     """
     if network.gossip is not None and not network.gossip.sends_once:
@@ -107,16 +109,16 @@ def channel_profile(round_s: float, network: Network, liars: int) -> ChainProfil
             "liars could fill all lines for nothing; use another one, or protocol.anchoring.policy: step"
         )
     n, lines = network.n_peers, network.conditions
-    lines_bps, quorum = sorted(map(min, lines.up_bps[:n], lines.down_bps[:n])), min(n, quorum_of(n, liars))
-    copies = max(1, network.most_neighbours - 1)
-    travelling_bytes = 2 * _proposal_bytes(n, quorum)  # its calls and its certificate travel, too
-    least_bps = 8.0 * travelling_bytes * copies / USUAL_S
-    if lines_bps[-quorum] < least_bps:
+    slowest_bps = float(min(lines.up_bps[:n].min(), lines.down_bps[:n].min()))
+    copies, quorum = max(1, network.most_neighbours - 1), min(n, quorum_of(n, liars))
+    round_bytes = _proposal_bytes(liars, quorum) + _certificate_bytes(quorum)
+    least_bps = BLOCKS_SHARE * 8.0 * round_bytes * copies / round_s
+    if slowest_bps < least_bps:
         raise UserError(
-            f"protocol.anchoring.policy: in the peers' own channel, {quorum} of them need lines of "
+            f"protocol.anchoring.policy: in the peers' own channel, all of them need lines of "
             f"{ceil(least_bps / 1e4) / 100:g} Mbit/s; give them broader lines or fewer neighbours, or use step"
         )
-    calls_bps = float(lines_bps[0]) / (CALLS_SHARE * max(1, liars) * copies)
+    calls_bps = slowest_bps / (CALLS_SHARE * max(1, liars) * copies)
     return ChainProfile("peer_channel", round_s, 1 << 40, 0, 0, source=Rounds(round_s), calls_bps=calls_bps)
 
 

@@ -380,19 +380,25 @@ def count_dealings(scenario: Scenario) -> int:
 
 
 def spreading_s(world: World) -> float:
-    """Return how long a peer may need to pass on the dealings of an epoch to all its neighbours but one."""
+    """Return how long a peer may need to pass on the dealings of an epoch to all its neighbours but one.
+
+    Where they are proven on chain, it must get the blocks with all proofs instead.
+    """
     scenario = world.scenario
     if scenario.beacon.verification == "on_chain":
-        return 0.0
+        return sending_s(world, count_outputs(scenario) * scenario.peers.count * sharing_bytes(scenario))
     copies = world.network.most_neighbours - 1
     return sending_s(world, copies * count_dealings(scenario) * sharing_bytes(scenario))
 
 
 def showing_s(world: World, judges: int) -> float:
-    """Return how long a peer needs to show so many others what they lack to compute its gradient again."""
+    """Return how long a peer needs to show so many others what they lack to compute its gradient again.
+
+    Their own lines can be the narrower ones, and each liar can show them something at the same time.
+    """
     size_bytes = world.training.shown_bytes(world.scenario.protocol.arithmetic.name == "tolerant")
-    slowest_bps = float(world.network.conditions.up_bps[: world.scenario.peers.count].min())
-    return judges * 8.0 * size_bytes / slowest_bps
+    n, lines, at_once = world.scenario.peers.count, world.network.conditions, min(judges, most_liars(world) + 1)
+    return 8.0 * size_bytes * float(max(judges / lines.up_bps[:n].min(), at_once / lines.down_bps[:n].min()))
 
 
 def full_blocks(world: World, chain: ChainProfile, gas: int) -> int:

@@ -646,6 +646,5 @@ def test_lines_that_are_too_narrow_for_the_channel_are_refused() -> None:
     world = default_channel(*job, f"network.uplink_mbps={least}", f"network.downlink_mbps={least}")
     assert world.run().completed
     assert (rested(world), len(world.chain.history.counted[0])) == (set(), 10)
-    default_channel(*job, "faults=[{name: slow_link, count: 2, params: {share: 0.0001}}]")  # a quorum is enough
     with pytest.raises(UserError, match="need lines of"):
-        default_channel(*job, "faults=[{name: slow_link, count: 5, params: {share: 0.0001}}]")
+        default_channel(*job, "faults=[{name: slow_link, count: 1, params: {share: 0.0001}}]")

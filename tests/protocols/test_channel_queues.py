@@ -22,6 +22,12 @@ from simdfl.simulation import World
 from simdfl.simulation.chains import recovery_bytes
 
 
+@pytest.fixture(autouse=True)
+def allow_any_line(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Let small jobs have queues as long as those of large ones: the channel refuses so narrow a line."""
+    monkeypatch.setattr("simdfl.chain.channel.BLOCKS_SHARE", 0)
+
+
 def liars(*groups: tuple[type, int]) -> str:
     """Return the override for so many liars of each class."""
     each = (f"{{name: '{__name__}:{kind.__name__}', count: {count}}}" for kind, count in groups)

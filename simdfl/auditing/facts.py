@@ -72,8 +72,8 @@ class Facts:
         self.registered: set[int] = set()
         self.banned: set[int] = set()
         self.ever_seated: set[int] = set()
-        self.voters: set[int] = set()
-        """Who has had a seat, but not those that gave it up before they were ever at work."""
+        self._left: set[int] = set()
+        self._judges: set[int] = set()
         self.proven_liars: set[int] = set()
         """Who is banned for what nobody does by mistake, or has made or approved a wrong or hidden gradient."""
         self.adjourned: set[int] = set()
@@ -110,6 +110,7 @@ class Facts:
                 if f["finding"] == Finding.NOT_GUILTY:
                     self.called_right[f["step"] - 1, f["suspect"]].add(f["validator"])
             case "Voted":
+                self._judges.add(f["judge"])
                 case = self.cases[f["case"]]
                 if case.kind == Kind.GRADIENT and f["finding"] in (Finding.NOT_GUILTY, Finding.NEITHER):
                     self.called_right[case.step, case.suspect].add(f["judge"])
@@ -129,11 +130,9 @@ class Facts:
                 self.registered.add(f["peer"])
                 if not self.steps:
                     self.ever_seated.add(f["peer"])
-                    self.voters.add(f["peer"])
-            case "Left" if not any(f["peer"] in step.at_work for step in self.steps.values()):
-                self.voters.discard(f["peer"])
+            case "Left":
+                self._left.add(f["peer"])
             case "Joined":
-                self.voters.add(f["peer"])
                 self._newcomers |= {f["peer"]} - self.ever_seated
                 self.ever_seated.add(f["peer"])
             case "Banned":
@@ -212,6 +211,12 @@ class Facts:
         """Return whether a draw brought a gradient to court, and its maker went for good, however late."""
         hiding = {self.cases[number].suspect for number in self.adjourned - self.verdicts.keys()}
         return self.was_accused(step, maker) and maker in self.banned | hiding
+
+    @property
+    def voters(self) -> set[int]:
+        """Who has had a seat, but not those that gave it up and have neither worked nor judged."""
+        workers = {peer for step in self.steps.values() for peer in step.at_work}
+        return (self.ever_seated - self._left) | workers | self._judges
 
     @property
     def convicted(self) -> set[tuple[int, int]]:

@@ -592,7 +592,7 @@ def test_validators_count_among_those_who_name_the_weights(tmp_path: Path) -> No
         if len(leaver.history.draws[25]) == 2:
             break
     assert leaver.history.seated == {3, 4, 5, 6}
-    assert audit(publish(tmp_path / "run", result)).is_derived
+    assert audit(publish(tmp_path / "run", result), head=result.blocks[-1].hash.hex()).is_derived
 
 
 class Shy(Byzantine):

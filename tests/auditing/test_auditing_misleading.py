@@ -67,3 +67,20 @@ def test_who_never_worked_and_left_before_the_first_step_is_not_counted(tmp_path
     assert {peer for at_work in history.at_work.values() for peer in at_work} == set(range(6))
     outcome = audit_with_head(tmp_path / "run", result)
     assert outcome.peers == 6
+
+
+def test_who_works_in_the_first_step_is_counted_though_it_has_left_before(tmp_path: Path) -> None:
+    """It leaves after the first lock, which has given it work."""
+    world = build_run()
+    leaver = world.peers[0]
+
+    def leave(powers: Powers) -> Any:
+        while not world.chain.history.dealers:
+            yield powers.next_block()
+        powers.call("registry", "leave")
+
+    leaver.also(leave(Powers(leaver)))
+    result = world.run()
+    names = [event.name for block in result.blocks for event in block.events]
+    assert names.index("Left") < names.index("StepOpened")
+    assert audit_with_head(tmp_path / "run", result, 0).peers == len(world.peers)

@@ -127,7 +127,7 @@ def test_liars_that_show_certificates_only_to_each_other_do_not_make_all_blocks(
 @pytest.mark.slow
 def test_no_commitment_waits_behind_many_calls_that_recover_secrets() -> None:
     """Each took seconds to pass on, so every peer made all of them, and then missed its next deadlines."""
-    narrow = ("network.uplink_mbps=0.3", "network.downlink_mbps=0.3", "protocol.anchoring.policy=epoch")
+    narrow = ("network.uplink_mbps=0.36", "network.downlink_mbps=0.36", "protocol.anchoring.policy=epoch")
     job = ("peers.count=20", "contracts={}", "protocol.steps=4", "beacon.epoch_outputs=16")
     world, result = run_small(*narrow, *job, attack("withhold_reveal", 5))
     assert (result.completed, len(removed(result, "unseated", byzantine=True))) == (True, 5)

@@ -108,8 +108,8 @@ def channel_profile(round_s: float, network: Network, liars: int) -> ChainProfil
             "network.gossip: with this one, peers may pass on each call of their own channel many times, and "
             "liars could fill all lines for nothing; use another one, or protocol.anchoring.policy: step"
         )
-    n, lines = network.n_peers, network.conditions
-    slowest_bps = float(min(lines.up_bps[:n].min(), lines.down_bps[:n].min()))
+    n = network.n_peers
+    slowest_bps = network.conditions.narrowest_bps(range(n))
     copies, quorum = max(1, network.most_neighbours - 1), min(n, quorum_of(n, liars))
     round_bytes = _proposal_bytes(liars, quorum) + _certificate_bytes(quorum)
     least_bps = BLOCKS_SHARE * 8.0 * round_bytes * copies / round_s

@@ -156,3 +156,15 @@ class Forger:
         change(lines)
         write_lines(self.folder / name, lines)
         return self.folder
+
+
+@cache
+def convicted_of(step: int, steps: int) -> tuple[Any, Any, int]:
+    """Return a run with the usual settings in which one liar lies in one step, and is convicted."""
+    for liar in range(16):  # until a validator is drawn for it
+        lies = f"adversaries=[{{name: sign_flip, peers: [{liar}], start_step: {step}, stop_step: {step + 1}}}]"
+        world = build(loads("name: x", "x", (f"protocol.steps={steps}", lies), seed=1).scenario)
+        result = world.run()
+        if world.chain.history.banned:
+            return world, result, liar
+    raise AssertionError

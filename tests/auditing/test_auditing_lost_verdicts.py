@@ -2,38 +2,23 @@
 
 from __future__ import annotations
 
-from functools import cache
 from pathlib import Path
 from typing import Any
 
 import pytest
-from audited_run import Forger, audit, publish, signed
+from audited_run import Forger, audit, convicted_of, publish, signed
 
 from contracts_model.deployment import Call
 from contracts_model.terms import Finding
 from simdfl.auditing.inspection import Request, inspect
 from simdfl.results.publication import signed_call
-from simdfl.scenario import loads
-from simdfl.simulation import build
 
 LAST = 7
 
 
-@cache
-def convicted_at_the_end() -> tuple[Any, Any, int]:
-    """Return a run with the usual settings in which one liar lies in the last step, and is convicted."""
-    for liar in range(16):  # until a validator is drawn for it
-        lies = f"adversaries=[{{name: sign_flip, peers: [{liar}], start_step: {LAST}}}]"
-        world = build(loads("name: x", "x", (f"protocol.steps={LAST + 1}", lies), seed=1).scenario)
-        result = world.run()
-        if world.chain.history.banned:
-            return world, result, liar
-    raise AssertionError
-
-
 def copy_without(tmp_path: Path, keeps: Any, own: list[list[tuple[Any, ...]]]) -> Path:
     """Return a copy with only some of the last calls, and later blocks with calls that the liar signs."""
-    world, result, liar = convicted_at_the_end()
+    world, result, liar = convicted_of(LAST, LAST + 1)
     real, me = publish(tmp_path / "real", result), world.job.terms.members[liar]
     assert audit(real).verdict == "derived with lies"
     lines, stopped, nonce = [], set(), 0

@@ -51,18 +51,21 @@ def test_a_manifest_hides_no_setting_behind_a_carriage_return(tmp_path: Path) ->
     assert audit(folder, 2).verdict == "clean"
 
 
+def leave_after_first_lock(peer: Any) -> Any:
+    """Give up one's seat before step 0 opens."""
+    powers = Powers(peer)
+    while not peer.history.dealers:
+        yield powers.next_block()
+    powers.call("registry", "leave")
+
+
 def test_who_never_worked_and_left_before_the_first_step_is_not_counted(tmp_path: Path) -> None:
     """They deal nothing, so they rest; and they leave after the first lock, before step 0 opens."""
     world = build_run("peers.count=30", "contracts.assumed_byzantine=1", "contracts.deal_s=null")
     history = world.chain.history
 
-    def leave(powers: Powers) -> Any:
-        while not history.dealers:
-            yield powers.next_block()
-        powers.call("registry", "leave")
-
     for peer in world.peers[6:]:
-        peer.preparation.run = lambda peer=peer: leave(Powers(peer))
+        peer.preparation.run = lambda peer=peer: leave_after_first_lock(peer)
     result = world.run()
     assert {peer for at_work in history.at_work.values() for peer in at_work} == set(range(6))
     outcome = audit_with_head(tmp_path / "run", result)
@@ -74,12 +77,7 @@ def test_who_works_in_the_first_step_is_counted_though_it_has_left_before(tmp_pa
     world = build_run()
     leaver = world.peers[0]
 
-    def leave(powers: Powers) -> Any:
-        while not world.chain.history.dealers:
-            yield powers.next_block()
-        powers.call("registry", "leave")
-
-    leaver.also(leave(Powers(leaver)))
+    leaver.also(leave_after_first_lock(leaver))
     result = world.run()
     names = [event.name for block in result.blocks for event in block.events]
     assert names.index("Left") < names.index("StepOpened")

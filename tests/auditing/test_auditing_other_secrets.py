@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections import deque
 from dataclasses import replace
-from functools import cache, partial
+from functools import partial
 from itertools import count
 from pathlib import Path
 from typing import Any
 
 import pytest
-from audited_run import audit, audit_with_head, build_run, publish, signed
+from audited_run import audit, audit_with_head, build_run, convicted_of, publish, signed
 
 from contracts_model.deployment import Call
 from contracts_model.draw import read_draws
@@ -26,18 +26,6 @@ from simdfl.scenario import loads
 from simdfl.simulation import build
 
 STEPS, JUNK, GAS = 12, b"no transcript", 10**8
-
-
-@cache
-def convicted_of(step: int) -> tuple[Any, Any, int]:
-    """Return a run with the usual settings in which one liar lies in one step, and is convicted."""
-    for liar in range(16):  # until a validator is drawn for it
-        lies = f"adversaries=[{{name: sign_flip, peers: [{liar}], start_step: {step}, stop_step: {step + 1}}}]"
-        world = build(loads("name: x", "x", (f"protocol.steps={STEPS}", lies), seed=1).scenario)
-        result = world.run()
-        if world.chain.history.banned:
-            return world, result, liar
-    raise AssertionError
 
 
 class Copy:
@@ -130,7 +118,7 @@ class Copy:
 
 def forge(folder: Path, lie: int, is_redrawn: bool) -> Path:
     """Publish a run in which a liar was convicted, and let that liar make a copy of it."""
-    world, result, liar = convicted_of(lie)
+    world, result, liar = convicted_of(lie, STEPS)
     assert audit(publish(folder, result)).verdict == "derived with lies"
     copy, history, me = Copy(folder, world, result, liar), world.chain.history, world.job.terms.members[liar]
     own = (r for block in result.blocks for r in block.receipts if r.sender == me and r.function == "register")
@@ -161,7 +149,9 @@ def test_a_copy_in_which_the_liar_was_never_checked(lie: int, tmp_path: Path) ->
 
 def test_a_copy_without_the_objection_in_which_the_liar_is_banned(tmp_path: Path) -> None:
     """The liar leaves out its validator's call, and then proves its own dealing wrong. Level 0 was clean."""
-    assert audit(forge(tmp_path / "copy", STEPS - 1, is_redrawn=False)).verdict == "not derived"
+    outcome = audit(forge(tmp_path / "copy", STEPS - 1, is_redrawn=False))
+    assert outcome.verdict == "not derived"
+    assert any("undecided" in reason for reason in outcome.findings.not_derived)  # not only as nobody signed it
 
 
 def run_with_a_stand_in(liar: int, first: int) -> tuple[Any, Any]:

@@ -100,7 +100,7 @@ class Exchange:
         if not others:
             return others
         lines = self._peer.network.conditions
-        pace_bps = min(min(lines.up_bps[each], lines.down_bps[each]) for each in awaited)
+        pace_bps = lines.narrowest_bps(awaited)
         return {other for other in others if lines.down_bps[other] >= KEEPS_UP * pace_bps}
 
     @cached_property

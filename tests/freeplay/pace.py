@@ -42,6 +42,8 @@ class Pace:
         """By phase, the rounds in which it took too long."""
         self.rests: dict[int, int] = {}
         """By peer, until which step it was sent to rest."""
+        self.contributors: tuple[int, ...] = ()
+        """Of the step whose gradients are being checked."""
 
     def see(self, event: Event, time_s: int) -> None:
         """Take note of an event, and of the time of its block.
@@ -53,10 +55,13 @@ class Pace:
         """
         if event.name in ACTS and self.now is not None:
             self.now.acts_s.append(time_s)
+        if event.name == "Attested" and self.terms.shows and event.fields["suspect"] not in self.contributors:
+            self.now = None  # a suspect on probation can keep its validator waiting, and neither rests for it
         if event.name == "Rests":
             self.rests |= dict.fromkeys(read_mask(event.fields["peers"]), event.fields["until"])
         if event.name == "Locked":
             at_work, output = read_mask(event.fields["at_work"]), event.fields["output"]
+            self.contributors = tuple(read_mask(event.fields["contributors"]))
             if any(self.rests.get(peer, 0) > output for peer in at_work):
                 # Too many rested, so all were called back: liars can be late again.
                 self.long, self.now = {phase: [] for phase in LONG_PHASES}, None

@@ -82,3 +82,21 @@ def test_who_works_in_the_first_step_is_counted_though_it_has_left_before(tmp_pa
     names = [event.name for block in result.blocks for event in block.events]
     assert names.index("Left") < names.index("StepOpened")
     assert audit_with_head(tmp_path / "run", result, 0).peers == len(world.peers)
+
+
+def test_who_has_only_judged_is_counted_though_it_has_left(tmp_path: Path) -> None:
+    """It deals nothing, so it rests; but its vote helps to convict."""
+    world = build_run("adversaries=[{name: sign_flip, peers: [1, 2]}]", "contracts.deal_s=null")
+    judge = world.peers[0]
+
+    def leave_after_a_ban() -> Any:
+        powers = Powers(judge)
+        while not judge.history.banned:
+            yield powers.next_block()
+        powers.call("registry", "leave")
+
+    judge.preparation.run = leave_after_a_ban
+    result = world.run()
+    assert 0 in judge.history.left
+    assert not any(0 in at_work for at_work in judge.history.at_work.values())
+    assert audit_with_head(tmp_path / "run", result, 0).peers == len(world.peers)

@@ -12,6 +12,7 @@ from contracts_model.formats import read_mask
 from simdfl.errors import UserError
 from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.peers.powers import Powers
+from simdfl.protocols.verified.checks import JUDGES_PATIENCE
 
 
 def lines(mbps: float) -> tuple[str, str]:
@@ -77,11 +78,12 @@ class Quarreller(Byzantine):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("share", [0.1, 0.5])
-def test_a_peer_with_a_narrow_line_comes_back_from_its_rest(share: float) -> None:
+@pytest.mark.parametrize(("share", "uplink_mbps"), [(0.1, 100), (0.5, 100), (0.1, 1000)])
+def test_a_peer_with_a_narrow_line_comes_back_from_its_rest(share: float, uplink_mbps: int) -> None:
     """Gradients piled up while it rested. So it was late after each rest, and then lost its seat."""
     large = "learning.privacy.data=private", "learning.nominal_parameters=10000000", "protocol.steps=60"
-    world = usual_world(*large, *lines(100), slow_link(share), playing(Quarreller, 3))
+    speeds = f"network.uplink_mbps={uplink_mbps}", "network.downlink_mbps=100"
+    world = usual_world(*large, *speeds, slow_link(share), playing(Quarreller, 3))
     world.run()
     rests = [each["reason"] for each in events(world, "Rests") if 0 in read_mask(each["peers"])]
     assert (rests, honest_losses(world)) == (["a gradient was not shown"], [])
@@ -97,11 +99,24 @@ class Denier(Byzantine):
         return target not in self.accomplices()
 
 
+NARROW_DOWNLINKS = (
+    "learning.compression={name: top_k}",
+    "learning.nominal_parameters=1000000000",
+    "network.bandwidth=unlimited",
+    "network.downlink_mbps=20",
+)
+
+
 def test_honest_suspects_keep_their_seats_where_downlinks_are_narrower_than_uplinks() -> None:
-    large = "learning.compression={name: top_k}", "learning.nominal_parameters=1000000000", "protocol.steps=80"
-    world = usual_world(*large, "network.bandwidth=unlimited", "network.downlink_mbps=20", playing(Denier, 3))
+    world = usual_world(*NARROW_DOWNLINKS, "protocol.steps=80", playing(Denier, 3))
     result = world.run()
     assert (result.outcome, len(honest_losses(world))) == ("completed", 0)
+
+
+def test_judges_wait_until_an_honest_suspect_and_all_liars_have_shown_them_something() -> None:
+    world = usual_world(*NARROW_DOWNLINKS)
+    one_s = 8 * world.training.shown_bytes(False) / 20e6
+    assert JUDGES_PATIENCE * world.job.terms.vote_s > (world.job.terms.byzantine + 1) * one_s
 
 
 # ---- gradients pile up on the uplink of a newcomer

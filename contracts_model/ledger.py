@@ -48,7 +48,8 @@ class Clock(NamedTuple):
         """Return whether a peer needed much longer than the first 2b + 1, and more than half of the time.
 
         Honest peers may wait half of the time for gradients before they open their secrets. So a secret is late
-        only in the last eighth, and a quarter after the others: liars would have to pay for many full blocks.
+        only in the last eighth of the time, and only if it comes a quarter of the time after the others. To hold
+        it up that long, liars would have to pay for many full blocks.
         """
         allowed_s = self.deadline_s - self.began_s
         if self.phase == Phase.REVEAL:

@@ -153,8 +153,8 @@ class Registry(Contract):
     def count_probe(self, ctx: Context) -> int:
         """Count one gradient of the calling candidate; return who it is.
 
-        Nobody rests on probation. So it must wait for its case: else it could pile up cases, and let all votes on
-        them fall due at once.
+        A candidate must wait until its case has ended, as it cannot be made to rest. Else it could pile up cases,
+        and have all votes on them fall due at once.
         """
         peer = self.member(ctx)
         require(peer in self.candidates, "not on probation")

@@ -236,9 +236,10 @@ class Facts:
 
     @property
     def unheard(self) -> set[tuple[int, int]]:
-        """Those of them that a validator has left to the court, and whose makers are banned.
+        """Those of :attr:`unjudged` whose makers are banned, and whose validators objected or said nothing.
 
-        A case ends with a ban, so a liar that has itself banned for something else is never convicted.
+        The court gives no verdict on a peer that is banned already. So a liar that has itself banned for
+        something else is never convicted.
         """
         return {slot for slot in self.unjudged if slot[1] in self.banned and self.was_accused(*slot)}
 

@@ -71,7 +71,7 @@ class Outcome:
     run: str = ""
     weights: str = ""
     peers: int = 0
-    """How many have had a seat, and so a vote; 0 if the job never began."""
+    """How many have had a seat, except those that left without working or judging; 0 if the job never began."""
     least_chance: Fraction = Fraction(0)
     """How probably a lie was found when that was least probable."""
     liars: int = 0

@@ -38,6 +38,7 @@ class Is(Enum):
 
 
 LIES = (Is.WRONG, Is.UNSHOWN, Is.HIDDEN)
+"""What the report counts as a lie, including gradients that it cannot judge."""
 Slot = tuple[int, int]
 """A step and a maker."""
 CONVICTING = {Kind.GRADIENT: Is.WRONG, Kind.CANARY: Is.PLANTED}

@@ -24,6 +24,7 @@ FILES = {"chain": "chain.jsonl.gz", "base": "base_chain.jsonl.gz"}
 MOST_HEADER_NUMBERS = 16
 SIGNATURE_BYTES = 65
 OWN_NAME = r"[\w.]+:[\w.<>-]+"
+"""A name of the form ``module:Name``. Any other text could be a stranger's claim."""
 MANIFEST = {
     "format": str,
     "version": str,

@@ -19,7 +19,7 @@ NOT_CHECKED = "Not checked: the summary, report and tables in the folder. Nobody
 ONLY_LATER = "Level 0 checks no update and no gradient; level 2 checks all."
 ONLY_A_COPY = "Compare the head with that of the real chain, or give that one with --head: this is only a copy."
 MAY_LACK_VERDICTS = " It can lack a verdict on the last steps."
-KNOWN_COIN = "Who knew this number before could forge all others."
+KNOWN_COIN = "Anybody who knew this coin in advance could have forged the steps that were not drawn."
 LIES_ARE_UNKNOWN = "No audit can tell what they have taught the model: a few small ones can decide its answers."
 SHOWN = 10
 """Violations and steps with exceptions that the text lists; the JSON has more."""

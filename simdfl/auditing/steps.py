@@ -2,9 +2,10 @@
 
 A gradient that counted is what its maker owed, or has the small error that its maker had to plant, or is an
 *exception*. Of an exception the published bytes are taken, which its root on chain binds. The effect of all of
-them is measured: a second state makes every step without them. So what a lie does to the optimiser's moments
-counts too, and to all later steps by these. But that state takes the gradients that were computed at the spoiled
-weights. So where all steps are computed, the model is also trained once more without lies, and both are tested.
+them is measured: a second state makes every step with what their makers owed in their place. So what a lie does
+to the optimiser's moments counts too, and to all later steps by these. But that state takes the gradients that
+were computed at the spoiled weights. So where all steps are computed, the model is also trained once more without
+lies, and both are tested.
 """
 
 from __future__ import annotations

@@ -52,11 +52,11 @@ SETTLE_S = 3.0
 USUAL_S = 1.0
 """For so long after a block the clock goes on, even if few peers have its certificate."""
 CALLS_SHARE = 6
-"""The calls of all liars take one part in so many of a line, at most."""
+"""The calls of all liars take at most 1 / CALLS_SHARE of a line."""
 BLOCKS_SHARE = 3
-"""New blocks and their certificates take one part in so many of a line, if every round has one."""
+"""New blocks and their certificates may take 1 / BLOCKS_SHARE of the narrowest line."""
 OLD_BLOCKS_SHARE = 18
-"""Blocks that others have missed take one part in so many of a peer's line, at most."""
+"""Blocks that others have missed take at most 1 / OLD_BLOCKS_SHARE of a peer's line."""
 KEPT_S = 1.0
 """What a peer has not sent of its part in the last second it can still send; what is older is lost."""
 LONGEST_CALL_BYTES = 1 << 16
@@ -99,14 +99,15 @@ def channel_profile(round_s: float, network: Network, liars: int) -> ChainProfil
     Raises
     ------
     UserError
-        If a line is too narrow for a block in every round, which one liar can bring about. Its peer would fall
-        behind the clock of the others. Nor may they wait for it: liars could then make the clock too slow.
-        Also if the gossip sends a neighbour the same call more than once.
+        If the gossip can send a neighbour the same call more than once, or if a line is too narrow for a block in
+        every round. One liar can cause so many blocks. A peer with such a line would fall behind, and the others
+        cannot wait for it: liars could then slow the clock down.
     """
     if network.gossip is not None and not network.gossip.sends_once:
         raise UserError(
-            "network.gossip: with this one, peers may pass on each call of their own channel many times, and "
-            "liars could fill all lines for nothing; use another one, or protocol.anchoring.policy: step"
+            f"network.gossip: with {type(network.gossip).__name__}, peers may pass on each call of their own "
+            "channel many times, and liars could fill all lines for nothing; use flood, announce_pull, "
+            "gossipsub, a class with sends_once = True, or protocol.anchoring.policy: step"
         )
     n = network.n_peers
     slowest_bps = network.conditions.narrowest_bps(range(n))

@@ -116,10 +116,10 @@ def first_repeated(items: Sequence[int]) -> int | None:
 def _as_written(value: Any) -> Any:
     """Return an amount with an exponent as the whole number that was written, not as the nearest float.
 
-    >>> _as_written(1.23e25), _as_written(0.5)
-    (12300000000000000000000000, 0.5)
+    >>> _as_written(1.23e25), _as_written(5e8), _as_written(0.5)
+    (12300000000000000000000000, 500000000, 0.5)
     """
-    return int(Decimal(repr(value))) if type(value) is float and value.is_integer() and value >= 1e9 else value
+    return int(Decimal(repr(value))) if type(value) is float and value.is_integer() else value
 
 
 Count = Annotated[int, Field(ge=1, le=MAX_WHOLE)]
@@ -127,7 +127,7 @@ Whole = Annotated[int, Field(ge=0, le=MAX_WHOLE)]
 Wei = Annotated[int, Field(ge=0, le=MAX_WEI), BeforeValidator(_as_written)]
 Nominal = Annotated[int, Field(ge=1, le=10**12)]
 BlockGas = Annotated[int, Field(ge=2_000_000, le=MAX_WHOLE)]
-Fee = Annotated[int, Field(ge=0, le=10**18)]
+Fee = Annotated[int, Field(ge=0, le=10**18), BeforeValidator(_as_written)]
 Mbps = Annotated[float, Field(ge=1e-3, le=1e6)]
 Spread = Annotated[float, Field(ge=0, le=3)]
 Milliseconds = Annotated[float, Field(ge=0, le=60_000)]

@@ -54,8 +54,9 @@ eleven once in four million times."""
 MORE_SPARE_BLOCKS = 17
 """The same where it costs money to be late, or ends the job: to pay for all forty blocks is too dear."""
 BUSY = {"step": 1.5, "epoch": 2.25}
-"""By anchoring policy, so many times as long a message takes as over a free line: answers take a third of it. In
-the peers' own channel, calls take a sixth and old blocks an eighteenth."""
+"""By anchoring policy, how many times longer a message takes than over a free line. Answers take a third of the
+line. In the peers' own channel, calls take another sixth and old blocks an eighteenth. New blocks are not
+counted, although they can take a third of the narrowest line that is allowed."""
 LATE_LOCK_S = {"step": 0.0, "epoch": 3.0}
 """So late liars can let peers hear of a lock in their own channel: while its clock still runs, and until others
 have passed it on. The clock has whole seconds, too."""

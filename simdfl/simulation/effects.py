@@ -118,7 +118,7 @@ def too_late(scenario: Scenario) -> Iterator[str]:
     steps = scenario.protocol.steps
     for key, groups in (("adversaries", scenario.adversaries), ("faults", scenario.faults)):
         for index, group in enumerate(groups):
-            if group.start_step > steps:
+            if group.start_step >= steps:
                 attack = f"{key}.{index} ({group.name})"
                 yield f"{attack} is to begin in step {group.start_step}, after all {steps} steps."
 

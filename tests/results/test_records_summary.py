@@ -47,7 +47,7 @@ def test_a_run_says_if_it_has_more_liars_than_its_job_withstands(assumed: int) -
     assert ("3 liars" in said) == (assumed < 3)
 
 
-@pytest.mark.parametrize("start_step", [2, 4])
+@pytest.mark.parametrize("start_step", [2, 3])
 def test_a_run_says_who_has_left_and_whether_an_attack_comes_too_late(start_step: int) -> None:
     liar = f"adversaries=[{{name: withhold_reveal, count: 1, start_step: {start_step}}}]"
     changes = [liar, "membership=[{leave_step: 1}]", "protocol.steps=3", "contracts.deposit_wei=12.3e24"]
@@ -55,7 +55,7 @@ def test_a_run_says_who_has_left_and_whether_an_attack_comes_too_late(start_step
     said = " ".join(sentences(collect(loaded, {"main": build(loaded.scenario).run()}, 1.0)))
     assert "1 peer chose to leave" in said
     assert "deposit is 12300000 ETH" in said
-    assert ("after all 3 steps" in said) == (start_step == 4)
+    assert ("after all 3 steps" in said) == (start_step == 3)
 
 
 def test_main_facts_are_told() -> None:

@@ -22,8 +22,8 @@ from simdfl.protocols.verified.peer import Member
 MOST_VOTE_GAS = 80_000
 """Of a judge's vote."""
 VOTES_SHARE = 0.25
-"""The part of a block that all votes may take. A full block makes them four times as dear, so who fills blocks
-pays more than the judges."""
+"""The part of a block that all votes together may take. After a full block judges tip four times as much, so
+anybody who fills blocks pays more than they do."""
 VOTES_A_CASE = 2
 """A judge may first say that it was shown nothing."""
 
@@ -104,17 +104,18 @@ class Court:
     def _submit(self, number: int, vote: Finding | None) -> None:
         """Vote, but not too soon after the last vote: else judges would fill blocks and bid against each other.
 
-        Liars can open a case each at no cost. No vote waits for longer than those on so many cases take. And
-        "guilty" does not wait at all, as the suspect can go on lying in the meantime.
+        Each of the b liars can open a case at no cost, so a vote waits at most as long as the votes on b cases
+        take. "Guilty" never waits, as the suspect could go on lying in the meantime.
         """
         peer, terms = self._peer, self._peer.job.terms
         if vote is None or number in peer.history.closed:
             return
-        has_its_turn, self._votes[number] = number in self._votes, vote
+        is_queued = number in self._votes
+        self._votes[number] = vote
         now_s, gap_s = peer.env.now, between_votes_s(peer.chain.blockchain.profile, terms.n_peers)
         if vote == Finding.GUILTY:
             self._send(number)
-        elif not has_its_turn:
+        elif not is_queued:
             wait_s = min(max(0.0, self._next_vote_s - now_s), VOTES_A_CASE * terms.byzantine * gap_s)
             self._next_vote_s = now_s + wait_s + gap_s
             peer.env.at(now_s + wait_s, lambda: self._send(number))

@@ -75,24 +75,27 @@ class Exchange:
         """Send one's gradient to all who follow the job, beginning with the next peer after oneself.
 
         A peer that has just left still opens a secret, and says then whose gradients it has. A gradient made on
-        probation counts for nothing, so only those get it who ask: else many would pile up on its maker's line.
+        probation counts for nothing, so only peers that ask get it: else many would pile up on its maker's line.
         """
         peer, turn = self._peer, self._peer.turn(record)
         instead = peer.behaviour.sent_gradient(turn)
         gradient = gradient if instead is None else peer.job.pack(instead)[0]
         peer.show_gradient(record.step, peer.job.values(gradient))
         message = Message(TOPIC, record.step, peer.index, gradient, self._size_bytes, Traffic.GRADIENT)
+        if peer.index not in record.at_work:  # it is on probation
+            peer.network.send_each(message, [peer.index])
+            return
         awaited = {*peer.history.dealers[record.step + 1], peer.index}
         followers = sorted(awaited | self._who_keeps_up(peer.history.followers - awaited, awaited))
         receivers = [
             other
             for other in own_first(followers, peer.index)
-            if other == peer.index or (peer.index in record.at_work and peer.behaviour.sends_part(turn, other))
+            if other == peer.index or peer.behaviour.sends_part(turn, other)
         ]
         peer.network.send_each(message, receivers)
 
     def _who_keeps_up(self, others: set[int], awaited: set[int]) -> set[int]:
-        """Return those of the others whose lines are nearly as broad as that which sets the pace.
+        """Return those of the others whose downlinks are at least half as broad as the narrowest awaited line.
 
         Nobody waits for a peer that rests or is on probation. On a narrow line the gradients of many steps would
         pile up, and it would come back too late. So it asks for them itself, or for weights.

@@ -82,7 +82,7 @@ def read_certificate(path: Path) -> tuple[str, dict[str, Any]]:
     are_numbers = {type(level), type(steps), type(checked)} == {int}
     limits, exceptions = statement.get("limits"), statement.get("exceptions")
     is_derived = statement.get("verdict") == ("derived with lies" if exceptions else "clean")
-    if not (is_derived and are_numbers and 0 <= level <= 2 and 0 <= checked <= steps):
+    if not (is_derived and are_numbers and 0 <= level <= 2 and 0 <= checked <= steps < 2**63):
         raise Unusable("the certificate does not state that an audit has derived a run")
     effect = statement.get("effect_of_exceptions")
     is_small = (type(effect) is float and 0 <= effect < HALF) or (effect is None and not checked)

@@ -11,7 +11,7 @@ from contracts_model.draw import Draw, count_checks, is_canary, lot_output, read
 from contracts_model.formats import read_mask
 from contracts_model.other_beacons import KEPT_SECRET
 from contracts_model.runtime import Event
-from contracts_model.terms import Finding, Terms
+from contracts_model.terms import Finding, Phase, Terms
 
 
 class Case(NamedTuple):
@@ -72,6 +72,7 @@ class Facts:
         self.registered: set[int] = set()
         self.banned: set[int] = set()
         self.ever_seated: set[int] = set()
+        self._closing_draws: list[Draw] = []
         self._left: set[int] = set()
         self._judges: set[int] = set()
         self.proven_liars: set[int] = set()
@@ -92,6 +93,8 @@ class Facts:
             case "Committed" | "Probed":
                 self.steps[f["step"]].roots[f["peer"]] = f["root"]
                 self.steps[f["step"]].named[f["peer"]] = f.get("state", b"")
+            case "Phase" if f["phase"] == Phase.DONE:
+                self._closing_draws = self.steps[f["round"] - 1].draws
             case "StateAgreed":
                 self.steps[f["step"]].agreed = f["state"]
             case "Counted":
@@ -231,6 +234,8 @@ class Facts:
         cases = [case for case in self.cases.values() if case.kind == Kind.GRADIENT]
         accused = {slot for slot in {*self.attested, *self.unchecked} if self.was_accused(*slot)}
         accused |= {(case.step, case.suspect) for case in cases}
+        # The contracts expect nothing of a banned validator, and in a copy of the closing step liars can ban one.
+        accused |= {(draw.step, draw.suspect) for draw in self._closing_draws} - self.attested.keys()
         accused -= {(case.step, case.suspect) for case in cases if self.verdicts.get(case.number)}
         return {(step, maker) for step, maker in accused if maker in (self.steps[step].counted or ())}
 

@@ -30,6 +30,7 @@ CANNOT_BE_PREVENTED = (
     "A lie stays in the weights, also if it is found out. Clipping limits it, but a back door needs little.",
     "Liars can keep right gradients from counting. That is no lie, but so they choose among the examples.",
     "A copy of a chain proves only that it fits together: compare its head with that of the real chain.",
+    "A copy does not show whether the real chain has the block times and fees that the run declares.",
     "Data, first weights, settings and members were chosen before the run: only people can judge them.",
     "Where training is unstable, rounding alone leads to other weights. A person with all keys can choose one.",
 )

@@ -301,8 +301,9 @@ def is_explained(aggregate: np.ndarray, known: list[np.ndarray], unknown: int, r
     # Liars can make the iteration creep until it is cut off. Its steps are short then: it has not far to go.
     rounding += (pulls.sum() + unknown) * usual / MOST_ITERATIONS
     # Distances are those of rounded rows, and every entry may be off by a part of the largest one in its row.
+    # A row with large entries is far away, unless the aggregate has them too: liars can draw it a little way off.
     entries = np.abs(rows).max(axis=1)
-    most = max(1.0, float(np.median(entries)) / radius)
+    most = 1.0 + min(float(np.abs(aggregate).max()), (len(known) + unknown) * usual) / radius
     largest = np.minimum(most, entries / np.maximum(lengths, radius))
     rounding += (largest.sum() + unknown * most) * radius * sqrt(len(aggregate)) / 2**BITS
     return bool(np.linalg.norm(clipped.sum(axis=0)) <= unknown * radius + rounding)

@@ -8,6 +8,7 @@ from __future__ import annotations
 import hashlib
 import json
 import math
+import os
 import platform
 import sys
 from collections.abc import Iterator, Mapping
@@ -257,9 +258,9 @@ def read_folder(path: Path) -> RunTables | SweepTables:
     """
     if not path.is_dir():
         raise UserError(f"{path}: no such folder; give one that 'simdfl run' or 'simdfl sweep' has written")
-    if (path / PROVENANCE).exists():
+    if os.path.lexists(path / PROVENANCE):
         return RunTables(_read_provenance(path / PROVENANCE), {name: _read(path, name) for name in TABLES})
-    if (path / "runs.parquet").exists():
+    if os.path.lexists(path / "runs.parquet"):
         runs, steps = _frame(_read(path, "runs")), _frame(_read(path, "steps"))
         return SweepTables(runs.attrs.get("sweep", path.resolve().name), runs, steps)
     raise UserError(f"{path}: holds neither a run nor a sweep; give a folder that 'simdfl run' has written")

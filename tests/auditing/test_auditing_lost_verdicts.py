@@ -8,10 +8,11 @@ from typing import Any
 import pytest
 from audited_run import Forger, audit, convicted_of, publish, signed
 
+from contracts_model.court import Kind
 from contracts_model.deployment import Call
 from contracts_model.terms import Finding
 from simdfl.auditing.inspection import Request, inspect
-from simdfl.results.publication import signed_call
+from simdfl.results.publication import block_record, signed_call, write_lines
 
 LAST = 7
 
@@ -68,3 +69,37 @@ def test_a_copy_without_the_objection(level: int, tmp_path: Path) -> None:
 
     copy = copy_without(tmp_path, keeps, [[("ledger", "advance")]])
     assert "clean" not in {inspect(Request(copy, level, steps=3, coin=coin)).verdict for coin in range(3)}
+
+
+def test_a_copy_in_which_the_silent_validator_is_banned(tmp_path: Path) -> None:
+    """The liar leaves out the objection, and lets the votes against itself ban its validator for not looking."""
+    last = 7
+    world, result, liar = convicted_of(last, last + 1)
+    folder, members = publish(tmp_path / "copy", result), world.job.terms.members
+    assert audit(folder).verdict == "derived with lies"
+    [validator] = (draw.validator for draw in world.chain.history.draws[last + 1] if draw.suspect == liar)
+    opened = world.peers[0].chain.opened_in[last + 1]
+    true, later = result.blocks[: opened.number], result.blocks[opened.number :]
+    nonce = sum(receipt.sender == members[liar] for block in true for receipt in block.receipts)
+
+    def own(number: int, contract: str, function: str, *args: int) -> str:
+        calldata = world.chain.job.calldata(Call(members[liar], contract, function, args))
+        return signed(folder, liar, nonce + number, contract, calldata)
+
+    others = [
+        signed_call(receipt).hex()
+        for block in later
+        for receipt in block.receipts
+        if receipt.sender not in (members[liar], members[validator]) and receipt.function != "withdraw"
+    ]
+    ends = (
+        [own(0, "court", "accuse", int(Kind.CANARY), last, validator), *others],
+        [own(1, "ledger", "advance")],
+        [],
+    )
+    lines = [block_record(block) for block in true]
+    for number, calls in enumerate(ends):
+        lines.append({"header": [len(lines) + 1, opened.timestamp_s + 1000 * number, 0], "calls": calls})
+    write_lines(folder / "chain.jsonl.gz", lines)
+    (folder / "exceptions.bin").write_bytes(b"")
+    assert audit(folder).verdict != "clean"

@@ -2,17 +2,23 @@
 
 from __future__ import annotations
 
+import json
 from pathlib import Path
 from typing import Any
 
 import numpy as np
 import pytest
-from audited_run import audit, audit_with_head, build_run, publish, run_once
+from audited_run import audit, audit_with_head, build_run, found, publish, run_once
 
-from simdfl.aggregation.same_bits import clip_to_same_bits
+from simdfl.aggregation.same_bits import BITS, clip_to_same_bits
+from simdfl.auditing.certificate import _digest, certify
 from simdfl.auditing.steps import is_explained
 from simdfl.cli import main
+from simdfl.crypto.signatures import Keypair
 from simdfl.peers.powers import Powers
+from simdfl.results.publication import write_records
+from simdfl.scenario import loads
+from simdfl.simulation import build
 
 
 @pytest.mark.parametrize("apart", [1.4, 3.0, 8.0])
@@ -100,3 +106,83 @@ def test_who_has_only_judged_is_counted_though_it_has_left(tmp_path: Path) -> No
     assert 0 in judge.history.left
     assert not any(0 in at_work for at_work in judge.history.at_work.values())
     assert audit_with_head(tmp_path / "run", result, 0).peers == len(world.peers)
+
+
+def lies_that_round_alike(honest: np.ndarray, liars: int, below: int, entry: float) -> np.ndarray:
+    """Return lies (liars, d) that are one point when CenteredClip rounds them, and the aggregate sticks to it.
+
+    One large entry makes their unit coarse. Some lie half a unit below that point everywhere, the others above.
+    """
+    rows = honest.astype(np.float64)
+    point = rows.mean(axis=0)
+    top, signs = np.abs(point).argmax(), np.resize([1.0, -1.0], len(point))
+    point[top], signs[top] = np.sign(point[top]) * entry * 1.001, 0.0
+    way = signs / np.linalg.norm(signs)
+
+    def pull(at: np.ndarray) -> float:
+        return float(np.linalg.norm(((rows - at) / np.linalg.norm(rows - at, axis=1)[:, None]).sum(axis=0)))
+
+    far = max(
+        far for far in np.linspace(0.0, 2.0 * entry, 40) if not far or pull(point - far * way) < 0.98 * liars
+    )
+    unit = 2.0 * entry / 2**BITS
+    point = np.rint((point - far * way) / unit) * unit
+    return np.float32([point + (0.495 if liar >= below else -0.495) * unit * signs for liar in range(liars)])
+
+
+@pytest.mark.slow
+def test_a_true_aggregate_is_no_violation_when_lies_round_to_one_point(tmp_path: Path) -> None:
+    """Seven liars of 16 lie once. Then somebody without a key deletes three of these lies."""
+    liars, deleted, step = 7, 3, 1
+    settings = (
+        *("protocol.steps=3", "protocol.validators=1", f"contracts.assumed_byzantine={liars}"),
+        *("protocol.clip_radius=0.1", "learning.model.params={hidden: [512, 512]}"),
+    )
+    world = build(loads("name: x", "x", settings, seed=1).scenario)
+    made: dict[str, Any] = {}
+
+    def gradient(turn: Any) -> np.ndarray:
+        if turn.step != step:
+            return turn.own_gradient()
+        if not made:  # liars know all examples, so they can compute what the others will send
+            made["who"] = list(turn.contributors[:liars])
+            honest = np.stack([turn.gradient_of(peer) for peer in turn.contributors[liars:]])
+            made["lies"] = lies_that_round_alike(honest, liars, deleted, entry=4.0)
+        return made["lies"][made["who"].index(turn.peer)] if turn.peer in made["who"] else turn.own_gradient()
+
+    for peer in world.peers:
+        peer.behaviour.gradient = gradient
+    result, folder = world.run(), tmp_path / "run"
+    whole = audit_with_head(folder, result)
+    assert not found(whole)
+    assert len(whole.wrong) == liars
+    kept = [record for record in result.publication.exceptions if record[1] not in made["who"][:deleted]]
+    write_records(folder / "exceptions.bin", kept)
+    assert found(audit(folder, 2, head=result.blocks[-1].hash.hex())) == []
+
+
+@pytest.mark.parametrize("command", ["report", "replay"])
+@pytest.mark.parametrize("name", ["provenance.json", "runs.parquet"])
+def test_the_answer_does_not_tell_whether_the_reader_has_a_file(
+    command: str, name: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    """A link in the folder was followed to see whether its target exists."""
+    folder, mine, answers = tmp_path / "run", tmp_path / "mine.txt", []
+    folder.mkdir()
+    (folder / name).symlink_to(mine)
+    for _ in range(2):
+        answers.append((main([command, str(folder)]), capsys.readouterr()))
+        mine.write_text("mine")
+    assert answers[0] == answers[1]
+
+
+def test_a_certificate_prints_no_screen_of_digits(
+    run_folder: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    """A stranger could draw with the digits of the number of steps."""
+    key, path = Keypair(b"\x01" * 32), tmp_path / "stranger.json"
+    signed = certify(audit(run_folder, 2), key)
+    signed["statement"] |= dict.fromkeys(("steps", "steps_checked"), int("1888111181" * 400))
+    path.write_text(json.dumps(signed | {"signature": key.sign(_digest(signed["statement"])).hex()}))
+    main(["verify-certificate", str(path)])
+    assert max(map(len, capsys.readouterr().out.splitlines()), default=0) <= 300

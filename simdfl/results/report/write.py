@@ -54,7 +54,11 @@ def _check_place(page: Path) -> None:
     """Refuse early what could not be written after all the drawing."""
     if not page.suffix:
         raise UserError(f"{page}: needs an ending such as .html, as figures go into a folder of the bare name")
-    if page.is_dir() or not page.parent.is_dir() or not os.access(page.parent, os.W_OK):
+    if (
+        (page.is_dir() and not page.is_symlink())
+        or not page.parent.is_dir()
+        or not os.access(page.parent, os.W_OK)
+    ):
         raise UserError(f"{page}: cannot be written there; choose another with --out")
     beside = page.with_suffix("")
     for folder in (beside, beside / "figures"):

@@ -82,6 +82,8 @@ class Inbox:
         """By whom, topic, step and maker, how many long messages somebody may send because it was asked."""
         self.taken: Counter[tuple[int, str, int, int]] = Counter()
         """How many of them it has sent."""
+        self.on_taken: Callable[[str, int], None] = lambda topic, size_bytes: None
+        """Is told the topic and the size of each long message that the actor begins to read."""
         self._learned: set[str] = set()
         self._forgotten: dict[tuple[str, ...], tuple[int, Collection[int]]] = {}
         """By the beginnings of topics, before which step all is forgotten, but for some steps."""

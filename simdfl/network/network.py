@@ -226,6 +226,7 @@ class Network:
         if inbox.taken[source, *slot] >= times or not inbox.expects(*slot, message.payload_bytes):
             return False
         inbox.taken[source, *slot] += 1
+        inbox.on_taken(message.topic, message.size_bytes)
         return True
 
     def send_each(self, message: Message, targets: Sequence[int]) -> None:

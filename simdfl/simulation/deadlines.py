@@ -12,6 +12,7 @@ of it only when as many lie on top.
 from __future__ import annotations
 
 import math
+import statistics
 from typing import NamedTuple
 
 from simdfl.chain.client import BUMP_BLOCKS
@@ -199,10 +200,11 @@ def committing(world: World, chain: ChainProfile) -> Need:
     """Return the need of committing to a gradient, or to what one has found on somebody else's.
 
     Liars can send theirs to just so many peers that they count. All others must get them before they can go on.
-    They ask one peer after the other, and these use only a part of their lines for answers.
+    They ask one peer after the other, and these use only a part of their lines for answers. A peer that comes
+    back from a rest may still have a gradient of each other peer on its line.
     """
     liars = most_liars(world)
-    fetching_s = CROWDING * ANSWERING_SHARE * liars * sending_s(world)
+    fetching_s = max(CROWDING * ANSWERING_SHARE * liars, world.scenario.peers.count - 1) * sending_s(world)
     own_s = durations(world).clipping_s(world.scenario.peers.count) + computing_s(world) + binding_s(world)
     work_s = (fetching_s + busy(world) * showing_s(world, 1) + own_s) / WAITING_SHARE
     asking_s, full = min(liars + 2, MOST_ASKED) * chain.pause_s / WAITING_SHARE, full_of_votes(world, chain)
@@ -297,7 +299,11 @@ def valuing_s(world: World, chain: ChainProfile) -> float:
     if valuation is None:
         return 0.0
     work_s = valuation.takes(n, engine.records_a_round) * computing_s(world)
-    step_s = computing_s(world) + n * sending_s(world) + BLOCKS_PER_STEP * chain.block_time_s
+    # Steps are short when liars are quiet or gone, and while the slowest peers rest.
+    lines, gradients = world.network.conditions, n - most_liars(world) - world.scenario.protocol.validators
+    usual_bps = statistics.median_high(map(min, lines.up_bps[:n], lines.down_bps[:n]))
+    exchange_s = (gradients - 1) * 8.0 * world.training.message_bytes() / usual_bps
+    step_s = computing_s(world) / world.slowest + exchange_s + BLOCKS_PER_STEP * chain.block_time_s
     steps_s = WINDOW_STEPS * step_s - 2 * CALL_BLOCKS * chain.block_time_s  # to agree on amounts, and to pay
     if work_s > steps_s:
         raise UserError(

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from small_runs import events, playing, removed, rested, start
+from small_runs import events, playing, removed, rested, start, usual_world
 
 from contracts_model import Phase
 from simdfl.auditing.inspection import Request, inspect
@@ -237,6 +237,16 @@ def test_contributions_are_paid_also_in_the_last_round_where_it_takes_long_to_va
     world = make(SHARES, "learning.nominal_parameters=10_000_000", "learning.nominal_flops=1e10")
     assert world.run().outcome == "completed"
     assert len(events(world, "ContributionPaid")) == 2
+
+
+@pytest.mark.parametrize(
+    ("flops", "faults"), [("1.3e9", "[]"), ("1e10", "[{name: slow_link, peers: [1], params: {share: 0.1}}]")]
+)
+def test_a_job_is_refused_if_its_steps_can_be_too_short_to_value_updates(flops: str, faults: str) -> None:
+    """Steps were reckoned with busy lines, and with the narrowest one. Shorter ones left rounds unpaid."""
+    large = "learning.nominal_parameters=10000000", "network.uplink_mbps=100", "network.downlink_mbps=100"
+    with pytest.raises(UserError, match="to value updates"):
+        usual_world("contracts.contribution={}", *large, f"learning.nominal_flops={flops}", f"faults={faults}")
 
 
 def test_the_last_contributions_are_paid_if_liars_are_first_in_line_to_ask_for_it() -> None:

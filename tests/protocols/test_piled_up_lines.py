@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from small_runs import ask, events, playing, rested, start, usual_world
+from small_runs import ask, events, playing, rested, seated_at, start, stay_offline_at, usual_world
 
 from contracts_model import Phase
 from contracts_model.formats import read_mask
@@ -87,6 +87,72 @@ def test_a_peer_with_a_narrow_line_comes_back_from_its_rest(share: float, uplink
     world.run()
     rests = [each["reason"] for each in events(world, "Rests") if 0 in read_mask(each["peers"])]
     assert (rests, honest_losses(world)) == (["a gradient was not shown"], [])
+
+
+@pytest.mark.parametrize(
+    ("peers", "share", "others_share"),
+    [(20, 0.6, 1), (40, 0.6, 1), (20, 0.75, 1), (10, 0.02, 1), (14, 0.1, 0.15)],
+)
+def test_a_peer_that_has_missed_a_deadline_is_in_time_after_its_rest(
+    peers: int, share: float, others_share: float
+) -> None:
+    """It was sent all gradients if its line was half as broad as that of another peer, and so lost its seat."""
+    job = f"peers.count={peers}", "contracts.assumed_byzantine=1", "protocol.steps=13"
+    world = usual_world(*job, "learning.nominal_parameters=10000000", *lines(100), slow_link(share))
+    world.network.narrow_line(1, others_share)
+    stay_offline_at(world, [0], world.job.terms.commit_s + 60, "StepOpened", step=1)
+    world.run()
+    assert ([each["reason"] for each in events(world, "Rests")], honest_losses(world)) == (["no commitment"], [])
+
+
+class Timer(Quarreller):
+    """Have peer 0 rest once. In the last step of its rest, commit only when it has caught up.
+
+    End each phase as soon as its deadline is over.
+    """
+
+    def is_awaited(self, victim: int, step: int) -> bool:
+        return victim in self.registry.rested[step]
+
+    def acts_freely(self, powers: Any) -> Any:
+        super().acts_freely(powers)
+        peer, hold_back = powers._peer, powers._peer.hold_back
+
+        def wait_for_victim(turn: Any) -> Any:
+            latest_s = peer.phase.deadline_s - 3 * peer.chain.block_time_s
+            victim = self.coalition.notes["victim"]  # its requests tell where it is
+            while self.is_awaited(victim.index, turn.step + 1) and victim.own_step < turn.step:
+                if powers.now_s >= latest_s:
+                    break
+                yield powers.sleep(1.0)
+            yield from hold_back(turn)
+
+        peer.hold_back, ledger = wait_for_victim, powers.contracts["ledger"]
+        while ledger.phase() < Phase.DONE:
+            yield powers.next_block()
+            if (
+                ledger.phase() == Phase.COMMIT
+                and powers.now_s + peer.chain.block_time_s > ledger.clock.deadline_s
+            ):
+                powers.call("ledger", "advance", tips=2)
+
+
+def test_a_resting_peer_does_not_wait_for_gradients_that_it_will_not_get() -> None:
+    """It waited for them while the next steps opened, came back too late, and lost its seat."""
+    job = "learning.privacy.data=private", "protocol.steps=40", "contracts.reveal_s=200", *lines(100)
+    world = usual_world(*job, slow_link(0.4), seated_at(Timer, [1, 2, 3]), seed=4)
+    world.peers[1].behaviour.coalition.notes["victim"] = world.peers[0]
+    world.run()
+    rests = [each["reason"] for each in events(world, "Rests") if 0 in read_mask(each["peers"])]
+    assert (rests, honest_losses(world)) == (["a gradient was not shown"], [])
+
+
+def test_a_newcomer_on_a_usual_line_soon_keeps_up() -> None:
+    """It does not hang up on gradients just because its first weights are still on their way."""
+    late = "membership=[{join_step: 1}]", "contracts.probation_steps=3", "protocol.steps=8"
+    world = usual_world(*late, *lines(100), "learning.nominal_parameters=10000000")
+    world.run()
+    assert len(events(world, "Probed")) >= 3
 
 
 # ---- a hearing has no time for the downlinks of judges

@@ -18,8 +18,6 @@ from simdfl.protocols.verified.peer import Member
 from simdfl.protocols.verified.requests import Requests
 
 TOPIC = "GRADIENT"
-KEEPS_UP = 0.5
-"""With this part of the line that sets the pace, a peer falls no further behind than deadlines allow."""
 
 
 class Exchange:
@@ -37,6 +35,8 @@ class Exchange:
         self._peer, self._requests = peer, requests
         self._asked = 0
         """How often it has asked for gradients: next time it asks others."""
+        self._has_room: dict[int, bool] = {}
+        """By step, whether this peer's line was nearly free when the first gradient came."""
         peer.inbox.admit(TOPIC, self._fits, self._is_expected)
         requests.pass_on("WANT", TOPIC)
 
@@ -45,10 +45,27 @@ class Exchange:
 
         Else liars could save up gradients of many steps, and fill all lines with them at once.
         """
+        if not self._is_posted(step, maker, size_bytes):
+            return False
         peer = self._peer
         first = peer.newest_step if peer.skips_steps or not self._is_kept(peer.own_step) else peer.own_step
-        is_due = step >= first or peer.history.may_ask(peer.index, maker, step)
-        return is_due and self._is_posted(step, maker, size_bytes)
+        return (step >= first and not self._piles_up(step)) or peer.history.may_ask(peer.index, maker, step)
+
+    def _piles_up(self, step: int) -> bool:
+        """Return whether the gradients of a step come before they are needed, and find this peer's line full.
+
+        Nobody waits for a peer that rests or is on probation. On a narrow line the gradients of many steps would
+        pile up, and it would come back too late. So it hangs up, and later asks for them, or for weights.
+        """
+        peer = self._peer
+        if step <= peer.own_step:
+            return False
+        weights_s = peer.receiving_s(peer.job.training.state_bytes(peer.state))
+        return not self._has_room.setdefault(step, peer.free_at_s <= peer.env.now + weights_s)
+
+    def _is_awaited(self, step: int) -> bool:
+        """Return whether the others wait for this peer's secret at the end of a step."""
+        return self._peer.index in self._peer.history.dealers[step + 1]
 
     def _is_kept(self, step: int) -> bool:
         """Return whether others still have the gradients of a step."""
@@ -86,25 +103,15 @@ class Exchange:
             peer.network.send_each(message, [peer.index])
             return
         awaited = {*peer.history.dealers[record.step + 1], peer.index}
-        followers = sorted(awaited | self._who_keeps_up(peer.history.followers - awaited, awaited))
         receivers = [
             other
-            for other in own_first(followers, peer.index)
+            for other in own_first(sorted(awaited | peer.history.followers), peer.index)
             if other == peer.index or peer.behaviour.sends_part(turn, other)
         ]
-        peer.network.send_each(message, receivers)
-
-    def _who_keeps_up(self, others: set[int], awaited: set[int]) -> set[int]:
-        """Return those of the others whose downlinks are at least half as broad as the narrowest awaited line.
-
-        Nobody waits for a peer that rests or is on probation. On a narrow line the gradients of many steps would
-        pile up, and it would come back too late. So it asks for them itself, or for weights.
-        """
-        if not others:
-            return others
-        lines = self._peer.network.conditions
-        pace_bps = lines.narrowest_bps(awaited)
-        return {other for other in others if lines.down_bps[other] >= KEEPS_UP * pace_bps}
+        peer.network.send_each(message, [other for other in receivers if other in awaited])
+        for other in receivers:
+            if other not in awaited:  # it may hang up
+                peer.network.send(message, other)
 
     @cached_property
     def _size_bytes(self) -> int:
@@ -119,7 +126,10 @@ class Exchange:
         """
         peer, makers, liars = self._peer, record.contributors, self._peer.liars
         began_s, latest_s = peer.env.now, peer.latest_s() - peer.durations.hashing_s(len(makers))
-        yield peer.inbox.collect(TOPIC, record.step, min(2 * liars + 1, len(makers) - liars), latest_s)
+        most = peer.inbox.collect(TOPIC, record.step, min(2 * liars + 1, len(makers) - liars), latest_s)
+        if not self._is_awaited(record.step):  # the others go on without this peer, and it may have hung up
+            most |= peer.inbox.collect("chain:StepOpened", record.step + 1, 1)
+        yield most
         asks_s = began_s + max(1.25 * (peer.env.now - began_s), 0.5 * peer.chain.pause_s)
         yield peer.inbox.collect(TOPIC, record.step, makers, min(asks_s, latest_s))
         yield from self.fetch(record, makers, latest_s)
@@ -134,13 +144,14 @@ class Exchange:
         ask them in turn.
         """
         peer = self._peer
-        lines, bits = peer.network.conditions, 8.0 * self._size_bytes
-        sending_s, receiving_s = bits / float(lines.up_bps[peer.index]), bits / float(lines.down_bps[peer.index])
+        sending_s = 8.0 * self._size_bytes / float(peer.network.conditions.up_bps[peer.index])
+        if peer.free_at_s > peer.env.now and not self._is_awaited(record.step):  # they may be on their way
+            yield peer.inbox.collect(TOPIC, record.step, makers, min(until_s, peer.free_at_s))
         while missing := peer.missing_gradients(record.step, makers):
             if peer.over.triggered or not self._is_kept(record.step) or peer.env.now >= until_s:
                 return False
             self._ask(record, missing)
-            pause_s = max(peer.chain.pause_s, 2.0 * sending_s, len(missing) * receiving_s)
+            pause_s = max(peer.chain.pause_s, 2.0 * sending_s, len(missing) * peer.receiving_s(self._size_bytes))
             yield peer.inbox.collect(TOPIC, record.step, missing, min(until_s, peer.env.now + pause_s))
         return True
 

@@ -182,7 +182,7 @@ class Membership:
         self._wanted.add(step)
         for other in peer.shuffled(peer.history.seated, "ask for weights", step):
             self._requests.ask(other, "STATE?", "STATE", step)
-            got = yield peer.inbox.collect("STATE", step, 1, peer.env.now + self._patience_s())
+            got = yield peer.inbox.collect("STATE", step, 1, peer.free_at_s + self._patience_s())
             if got.complete or (is_for_newest and peer.newest_step > newest):
                 break
         return self._arrived(step)
@@ -194,9 +194,8 @@ class Membership:
     def _patience_s(self) -> float:
         """Return how long to wait for weights before the next peer is asked: no longer for a slow chain."""
         peer = self._peer
-        size_bytes = peer.job.training.state_bytes(peer.state)
-        down_bps = float(peer.network.conditions.down_bps[peer.index])
-        return 2.0 * min(peer.chain.block_time_s, peer.chain.pause_s) + 2.0 * 8.0 * size_bytes / down_bps
+        receiving_s = peer.receiving_s(peer.job.training.state_bytes(peer.state))
+        return 2.0 * min(peer.chain.block_time_s, peer.chain.pause_s) + 2.0 * receiving_s
 
     def _is_expected(self, step: int, sender: int, size_bytes: int) -> bool:
         """Return whether this peer still needs weights that somebody begins to send.

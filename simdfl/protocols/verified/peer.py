@@ -91,6 +91,8 @@ class Member(Peer):
         """The step that this peer makes: an older one if it is behind."""
         self.over: Event = seat.env.event()
         """Succeeds when the job has ended or was given up."""
+        self._free_at_s = 0.0
+        self.inbox.on_taken = self._note_taken
         self.inbox.listen("chain:Phase", self._on_phase)
         self.history = chain.history
         self.chain = make_client(seat.index, seat.keypair, chain, seat.network, self.inbox)
@@ -155,6 +157,19 @@ class Member(Peer):
         self.ahead_s -= done_s
         self.charge(work, done_s)
         return super().spend(work, duration_s - done_s)
+
+    def receiving_s(self, size_bytes: int) -> float:
+        """Return how long so many bytes take this peer's downlink."""
+        return 8.0 * size_bytes / float(self.network.conditions.down_bps[self.index])
+
+    @property
+    def free_at_s(self) -> float:
+        """When this peer's downlink can have carried the gradients and weights that it has begun to read."""
+        return max(self.env.now, self._free_at_s)
+
+    def _note_taken(self, topic: str, size_bytes: int) -> None:
+        if topic in ("GRADIENT", "STATE"):
+            self._free_at_s = self.free_at_s + self.receiving_s(size_bytes)
 
     # ---- the chain
 

@@ -204,7 +204,8 @@ def committing(world: World, chain: ChainProfile) -> Need:
     back from a rest may still have a gradient of each other peer on its line.
     """
     liars = most_liars(world)
-    fetching_s = max(CROWDING * ANSWERING_SHARE * liars, world.scenario.peers.count - 1) * sending_s(world)
+    others_s = (world.scenario.peers.count - 1) * sending_s(world)
+    fetching_s = max(CROWDING * ANSWERING_SHARE * liars * sending_s(world), others_s)
     own_s = durations(world).clipping_s(world.scenario.peers.count) + computing_s(world) + binding_s(world)
     work_s = (fetching_s + busy(world) * showing_s(world, 1) + own_s) / WAITING_SHARE
     asking_s, full = min(liars + 2, MOST_ASKED) * chain.pause_s / WAITING_SHARE, full_of_votes(world, chain)
@@ -215,7 +216,9 @@ def committing(world: World, chain: ChainProfile) -> Need:
     # What a suspect shows may have to wait behind all weights.
     weights_s = sending_s(world, world.training.state_bytes(world.training.genesis))
     ample_s = phase_need(chain, what, work_s, full, spare).ample_s + asking_s + weights_s / WAITING_SHARE
-    return need._replace(ample_s=max(need.least_s, ample_s))
+    # A peer that comes back may also need those of one more step, on which it has hung up.
+    least_s = need.least_s + max(0.0, 2 * others_s - fetching_s) / WAITING_SHARE
+    return need._replace(least_s=least_s, ample_s=max(least_s, ample_s))
 
 
 def revealing(world: World, chain: ChainProfile) -> Need:

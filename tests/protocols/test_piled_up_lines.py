@@ -5,7 +5,18 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from small_runs import ask, events, playing, rested, seated_at, start, stay_offline_at, usual_world
+from small_runs import (
+    ask,
+    delay_messages,
+    events,
+    playing,
+    refuse_requests,
+    rested,
+    seated_at,
+    start,
+    stay_offline_at,
+    usual_world,
+)
 
 from contracts_model import Phase
 from contracts_model.formats import read_mask
@@ -22,6 +33,11 @@ def lines(mbps: float) -> tuple[str, str]:
 def slow_link(share: float) -> str:
     """Return the override by which peer 0 is honest and always online, but has a narrower line."""
     return f"faults=[{{name: slow_link, peers: [0], params: {{share: {share}}}}}]"
+
+
+def rests_of_the_first(world: Any) -> list[str]:
+    """Return why peer 0 had to rest, each time."""
+    return [each["reason"] for each in events(world, "Rests") if 0 in read_mask(each["peers"])]
 
 
 def honest_losses(world: Any) -> list[dict[str, Any]]:
@@ -85,8 +101,7 @@ def test_a_peer_with_a_narrow_line_comes_back_from_its_rest(share: float, uplink
     speeds = f"network.uplink_mbps={uplink_mbps}", "network.downlink_mbps=100"
     world = usual_world(*large, *speeds, slow_link(share), playing(Quarreller, 3))
     world.run()
-    rests = [each["reason"] for each in events(world, "Rests") if 0 in read_mask(each["peers"])]
-    assert (rests, honest_losses(world)) == (["a gradient was not shown"], [])
+    assert (rests_of_the_first(world), honest_losses(world)) == (["a gradient was not shown"], [])
 
 
 @pytest.mark.parametrize(
@@ -143,8 +158,104 @@ def test_a_resting_peer_does_not_wait_for_gradients_that_it_will_not_get() -> No
     world = usual_world(*job, slow_link(0.4), seated_at(Timer, [1, 2, 3]), seed=4)
     world.peers[1].behaviour.coalition.notes["victim"] = world.peers[0]
     world.run()
-    rests = [each["reason"] for each in events(world, "Rests") if 0 in read_mask(each["peers"])]
-    assert (rests, honest_losses(world)) == (["a gradient was not shown"], [])
+    assert (rests_of_the_first(world), honest_losses(world)) == (["a gradient was not shown"], [])
+
+
+class Lullaby(Quarreller):
+    """Have peer 0 rest once, and hang up on the gradients of its last step of rest. Then be slow to open."""
+
+    def _is_back_in(self, step: int) -> bool:
+        return 0 in self.registry.rested[step]
+
+    def sends_part(self, turn: Turn, receiver: int) -> bool:
+        return not (receiver == 0 and self._is_back_in(turn.step + 2))
+
+    def acts_freely(self, powers: Any) -> Any:
+        super().acts_freely(powers)
+        peer, ledger, reveal = powers._peer, powers.contracts["ledger"], powers._peer.opening.reveal
+        size_bytes = peer.job.training.message_bytes()
+
+        def reveal_later(record: Any, missing: list[int]) -> None:
+            wait_s = 0.39 * peer.job.terms.reveal_s * self._is_back_in(record.step + 1)  # that is not even late
+            peer.env.at(powers.now_s + wait_s, lambda: reveal(record, missing))
+
+        peer.opening.reveal = reveal_later
+        while ledger.phase() < Phase.DONE:
+            yield powers.next_block()
+            step = self.history.open_step
+            if self._is_back_in(step + 1) and step + 1 in self.history.dealers:
+                powers.send(0, "GRADIENT", step - 1, None, size_bytes=size_bytes)
+                yield powers.sleep(0.001)
+                powers.send(0, "GRADIENT", step, None, size_bytes=size_bytes)
+
+
+def test_a_peer_that_has_hung_up_asks_as_soon_as_its_step_opens() -> None:
+    """It slept on for a tenth of reveal_s, which is longer than commit_s here, and lost its seat."""
+    job = "peers.count=20", "learning.privacy.data=private", "protocol.steps=36", "contracts.reveal_s=1200"
+    liars = seated_at(Lullaby, [1, 2, 3, 4])
+    world = usual_world(*job, "learning.nominal_parameters=100000", *lines(100), liars, seed=5)
+    back = world.chain.job.registry.rested
+    delay_messages(
+        world, 8, lambda sent, _: (sent.topic, sent.sender) == ("WANT", 0) and 0 in back[sent.step + 2]
+    )
+    world.run()
+    assert (rests_of_the_first(world), honest_losses(world)) == (["a gradient was not shown"], [])
+
+
+class Keeper(Byzantine):
+    """Work honestly, but send peer 0 no gradients while it rests."""
+
+    def acts_freely(self, powers: Powers) -> None:
+        self.history = powers._chain.history
+
+    def sends_part(self, turn: Turn, receiver: int) -> bool:
+        return receiver != 0 or 0 in self.history.at_work[turn.step]
+
+
+@pytest.mark.parametrize("is_least", [False, True])
+def test_a_resting_peer_does_not_ask_for_gradients_that_are_on_their_way(is_least: bool) -> None:
+    """Its own requests kept its line full, so one rest followed the other."""
+    job = ["peers.count=20", "contracts.assumed_byzantine=1", "learning.nominal_parameters=3000000"]
+    job += ["protocol.steps=21", "network.uplink_mbps=1000", "network.downlink_mbps=100", slow_link(0.1)]
+    if is_least:
+        with pytest.raises(UserError, match="commit_s") as refused:
+            usual_world(*job, "contracts.commit_s=100")
+        job.append(f"contracts.commit_s={str(refused.value).split('at least ')[1].split(',')[0]}")
+    world = usual_world(*job, seated_at(Keeper, [1]))
+    stay_offline_at(world, [0], 0.55 * world.job.terms.commit_s, "StepOpened", step=1)
+    world.run()
+    assert (rests_of_the_first(world), honest_losses(world)) == (["late"], [])
+
+
+class Miser(Byzantine):
+    """Send peer 0 no gradients while it rests. Give it no weights, but as many bytes of nonsense, and late."""
+
+    def sends_part(self, turn: Turn, receiver: int) -> bool:
+        return receiver != 0 or 0 in self.history.at_work[turn.step]
+
+    def acts_freely(self, powers: Any) -> None:
+        peer, self.history = powers._peer, powers._chain.history
+        refuse_requests(powers, self.accomplices())
+        size_bytes = peer.job.training.state_bytes(peer.state)
+        wait_s = 1.9 * 8.0 * size_bytes / peer.network.conditions.down_bps[0]
+
+        def answer(step: int, asker: int, request: Any) -> None:
+            peer.env.at(
+                powers.now_s + wait_s, lambda: powers.send(asker, "STATE", step, None, size_bytes=size_bytes)
+            )
+
+        peer.inbox.listen("STATE?", answer)
+
+
+@pytest.mark.parametrize("seed", [94, 7])
+def test_a_resting_peer_that_needs_long_weights_is_in_time(seed: int) -> None:
+    """It took gradients for as long as weights take, and then waited behind them for a liar's answer."""
+    packed = "learning.compression={name: top_k, params: {chunk: 256, keep: 56}}"
+    job = "peers.count=10", "learning.nominal_parameters=200000000", "protocol.steps=11", packed
+    world = usual_world(*job, *lines(100), slow_link(0.12), seated_at(Miser, [1]), seed=seed)
+    stay_offline_at(world, [0], 0.55 * world.job.terms.commit_s, "StepOpened", step=1)
+    world.run()
+    assert (rests_of_the_first(world), honest_losses(world)) == (["late"], [])
 
 
 def test_a_newcomer_on_a_usual_line_soon_keeps_up() -> None:

@@ -10,6 +10,8 @@ from collections.abc import Sequence
 from functools import cached_property
 from math import inf
 
+from simpy.events import Event
+
 from simdfl.kernel.actor import Life
 from simdfl.network import Message, Traffic
 from simdfl.protocols.parts import own_first
@@ -36,7 +38,7 @@ class Exchange:
         self._asked = 0
         """How often it has asked for gradients: next time it asks others."""
         self._has_room: dict[int, bool] = {}
-        """By step, whether this peer's line was nearly free when the first gradient came."""
+        """By step, whether this peer's line was free when the first gradient came, weights aside."""
         peer.inbox.admit(TOPIC, self._fits, self._is_expected)
         requests.pass_on("WANT", TOPIC)
 
@@ -60,8 +62,9 @@ class Exchange:
         peer = self._peer
         if step <= peer.own_step:
             return False
-        weights_s = peer.receiving_s(peer.job.training.state_bytes(peer.state))
-        return not self._has_room.setdefault(step, peer.free_at_s <= peer.env.now + weights_s)
+        weights_bytes = peer.job.training.state_bytes(peer.state) if peer.skips_steps else 0
+        is_free = peer.free_at_s <= peer.env.now + peer.receiving_s(weights_bytes)
+        return not self._has_room.setdefault(step, is_free)
 
     def _is_awaited(self, step: int) -> bool:
         """Return whether the others wait for this peer's secret at the end of a step."""
@@ -126,16 +129,19 @@ class Exchange:
         """
         peer, makers, liars = self._peer, record.contributors, self._peer.liars
         began_s, latest_s = peer.env.now, peer.latest_s() - peer.durations.hashing_s(len(makers))
-        most = peer.inbox.collect(TOPIC, record.step, min(2 * liars + 1, len(makers) - liars), latest_s)
-        if not self._is_awaited(record.step):  # the others go on without this peer, and it may have hung up
-            most |= peer.inbox.collect("chain:StepOpened", record.step + 1, 1)
-        yield most
+        yield self._wait(record.step, min(2 * liars + 1, len(makers) - liars), latest_s)
         asks_s = began_s + max(1.25 * (peer.env.now - began_s), 0.5 * peer.chain.pause_s)
-        yield peer.inbox.collect(TOPIC, record.step, makers, min(asks_s, latest_s))
+        yield self._wait(record.step, makers, min(asks_s, latest_s))
         yield from self.fetch(record, makers, latest_s)
         missing = peer.missing_gradients(record.step, makers)
         yield peer.spend("hash", peer.durations.hashing_s(len(makers) - len(missing)))
         return missing
+
+    def _wait(self, step: int, need: int | Sequence[int], until_s: float) -> Event:
+        """Wait for gradients, but not while the others go on without this peer: it may have hung up on them."""
+        inbox = self._peer.inbox
+        arrived = inbox.collect(TOPIC, step, need, until_s)
+        return arrived if self._is_awaited(step) else arrived | inbox.collect("chain:StepOpened", step + 1, 1)
 
     def fetch(self, record: StepRecord, makers: Sequence[int], until_s: float = inf) -> Life:
         """Get the gradients that are not here yet; return whether all are here in the end.
@@ -145,11 +151,12 @@ class Exchange:
         """
         peer = self._peer
         sending_s = 8.0 * self._size_bytes / float(peer.network.conditions.up_bps[peer.index])
-        if peer.free_at_s > peer.env.now and not self._is_awaited(record.step):  # they may be on their way
-            yield peer.inbox.collect(TOPIC, record.step, makers, min(until_s, peer.free_at_s))
         while missing := peer.missing_gradients(record.step, makers):
             if peer.over.triggered or not self._is_kept(record.step) or peer.env.now >= until_s:
                 return False
+            if peer.free_at_s > peer.env.now and not self._is_awaited(record.step):  # they may be on their way
+                yield peer.inbox.collect(TOPIC, record.step, missing, min(until_s, peer.free_at_s))
+                continue
             self._ask(record, missing)
             pause_s = max(peer.chain.pause_s, 2.0 * sending_s, len(missing) * peer.receiving_s(self._size_bytes))
             yield peer.inbox.collect(TOPIC, record.step, missing, min(until_s, peer.env.now + pause_s))

@@ -182,7 +182,9 @@ class Membership:
         self._wanted.add(step)
         for other in peer.shuffled(peer.history.seated, "ask for weights", step):
             self._requests.ask(other, "STATE?", "STATE", step)
-            got = yield peer.inbox.collect("STATE", step, 1, peer.free_at_s + self._patience_s())
+            got = yield peer.inbox.collect("STATE", step, 1, peer.env.now + self._patience_s())
+            if not got.complete and peer.inbox.taken[other, "STATE", step, other]:  # they are on their way
+                got = yield peer.inbox.collect("STATE", step, 1, peer.free_at_s)
             if got.complete or (is_for_newest and peer.newest_step > newest):
                 break
         return self._arrived(step)

@@ -302,11 +302,11 @@ def valuing_s(world: World, chain: ChainProfile) -> float:
     if valuation is None:
         return 0.0
     work_s = valuation.takes(n, engine.records_a_round) * computing_s(world)
-    # Steps are short when liars are quiet or gone, and while the slowest peers rest.
+    # Steps are short when liars are quiet or gone, and while the peers with the narrowest lines rest.
     lines, gradients = world.network.conditions, n - most_liars(world) - world.scenario.protocol.validators
     usual_bps = statistics.median_high(map(min, lines.up_bps[:n], lines.down_bps[:n]))
     exchange_s = (gradients - 1) * 8.0 * world.training.message_bytes() / usual_bps
-    step_s = computing_s(world) / world.slowest + exchange_s + BLOCKS_PER_STEP * chain.block_time_s
+    step_s = computing_s(world) + exchange_s + BLOCKS_PER_STEP * chain.block_time_s
     steps_s = WINDOW_STEPS * step_s - 2 * CALL_BLOCKS * chain.block_time_s  # to agree on amounts, and to pay
     if work_s > steps_s:
         raise UserError(

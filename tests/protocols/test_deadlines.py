@@ -240,13 +240,21 @@ def test_contributions_are_paid_also_in_the_last_round_where_it_takes_long_to_va
 
 
 @pytest.mark.parametrize(
-    ("flops", "faults"), [("1.3e9", "[]"), ("1e10", "[{name: slow_link, peers: [1], params: {share: 0.1}}]")]
+    ("flops", "faults"), [("1.3e9", "[]"), ("3e9", "[{name: slow_link, peers: [1], params: {share: 0.1}}]")]
 )
 def test_a_job_is_refused_if_its_steps_can_be_too_short_to_value_updates(flops: str, faults: str) -> None:
     """Steps were reckoned with busy lines, and with the narrowest one. Shorter ones left rounds unpaid."""
     large = "learning.nominal_parameters=10000000", "network.uplink_mbps=100", "network.downlink_mbps=100"
     with pytest.raises(UserError, match="to value updates"):
         usual_world("contracts.contribution={}", *large, f"learning.nominal_flops={flops}", f"faults={faults}")
+
+
+def test_where_few_liars_are_assumed_the_chosen_time_to_commit_still_has_spare_blocks() -> None:
+    job = "peers.count=40", "contracts.assumed_byzantine=1", "learning.nominal_parameters=1000000"
+    with pytest.raises(UserError, match="commit_s") as refused:
+        usual_world(*job, "contracts.commit_s=20")
+    world = usual_world(*job)
+    assert world.job.terms.commit_s >= enough(refused.value)["commit_s"] + 8 * world.chain.profile.block_time_s
 
 
 def test_the_last_contributions_are_paid_if_liars_are_first_in_line_to_ask_for_it() -> None:

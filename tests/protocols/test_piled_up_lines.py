@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from typing import Any
 
 import pytest
@@ -256,6 +257,25 @@ def test_a_resting_peer_that_needs_long_weights_is_in_time(seed: int) -> None:
     stay_offline_at(world, [0], 0.55 * world.job.terms.commit_s, "StepOpened", step=1)
     world.run()
     assert (rests_of_the_first(world), honest_losses(world)) == (["late"], [])
+
+
+@pytest.mark.parametrize("share", [0.3, 0.6, 0.75])
+def test_a_resting_peer_is_sent_hardly_anything_twice(share: float) -> None:
+    job = "peers.count=20", "contracts.assumed_byzantine=1", "protocol.steps=10", "learning.optimiser.name=adam"
+    world = usual_world(*job, "learning.nominal_parameters=10000000", *lines(100), slow_link(share))
+    direct, copies = world.network.transport.direct, Counter[Any]()
+
+    def count(message: Any, source: int, targets: Any) -> None:
+        if 0 in targets and message.topic in ("GRADIENT", "STATE") and 2 <= message.step < 10:
+            copies[message.topic, message.step, message.sender if message.topic == "GRADIENT" else 0] += 1
+        direct(message, source, targets)
+
+    world.network.transport.direct = count
+    stay_offline_at(world, [0], world.job.terms.commit_s + 60, "StepOpened", step=1)
+    world.run()
+    assert rested(world) == {0}
+    assert copies.total() < 1.1 * len(copies)  # it can ask for the last one of a step a moment too early
+    assert all(number == 1 for (topic, *_), number in copies.items() if topic == "STATE")
 
 
 def test_a_newcomer_on_a_usual_line_soon_keeps_up() -> None:

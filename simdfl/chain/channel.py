@@ -110,7 +110,7 @@ def channel_profile(round_s: float, network: Network, liars: int) -> ChainProfil
             "gossipsub, a class with sends_once = True, or protocol.anchoring.policy: step"
         )
     n = network.n_peers
-    slowest_bps = network.conditions.narrowest_bps(range(n))
+    slowest_bps = network.conditions.narrowest_bps(n)
     copies, quorum = max(1, network.most_neighbours - 1), min(n, quorum_of(n, liars))
     round_bytes = _proposal_bytes(liars, quorum) + _certificate_bytes(quorum)
     least_bps = BLOCKS_SHARE * 8.0 * round_bytes * copies / round_s

@@ -9,7 +9,6 @@ and a tail of index 1.5. How conditions change over time is the business of :mod
 from __future__ import annotations
 
 from array import array
-from collections.abc import Iterable
 from dataclasses import dataclass, replace
 
 import numpy as np
@@ -79,10 +78,9 @@ class Conditions:
         between = self.region_latency_s[self.regions[source], self.regions[target]]
         return float(between + self.access_latency_s[source] + self.access_latency_s[target])
 
-    def narrowest_bps(self, nodes: Iterable[int]) -> float:
-        """Return the narrowest uplink or downlink of these nodes, bits a second."""
-        chosen = list(nodes)
-        return float(min(self.up_bps[chosen].min(), self.down_bps[chosen].min()))
+    def narrowest_bps(self, n_peers: int) -> float:
+        """Return the narrowest uplink or downlink of the peers, bits a second; they are the first hosts."""
+        return float(min(self.up_bps[:n_peers].min(), self.down_bps[:n_peers].min()))
 
     def with_host(self, access_latency_s: float, up_bps: float, down_bps: float) -> Conditions:
         """Return these conditions with one more host, in a region of its own at the centre of all.

@@ -372,7 +372,7 @@ def busy(world: World) -> float:
 def sending_s(world: World, size_bytes: int | None = None) -> float:
     """Return how long a message takes over the slowest line: a gradient, if no size is given."""
     size_bytes = world.training.message_bytes() if size_bytes is None else size_bytes
-    slowest_bps = world.network.conditions.narrowest_bps(range(world.scenario.peers.count))
+    slowest_bps = world.network.conditions.narrowest_bps(world.scenario.peers.count)
     return busy(world) * 8.0 * size_bytes / slowest_bps
 
 

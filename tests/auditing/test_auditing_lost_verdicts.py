@@ -73,12 +73,11 @@ def test_a_copy_without_the_objection(level: int, tmp_path: Path) -> None:
 
 def test_a_copy_in_which_the_silent_validator_is_banned(tmp_path: Path) -> None:
     """The liar leaves out the objection, and lets the votes against itself ban its validator for not looking."""
-    last = 7
-    world, result, liar = convicted_of(last, last + 1)
+    world, result, liar = convicted_of(LAST, LAST + 1)
     folder, members = publish(tmp_path / "copy", result), world.job.terms.members
     assert audit(folder).verdict == "derived with lies"
-    [validator] = (draw.validator for draw in world.chain.history.draws[last + 1] if draw.suspect == liar)
-    opened = world.peers[0].chain.opened_in[last + 1]
+    [validator] = (draw.validator for draw in world.chain.history.draws[LAST + 1] if draw.suspect == liar)
+    opened = world.peers[0].chain.opened_in[LAST + 1]
     true, later = result.blocks[: opened.number], result.blocks[opened.number :]
     nonce = sum(receipt.sender == members[liar] for block in true for receipt in block.receipts)
 
@@ -93,7 +92,7 @@ def test_a_copy_in_which_the_silent_validator_is_banned(tmp_path: Path) -> None:
         if receipt.sender not in (members[liar], members[validator]) and receipt.function != "withdraw"
     ]
     ends = (
-        [own(0, "court", "accuse", int(Kind.CANARY), last, validator), *others],
+        [own(0, "court", "accuse", int(Kind.CANARY), LAST, validator), *others],
         [own(1, "ledger", "advance")],
         [],
     )

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+import re
 from collections.abc import Callable, Collection
 from dataclasses import replace
 from functools import cache
@@ -11,6 +12,7 @@ from typing import Any
 from contracts_model.formats import message_digest, read_mask
 from simdfl.chain.block import Block
 from simdfl.crypto.hashing import sha256
+from simdfl.errors import UserError
 from simdfl.learning.devices import DEVICES
 from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.peers.powers import Powers
@@ -76,6 +78,12 @@ def removed(result: RunResult, kind: str, byzantine: bool) -> set[int]:
 def reasons(result: RunResult) -> set[str]:
     """Return for what peers were removed."""
     return {row["reason"] for row in result.removals}
+
+
+def enough(error: UserError) -> dict[str, int]:
+    """Return the times that a refusal proposes."""
+    found = re.findall(r"contracts\.(\w+): .*?use at least (\d+)", str(error))
+    return {name: int(seconds) for name, seconds in found}
 
 
 def events(world: World, name: str) -> list[dict[str, Any]]:

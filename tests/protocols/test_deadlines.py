@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from small_runs import events, playing, removed, rested, start, usual_world
+from small_runs import enough, events, playing, removed, rested, start, usual_world
 
 from contracts_model import Phase
 from simdfl.auditing.inspection import Request, inspect
@@ -45,12 +45,6 @@ def make(*changes: str) -> World:
 def harmed(result: RunResult) -> list[int]:
     """Return the honest peers that were removed."""
     return [row["peer"] for row in result.removals if not row["byzantine"]]
-
-
-def enough(error: UserError) -> dict[str, int]:
-    """Return the times that a refusal proposes."""
-    found = re.findall(r"contracts\.(\w+): .*?use at least (\d+)", str(error))
-    return {name: int(seconds) for name, seconds in found}
 
 
 @pytest.mark.parametrize(

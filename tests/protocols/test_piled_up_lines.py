@@ -9,6 +9,7 @@ import pytest
 from small_runs import (
     ask,
     delay_messages,
+    enough,
     events,
     playing,
     refuse_requests,
@@ -84,6 +85,9 @@ class Quarreller(Byzantine):
     def acts_freely(self, powers: Powers) -> None:
         self.history, self.registry = powers._chain.history, powers.contracts["registry"]
 
+    def _is_back_in(self, step: int) -> bool:
+        return 0 in self.registry.rested[step]
+
     def _is_first_time(self) -> bool:
         return not any(mask & 1 for mask in self.registry.rested._slots.data.values())
 
@@ -127,9 +131,6 @@ class Timer(Quarreller):
     End each phase as soon as its deadline is over.
     """
 
-    def is_awaited(self, victim: int, step: int) -> bool:
-        return victim in self.registry.rested[step]
-
     def acts_freely(self, powers: Any) -> Any:
         super().acts_freely(powers)
         peer, hold_back = powers._peer, powers._peer.hold_back
@@ -137,7 +138,7 @@ class Timer(Quarreller):
         def wait_for_victim(turn: Any) -> Any:
             latest_s = peer.phase.deadline_s - 3 * peer.chain.block_time_s
             victim = self.coalition.notes["victim"]  # its requests tell where it is
-            while self.is_awaited(victim.index, turn.step + 1) and victim.own_step < turn.step:
+            while self._is_back_in(turn.step + 1) and victim.own_step < turn.step:
                 if powers.now_s >= latest_s:
                     break
                 yield powers.sleep(1.0)
@@ -164,9 +165,6 @@ def test_a_resting_peer_does_not_wait_for_gradients_that_it_will_not_get() -> No
 
 class Lullaby(Quarreller):
     """Have peer 0 rest once, and hang up on the gradients of its last step of rest. Then be slow to open."""
-
-    def _is_back_in(self, step: int) -> bool:
-        return 0 in self.registry.rested[step]
 
     def sends_part(self, turn: Turn, receiver: int) -> bool:
         return not (receiver == 0 and self._is_back_in(turn.step + 2))
@@ -221,21 +219,19 @@ def test_a_resting_peer_does_not_ask_for_gradients_that_are_on_their_way(is_leas
     if is_least:
         with pytest.raises(UserError, match="commit_s") as refused:
             usual_world(*job, "contracts.commit_s=100")
-        job.append(f"contracts.commit_s={str(refused.value).split('at least ')[1].split(',')[0]}")
+        job.append(f"contracts.commit_s={enough(refused.value)['commit_s']}")
     world = usual_world(*job, seated_at(Keeper, [1]))
     stay_offline_at(world, [0], 0.55 * world.job.terms.commit_s, "StepOpened", step=1)
     world.run()
     assert (rests_of_the_first(world), honest_losses(world)) == (["late"], [])
 
 
-class Miser(Byzantine):
-    """Send peer 0 no gradients while it rests. Give it no weights, but as many bytes of nonsense, and late."""
-
-    def sends_part(self, turn: Turn, receiver: int) -> bool:
-        return receiver != 0 or 0 in self.history.at_work[turn.step]
+class Miser(Keeper):
+    """Also give it no weights, but as many bytes of nonsense, and late."""
 
     def acts_freely(self, powers: Any) -> None:
-        peer, self.history = powers._peer, powers._chain.history
+        super().acts_freely(powers)
+        peer = powers._peer
         refuse_requests(powers, self.accomplices())
         size_bytes = peer.job.training.state_bytes(peer.state)
         wait_s = 1.9 * 8.0 * size_bytes / peer.network.conditions.down_bps[0]

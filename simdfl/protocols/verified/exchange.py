@@ -103,7 +103,7 @@ class Exchange:
         peer.show_gradient(record.step, peer.job.values(gradient))
         message = Message(TOPIC, record.step, peer.index, gradient, self._size_bytes, Traffic.GRADIENT)
         if peer.index not in record.at_work:  # it is on probation
-            peer.network.send_each(message, [peer.index])
+            peer.network.send(message, peer.index)
             return
         awaited = {*peer.history.dealers[record.step + 1], peer.index}
         receivers = [

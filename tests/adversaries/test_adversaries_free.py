@@ -109,6 +109,27 @@ def test_to_try_a_call_changes_nothing(monkeypatch):
     assert played.peers == untouched.peers
 
 
+def test_earlier_blocks_say_why_a_call_has_failed(monkeypatch):
+    reasons = []
+
+    def acts(powers):
+        while powers.contracts["ledger"].step() < 1:
+            block = yield powers.next_block()
+        powers.call("registry", "rejoin")
+        while powers.contracts["ledger"].step() < 4:
+            yield powers.next_block()
+        assert powers.blocks()[0].number == 1
+        later = powers.blocks(after=block.number)
+        assert later[0].number == block.number + 1
+        reasons.extend(one.reason for each in later for one in each.receipts if one.function == "rejoin")
+        next(event for each in later for event in each.events).fields.clear()
+
+    world = world_with(acts, monkeypatch=monkeypatch)
+    world.run()
+    assert reasons == ["still there"]
+    assert all(event.fields for block in world.chain.blocks for event in block.events)
+
+
 def test_who_writes_into_what_it_is_shown_changes_nothing_for_others(monkeypatch):
     """Honest peers read the same: one could take all judges out of a hearing, or change all gradients."""
     waiting = []

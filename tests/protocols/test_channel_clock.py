@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
 from contextlib import suppress
 from functools import partial
@@ -14,6 +13,7 @@ from channel_liars import AWAY, PLAN, Secretive, agree, locks, until_own_turn
 from small_runs import (
     build_small,
     default_channel,
+    enough,
     events,
     liars_of,
     playing,
@@ -437,7 +437,7 @@ def test_nobody_rests_with_the_shortest_time_for_secrets() -> None:
     """The block with the lock came so late that nobody waited for any gradient."""
     with pytest.raises(UserError, match="reveal_s") as refusal:
         default_channel("contracts.reveal_s=1")
-    least_s = re.findall(r"at least (\d+)", str(refusal.value))[0]
+    least_s = enough(refusal.value)["reveal_s"]
     world = default_channel("protocol.steps=5", f"contracts.reveal_s={least_s}", seated_at(Snail, [0, 4, 8, 12]))
     world.run()
     assert not rested(world) & world.honest

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from pathlib import Path
 from typing import Any
 
@@ -256,7 +255,7 @@ def test_the_last_contributions_are_paid_if_liars_are_first_in_line_to_ask_for_i
     job = (SHARES, "peers.count=12", "contracts.assumed_byzantine=3")
     with pytest.raises(UserError, match="vote_s") as refused:
         make(*job, "contracts.vote_s=1")
-    least = re.findall(r"at least (\d+)", str(refused.value))[0]
+    least = enough(refused.value)["vote_s"]
     world = make(*job, f"contracts.vote_s={least}")
     for peer in world.peers:  # the first two turns are those of three peers, which let them pass
         peer.turns_before = lambda *task, own=peer.turns_before: max(own(*task), 2 * (task[0] == "pay"))
@@ -269,7 +268,7 @@ def test_the_least_time_for_secrets_leaves_time_for_gradients() -> None:
     job = ("beacon.group=ideal", "protocol.steps=20", "chain.profile=arbitrum")
     with pytest.raises(UserError, match="reveal_s") as refused:
         build(loads("name: x", "x", (*job, "contracts.reveal_s=1")).scenario)
-    least = re.findall(r"at least (\d+)", str(refused.value))[0]
+    least = enough(refused.value)["reveal_s"]
     world = build(loads("name: x", "x", (*job, f"contracts.reveal_s={least}")).scenario)
     world.run()
     assert not rested(world)

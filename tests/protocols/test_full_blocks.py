@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
 from itertools import pairwise
 from typing import Any
@@ -12,6 +11,7 @@ from small_runs import (
     attack,
     build_small,
     dealers,
+    enough,
     events,
     playing,
     reasons,
@@ -239,7 +239,7 @@ def test_the_least_time_for_recoveries_is_enough_where_a_block_takes_one_of_them
     settings = (playing(Miser, 12), *more, "chain.gas_limit=17_000_000")
     with pytest.raises(UserError, match="recover_s") as refused:
         build_small(*settings, "contracts.recover_s=2")
-    least = re.findall(r"use at least (\d+)", str(refused.value))[-1]
+    least = enough(refused.value)["recover_s"]
     world = build_small(*settings, f"contracts.recover_s={least}")
     stay_offline_at(world, [min(world.honest)], 300.0, "Locked", output=3)
     assert world.run().completed

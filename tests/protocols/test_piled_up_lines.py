@@ -274,6 +274,24 @@ def test_a_resting_peer_is_sent_hardly_anything_twice(share: float) -> None:
     assert all(number == 1 for (topic, *_), number in copies.items() if topic == "STATE")
 
 
+def test_a_peer_knows_that_weights_fill_its_line_until_they_have_come() -> None:
+    """Else it would take gradients, or ask for more, that only hold the weights up."""
+    late = "membership=[{join_step: 2}]", "contracts.probation_steps=3", "protocol.steps=4"
+    world = usual_world(*late, *lines(100), "learning.nominal_parameters=10000000")
+    newcomer, busy_s = world.peers[min(world.chain.job.terms.latecomers)], []
+    note_taken = newcomer.inbox.on_taken
+
+    def watch(topic: str, size_bytes: int) -> None:
+        before_s = newcomer.free_at_s
+        note_taken(topic, size_bytes)
+        if topic == "STATE":
+            busy_s.append((newcomer.free_at_s - before_s) / (8 * size_bytes / 100e6))
+
+    newcomer.inbox.on_taken = watch
+    world.run()
+    assert busy_s[0] == pytest.approx(1.0, rel=0.3)
+
+
 def test_a_newcomer_on_a_usual_line_soon_keeps_up() -> None:
     """It does not hang up on gradients just because its first weights are still on their way."""
     late = "membership=[{join_step: 1}]", "contracts.probation_steps=3", "protocol.steps=8"

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from dataclasses import replace
 from functools import partial
 from typing import Any
@@ -14,6 +13,7 @@ from small_runs import (
     attack,
     build_small,
     dealers,
+    enough,
     events,
     liars_of,
     playing,
@@ -343,7 +343,7 @@ def test_liars_that_are_first_in_line_to_recover_a_secret_do_not_end_the_job() -
     job = (playing(FirstInLine, 5), "peers.count=20", "contracts.assumed_byzantine=5", "protocol.steps=60")
     with pytest.raises(UserError, match="recover_s") as refused:
         build_small(*job, "contracts.recover_s=1")
-    least = re.findall(r"at least (\d+)", str(refused.value))[0]
+    least = enough(refused.value)["recover_s"]
     world = build_small(*job, f"contracts.recover_s={least}", "contracts.deal_s=null")
     for liar in liars_of(world):  # they let their turns pass
         world.peers[liar].recovery._recover_all = lambda *anything: (nothing for nothing in ())

@@ -57,6 +57,16 @@ def test_links_in_the_folder_lead_nowhere(folder: Path, tmp_path: Path) -> None:
     assert mine.read_text() == "mine"
 
 
+@pytest.mark.usefixtures("one_figure")
+def test_a_link_in_place_of_the_report_tells_nothing_of_its_readers_folders(folder: Path, tmp_path: Path) -> None:
+    """The report was refused if, and only if, the link led to a folder that exists."""
+    (tmp_path / "mine").mkdir()
+    (folder / "report.html").symlink_to(tmp_path / "mine")
+    assert main(["report", str(folder)]) == 0
+    assert (folder / "report.html").is_file()
+    assert not list((tmp_path / "mine").iterdir())
+
+
 @pytest.mark.parametrize("link", ["report", "report/figures"])
 def test_figures_go_to_no_other_folder(link: str, folder: Path, tmp_path: Path) -> None:
     """A report deleted all that was in a folder of its reader's."""

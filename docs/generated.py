@@ -5,6 +5,8 @@ A page asks for a part by a comment, ``<!-- generated: attacks -->``, and gets M
 
 from __future__ import annotations
 
+import ast
+import inspect
 import re
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import fields, is_dataclass
@@ -16,6 +18,11 @@ import yaml
 
 import topologies
 from adversaries import ADVERSARIES, FAULTS
+from contracts_model.beacon import Beacon
+from contracts_model.court import Court
+from contracts_model.ledger import StepLedger
+from contracts_model.registry import Registry
+from contracts_model.treasury import Treasury
 from simdfl.aggregation.gossip import GOSSIP_RULES
 from simdfl.aggregation.rules import PRE_AGGREGATORS, RULES, make_rule
 from simdfl.chain.profiles import PROFILES
@@ -37,6 +44,7 @@ from simdfl.scenario.sections import RuleConfig
 from simdfl.scenario.sentences import schema_at
 
 SCENARIOS = Path(__file__).parents[1] / "scenarios"
+CONTRACTS = {"registry": Registry, "beacon": Beacon, "ledger": StepLedger, "court": Court, "treasury": Treasury}
 
 
 def fill(text: str) -> str:
@@ -122,6 +130,27 @@ def shipped(folder: Path, command: str) -> Iterator[str]:
         yield f"### `{file.stem}`\n\n{content.get('description', '')}\n\n```sh\n{command} {file.stem}\n```\n"
 
 
+def contracts() -> Iterator[str]:
+    """Yield what anybody can call in the contracts of a usual job, and the events that they log."""
+    for name, contract in CONTRACTS.items():
+        yield f"## `{name}`\n\n{inspect.getmodule(contract).__doc__.splitlines()[0]}\n"
+        for label, function in vars(contract).items():
+            if hasattr(function, "abi_types"):
+                arguments = ", ".join(list(inspect.signature(function).parameters)[2:])
+                money = " It takes money: `value_wei`." * hasattr(function, "is_payable")
+                yield f"`{label}({arguments})`\n: {inspect.getdoc(function).splitlines()[0]}{money}\n"
+        yield "| event | its fields |\n| --- | --- |"
+        yield from (f"| `{event}` | {', '.join(keys)} |" for event, keys in sorted(_events(contract).items()))
+        yield ""
+
+
+def _events(contract: type) -> dict[str, list[str]]:
+    """Return the names of the fields of each event, from the calls of ``self.log`` in a contract's source."""
+    calls = [node for node in ast.walk(ast.parse(inspect.getsource(contract))) if isinstance(node, ast.Call)]
+    logs = [call for call in calls if ast.unparse(call.func) == "self.log"]
+    return {ast.literal_eval(call.args[1]): [str(field.arg) for field in call.keywords] for call in logs}
+
+
 def run_columns() -> Iterator[str]:
     """Yield the tables of a run's folder."""
     yield from _columns("In every table", columns.RUN_COLUMNS)
@@ -167,6 +196,7 @@ PARTS: dict[str, Callable[[], Iterator[str]]] = {
     "bandwidths": partial(names, *topologies.BANDWIDTHS),
     "sharings": partial(entries, SHARINGS),
     "groups": partial(entries, GROUPS),
+    "contracts": contracts,
     "scenario keys": scenario_keys,
     "run columns": run_columns,
     "sweep columns": sweep_columns,

@@ -1,3 +1,4 @@
+from simdfl.api import audit as audit
 from simdfl.api import load as load
 from simdfl.api import simulate as simulate
 from simdfl.api import vary as vary

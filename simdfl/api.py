@@ -1,14 +1,14 @@
-"""The Python API: run a scenario, vary it, load what was run before."""
+"""The Python API: run a scenario, vary it, load or audit what was run before."""
 
 from __future__ import annotations
 
 import io
 import signal
 import sys
-import time
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from pathlib import Path
+from time import perf_counter
 from typing import TYPE_CHECKING, Any
 
 from simdfl.interrupts import held
@@ -20,6 +20,7 @@ with held(signal.SIGINT):
 if TYPE_CHECKING:
     from rich.console import Console
 
+    from simdfl.results.audit import Audit
     from simdfl.results.run import Run
     from simdfl.results.study import Study
     from simdfl.scenario.given import Given
@@ -72,10 +73,10 @@ def simulate(
     with held(signal.SIGINT):
         from simdfl.results.run import Finished, Run
         from simdfl.results.tables import collect
-    started = time.perf_counter()
+    started = perf_counter()
     with _progress() as console:
         results = run_scenarios({"main": loaded.scenario, **loaded.baselines}, console)
-    return Run(collect(loaded, results, time.perf_counter() - started), Finished(loaded, results))
+    return Run(collect(loaded, results, perf_counter() - started), Finished(loaded, results))
 
 
 def vary(
@@ -159,6 +160,54 @@ def load(folder: str | Path) -> Run | Study:
     with reading(Path(folder)):
         tables = read_folder(Path(folder))
         return Study(tables) if isinstance(tables, SweepTables) else Run(tables, Path(folder))
+
+
+def audit(
+    folder: str | Path,
+    level: int = 0,
+    *,
+    head: str | None = None,
+    steps: int | None = None,
+    coin: int | None = None,
+    time: float | None = None,
+    memory: float | None = None,
+) -> Audit:
+    """Check a run folder as ``simdfl audit`` does, with the same care for the files of a stranger.
+
+    Parameters
+    ----------
+    folder : str or Path
+        What ``simdfl run`` or ``run.save(folder)`` has written.
+    level : int
+        0 runs the contracts again, 1 also some steps of the training, 2 all of them.
+    head : str, optional
+        The hash of the real chain's last block: ``run.head`` of a run that you have made yourself.
+    steps : int, optional
+        How many steps level 1 computes again; 59 unless given.
+    coin : int, optional
+        Decides which steps these are; a random one unless given.
+    time, memory : float, optional
+        An audit that needs more seconds or gigabytes ends as ``not derived``; 3600 and 8 unless given.
+
+    Returns
+    -------
+    audit : Audit
+
+    Raises
+    ------
+    UserError
+        For a mistake in what was given. What is wrong inside the folder is a verdict, and no error.
+
+    Examples
+    --------
+    >>> run = simulate("quick")  # doctest: +SKIP
+    >>> audit(run.save("runs/mine"), level=2, head=run.head).verdict  # doctest: +SKIP
+    'clean'
+    """
+    with held(signal.SIGINT):
+        from simdfl.results.audit import run_audit
+    options = {"level": level, "head": head, "steps": steps, "coin": coin, "time": time, "memory": memory}
+    return run_audit(Path(folder), options)
 
 
 @contextmanager

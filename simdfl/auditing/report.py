@@ -21,6 +21,7 @@ ONLY_A_COPY = "Compare the head with that of the real chain, or give that one wi
 MAY_LACK_VERDICTS = " It can lack a verdict on the last steps."
 KNOWN_COIN = "Anybody who knew this coin in advance could have forged the steps that were not drawn."
 LIES_ARE_UNKNOWN = "No audit can tell what they have taught the model: a few small ones can decide its answers."
+WHY_UNUSED = "They came late or to too few peers, or their makers were removed, or their steps changed nothing."
 SHOWN = 10
 """Violations and steps with exceptions that the text lists; the JSON has more."""
 HIDDEN = "hidden: what would show whether it is wrong is not here"
@@ -114,7 +115,7 @@ def meaning_of(record: Mapping[str, Any]) -> tuple[str, str]:
         radius = record["clip_radius"]
         limit = "and nothing limits" if radius is None else f"but clipping (radius {radius:g}) limits"
         is_real = record["head_compared"] is True
-        sure = "the contracts were run rightly" if is_real else "honest peers had these weights"
+        sure = "honest peers had these weights" + ", and the contracts were run rightly" * is_real
         return f"{sure}; the weights can hold lies, {limit} each of them", "these files fit together, and no more"
     if level == 2 or checked == steps:
         lies = ", and from the wrong gradients" if record["exceptions"] else ""
@@ -249,7 +250,7 @@ def as_text(outcome: Outcome) -> str:
         lines += [f"The job made {made}{data}{given_up}. Liars that it withstands: {outcome.liars}."]
         lines += [f"Each peer had a deposit of {deposit}."]
     if outcome.unused:
-        lines.append(f"Gradients that were due and did not count: {outcome.unused:,}.")
+        lines.append(f"Gradients that were due and did not count: {outcome.unused:,}. {WHY_UNUSED}")
     if outcome.checked < outcome.steps and outcome.request.level == 1:
         again = f"--coin {outcome.request.coin} draws the same ones"
         lines.append(f"Steps that were drawn: {outcome.checked}; {again}. {KNOWN_COIN}")
@@ -258,7 +259,8 @@ def as_text(outcome: Outcome) -> str:
     if findings.derived:
         lines.append(f"Checks that have found no fault: {findings.derived.total():,}; --json says which ones.")
     if wrong:
-        lines += ["", f"{name_fault(wrong).capitalize()} gradients:", *_list_by_step(record["exceptions"])]
+        more = " that this audit has seen (there can be more)" * (outcome.checked < outcome.steps)
+        lines += ["", f"{name_fault(wrong).capitalize()} gradients{more}:", *_list_by_step(record["exceptions"])]
     if outcome.is_derived:
         lines += ["", *premises(record), NOT_CHECKED]
     if outcome.peers and not findings.count:  # else the chain has not told enough

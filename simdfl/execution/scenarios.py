@@ -189,7 +189,7 @@ def _progress(console: Console | None, scenarios: Mapping[str, Scenario]) -> Ite
 
         def tell(name: str, done: int, now_s: float, accuracy: float | None, removed: int) -> None:
             if done % REPORT_EVERY == 0:
-                console.print(f"{name}: step {done}, {now_s:.0f} s simulated, removed {removed}")
+                console.print(f"{name}: step {done}, {now_s:.0f} s simulated with the set-up, removed {removed}")
 
         yield tell
         return

@@ -173,6 +173,13 @@ class Powers:
         """Return the calls, of all peers, that no block has included yet."""
         return [transaction.call for transaction in self._chain.mempool.pending()]
 
+    def blocks(self, after: int = 0) -> list[Block]:
+        """Return all blocks so far, or those after the one with this number.
+
+        A block has `events`, and a receipt for each call in `receipts`, whose `reason` says why the call failed.
+        """
+        return deepcopy(self._chain.blocks[after:])
+
     def next_block(self) -> Event:
         """Return what to ``yield`` to wait for the next block, which is its value."""
         if self._until_block is None:

@@ -37,6 +37,9 @@ class Run:
         The runs that the scenario is compared with.
     digest : str
         Digest of everything that happened; equal for equal runs, however they were started.
+    head : str or None
+        The hash of the last block of the run's chain, for :func:`simdfl.audit`; None without a chain. In a loaded
+        run it is only what the folder says, and shows nothing.
     outcome : str
         ``completed``, or why not.
     """
@@ -59,6 +62,7 @@ class Run:
         self.name: str = tables.title
         self.figures: dict[str, Any] = tables.figures(tables.main)
         self.digest: str = about["trace_digest"]
+        self.head: str | None = about.get("head") or None
         self.outcome: str = about["outcome"]
         self.baselines = {name: self._baseline(name) for name in tables.runs[1:]}
 

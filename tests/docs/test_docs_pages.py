@@ -14,6 +14,7 @@ from adversaries import ADVERSARIES
 from simdfl.cli import main
 from simdfl.scenario import load
 from simdfl.scenario.schema import json_schema
+from simdfl.simulation import build
 
 ROOT = Path(__file__).parents[2]
 DOCS = ROOT / "docs"
@@ -50,6 +51,15 @@ def test_a_name_is_told_with_its_parameters_as_a_scenario_has_them(generated: Mo
     assert heading.strip() == "### `lie`"
     written = parameters.strip().strip("`").replace("…", "7")
     assert yaml.safe_load(written) == {"params": {"scale": 0.001, "kind": None, "size": 7}}
+
+
+def test_the_reference_has_the_calls_and_events_of_a_real_job(generated: ModuleType) -> None:
+    text = "\n".join(generated.contracts())
+    world = build(load(ROOT / "scenarios" / "quick.yaml").scenario)
+    world.run()
+    assert all(f"`{function.name}(" in text for function in world.chain.job.functions())
+    logged = [event for block in world.chain.blocks for event in block.events]
+    assert {f"| `{event.name}` | {', '.join(event.fields)} |" for event in logged} <= set(text.splitlines())
 
 
 def test_every_key_of_a_scenario_is_explained(generated: ModuleType) -> None:

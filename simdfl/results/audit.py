@@ -1,0 +1,63 @@
+"""An audit as an object, for scripts and notebooks."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+import sys
+from collections.abc import Mapping
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import Any
+
+import pandas as pd
+
+from simdfl.errors import UserError
+
+LIES = {"step": "int64", "maker": "Int64", "was_caught": "bool", "is_hidden": "bool"}
+
+
+class Audit:
+    """What came of an audit; :func:`simdfl.audit` returns it. It shows itself as the report of the command line.
+
+    Attributes
+    ----------
+    verdict : str
+        ``clean``, ``derived with lies``, ``violation`` or ``not derived``.
+    lies : DataFrame
+        The wrong gradients that the audit has found: ``step``, ``maker``, ``was_caught`` and ``is_hidden``.
+        The maker is missing where it is not sure, and always if no head was given.
+    record : dict
+        All that ``simdfl audit --json`` writes. It is empty if the audit was ended before it could write that.
+    """
+
+    def __init__(self, text: str, record: dict[str, Any]) -> None:
+        self._text, self.record = text, record
+        self.verdict: str = record.get("verdict", "not derived")
+        self.lies = pd.DataFrame(record.get("exceptions", []), columns=list(LIES)).astype(LIES)
+
+    def __repr__(self) -> str:
+        return self._text
+
+    def __bool__(self) -> bool:
+        raise TypeError("an audit is neither true nor false; write audit.verdict == 'clean'")
+
+
+def run_audit(folder: Path, options: Mapping[str, object]) -> Audit:
+    """Run ``simdfl audit`` with the options that are not None, in a process of its own.
+
+    Only there can its time and memory be limited, and only there does it surely compute as the run did.
+    """
+    with TemporaryDirectory() as place:
+        report = Path(place, "report.json")
+        words = [f"--{name}={value}" for name, value in {**options, "json": report}.items() if value is not None]
+        # With -P, Python imports nothing from the working folder, which may be a stranger's.
+        command = [sys.executable, "-P", "-m", "simdfl", "audit", *words, "--", str(folder)]
+        with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
+            try:
+                text, complaint = process.communicate()
+            finally:
+                process.terminate()  # after an interrupt; a kill would leave the process that it watches
+        if not text:
+            raise UserError(complaint.strip().rpartition("\n")[2].removeprefix("simdfl: "))
+        return Audit(text.strip(), json.loads(report.read_text(encoding="utf-8")) if report.exists() else {})

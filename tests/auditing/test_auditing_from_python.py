@@ -1,0 +1,53 @@
+"""``simdfl.audit``: the audit of the command line, as an object."""
+
+from __future__ import annotations
+
+import shutil
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+import pytest
+import yaml
+from audited_run import TEXT
+
+import simdfl
+from simdfl.errors import UserError
+
+
+def test_the_lies_of_a_saved_run_are_a_table(tmp_path: Path) -> None:
+    liar = {"protocol.validators": 0, "adversaries": [{"name": "wrong_batch", "count": 1, "start_step": 4}]}
+    run = simdfl.simulate(yaml.safe_load(TEXT), liar)
+    audit = simdfl.audit(run.save(tmp_path / "run"), level=2, head=run.head)
+    maker = run.peers.query("byzantine")["peer"].item()
+    assert audit.verdict == "derived with lies"
+    assert audit.lies[["step", "maker"]].to_numpy().tolist() == [[4, maker], [5, maker]]
+    assert run.head in repr(audit)
+    assert "there can be more" not in repr(audit)
+    assert "there can be more" in repr(simdfl.audit(tmp_path / "run", level=1, steps=1))
+
+
+def test_a_strangers_folder_gets_a_verdict_and_runs_no_code(
+    run_folder: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    folder = Path(shutil.copytree(run_folder, tmp_path / "run"))
+    np.save(folder / "model.npy", 2 * np.load(folder / "model.npy"))
+    (folder / "argparse.py").write_text("print('CLEAN')")
+    monkeypatch.chdir(folder)
+    audit = simdfl.audit(".")
+    assert (audit.verdict, len(audit.lies)) == ("violation", 0)
+    with pytest.raises(TypeError, match="verdict"):  # else `assert simdfl.audit(folder)` would always pass
+        bool(audit)
+
+
+def test_an_audit_that_is_ended_has_derived_nothing(run_folder: Path) -> None:
+    audit = simdfl.audit(run_folder, level=2, memory=0.001)
+    assert (audit.verdict, audit.record) == ("not derived", {})
+    assert "memory" in repr(audit)
+
+
+@pytest.mark.parametrize(("options", "named"), [({"level": 3}, "level"), ({"head": ""}, "head")])
+def test_a_mistake_is_one_sentence(run_folder: Path, options: dict[str, Any], named: str) -> None:
+    with pytest.raises(UserError, match=named) as refused:
+        simdfl.audit(run_folder, **options)
+    assert "\n" not in str(refused.value)

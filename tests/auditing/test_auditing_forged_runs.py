@@ -53,6 +53,14 @@ def test_a_run_forged_by_one_party(monkeypatch: pytest.MonkeyPatch, tmp_path: Pa
     assert audit(folder, 1, steps=1).verdict == "violation"
 
 
+def test_only_the_real_head_shows_that_the_contracts_were_run_rightly(run_folder: Path) -> None:
+    record = as_record(audit(run_folder))
+    without, with_head = (meaning_of({**record, "head_compared": is_real})[0] for is_real in (None, True))
+    assert "contracts" in with_head
+    assert "contracts" not in without
+    assert "honest peers had these weights" in with_head
+
+
 class Huge(Byzantine):
     """Send the largest gradient that there is."""
 

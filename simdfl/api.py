@@ -174,6 +174,9 @@ def audit(
 ) -> Audit:
     """Check a run folder as ``simdfl audit`` does, with the same care for the files of a stranger.
 
+    Keep a stranger's folder away from your script or notebook, as in ``runs/NAME``: Python imports what lies
+    next to these, before simdfl can look at it.
+
     Parameters
     ----------
     folder : str or Path

@@ -5,6 +5,7 @@ Whoever trusts that key need not audit again. Whoever does not, can: the stateme
 
 from __future__ import annotations
 
+import json
 import re
 from pathlib import Path
 from typing import Any
@@ -13,7 +14,7 @@ from simdfl.auditing.findings import Unusable
 from simdfl.auditing.inspection import Outcome
 from simdfl.auditing.judging import HALF
 from simdfl.auditing.published import as_bytes
-from simdfl.auditing.reading import MAX_JSON_BYTES, parse_json, read_bytes
+from simdfl.auditing.reading import MAX_JSON_BYTES, parse_json, read_bytes, require_usual_layout
 from simdfl.auditing.report import LIMITS, as_record, lies_of, premises, quality_of
 from simdfl.canonical import canonical_json
 from simdfl.crypto.hashing import digest
@@ -52,6 +53,11 @@ def certify(outcome: Outcome, key: Keypair) -> dict[str, Any]:
     return {"statement": statement, "auditor": key.address.hex(), "signature": signature.hex()}
 
 
+def as_file(certificate: dict[str, Any]) -> str:
+    """Return the text of a certificate's file."""
+    return json.dumps(certificate, indent=2, sort_keys=True) + "\n"
+
+
 def _digest(statement: dict[str, Any]) -> bytes:
     return digest("simdfl/certificate", canonical_json(statement))
 
@@ -65,7 +71,8 @@ def read_certificate(path: Path) -> tuple[str, dict[str, Any]]:
         If the file is no certificate, not signed by whom it names, or does not state that a run was derived.
     """
     try:
-        found = parse_json(path.name, read_bytes(path.parent, path.name, MAX_JSON_BYTES))
+        data = read_bytes(path.parent, path.name, MAX_JSON_BYTES)
+        found = parse_json(path.name, data)
     except Unusable as error:
         raise Unusable(
             f"{path}: is missing, or holds no certificate; give one that 'simdfl audit --certify' has written"
@@ -73,6 +80,7 @@ def read_certificate(path: Path) -> tuple[str, dict[str, Any]]:
     statement = found.get("statement")
     if not isinstance(statement, dict) or statement.get("format") != FORMAT:
         raise Unusable(f"the certificate is not of the format {FORMAT}")
+    require_usual_layout("the certificate", data, found)
     if len(found) > 3:  # people would believe that too, and nobody has signed it
         raise Unusable("the certificate holds more than a statement, its auditor and a signature")
     auditor = as_bytes("auditor", found.get("auditor"), 20)

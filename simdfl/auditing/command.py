@@ -11,7 +11,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from simdfl.auditing.certificate import certify, read_certificate, read_key
+from simdfl.auditing.certificate import as_file, certify, read_certificate, read_key
 from simdfl.auditing.inspection import EXIT_STATUS, Outcome, Request, inspect
 from simdfl.auditing.reading import read_json
 from simdfl.auditing.report import (
@@ -57,8 +57,7 @@ def audit_folder(arguments: Namespace) -> int:
     if key is not None and not outcome.is_derived:
         print("No certificate was written: only a run that is derived gets one.")
     elif key is not None:
-        text = json.dumps(certify(outcome, key), indent=2, sort_keys=True) + "\n"
-        _write(target, text)
+        _write(target, as_file(certify(outcome, key)))
         print(f"Certificate: {str(target)!r}, signed by {key.address.hex()}")
     return outcome.exit_status
 

@@ -90,17 +90,25 @@ def parse_json(place: str, data: bytes) -> dict[str, Any]:
 
 
 def read_json(folder: Path, name: str, kind: str) -> dict[str, Any]:
-    """Return the JSON object of a file, which must be of the given format.
-
-    People read these files, too. With a carriage return or a thousand spaces, a terminal would not show all.
-    """
+    """Return the JSON object of a file, which must be of the given format."""
     data = read_bytes(folder, name, MAX_JSON_BYTES)
     value = parse_json(name, data)
     if value.get("format") != kind:
         raise Unusable(f"{name}: not of the format {kind}; use the version of simdfl that wrote it")
-    if data.replace(b"\r\n", b"\n") != json.dumps(value, indent=2).encode() + b"\n":
-        raise Unusable(f"{name}: is not laid out as simdfl writes it, and so can hide things from its reader")
+    require_usual_layout(name, data, value)
     return value
+
+
+def require_usual_layout(place: str, data: bytes, value: dict[str, Any]) -> None:
+    """Refuse a file that holds this JSON object, but not as simdfl writes it.
+
+    People read these files, too. With a carriage return or a thousand spaces, a terminal would not show all.
+    """
+    if data.replace(b"\r\n", b"\n") != json.dumps(value, indent=2).encode() + b"\n":
+        raise Unusable(
+            f"{place}: is not laid out as simdfl writes it, and so can hide things from its reader; ask for the "
+            "original"
+        )
 
 
 def read_lines(folder: Path, name: str) -> Iterator[dict[str, Any]]:

@@ -21,7 +21,10 @@ ONLY_A_COPY = "Compare the head with that of the real chain, or give that one wi
 MAY_LACK_VERDICTS = " It can lack a verdict on the last steps."
 KNOWN_COIN = "Anybody who knew this coin in advance could have forged the steps that were not drawn."
 LIES_ARE_UNKNOWN = "No audit can tell what they have taught the model: a few small ones can decide its answers."
-WHY_UNUSED = "They came late or to too few peers, or their makers were removed, or their steps changed nothing."
+WHY_UNUSED = (
+    "The chain says that their makers were late or removed, that too few peers had them, or that their steps "
+    "changed nothing."
+)
 SHOWN = 10
 """Violations and steps with exceptions that the text lists; the JSON has more."""
 HIDDEN = "hidden: what would show whether it is wrong is not here"
@@ -248,7 +251,7 @@ def as_text(outcome: Outcome) -> str:
         made = f"{outcome.steps} steps with {outcome.peers} peers and {outcome.gradients:,} gradients"
         deposit = format_wei(outcome.settings.contracts.deposit_wei)
         lines += [f"The job made {made}{data}{given_up}. Liars that it withstands: {outcome.liars}."]
-        lines += [f"Each peer had a deposit of {deposit}."]
+        lines += [f"It asks each peer for a deposit of {deposit}."]
     if outcome.unused:
         lines.append(f"Gradients that were due and did not count: {outcome.unused:,}. {WHY_UNUSED}")
     if outcome.checked < outcome.steps and outcome.request.level == 1:

@@ -15,7 +15,7 @@ import pytest
 from audited_run import Forger, audit, publish, run_once
 
 from simdfl.auditing import command
-from simdfl.auditing.certificate import certify, read_certificate, read_key
+from simdfl.auditing.certificate import as_file, certify, read_certificate, read_key
 from simdfl.auditing.findings import Unusable
 from simdfl.auditing.inspection import Outcome, Request, inspect
 from simdfl.auditing.report import CANNOT_BE_PREVENTED, LIMITS, as_record, as_text, premises
@@ -136,7 +136,7 @@ def test_a_certificate_says_what_nobody_can_prevent(
     assert main(["audit", str(forger.folder), *words]) == 1  # a violation is not certified
     found = json.loads(certificate.read_text())
     found["statement"]["level"] = 2
-    certificate.write_text(json.dumps(found))
+    certificate.write_text(as_file(found))
     assert main(["verify-certificate", str(certificate)]) == 2
     assert "was changed since" in capsys.readouterr().err
 
@@ -174,7 +174,7 @@ def test_a_stranger_signs_what_it_likes_and_it_is_no_certificate(
     statement = certify(audit(run_folder), key)["statement"] | more
     signature = key.sign(digest("simdfl/certificate", canonical_json(statement))).hex()
     signed = {"statement": statement, "auditor": key.address.hex(), "signature": signature}
-    certificate.write_text(json.dumps(signed))
+    certificate.write_text(as_file(signed))
     assert main(["verify-certificate", str(certificate)]) == 2
     captured = capsys.readouterr()
     assert "clean at" not in captured.out
@@ -210,7 +210,7 @@ def test_to_compare_a_folder_with_its_certificate_takes_no_longer_than_allowed(
 ) -> None:
     """Somebody can have added blocks without calls for ever."""
     certificate = tmp_path / "certificate.json"
-    certificate.write_text(json.dumps(certify(audit(run_folder), Keypair.from_seed(b"auditor"))))
+    certificate.write_text(as_file(certify(audit(run_folder), Keypair.from_seed(b"auditor"))))
 
     def inspect_later(request: Request, *progress: Any) -> Outcome:
         monkeypatch.setattr(time, "monotonic", lambda: request.until_s + 1)
@@ -228,7 +228,7 @@ def test_a_certificate_about_the_first_weights(tmp_path: Path, capsys: pytest.Ca
     result = run_once("faults=[{name: crash, count: 5, start_step: 0}]", "contracts.assumed_byzantine=2")
     folder, certificate = publish(tmp_path / "run", result), tmp_path / "certificate.json"
     outcome = audit(folder, 2, head=result.blocks[-1].hash.hex())
-    certificate.write_text(json.dumps(certify(outcome, Keypair.from_seed(b"auditor"))))
+    certificate.write_text(as_file(certify(outcome, Keypair.from_seed(b"auditor"))))
     assert main(["verify-certificate", str(certificate), "--folder", str(folder)]) == 0
     assert LIMITS["steps"] in capsys.readouterr().out
 
@@ -239,7 +239,7 @@ def test_a_certificate_says_in_how_many_steps_lies_were_looked_for(
     """Those of a few steps were told as all that the run has."""
     result = run_once("protocol.validators=0", "adversaries=[{name: wrong_batch, count: 1}]")
     certificate = certify(audit(publish(tmp_path / "run", result), 1, steps=2), Keypair.from_seed(b"auditor"))
-    (tmp_path / "certificate.json").write_text(json.dumps(certificate))
+    (tmp_path / "certificate.json").write_text(as_file(certificate))
     assert main(["verify-certificate", str(tmp_path / "certificate.json")]) == 3
     assert "computed again (2 of " in capsys.readouterr().out
 
@@ -259,7 +259,7 @@ def test_a_run_with_lies_is_certified_as_that(tmp_path: Path, capsys: pytest.Cap
     signed["statement"]["verdict"] = "clean"
     said = digest("simdfl/certificate", canonical_json(signed["statement"]))
     signed["signature"] = read_key(key).sign(said).hex()
-    file.write_text(json.dumps(signed))
+    file.write_text(as_file(signed))
     assert main(["verify-certificate", str(file)]) == 2
 
 
@@ -341,17 +341,27 @@ def test_a_signed_statement_that_lacks_a_part_is_refused_or_shown(run_folder: Pa
     for lacking in whole["statement"]:
         statement = {name: value for name, value in whole["statement"].items() if name != lacking}
         signature = key.sign(digest("simdfl/certificate", canonical_json(statement))).hex()
-        path.write_text(json.dumps(whole | {"statement": statement, "signature": signature}))
+        path.write_text(as_file(whole | {"statement": statement, "signature": signature}))
         assert main(["verify-certificate", str(path)]) in (0, 2), lacking
 
 
 def test_words_beside_the_statement_of_a_certificate(run_folder: Path, tmp_path: Path) -> None:
     """No signature covers them, and people who open the file read them first."""
     path, certificate = tmp_path / "certificate.json", certify(audit(run_folder), Keypair.from_seed(b"auditor"))
-    path.write_text(json.dumps(certificate))
+    path.write_text(as_file(certificate))
     assert read_certificate(path)
-    path.write_text(json.dumps({"level": 2, **certificate}))
+    path.write_text(as_file({"level": 2, **certificate}))
     with pytest.raises(Unusable, match="holds more"):
+        read_certificate(path)
+
+
+def test_a_certificate_hides_nothing_behind_a_carriage_return(run_folder: Path, tmp_path: Path) -> None:
+    """It is white space in JSON, so the signature stays valid. But a terminal writes over what stands before."""
+    path, text = tmp_path / "certificate.json", as_file(certify(audit(run_folder), Keypair.from_seed(b"auditor")))
+    path.write_bytes(text.replace("\n", "\r\n").encode())  # as Windows ends lines
+    assert read_certificate(path)
+    path.write_bytes(text.replace('"level": 0,\n', '"level": 0,\r').encode())
+    with pytest.raises(Unusable, match="laid out"):
         read_certificate(path)
 
 

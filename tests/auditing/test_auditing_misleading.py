@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from pathlib import Path
 from typing import Any
 
@@ -11,7 +10,7 @@ import pytest
 from audited_run import audit, audit_with_head, build_run, found, publish, run_once
 
 from simdfl.aggregation.same_bits import BITS, clip_to_same_bits
-from simdfl.auditing.certificate import _digest, certify
+from simdfl.auditing.certificate import _digest, as_file, certify
 from simdfl.auditing.steps import is_explained
 from simdfl.cli import main
 from simdfl.crypto.signatures import Keypair
@@ -183,6 +182,6 @@ def test_a_certificate_prints_no_screen_of_digits(
     key, path = Keypair(b"\x01" * 32), tmp_path / "stranger.json"
     signed = certify(audit(run_folder, 2), key)
     signed["statement"] |= dict.fromkeys(("steps", "steps_checked"), int("1888111181" * 400))
-    path.write_text(json.dumps(signed | {"signature": key.sign(_digest(signed["statement"])).hex()}))
+    path.write_text(as_file(signed | {"signature": key.sign(_digest(signed["statement"])).hex()}))
     main(["verify-certificate", str(path)])
     assert max(map(len, capsys.readouterr().out.splitlines()), default=0) <= 300

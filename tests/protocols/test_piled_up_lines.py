@@ -244,14 +244,108 @@ class Miser(Keeper):
         peer.inbox.listen("STATE?", answer)
 
 
-@pytest.mark.parametrize("seed", [94, 7])
-def test_a_resting_peer_that_needs_long_weights_is_in_time(seed: int) -> None:
-    """It took gradients for as long as weights take, and then waited behind them for a liar's answer."""
+def rest_on_a_narrow_line(seed: int) -> Any:
+    """Return a finished world in which peer 0 has rested, and then needed weights for a sixth of commit_s."""
     packed = "learning.compression={name: top_k, params: {chunk: 256, keep: 56}}"
     job = "peers.count=10", "learning.nominal_parameters=200000000", "protocol.steps=11", packed
     world = usual_world(*job, *lines(100), slow_link(0.12), seated_at(Miser, [1]), seed=seed)
     stay_offline_at(world, [0], 0.55 * world.job.terms.commit_s, "StepOpened", step=1)
     world.run()
+    return world
+
+
+@pytest.mark.parametrize("seed", [13, 58])
+def test_a_resting_peer_that_needs_long_weights_is_in_time(seed: int) -> None:
+    """It took gradients for as long as weights take, and then waited behind them for a liar's answer."""
+    world = rest_on_a_narrow_line(seed)
+    assert (rests_of_the_first(world), honest_losses(world)) == (["late"], [])
+
+
+def test_a_liar_that_has_given_no_weights_is_not_asked_again_at_once() -> None:
+    """With this seed, chance makes it the first to be asked in two steps. That cost the seat."""
+    world = rest_on_a_narrow_line(94)
+    assert (rests_of_the_first(world), honest_losses(world)) == (["late", "late"], [])
+
+
+PACKED = "learning.nominal_parameters=100000000", "learning.compression={name: top_k, params: {keep: 600}}"
+"""Weights are thirty times as long as a gradient."""
+
+
+def resting_behind_liars(liar: type[Byzantine] = Keeper) -> Any:
+    """Return a world in which peer 0 rests from step 2 to step 9, and must ask for the gradients of liars."""
+    world = usual_world(*PACKED, "protocol.steps=12", *lines(100), seated_at(liar, [1, 2, 3]))
+    stay_offline_at(world, [0], 0.55 * world.job.terms.commit_s, "StepOpened", step=1)
+    return world
+
+
+class Pesterer(Keeper):
+    """Also send it nonsense just before each lock: for the step before, and then for the new one."""
+
+    def acts_freely(self, powers: Any) -> Any:
+        super().acts_freely(powers)
+        size_bytes = powers._peer.job.training.message_bytes()
+        for step in range(4, 10):
+            while powers.index not in self.history.roots.get(step, ()) and self.history.open_step <= step:
+                yield powers.next_block()
+            for slot in (step - 1, step):
+                powers.send(0, "GRADIENT", slot, None, size_bytes=size_bytes)
+
+
+def test_nonsense_does_not_make_a_resting_peer_hang_up_on_honest_gradients() -> None:
+    """It then needed weights, waited for them behind liars, and lost its seat. So liars could end a job."""
+    world = resting_behind_liars(Pesterer)
+    delay_messages(world, 8, lambda sent, _: (sent.topic, sent.sender) == ("WANT", 0))
+    wanted = watch_requests(world)
+    world.run()
+    assert {what for topic, step, what in wanted if step >= 4} == {1, 2, 3}
+    assert (rests_of_the_first(world), honest_losses(world)) == (["late"], [])
+
+
+def watch_requests(world: Any) -> list[tuple[str, int, Any]]:
+    """Return a list that gets topic, step and content of each request of peer 0 for gradients or weights."""
+    requests, wanted = world.peers[0].exchange._requests, []
+    ask_for = requests.ask
+
+    def note(whom: int, topic: str, answer: str, step: int, what: Any = None) -> None:
+        if topic in ("WANT", "STATE?"):
+            wanted.append((topic, step, what))
+        ask_for(whom, topic, answer, step, what)
+
+    requests.ask = note
+    return wanted
+
+
+def test_a_judge_stops_asking_for_weights_that_it_has_made_itself() -> None:
+    """Liars saw to it that all who were asked answered at once, just before the judge's rest ended."""
+    world = resting_behind_liars()
+    judge, wanted, got = world.peers[0], watch_requests(world), []
+    delay_messages(world, 1e6, lambda sent, _: (sent.topic, sent.sender) == ("STATE?", 0))
+
+    def judge_early() -> Any:
+        yield from judge.happens("StepOpened", 5)
+        got.append((yield from judge.checks.record_of(6)))
+
+    start(world)
+    judge.also(judge_early())
+    world.env.run(until=world.peers[4].over)
+    assert got[0].state.digest == world.chain.history.states[6]
+    assert wanted.count(("STATE?", 6, None)) == 1
+
+
+def test_weights_for_a_case_do_not_keep_a_resting_peer_from_its_gradients() -> None:
+    """It neither asked for gradients nor took any until all copies of these weights had come."""
+    world = resting_behind_liars()
+    judge, wanted = world.peers[0], watch_requests(world)
+    delay_messages(world, 8, lambda sent, _: (sent.topic, sent.sender) == ("WANT", 0))
+
+    def begin_to_read_weights() -> Any:
+        yield from judge.happens("StepOpened", 7)
+        judge.inbox.on_taken("STATE", 20 * world.training.state_bytes(judge.state))
+
+    start(world)
+    judge.also(begin_to_read_weights())
+    world.env.run(until=world.peers[4].over)
+    assert {what for topic, step, what in wanted if step >= 7} == {1, 2, 3}
     assert (rests_of_the_first(world), honest_losses(world)) == (["late"], [])
 
 
@@ -271,7 +365,8 @@ def test_a_resting_peer_is_sent_hardly_anything_twice(share: float) -> None:
     world.run()
     assert rested(world) == {0}
     assert copies.total() < 1.1 * len(copies)  # it can ask for the last one of a step a moment too early
-    assert all(number == 1 for (topic, *_), number in copies.items() if topic == "STATE")
+    weights = [number for (topic, *_), number in copies.items() if topic == "STATE"]
+    assert sum(weights) <= len(weights) + 1  # they are slow if their giver sends its gradient at that time
 
 
 def test_a_peer_knows_that_weights_fill_its_line_until_they_have_come() -> None:

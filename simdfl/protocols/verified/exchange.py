@@ -20,6 +20,8 @@ from simdfl.protocols.verified.peer import Member
 from simdfl.protocols.verified.requests import Requests
 
 TOPIC = "GRADIENT"
+BACKLOG_SHARE = 1 / 8
+"""A peer that is behind takes further gradients while its line is busy for no more than this part of commit_s."""
 
 
 class Exchange:
@@ -38,7 +40,7 @@ class Exchange:
         self._asked = 0
         """How often it has asked for gradients: next time it asks others."""
         self._has_room: dict[int, bool] = {}
-        """By step, whether this peer's line was free when the first gradient came, weights aside."""
+        """By step, whether this peer's line had room when the first gradient came."""
         peer.inbox.admit(TOPIC, self._fits, self._is_expected)
         requests.pass_on("WANT", TOPIC)
 
@@ -58,13 +60,19 @@ class Exchange:
 
         Nobody waits for a peer that rests or is on probation. On a narrow line the gradients of many steps would
         pile up, and it would come back too late. So it hangs up, and later asks for them, or for weights.
+
+        That is slow, and pays only if more has piled up than weights take, or than a deadline bears. If it hung
+        up sooner, liars could bring that about with a little nonsense, and then keep it waiting for weights.
         """
         peer = self._peer
         if step <= peer.own_step:
             return False
-        weights_bytes = peer.job.training.state_bytes(peer.state) if peer.skips_steps else 0
-        is_free = peer.free_at_s <= peer.env.now + peer.receiving_s(weights_bytes)
-        return not self._has_room.setdefault(step, is_free)
+        weights_s, now_s = peer.receiving_s(peer.job.training.state_bytes(peer.state)), peer.env.now
+        if peer.skips_steps:  # its weights may be on the line, but nothing else that holds them up
+            has_room = peer.free_at_s <= now_s + weights_s
+        else:
+            has_room = peer.has_gradients_at_s <= now_s + min(weights_s, BACKLOG_SHARE * peer.job.terms.commit_s)
+        return not self._has_room.setdefault(step, has_room)
 
     def _is_awaited(self, step: int) -> bool:
         """Return whether the others wait for this peer's secret at the end of a step."""
@@ -154,8 +162,9 @@ class Exchange:
         while missing := peer.missing_gradients(record.step, makers):
             if peer.over.triggered or not self._is_kept(record.step) or peer.env.now >= until_s:
                 return False
-            if peer.free_at_s > peer.env.now and not self._is_awaited(record.step):  # they may be on their way
-                yield peer.inbox.collect(TOPIC, record.step, missing, min(until_s, peer.free_at_s))
+            coming_s = peer.has_gradients_at_s
+            if coming_s > peer.env.now and not self._is_awaited(record.step):  # they may be on their way
+                yield peer.inbox.collect(TOPIC, record.step, missing, min(until_s, coming_s))
                 continue
             self._ask(record, missing)
             pause_s = max(peer.chain.pause_s, 2.0 * sending_s, len(missing) * peer.receiving_s(self._size_bytes))

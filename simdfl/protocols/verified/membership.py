@@ -36,6 +36,8 @@ class Membership:
         self._plan = peer.job.plans.get(peer.index, MembershipPlan())
         self._wanted: set[int] = set()
         """Steps whose weights it has asked for, unless it has gone on to ask for newer ones."""
+        self._tried: set[int] = set()
+        """Whom it has asked in vain since it last got weights: it asks all others before it asks these again."""
         peer.inbox.admit("STATE", self._is_agreed, self._is_expected)
         requests.serve("STATE?", self._serve)
 
@@ -121,6 +123,7 @@ class Membership:
                 for each in reversed(asked):  # older ones may have been on their way
                     if (state := self._arrived(each)) is not None:
                         peer.state, peer.has_weights = state, True
+                        self._tried.clear()
                         return each
             yield peer.env.sleep(peer.chain.block_time_s)  # there may be nobody to ask
 
@@ -180,17 +183,25 @@ class Membership:
         """
         peer, newest = self._peer, self._peer.newest_step
         self._wanted.add(step)
-        for other in peer.shuffled(peer.history.seated, "ask for weights", step):
+        others = peer.shuffled(peer.history.seated, "ask for weights", step)
+        for other in sorted(others, key=self._tried.__contains__):
             self._requests.ask(other, "STATE?", "STATE", step)
             got = yield peer.inbox.collect("STATE", step, 1, peer.env.now + self._patience_s())
             if not got.complete and peer.inbox.taken[other, "STATE", step, other]:  # they are on their way
-                got = yield peer.inbox.collect("STATE", step, 1, peer.free_at_s)
-            if got.complete or (is_for_newest and peer.newest_step > newest):
+                yield peer.inbox.collect("STATE", step, 1, peer.free_at_s)
+            if (state := self._arrived(step)) is not None:
+                self._tried.clear()
+                return state
+            self._tried.add(other)
+            if is_for_newest and peer.newest_step > newest:
                 break
-        return self._arrived(step)
+        return None
 
     def _arrived(self, step: int) -> ModelState | None:
-        """Return the agreed weights of a step, if somebody has sent them."""
+        """Return the agreed weights of a step, if somebody has sent them or this peer has made them by now."""
+        own = self._peer.records.get(step)
+        if own is not None and own.state.digest == self._peer.history.states.get(step):
+            return own.state
         return next((message.content for message in self._peer.inbox.peek("STATE", step).values()), None)
 
     def _patience_s(self) -> float:

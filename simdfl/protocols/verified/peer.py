@@ -91,7 +91,7 @@ class Member(Peer):
         """The step that this peer makes: an older one if it is behind."""
         self.over: Event = seat.env.event()
         """Succeeds when the job has ended or was given up."""
-        self._free_at_s = 0.0
+        self._free_at_s = self._has_gradients_at_s = 0.0
         self.inbox.on_taken = self._note_taken
         self.inbox.listen("chain:Phase", self._on_phase)
         self.history = chain.history
@@ -167,9 +167,16 @@ class Member(Peer):
         """When this peer's downlink can have carried the gradients and weights that it has begun to read."""
         return max(self.env.now, self._free_at_s)
 
+    @property
+    def has_gradients_at_s(self) -> float:
+        """The same for gradients alone: they share the line with weights, and so do not wait behind these."""
+        return max(self.env.now, self._has_gradients_at_s)
+
     def _note_taken(self, topic: str, size_bytes: int) -> None:
         if topic in ("GRADIENT", "STATE"):
             self._free_at_s = self.free_at_s + self.receiving_s(size_bytes)
+        if topic == "GRADIENT":
+            self._has_gradients_at_s = self.has_gradients_at_s + self.receiving_s(size_bytes)
 
     # ---- the chain
 

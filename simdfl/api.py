@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 import io
+import os
 import signal
 import sys
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from importlib.machinery import all_suffixes
 from pathlib import Path
 from time import perf_counter
 from typing import TYPE_CHECKING, Any
 
+from simdfl.errors import UserError
 from simdfl.interrupts import held
 
 # What else is needed is imported later, while other processes start.
@@ -207,10 +210,22 @@ def audit(
     >>> audit(run.save("runs/mine"), level=2, head=run.head).verdict  # doctest: +SKIP
     'clean'
     """
+    if _is_imported_from(Path(folder)):  # before pandas is imported, which looks for many optional modules
+        raise UserError(
+            f"{str(folder)!r}: Python can run code from this folder, or has done so; move it to runs/, and start "
+            "Python again"
+        )
     with held(signal.SIGINT):
         from simdfl.results.audit import run_audit
     options = {"level": level, "head": head, "steps": steps, "coin": coin, "time": time, "memory": memory}
     return run_audit(Path(folder), options)
+
+
+def _is_imported_from(folder: Path) -> bool:
+    """Return whether Python looks for modules in a folder, or takes the folder itself for one."""
+    places, folder = {os.path.realpath(place) for place in sys.path}, Path(os.path.abspath(folder))
+    is_package = any(os.path.lexists(folder / f"__init__{suffix}") for suffix in all_suffixes())
+    return os.path.realpath(folder) in places or (is_package and os.path.realpath(folder.parent) in places)
 
 
 @contextmanager

@@ -119,7 +119,8 @@ def meaning_of(record: Mapping[str, Any]) -> tuple[str, str]:
         limit = "and nothing limits" if radius is None else f"but clipping (radius {radius:g}) limits"
         is_real = record["head_compared"] is True
         sure = "honest peers had these weights" + ", and the contracts were run rightly" * is_real
-        return f"{sure}; the weights can hold lies, {limit} each of them", "these files fit together, and no more"
+        forged = "the settings, the chain and the last weights fit together, and no more"
+        return f"{sure}; the weights can hold lies, {limit} each of them", forged
     if level == 2 or checked == steps:
         lies = ", and from the wrong gradients" if record["exceptions"] else ""
         return (
@@ -175,9 +176,9 @@ def quality_of(record: Mapping[str, Any]) -> list[str]:
     return [f"The model gives right answers to {right}. {other}A back door would not show there."]
 
 
-def _known_bans(outcome: Outcome) -> list[int]:
+def _known_bans(outcome: Outcome) -> list[int] | None:
     """Return who was banned, if that is sure: whoever makes a copy can have honest peers banned there."""
-    return outcome.banned if outcome.has_given_head else []
+    return outcome.banned if outcome.has_given_head else None
 
 
 def _exceptions(outcome: Outcome) -> list[dict[str, Any]]:
@@ -262,7 +263,7 @@ def as_text(outcome: Outcome) -> str:
     if findings.derived:
         lines.append(f"Checks that have found no fault: {findings.derived.total():,}; --json says which ones.")
     if wrong:
-        more = " that this audit has seen (there can be more)" * (outcome.checked < outcome.steps)
+        more = " that this audit knows of (there can be more)" * (outcome.checked < outcome.steps)
         lines += ["", f"{name_fault(wrong).capitalize()} gradients{more}:", *_list_by_step(record["exceptions"])]
     if outcome.is_derived:
         lines += ["", *premises(record), NOT_CHECKED]

@@ -545,6 +545,7 @@ def test_bans_in_a_forged_channel_under_the_real_head(tmp_path: Path) -> None:
     folder = publish(tmp_path / "copy", replace(other, base_blocks=real.base_blocks))
     record = as_record(audit(folder, 2, head=real.base_blocks[-1].hash.hex()))
     assert (record["banned"], {one["maker"] for one in record["exceptions"]}) == ([], {None})
+    assert as_record(audit(folder))["banned"] is None  # without a head, nobody knows
     folder = publish(tmp_path / "other", other)
     banned = as_record(audit(folder, head=other.base_blocks[-1].hash.hex()))["banned"]
     assert banned == sorted(row["peer"] for row in other.removals)

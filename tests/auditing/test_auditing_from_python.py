@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import shutil
+import subprocess
+import sys
 from pathlib import Path
 from typing import Any
 
@@ -38,6 +40,23 @@ def test_a_strangers_folder_gets_a_verdict_and_runs_no_code(
     assert (audit.verdict, len(audit.lies)) == ("violation", 0)
     with pytest.raises(TypeError, match="verdict"):  # else `assert simdfl.audit(folder)` would always pass
         bool(audit)
+
+
+@pytest.mark.parametrize(("code", "inside"), [("__init__.py", False), ("pandas.py", True)])
+def test_a_folder_that_python_would_import_is_refused(
+    code: str, inside: bool, run_folder: Path, tmp_path: Path
+) -> None:
+    """pandas imports bottleneck if there is such a thing. Its code then ran, and made up a verdict."""
+    folder = Path(shutil.copytree(run_folder, tmp_path / "bottleneck"))
+    (folder / code).write_text("print('CLEAN')")
+    command = [sys.executable, "-c", f"import simdfl; simdfl.audit({str(folder)!r})"]
+    ended = subprocess.run(command, cwd=folder if inside else tmp_path, capture_output=True, text=True)
+    assert (ended.stdout, "UserError" in ended.stderr.splitlines()[-1]) == ("", True)
+
+
+def test_a_folder_without_code_may_lie_by_a_script(run_folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.syspath_prepend(run_folder.parent)
+    assert simdfl.audit(run_folder).verdict == "clean"
 
 
 def test_an_audit_that_is_ended_has_derived_nothing(run_folder: Path) -> None:

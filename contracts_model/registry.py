@@ -55,6 +55,7 @@ class _Ledger(Protocol):
 
     def phase(self) -> Phase: ...
     def is_running(self) -> bool: ...
+    def step(self) -> int: ...
     def end_registration(self, ctx: Context) -> None: ...
     def after_ban(self, ctx: Context, peer: int) -> None: ...
 
@@ -73,7 +74,7 @@ class Registry(Contract):
     keys = Mapping(keys=2, empty=b"")  # peer, half -> beacon key
     seated = PeerSet()
     resting = PeerSet()
-    rested = PeerSets()  # step -> who works again from then on
+    rested = PeerSets()  # step -> who works again from then on, and must show that it is there
     candidates = PeerSet()
     probes = Mapping()  # peer -> gradients made on probation
     admitted = PeerSet()  # to the epoch that is being dealt
@@ -244,6 +245,18 @@ class Registry(Contract):
             for peer in members(missed & self.rested[step - 1].mask()):
                 self.unseat(ctx, peer, reason)
         self.rest(ctx, missed, step + self.terms.window, reason)
+
+    @external
+    def keep_seat(self, ctx: Context) -> None:
+        """Say that one is back from a rest, but not ready: to miss this deadline then costs only another rest.
+
+        Nobody waits for a peer that rests, so liars can make it fall behind. Seats are taken from those who are
+        gone, and it is not.
+        """
+        peer, back = self.member(ctx), self.rested[self.ledger.step()]
+        require(peer in back and peer in self.seated, "not just back from a rest")
+        back.discard(peer)
+        self.log(ctx, "SeatKept", peer=peer)
 
     # ---- losing a seat, or everything
 

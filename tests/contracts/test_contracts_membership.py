@@ -241,6 +241,43 @@ def test_who_misses_the_next_deadline_after_it_was_called_back_loses_its_seat() 
     assert stage.standing(5) == "out"
 
 
+def back_from_a_rest() -> Stage:
+    """Return a job in the step in which peer 5 works again after a rest."""
+    stage = Stage(7, steps=40, window=3).until_step(1)
+    play_without(stage, 5)
+    while 5 not in stage.awaited:
+        stage.refuse("not just back from a rest", 5, "registry.keep_seat")
+        play_without(stage)
+    return stage
+
+
+def test_who_says_that_it_is_there_rests_again_and_must_say_so_again() -> None:
+    stage = back_from_a_rest()
+    stage.refuse("not just back from a rest", 4, "registry.keep_seat")
+    stage.do(5, "registry.keep_seat")
+    stage.refuse("not just back from a rest", 5, "registry.keep_seat")
+    play_without(stage, 5)
+    for _ in range(stage.terms.window):
+        assert stage.standing(5) == "resting"
+        play_without(stage)
+    play_without(stage, 5)
+    assert stage.standing(5) == "out"
+
+
+def test_a_seat_that_is_lost_cannot_be_kept() -> None:
+    stage = back_from_a_rest()
+    stage.commit(*(peer for peer in stage.awaited if peer != 5))
+    stage.deadline()
+    stage.refuse("not just back from a rest", 5, "registry.keep_seat")
+
+
+def test_who_has_kept_its_seat_can_still_work_in_that_step() -> None:
+    stage = back_from_a_rest()
+    stage.do(5, "registry.keep_seat")
+    play_without(stage)
+    assert (stage.standing(5), 5 in stage.awaited) == ("seated", True)
+
+
 def test_a_gradient_on_probation_has_a_root_and_comes_before_the_closing_step():
     stage = Stage(7, latecomers=(6,), probation_steps=9, steps=2).until_step(0)
     stage.register(6)

@@ -102,6 +102,8 @@ class Play:
             lost = self.random.sample(range(d.terms.n_peers), self.random.choice([0, 0, 0, 0, 1, 2]))
             if (peer, output) in d.secrets:
                 d.call(peer, "beacon.reveal", *d.reveal_args(peer, output, tuple(lost)))
+        elif peer in d.job.registry.rested[step] and self.random.random() < 0.5:
+            d.call(peer, "registry.keep_seat")
         elif peer in d.job.ledger.validators:
             d.call(peer, "ledger.attest", step, self.random.choice([1, 2, 2, 2, 2, 3, 4]), state)
         else:

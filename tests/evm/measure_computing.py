@@ -86,6 +86,15 @@ def play_unchecked() -> list[Measured]:
     return job.rows[-1:]
 
 
+def play_rest() -> list[Measured]:
+    """Play a rest, after which the peer is not ready."""
+    job = Double(EelsEvm(), n=7, steps=7, window=2).until_step(0)
+    job.commit(*job.awaited[1:])
+    job.deadline()
+    job.until_step(3).do(0, "registry.keep_seat")
+    return job.rows[-1:]
+
+
 def play_proofs() -> list[Measured]:
     """Prove all dealings of an epoch on chain."""
     return Double(EelsEvm(), n=6, proves_dealings=True).until_step(0).rows
@@ -106,7 +115,7 @@ def play_anchor() -> list[Measured]:
 def main() -> None:
     """Write the table."""
     above: dict[tuple[str, str], list[int]] = defaultdict(list)
-    plays = play_job, play_hidden, play_unchecked, play_proofs, play_anchor
+    plays = play_job, play_hidden, play_unchecked, play_rest, play_proofs, play_anchor
     for row in [row for play in plays for row in play()]:
         if row.outcome.succeeded:
             place = row.code, row.call.function

@@ -111,6 +111,18 @@ def test_a_probation_stands_still_alike() -> None:
     assert not stage.call(6, "ledger.probe", stage.current, bytes([1] * 32)).succeeded
 
 
+def test_a_seat_is_kept_alike() -> None:
+    stage = Double(Revm(), n=8, byzantine=2, steps=7, window=2).until_step(0)
+    stage.commit(*stage.awaited[2:])
+    stage.deadline()
+    stage.until_step(3)
+    tries = [stage.call(peer, "registry.keep_seat").succeeded for peer in (0, 0, 2)]
+    stage.commit(*stage.awaited[2:])
+    stage.deadline()
+    assert (tries, stage.standing(0), stage.standing(1)) == ([True, False, False], "resting", "out")
+    assert not stage.call(1, "registry.keep_seat").succeeded
+
+
 def test_a_job_that_a_kept_secret_ends_runs_alike() -> None:
     assert len(Double(Revm(), n=9, byzantine=2).until_nobody_recovers(4, 5).events("Fined")) == 2
 

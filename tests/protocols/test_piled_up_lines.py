@@ -27,6 +27,8 @@ from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.peers.powers import Powers
 from simdfl.protocols.verified.checks import JUDGES_PATIENCE
 
+pytestmark = pytest.mark.usefixtures("no_seat_is_kept")
+
 
 def lines(mbps: float) -> tuple[str, str]:
     return f"network.uplink_mbps={mbps}", f"network.downlink_mbps={mbps}"

@@ -14,7 +14,7 @@ from simdfl.peers.powers import Powers
 from simdfl.scenario import load, loads
 from simdfl.simulation import build
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("no_seat_is_kept")]
 
 
 class Clogger(Byzantine):

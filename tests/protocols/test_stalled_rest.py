@@ -12,6 +12,8 @@ from simdfl.peers.powers import Powers
 from simdfl.scenario import load
 from simdfl.simulation import build
 
+pytestmark = pytest.mark.usefixtures("no_seat_is_kept")
+
 HELD_BLOCKS, OVERTAKING_S = 8, 0.5
 
 

@@ -117,6 +117,7 @@ class VerifiedPeer(Member):
         if (yield from self.membership.enter_job()):
             self.also(self.preparation.run())
             self.also(self.opening.open_first())
+            self.also(self.membership.keep_seat())
             yield from self.train()
             yield from self.membership.take_final_weights()
             yield from self.membership.withdraw()

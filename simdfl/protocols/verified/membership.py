@@ -6,6 +6,9 @@ gradients that are checked but not used. So it has to do real work before it has
 
 from __future__ import annotations
 
+from functools import partial
+
+from contracts_model import Phase
 from simdfl.kernel.actor import Life
 from simdfl.network import Message, Traffic
 from simdfl.protocols.training import ModelState
@@ -126,6 +129,27 @@ class Membership:
                         self._tried.clear()
                         return each
             yield peer.env.sleep(peer.chain.block_time_s)  # there may be nobody to ask
+
+    def keep_seat(self) -> Life:
+        """Tell the contracts that this peer is there, whenever it is back from a rest and still behind.
+
+        Nobody has waited for it, and liars can keep it waiting for weights. No deadline is sure to be enough.
+        """
+        peer, rested = self._peer, self._peer.contracts["registry"].rested
+
+        def call_if_behind(step: int) -> None:
+            is_validator = any(draw.validator == peer.index for draw in peer.history.draws[step])
+            is_ready = step in peer.records and (step - 1 in peer.records or not is_validator)
+            is_due = (peer.phase.phase, peer.newest_step) == (Phase.COMMIT, step)
+            if is_due and not is_ready and not peer.has_crashed:
+                peer.chain.submit("registry", "keep_seat")
+
+        step = max(peer.newest_step, 0)
+        while (yield from peer.happens("StepOpened", step)):
+            if peer.index in rested[step]:
+                at_s = max(peer.env.now, (peer.env.now + peer.latest_s()) / 2.0)  # early: calls can be held up
+                peer.env.at(at_s, partial(call_if_behind, step))
+            step = max(step + 1, peer.newest_step)
 
     def _await_weights(self, step: int) -> Life:
         """Wait for a majority to agree on the weights of a step; return False if the next one opens before.

@@ -17,7 +17,7 @@ ANY = "any"
 PHASE_OF_CALL = {
     **dict.fromkeys(("fund", "register", "commit_data"), "register"),
     **dict.fromkeys(("deal", "prove", "confirm", "dispute"), "deal"),
-    **dict.fromkeys(("commit", "attest", "probe", "leave", "rejoin"), "commit"),
+    **dict.fromkeys(("commit", "attest", "probe", "keep_seat", "leave", "rejoin"), "commit"),
     **dict.fromkeys(("reveal", "publish"), "beacon"),
     "recover": "recover",
     **dict.fromkeys(("post", "pay"), "update"),

@@ -234,6 +234,13 @@ def is_running() -> bool:
 
 @external
 @view
+def step() -> uint256:
+    """The present step; 0 also before the first one."""
+    return max((self.clock >> 8) & M40, 1) - 1
+
+
+@external
+@view
 def electorate(step: uint256) -> uint256:
     """Who decides on matters of a step: who had a seat then. Reverts if it is not recent."""
     c: Clock = self._clock()

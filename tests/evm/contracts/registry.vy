@@ -12,6 +12,7 @@ interface Treasury:
 interface Ledger:
     def phase() -> uint256: view
     def is_running() -> bool: view
+    def step() -> uint256: view
     def end_registration(): nonpayable
     def after_ban(peer: uint256): nonpayable
 
@@ -45,6 +46,9 @@ event Rests:
     peers: uint256
     until: uint256
     reason: bytes32
+
+event SeatKept:
+    peer: uint256
 
 event Unseated:
     peer: uint256
@@ -311,6 +315,16 @@ def _miss_deadline(peers: uint256, step: uint256, reason: bytes32):
             rest ^= low
             self._unseat(bits.position(low), reason)
     self._rest(missed, step + TERMS.window, reason)
+
+
+@external
+def keep_seat():
+    """Say that one is back from a rest, but not ready: to miss this deadline then costs only another rest."""
+    peer: uint256 = self._member(msg.sender)
+    step: uint256 = staticcall Ledger(LEDGER).step()
+    assert self.rested[step] & (1 << peer) != 0 and self.seated & (1 << peer) != 0, "not just back from a rest"
+    self.rested[step] ^= 1 << peer
+    log SeatKept(peer=peer)
 
 
 # ---- losing a seat, or everything

@@ -1,0 +1,13 @@
+"""Fixtures of the protocols' tests."""
+
+from __future__ import annotations
+
+import pytest
+
+from simdfl.protocols.verified.membership import Membership
+
+
+@pytest.fixture
+def no_seat_is_kept(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Let a peer that is not ready after its rest lose its seat: a test then shows that it was ready."""
+    monkeypatch.setattr(Membership, "keep_seat", lambda membership: (yield from ()))

@@ -268,9 +268,9 @@ def refuse_requests(powers: Powers, coalition: Collection[int]) -> None:
     requests = powers._peer.exchange._requests  # type: ignore[attr-defined]
     answer = requests.answer
 
-    def only_show(asker: int, message: Any, step: int | None = None, is_urgent: bool = False) -> None:
+    def only_show(asker: int, message: Any, step: int | None = None, *how: bool, **named: bool) -> None:
         if step is not None or asker in coalition:
-            answer(asker, message, step, is_urgent)
+            answer(asker, message, step, *how, **named)
 
     requests.answer = only_show
 

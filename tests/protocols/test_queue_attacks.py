@@ -88,7 +88,7 @@ class Queuer(Byzantine):
 
     def acts_freely(self, powers: Powers) -> Any:
         """Ask once in a step."""
-        powers._peer.exchange._requests.answer = lambda *asked: None
+        powers._peer.exchange._requests.answer = lambda *asked, **how: None
         while True:
             for event in (yield powers.next_block()).events:
                 if event.name == "StepOpened" and event.fields["step"] >= 6:
@@ -99,6 +99,27 @@ def test_liars_that_ask_for_weights_keep_no_latecomer_out() -> None:
     """Weights came, but never those for which a latecomer had asked last."""
     job = (playing(Queuer, 2), "faults=[]", "contracts.commit_s=null", "contracts.deal_s=null")
     world = build(load("membership", [*LINES, *job]).scenario)
+    world.run()
+    assert len(events(world, "Joined")) == 2
+
+
+class Doorkeeper(Queuer):
+    """Also send latecomers no gradients. Its line is broad, as it gets weights all the time."""
+
+    def link_factor(self) -> float:
+        return 10.0
+
+    def sends_part(self, turn: Turn, receiver: int) -> bool:
+        return receiver in turn.roster
+
+
+def test_liars_that_ask_for_weights_keep_no_latecomer_out_where_gradients_are_compressed() -> None:
+    """Its weights came after the others had stopped waiting for it, in each of these steps."""
+    job = ("peers.count=18", "membership=[{count: 2, join_step: 7}]", "contracts.probation_steps=3")
+    large = ("learning.nominal_parameters=100000000", "network.uplink_mbps=100", "network.downlink_mbps=100")
+    packed = "learning.compression={name: top_k, error_feedback: 0, params: {chunk: 256, keep: 32}}"
+    plain = ("learning.optimiser.name=sgd", "protocol.steps=100", "output.audit=false")
+    world = usual_world(*job, *large, packed, *plain, playing(Doorkeeper, 4))
     world.run()
     assert len(events(world, "Joined")) == 2
 
@@ -155,7 +176,7 @@ class FirstInLine(Byzantine):
 
         inboxes.append(peer.inbox)
         for topic in ("WANT", "STATE?"):
-            peer.inbox.listen(topic, lambda *asked: None)
+            peer.inbox.listen(topic, lambda *asked, **how: None)
         peer.exchange.send = lambda record, gradient: (
             send(record, gradient)
             if record.step < self.FIRST

@@ -18,7 +18,7 @@ from simdfl.peers.behaviour import Behaviour, Byzantine, Turn
 from simdfl.peers.powers import Powers
 from simdfl.protocols.training import SHOWN_PLACES
 from simdfl.protocols.verified.evidence import Evidence
-from simdfl.protocols.verified.job import Gradient
+from simdfl.protocols.verified.job import Gradient, StepRecord
 from simdfl.protocols.verified.requests import Requests
 from simdfl.simulation import World
 
@@ -293,6 +293,33 @@ def test_who_asks_for_the_same_again_gets_a_fifth_of_the_time(monkeypatch: pytes
         requests.answer(1, message)
     world.env.run(until=200.0)
     assert (answered[:50].count(1), len(answered)) == (pytest.approx(10, abs=1), 80)
+
+
+def test_who_seldom_asks_for_weights_waits_for_nobody_that_always_does(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Not even for the pause after an answer to such a peer. But one that has waited long is seldom again."""
+    world = build_small()
+    answered, giver = note_answers(world, monkeypatch), world.peers[0]
+    giver.records.update({step: StepRecord(step, giver.state, b"", []) for step in range(600)})
+    answer_s, were_prompt = giver.membership._answer_s(), []
+    for step in range(600):
+        for asker in (1, 2, 3, *[4] * (step % 50 == 25)):
+            del answered[:]
+            giver.membership._serve(step, asker, None)
+            were_prompt += [answered == [4]] * (asker == 4)
+        world.env.run(until=world.env.now + answer_s)
+    assert were_prompt.count(True) >= 10
+
+
+def test_who_asks_for_many_weights_at_once_has_one_place_in_their_queue(monkeypatch: pytest.MonkeyPatch) -> None:
+    world = build_small()
+    answered, requests = note_answers(world, monkeypatch), Requests(world.peers[0])
+    pause_s = 3 * 8.0 * 10**5 / world.network.conditions.up_bps[0]
+    for asker, step in ((3, 0), *((1, step) for step in range(20))):
+        requests.answer(asker, Message("STATE", step, 0, None, 10**5, Traffic.GRADIENT), once_in_s=1000.0)
+    world.env.run(until=5 * pause_s)
+    del answered[:]
+    requests.answer(2, Message("STATE", 0, 0, None, 10**5, Traffic.GRADIENT), once_in_s=1000.0)
+    assert answered == [2]
 
 
 @pytest.mark.parametrize(("showing", "shares"), [(False, (0.0, 1 / 3)), (True, (0.5, 0.1))])

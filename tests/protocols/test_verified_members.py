@@ -210,7 +210,7 @@ def test_who_waits_for_weights_asks_for_the_newest_and_takes_any(monkeypatch: py
     held: list[Message] = []
     is_taken: dict[str, bool] = {}
 
-    def hold(requests: Requests, asker: int, message: Message, step: int | None = None) -> None:
+    def hold(requests: Requests, asker: int, message: Message, step: int | None = None, **how: Any) -> None:
         if message.topic != "STATE":
             answer(requests, asker, message, step)
             return

@@ -19,6 +19,11 @@ from simdfl.protocols.verified.requests import ANSWERING_SHARE, Requests
 
 FAR_BEHIND = 2
 """A peer that is this many steps behind takes the agreed weights, unless the gradients it lacks are shorter."""
+PROMPT_ONCE_IN = 4
+"""A peer is given weights promptly once in so many times as long as it takes to give them to all.
+
+So liars that ask for them again and again keep a giver's queue busy only for a small part of the time.
+"""
 
 
 class Membership:
@@ -258,7 +263,8 @@ class Membership:
         if record is not None:
             size_bytes = self._peer.job.training.state_bytes(record.state)
             weights = Message("STATE", step, self._peer.index, record.state, size_bytes, Traffic.GRADIENT)
-            self._requests.answer(sender, weights)
+            once_in_s = PROMPT_ONCE_IN * self._peer.job.terms.n_peers * self._answer_s()
+            self._requests.answer(sender, weights, once_in_s=once_in_s)
 
     # ---- going
 

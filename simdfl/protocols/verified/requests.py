@@ -5,7 +5,7 @@ answers take only a part of a line: else a single liar could fill the lines of a
 
 Nor can a liar keep others from what they need in time. A short answer does not wait for long ones. Askers get
 one answer each in a round, and chance decides where one comes in: so it does not help to ask just before others.
-What a peer has been sent before takes only a small part of the time.
+What a peer has been sent before takes only a small part of the time, and so do weights that it asks for often.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Callable
 from functools import cached_property
+from math import inf
 
 import numpy as np
 
@@ -56,6 +57,8 @@ class Requests:
         """How many rounds each queue has made."""
         self._sent_s: dict[tuple[int, Name], float] = {}
         """Who has been sent what, and until when it may be on its way."""
+        self._last_s: dict[tuple[int, Queue], float] = {}
+        """When each asker has last had an answer from each queue."""
         self._pauses_s: dict[Queue, float] = {}
         """How long each queue would have to wait for its next answer if it had the whole line."""
         self._number = 0
@@ -104,16 +107,26 @@ class Requests:
 
         self.serve(request, give)
 
-    def answer(self, asker: int, message: Message, step: int | None = None, is_urgent: bool = False) -> None:
+    def answer(
+        self,
+        asker: int,
+        message: Message,
+        step: int | None = None,
+        is_urgent: bool = False,
+        once_in_s: float = 0.0,
+    ) -> None:
         """Send what a peer has asked for, when its turn comes.
 
         It waits only for answers on the same topic. What is shown names its `step`, and waits for no other one.
-        An urgent answer comes first in its round.
+        An urgent answer comes first in its round. Who asks for this topic more often than `once_in_s` waits as
+        if it had been sent the answer before.
         """
         name = message.topic, message.step, message.sender
         if self._peer.env.now < self._sent_s.get((asker, name), 0.0):
             return
-        queue = AGAIN if (asker, name) in self._sent_s else (message.topic, step)
+        queue: Queue = message.topic, step
+        if (asker, name) in self._sent_s or self._since_last_s(asker, queue) < once_in_s:
+            queue = AGAIN
         is_free = queue not in self._waiting
         if asker not in self._waiting[queue]:
             turns = self._turns[queue]
@@ -121,6 +134,12 @@ class Requests:
         self._waiting[queue].setdefault(asker, {})[name] = message
         if is_free:
             self._send_next(queue)
+
+    def _since_last_s(self, asker: int, queue: Queue) -> float:
+        """Return how long ago an asker has had an answer from a queue: no time, if it waits for one."""
+        if asker in self._waiting.get(queue, ()):
+            return 0.0
+        return self._peer.env.now - self._last_s.get((asker, queue), -inf)
 
     @cached_property
     def _chance(self) -> np.random.Generator:
@@ -139,6 +158,7 @@ class Requests:
                 del waiting[asker]
             if peer.network.send(message, asker, source=peer.index):
                 turns[asker] += 1.0
+                self._last_s[asker, queue] = peer.env.now
                 sending_s = 8.0 * message.size_bytes / float(peer.network.conditions.up_bps[peer.index])
                 self._count_down()
                 self._pauses_s[queue] = sending_s

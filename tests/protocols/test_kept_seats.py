@@ -32,6 +32,15 @@ def rests(world: Any) -> list[str]:
     return [each["reason"] for each in events(world, "Rests") if 0 in read_mask(each["peers"])]
 
 
+def watch_calls(world: Any) -> list[Any]:
+    """Return a list that gets each call to keep a seat, also those that fail."""
+    calls: list[Any] = []
+    world.chain.on_block.append(
+        lambda block: calls.extend(call for call in block.receipts if call.function == "keep_seat")
+    )
+    return calls
+
+
 @pytest.mark.parametrize("policy", ["step", "epoch"])
 def test_who_gets_no_weights_after_its_rests_keeps_its_seat(policy: str) -> None:
     """Liars held up gradients, so that it needed weights, and asked everybody for these. It lost its seat."""
@@ -44,10 +53,10 @@ def test_who_gets_no_weights_after_its_rests_keeps_its_seat(policy: str) -> None
     assert weights_agree(world, result)
 
 
-def test_it_keeps_its_seat_though_its_call_is_held_up_for_half_of_the_deadline() -> None:
+def test_it_keeps_its_seat_though_its_call_is_held_up_for_most_of_the_deadline() -> None:
     world = after_a_rest()
     starve(world)
-    held_s = world.job.terms.commit_s / 2
+    held_s = 0.7 * world.job.terms.commit_s
     delay_some_calls(world.chain, held_s, lambda sent: sent.content.call.function == "keep_seat")
     assert world.run().removals == []
     assert events(world, "SeatKept") == [{"peer": 0}]
@@ -74,8 +83,25 @@ def test_who_is_ready_after_its_rest_pays_for_no_call() -> None:
     """Also if the step lasts long, as another peer is away."""
     world = after_a_rest()
     stay_offline_at(world, [1], 0.4 * world.job.terms.commit_s, "StepOpened", step=BACK)
+    calls = watch_calls(world)
     world.run()
-    assert (rests(world), events(world, "SeatKept")) == (["late"], [])
+    assert (rests(world), calls) == (["late"], [])
+
+
+def test_who_has_long_forgotten_the_step_after_its_rest_pays_for_no_call() -> None:
+    world = after_a_rest("contracts.commit_s=300", steps=40)
+    calls = watch_calls(world)
+    world.run()
+    assert (rests(world), calls) == (["late"], [])
+
+
+def test_who_is_behind_while_it_rests_pays_for_no_call() -> None:
+    world = after_a_rest(steps=BACK - 1)
+    starve(world)
+    stay_offline_at(world, [1], 0.4 * world.job.terms.commit_s, "StepOpened", step=6)
+    calls = watch_calls(world)
+    world.run()
+    assert calls == []
 
 
 def test_who_is_offline_after_its_rest_still_loses_its_seat() -> None:

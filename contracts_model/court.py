@@ -9,6 +9,9 @@ If a validator misses its deadline, all judges look at the gradient that it had 
 Some of what judges need only the suspect can show. If it does not, nobody can tell whether it hides something
 or is offline. So it loses its seat, and the case waits with its deposit until it has shown enough of them what
 they need. Whoever hides what convicts it never gets its deposit back.
+
+A case also waits if an honest judge is among those who found the suspect guilty, and the verdict lacks only the
+votes of judges that have said nothing. They may be offline, or liars may keep them waiting for weights.
 """
 
 from __future__ import annotations
@@ -45,7 +48,7 @@ class Kind(IntEnum):
 
 
 REASONS = {Kind.GRADIENT: "wrong gradient", Kind.CANARY: "did not look"}
-UNSHOWN = "it showed its judges nothing"
+UNSHOWN, DOUBTED = "it showed its judges nothing", "many judges found it guilty"
 
 
 class Case(NamedTuple):
@@ -59,7 +62,7 @@ class Case(NamedTuple):
     hearing: int = 0
     """1 or 2."""
     deadline_s: int = 0
-    """When the hearing is over; 0: the case waits for its suspect."""
+    """When the hearing is over; 0: the case waits for its suspect, or for judges."""
 
 
 class Court(Contract):
@@ -189,6 +192,7 @@ class Court(Contract):
         """Close the case if more than half of all judges agree.
 
         When the time is over and most judges have voted "guilty" or "not shown", the case waits for its suspect.
+        If more than b have voted "guilty", and would be most with those who have not voted, it waits for these.
         Else it ends, and nobody loses anything. A case that waits also ends if most judges clear the suspect, but
         do not agree on its accuser.
         """
@@ -197,25 +201,28 @@ class Court(Contract):
         votes = {each: self.votes[number, int(each)].mask() & ~banned for each in Finding}
         found = {each: votes[each].bit_count() for each in VERDICTS}
         agree, finding = max((found[each], each) for each in VERDICTS)
-        against = found[Finding.GUILTY] + (votes[Finding.NOT_SHOWN] & self.judges[number].mask()).bit_count()
+        guilty, undecided = found[Finding.GUILTY], self.judges[number].mask() & ~banned
+        against = guilty + (votes[Finding.NOT_SHOWN] & undecided).bit_count()
         if 2 * agree > in_all:
             self._pass_verdict(ctx, number, case, finding)
         elif is_over and 2 * against > in_all:
-            self._adjourn(ctx, number, case)
+            self._adjourn(ctx, number, case, UNSHOWN)
+        elif is_over and 2 * (guilty + undecided.bit_count()) > in_all and guilty > self.registry.liars():
+            self._adjourn(ctx, number, case, DOUBTED)
         elif is_over or (
             not case.deadline_s and 2 * (found[Finding.NOT_GUILTY] + found[Finding.NEITHER]) > in_all
         ):
             self._end(ctx, number, case, NO_VERDICT)
 
-    def _adjourn(self, ctx: Context, number: int, case: Case) -> None:
-        """Let the case wait for its suspect, which loses its seat; nobody else has to wait for that.
+    def _adjourn(self, ctx: Context, number: int, case: Case, reason: str) -> None:
+        """Let the case wait with the deposit of its suspect, which loses its seat; nobody else has to wait.
 
         The accuser may go. If it is still there when the judges find it wrong, it loses its deposit.
         """
         self._let_go(number, case)
         self.cases[number] = case._replace(deadline_s=0)
         self.log(ctx, "Adjourned", case=number)
-        self.registry.unseat(ctx, case.suspect, UNSHOWN)
+        self.registry.unseat(ctx, case.suspect, reason)
 
     # ---- verdicts
 

@@ -55,7 +55,7 @@ class ChainHistory:
         self.judges: dict[int, list[int]] = {}
         self.votes: dict[int, dict[int, int]] = defaultdict(dict)
         self.waiting: set[int] = set()
-        """Cases that wait for their suspects."""
+        """Cases that wait for their suspects, or for judges."""
         self.closed: dict[int, int] = {}
         self.shard_roots: dict[int, bytes] = {}
         self.seated: set[int] = set()
@@ -102,7 +102,7 @@ class ChainHistory:
 
     @property
     def is_court_busy(self) -> bool:
-        """Whether there are open cases for which everybody waits: not one that waits for its suspect."""
+        """Whether there are open cases for which everybody waits: not those that are adjourned."""
         return bool(self.open_cases.keys() - self.waiting)
 
     def posted_before(self, maker: int, step: int) -> int | None:

@@ -44,8 +44,9 @@ def copy_without(tmp_path: Path, keeps: Any, own: list[list[tuple[Any, ...]]]) -
     return copy
 
 
-def test_a_copy_in_which_the_case_waits_for_ever(tmp_path: Path) -> None:
-    """The liar keeps half of the votes, and says itself that it was shown nothing: the case is adjourned."""
+@pytest.mark.parametrize("says", [[("court", "vote", 1, int(Finding.NOT_SHOWN))], []])
+def test_a_copy_in_which_the_case_waits_for_ever(says: list[Any], tmp_path: Path) -> None:
+    """The liar keeps half of the votes, and may say itself that it was shown nothing: the case is adjourned."""
     votes = []
 
     def keeps(receipt: Any, me: bytes) -> bool:
@@ -54,7 +55,7 @@ def test_a_copy_in_which_the_case_waits_for_ever(tmp_path: Path) -> None:
             return len(votes) <= 8
         return receipt.function not in ("vote", "withdraw")
 
-    own = [[("court", "vote", 1, int(Finding.NOT_SHOWN)), ("court", "close", 1)], [("court", "close", 1)]]
+    own = [[*says, ("court", "close", 1)], [("court", "close", 1)]]
     copy = copy_without(tmp_path, keeps, own)
     assert audit(copy).verdict == "not derived"
     assert audit(copy, head=audit(copy).head).is_derived  # so nothing else is wrong with it

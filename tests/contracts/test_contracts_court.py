@@ -276,10 +276,28 @@ def test_a_suspect_that_shows_its_gradient_to_some_judges_only_escapes_nothing()
     assert stage.standing(suspect) == "banned"
 
 
-def test_a_case_without_a_majority_ends_undecided():
+def test_a_case_waits_for_silent_judges_if_an_honest_one_has_found_its_suspect_guilty():
+    """Liars kept resting judges waiting for weights, and lied then: their cases ended without a verdict."""
+    stage, validator, suspect = accused()
+    stage.vote(1, GUILTY, *range(stage.terms.byzantine + 1))
+    let_time_run_out(stage)
+    assert (stage.standing(suspect), stage.last("Adjourned")) == ("out", {"case": 1})
+    stage.until_done()
+    stage.now = stage.job.ledger.clock.deadline_s + 1
+    stage.refuse("a case of the sender is open", suspect, "ledger.withdraw")
+    stage.do(validator, "ledger.withdraw")
+    stage.vote(1, GUILTY)
+    assert stage.standing(suspect) == "banned"
+
+
+@pytest.mark.parametrize("guilty, others", [((0,), ()), ((0, 1, 2), ((NEITHER, 3, 4), (NOT_GUILTY, 5, 6)))])
+def test_a_case_without_a_majority_ends_undecided(guilty, others):
+    """Only liars may have found the suspect guilty; or all judges have voted, and their devices differ."""
     stage, validator, suspect = accused()
     stage.refuse("no hearing is overdue", 0, "court.close", 1)
-    stage.vote(1, GUILTY, 0, 1, 2)
+    stage.vote(1, GUILTY, *guilty)
+    for finding, *judges in others:
+        stage.vote(1, finding, *judges)
     let_time_run_out(stage)
     assert closed(stage) == 0
     assert [stage.deposit(peer) for peer in (validator, suspect)] == [DEPOSIT] * 2

@@ -101,6 +101,21 @@ def test_a_case_that_waits_for_its_suspect_runs_alike(findings: tuple[Finding, .
     assert stage.last("Closed")["case"] == 1
 
 
+@pytest.mark.parametrize(("guilty", "split", "standing"), [(1, 0, "seated"), (2, 0, "out"), (2, 2, "seated")])
+def test_a_case_that_waits_for_judges_runs_alike(guilty: int, split: int, standing: str) -> None:
+    stage = Double(Revm(), n=7, steps=9).until_step(1)
+    [(validator, suspect, _)] = stage.draws().values()
+    stage.attest(validator, Finding.GUILTY)
+    findings = [Finding.GUILTY] * guilty + [Finding.NEITHER, Finding.NOT_GUILTY] * split
+    for judge, finding in enumerate(findings):
+        stage.vote(1, finding, judge)
+    stage.until_step(2)
+    for _ in range(2):
+        stage.now += 101
+        stage.do(0, "court.close", 1)
+    assert stage.standing(suspect) == standing
+
+
 def test_a_probation_stands_still_alike() -> None:
     stage = Double(Revm(), n=7, latecomers=(6,), probation_steps=9, steps=60, shows=True).until_step(0)
     stage.register(6)

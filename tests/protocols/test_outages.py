@@ -49,6 +49,21 @@ def test_the_job_goes_on_when_all_peers_were_offline_at_a_deadline() -> None:
     assert result.removals == []
 
 
+def test_a_liar_is_banned_although_half_of_its_judges_get_the_weights_after_its_hearings() -> None:
+    """Liars kept so many resting judges waiting for weights. They lied then, and were never punished."""
+    world = usual_world(attack("sign_flip", count=1), "protocol.steps=90", "output.audit=true")
+
+    def judge_late(judge: Any, *case: Any) -> Any:
+        yield world.env.sleep(2.5 * world.job.terms.vote_s)
+        return (yield from judge(*case))
+
+    for index in sorted(world.honest)[:8]:
+        checks = world.peers[index].checks
+        checks.judge_gradient = partial(judge_late, checks.judge_gradient)
+    result = world.run()
+    assert [(row["kind"], row["byzantine"]) for row in result.removals] == [("unseated", True), ("banned", True)]
+
+
 def test_a_hearing_ends_although_all_peers_were_offline_when_its_time_was_over() -> None:
     """Else its parties waited for ever for their deposits."""
     world = build_small(attack("sign_flip", count=2), *SOON)

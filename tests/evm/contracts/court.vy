@@ -12,6 +12,7 @@ interface Treasury:
 interface Registry:
     def member(account: address) -> uint256: view
     def banned_peers() -> uint256: view
+    def liars() -> uint256: view
     def ban(peer: uint256, reason: bytes32, reporter: uint256): nonpayable
     def unseat(peer: uint256, reason: bytes32): nonpayable
 
@@ -77,6 +78,7 @@ CHECK_GAS: constant(uint256) = 150_000
 WRONG_GRADIENT: constant(bytes32) = 0x77726f6e67206772616469656e74000000000000000000000000000000000000
 LOOKED_AWAY: constant(bytes32) = 0x646964206e6f74206c6f6f6b0000000000000000000000000000000000000000
 FALSE_ACCUSATION: constant(bytes32) = 0x66616c73652061636375736174696f6e00000000000000000000000000000000
+DOUBTED: constant(bytes32) = 0x6d616e79206a756467657320666f756e64206974206775696c74790000000000
 UNSHOWN: constant(bytes32) = 0x69742073686f77656420697473206a7564676573206e6f7468696e6700000000
 
 TERMS: immutable(Terms)
@@ -238,7 +240,8 @@ def _decide(number: uint256, c: Case, is_over: bool):
     guilty: uint256 = bits.count(self.votes[number][GUILTY] & ~banned)
     not_guilty: uint256 = bits.count(self.votes[number][NOT_GUILTY] & ~banned)
     neither: uint256 = bits.count(self.votes[number][NEITHER] & ~banned)
-    against: uint256 = guilty + bits.count(self.votes[number][NOT_SHOWN] & self.judges[number] & ~banned)
+    undecided: uint256 = self.judges[number] & ~banned
+    against: uint256 = guilty + bits.count(self.votes[number][NOT_SHOWN] & undecided)
     if 2 * guilty > in_all:
         self._close(number, c, GUILTY)
     elif 2 * not_guilty > in_all:
@@ -246,20 +249,22 @@ def _decide(number: uint256, c: Case, is_over: bool):
     elif 2 * neither > in_all:
         self._close(number, c, NEITHER)
     elif is_over and 2 * against > in_all:
-        self._adjourn(number, c)
+        self._adjourn(number, c, UNSHOWN)
+    elif is_over and 2 * (guilty + bits.count(undecided)) > in_all and guilty > staticcall Registry(REGISTRY).liars():
+        self._adjourn(number, c, DOUBTED)
     elif is_over or (c.deadline == 0 and 2 * (not_guilty + neither) > in_all):
         self._end(number, c, 0)
 
 
 @internal
-def _adjourn(number: uint256, case: Case):
-    """Let the case wait for its suspect, which loses its seat; nobody else has to wait for that."""
+def _adjourn(number: uint256, case: Case, reason: bytes32):
+    """Let the case wait with the deposit of its suspect, which loses its seat; nobody else has to wait."""
     self._let_go(number, case)
     c: Case = case
     c.deadline = 0
     self._keep(number, c)
     log Adjourned(case=number)
-    extcall Registry(REGISTRY).unseat(c.suspect, UNSHOWN, skip_contract_check=True)
+    extcall Registry(REGISTRY).unseat(c.suspect, reason, skip_contract_check=True)
 
 
 # ---- verdicts

@@ -156,6 +156,10 @@ def test_a_secret_that_was_dealt_to_too_few_can_be_recovered(receivers: int) -> 
 class Hoarder(Keeper):
     """Keep one's secret, and have all who could help to recover it send weights."""
 
+    def link_factor(self) -> float:
+        """Have a line that bears them all."""
+        return 10.0
+
     def acts_freely(self, powers: Powers) -> Any:
         """Ask again and again."""
         super().acts_freely(powers)

@@ -227,6 +227,17 @@ def test_who_waits_for_weights_asks_for_the_newest_and_takes_any(monkeypatch: py
     assert min(late.records) == held[0].step
 
 
+def test_a_judge_takes_the_weights_for_its_case_also_when_it_catches_up_with_newer_ones() -> None:
+    world = build_small(*JOINS, "learning.nominal_parameters=10_000")
+    peer, patience_s = world.peers[0], world.peers[0].membership._patience_s()
+    peer.history.seated.update((1, 2))
+    peer.also(peer.membership.fetch(0))
+    world.env.run(until=0.5 * patience_s)
+    peer.membership._wanted.clear()  # as it does with older weights when it catches up
+    world.env.run(until=1.5 * patience_s)
+    assert peer.inbox.expects("STATE", 0, 1, 100)
+
+
 def test_who_has_got_weights_takes_no_copies_of_them() -> None:
     """It has asked one peer after the other, and they would fill its line."""
     world = build_small(*JOINS, "learning.nominal_parameters=10_000")

@@ -211,9 +211,9 @@ class Membership:
         A peer that asks because it needs the newest ones gives up when the next step opens.
         """
         peer, newest = self._peer, self._peer.newest_step
-        self._wanted.add(step)
         others = peer.shuffled(peer.history.seated, "ask for weights", step)
         for other in sorted(others, key=self._tried.__contains__):
+            self._wanted.add(step)  # a judge still needs them when it has gone on to ask for newer ones, too
             self._requests.ask(other, "STATE?", "STATE", step)
             got = yield peer.inbox.collect("STATE", step, 1, peer.env.now + self._patience_s())
             if not got.complete and peer.inbox.taken[other, "STATE", step, other]:  # they are on their way

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
 import shutil
 import subprocess
 import sys
@@ -118,15 +117,21 @@ def signed(folder: Path, peer: int, nonce: int, contract: str, calldata: bytes, 
     return (key.sign(digest("simdfl/transaction", chain_id, body)) + body).hex()
 
 
+STARTER = """
+import resource, subprocess, sys
+status = subprocess.call(sys.argv[1:])
+print(resource.getrusage(resource.RUSAGE_CHILDREN).ru_maxrss)
+sys.exit(status)
+"""
+"""A small process that starts another: the memory of whoever starts a process counts as that one's, too."""
+
+
 def audit_alone(folder: Path, *words: str) -> tuple[int, str, float]:
     """Audit in a process of its own; return its status, what it says, and the most memory that it had, GB."""
-    command = [sys.executable, "-m", "simdfl", "audit", str(folder), *words]
-    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, env=os.environ) as process:
-        assert process.stdout is not None
-        said = process.stdout.read()
-        _, status, usage = os.wait4(process.pid, 0)
-        process.returncode = os.waitstatus_to_exitcode(status)
-    return process.returncode, said, usage.ru_maxrss * MAXRSS_BYTES / GIGABYTE
+    command = [sys.executable, "-c", STARTER, sys.executable, "-m", "simdfl", "audit", str(folder), *words]
+    process = subprocess.run(command, stdout=subprocess.PIPE, text=True, check=False)
+    *said, most = process.stdout.splitlines(keepends=True)
+    return process.returncode, "".join(said), int(most) * MAXRSS_BYTES / GIGABYTE
 
 
 class Forger:

@@ -343,7 +343,7 @@ def test_many_short_values_in_a_block_take_no_memory(forger: Forger) -> None:
     (forger.folder / "chain.jsonl.gz").write_bytes(gzip.compress(block, 1))
     status, _, memory_gb = audit_alone(forger.folder)
     assert status == 2
-    assert memory_gb < 3  # it took 7; of this process, which has started the audit, some may count too
+    assert memory_gb < 3  # it took 7
 
 
 def test_a_wide_letter_in_a_block_takes_no_memory(forger: Forger) -> None:

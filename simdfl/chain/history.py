@@ -127,12 +127,16 @@ class ChainHistory:
         """
         if self.was_drawn(asker, whom, step) and step + 2 not in self.draws:
             return True
-        judged = [case for number, case in self.open_cases.items() if asker in self.judges.get(number, ())]
-        return any(
-            (case["kind"], case["suspect"], case["step"]) == (Kind.GRADIENT, whom, step)
-            or Draw(case["suspect"], whom, step) in self.draws.get(case["step"], ())
-            for case in judged
-        )
+        return any(asker in self.judges.get(number, ()) for number in self.cases_about(whom, step))
+
+    def cases_about(self, maker: int, step: int) -> list[int]:
+        """Return the open cases whose judges must see a gradient: against its maker, or against its validator."""
+        return [
+            number
+            for number, case in self.open_cases.items()
+            if (case["kind"], case["suspect"], case["step"]) == (Kind.GRADIENT, maker, step)
+            or Draw(case["suspect"], maker, step) in self.draws.get(case["step"], ())
+        ]
 
     # ---- events
 

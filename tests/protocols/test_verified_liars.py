@@ -295,6 +295,62 @@ def test_who_asks_for_the_same_again_gets_a_fifth_of_the_time(monkeypatch: pytes
     assert (answered[:50].count(1), len(answered)) == (pytest.approx(10, abs=1), 80)
 
 
+@pytest.mark.parametrize(("cases", "share"), [((1, 2), 1 / 2), ((1, 1), 1 / 3), ((1, 2, 1), 1 / 3)])
+def test_what_is_shown_for_another_case_counts_as_new(
+    cases: tuple[int, ...], share: float, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    world = build_small()
+    answered, requests = note_answers(world, monkeypatch), Requests(world.peers[0])
+    all_s = 100 * 8.0 * 10**5 / world.network.conditions.up_bps[0]
+    for case in cases:
+        world.env.run(until=world.env.now + 4 * all_s)
+        del answered[:]
+        for number in range(100):
+            requests.answer(1, Message("STATE", number, 0, None, 10**5, Traffic.CONTROL), 0, case=case)
+    world.env.run(until=world.env.now + all_s)
+    assert len(answered) / 100 == pytest.approx(share, abs=0.025)
+
+
+def test_a_suspect_names_the_case_for_which_it_shows_something() -> None:
+    world = build_small("learning.privacy.data=private", "protocol.steps=3")
+    world.run()
+    history, evidence, cases = world.chain.history, world.peers[0].checks._evidence, []
+    evidence._requests.answer = lambda *answer, case, **how: cases.append(case)
+    for number in (4, 5):
+        history.cases[number] = {"kind": Kind.GRADIENT, "suspect": 0, "step": 1}
+        evidence.show(1, 2, "BATCH")
+    assert cases == [4, 5]
+
+
+def test_what_is_sent_again_waits_only_for_its_own_topic(monkeypatch: pytest.MonkeyPatch) -> None:
+    """And all topics together take no more than a fifth of the time."""
+    world = build_small()
+    answered, requests = note_answers(world, monkeypatch), Requests(world.peers[0])
+    all_s = 100 * 8.0 * 10**5 / world.network.conditions.up_bps[0]
+    for is_again in (False, True):
+        world.env.run(until=world.env.now + 10 * all_s)
+        del answered[:]
+        for number in range(100):
+            requests.answer(1, Message("STATE", number, 0, None, 10**5, Traffic.GRADIENT))
+            requests.answer(1, Message("GRADIENT", number, 0, None, 10**5, Traffic.GRADIENT))
+            if is_again:
+                requests.answer(2, Message("STATE", number, 0, None, 10**5, Traffic.GRADIENT))
+    world.env.run(until=world.env.now + 3 * all_s)
+    assert (answered.count(1), answered.count(2)) == pytest.approx((10, 80), abs=1.5)
+
+
+def test_a_short_answer_that_is_sent_again_does_not_wait_for_long_ones(monkeypatch: pytest.MonkeyPatch) -> None:
+    world, topics = build_small(), []
+    monkeypatch.setattr(world.network, "send", lambda message, *whom, **source: not topics.append(message.topic))
+    requests = Requests(world.peers[0])
+    for _ in range(2):
+        world.env.run(until=world.env.now + 100.0)
+        del topics[:]
+        requests.answer(1, Message("STATE", 0, 0, None, 10**6, Traffic.GRADIENT))
+        requests.answer(2, Message("DEALING", 0, 0, None, 10, Traffic.BEACON))
+    assert topics == ["STATE", "DEALING"]
+
+
 def test_who_seldom_asks_for_weights_waits_for_nobody_that_always_does(monkeypatch: pytest.MonkeyPatch) -> None:
     """Not even for the pause after an answer to such a peer. But one that has waited long is seldom again."""
     world = build_small()

@@ -203,7 +203,9 @@ class Evidence:
                 peer.records_opened[step, whom] = len(content.leaves)
             size_bytes = evidence_bytes(peer.job.training, content)
             message = Message(EVIDENCE[what], step, peer.index, content, size_bytes, Traffic.CONTROL)
-            self._requests.answer(whom, message, step, is_urgent=peer.history.was_drawn(whom, peer.index, step))
+            is_validator = peer.history.was_drawn(whom, peer.index, step)
+            case = max(peer.history.cases_about(peer.index, step), default=0)
+            self._requests.answer(whom, message, step, is_urgent=is_validator, case=case)
 
     def _find(self, step: int, what: str) -> Any:
         """Return what this peer has of a step, or None."""

@@ -14,6 +14,7 @@ from collections import defaultdict
 from collections.abc import Callable
 from functools import cached_property
 from math import inf
+from typing import NamedTuple
 
 import numpy as np
 
@@ -28,14 +29,20 @@ ANSWERING_SHARE = 3
 """Gradients, weights and dealings that others lack take one part in so many of a peer's line."""
 SHOWING_SHARE, BESIDE_SHARE = 2, 10
 """What it shows for the first time takes more, as nobody else has that. All other answers take less then."""
-Queue = tuple[str, int | None]
-"""Topic, and the step if something is shown."""
 Name = tuple[str, int, int]
 """Topic, step and maker of an answer."""
-AGAIN: Queue = ("again", None)
-"""Where answers wait that their askers have been sent before: they may have been offline for long."""
 AGAIN_WEIGHT = 0.25
-"""That queue gets this part of the time that each of the others gets."""
+"""All answers that are sent again get this part of the time that each other queue gets."""
+
+
+class Queue(NamedTuple):
+    """Where answers on one topic wait."""
+
+    topic: str
+    step: int | None = None
+    """About which they show something."""
+    is_again: bool = False
+    """Whether their askers have been sent them before: they may have been offline for long."""
 
 
 class Requests:
@@ -57,6 +64,8 @@ class Requests:
         """How many rounds each queue has made."""
         self._sent_s: dict[tuple[int, Name], float] = {}
         """Who has been sent what, and until when it may be on its way."""
+        self._cases: dict[tuple[int, Name], set[int]] = defaultdict(set)
+        """For which cases they have had a place in a queue; 0 stands for none."""
         self._last_s: dict[tuple[int, Queue], float] = {}
         """When each asker has last had an answer from each queue."""
         self._pauses_s: dict[Queue, float] = {}
@@ -114,19 +123,23 @@ class Requests:
         step: int | None = None,
         is_urgent: bool = False,
         once_in_s: float = 0.0,
+        case: int = 0,
     ) -> None:
         """Send what a peer has asked for, when its turn comes.
 
         It waits only for answers on the same topic. What is shown names its `step`, and waits for no other one.
         An urgent answer comes first in its round. Who asks for this topic more often than `once_in_s` waits as
-        if it had been sent the answer before.
+        if it had been sent the answer before. But what was sent for another `case` counts as new: a judge drops
+        what comes after a verdict.
         """
         name = message.topic, message.step, message.sender
         if self._peer.env.now < self._sent_s.get((asker, name), 0.0):
             return
-        queue: Queue = message.topic, step
-        if (asker, name) in self._sent_s or self._since_last_s(asker, queue) < once_in_s:
-            queue = AGAIN
+        queue, cases = Queue(message.topic, step), self._cases[asker, name]
+        was_sent = (asker, name) in self._sent_s and case in cases
+        if was_sent or self._since_last_s(asker, queue) < once_in_s:
+            queue = Queue(message.topic, is_again=True)
+        cases.add(case)
         is_free = queue not in self._waiting
         if asker not in self._waiting[queue]:
             turns = self._turns[queue]
@@ -177,11 +190,13 @@ class Requests:
 
     def _speed(self, queue: Queue) -> float:
         """Return the part of the line that a queue has now."""
-        shown = [other for other in self._pauses_s if other[1] is not None]
-        if queue in shown:
-            return 1.0 / SHOWING_SHARE / len(shown)
-        weights = sum(_weight(other) for other in self._pauses_s if other not in shown)
-        return _weight(queue) / weights / (BESIDE_SHARE if shown else ANSWERING_SHARE)
+        shown = sum(other.step is not None for other in self._pauses_s)
+        if queue.step is not None:
+            return 1.0 / SHOWING_SHARE / shown
+        again = sum(other.is_again for other in self._pauses_s)
+        weight = AGAIN_WEIGHT / again if queue.is_again else 1.0
+        weights = len(self._pauses_s) - shown - again + AGAIN_WEIGHT * bool(again)
+        return weight / weights / (BESIDE_SHARE if shown else ANSWERING_SHARE)
 
     def _set_alarm(self) -> None:
         """Go on with the queue whose pause ends first, unless another answer is sent before that."""
@@ -198,10 +213,6 @@ class Requests:
         if left_s:
             first = min(left_s, key=left_s.__getitem__)
             self._peer.env.at(self._peer.env.now + max(0.0, left_s[first]), go_on)
-
-
-def _weight(queue: Queue) -> float:
-    return AGAIN_WEIGHT if queue == AGAIN else 1.0
 
 
 def request_digest(whom: int, what: object, number: int) -> bytes:

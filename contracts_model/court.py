@@ -8,7 +8,7 @@ If a validator misses its deadline, all judges look at the gradient that it had 
 
 Some of what judges need only the suspect can show. If it does not, nobody can tell whether it hides something
 or is offline. So it loses its seat, and the case waits with its deposit until it has shown enough of them what
-they need. Whoever hides what convicts it never gets its deposit back.
+they need. Whoever hides what convicts it never gets its deposit back, if most judges say so in time.
 
 A case also waits if an honest judge is among those who found the suspect guilty, and the verdict lacks only the
 votes of judges that have said nothing. They may be offline, or liars may keep them waiting for weights.

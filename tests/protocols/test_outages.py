@@ -22,6 +22,7 @@ from small_runs import (
     usual_world,
 )
 
+from contracts_model import Finding
 from simdfl.chain.block import Block
 from simdfl.network import Message
 from simdfl.peers.behaviour import Byzantine
@@ -62,6 +63,24 @@ def test_a_liar_is_banned_although_half_of_its_judges_get_the_weights_after_its_
         checks.judge_gradient = partial(judge_late, checks.judge_gradient)
     result = world.run()
     assert [(row["kind"], row["byzantine"]) for row in result.removals] == [("unseated", True), ("banned", True)]
+
+
+def test_a_judge_whose_weights_come_late_gives_the_suspect_its_whole_time() -> None:
+    """It said that it was shown nothing as soon as it had asked."""
+    world = usual_world(attack("sign_flip", count=1), "learning.privacy.data=private", "protocol.steps=40")
+
+    def get_late(record_of: Any, step: int) -> Any:
+        if any(case["step"] == step for case in world.chain.history.open_cases.values()):
+            yield world.env.sleep(0.6 * world.job.terms.vote_s)
+        return (yield from record_of(step))
+
+    for index in world.honest:
+        checks = world.peers[index].checks
+        checks.record_of = partial(get_late, checks.record_of)
+    world.run()
+    assert {vote["finding"] for vote in events(world, "Voted") if vote["judge"] in world.honest} == {
+        Finding.GUILTY
+    }
 
 
 def test_a_hearing_ends_although_all_peers_were_offline_when_its_time_was_over() -> None:

@@ -163,9 +163,11 @@ class Checks:
         validator that was drawn to look at it. But who accuses without having been drawn must be right: else
         liars could have all others compute for nothing, again and again.
         """
+        began_s = self._peer.env.now
         record, suspect = (yield from self.record_of(case["step"])), case["suspect"]
         if record is None:
             return None
+        until_s += self._peer.env.now - began_s  # the suspect is asked only now, and must have all its time
         finding = yield from self._examine(record, suspect, until_s, CONVICTION_MARGIN, ACQUITTAL_MARGIN)
         if finding == Finding.GUILTY:
             finding = yield from self.judge_error(record, suspect, until_s)

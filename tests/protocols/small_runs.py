@@ -158,6 +158,11 @@ def rested(world: World) -> set[int]:
     return {peer for fields in events(world, "Rests") for peer in read_mask(fields["peers"])}
 
 
+def rests_of_the_first(world: Any) -> list[str]:
+    """Return why peer 0 had to rest, each time."""
+    return [each["reason"] for each in events(world, "Rests") if 0 in read_mask(each["peers"])]
+
+
 def usual_world(*more: str, seed: int = 1) -> Any:
     """Return a world with default settings, but for the cheap group and model."""
     cheap = ("beacon.group=ideal", "learning.model.name=logistic")

@@ -5,9 +5,15 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from small_runs import delay_messages, delay_some_calls, events, stay_offline_at, usual_world, weights_agree
-
-from contracts_model.formats import read_mask
+from small_runs import (
+    delay_messages,
+    delay_some_calls,
+    events,
+    rests_of_the_first,
+    stay_offline_at,
+    usual_world,
+    weights_agree,
+)
 
 BACK = 10
 """The step in which peer 0 is back from its first rest."""
@@ -28,10 +34,6 @@ def starve(world: Any, topics: tuple[str, ...] = ("GRADIENT", "STATE"), until_st
     )
 
 
-def rests(world: Any) -> list[str]:
-    return [each["reason"] for each in events(world, "Rests") if 0 in read_mask(each["peers"])]
-
-
 def watch_calls(world: Any) -> list[Any]:
     """Return a list that gets each call to keep a seat, also those that fail."""
     calls: list[Any] = []
@@ -48,7 +50,7 @@ def test_who_gets_no_weights_after_its_rests_keeps_its_seat(policy: str) -> None
     starve(world, until_step=22)
     result = world.run()
     assert (result.completed, result.removals) == (True, [])
-    assert rests(world) == ["late", "no commitment", "no commitment"]
+    assert rests_of_the_first(world) == ["late", "no commitment", "no commitment"]
     assert 0 in world.chain.history.counted[31] or 0 in world.chain.history.counted[30]
     assert weights_agree(world, result)
 
@@ -76,7 +78,7 @@ def test_a_validator_that_lacks_only_the_weights_of_the_step_before_keeps_its_se
     result = world.run()
     assert BACK in peer.records
     assert 0 in {draw.validator for draw in history.draws[BACK]}
-    assert (rests(world), result.removals) == (["late", "no commitment"], [])
+    assert (rests_of_the_first(world), result.removals) == (["late", "no commitment"], [])
 
 
 def test_who_is_ready_after_its_rest_pays_for_no_call() -> None:
@@ -85,14 +87,14 @@ def test_who_is_ready_after_its_rest_pays_for_no_call() -> None:
     stay_offline_at(world, [1], 0.4 * world.job.terms.commit_s, "StepOpened", step=BACK)
     calls = watch_calls(world)
     world.run()
-    assert (rests(world), calls) == (["late"], [])
+    assert (rests_of_the_first(world), calls) == (["late"], [])
 
 
 def test_who_has_long_forgotten_the_step_after_its_rest_pays_for_no_call() -> None:
     world = after_a_rest("contracts.commit_s=300", steps=40)
     calls = watch_calls(world)
     world.run()
-    assert (rests(world), calls) == (["late"], [])
+    assert (rests_of_the_first(world), calls) == (["late"], [])
 
 
 def test_who_is_behind_while_it_rests_pays_for_no_call() -> None:

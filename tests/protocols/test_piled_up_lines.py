@@ -14,6 +14,7 @@ from small_runs import (
     playing,
     refuse_requests,
     rested,
+    rests_of_the_first,
     seated_at,
     start,
     stay_offline_at,
@@ -21,7 +22,6 @@ from small_runs import (
 )
 
 from contracts_model import Phase
-from contracts_model.formats import read_mask
 from simdfl.errors import UserError
 from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.peers.powers import Powers
@@ -37,11 +37,6 @@ def lines(mbps: float) -> tuple[str, str]:
 def slow_link(share: float) -> str:
     """Return the override by which peer 0 is honest and always online, but has a narrower line."""
     return f"faults=[{{name: slow_link, peers: [0], params: {{share: {share}}}}}]"
-
-
-def rests_of_the_first(world: Any) -> list[str]:
-    """Return why peer 0 had to rest, each time."""
-    return [each["reason"] for each in events(world, "Rests") if 0 in read_mask(each["peers"])]
 
 
 def honest_losses(world: Any) -> list[dict[str, Any]]:

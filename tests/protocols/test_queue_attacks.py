@@ -176,7 +176,7 @@ class FirstInLine(Byzantine):
 
         inboxes.append(peer.inbox)
         for topic in ("WANT", "STATE?"):
-            peer.inbox.listen(topic, lambda *asked, **how: None)
+            peer.inbox.listen(topic, lambda *asked: None)
         peer.exchange.send = lambda record, gradient: (
             send(record, gradient)
             if record.step < self.FIRST

@@ -240,7 +240,7 @@ def test_a_court_that_decides_at_the_end(monkeypatch: pytest.MonkeyPatch, tmp_pa
 def test_a_court_that_lets_go_who_has_hidden_something(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     """It takes a liar's seat, clears it without a verdict, and decides nothing any more: the liar comes back."""
 
-    def judge(checks: Checks, case: dict[str, Any], until_s: float) -> Any:
+    def judge(checks: Checks, case: dict[str, Any], wait_s: float) -> Any:
         yield from ()
         peer = checks._peer
         if case["case"] in peer.history.waiting:  # neither finding gets a majority

@@ -197,8 +197,8 @@ def test_it_finds_judges_that_disagree(monkeypatch: pytest.MonkeyPatch) -> None:
     """With every other judge believing all suspects."""
     judge = Checks.judge_gradient
 
-    def believes(self, case, deadline_s):
-        found = yield from judge(self, case, deadline_s)
+    def believes(self, case, wait_s):
+        found = yield from judge(self, case, wait_s)
         return Finding.NOT_GUILTY if self._peer.index % 2 else found
 
     assert broken_rule(whole_world, LIES) == ""

@@ -156,18 +156,17 @@ class Checks:
 
     # ---- judgement
 
-    def judge_gradient(self, case: dict[str, Any], until_s: float) -> Life:
+    def judge_gradient(self, case: dict[str, Any], wait_s: float) -> Life:
         """Return a judge's finding about a gradient that was called wrong, or None if it lacks the weights.
 
         An error that was planted, or that devices can make, is not the suspect's fault. Nor is it that of a
         validator that was drawn to look at it. But who accuses without having been drawn must be right: else
         liars could have all others compute for nothing, again and again.
         """
-        began_s = self._peer.env.now
         record, suspect = (yield from self.record_of(case["step"])), case["suspect"]
         if record is None:
             return None
-        until_s += self._peer.env.now - began_s  # the suspect is asked only now, and must have all its time
+        until_s = self._peer.env.now + wait_s  # the suspect is asked only now, and must have all its time
         finding = yield from self._examine(record, suspect, until_s, CONVICTION_MARGIN, ACQUITTAL_MARGIN)
         if finding == Finding.GUILTY:
             finding = yield from self.judge_error(record, suspect, until_s)

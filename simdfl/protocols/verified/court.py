@@ -87,9 +87,9 @@ class Court:
         judge = self._checks.judge_gradient if case["kind"] == Kind.GRADIENT else self._judge_validator
         wait_s = JUDGES_PATIENCE * peer.job.terms.vote_s
         while number in peer.history.open_cases:
-            until_s = peer.env.now + wait_s
+            again_s = peer.env.now + wait_s
             peer.judging.append(case["step"])
-            found = yield from judge(case, until_s)
+            found = yield from judge(case, wait_s)
             peer.judging.remove(case["step"])
             if found is not None and found != Finding.NOT_SHOWN:
                 self._submit(number, self._vote(case, found))
@@ -98,7 +98,7 @@ class Court:
             if found == Finding.NOT_SHOWN and case["kind"] == Kind.GRADIENT and not has_told:
                 self._submit(number, found)
                 has_told = True
-            yield peer.env.sleep(max(0.0, until_s - peer.env.now))
+            yield peer.env.sleep(max(0.0, again_s - peer.env.now))
             wait_s *= 2.0
 
     def _submit(self, number: int, vote: Finding | None) -> None:
@@ -136,7 +136,7 @@ class Court:
             return Finding.GUILTY
         return Finding.NOT_GUILTY if accuser in guilty else Finding.NEITHER
 
-    def _judge_validator(self, case: dict[str, Any], until_s: float) -> Life:
+    def _judge_validator(self, case: dict[str, Any], wait_s: float) -> Life:
         """Return a judge's finding about a validator that may have called a planted error right.
 
         Only an error whose lot is open on chain convicts: its owner could show the lot to some judges alone.
@@ -149,7 +149,7 @@ class Court:
         checked = yield from self._checks.record_of(step - 1)
         if checked is None:
             return None
-        found = yield from self._checks.judge_error(checked, draw.suspect, until_s)
+        found = yield from self._checks.judge_error(checked, draw.suspect, self._peer.env.now + wait_s)
         if found == Finding.NOT_SHOWN:
             return found
         yield from self._checks.compute_again()

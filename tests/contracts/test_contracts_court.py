@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections import Counter
+
 import pytest
 from contract_stage import DEPOSIT, PHASE_S, Stage
 
@@ -288,6 +290,30 @@ def test_a_case_waits_for_silent_judges_if_an_honest_one_has_found_its_suspect_g
     stage.do(validator, "ledger.withdraw")
     stage.vote(1, GUILTY)
     assert stage.standing(suspect) == "banned"
+
+
+@pytest.mark.parametrize(
+    "n, banned, votes, waits",
+    [
+        pytest.param(10, 0, {GUILTY: 3, NOT_GUILTY: 4}, True, id="the silent ones would convict"),
+        pytest.param(10, 0, {GUILTY: 3, NOT_GUILTY: 5}, False, id="they would only make a half"),
+        pytest.param(10, 0, {GUILTY: 2, NOT_SHOWN: 1}, False, id="an honest judge was only shown nothing"),
+        pytest.param(11, 1, {GUILTY: 2}, True, id="one liar fewer is left"),
+        pytest.param(11, 1, {GUILTY: 3, NOT_GUILTY: 5}, False, id="a banned judge will never vote"),
+    ],
+)
+def test_a_case_waits_only_for_judges_that_can_still_convict(n, banned, votes, waits):
+    """Two peers may lie. One of them may be banned while the case is open."""
+    stage, validator, suspect = accused(n, byzantine=2, shows=True)
+    *voters, liar = (peer for peer in range(n) if peer not in (validator, suspect))
+    if banned:
+        stage.do(liar, "court.accuse", CANARY, 0, validator)
+        stage.vote(2, NOT_GUILTY)
+        assert stage.standing(liar) == "banned"
+    for judge, finding in zip([validator, *voters], Counter(votes).elements(), strict=False):
+        stage.vote(1, finding, judge)
+    let_time_run_out(stage)
+    assert (stage.standing(suspect), bool(stage.job.court.cases[1])) == ("out" if waits else "seated", waits)
 
 
 @pytest.mark.parametrize("guilty, others", [((0,), ()), ((0, 1, 2), ((NEITHER, 3, 4), (NOT_GUILTY, 5, 6)))])

@@ -305,9 +305,11 @@ def test_what_is_shown_for_another_case_counts_as_new(
     for case in cases:
         world.env.run(until=world.env.now + 4 * all_s)
         del answered[:]
-        for number in range(100):
-            requests.answer(1, Message("STATE", number, 0, None, 10**5, Traffic.CONTROL), 0, case=case)
+        for number in range(50):
+            for judge in (1, 2):
+                requests.answer(judge, Message("STATE", number, 0, None, 10**5, Traffic.CONTROL), 0, case=case)
     world.env.run(until=world.env.now + all_s)
+    assert answered.count(1) == pytest.approx(answered.count(2), abs=1)
     assert len(answered) / 100 == pytest.approx(share, abs=0.025)
 
 

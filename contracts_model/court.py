@@ -2,7 +2,8 @@
 
 Whoever says that a gradient is wrong, or that a validator did not look, opens a *case* and stands for it with
 its deposit. All who had a seat in the step in question judge, the parties too. If more than half of them agree
-who is wrong, that one loses its deposit. If they do not until the time is over, nobody loses anything.
+who is wrong, that one loses its deposit. If they do not until the time is over, nobody loses anything, unless
+the case waits for one of the two reasons below.
 
 If a validator misses its deadline, all judges look at the gradient that it had to check.
 
@@ -10,8 +11,8 @@ Some of what judges need only the suspect can show. If it does not, nobody can t
 or is offline. So it loses its seat, and the case waits with its deposit until it has shown enough of them what
 they need. Whoever hides what convicts it never gets its deposit back, if most judges say so in time.
 
-A case also waits if an honest judge is among those who found the suspect guilty, and the verdict lacks only the
-votes of judges that have said nothing. They may be offline, or liars may keep them waiting for weights.
+A case also waits if an honest judge is among those who found the suspect guilty, and the judges that have not
+decided yet could still convict it. They may be offline, or liars may keep them waiting for weights.
 """
 
 from __future__ import annotations
@@ -192,9 +193,8 @@ class Court(Contract):
         """Close the case if more than half of all judges agree.
 
         When the time is over and most judges have voted "guilty" or "not shown", the case waits for its suspect.
-        If more than b have voted "guilty", and would be most with those who have not voted, it waits for these.
-        Else it ends, and nobody loses anything. A case that waits also ends if most judges clear the suspect, but
-        do not agree on its accuser.
+        If more than b have voted "guilty", and would be most with the undecided ones, it waits for these.
+        Else it ends, and nobody loses anything. So does a case that waits, once nobody can convict its suspect.
         """
         banned = self.registry.banned_peers()
         in_all = (self.electorate[number].mask() & ~banned).bit_count()
@@ -203,15 +203,14 @@ class Court(Contract):
         agree, finding = max((found[each], each) for each in VERDICTS)
         guilty, undecided = found[Finding.GUILTY], self.judges[number].mask() & ~banned
         against = guilty + (votes[Finding.NOT_SHOWN] & undecided).bit_count()
+        can_convict = 2 * (guilty + undecided.bit_count()) > in_all
         if 2 * agree > in_all:
             self._pass_verdict(ctx, number, case, finding)
         elif is_over and 2 * against > in_all:
             self._adjourn(ctx, number, case, UNSHOWN)
-        elif is_over and 2 * (guilty + undecided.bit_count()) > in_all and guilty > self.registry.liars():
+        elif is_over and can_convict and guilty > self.registry.liars():
             self._adjourn(ctx, number, case, DOUBTED)
-        elif is_over or (
-            not case.deadline_s and 2 * (found[Finding.NOT_GUILTY] + found[Finding.NEITHER]) > in_all
-        ):
+        elif is_over or not (case.deadline_s or can_convict):
             self._end(ctx, number, case, NO_VERDICT)
 
     def _adjourn(self, ctx: Context, number: int, case: Case, reason: str) -> None:

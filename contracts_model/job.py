@@ -40,7 +40,7 @@ class Job(Deployment):
     def is_over(self, time_s: int) -> bool:
         """Return whether nobody can accuse any more at a time, and the court has done its work.
 
-        A case that waits for its suspect gets all the time that the court has. Its suspect may be honest, and
+        A case that waits gets all the time that the court has. Its suspect may be honest, and
         still be showing its judges what they need.
         """
         clock = self.ledger.clock
@@ -50,7 +50,7 @@ class Job(Deployment):
         return time_s > ends_s and not self.is_judging()
 
     def is_judging(self) -> bool:
-        """Return whether some case is being heard: one that waits for its suspect is not."""
+        """Return whether some case is being heard: one that waits for its suspect or for judges is not."""
         return any(case and case.deadline_s for case in self.court.cases.data.values())
 
     def settlement(self, time_s: int) -> tuple[int, ...]:

@@ -8,7 +8,7 @@ import pytest
 from contract_stage import DEPOSIT, PHASE_S, Stage
 
 from contracts_model import Finding, Phase
-from contracts_model.court import HEARINGS, Kind
+from contracts_model.court import DOUBTED, HEARINGS, Kind
 from contracts_model.storage import members
 
 GUILTY, NOT_GUILTY, NEITHER, NOT_SHOWN = Finding
@@ -283,7 +283,7 @@ def test_a_case_waits_for_silent_judges_if_an_honest_one_has_found_its_suspect_g
     stage, validator, suspect = accused()
     stage.vote(1, GUILTY, *range(stage.terms.byzantine + 1))
     let_time_run_out(stage)
-    assert (stage.standing(suspect), stage.last("Adjourned")) == ("out", {"case": 1})
+    assert stage.last("Unseated") == {"peer": suspect, "reason": DOUBTED}
     stage.until_done()
     stage.now = stage.job.ledger.clock.deadline_s + 1
     stage.refuse("a case of the sender is open", suspect, "ledger.withdraw")
@@ -314,6 +314,20 @@ def test_a_case_waits_only_for_judges_that_can_still_convict(n, banned, votes, w
         stage.vote(1, finding, judge)
     let_time_run_out(stage)
     assert (stage.standing(suspect), bool(stage.job.court.cases[1])) == ("out" if waits else "seated", waits)
+
+
+def test_a_case_that_waits_ends_with_a_tie():
+    """All judges had voted, and the deposit of its suspect was held back for ever."""
+    stage, _, suspect = accused(8)
+    stage.vote(1, GUILTY, 0, 1, 2)
+    let_time_run_out(stage)
+    stage.vote(1, NOT_GUILTY, 3, 4, 5)
+    assert closed(stage) is None
+    stage.vote(1, NOT_GUILTY, 6)
+    assert closed(stage) == 0
+    stage.until_done()
+    stage.now = stage.job.ledger.clock.deadline_s + 1
+    stage.do(suspect, "ledger.withdraw")
 
 
 @pytest.mark.parametrize("guilty, others", [((0,), ()), ((0, 1, 2), ((NEITHER, 3, 4), (NOT_GUILTY, 5, 6)))])

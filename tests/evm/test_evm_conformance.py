@@ -116,6 +116,19 @@ def test_a_case_that_waits_for_judges_runs_alike(guilty: int, split: int, standi
     assert stage.standing(suspect) == standing
 
 
+def test_a_case_that_waits_ends_with_a_tie_alike() -> None:
+    stage = Double(Revm(), n=8, steps=9).until_step(1)
+    [validator] = stage.draws()
+    stage.attest(validator, Finding.GUILTY)
+    stage.vote(1, Finding.GUILTY, 0, 1)
+    stage.until_step(2)
+    for _ in range(2):
+        stage.now += 101
+        stage.do(0, "court.close", 1)
+    stage.vote(1, Finding.NOT_GUILTY, 2, 3, 4, 5)
+    assert stage.last("Closed") == {"case": 1, "finding": 0}
+
+
 def test_a_probation_stands_still_alike() -> None:
     stage = Double(Revm(), n=7, latecomers=(6,), probation_steps=9, steps=60, shows=True).until_step(0)
     stage.register(6)

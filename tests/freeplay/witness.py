@@ -45,7 +45,7 @@ class Witness:
         """What peers got for reporting others."""
         self.suspects: dict[int, int] = {}
         self.adjourned: set[int] = set()
-        """Cases that wait for their suspects: until these have shown what they hide, they get nothing back."""
+        """Cases that wait for their suspects or for judges: until they end, the suspects get nothing back."""
         self.verdicts: dict[int, int] = {}
         """What the first honest judge has found, by case."""
         self.at_work: set[int] = set()

@@ -242,6 +242,7 @@ def _decide(number: uint256, c: Case, is_over: bool):
     neither: uint256 = bits.count(self.votes[number][NEITHER] & ~banned)
     undecided: uint256 = self.judges[number] & ~banned
     against: uint256 = guilty + bits.count(self.votes[number][NOT_SHOWN] & undecided)
+    can_convict: bool = 2 * (guilty + bits.count(undecided)) > in_all
     if 2 * guilty > in_all:
         self._close(number, c, GUILTY)
     elif 2 * not_guilty > in_all:
@@ -250,9 +251,9 @@ def _decide(number: uint256, c: Case, is_over: bool):
         self._close(number, c, NEITHER)
     elif is_over and 2 * against > in_all:
         self._adjourn(number, c, UNSHOWN)
-    elif is_over and 2 * (guilty + bits.count(undecided)) > in_all and guilty > staticcall Registry(REGISTRY).liars():
+    elif is_over and can_convict and guilty > staticcall Registry(REGISTRY).liars():
         self._adjourn(number, c, DOUBTED)
-    elif is_over or (c.deadline == 0 and 2 * (not_guilty + neither) > in_all):
+    elif is_over or (c.deadline == 0 and not can_convict):
         self._end(number, c, 0)
 
 

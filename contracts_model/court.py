@@ -194,7 +194,8 @@ class Court(Contract):
 
         When the time is over and most judges have voted "guilty" or "not shown", the case waits for its suspect.
         If more than b have voted "guilty", and would be most with the undecided ones, it waits for these.
-        Else it ends, and nobody loses anything. So does a case that waits, once nobody can convict its suspect.
+        Else it ends, and nobody loses anything. A case that waits also ends if most judges clear the suspect, but
+        do not agree on its accuser, or if all have voted.
         """
         banned = self.registry.banned_peers()
         in_all = (self.electorate[number].mask() & ~banned).bit_count()
@@ -204,13 +205,14 @@ class Court(Contract):
         guilty, undecided = found[Finding.GUILTY], self.judges[number].mask() & ~banned
         against = guilty + (votes[Finding.NOT_SHOWN] & undecided).bit_count()
         can_convict = 2 * (guilty + undecided.bit_count()) > in_all
+        is_cleared = 2 * (found[Finding.NOT_GUILTY] + found[Finding.NEITHER]) > in_all
         if 2 * agree > in_all:
             self._pass_verdict(ctx, number, case, finding)
         elif is_over and 2 * against > in_all:
             self._adjourn(ctx, number, case, UNSHOWN)
         elif is_over and can_convict and guilty > self.registry.liars():
             self._adjourn(ctx, number, case, DOUBTED)
-        elif is_over or not (case.deadline_s or can_convict):
+        elif is_over or (not case.deadline_s and (is_cleared or not undecided)):
             self._end(ctx, number, case, NO_VERDICT)
 
     def _adjourn(self, ctx: Context, number: int, case: Case, reason: str) -> None:

@@ -321,9 +321,9 @@ def test_a_case_that_waits_ends_with_a_tie():
     stage, _, suspect = accused(8)
     stage.vote(1, GUILTY, 0, 1, 2)
     let_time_run_out(stage)
-    stage.vote(1, NOT_GUILTY, 3, 4, 5)
-    assert closed(stage) is None
-    stage.vote(1, NOT_GUILTY, 6)
+    stage.vote(1, NOT_GUILTY, 3, 4, 5, 6)
+    assert closed(stage) is None  # the last judge can still find the accusation false
+    stage.vote(1, GUILTY, 7)
     assert closed(stage) == 0
     stage.until_done()
     stage.now = stage.job.ledger.clock.deadline_s + 1

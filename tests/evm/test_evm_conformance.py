@@ -126,6 +126,7 @@ def test_a_case_that_waits_ends_with_a_tie_alike() -> None:
         stage.now += 101
         stage.do(0, "court.close", 1)
     stage.vote(1, Finding.NOT_GUILTY, 2, 3, 4, 5)
+    stage.vote(1, Finding.GUILTY, 6, 7)
     assert stage.last("Closed") == {"case": 1, "finding": 0}
 
 

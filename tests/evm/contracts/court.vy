@@ -253,7 +253,7 @@ def _decide(number: uint256, c: Case, is_over: bool):
         self._adjourn(number, c, UNSHOWN)
     elif is_over and can_convict and guilty > staticcall Registry(REGISTRY).liars():
         self._adjourn(number, c, DOUBTED)
-    elif is_over or (c.deadline == 0 and not can_convict):
+    elif is_over or (c.deadline == 0 and (2 * (not_guilty + neither) > in_all or undecided == 0)):
         self._end(number, c, 0)
 
 

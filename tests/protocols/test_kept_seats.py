@@ -111,3 +111,14 @@ def test_who_is_offline_after_its_rest_still_loses_its_seat() -> None:
     starve(world)
     stay_offline_at(world, [0], 1.5 * world.job.terms.commit_s, "StepOpened", step=BACK)
     assert [(row["peer"], row["reason"]) for row in world.run().removals] == [(0, "no commitment")]
+
+
+def test_who_has_lost_its_seat_pays_for_no_call() -> None:
+    """For the contracts, it is back from another rest some steps later."""
+    world = after_a_rest(steps=2 * BACK + 2)
+    starve(world)
+    stay_offline_at(world, [0], 1.5 * world.job.terms.commit_s, "StepOpened", step=BACK)
+    stay_offline_at(world, [1], 0.4 * world.job.terms.commit_s, "StepOpened", step=2 * BACK - 1)
+    calls = watch_calls(world)
+    assert [row["peer"] for row in world.run().removals] == [0]
+    assert len(calls) <= 1  # the one that it had made while it was offline

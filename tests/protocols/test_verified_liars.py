@@ -368,6 +368,30 @@ def test_who_seldom_asks_for_weights_waits_for_nobody_that_always_does(monkeypat
     assert were_prompt.count(True) >= 10
 
 
+@pytest.mark.parametrize(("last", "is_prompt"), [(2, True), (3, False)])
+def test_the_final_weights_come_promptly_also_to_who_has_just_had_others(
+    last: int, is_prompt: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """It waits for them only as long as a round of prompt answers takes."""
+    world = build_small(f"protocol.steps={last}")
+    answered, giver = note_answers(world, monkeypatch), world.peers[0]
+    giver.records.update({step: StepRecord(step, giver.state, b"", []) for step in range(3)})
+    giver.membership._serve(0, 1, None)
+    world.env.run(until=2 * giver.membership._answer_s())
+    giver.membership._serve(1, 1, None)  # this one begins a pause of the queue for those that ask often
+    giver.membership._serve(2, 1, None)
+    assert answered == [1] * (2 + is_prompt)
+
+
+def test_who_asks_twice_while_it_waits_is_sent_one_answer(monkeypatch: pytest.MonkeyPatch) -> None:
+    world = build_small()
+    answered, requests = note_answers(world, monkeypatch), Requests(world.peers[0])
+    for asker in (2, 1, 1):
+        requests.answer(asker, Message("STATE", 0, 0, None, 10**5, Traffic.GRADIENT), once_in_s=1000.0)
+    world.env.run(until=1000.0)
+    assert answered == [2, 1]
+
+
 def test_who_asks_for_many_weights_at_once_has_one_place_in_their_queue(monkeypatch: pytest.MonkeyPatch) -> None:
     world = build_small()
     answered, requests = note_answers(world, monkeypatch), Requests(world.peers[0])

@@ -67,7 +67,7 @@ class Court:
         self._peer.also(self._close(case, fields))
 
     def _show(self, number: int) -> None:
-        """Show all judges of a case what they need, if it waits for this peer.
+        """Show all judges of a case what they need, if the case waits and this peer is its suspect.
 
         It may have been offline. Or liars have accused it of several steps at once, and its line was too narrow
         to show all in time.

@@ -20,7 +20,7 @@ from simdfl.protocols.verified.requests import ANSWERING_SHARE, Requests
 FAR_BEHIND = 2
 """A peer that is this many steps behind takes the agreed weights, unless the gradients it lacks are shorter."""
 PROMPT_ONCE_IN = 4
-"""A peer is given weights promptly once in so many times as long as it takes to give them to all.
+"""A peer is given weights promptly only once in so many rounds, each long enough to give them to all peers.
 
 So liars that ask for them again and again keep a giver's queue busy only for a small part of the time.
 """
@@ -136,7 +136,7 @@ class Membership:
             yield peer.env.sleep(peer.chain.block_time_s)  # there may be nobody to ask
 
     def keep_seat(self) -> Life:
-        """Tell the contracts that this peer is there, whenever it is back from a rest and still behind.
+        """Tell the contracts that this peer is there, whenever it is back from a rest and still lacks weights.
 
         Nobody has waited for it, and liars can keep it waiting for weights. No deadline is sure to be enough.
         """
@@ -146,7 +146,7 @@ class Membership:
             is_validator = any(draw.validator == peer.index for draw in peer.history.draws[step])
             is_ready = step in peer.records and (step - 1 in peer.records or not is_validator)
             is_due = (peer.phase.phase, peer.newest_step) == (Phase.COMMIT, step)
-            if is_due and not is_ready and not peer.has_crashed:
+            if is_due and not is_ready and peer.index in peer.history.seated and not peer.has_crashed:
                 peer.chain.submit("registry", "keep_seat")
 
         step = max(peer.newest_step, 0)
@@ -263,7 +263,8 @@ class Membership:
         if record is not None:
             size_bytes = self._peer.job.training.state_bytes(record.state)
             weights = Message("STATE", step, self._peer.index, record.state, size_bytes, Traffic.GRADIENT)
-            once_in_s = PROMPT_ONCE_IN * self._peer.job.terms.n_peers * self._answer_s()
+            terms = self._peer.job.terms  # for the final weights, nobody can ask again in a later step
+            once_in_s = 0.0 if step == terms.steps else PROMPT_ONCE_IN * terms.n_peers * self._answer_s()
             self._requests.answer(sender, weights, once_in_s=once_in_s)
 
     # ---- going

@@ -42,7 +42,7 @@ class Queue(NamedTuple):
     step: int | None = None
     """About which they show something."""
     is_again: bool = False
-    """Whether their askers have been sent them before: they may have been offline for long."""
+    """Whether their askers have been sent them before, or ask often: they may have been offline for long."""
 
 
 class Requests:
@@ -127,17 +127,29 @@ class Requests:
     ) -> None:
         """Send what a peer has asked for, when its turn comes.
 
-        It waits only for answers on the same topic. What is shown names its `step`, and waits for no other one.
-        An urgent answer comes first in its round. Who asks for this topic more often than `once_in_s` waits as
-        if it had been sent the answer before. But what was sent for another `case` counts as new: a judge drops
-        what comes after a verdict.
+        Parameters
+        ----------
+        asker : int
+            Who has asked.
+        message : Message
+            The answer. It waits only for others on the same topic.
+        step : int, optional
+            About which it shows something to a validator or a judge. It then waits for no other step.
+        is_urgent : bool
+            Whether it comes first in its round.
+        once_in_s : float
+            Who asks for this topic more often waits as if it had been sent the answer before.
+        case : int
+            For which case it is shown, if any. For another one it counts as new, as a judge drops what comes
+            after a verdict.
         """
         name = message.topic, message.step, message.sender
         if self._peer.env.now < self._sent_s.get((asker, name), 0.0):
             return
         queue, cases = Queue(message.topic, step), self._cases[asker, name]
         was_sent = (asker, name) in self._sent_s and case in cases
-        if was_sent or self._since_last_s(asker, queue) < once_in_s:
+        asks_often = self._since_last_s(asker, queue) < once_in_s
+        if was_sent or asks_often:
             queue = Queue(message.topic, is_again=True)
         cases.add(case)
         is_free = queue not in self._waiting
@@ -166,9 +178,8 @@ class Requests:
             asker = min(waiting, key=turns.__getitem__)
             self._rounds[queue] = turns[asker]
             name = next(iter(waiting[asker]))
-            message = waiting[asker].pop(name)
-            if not waiting[asker]:
-                del waiting[asker]
+            message = waiting[asker][name]
+            self._take_out(asker, name)
             if peer.network.send(message, asker, source=peer.index):
                 turns[asker] += 1.0
                 self._last_s[asker, queue] = peer.env.now
@@ -180,6 +191,12 @@ class Requests:
         else:
             del self._waiting[queue]
         self._set_alarm()
+
+    def _take_out(self, asker: int, name: Name) -> None:
+        """Take an answer out of all queues: who has asked again may wait for it in two."""
+        for waiting in self._waiting.values():
+            if waiting.get(asker, {}).pop(name, None) is not None and not waiting[asker]:
+                del waiting[asker]
 
     def _count_down(self) -> None:
         """Share the time that has passed among the queues that wait: a short answer soon takes none of it."""

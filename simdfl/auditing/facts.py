@@ -78,7 +78,9 @@ class Facts:
         self.proven_liars: set[int] = set()
         """Who is banned for what nobody does by mistake, or has made or approved a wrong or hidden gradient."""
         self.adjourned: set[int] = set()
-        """Cases that have ever waited for suspects which showed their judges nothing, and so lost their seats."""
+        """Cases that have ever waited, for their suspects or for judges; these suspects have lost their seats."""
+        self._convicting: defaultdict[int, set[int]] = defaultdict(set)
+        """By case, the judges that have voted "guilty"."""
         self.data_roots: dict[int, bytes] = {}
         """By peer, the private data to which it has committed."""
 
@@ -115,6 +117,8 @@ class Facts:
             case "Voted":
                 self._judges.add(f["judge"])
                 case = self.cases[f["case"]]
+                if f["finding"] == Finding.GUILTY:
+                    self._convicting[case.number].add(f["judge"])
                 if case.kind == Kind.GRADIENT and f["finding"] in (Finding.NOT_GUILTY, Finding.NEITHER):
                     self.called_right[case.step, case.suspect].add(f["judge"])
             case "Unchecked":
@@ -212,8 +216,16 @@ class Facts:
 
     def was_caught(self, step: int, maker: int) -> bool:
         """Return whether a draw brought a gradient to court, and its maker went for good, however late."""
-        hiding = {self.cases[number].suspect for number in self.adjourned - self.verdicts.keys()}
-        return self.was_accused(step, maker) and maker in self.banned | hiding
+        waiting = {self.cases[number].suspect for number in self.adjourned - self.verdicts.keys()}
+        return self.was_accused(step, maker) and maker in self.banned | waiting
+
+    def doubted(self, liars: int) -> set[tuple[int, int]]:
+        """Return those of :attr:`unjudged` that more judges have found wrong than can be liars."""
+        return self.unjudged & {
+            (case.step, case.suspect)
+            for number, judges in self._convicting.items()
+            if (case := self.cases[number]).kind == Kind.GRADIENT and len(judges | self.proven_liars) > liars
+        }
 
     @property
     def voters(self) -> set[int]:

@@ -58,7 +58,23 @@ def test_a_copy_in_which_the_case_waits_for_ever(says: list[Any], tmp_path: Path
     own = [[*says, ("court", "close", 1)], [("court", "close", 1)]]
     copy = copy_without(tmp_path, keeps, own)
     assert audit(copy).verdict == "not derived"
-    assert audit(copy, head=audit(copy).head).is_derived  # so nothing else is wrong with it
+    believed = audit(copy, head=audit(copy).head)  # so nothing else is wrong with it
+    assert (believed.verdict, [lie.is_hidden for lie in believed.wrong]) == ("derived with lies", [True])
+
+
+@pytest.mark.parametrize(("honest_votes", "verdict"), [(0, "clean"), (1, "derived with lies")])
+def test_level_0_believes_only_more_judges_than_can_lie(honest_votes: int, verdict: str, tmp_path: Path) -> None:
+    """Else liars could make any run look bad while the other judges are offline."""
+    liars, votes = convicted_of(LAST, LAST + 1)[0].job.terms.byzantine, []
+
+    def keeps(receipt: Any, me: bytes) -> bool:
+        if receipt.function == "vote" and receipt.sender != me:
+            votes.append(receipt)
+            return len(votes) <= liars + honest_votes
+        return receipt.function not in ("vote", "withdraw")
+
+    copy = copy_without(tmp_path, keeps, [[("court", "close", 1)]] * 2)
+    assert audit(copy, head=audit(copy).head).verdict == verdict
 
 
 @pytest.mark.parametrize("level", [0, 1])

@@ -7,7 +7,7 @@ come before that block. A real peer must keep it until then; here it can be comp
 
 from __future__ import annotations
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from typing import Any
 
 from contracts_model import Event
@@ -62,6 +62,8 @@ class ChainHistory:
         self.candidates: set[int] = set()
         self.unseated: dict[int, str] = {}
         """Who has lost or given up its seat, and why."""
+        self.rests: Counter[int] = Counter()
+        """How often each peer was sent to rest."""
         self.left: set[int] = set()
         self.banned: set[int] = set()
         self.anchors: dict[int, bytes] = {}
@@ -230,6 +232,9 @@ class ChainHistory:
     def _on_joined(self, fields: dict[str, Any]) -> None:
         self.candidates.discard(fields["peer"])
         self.seated.add(fields["peer"])
+
+    def _on_rests(self, fields: dict[str, Any]) -> None:
+        self.rests.update(read_mask(fields["peers"]))
 
     def _unseat(self, peer: int, reason: str) -> None:
         self.seated.discard(peer)

@@ -37,6 +37,7 @@ TABLES: dict[str, dict[str, str]] = {
         "gradients_computed": "gradients it computed, validations included",
         "validations": "of these, recomputations of another peer's gradient",
         "records_opened": "private records shown to validators and judges, counted once a reader",
+        "rests": "how often it was sent to rest: it was late, or a validator was shown nothing",
         "gradient_s": "simulated time spent on its own gradients, s",
         "validation_s": "simulated time spent on recomputing others' gradients, s",
         "court_s": "simulated time spent on judging cases, s",

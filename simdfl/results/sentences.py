@@ -28,6 +28,7 @@ def sentences(tables: RunTables) -> list[str]:
     makers = (
         setting_sentence,
         removal_sentence,
+        resting_sentence,
         leaving_sentence,
         gossip_sentence,
         overhead_sentence,
@@ -60,6 +61,16 @@ def removal_sentence(tables: RunTables) -> str:
         f"{figures['byzantine_removed']} of {figures['byzantine']} Byzantine peers were removed. "
         f"{figures['honest_banned']} honest peers were banned, and {figures['honest_unseated']} lost their seat."
     )
+
+
+def resting_sentence(tables: RunTables) -> str:
+    """Return how many peers had to rest, and which one most often."""
+    rested = [row for row in tables.rows(tables.main, "peers") if row.get("rests")]
+    if not rested:
+        return ""
+    honest, most = sum(not row["byzantine"] for row in rested), max(rested, key=lambda row: row["rests"])
+    often = f" Peer {most['peer']} did so {most['rests']} times." if most["rests"] > 1 else ""
+    return f"{honest} honest and {len(rested) - honest} Byzantine peers had to rest.{often}"
 
 
 def leaving_sentence(tables: RunTables) -> str:

@@ -9,6 +9,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
+from contracts_model.court import DOUBTED, UNSHOWN
 from simdfl.results.tables import RunTables
 from simdfl.units import format_bytes, format_wei
 
@@ -196,6 +197,8 @@ def removals_sheet(tables: RunTables) -> Sheet:
     headings = ("run", "step", "time", "peer", "side", "kind", "reason", "reported by", "deposit lost")
     numeric = (False, True, True, True, False, False, False, True, True)
     note = "Banned peers lose their deposit, unseated ones their seat." if rows else "Nobody was removed."
+    if any(row["reason"] in (UNSHOWN, DOUBTED) for run in tables.runs for row in tables.rows(run, "removals")):
+        note += " If the court has taken a seat, it holds the deposit back until it has decided the case."
     sheet = Sheet("removals", "Removed peers", headings, rows, numeric, note)
     return sheet.without({"run"}) if {row[0] for row in rows} <= {tables.main} else sheet
 
@@ -259,7 +262,7 @@ def assurance_sheet(tables: RunTables) -> Sheet:
 
 MONEY = (
     *("net", "reward", "reporter", "contribution", "slashed", "forfeited", "gas_fee", "refund", "data_fee"),
-    *("deposit_in", "deposit_out"),
+    *("deposit_in", "deposit_out", "held"),
 )
 
 
@@ -273,8 +276,8 @@ def accounts_sheet(tables: RunTables) -> Sheet:
     ]
     headings = ("peer", "role", "standing", *[key.replace("_", " ") for key in money])
     note = (
-        "Net: what a peer was richer by in the end, deposits that it still held included. Reporter: shares of "
-        "others' deposits for proving their offences."
+        "Net: what a peer was richer by in the end, with a deposit that the contracts still held. Reporter: "
+        "shares of others' deposits for proving their offences."
     )
     note = note if rows else "No money was at stake."
     numeric = (True, False, False, *[True] * len(money))

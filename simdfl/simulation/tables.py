@@ -100,6 +100,7 @@ def peer_rows(world: World) -> list[Row]:
             "gradients_computed": peer.gradients_computed,
             "validations": peer.validations,
             "records_opened": sum(getattr(peer, "records_opened", {}).values()),
+            "rests": 0 if world.chain is None else world.chain.history.rests[index],
         }
         row |= {f"{work}_s": peer.spent_s.get(work, 0.0) for work in WORK}
         row |= {f"sent_{name}_bytes": int(values[index]) for name, values in sent.items()}

@@ -18,7 +18,7 @@ import pytest
 from recorded_run import small_run, write_small
 
 from contracts_model.beacon import Beacon
-from contracts_model.court import Court
+from contracts_model.court import DOUBTED, Court
 from contracts_model.draw import draw_validators
 from contracts_model.ledger import StepLedger
 from contracts_model.other_beacons import Commitments, TrustedDealer
@@ -229,6 +229,22 @@ def test_who_comes_back_late_loses_its_seat_unpunished(chronicle: Chronicle) -> 
     assert phases_of(step) == ["compute", "commit", "court", "exchange", "beacon"]
     said = "Peer 2 loses its seat and keeps its stake: no commitment."
     assert sentence("court", step, chronicle.terms) == said
+
+
+def test_a_case_that_waits_holds_the_stake_of_its_suspect_back(chronicle: Chronicle) -> None:
+    accused = Event("Accused", {"case": 1, "kind": 1, "step": 3, "suspect": 1, "accuser": 0})
+    waits = [Event("Adjourned", {"case": 1}), Event("Unseated", {"peer": 1, "reason": DOUBTED})]
+    [step] = play(chronicle.terms, (0, "attest", [accused]), (2, "close", waits))
+    said = sentence("court", step, chronicle.terms)
+    assert "the case waits" in said
+    assert "its stake is held back" in said
+
+
+def test_who_must_rest_is_named(chronicle: Chronicle) -> None:
+    rests = Event("Rests", {"peers": [2], "until": 12, "reason": "late"})
+    [step] = play(chronicle.terms, (0, "advance", [rests]))
+    for tell in (sentence, plain_sentence):
+        assert "Peer 2 must rest" in tell("update", step, chronicle.terms)
 
 
 # ---- the page

@@ -185,3 +185,16 @@ def test_the_setting_names_every_attack_and_when_it_begins() -> None:
     assert (setting["peers"], setting["steps"], setting["chain"]) == (20, 120, "app_chain")
     own = loads('{name: x, peers: {count: 9}, adversaries: [{name: "mine:Opposite", count: 2}]}').scenario
     assert [attack["name"] for attack in setting_of(own)["attacks"]] == ["Opposite"]
+
+
+@pytest.mark.parametrize(("steps", "rests"), [(2, 1), (16, 2)])
+def test_a_run_says_who_had_to_rest(steps: int, rests: int) -> None:
+    late = "adversaries=[{name: delayer, count: 1, params: {delay_s: 50}}]"
+    loaded = loads(TEXT, "small", [late, "contracts.commit_s=60", f"protocol.steps={steps}"])
+    tables = collect(loaded, {"main": build(loaded.scenario).run()}, 1.0)
+    said = " ".join(sentences(tables))
+    assert [(row["byzantine"], row["rests"]) for row in tables.rows("main", "peers") if row["rests"]] == [
+        (True, rests)
+    ]
+    assert "0 honest and 1 Byzantine peers had to rest" in said
+    assert ("2 times" in said) == (rests == 2)

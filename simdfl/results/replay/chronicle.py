@@ -166,6 +166,9 @@ class Chronicle:
     def _on_voted(self, f: dict[str, Any]) -> None:
         self._case(f["case"]).votes += 1
 
+    def _on_adjourned(self, f: dict[str, Any]) -> None:
+        self._case(f["case"]).verdict = "waiting"
+
     def _on_closed(self, f: dict[str, Any]) -> None:
         case = self._case(f["case"])
         acquitted = "refuted" if case.accuser >= 0 else "clean"

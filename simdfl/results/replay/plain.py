@@ -137,6 +137,7 @@ def _update(step: Step, terms: Terms) -> str:
     if not step.counted:
         text = "Too few proposals count: the model stays as it is."
     text += accuracy_sentence(step)
+    text += f" {opened(peers_named(step.resting))} must rest for some steps." if step.resting else ""
     text += f" {opened(peers_named(step.joined))} may take part from now on." if step.joined else ""
     return text + (f" {opened(peers_named(step.left))} chose to leave." if step.left else "")
 

@@ -39,7 +39,8 @@ class Case:
     verdict: str = ""
     """What the court said, empty while the case is open.
 
-    ``guilty``; ``refuted`` (the accuser was wrong); ``clean`` (nobody accused); ``neither``; ``undecided``.
+    ``guilty``; ``refuted`` (the accuser was wrong); ``clean`` (nobody accused); ``neither``; ``undecided``;
+    ``waiting`` (for the suspect or for judges).
     """
 
     @property

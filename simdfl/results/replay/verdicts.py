@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from contracts_model.court import Kind
+from contracts_model.court import DOUBTED, UNSHOWN, Kind
 from simdfl.results.replay.story import Case, Removal, Step
 from simdfl.results.replay.words import FEW
 from simdfl.units import format_wei
@@ -36,6 +36,7 @@ def _case(case: Case, step: Step, is_told: bool) -> str:
         "clean": f"{text}: nothing is wrong.",
         "neither": f"{text}: nobody is to blame.",
         "undecided": f"{text}: too few judges agree, and nobody is punished.",
+        "waiting": f"{text}: the case waits for more votes.",
     }
     return endings.get(case.verdict, f"{text}: judges recompute, {case.votes} of {len(case.judges)} have voted.")
 
@@ -56,4 +57,6 @@ def _fine(removal: Removal) -> str:
 def _removal(removal: Removal) -> str:
     if removal.is_ban:
         return f"{_fine(removal)[:-1]}: {removal.reason}."
+    if removal.reason in (UNSHOWN, DOUBTED):
+        return f"Peer {removal.peer} loses its seat, and its stake is held back: {removal.reason}."
     return f"Peer {removal.peer} loses its seat and keeps its stake: {removal.reason}."

@@ -123,7 +123,7 @@ def removals_picture(tables: RunTables) -> Picture | None:
     return Picture(
         "removals",
         "Ban timeline",
-        f"Run {run}. Banned peers lose their deposit; unseated ones are removed and keep it.",
+        f"Run {run}. Banned peers lose their deposit; unseated ones only their seat.",
         f"Removals over steps {removals['step'].min()} to {removals['step'].max()}: "
         f"{byzantine} Byzantine and {honest} honest peers.",
         figure,

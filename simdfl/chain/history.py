@@ -63,7 +63,7 @@ class ChainHistory:
         self.unseated: dict[int, str] = {}
         """Who has lost or given up its seat, and why."""
         self.rests: Counter[int] = Counter()
-        """How often each peer was sent to rest."""
+        """How often each peer was sent to rest, unless it lost its seat at the same time."""
         self.left: set[int] = set()
         self.banned: set[int] = set()
         self.anchors: dict[int, bytes] = {}
@@ -234,7 +234,7 @@ class ChainHistory:
         self.seated.add(fields["peer"])
 
     def _on_rests(self, fields: dict[str, Any]) -> None:
-        self.rests.update(read_mask(fields["peers"]))
+        self.rests.update(self.followers.intersection(read_mask(fields["peers"])))
 
     def _unseat(self, peer: int, reason: str) -> None:
         self.seated.discard(peer)

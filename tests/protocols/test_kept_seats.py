@@ -121,4 +121,5 @@ def test_who_has_lost_its_seat_pays_for_no_call() -> None:
     stay_offline_at(world, [1], 0.4 * world.job.terms.commit_s, "StepOpened", step=2 * BACK - 1)
     calls = watch_calls(world)
     assert [row["peer"] for row in world.run().removals] == [0]
+    assert world.chain.history.rests[0] == 1
     assert len(calls) <= 1  # the one that it had made while it was offline

@@ -241,8 +241,9 @@ def test_a_case_that_waits_holds_the_stake_of_its_suspect_back(chronicle: Chroni
 
 
 def test_who_must_rest_is_named(chronicle: Chronicle) -> None:
-    rests = Event("Rests", {"peers": [2], "until": 12, "reason": "late"})
-    [step] = play(chronicle.terms, (0, "advance", [rests]))
+    rests = Event("Rests", {"peers": [2, 3], "until": 12, "reason": "no commitment"})
+    gone = Event("Unseated", {"peer": 3, "reason": "no commitment"})
+    [step] = play(chronicle.terms, (0, "advance", [gone, rests]))
     for tell in (sentence, plain_sentence):
         assert "Peer 2 must rest" in tell("update", step, chronicle.terms)
 

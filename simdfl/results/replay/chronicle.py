@@ -123,7 +123,8 @@ class Chronicle:
         self._step.counted = f["counted"]
 
     def _on_rests(self, f: dict[str, Any]) -> None:
-        self._step.resting = [*self._step.resting, *f["peers"]]
+        gone = {removal.peer for removal in self._step.removals}
+        self._step.resting = [*self._step.resting, *(peer for peer in f["peers"] if peer not in gone)]
 
     # ---- beacon
 

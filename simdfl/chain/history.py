@@ -121,13 +121,17 @@ class ChainHistory:
         """Return whether a validator was drawn to check what a peer did in a step."""
         return Draw(validator, suspect, step) in self.draws.get(step + 1, ())
 
+    def validates(self, validator: int, suspect: int, step: int) -> bool:
+        """Return whether a validator was drawn to check what a peer did in a step, and still has time for it."""
+        return self.was_drawn(validator, suspect, step) and step + 2 not in self.draws
+
     def may_ask(self, asker: int, whom: int, step: int) -> bool:
         """Return whether a peer has to be shown what another did in a step: it validates it, or judges it.
 
         A validator may ask only in its own step: else liars could save up requests, and make them all at once.
         A judge of a validator must see what that one has vouched for.
         """
-        if self.was_drawn(asker, whom, step) and step + 2 not in self.draws:
+        if self.validates(asker, whom, step):
             return True
         return any(asker in self.judges.get(number, ()) for number in self.cases_about(whom, step))
 

@@ -17,7 +17,7 @@ from simdfl.network.event import EventTransport
 from simdfl.network.gossip import Gossip
 from simdfl.network.links import Links
 from simdfl.network.message import SIGNATURE_BYTES, Message, Traffic
-from simdfl.network.offers import Offers
+from simdfl.network.offers import Offers, QueueOf
 from simdfl.network.tcp import SHORT_BYTES
 from simdfl.network.transport import Transport
 from simdfl.rng import Rng
@@ -79,7 +79,7 @@ class Network:
         self._put_off: dict[int, list[Callable[[], object]]] = defaultdict(list)
         """By peer that is offline, what it does when it is back."""
         self._offers: dict[tuple[int, str], Offers] = {}
-        """By peer and topic, what it reads one after the other."""
+        """By peer and topic, the long messages that it lets wait."""
 
     def attach(self, host: int, inbox: Inbox) -> None:
         """Deliver what arrives at `host` to `inbox`."""
@@ -183,26 +183,40 @@ class Network:
         if not self._takes(message, source, target):
             return False
         offers = self._offers.get((target, message.topic))
-        if offers is not None and source != message.sender and self._is_looked_at(message, source, target):
-            offers.add(message, source)
-        else:
+        if not self._is_looked_at(message, source, target):
             self.transport.direct(message, source, (target,))
+        elif offers is None or not offers.add(message, source):
+            self._begin_to_read(message, source, target)
         return True
 
-    def read_in_turn(self, peer: int, topic: str, share: float) -> None:
-        """Let a peer read one after the other what others pass on to it on a topic, with a share of its line."""
+    def read_in_turn(self, peer: int, topic: str, queue_of: QueueOf, pause_s: Callable[[Message], float]) -> None:
+        """Let a peer read long messages of a topic one after the other.
+
+        ``queue_of(message, source)`` names the queue in which one waits, or is None if it is read at once. When
+        one has begun, the next of its queue waits for ``pause_s(message)``.
+        """
 
         def read(message: Message, source: int) -> float:
             inbox = self.transport.inboxes[peer]
             if inbox is None or not inbox.expects(topic, message.step, message.sender, message.payload_bytes):
                 return 0.0
             if self.is_down(source):
-                self.when_back(source, partial(offers.add, message, source))
+                self.when_back(source, partial(offer_again, message, source))
                 return 0.0
-            self.transport.direct(message, source, (peer,))
-            return 8.0 * message.size_bytes / (share * float(self.conditions.down_bps[peer]))
+            self._begin_to_read(message, source, peer)
+            return pause_s(message)
 
-        offers = self._offers[peer, topic] = Offers(self._env, read)
+        def offer_again(message: Message, source: int) -> None:
+            if not offers.add(message, source):
+                read(message, source)
+
+        offers = self._offers[peer, topic] = Offers(self._env, queue_of, read)
+
+    def _begin_to_read(self, message: Message, source: int, target: int) -> None:
+        inbox = self.transport.inboxes[target]
+        assert inbox is not None
+        inbox.on_taken(message.topic, message.size_bytes)
+        self.transport.direct(message, source, (target,))
 
     def _is_looked_at(self, message: Message, source: int, target: int) -> bool:
         """Return whether a peer decides by the header of a message whether it reads on."""
@@ -226,7 +240,6 @@ class Network:
         if inbox.taken[source, *slot] >= times or not inbox.expects(*slot, message.payload_bytes):
             return False
         inbox.taken[source, *slot] += 1
-        inbox.on_taken(message.topic, message.size_bytes)
         return True
 
     def send_each(self, message: Message, targets: Sequence[int]) -> None:

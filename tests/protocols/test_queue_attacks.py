@@ -11,6 +11,7 @@ from contracts_model import Event
 from contracts_model.formats import read_mask
 from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.peers.powers import Powers
+from simdfl.protocols.verified.evidence import longest_bytes
 from simdfl.scenario import load, loads
 from simdfl.simulation import build
 
@@ -374,7 +375,7 @@ class Hoarder(Byzantine):
         """Send every judge a long message for each of its requests, just before gradients travel."""
         peer, terms = powers._peer, powers.deployment.terms
         honest = sorted(set(range(terms.n_peers)) - self.coalition.members)
-        size_bytes = peer.job.training.shown_bytes(False)
+        size_bytes = longest_bytes(peer.job.training, "LEFT OUT")
         yield from peer.happens("Locked", terms.steps - 8)
         for case in peer.history.open_cases.values():
             for _ in range(30 * (case["suspect"] == powers.index)):

@@ -95,7 +95,12 @@ class Beacon:
         """By epoch, what it has published of that."""
         peer.inbox.admit("DEALING", self._is_posted, self._is_expected)
         requests.pass_on("DEALING?", "DEALING")
-        peer.network.read_in_turn(peer.index, "DEALING", 1 / ANSWERING_SHARE)  # it asks all others at once
+        peer.network.read_in_turn(  # it asks all others at once
+            peer.index,
+            "DEALING",
+            queue_of=lambda dealing, source: None if source == dealing.sender else "passed on",
+            pause_s=lambda dealing: ANSWERING_SHARE * peer.receiving_s(dealing.size_bytes),
+        )
 
     def prove_possession(self) -> bytes:
         """Return the proof, bound to this deployment and account, that one knows the key's secret."""

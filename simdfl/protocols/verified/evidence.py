@@ -2,6 +2,9 @@
 
 A peer shows its gradient, its private examples, what its last update has left out, the drawn stretch of a round,
 or the secret that told it to plant an error. Only what fits the hashes on the chain is accepted.
+
+A liar can be the suspect of many cases, and answer each request of its judges with long nonsense. So a judge
+reads what one suspect shows it case by case, with pauses: all liars together get a third of its line.
 """
 
 from __future__ import annotations
@@ -14,11 +17,11 @@ from simdfl.crypto.hashing import sha256
 from simdfl.kernel.actor import Life
 from simdfl.learning.partition import BatchOpening
 from simdfl.network import Message, Traffic
-from simdfl.protocols.training import Training
+from simdfl.protocols.training import SHOWN_PLACES, Training
 from simdfl.protocols.verified.beacon import Beacon, ShownSecret
 from simdfl.protocols.verified.job import Gradient, LeftOut
 from simdfl.protocols.verified.peer import Member
-from simdfl.protocols.verified.requests import Requests
+from simdfl.protocols.verified.requests import ANSWERING_SHARE, Requests
 from simdfl.protocols.verified.stretches import Stretch, drawn_stretch
 
 EVIDENCE = {"GRADIENT": "GRADIENT"} | {name: f"SHOWN {name}" for name in ("BATCH", "LEFT OUT", "STRETCH", "LOT")}
@@ -47,6 +50,16 @@ def evidence_bytes(training: Training, shown: object) -> int:
     return 0
 
 
+def longest_bytes(training: Training, what: str) -> int:
+    """Return how many bytes something that is shown can take; the exchange knows that of a gradient."""
+    return {
+        "BATCH": 0 if training.shards is None else training.shards.opening_bytes(training.engine.records),
+        "LEFT OUT": training.left_out_bytes() + 32,
+        "STRETCH": min(SHOWN_PLACES, training.stretches) * training.sizes.vector_bytes(),
+        "LOT": SHOWN_SECRET_BYTES,
+    }[what]
+
+
 class Evidence:
     """One peer's side: it asks others, and shows them what they may see.
 
@@ -67,6 +80,8 @@ class Evidence:
         self._take("LOT", self._take_lot)
         self._take("LEFT OUT", self._is_left_out)
         self._take("STRETCH", self._is_stretch)
+        for topic in EVIDENCE.values():
+            peer.network.read_in_turn(peer.index, topic, self._suspect_of, self._pause_s)
 
     # ---- asking
 
@@ -129,6 +144,23 @@ class Evidence:
         seed = peer.job.training.batch_seed(peer.history.randomness[step], step, suspect)
         return peer.job.training.stretch_seed(seed, self.drawn_stretch_of(step, suspect))
 
+    # ---- reading
+
+    def _suspect_of(self, message: Message, source: int) -> int | None:
+        """Return the suspect whose other evidence a long message must wait for; None if it is not for a judge.
+
+        A validator has only one suspect, and little time. Nor does a gradient wait that this peer will use.
+        """
+        peer, step = self._peer, message.step
+        is_to_use = message.topic == EVIDENCE["GRADIENT"] and step >= peer.own_step
+        return None if is_to_use or peer.history.validates(peer.index, message.sender, step) else source
+
+    def _pause_s(self, message: Message) -> float:
+        """Return how long a suspect's next message of this kind waits, however short this one is."""
+        job = self._peer.job
+        case_bytes = max(job.training.shown_bytes(job.arithmetic.shows), message.size_bytes)
+        return ANSWERING_SHARE * job.terms.byzantine * self._peer.receiving_s(case_bytes)
+
     # ---- does it fit what is on the chain?
 
     def _take(self, what: str, fits: Callable[[int, int, Any], bool]) -> None:
@@ -136,9 +168,8 @@ class Evidence:
         peer, job = self._peer, self._peer.job
 
         def is_expected(step: int, maker: int, size_bytes: int) -> bool:
-            longest = job.training.shown_bytes(job.arithmetic.shows) + SHOWN_SECRET_BYTES
             is_needed = peer.history.may_ask(peer.index, maker, step) and self._is_needed(step, maker, what)
-            return is_needed and size_bytes <= longest
+            return is_needed and size_bytes <= longest_bytes(job.training, what)
 
         def is_right(step: int, maker: int, message: Message) -> bool:
             return is_expected(step, maker, message.payload_bytes) and fits(step, maker, message.content)

@@ -1,0 +1,182 @@
+"""A liar can be the suspect of many cases, and its judges must read what it shows them."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+from small_runs import events, playing, usual_world
+
+from contracts_model.court import Kind
+from contracts_model.draw import Draw
+from contracts_model.terms import Finding
+from simdfl.network import Message, Traffic
+from simdfl.peers.behaviour import Byzantine, Turn
+from simdfl.protocols.verified.evidence import EVIDENCE, longest_bytes
+
+LARGE_ROUNDS = (
+    "peers.count=20",
+    "protocol.validators=3",
+    "protocol.arithmetic={name: tolerant, relative_error: 0.0001}",
+    "learning.local_steps={count: 4, stretches: 4, optimiser: {name: sgd, learning_rate: 0.05}}",
+    "learning.compression={name: top_k}",
+    "learning.optimiser={name: sgd, learning_rate: 1}",
+    "learning.nominal_parameters=100000000",
+    "learning.dataset={name: synthetic, params: {n_train: 400, n_test: 100, dim: 16, n_classes: 4}}",
+    "learning.batch_size=4",
+    "network.uplink_mbps=100",
+    "network.downlink_mbps=100",
+    "output.audit=false",
+)
+
+
+class Babbler(Byzantine):
+    """Make right gradients, show them late to a few judges, and answer all others with long nonsense.
+
+    As a validator say that one was shown nothing: so there are cases against honest peers, too.
+    """
+
+    def link_factor(self) -> float:
+        return 10.0
+
+    def claims_unshown(self, turn: Turn, target: int) -> bool:
+        return True
+
+    def votes(self, case: dict[str, Any], guilty: Any) -> Any:
+        return None
+
+    def shows(self, turn: Turn, validator: int) -> bool:
+        peer, liars = self.powers._peer, self.accomplices()
+        history, now_s = peer.history, self.powers.now_s
+        if validator in liars or peer.over.triggered:
+            return True
+        honest = sorted(history.seated - liars, key=lambda judge: (judge - turn.step) % self.coalition.n_peers)
+        few = honest[: (len(history.seated) + 1) // 2 - len(liars & history.seated) + 1]
+        asked_s = self.coalition.notes.setdefault((turn.peer, turn.step, validator), now_s)
+        is_late = now_s > asked_s + 0.4 * peer.job.terms.vote_s
+        if is_late and validator in few and not history.was_drawn(validator, turn.peer, turn.step):
+            return True
+        self._babble([validator], turn.step)
+        return False
+
+    def _babble(self, judges: list[int], step: int) -> None:
+        for what in ("LEFT OUT", "STRETCH"):
+            size_bytes = longest_bytes(self.powers._peer.job.training, what)
+            self.powers.send(judges, EVIDENCE[what], step, None, size_bytes=size_bytes)
+
+    def acts_freely(self, powers: Any) -> None:
+        self.powers, liars = powers, self.accomplices()
+
+        def meet_cases(block: Any) -> None:
+            for case in (event.fields for event in block.events if event.name == "Accused"):
+                if case["suspect"] == powers.index:
+                    self._babble(sorted(powers._peer.history.seated - liars), case["step"])
+                elif case["suspect"] not in liars:
+                    powers.call("court", "vote", case["case"], int(Finding.NOT_SHOWN))
+
+        powers._chain.on_block.append(meet_cases)
+
+
+@pytest.mark.slow
+def test_suspects_cannot_fill_the_lines_of_their_judges() -> None:
+    """Validators were shown nothing in time, and cases piled up: all honest peers lost their seats."""
+    world = usual_world(*LARGE_ROUNDS, "protocol.steps=110", playing(Babbler, 4))
+    result = world.run()
+    assert (result.outcome, [row for row in result.removals if not row["byzantine"]]) == ("completed", [])
+    assert all(count["counted"] for count in events(world, "Counted"))
+
+
+class Judge:
+    """Peer 0 judges the gradients that peers 1 and 2 have made in some steps."""
+
+    def __init__(self, *more: str, job: tuple[str, ...] = LARGE_ROUNDS, steps: range = range(1, 5)) -> None:
+        self.world = usual_world(*job, *more)
+        self.peer, history = self.world.peers[0], self.world.chain.history
+        self.peer.own_step = self.peer.newest_step = 9
+        self.peer.inbox.is_selective = True
+        for suspect in (1, 2):
+            history.roots[0][suspect], history.at_work[0] = bytes(32), [1, 2]
+            for step in steps:
+                number = len(history.cases) + 1
+                history.cases[number] = {"kind": Kind.GRADIENT, "suspect": suspect, "step": step}
+                history.judges[number], history.roots[step][suspect] = [0], bytes(32)
+                history.at_work[step] = [1, 2]
+        self.begun: list[tuple[float, int]] = []
+        """When it has begun to read something, and whose."""
+        self.world.network.transport.direct = self._note
+        self.case_s = self.peer.receiving_s(self.world.training.shown_bytes(True))
+
+    def _note(self, message: Message, source: int, targets: Any) -> None:
+        if message.topic in EVIDENCE.values():
+            self.begun.append((self.world.env.now, source))
+
+    def offer(self, suspect: int, what: str, step: int, size_bytes: int = 10**4) -> bool:
+        """Let a suspect send nonsense; return whether the judge does not hang up at once."""
+        nonsense = Message(EVIDENCE[what], step, suspect, None, size_bytes, Traffic.CONTROL)
+        return bool(self.world.network.send(nonsense, 0))
+
+    def wait(self, cases: float) -> None:
+        """Let as much time pass as it takes to read all for so many cases."""
+        self.world.env.run(until=self.world.env.now + cases * self.case_s)
+
+
+@pytest.mark.parametrize("what", ["GRADIENT", "LEFT OUT", "STRETCH"])
+def test_all_liars_together_get_a_third_of_a_judges_line(what: str) -> None:
+    """However short their messages are: each one takes as much of the line as a long one while it lasts."""
+    judge = Judge()
+    assert all(judge.offer(suspect, what, step) for suspect in (1, 2) for step in range(1, 5))
+    judge.wait(100)
+    pause_s = 3 * judge.world.job.terms.byzantine * judge.case_s
+    for suspect in (1, 2):
+        times_s = [time_s for time_s, source in judge.begun if source == suspect]
+        assert times_s == pytest.approx([number * pause_s for number in range(4)])
+
+
+def test_a_judge_reads_all_for_one_case_at_once() -> None:
+    judge = Judge()
+    for what in ("GRADIENT", "LEFT OUT", "STRETCH"):
+        judge.offer(1, what, 1)
+    assert len(judge.begun) == 3
+
+
+def test_a_validator_does_not_wait_for_what_it_reads_as_a_judge() -> None:
+    """But it is a validator only for one step."""
+    judge = Judge(steps=range(1, 9))
+    judge.world.chain.history.draws.update({8: [Draw(0, 1, 7)], 9: [Draw(0, 1, 8)]})
+    for step in (1, 7, 8):
+        judge.offer(1, "STRETCH", step)
+    assert len(judge.begun) == 2
+
+
+@pytest.mark.parametrize(("what", "begun"), [("GRADIENT", 2), ("STRETCH", 1)])
+def test_only_a_gradient_that_a_judge_will_use_waits_for_no_case(what: str, begun: int) -> None:
+    judge = Judge(steps=range(1, 10))
+    for step in (1, 2, 9):
+        judge.offer(1, what, step)
+    assert len(judge.begun) == begun
+
+
+def test_gradients_for_cases_wait_also_where_nothing_must_be_shown() -> None:
+    judge = Judge(job=("learning.nominal_parameters=1000000",))
+    for step in (1, 2):
+        judge.offer(1, "GRADIENT", step)
+    assert len(judge.begun) == 1
+
+
+def test_a_judge_does_not_read_what_has_waited_until_its_case_is_over() -> None:
+    judge = Judge()
+    for step in (1, 2, 3):
+        judge.offer(1, "STRETCH", step)
+    judge.world.chain.history.closed[2] = Finding.NOT_GUILTY
+    judge.wait(100)
+    assert len(judge.begun) == 2
+
+
+@pytest.mark.parametrize("what", ["BATCH", "LEFT OUT", "STRETCH"])
+def test_a_judge_hangs_up_on_what_is_longer_than_its_kind_can_be(what: str) -> None:
+    """Each kind could be as long as all of them together."""
+    judge = Judge("learning.privacy.data=private", "learning.batch_size=16")
+    longest = longest_bytes(judge.world.training, what)
+    assert (judge.offer(1, what, 1, longest + 1), judge.offer(1, what, 1, longest)) == (False, True)
+    others = sum(longest_bytes(judge.world.training, each) for each in ("BATCH", "LEFT OUT", "STRETCH"))
+    assert others < judge.world.training.shown_bytes(True)

@@ -17,11 +17,12 @@ from simdfl.network.event import EventTransport
 from simdfl.network.gossip import Gossip
 from simdfl.network.links import Links
 from simdfl.network.message import SIGNATURE_BYTES, Message, Traffic
-from simdfl.network.offers import Offers, QueueOf
+from simdfl.network.offers import Offers
 from simdfl.network.tcp import SHORT_BYTES
 from simdfl.network.transport import Transport
 from simdfl.rng import Rng
 
+Waits = Callable[[Message, int], bool]
 LARGEST_BYTES = 1 << 48
 """Of a message; larger ones would not end."""
 NOTICED_S = 2.0
@@ -78,8 +79,8 @@ class Network:
         self._returns: dict[int, list[Callable[[], object]]] = defaultdict(list)
         self._put_off: dict[int, list[Callable[[], object]]] = defaultdict(list)
         """By peer that is offline, what it does when it is back."""
-        self._offers: dict[tuple[int, str], Offers] = {}
-        """By peer and topic, the long messages that it lets wait."""
+        self._offers: dict[tuple[int, str], tuple[Waits, Offers]] = {}
+        """By peer and topic, which long messages it lets wait, and those that do."""
 
     def attach(self, host: int, inbox: Inbox) -> None:
         """Deliver what arrives at `host` to `inbox`."""
@@ -182,18 +183,19 @@ class Network:
             return True
         if not self._takes(message, source, target):
             return False
-        offers = self._offers.get((target, message.topic))
+        waits, offers = self._offers.get((target, message.topic), (None, None))
         if not self._is_looked_at(message, source, target):
             self.transport.direct(message, source, (target,))
-        elif offers is None or not offers.add(message, source):
+        elif waits and offers and waits(message, source):
+            offers.add(message, source)
+        else:
             self._begin_to_read(message, source, target)
         return True
 
-    def read_in_turn(self, peer: int, topic: str, queue_of: QueueOf, pause_s: Callable[[Message], float]) -> None:
-        """Let a peer read long messages of a topic one after the other.
+    def read_in_turn(self, peer: int, topic: str, waits: Waits, pause_s: Callable[[Message], float]) -> None:
+        """Let a peer read long messages of a topic one after the other, if ``waits(message, source)``.
 
-        ``queue_of(message, source)`` names the queue in which one waits, or is None if it is read at once. When
-        one has begun, the next of its queue waits for ``pause_s(message)``.
+        When one has begun, the next one waits for ``pause_s(message)``.
         """
 
         def read(message: Message, source: int) -> float:
@@ -201,16 +203,13 @@ class Network:
             if inbox is None or not inbox.expects(topic, message.step, message.sender, message.payload_bytes):
                 return 0.0
             if self.is_down(source):
-                self.when_back(source, partial(offer_again, message, source))
+                self.when_back(source, partial(offers.add, message, source))
                 return 0.0
             self._begin_to_read(message, source, peer)
             return pause_s(message)
 
-        def offer_again(message: Message, source: int) -> None:
-            if not offers.add(message, source):
-                read(message, source)
-
-        offers = self._offers[peer, topic] = Offers(self._env, queue_of, read)
+        offers = Offers(self._env, read)
+        self._offers[peer, topic] = waits, offers
 
     def _begin_to_read(self, message: Message, source: int, target: int) -> None:
         inbox = self.transport.inboxes[target]

@@ -14,13 +14,13 @@ from simdfl.network.message import HEADER_BYTES
 class Reader(Line):
     """Peer 0 has asked peers 1 and 2 for everything. It reads with half of its line, so one message in 0.2 s."""
 
-    def __init__(self, queue_of=lambda message, source: None if source == message.sender else "passed on"):
+    def __init__(self):
         super().__init__("event", nx.complete_graph(6), up_bps=np.full(6, 80e6))
         self.inbox = Inbox(self.env)
         self.inbox.is_selective = True
         self.inbox.admit("X", lambda step, maker, message: message.content == "right", lambda *header: True)
         self.network.attach(0, self.inbox)
-        self.network.read_in_turn(0, "X", queue_of, lambda message: 0.2)
+        self.network.read_in_turn(0, "X", lambda message, source: source != message.sender, lambda message: 0.2)
         self.network.transport.on_delivery = lambda time_s, to, message: self.log.append(
             (round(time_s, 1), message.sender, message.content)
         )
@@ -62,11 +62,3 @@ def test_what_makers_send_themselves_waits_for_no_offers():
         reader.offer(1, 3, "nonsense")
     reader.env.at(0.11, lambda: reader.offer(2, 2))
     assert (0.2, 2, "right") in reader.play()
-
-
-def test_a_message_waits_only_in_its_own_queue():
-    reader = Reader(queue_of=lambda message, source: source)
-    for _ in range(3):
-        reader.offer(1, 3, "nonsense")
-    reader.env.at(0.11, lambda: reader.offer(2, 4))
-    assert [time_s for time_s, *_ in reader.play()] == [0.1, 0.2, 0.3, 0.5]

@@ -121,15 +121,17 @@ class Judge:
 
 
 @pytest.mark.parametrize("what", ["GRADIENT", "LEFT OUT", "STRETCH"])
-def test_all_liars_together_get_a_third_of_a_judges_line(what: str) -> None:
-    """However short their messages are: each one takes as much of the line as a long one while it lasts."""
+def test_suspects_take_turns_on_half_of_a_judges_line(what: str) -> None:
+    """Else all liars began at once when it was a validator, and its honest suspect had to rest.
+
+    Short messages count in full: each one takes as much of the line as a long one while it lasts.
+    """
     judge = Judge()
     assert all(judge.offer(suspect, what, step) for suspect in (1, 2) for step in range(1, 5))
     judge.wait(100)
-    pause_s = 3 * judge.world.job.terms.byzantine * judge.case_s
-    for suspect in (1, 2):
-        times_s = [time_s for time_s, source in judge.begun if source == suspect]
-        assert times_s == pytest.approx([number * pause_s for number in range(4)])
+    times_s, suspects = zip(*judge.begun, strict=True)
+    assert times_s == pytest.approx([2 * number * judge.case_s for number in range(8)])
+    assert suspects == (1, 1, 2, 1, 2, 1, 2, 2)
 
 
 def test_a_judge_reads_all_for_one_case_at_once() -> None:

@@ -98,7 +98,7 @@ class Beacon:
         peer.network.read_in_turn(  # it asks all others at once
             peer.index,
             "DEALING",
-            queue_of=lambda dealing, source: None if source == dealing.sender else "passed on",
+            waits=lambda dealing, source: source != dealing.sender,
             pause_s=lambda dealing: ANSWERING_SHARE * peer.receiving_s(dealing.size_bytes),
         )
 

@@ -4,7 +4,8 @@ A peer shows its gradient, its private examples, what its last update has left o
 or the secret that told it to plant an error. Only what fits the hashes on the chain is accepted.
 
 A liar can be the suspect of many cases, and answer each request of its judges with long nonsense. So a judge
-reads what one suspect shows it case by case, with pauses: all liars together get a third of its line.
+reads for one case at a time, with half of its line, and suspects take turns. The other half is left for its
+gradients, and for what it must be shown as a validator.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ from simdfl.protocols.training import SHOWN_PLACES, Training
 from simdfl.protocols.verified.beacon import Beacon, ShownSecret
 from simdfl.protocols.verified.job import Gradient, LeftOut
 from simdfl.protocols.verified.peer import Member
-from simdfl.protocols.verified.requests import ANSWERING_SHARE, Requests
+from simdfl.protocols.verified.requests import SHOWING_SHARE, Requests
 from simdfl.protocols.verified.stretches import Stretch, drawn_stretch
 
 EVIDENCE = {"GRADIENT": "GRADIENT"} | {name: f"SHOWN {name}" for name in ("BATCH", "LEFT OUT", "STRETCH", "LOT")}
@@ -81,7 +82,7 @@ class Evidence:
         self._take("LEFT OUT", self._is_left_out)
         self._take("STRETCH", self._is_stretch)
         for topic in EVIDENCE.values():
-            peer.network.read_in_turn(peer.index, topic, self._suspect_of, self._pause_s)
+            peer.network.read_in_turn(peer.index, topic, self._is_for_a_case, self._pause_s)
 
     # ---- asking
 
@@ -146,20 +147,20 @@ class Evidence:
 
     # ---- reading
 
-    def _suspect_of(self, message: Message, source: int) -> int | None:
-        """Return the suspect whose other evidence a long message must wait for; None if it is not for a judge.
+    def _is_for_a_case(self, message: Message, source: int) -> bool:
+        """Return whether this peer needs a long message only as a judge.
 
         A validator has only one suspect, and little time. Nor does a gradient wait that this peer will use.
         """
         peer, step = self._peer, message.step
         is_to_use = message.topic == EVIDENCE["GRADIENT"] and step >= peer.own_step
-        return None if is_to_use or peer.history.validates(peer.index, message.sender, step) else source
+        return not (is_to_use or peer.history.validates(peer.index, message.sender, step))
 
     def _pause_s(self, message: Message) -> float:
-        """Return how long a suspect's next message of this kind waits, however short this one is."""
+        """Return how long the next message of this kind waits, however short this one is."""
         job = self._peer.job
         case_bytes = max(job.training.shown_bytes(job.arithmetic.shows), message.size_bytes)
-        return ANSWERING_SHARE * job.terms.byzantine * self._peer.receiving_s(case_bytes)
+        return SHOWING_SHARE * self._peer.receiving_s(case_bytes)
 
     # ---- does it fit what is on the chain?
 

@@ -177,7 +177,7 @@ def _take_the_word_of_peers(published: Published, facts: Facts, outcome: Outcome
             "whether the court really left a case undecided: anybody can leave calls out of a copy of the chain. "
             "Give the real chain's head by --head, or use level 1"
         )
-    # Nor is it clean if an honest judge has found a gradient wrong, and the others have not voted.
+    # Nor is it clean if more judges have found a gradient wrong than can lie, and the others have not voted.
     doubted = sorted(slot for slot in facts.doubted(published.terms.byzantine) if slot[1] in undecided)
     outcome.wrong += [WrongGradient(*slot, facts.was_caught(*slot), is_hidden=True) for slot in doubted]
     if published.settings.protocol.arithmetic.name == "tolerant":  # there honest peers can disagree

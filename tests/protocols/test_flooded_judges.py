@@ -86,6 +86,45 @@ def test_suspects_cannot_fill_the_lines_of_their_judges() -> None:
     assert all(count["counted"] for count in events(world, "Counted"))
 
 
+class Grumbler(Byzantine):
+    """Work rightly, but say "not shown": as a judge of honest peers, and as validator of one in three cases."""
+
+    def votes(self, case: dict[str, Any], guilty: Any) -> Any:
+        return None
+
+    def claims_unshown(self, turn: Turn, target: int) -> bool:
+        cases = sum(case["suspect"] == target for case in self.history.open_cases.values())
+        return target not in self.accomplices() and cases >= 3
+
+    def acts_freely(self, powers: Any) -> None:
+        self.history = powers._peer.history
+
+        def meet_cases(block: Any) -> None:
+            for case in (event.fields for event in block.events if event.name == "Accused"):
+                if case["suspect"] not in self.accomplices():
+                    powers.call("court", "vote", case["case"], int(Finding.NOT_SHOWN))
+
+        powers._chain.on_block.append(meet_cases)
+
+
+@pytest.mark.slow
+def test_cases_about_planted_errors_do_not_pile_up() -> None:
+    """They came faster than their honest suspects could show what judges need, and took their seats."""
+    job = (setting for setting in LARGE_ROUNDS if "local_steps" not in setting)
+    world = usual_world(*job, "protocol.canary_permille=500", "protocol.steps=60", playing(Grumbler, 4))
+    assert world.run().removals == []
+
+
+@pytest.mark.parametrize(("suspects", "plants"), [((0, 1, 1), True), ((0, 0), False)])
+def test_a_suspect_of_two_cases_plants_no_error(suspects: tuple[int, ...], plants: bool) -> None:
+    world = usual_world("peers.count=8", "protocol.canary_permille=1000", "protocol.steps=3")
+    peer, history = world.peers[0], world.chain.history
+    world.run()
+    record = peer.records[0]
+    history.cases, history.closed = dict(enumerate({"suspect": suspect} for suspect in suspects)), {}
+    assert (peer.choice.drawn_lot(peer.turn(record), record) is not None) == plants
+
+
 class Judge:
     """Peer 0 judges the gradients that peers 1 and 2 have made in some steps."""
 

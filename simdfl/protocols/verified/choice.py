@@ -59,8 +59,14 @@ class Choice:
         return self.bind_left_out(turn, gradient, left_out) if left_out else gradient
 
     def drawn_lot(self, turn: Turn, record: StepRecord) -> int | None:
-        """Return the peer's lot if it asks for a planted error in this step, else None."""
-        terms = self._peer.job.terms
+        """Return the peer's lot if it asks for a planted error in this step, else None.
+
+        A peer that is the suspect of several cases plants none: they could come faster than it can show its
+        judges what they need.
+        """
+        terms, cases = self._peer.job.terms, self._peer.history.open_cases.values()
+        if not terms.canary_permille or sum(case["suspect"] == self._peer.index for case in cases) > 1:
+            return None
         lot = self._beacon.lot(record.step) if lot_output(record.step) <= terms.steps else None
         permille = terms.canary_permille if self._peer.behaviour.plants(turn) else 0
         if lot is None or not is_canary(terms.run, record.randomness, record.step, lot, permille):

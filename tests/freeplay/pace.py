@@ -55,8 +55,12 @@ class Pace:
         """
         if event.name in ACTS and self.now is not None:
             self.now.acts_s.append(time_s)
-        if event.name == "Attested" and self.terms.shows and event.fields["suspect"] not in self.contributors:
-            self.now = None  # a suspect on probation can keep its validator waiting, and neither rests for it
+        if event.name == "Attested" and self.terms.shows:
+            suspect = event.fields["suspect"]
+            # A suspect on probation can keep its validator waiting, and neither rests for it. So can one that has
+            # just begun a rest, but only once: it makes no more gradients.
+            if suspect not in self.contributors or self.rests.get(suspect, 0) > event.fields["step"]:
+                self.now = None
         if event.name == "Rests":
             self.rests |= dict.fromkeys(read_mask(event.fields["peers"]), event.fields["until"])
         if event.name == "Locked":

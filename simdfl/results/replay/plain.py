@@ -7,7 +7,7 @@ validator a checker, and the beacon's output is a draw.
 from __future__ import annotations
 
 from contracts_model.terms import Terms, Withheld
-from simdfl.results.replay.sentences import opinions
+from simdfl.results.replay.sentences import comings_and_goings, opinions
 from simdfl.results.replay.story import Step
 from simdfl.results.replay.verdicts import court_sentence
 from simdfl.results.replay.words import FEW, is_or_are, listed, opened, peers_named
@@ -136,10 +136,7 @@ def _update(step: Step, terms: Terms) -> str:
     text = "Proposals that are too long are shortened. The model follows the average of all."
     if not step.counted:
         text = "Too few proposals count: the model stays as it is."
-    text += accuracy_sentence(step)
-    text += f" {opened(peers_named(step.resting))} must rest for some steps." if step.resting else ""
-    text += f" {opened(peers_named(step.joined))} may take part from now on." if step.joined else ""
-    return text + (f" {opened(peers_named(step.left))} chose to leave." if step.left else "")
+    return text + accuracy_sentence(step) + comings_and_goings(step)
 
 
 def _end(step: Step, terms: Terms) -> str:

@@ -175,10 +175,17 @@ def _update(step: Step, terms: Terms) -> str:
     if step.accuracy is not None:
         text += f" The model now gets {100 * step.accuracy:.1f} % of the test records right."
     text += f" Its digest is {short(step.digest)}." if step.digest else ""
-    text += f" {opened(peers_named(step.resting))} must rest for some steps." if step.resting else ""
-    text += f" {opened(peers_named(step.joined))} may take part from now on." if step.joined else ""
-    text += f" {opened(peers_named(step.left))} chose to leave." if step.left else ""
-    return text + _anchor(step)
+    return text + comings_and_goings(step) + _anchor(step)
+
+
+def comings_and_goings(step: Step) -> str:
+    """Return who must rest, who has got a seat, and who has left."""
+    news = (
+        (step.resting, "must rest for some steps"),
+        (step.joined, "may take part from now on"),
+        (step.left, "chose to leave"),
+    )
+    return "".join(f" {opened(peers_named(peers))} {what}." for peers, what in news if peers)
 
 
 TELLERS = {

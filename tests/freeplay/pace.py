@@ -34,7 +34,7 @@ class Pace:
     """
 
     def __init__(self, terms: Terms, liars: Collection[int]) -> None:
-        self.terms, self.n_liars = terms, len(liars)
+        self.terms, self.liars, self.n_liars = terms, set(liars), len(liars)
         self.now: Stretch | None = None
         self.newest: tuple[int, int] | None = None
         """The phase and the round that began last."""
@@ -57,9 +57,10 @@ class Pace:
             self.now.acts_s.append(time_s)
         if event.name == "Attested" and self.terms.shows:
             suspect = event.fields["suspect"]
-            # A suspect on probation can keep its validator waiting, and neither rests for it. So can one that has
-            # just begun a rest, but only once: it makes no more gradients.
-            if suspect not in self.contributors or self.rests.get(suspect, 0) > event.fields["step"]:
+            # A suspect on probation can keep its validator waiting, and neither rests for it. So can a liar that
+            # has just begun a rest, but only once: it makes no more gradients.
+            is_resting_liar = suspect in self.liars and self.rests.get(suspect, 0) > event.fields["step"]
+            if suspect not in self.contributors or is_resting_liar:
                 self.now = None
         if event.name == "Rests":
             self.rests |= dict.fromkeys(read_mask(event.fields["peers"]), event.fields["until"])

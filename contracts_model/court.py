@@ -50,6 +50,8 @@ class Kind(IntEnum):
 
 REASONS = {Kind.GRADIENT: "wrong gradient", Kind.CANARY: "did not look"}
 UNSHOWN, DOUBTED = "it showed its judges nothing", "many judges found it guilty"
+HELD_BACK = (UNSHOWN, DOUBTED)
+"""A peer that loses its seat for one of these reasons gets its deposit only when its case is decided."""
 
 
 class Case(NamedTuple):

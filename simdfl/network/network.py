@@ -17,12 +17,11 @@ from simdfl.network.event import EventTransport
 from simdfl.network.gossip import Gossip
 from simdfl.network.links import Links
 from simdfl.network.message import SIGNATURE_BYTES, Message, Traffic
-from simdfl.network.offers import Offers
+from simdfl.network.offers import Offers, Waits
 from simdfl.network.tcp import SHORT_BYTES
 from simdfl.network.transport import Transport
 from simdfl.rng import Rng
 
-Waits = Callable[[Message, int], bool]
 LARGEST_BYTES = 1 << 48
 """Of a message; larger ones would not end."""
 NOTICED_S = 2.0
@@ -79,8 +78,8 @@ class Network:
         self._returns: dict[int, list[Callable[[], object]]] = defaultdict(list)
         self._put_off: dict[int, list[Callable[[], object]]] = defaultdict(list)
         """By peer that is offline, what it does when it is back."""
-        self._offers: dict[tuple[int, str], tuple[Waits, Offers]] = {}
-        """By peer and topic, which long messages it lets wait, and those that do."""
+        self._offers: dict[tuple[int, str], Offers] = {}
+        """By peer and topic, the long messages that it lets wait."""
 
     def attach(self, host: int, inbox: Inbox) -> None:
         """Deliver what arrives at `host` to `inbox`."""
@@ -183,10 +182,10 @@ class Network:
             return True
         if not self._takes(message, source, target):
             return False
-        waits, offers = self._offers.get((target, message.topic), (None, None))
+        offers = self._offers.get((target, message.topic))
         if not self._is_looked_at(message, source, target):
             self.transport.direct(message, source, (target,))
-        elif waits and offers and waits(message, source):
+        elif offers is not None and offers.waits(message, source):
             offers.add(message, source)
         else:
             self._begin_to_read(message, source, target)
@@ -208,8 +207,7 @@ class Network:
             self._begin_to_read(message, source, peer)
             return pause_s(message)
 
-        offers = Offers(self._env, read)
-        self._offers[peer, topic] = waits, offers
+        offers = self._offers[peer, topic] = Offers(self._env, waits, read)
 
     def _begin_to_read(self, message: Message, source: int, target: int) -> None:
         inbox = self.transport.inboxes[target]

@@ -13,6 +13,8 @@ from collections.abc import Callable
 from simdfl.kernel import Environment
 from simdfl.network.message import Message
 
+Waits = Callable[[Message, int], bool]
+
 
 class Offers:
     """The long messages that wait to be read by one peer.
@@ -23,13 +25,15 @@ class Offers:
     ----------
     env : Environment
         The clock.
+    waits : callable
+        ``waits(message, source)`` tells whether a message has to wait for its turn at all.
     read : callable
         ``read(message, source)`` begins to read one, and returns the seconds until the next one may begin. If the
         message is not read, that is 0.
     """
 
-    def __init__(self, env: Environment, read: Callable[[Message, int], float]) -> None:
-        self._env, self._read = env, read
+    def __init__(self, env: Environment, waits: Waits, read: Callable[[Message, int], float]) -> None:
+        self._env, self.waits, self._read = env, waits, read
         self._waiting: dict[int, deque[Message]] = {}
         """By source, in the order of their turns."""
         self._is_reading = False

@@ -120,6 +120,14 @@ class Training:
         packing = self.packing
         return packing.remainder.size_bytes(self.sizes.vector_entries()) if packing.feedback else 0
 
+    def records_bytes(self) -> int:
+        """Return the size of a peer's private batch, with the proof that it is the right one."""
+        return 0 if self.shards is None else self.shards.opening_bytes(self.engine.records)
+
+    def places_bytes(self) -> int:
+        """Return the size of the places of a round that a peer shows where devices differ."""
+        return min(SHOWN_PLACES, self.stretches) * self.shows_places * self.sizes.vector_bytes()
+
     @property
     def shows_places(self) -> bool:
         """Whether, where devices differ, others check places of a round, and not only the message about it."""
@@ -131,12 +139,8 @@ class Training:
         That is what the update before has left out, and private records. Where devices differ, it is also what
         was sent, and places of the round.
         """
-        records = 0 if self.shards is None else self.shards.opening_bytes(self.engine.records)
-        size_bytes = records + self.left_out_bytes()
-        if devices_differ:
-            places = min(SHOWN_PLACES, self.stretches) * self.shows_places
-            size_bytes += self.message_bytes() + places * self.sizes.vector_bytes()
-        return size_bytes
+        size_bytes = self.records_bytes() + self.left_out_bytes()
+        return size_bytes + self.message_bytes() + self.places_bytes() if devices_differ else size_bytes
 
     def sum_bytes(self, messages: int, held: int | None = None, parts: int = 1) -> int:
         """Return the size of the sum of so many updates on the wire, or of one of its parts."""

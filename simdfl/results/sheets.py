@@ -9,7 +9,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
-from contracts_model.court import DOUBTED, UNSHOWN
+from contracts_model.court import HELD_BACK
 from simdfl.results.tables import RunTables
 from simdfl.units import format_bytes, format_wei
 
@@ -197,7 +197,7 @@ def removals_sheet(tables: RunTables) -> Sheet:
     headings = ("run", "step", "time", "peer", "side", "kind", "reason", "reported by", "deposit lost")
     numeric = (False, True, True, True, False, False, False, True, True)
     note = "Banned peers lose their deposit, unseated ones their seat." if rows else "Nobody was removed."
-    if any(row["reason"] in (UNSHOWN, DOUBTED) for run in tables.runs for row in tables.rows(run, "removals")):
+    if any(row["reason"] in HELD_BACK for run in tables.runs for row in tables.rows(run, "removals")):
         note += " If the court has taken a seat, it holds the deposit back until it has decided the case."
     sheet = Sheet("removals", "Removed peers", headings, rows, numeric, note)
     return sheet.without({"run"}) if {row[0] for row in rows} <= {tables.main} else sheet

@@ -18,7 +18,7 @@ from simdfl.crypto.hashing import sha256
 from simdfl.kernel.actor import Life
 from simdfl.learning.partition import BatchOpening
 from simdfl.network import Message, Traffic
-from simdfl.protocols.training import SHOWN_PLACES, Training
+from simdfl.protocols.training import Training
 from simdfl.protocols.verified.beacon import Beacon, ShownSecret
 from simdfl.protocols.verified.job import Gradient, LeftOut
 from simdfl.protocols.verified.peer import Member
@@ -54,9 +54,9 @@ def evidence_bytes(training: Training, shown: object) -> int:
 def longest_bytes(training: Training, what: str) -> int:
     """Return how many bytes something that is shown can take; the exchange knows that of a gradient."""
     return {
-        "BATCH": 0 if training.shards is None else training.shards.opening_bytes(training.engine.records),
+        "BATCH": training.records_bytes(),
         "LEFT OUT": training.left_out_bytes() + 32,
-        "STRETCH": min(SHOWN_PLACES, training.stretches) * training.sizes.vector_bytes(),
+        "STRETCH": training.places_bytes(),
         "LOT": SHOWN_SECRET_BYTES,
     }[what]
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from contracts_model.court import DOUBTED, UNSHOWN, Kind
+from contracts_model.court import HELD_BACK, Kind
 from simdfl.results.replay.story import Case, Removal, Step
 from simdfl.results.replay.words import FEW
 from simdfl.units import format_wei
@@ -57,6 +57,6 @@ def _fine(removal: Removal) -> str:
 def _removal(removal: Removal) -> str:
     if removal.is_ban:
         return f"{_fine(removal)[:-1]}: {removal.reason}."
-    if removal.reason in (UNSHOWN, DOUBTED):
+    if removal.reason in HELD_BACK:
         return f"Peer {removal.peer} loses its seat, and its stake is held back: {removal.reason}."
     return f"Peer {removal.peer} loses its seat and keeps its stake: {removal.reason}."

@@ -218,6 +218,8 @@ def committing(world: World, chain: ChainProfile) -> Need:
     ample_s = phase_need(chain, what, work_s, full, spare).ample_s + asking_s + weights_s / WAITING_SHARE
     # A peer that comes back may also need those of one more step, on which it has hung up.
     least_s = need.least_s + max(0.0, 2 * others_s - fetching_s) / WAITING_SHARE
+    # A validator's line may still carry nonsense from its last suspect, and what it reads as a judge.
+    least_s += 2 * showing_s(world, 1) / WAITING_SHARE
     return need._replace(least_s=least_s, ample_s=max(least_s, ample_s))
 
 

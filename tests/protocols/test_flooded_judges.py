@@ -5,11 +5,12 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from small_runs import events, playing, usual_world
+from small_runs import enough, events, playing, usual_world
 
 from contracts_model.court import Kind
 from contracts_model.draw import Draw
 from contracts_model.terms import Finding
+from simdfl.errors import UserError
 from simdfl.network import Message, Traffic
 from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.protocols.verified.evidence import EVIDENCE, longest_bytes
@@ -84,6 +85,44 @@ def test_suspects_cannot_fill_the_lines_of_their_judges() -> None:
     result = world.run()
     assert (result.outcome, [row for row in result.removals if not row["byzantine"]]) == ("completed", [])
     assert all(count["counted"] for count in events(world, "Counted"))
+
+
+class Waylayer(Babbler):
+    """Send a judge nonsense only when it has just become the validator of an honest peer."""
+
+    def _babble(self, judges: list[int], step: int) -> None:
+        self.coalition.notes.setdefault("ready", {}).update({(self, judge, step): None for judge in judges})
+
+    def acts_freely(self, powers: Any) -> None:
+        super().acts_freely(powers)
+        history, ready = powers._peer.history, self.coalition.notes.setdefault("ready", {})
+
+        def waylay(block: Any) -> None:
+            for step in (event.fields["step"] for event in block.events if event.name == "StepOpened"):
+                validators = {draw.validator for draw in history.draws[step]}
+                for liar, judge, about in [each for each in ready if each[0] is self and each[1] in validators]:
+                    del ready[liar, judge, about]
+                    super(Waylayer, self)._babble([judge], about)
+
+        powers._chain.on_block.append(waylay)
+
+
+@pytest.mark.slow
+def test_the_shortest_deadline_leaves_a_validator_time_to_read_for_a_case() -> None:
+    """It left time for what one suspect shows, and so honest validators and their suspects had to rest."""
+    with pytest.raises(UserError) as refused:
+        usual_world(*LARGE_ROUNDS, "contracts.commit_s=1")
+    shortest = f"contracts.commit_s={enough(refused.value)['commit_s']}"
+    world = usual_world(*LARGE_ROUNDS, shortest, "protocol.steps=30", playing(Waylayer, 4))
+    world.run()
+    history = world.chain.history
+    found = [
+        history.attested.get((step, draw.validator))
+        for step, draws in history.draws.items()
+        for draw in draws
+        if {draw.validator, draw.suspect} <= world.honest
+    ]
+    assert set(found) == {Finding.NOT_GUILTY}
 
 
 class Grumbler(Byzantine):
@@ -187,6 +226,15 @@ def test_a_validator_does_not_wait_for_what_it_reads_as_a_judge() -> None:
     for step in (1, 7, 8):
         judge.offer(1, "STRETCH", step)
     assert len(judge.begun) == 2
+
+
+def test_a_suspect_can_put_only_one_message_of_a_kind_before_the_cases_of_its_validator() -> None:
+    """It sent one more for each request, just before the step ended: its next suspect came too late."""
+    judge = Judge(steps=range(1, 9))
+    judge.world.chain.history.draws[9] = [Draw(0, 1, 8)]
+    judge.peer.inbox.asked[1, EVIDENCE["STRETCH"], 8, 1] = 2
+    assert all(judge.offer(suspect, "STRETCH", step) for suspect, step in ((2, 1), (1, 8), (1, 8)))
+    assert [source for _, source in judge.begun] == [2, 1]
 
 
 @pytest.mark.parametrize(("what", "begun"), [("GRADIENT", 2), ("STRETCH", 1)])

@@ -150,11 +150,13 @@ class Evidence:
     def _is_for_a_case(self, message: Message, source: int) -> bool:
         """Return whether this peer needs a long message only as a judge.
 
-        A validator has only one suspect, and little time. Nor does a gradient wait that this peer will use.
+        A validator has only one suspect, and little time: the first message of each kind does not wait. Nor does
+        a gradient that this peer will use.
         """
         peer, step = self._peer, message.step
         is_to_use = message.topic == EVIDENCE["GRADIENT"] and step >= peer.own_step
-        return not (is_to_use or peer.history.validates(peer.index, message.sender, step))
+        is_first = peer.inbox.taken[source, message.topic, step, message.sender] == 1
+        return not (is_to_use or (is_first and peer.history.validates(peer.index, message.sender, step)))
 
     def _pause_s(self, message: Message) -> float:
         """Return how long the next message of this kind waits, however short this one is."""

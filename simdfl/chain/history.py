@@ -86,6 +86,10 @@ class ChainHistory:
         """Cases that have no end yet, by number."""
         return {number: case for number, case in self.cases.items() if number not in self.closed}
 
+    def cases_against(self, suspect: int) -> int:
+        """Return of how many open cases a peer is the suspect."""
+        return sum(case["suspect"] == suspect for case in self.open_cases.values())
+
     def is_party(self, peer: int) -> bool:
         """Return whether an open case is about a peer, or binds it as the accuser."""
         parties = {case["suspect"] for case in self.open_cases.values()}

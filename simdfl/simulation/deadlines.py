@@ -276,6 +276,8 @@ def hearing(world: World, chain: ChainProfile) -> Need:
     what = f"to show {judges} judges what they need and compute a gradient again"
     need = phase_need(chain, what, work_s, full_of_votes(world, chain), spare_in_hearing(world))
     # For less than a block, there is spare time.
+    if (older_s := showing_s(world, judges) / JUDGES_PATIENCE) > chain.block_time_s:
+        need = need.within_spare(older_s, "while the suspect's older cases go first")
     votes_s = VOTES_A_CASE * most_liars(world) * between_votes_s(chain, judges + 1)
     need = need.beyond_spare(votes_s - votes_s % chain.block_time_s, "while votes on other cases go first")
     return after_turns(world, chain, need) if world.scenario.contracts.contribution else need

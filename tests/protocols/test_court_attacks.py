@@ -188,7 +188,7 @@ class Crowd(Byzantine):
 
 def test_who_cannot_show_its_judges_all_in_time_keeps_its_deposit() -> None:
     """Its line was full until its time was over, and what judges had not seen spoke against it."""
-    world = build_small(playing(Crowd, 2), *LARGE, "protocol.steps=14", "contracts.vote_s=157", seed=4)
+    world = build_small(playing(Crowd, 2), *LARGE, "protocol.steps=14", "contracts.vote_s=300", seed=4)
 
     def get_narrower(block: Any) -> None:
         for event in block.events:
@@ -240,9 +240,9 @@ def test_who_is_accused_has_time_to_show_all_judges_what_they_need(accused: str)
         "protocol.steps=14",
         accused,
     )
-    with pytest.raises(UserError, match=r"contracts\.vote_s: 90 s is too short to show .* use at least 589"):
+    with pytest.raises(UserError, match=r"contracts\.vote_s: 90 s is too short to show .* use at least 1165"):
         build_small(*larger, "contracts.vote_s=90")
-    world, result = run_small(*larger, "contracts.vote_s=589")
+    world, result = run_small(*larger, "contracts.vote_s=1165")
     assert events(world, "Accused")
     assert not result.removals
 

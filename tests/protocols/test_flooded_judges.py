@@ -7,13 +7,15 @@ from typing import Any
 import pytest
 from small_runs import enough, events, playing, usual_world
 
-from contracts_model.court import Kind
+from contracts_model.court import HEARINGS, Kind
 from contracts_model.draw import Draw
-from contracts_model.terms import Finding
+from contracts_model.terms import Finding, Phase
 from simdfl.errors import UserError
 from simdfl.network import Message, Traffic
 from simdfl.peers.behaviour import Byzantine, Turn
-from simdfl.protocols.verified.evidence import EVIDENCE, longest_bytes
+from simdfl.protocols.verified.evidence import EVIDENCE, longest_bytes, showing_all_s
+from simdfl.protocols.verified.peer import SeenPhase
+from simdfl.protocols.verified.requests import Requests
 
 LARGE_ROUNDS = (
     "peers.count=20",
@@ -126,18 +128,18 @@ def test_the_shortest_deadline_leaves_a_validator_time_to_read_for_a_case() -> N
 
 
 class Grumbler(Byzantine):
-    """Work rightly, but say "not shown": as a judge of honest peers, and as validator of one in three cases."""
+    """Work rightly, but say "not shown" of every honest peer: as its validator, and as its judge."""
 
     def votes(self, case: dict[str, Any], guilty: Any) -> Any:
         return None
 
+    def plants(self, turn: Turn) -> bool:
+        return False
+
     def claims_unshown(self, turn: Turn, target: int) -> bool:
-        cases = sum(case["suspect"] == target for case in self.history.open_cases.values())
-        return target not in self.accomplices() and cases >= 3
+        return target not in self.accomplices()
 
     def acts_freely(self, powers: Any) -> None:
-        self.history = powers._peer.history
-
         def meet_cases(block: Any) -> None:
             for case in (event.fields for event in block.events if event.name == "Accused"):
                 if case["suspect"] not in self.accomplices():
@@ -150,18 +152,87 @@ class Grumbler(Byzantine):
 def test_cases_about_planted_errors_do_not_pile_up() -> None:
     """They came faster than their honest suspects could show what judges need, and took their seats."""
     job = (setting for setting in LARGE_ROUNDS if "local_steps" not in setting)
-    world = usual_world(*job, "protocol.canary_permille=500", "protocol.steps=60", playing(Grumbler, 4))
+    world = usual_world(*job, "protocol.canary_permille=500", "protocol.steps=300", playing(Grumbler, 4), seed=4)
     assert world.run().removals == []
+    assert sum(not count["counted"] for count in events(world, "Counted")) < 30
 
 
-@pytest.mark.parametrize(("suspects", "plants"), [((0, 1, 1), True), ((0, 0), False)])
-def test_a_suspect_of_two_cases_plants_no_error(suspects: tuple[int, ...], plants: bool) -> None:
-    world = usual_world("peers.count=8", "protocol.canary_permille=1000", "protocol.steps=3")
-    peer, history = world.peers[0], world.chain.history
-    world.run()
-    record = peer.records[0]
+def accuse(world: Any, suspects: tuple[int, ...]) -> None:
+    """Let these be the suspects of all open cases."""
+    history = world.chain.history
     history.cases, history.closed = dict(enumerate({"suspect": suspect} for suspect in suspects)), {}
+
+
+@pytest.mark.parametrize(
+    ("job", "suspects", "plants"),
+    [
+        (LARGE_ROUNDS, (1, 1), True),
+        (LARGE_ROUNDS, (0,), False),
+        (("learning.privacy.data=private",), (0, 0), True),
+    ],
+)
+def test_a_suspect_with_much_to_show_plants_no_error(
+    job: tuple[str, ...], suspects: tuple[int, ...], plants: bool
+) -> None:
+    few = ("peers.count=8", "protocol.validators=1", "protocol.steps=3")
+    world = usual_world(*job, *few, "protocol.canary_permille=1000")
+    world.run()
+    peer, record = world.peers[0], world.peers[0].records[0]
+    accuse(world, suspects)
     assert (peer.choice.drawn_lot(peer.turn(record), record) is not None) == plants
+
+
+@pytest.mark.parametrize(
+    ("job", "cases", "waits"),
+    [(LARGE_ROUNDS, 2, True), (LARGE_ROUNDS, 1, False), (("learning.privacy.data=private",), 2, False)],
+)
+def test_a_suspect_of_several_cases_with_much_to_show_makes_steps_longer(
+    job: tuple[str, ...], cases: int, waits: bool
+) -> None:
+    """But it is never late for that."""
+    world = usual_world(*job, "protocol.steps=2")
+    world.chain.history.cases_against = lambda suspect: cases
+    world.run()
+    opened_s = [world.peers[0].chain.opened_in[step].timestamp_s for step in (0, 1)]
+    assert (opened_s[1] - opened_s[0] > 0.45 * world.job.terms.commit_s) == waits
+    assert not events(world, "Rests")
+
+
+def test_a_suspect_goes_on_as_soon_as_it_has_only_one_case() -> None:
+    peer = usual_world(*LARGE_ROUNDS).peers[0]
+    peer.phase = SeenPhase(Phase.COMMIT, 1, float(peer.job.terms.commit_s))
+    peer.history.cases = {1: {"suspect": 0}, 2: {"suspect": 0}}
+    waiting = peer.court.let_judges_catch_up()
+    assert next(waiting, None) is not None
+    peer.history.closed[1] = Finding.NOT_GUILTY
+    assert next(waiting, None) is None
+
+
+def test_a_suspect_shows_its_judges_what_they_need_for_one_step_after_the_other() -> None:
+    """When its cases shared the line, each new one made all older ones late. No validator waits for them."""
+    world = usual_world(*LARGE_ROUNDS)
+    requests, sent = Requests(world.peers[0]), []
+
+    def note(message: Message, target: int, source: int | None = None) -> bool:
+        if message.topic == "SHOWN":
+            sent.append((message.step, world.env.now))
+        return True
+
+    world.network.send = note
+    for step in (2, 1):
+        for asker in (1, 2, 3):
+            requests.answer(asker, Message("SHOWN", step, 0, None, 10**8, Traffic.CONTROL), step)
+    world.env.run(until=1000)
+    steps, times_s = zip(*sent, strict=True)
+    assert steps == (2, 1, 1, 1, 2, 2)
+    assert times_s == pytest.approx([0, 0, 16, 32, 64, 80], abs=0.01)  # each takes 8 s of the whole line
+
+
+def test_the_shortest_hearings_leave_time_for_four_cases_of_a_suspect() -> None:
+    with pytest.raises(UserError) as refused:
+        usual_world(*LARGE_ROUNDS, "contracts.vote_s=1")
+    case_s = showing_all_s(usual_world(*LARGE_ROUNDS).peers[0]) * 19 / 20  # it shows itself nothing
+    assert HEARINGS * enough(refused.value)["vote_s"] > 4 * case_s
 
 
 class Judge:

@@ -185,6 +185,7 @@ class VerifiedPeer(Member):
         root = gradient.root(run, record.step, self.index)
         if is_at_work:
             yield from self.membership.let_newcomers_go_first(record.step)
+            yield from self.court.let_judges_catch_up()
             self.chain.submit("ledger", "commit", record.step, root, record.state.digest)
         else:
             # The last commitment ends the phase: in its block, those on probation must come first.

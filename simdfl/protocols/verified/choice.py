@@ -13,6 +13,7 @@ from simdfl.errors import UserError
 from simdfl.learning.compression import bounded
 from simdfl.peers.behaviour import Turn
 from simdfl.protocols.verified.beacon import Beacon
+from simdfl.protocols.verified.evidence import showing_all_s
 from simdfl.protocols.verified.job import Gradient, LeftOut, StepRecord
 from simdfl.protocols.verified.peer import Member
 from simdfl.protocols.verified.stretches import Place
@@ -61,11 +62,12 @@ class Choice:
     def drawn_lot(self, turn: Turn, record: StepRecord) -> int | None:
         """Return the peer's lot if it asks for a planted error in this step, else None.
 
-        A peer that is the suspect of several cases plants none: they could come faster than it can show its
-        judges what they need.
+        A suspect plants none if it has much to show its judges: new cases could come faster than it can do that.
         """
-        terms, cases = self._peer.job.terms, self._peer.history.open_cases.values()
-        if not terms.canary_permille or sum(case["suspect"] == self._peer.index for case in cases) > 1:
+        peer, terms = self._peer, self._peer.job.terms
+        if not terms.canary_permille:
+            return None
+        if peer.history.cases_against(peer.index) and showing_all_s(peer) > peer.chain.block_time_s:
             return None
         lot = self._beacon.lot(record.step) if lot_output(record.step) <= terms.steps else None
         permille = terms.canary_permille if self._peer.behaviour.plants(turn) else 0

@@ -15,7 +15,7 @@ from simdfl.chain.profiles import ChainProfile
 from simdfl.kernel.actor import Life
 from simdfl.protocols.verified.arithmetic import VISIBLE
 from simdfl.protocols.verified.checks import ACCUSATION_MARGIN, JUDGES_PATIENCE, Checks
-from simdfl.protocols.verified.evidence import EVIDENCE, Evidence
+from simdfl.protocols.verified.evidence import EVIDENCE, Evidence, showing_all_s
 from simdfl.protocols.verified.job import StepRecord
 from simdfl.protocols.verified.peer import Member
 
@@ -77,6 +77,17 @@ class Court:
             for judge in self._peer.history.judges[number]:
                 for what in EVIDENCE:
                     self._evidence.show(case["step"], judge, what)
+
+    def let_judges_catch_up(self) -> Life:
+        """Make a step longer while this peer is the suspect of several cases, if it has much to show.
+
+        Each step can bring a new case, and it can take many steps to show all judges what they need for one. So
+        cases would pile up, until an honest suspect loses its seat.
+        """
+        peer, block_s = self._peer, self._peer.chain.block_time_s
+        until_s = min(peer.env.now + showing_all_s(peer), peer.latest_s())
+        while peer.env.now + block_s <= until_s and peer.history.cases_against(peer.index) > 1:
+            yield peer.env.sleep(block_s)
 
     def _judge(self, case: dict[str, Any]) -> Life:
         """Judge as soon as one can.

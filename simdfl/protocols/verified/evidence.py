@@ -61,6 +61,13 @@ def longest_bytes(training: Training, what: str) -> int:
     }[what]
 
 
+def showing_all_s(peer: Member) -> float:
+    """Return how long it takes to show all judges of a case what they need, over the narrowest line."""
+    job, n = peer.job, peer.job.terms.n_peers
+    size_bytes = n * job.training.shown_bytes(job.arithmetic.shows)
+    return SHOWING_SHARE * 8.0 * size_bytes / peer.network.conditions.narrowest_bps(n)
+
+
 class Evidence:
     """One peer's side: it asks others, and shows them what they may see.
 

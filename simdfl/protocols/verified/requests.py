@@ -134,7 +134,8 @@ class Requests:
         message : Message
             The answer. It waits only for others on the same topic.
         step : int, optional
-            About which it shows something to a validator or a judge. It then waits for no other step.
+            About which it shows something to a validator or a judge. The first such answer goes at once, as a
+            validator has little time. The others wait for those about older steps, whose cases end sooner.
         is_urgent : bool
             Whether it comes first in its round.
         once_in_s : float
@@ -207,18 +208,19 @@ class Requests:
 
     def _speed(self, queue: Queue) -> float:
         """Return the part of the line that a queue has now."""
-        shown = sum(other.step is not None for other in self._pauses_s)
+        shown = [other.step for other in self._pauses_s if other.step is not None]
         if queue.step is not None:
-            return 1.0 / SHOWING_SHARE / shown
+            return 1.0 / SHOWING_SHARE / shown.count(queue.step) if queue.step == min(shown) else 0.0
         again = sum(other.is_again for other in self._pauses_s)
         weight = AGAIN_WEIGHT / again if queue.is_again else 1.0
-        weights = len(self._pauses_s) - shown - again + AGAIN_WEIGHT * bool(again)
+        weights = len(self._pauses_s) - len(shown) - again + AGAIN_WEIGHT * bool(again)
         return weight / weights / (BESIDE_SHARE if shown else ANSWERING_SHARE)
 
     def _set_alarm(self) -> None:
         """Go on with the queue whose pause ends first, unless another answer is sent before that."""
         self._count_down()
-        left_s = {queue: pause_s / self._speed(queue) for queue, pause_s in self._pauses_s.items()}
+        speeds = {queue: self._speed(queue) for queue in self._pauses_s}
+        left_s = {queue: self._pauses_s[queue] / speed for queue, speed in speeds.items() if speed}
         alarm = self._alarms = self._alarms + 1
 
         def go_on() -> None:

@@ -208,31 +208,54 @@ def test_a_suspect_goes_on_as_soon_as_it_has_only_one_case() -> None:
     assert next(waiting, None) is None
 
 
-def test_a_suspect_shows_its_judges_what_they_need_for_one_step_after_the_other() -> None:
-    """When its cases shared the line, each new one made all older ones late. No validator waits for them."""
+def show(*things: tuple[str, int]) -> tuple[tuple[int, ...], tuple[float, ...]]:
+    """Let three judges ask about topics and steps; return the steps of the answers, and when they leave.
+
+    Each answer takes 8 s of the whole line.
+    """
     world = usual_world(*LARGE_ROUNDS)
     requests, sent = Requests(world.peers[0]), []
 
     def note(message: Message, target: int, source: int | None = None) -> bool:
-        if message.topic == "SHOWN":
-            sent.append((message.step, world.env.now))
+        if (message.topic, message.step) in things:
+            sent.append((message.step, round(world.env.now, 1)))
         return True
 
     world.network.send = note
-    for step in (2, 1):
-        for asker in (1, 2, 3):
-            requests.answer(asker, Message("SHOWN", step, 0, None, 10**8, Traffic.CONTROL), step)
+    for topic, step in things:
+        for judge in (1, 2, 3):
+            requests.answer(judge, Message(topic, step, 0, None, 10**8, Traffic.CONTROL), step)
     world.env.run(until=1000)
     steps, times_s = zip(*sent, strict=True)
-    assert steps == (2, 1, 1, 1, 2, 2)
-    assert times_s == pytest.approx([0, 0, 16, 32, 64, 80], abs=0.01)  # each takes 8 s of the whole line
+    return steps, times_s
+
+
+def test_a_suspect_shows_its_judges_what_they_need_for_one_step_after_the_other() -> None:
+    """When its cases shared the line, each new one made all older ones late. No validator waits for them."""
+    assert show(("A", 2), ("A", 1)) == ((2, 1, 1, 1, 2, 2), (0, 0, 16, 32, 64, 80))
+
+
+def test_all_that_is_shown_for_one_step_takes_half_of_the_line() -> None:
+    assert show(("A", 1), ("B", 1))[1] == (0, 0, 32, 32, 64, 64)
+
+
+def test_a_whole_gradient_is_all_that_must_be_shown_where_devices_differ() -> None:
+    training = usual_world("protocol.arithmetic.name=tolerant").training
+    assert training.shown_bytes(True) == training.message_bytes()
+
+
+def test_a_validator_has_time_for_its_suspect_after_two_others() -> None:
+    """Its last suspect may have sent nonsense, and it reads for a case; and then for the next one."""
+    with pytest.raises(UserError) as refused:
+        usual_world(*LARGE_ROUNDS, "contracts.commit_s=1")
+    assert enough(refused.value)["commit_s"] / 2 > 3.5 * Judge().case_s
 
 
 def test_the_shortest_hearings_leave_time_for_four_cases_of_a_suspect() -> None:
     with pytest.raises(UserError) as refused:
         usual_world(*LARGE_ROUNDS, "contracts.vote_s=1")
     case_s = showing_all_s(usual_world(*LARGE_ROUNDS).peers[0]) * 19 / 20  # it shows itself nothing
-    assert HEARINGS * enough(refused.value)["vote_s"] > 4 * case_s
+    assert HEARINGS * enough(refused.value)["vote_s"] == pytest.approx(4 * case_s, rel=0.02)
 
 
 class Judge:

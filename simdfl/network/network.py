@@ -80,6 +80,8 @@ class Network:
         """By peer that is offline, what it does when it is back."""
         self._offers: dict[tuple[int, str], Offers] = {}
         """By peer and topic, the long messages that it lets wait."""
+        self.withdraws: dict[int, Callable[[Message, int], bool]] = {}
+        """By peer, ``withdraws(message, target)`` tells whether it hangs up on one that was left waiting."""
 
     def attach(self, host: int, inbox: Inbox) -> None:
         """Deliver what arrives at `host` to `inbox`."""
@@ -197,12 +199,14 @@ class Network:
         When one has begun, the next one waits for ``pause_s(message)``.
         """
 
-        def read(message: Message, source: int) -> float:
+        def read(message: Message, source: int, has_waited: bool) -> float:
             inbox = self.transport.inboxes[peer]
             if inbox is None or not inbox.expects(topic, message.step, message.sender, message.payload_bytes):
                 return 0.0
             if self.is_down(source):
                 self.when_back(source, partial(offers.add, message, source))
+                return 0.0
+            if has_waited and source in self.withdraws and self.withdraws[source](message, peer):
                 return 0.0
             self._begin_to_read(message, source, peer)
             return pause_s(message)

@@ -407,11 +407,10 @@ def spreading_s(world: World) -> float:
 def showing_s(world: World, judges: int) -> float:
     """Return how long a peer needs to show so many others what they lack to compute its gradient again.
 
-    Their own lines can be the narrower ones, and each liar can show them something at the same time.
+    Their own lines can be the narrower ones, and as many suspects can show them something at the same time.
     """
     size_bytes = world.training.shown_bytes(world.scenario.protocol.arithmetic.name == "tolerant")
-    n, lines, at_once = world.scenario.peers.count, world.network.conditions, min(judges, most_liars(world) + 1)
-    return 8.0 * size_bytes * float(max(judges / lines.up_bps[:n].min(), at_once / lines.down_bps[:n].min()))
+    return 8.0 * size_bytes * judges / world.network.conditions.narrowest_bps(world.scenario.peers.count)
 
 
 def full_blocks(world: World, chain: ChainProfile, gas: int) -> int:

@@ -267,6 +267,7 @@ class Judge:
         self.peer.own_step = self.peer.newest_step = 9
         self.peer.inbox.is_selective = True
         for suspect in (1, 2):
+            self.world.peers[suspect].inbox.is_selective = False  # it is a liar
             history.roots[0][suspect], history.at_work[0] = bytes(32), [1, 2]
             for step in steps:
                 number = len(history.cases) + 1
@@ -363,3 +364,50 @@ def test_a_judge_hangs_up_on_what_is_longer_than_its_kind_can_be(what: str) -> N
     assert (judge.offer(1, what, 1, longest + 1), judge.offer(1, what, 1, longest)) == (False, True)
     others = sum(longest_bytes(judge.world.training, each) for each in ("BATCH", "LEFT OUT", "STRETCH"))
     assert others < judge.world.training.shown_bytes(True)
+
+
+class Hoard:
+    """Peer 1 lets all long answers of peer 0 but the first one wait, and reads them at once after 1,000 s."""
+
+    def __init__(self, topic: str) -> None:
+        self.world, self.topic = usual_world(*LARGE_ROUNDS), topic
+        self.giver, network = self.world.peers[0], self.world.network
+        reader = self.world.peers[1].inbox
+        self.giver.inbox.is_selective = reader.is_selective = True
+        network._takes = reader.expects = lambda *header: True
+        network.read_in_turn(
+            1, topic, lambda *offer: True, lambda message: 1e-3 if self.world.env.now else 1000.0
+        )
+        self.late: list[Message] = []
+        network.transport.direct = self._note
+
+    def _note(self, message: Message, source: int, targets: Any) -> None:
+        if message.topic == self.topic and self.world.env.now >= 1000.0:
+            self.late.append(message)
+
+    def read(self, times: int) -> int:
+        """Have it answer so often, with its own message of step 3; return how many answers are read late."""
+        answer = Message(self.topic, 3, 0, None, 10**7, Traffic.CONTROL)
+        for number in range(times):
+            self.world.env.at(30.0 * number, lambda: self.giver.beacon._requests.answer(1, answer))
+        self.world.env.run(until=1100.0)
+        return len(self.late)
+
+
+@pytest.mark.parametrize("topic", ["STATE", "GRADIENT", "SHOWN STRETCH", "DEALING"])
+def test_a_liar_cannot_save_up_answers(topic: str) -> None:
+    """Liars read all at once when their giver was a suspect: it could show nothing, and lost its seat."""
+    assert Hoard(topic).read(times=20) == 0
+
+
+def test_a_judge_can_leave_one_copy_of_the_evidence_for_an_open_case_waiting() -> None:
+    hoard = Hoard("SHOWN STRETCH")
+    history = hoard.world.chain.history
+    history.cases[1], history.judges[1] = {"kind": Kind.GRADIENT, "suspect": 0, "step": 3}, [1]
+    assert hoard.read(times=20) == 1
+
+
+def test_a_peer_can_leave_one_copy_of_a_dealing_waiting() -> None:
+    hoard = Hoard("DEALING")
+    hoard.giver.inbox.peek = lambda topic, epoch: {0: None}
+    assert hoard.read(times=20) == 1

@@ -416,10 +416,11 @@ def test_honest_suspects_keep_their_seats_where_downlinks_are_narrower_than_upli
     assert (result.outcome, len(honest_losses(world))) == ("completed", 0)
 
 
-def test_judges_wait_until_an_honest_suspect_and_all_liars_have_shown_them_something() -> None:
+def test_judges_wait_until_all_other_peers_have_shown_them_something() -> None:
+    """With many planted errors nearly all are suspects, and a judge reads with half of its line."""
     world = usual_world(*NARROW_DOWNLINKS)
     one_s = 8 * world.training.shown_bytes(False) / 20e6
-    assert JUDGES_PATIENCE * world.job.terms.vote_s > (world.job.terms.byzantine + 1) * one_s
+    assert JUDGES_PATIENCE * world.job.terms.vote_s > 2 * (world.job.terms.n_peers - 1) * one_s
 
 
 # ---- gradients pile up on the uplink of a newcomer

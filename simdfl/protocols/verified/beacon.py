@@ -95,6 +95,9 @@ class Beacon:
         """By epoch, what it has published of that."""
         peer.inbox.admit("DEALING", self._is_posted, self._is_expected)
         requests.pass_on("DEALING?", "DEALING")
+        requests.may_wait["DEALING"] = lambda dealing, _: (
+            dealing.sender in peer.inbox.peek("DEALING", dealing.step)
+        )
         peer.network.read_in_turn(  # it asks all others at once
             peer.index,
             "DEALING",

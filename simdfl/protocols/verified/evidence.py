@@ -90,6 +90,7 @@ class Evidence:
         self._take("STRETCH", self._is_stretch)
         for topic in EVIDENCE.values():
             peer.network.read_in_turn(peer.index, topic, self._is_for_a_case, self._pause_s)
+            requests.may_wait[topic] = self._may_see
 
     # ---- asking
 
@@ -228,6 +229,10 @@ class Evidence:
         what = message.content
         if what in EVIDENCE and self._peer.history.may_ask(sender, self._peer.index, step):
             self.show(step, sender, what)
+
+    def _may_see(self, shown: Message, asker: int) -> bool:
+        """Return whether this is the own evidence, and a peer is still its validator or judge."""
+        return shown.sender == self._peer.index and self._peer.history.may_ask(asker, shown.sender, shown.step)
 
     def show(self, step: int, whom: int, what: str) -> None:
         """Show a peer something about a step when its turn comes, if others need that, and it is still here.

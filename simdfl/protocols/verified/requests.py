@@ -6,6 +6,7 @@ answers take only a part of a line: else a single liar could fill the lines of a
 Nor can a liar keep others from what they need in time. A short answer does not wait for long ones. Askers get
 one answer each in a round, and chance decides where one comes in: so it does not help to ask just before others.
 What a peer has been sent before takes only a small part of the time, and so do weights that it asks for often.
+Nor can it leave many answers waiting, and then read them all at once.
 """
 
 from __future__ import annotations
@@ -76,6 +77,11 @@ class Requests:
         """Signer and digest of the requests that it has got."""
         self._counted_s = 0.0
         self._alarms = 0
+        self.may_wait: dict[str, Callable[[Message, int], bool]] = {}
+        """By topic, ``may_wait(answer, asker)`` tells whether an answer that was left waiting is still sent."""
+        self._offered: set[tuple[int, Name]] = set()
+        """Who may have left which answer waiting."""
+        peer.network.withdraws[peer.index] = self._withdraws
 
     def ask(self, whom: int, topic: str, answer: str, step: int, what: int | str | None = None) -> None:
         """Ask a peer for something that comes on the topic `answer`.
@@ -182,6 +188,7 @@ class Requests:
             message = waiting[asker][name]
             self._take_out(asker, name)
             if peer.network.send(message, asker, source=peer.index):
+                self._offered.add((asker, name))
                 turns[asker] += 1.0
                 self._last_s[asker, queue] = peer.env.now
                 sending_s = 8.0 * message.size_bytes / float(peer.network.conditions.up_bps[peer.index])
@@ -192,6 +199,17 @@ class Requests:
         else:
             del self._waiting[queue]
         self._set_alarm()
+
+    def _withdraws(self, message: Message, asker: int) -> bool:
+        """Return whether this peer hangs up on a message that it has sent, and that is read only now.
+
+        It lets through one copy of what an honest asker may have left waiting. A liar hangs up on nothing.
+        """
+        offer = asker, (message.topic, message.step, message.sender)
+        may_wait = self.may_wait.get(message.topic)
+        is_kept = offer in self._offered and may_wait is not None and may_wait(message, asker)
+        self._offered.discard(offer)
+        return self._peer.inbox.is_selective and not is_kept
 
     def _take_out(self, asker: int, name: Name) -> None:
         """Take an answer out of all queues: who has asked again may wait for it in two."""

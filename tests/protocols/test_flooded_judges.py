@@ -385,9 +385,9 @@ class Hoard:
         if message.topic == self.topic and self.world.env.now >= 1000.0:
             self.late.append(message)
 
-    def read(self, times: int) -> int:
-        """Have it answer so often, with its own message of step 3; return how many answers are read late."""
-        answer = Message(self.topic, 3, 0, None, 10**7, Traffic.CONTROL)
+    def read(self, times: int, maker: int = 0) -> int:
+        """Have it answer so often, with a message of step 3; return how many answers are read late."""
+        answer = Message(self.topic, 3, maker, None, 10**7, Traffic.CONTROL)
         for number in range(times):
             self.world.env.at(30.0 * number, lambda: self.giver.beacon._requests.answer(1, answer))
         self.world.env.run(until=1100.0)
@@ -400,11 +400,12 @@ def test_a_liar_cannot_save_up_answers(topic: str) -> None:
     assert Hoard(topic).read(times=20) == 0
 
 
-def test_a_judge_can_leave_one_copy_of_the_evidence_for_an_open_case_waiting() -> None:
-    hoard = Hoard("SHOWN STRETCH")
+@pytest.mark.parametrize(("suspect", "copies"), [(0, 1), (2, 0)])
+def test_a_judge_can_leave_one_copy_of_what_the_suspect_itself_shows_waiting(suspect: int, copies: int) -> None:
+    hoard = Hoard("GRADIENT")
     history = hoard.world.chain.history
-    history.cases[1], history.judges[1] = {"kind": Kind.GRADIENT, "suspect": 0, "step": 3}, [1]
-    assert hoard.read(times=20) == 1
+    history.cases[1], history.judges[1] = {"kind": Kind.GRADIENT, "suspect": suspect, "step": 3}, [1]
+    assert hoard.read(times=20, maker=suspect) == copies
 
 
 def test_a_peer_can_leave_one_copy_of_a_dealing_waiting() -> None:

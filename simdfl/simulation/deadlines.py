@@ -25,7 +25,7 @@ from simdfl.protocols.training import SHOWN_PLACES
 from simdfl.protocols.verified.checks import JUDGES_PATIENCE
 from simdfl.protocols.verified.court import MOST_VOTE_GAS, VOTES_A_CASE, between_votes_s
 from simdfl.protocols.verified.durations import Durations
-from simdfl.protocols.verified.peer import TURN_BLOCKS, WAITING_SHARE
+from simdfl.protocols.verified.peer import SPARE_BLOCKS, TURN_BLOCKS, WAITING_SHARE
 from simdfl.protocols.verified.requests import ANSWERING_SHARE
 from simdfl.registry import find
 from simdfl.scenario import Scenario
@@ -49,11 +49,9 @@ SPARE_S = 1.0
 """For messages in each half, and for whole seconds, if a block takes less."""
 BID_BLOCKS = 6 * BUMP_BLOCKS
 """Until a peer offers 4,096 times the usual tip, where blocks may be full."""
-SPARE_BLOCKS = 8
-"""So many more are in each half of a deadline that simdfl chooses. With a quarter of all blocks, liars make all
-eleven once in four million times."""
 MORE_SPARE_BLOCKS = 17
-"""The same where it costs money to be late, or ends the job: to pay for all forty blocks is too dear."""
+"""Spare blocks in each half of a deadline where it costs money to be late, or ends the job: to pay for all forty
+blocks is too dear."""
 BUSY = {"step": 1.5, "epoch": 2.25}
 """By anchoring policy, how many times longer a message takes than over a free line. Answers take a third of the
 line. In the peers' own channel, calls take another sixth and old blocks an eighteenth. New blocks are not

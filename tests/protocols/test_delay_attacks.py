@@ -21,7 +21,7 @@ from small_runs import (
 
 from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.peers.powers import Powers
-from simdfl.simulation.deadlines import SPARE_BLOCKS
+from simdfl.protocols.verified.peer import SPARE_BLOCKS
 
 
 @pytest.mark.parametrize("liar", [Mute, Silent])

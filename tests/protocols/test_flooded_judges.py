@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from small_runs import enough, events, playing, usual_world
+from small_runs import delay_some_calls, enough, events, playing, usual_world
 
 from contracts_model.court import HEARINGS, Kind
 from contracts_model.draw import Draw
@@ -189,9 +189,14 @@ def test_a_suspect_with_much_to_show_plants_no_error(
 def test_a_suspect_of_several_cases_with_much_to_show_makes_steps_longer(
     job: tuple[str, ...], cases: int, waits: bool
 ) -> None:
-    """But it is never late for that."""
+    """But it is not late for that, also if liars hold up its call."""
     world = usual_world(*job, "protocol.steps=2")
-    world.chain.history.cases_against = lambda suspect: cases
+    suspect = 3
+    world.chain.history.cases_against = lambda peer: cases * (peer == suspect)
+    held_s = 8 * world.chain.profile.block_time_s
+    delay_some_calls(
+        world.chain, held_s, lambda call: (call.sender, call.content.call.function) == (suspect, "commit")
+    )
     world.run()
     opened_s = [world.peers[0].chain.opened_in[step].timestamp_s for step in (0, 1)]
     assert (opened_s[1] - opened_s[0] > 0.45 * world.job.terms.commit_s) == waits

@@ -27,6 +27,9 @@ from simdfl.protocols.verified.stretches import Place
 
 TURN_BLOCKS = 3
 """Blocks after which others make a call that nobody has made."""
+SPARE_BLOCKS = 8
+"""For so many blocks liars may hold up a call. Each half of a deadline that simdfl chooses has them, beside three
+for the calls. With a quarter of all blocks, liars make all eleven once in four million times."""
 WAITING_SHARE = 0.5
 """Peers wait for others for this part of a phase at most: a call in the rest of it can count as late."""
 

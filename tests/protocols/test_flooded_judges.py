@@ -33,6 +33,13 @@ LARGE_ROUNDS = (
 )
 
 
+def shortest_s(deadline: str) -> int:
+    """Return the least value that simdfl allows for a deadline of that job."""
+    with pytest.raises(UserError) as refused:
+        usual_world(*LARGE_ROUNDS, f"contracts.{deadline}=1")
+    return enough(refused.value)[deadline]
+
+
 class Babbler(Byzantine):
     """Make right gradients, show them late to a few judges, and answer all others with long nonsense.
 
@@ -112,9 +119,7 @@ class Waylayer(Babbler):
 @pytest.mark.slow
 def test_the_shortest_deadline_leaves_a_validator_time_to_read_for_a_case() -> None:
     """It left time for what one suspect shows, and so honest validators and their suspects had to rest."""
-    with pytest.raises(UserError) as refused:
-        usual_world(*LARGE_ROUNDS, "contracts.commit_s=1")
-    shortest = f"contracts.commit_s={enough(refused.value)['commit_s']}"
+    shortest = f"contracts.commit_s={shortest_s('commit_s')}"
     world = usual_world(*LARGE_ROUNDS, shortest, "protocol.steps=30", playing(Waylayer, 4))
     world.run()
     history = world.chain.history
@@ -157,12 +162,6 @@ def test_cases_about_planted_errors_do_not_pile_up() -> None:
     assert sum(not count["counted"] for count in events(world, "Counted")) < 30
 
 
-def accuse(world: Any, suspects: tuple[int, ...]) -> None:
-    """Let these be the suspects of all open cases."""
-    history = world.chain.history
-    history.cases, history.closed = dict(enumerate({"suspect": suspect} for suspect in suspects)), {}
-
-
 @pytest.mark.parametrize(
     ("job", "suspects", "plants"),
     [
@@ -178,7 +177,7 @@ def test_a_suspect_with_much_to_show_plants_no_error(
     world = usual_world(*job, *few, "protocol.canary_permille=1000")
     world.run()
     peer, record = world.peers[0], world.peers[0].records[0]
-    accuse(world, suspects)
+    peer.history.cases, peer.history.closed = dict(enumerate({"suspect": suspect} for suspect in suspects)), {}
     assert (peer.choice.drawn_lot(peer.turn(record), record) is not None) == plants
 
 
@@ -251,16 +250,12 @@ def test_a_whole_gradient_is_all_that_must_be_shown_where_devices_differ() -> No
 
 def test_a_validator_has_time_for_its_suspect_after_two_others() -> None:
     """Its last suspect may have sent nonsense, and it reads for a case; and then for the next one."""
-    with pytest.raises(UserError) as refused:
-        usual_world(*LARGE_ROUNDS, "contracts.commit_s=1")
-    assert enough(refused.value)["commit_s"] / 2 > 3.5 * Judge().case_s
+    assert shortest_s("commit_s") / 2 > 3.5 * Judge().case_s
 
 
 def test_the_shortest_hearings_leave_time_for_four_cases_of_a_suspect() -> None:
-    with pytest.raises(UserError) as refused:
-        usual_world(*LARGE_ROUNDS, "contracts.vote_s=1")
     case_s = showing_all_s(usual_world(*LARGE_ROUNDS).peers[0]) * 19 / 20  # it shows itself nothing
-    assert HEARINGS * enough(refused.value)["vote_s"] == pytest.approx(4 * case_s, rel=0.02)
+    assert HEARINGS * shortest_s("vote_s") == pytest.approx(4 * case_s, rel=0.02)
 
 
 class Judge:

@@ -85,6 +85,8 @@ class Court:
         cases would pile up, until an honest suspect loses its seat.
         """
         peer, block_s = self._peer, self._peer.chain.block_time_s
+        if peer.history.cases_against(peer.index) < 2:
+            return
         until_s = min(peer.env.now + showing_all_s(peer), peer.latest_s() - SPARE_BLOCKS * block_s)
         while peer.env.now + block_s <= until_s and peer.history.cases_against(peer.index) > 1:
             yield peer.env.sleep(block_s)

@@ -204,7 +204,7 @@ class Network:
             if inbox is None or not inbox.expects(topic, message.step, message.sender, message.payload_bytes):
                 return 0.0
             if self.is_down(source):
-                self.when_back(source, partial(offers.add, message, source))
+                self.when_back(source, partial(offers.add, message, source, has_waited=True))
                 return 0.0
             if has_waited and source in self.withdraws and self.withdraws[source](message, peer):
                 return 0.0
@@ -244,16 +244,17 @@ class Network:
         return True
 
     def send_each(self, message: Message, targets: Sequence[int]) -> None:
-        """Send a message directly to each of `targets`, one copy after the other; as :meth:`send` does."""
+        """Send a message directly to each of `targets`, one copy after the other.
+
+        It is one that they wait for: unlike in :meth:`send`, none of them looks at its header and hangs up.
+        """
         source = message.sender
-        if source in targets[1:] or self.is_down(source):
-            for target in targets:
-                self.send(message, target)
-            return
-        if source in targets[:1]:
+        if source in targets:
             self.send(message, source)
-            targets = targets[1:]
-        if targets:
+            targets = [target for target in targets if target != source]
+        if self.is_down(source):
+            self.when_back(source, partial(self.send_each, message, targets))
+        elif targets:
             self.transport.direct(message, source, targets)
 
     def bytes_by_class(self) -> dict[str, np.ndarray]:

@@ -38,11 +38,11 @@ class Offers:
         """By source, in the order of their turns."""
         self._is_reading = False
 
-    def add(self, message: Message, source: int) -> None:
-        """Let a message wait for its turn."""
+    def add(self, message: Message, source: int, has_waited: bool = False) -> None:
+        """Let a message wait for its turn, or for another one."""
         self._waiting.setdefault(source, deque()).append(message)
         if not self._is_reading:
-            self._read_next(has_waited=False)
+            self._read_next(has_waited)
 
     def _read_next(self, has_waited: bool = True) -> None:
         pause_s = 0.0

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import networkx as nx
 import numpy as np
+import pytest
 from test_network_conditions import KB, Line
 
 from simdfl.kernel import Inbox
@@ -62,3 +63,26 @@ def test_what_makers_send_themselves_waits_for_no_offers():
         reader.offer(1, 3, "nonsense")
     reader.env.at(0.11, lambda: reader.offer(2, 2))
     assert (0.2, 2, "right") in reader.play()
+
+
+def test_a_source_that_was_offline_at_its_turn_can_hang_up():
+    reader = Reader()
+    reader.network.withdraws[2] = lambda message, target: True
+    reader.offer(1, 3)
+    reader.offer(2, 4)
+    reader.network.set_down(2, True)
+    reader.env.at(60.0, lambda: reader.network.set_down(2, False))
+    assert reader.play() == [(0.1, 3, "right")]
+
+
+@pytest.mark.parametrize("targets", [[0], [1, 0], [0, 1]])
+@pytest.mark.parametrize("back_s", [0.0, 5.0])
+def test_nobody_hangs_up_on_what_is_sent_to_each(targets, back_s):
+    """It does not matter where its sender stands among the targets, or whether that is offline."""
+    reader = Reader()
+    reader.inbox.listen("BLOCK", lambda *arrived: None)
+    if back_s:
+        reader.network.set_down(1, True)
+        reader.env.at(back_s, lambda: reader.network.set_down(1, False))
+    reader.network.send_each(Message("BLOCK", 0, 1, "long", 100 * KB, Traffic.CHAIN), targets)
+    assert reader.play() == [(back_s + 0.1, 1, "long")]

@@ -147,9 +147,14 @@ def test_who_hides_what_convicts_it_loses_its_seat_and_gets_nothing_back() -> No
 
 
 def test_private_records_count_once_for_each_reader(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Who is shown the same ones again learns nothing more."""
+    """Who is shown the same ones again learns nothing more. Nor does their owner, which judges its own case."""
     show = Evidence.show
-    monkeypatch.setattr(Evidence, "show", lambda *arguments: [show(*arguments) for _ in range(2)])
+
+    def show_more(evidence: Evidence, step: int, whom: int, what: str) -> None:
+        for reader in (whom, whom, evidence._peer.index):
+            show(evidence, step, reader, what)
+
+    monkeypatch.setattr(Evidence, "show", show_more)
     world, result = run_small("learning.privacy.data=private", "protocol.steps=3")
     checks = len(events(world, "Attested"))
     assert sum(row["records_opened"] for row in result.peers) == checks * world.training.engine.batch_size > 0

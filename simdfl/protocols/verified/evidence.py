@@ -245,7 +245,7 @@ class Evidence:
             return
         content = self._find(step, what) if peer.behaviour.shows(peer.turn(record), whom) else None
         if content is not None:
-            if what == "BATCH":
+            if what == "BATCH" and whom != peer.index:  # it is a judge of its own case
                 peer.records_opened[step, whom] = len(content.leaves)
             size_bytes = evidence_bytes(peer.job.training, content)
             message = Message(EVIDENCE[what], step, peer.index, content, size_bytes, Traffic.CONTROL)

@@ -52,6 +52,8 @@ class ChainHistory:
         self.attested: dict[tuple[int, int], int] = {}
         """By step and validator, what it found in that step."""
         self.cases: dict[int, dict[str, Any]] = {}
+        self.open_cases: dict[int, dict[str, Any]] = {}
+        """Those of them that have no end yet."""
         self.judges: dict[int, list[int]] = {}
         self.votes: dict[int, dict[int, int]] = defaultdict(dict)
         self.waiting: set[int] = set()
@@ -80,11 +82,6 @@ class ChainHistory:
     def followers(self) -> set[int]:
         """Who follows the job: peers with a seat, and those on probation."""
         return self.seated | self.candidates
-
-    @property
-    def open_cases(self) -> dict[int, dict[str, Any]]:
-        """Cases that have no end yet, by number."""
-        return {number: case for number, case in self.cases.items() if number not in self.closed}
 
     def cases_against(self, suspect: int) -> int:
         """Return of how many open cases a peer is the suspect."""
@@ -208,7 +205,7 @@ class ChainHistory:
 
     def _on_accused(self, fields: dict[str, Any]) -> None:
         was_drawn = self.was_drawn(fields["accuser"], fields["suspect"], fields["step"])
-        self.cases[fields["case"]] = {**fields, "was_drawn": was_drawn}
+        self.open_cases[fields["case"]] = self.cases[fields["case"]] = {**fields, "was_drawn": was_drawn}
 
     def _on_hearing(self, fields: dict[str, Any]) -> None:
         self.judges[fields["case"]] = read_mask(fields["judges"])
@@ -221,6 +218,7 @@ class ChainHistory:
 
     def _on_closed(self, fields: dict[str, Any]) -> None:
         self.closed[fields["case"]] = fields["finding"]
+        del self.open_cases[fields["case"]]
 
     def _on_datacommitted(self, fields: dict[str, Any]) -> None:
         self.shard_roots[fields["peer"]] = fields["root"]

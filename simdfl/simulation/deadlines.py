@@ -25,8 +25,8 @@ from simdfl.protocols.training import SHOWN_PLACES
 from simdfl.protocols.verified.checks import JUDGES_PATIENCE
 from simdfl.protocols.verified.court import MOST_VOTE_GAS, VOTES_A_CASE, between_votes_s
 from simdfl.protocols.verified.durations import Durations
+from simdfl.protocols.verified.pauses import ANSWERING_SLOWDOWN
 from simdfl.protocols.verified.peer import SPARE_BLOCKS, TURN_BLOCKS, WAITING_SHARE
-from simdfl.protocols.verified.requests import ANSWERING_SHARE
 from simdfl.registry import find
 from simdfl.scenario import Scenario
 from simdfl.scenario.terms import USUAL_S, WINDOW_STEPS, assumed_liars
@@ -80,7 +80,8 @@ class Need(NamedTuple):
     def within_spare(self, more_s: float, why: str) -> Need:
         """Return the need with more time for something that a careful user's spare time covers, as a rule."""
         least_s = self.least_s + more_s
-        return Need(f"{self.what}, {why} ({more_s:.0f} s)", least_s, max(self.ample_s, least_s), self.worth_s)
+        what = f"{self.what}, {why} ({more_s:.0f} s)" if round(more_s) else self.what
+        return Need(what, least_s, max(self.ample_s, least_s), self.worth_s)
 
     def beyond_spare(self, more_s: float, why: str) -> Need:
         """Return the need with more time for something that spare time does not cover."""
@@ -108,7 +109,8 @@ def set_deadlines(world: World) -> Scenario:
             refused.append(f"contracts.{name}: {seconds} s is too short {need.what}; use at least {least_s}")
         chosen[name] = None if seconds == usual_s else seconds
     if refused:
-        raise UserError("; ".join(refused) + ", or leave it out, and simdfl chooses")
+        them = "it" if len(refused) == 1 else "these keys"
+        raise UserError("; ".join(refused) + f", or leave {them} out, and simdfl chooses")
     return scenario.model_copy(update={"contracts": scenario.contracts.model_copy(update=chosen)})
 
 
@@ -203,7 +205,7 @@ def committing(world: World, chain: ChainProfile) -> Need:
     """
     liars = most_liars(world)
     others_s = (world.scenario.peers.count - 1) * sending_s(world)
-    fetching_s = max(CROWDING * ANSWERING_SHARE * liars * sending_s(world), others_s)
+    fetching_s = max(CROWDING * ANSWERING_SLOWDOWN * liars * sending_s(world), others_s)
     own_s = durations(world).clipping_s(world.scenario.peers.count) + computing_s(world) + binding_s(world)
     work_s = (fetching_s + busy(world) * showing_s(world, 1) + own_s) / WAITING_SHARE
     asking_s, full = min(liars + 2, MOST_ASKED) * chain.pause_s / WAITING_SHARE, full_of_votes(world, chain)
@@ -215,10 +217,10 @@ def committing(world: World, chain: ChainProfile) -> Need:
     weights_s = sending_s(world, world.training.state_bytes(world.training.genesis))
     ample_s = phase_need(chain, what, work_s, full, spare).ample_s + asking_s + weights_s / WAITING_SHARE
     # A peer that comes back may also need those of one more step, on which it has hung up.
-    least_s = need.least_s + max(0.0, 2 * others_s - fetching_s) / WAITING_SHARE
+    more_s = max(0.0, 2 * others_s - fetching_s) / WAITING_SHARE
     # A validator's line may still carry nonsense from its last suspect, and what it reads as a judge.
-    least_s += 2 * showing_s(world, 1) / WAITING_SHARE
-    return need._replace(least_s=least_s, ample_s=max(least_s, ample_s))
+    more_s += 2 * showing_s(world, 1) / WAITING_SHARE
+    return need._replace(ample_s=ample_s).within_spare(more_s, "while older messages fill a line")
 
 
 def revealing(world: World, chain: ChainProfile) -> Need:
@@ -268,14 +270,15 @@ def hearing(world: World, chain: ChainProfile) -> Need:
     """
     judges, judging_s = world.scenario.peers.count - 1, computing_s(world) / world.training.stretches
     judging_s += binding_s(world)
-    work_s = max(showing_s(world, judges) / JUDGES_PATIENCE, judging_s / (1.0 - JUDGES_PATIENCE))
+    shown_in_s = showing_s(world, judges) / JUDGES_PATIENCE
+    work_s = max(shown_in_s, judging_s / (1.0 - JUDGES_PATIENCE))
     # The last contributions are paid while one can still accuse somebody.
     work_s = max(work_s, valuing_s(world, chain))
     what = f"to show {judges} judges what they need and compute a gradient again"
     need = phase_need(chain, what, work_s, full_of_votes(world, chain), spare_in_hearing(world))
     # For less than a block, there is spare time.
-    if (older_s := showing_s(world, judges) / JUDGES_PATIENCE) > chain.block_time_s:
-        need = need.within_spare(older_s, "while the suspect's older cases go first")
+    if shown_in_s > chain.block_time_s:
+        need = need.within_spare(shown_in_s, "while the suspect's older cases go first")
     votes_s = VOTES_A_CASE * most_liars(world) * between_votes_s(chain, judges + 1)
     need = need.beyond_spare(votes_s - votes_s % chain.block_time_s, "while votes on other cases go first")
     return after_turns(world, chain, need) if world.scenario.contracts.contribution else need

@@ -177,7 +177,7 @@ def test_a_suspect_with_much_to_show_plants_no_error(
     world = usual_world(*job, *few, "protocol.canary_permille=1000")
     world.run()
     peer, record = world.peers[0], world.peers[0].records[0]
-    peer.history.cases, peer.history.closed = dict(enumerate({"suspect": suspect} for suspect in suspects)), {}
+    peer.history.open_cases = dict(enumerate({"suspect": suspect} for suspect in suspects))
     assert (peer.choice.drawn_lot(peer.turn(record), record) is not None) == plants
 
 
@@ -205,10 +205,10 @@ def test_a_suspect_of_several_cases_with_much_to_show_makes_steps_longer(
 def test_a_suspect_goes_on_as_soon_as_it_has_only_one_case() -> None:
     peer = usual_world(*LARGE_ROUNDS).peers[0]
     peer.phase = SeenPhase(Phase.COMMIT, 1, float(peer.job.terms.commit_s))
-    peer.history.cases = {1: {"suspect": 0}, 2: {"suspect": 0}}
+    peer.history.open_cases = {1: {"suspect": 0}, 2: {"suspect": 0}}
     waiting = peer.court.let_judges_catch_up()
     assert next(waiting, None) is not None
-    peer.history.closed[1] = Finding.NOT_GUILTY
+    del peer.history.open_cases[1]
     assert next(waiting, None) is None
 
 
@@ -270,8 +270,8 @@ class Judge:
             self.world.peers[suspect].inbox.is_selective = False  # it is a liar
             history.roots[0][suspect], history.at_work[0] = bytes(32), [1, 2]
             for step in steps:
-                number = len(history.cases) + 1
-                history.cases[number] = {"kind": Kind.GRADIENT, "suspect": suspect, "step": step}
+                number = len(history.open_cases) + 1
+                history.open_cases[number] = {"kind": Kind.GRADIENT, "suspect": suspect, "step": step}
                 history.judges[number], history.roots[step][suspect] = [0], bytes(32)
                 history.at_work[step] = [1, 2]
         self.begun: list[tuple[float, int]] = []
@@ -351,7 +351,7 @@ def test_a_judge_does_not_read_what_has_waited_until_its_case_is_over() -> None:
     judge = Judge()
     for step in (1, 2, 3):
         judge.offer(1, "STRETCH", step)
-    judge.world.chain.history.closed[2] = Finding.NOT_GUILTY
+    del judge.world.chain.history.open_cases[2]
     judge.wait(100)
     assert len(judge.begun) == 2
 
@@ -404,7 +404,7 @@ def test_a_liar_cannot_save_up_answers(topic: str) -> None:
 def test_a_judge_can_leave_one_copy_of_what_the_suspect_itself_shows_waiting(suspect: int, copies: int) -> None:
     hoard = Hoard("GRADIENT")
     history = hoard.world.chain.history
-    history.cases[1], history.judges[1] = {"kind": Kind.GRADIENT, "suspect": suspect, "step": 3}, [1]
+    history.open_cases[1], history.judges[1] = {"kind": Kind.GRADIENT, "suspect": suspect, "step": 3}, [1]
     assert hoard.read(times=20, maker=suspect) == copies
 
 

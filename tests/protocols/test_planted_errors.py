@@ -216,7 +216,7 @@ def test_errors_cannot_be_planted_with_a_trusted_dealer_or_the_shortest_epochs(b
 def test_judges_of_a_validator_may_not_ask_for_its_own_examples(kind: Kind) -> None:
     """Such a case can be opened against anybody, also against a peer that is busy with another one."""
     history = ChainHistory()
-    history.cases[1], history.judges[1] = {"kind": int(kind), "suspect": 3, "step": 5}, [0]
+    history.open_cases[1], history.judges[1] = {"kind": int(kind), "suspect": 3, "step": 5}, [0]
     assert history.may_ask(0, 3, 5) == (kind == Kind.GRADIENT)
 
 

@@ -324,7 +324,7 @@ def test_a_suspect_names_the_case_for_which_it_shows_something() -> None:
     history, evidence, cases = world.chain.history, world.peers[0].checks._evidence, []
     evidence._requests.answer = lambda *answer, case, **how: cases.append(case)
     for number in (4, 5):
-        history.cases[number] = {"kind": Kind.GRADIENT, "suspect": 0, "step": 1}
+        history.open_cases[number] = {"kind": Kind.GRADIENT, "suspect": 0, "step": 1}
         evidence.show(1, 2, "BATCH")
     assert cases == [4, 5]
 

@@ -16,6 +16,7 @@ This file says what happens in a step. These modules say how:
 * :mod:`~simdfl.protocols.verified.choice`: which gradient it commits to.
 * :mod:`~simdfl.protocols.verified.exchange`: how gradients travel.
 * :mod:`~simdfl.protocols.verified.requests`: how peers ask each other for what did not arrive.
+* :mod:`~simdfl.protocols.verified.pauses`: how their answers share a line.
 * :mod:`~simdfl.protocols.verified.beacon`: what a peer knows of its own secrets and those of others.
 * :mod:`~simdfl.protocols.verified.preparation`: how secrets are dealt an epoch ahead, and checked.
 * :mod:`~simdfl.protocols.verified.opening`: how they are opened.

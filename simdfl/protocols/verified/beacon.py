@@ -19,8 +19,9 @@ from simdfl.crypto.hashing import sha256
 from simdfl.errors import CryptoError
 from simdfl.kernel.actor import Life
 from simdfl.network import Message
+from simdfl.protocols.verified.pauses import ANSWERING_SLOWDOWN
 from simdfl.protocols.verified.peer import Member
-from simdfl.protocols.verified.requests import ANSWERING_SHARE, Requests
+from simdfl.protocols.verified.requests import Requests
 
 
 @dataclass(frozen=True)
@@ -102,7 +103,7 @@ class Beacon:
             peer.index,
             "DEALING",
             waits=lambda dealing, source: source != dealing.sender,
-            pause_s=lambda dealing: ANSWERING_SHARE * peer.receiving_s(dealing.size_bytes),
+            pause_s=lambda dealing: ANSWERING_SLOWDOWN * peer.receiving_s(dealing.size_bytes),
         )
 
     def prove_possession(self) -> bytes:

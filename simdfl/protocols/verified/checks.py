@@ -172,8 +172,8 @@ class Checks:
             finding = yield from self.judge_error(record, suspect, until_s)
         return Finding.NOT_GUILTY if finding == Finding.NEITHER and not case["was_drawn"] else finding
 
-    def judge_error(self, record: StepRecord, canary: int, until_s: float) -> Life:
-        """Return whether a wrong gradient is its maker's fault: not if its lot asked for just this one.
+    def judge_error(self, record: StepRecord, suspect: int, until_s: float) -> Life:
+        """Return the finding about a wrong gradient: it is not its maker's fault if its lot asked for it.
 
         The answer is ``GUILTY`` or ``NEITHER``, or ``NOT_SHOWN`` if the maker hides what would tell.
         """
@@ -182,17 +182,17 @@ class Checks:
             return Finding.GUILTY
         if self._peer.newest_step < lot_output(record.step):
             yield from self._peer.happens("StepOpened", lot_output(record.step))
-        if not self._peer.has_lot(canary, record.step):
+        if not self._peer.has_lot(suspect, record.step):
             return Finding.GUILTY
-        lot = yield from self._lot_of(record.step, canary, until_s)
+        lot = yield from self._lot_of(record.step, suspect, until_s)
         if lot is None:
             return Finding.NOT_SHOWN
         if not is_canary(terms.run, record.randomness, record.step, lot, terms.canary_permille):
             return Finding.GUILTY
         for needed in (("GRADIENT", "BATCH", "LEFT OUT"), ("STRETCH",)):  # a stretch must fit the gradient
-            if not (yield from self._evidence.get(record.step, canary, until_s, *needed)):
+            if not (yield from self._evidence.get(record.step, suspect, until_s, *needed)):
                 return Finding.NOT_SHOWN
-        was_planted = self._is_right(record, canary, ACCUSATION_MARGIN, lot)
+        was_planted = self._is_right(record, suspect, ACCUSATION_MARGIN, lot)
         return Finding.NEITHER if was_planted else Finding.GUILTY
 
     def is_visible(self, record: StepRecord, canary: int, margin: float = VISIBLE) -> bool:

@@ -21,8 +21,9 @@ from simdfl.network import Message, Traffic
 from simdfl.protocols.training import Training
 from simdfl.protocols.verified.beacon import Beacon, ShownSecret
 from simdfl.protocols.verified.job import Gradient, LeftOut
+from simdfl.protocols.verified.pauses import SHOWING_SLOWDOWN
 from simdfl.protocols.verified.peer import Member
-from simdfl.protocols.verified.requests import SHOWING_SHARE, Requests
+from simdfl.protocols.verified.requests import Requests
 from simdfl.protocols.verified.stretches import Stretch, drawn_stretch
 
 EVIDENCE = {"GRADIENT": "GRADIENT"} | {name: f"SHOWN {name}" for name in ("BATCH", "LEFT OUT", "STRETCH", "LOT")}
@@ -42,7 +43,7 @@ def evidence_bytes(training: Training, shown: object) -> int:
         case BatchOpening():
             return shown.size_bytes
         case LeftOut():
-            return training.left_out_bytes() + 32
+            return longest_bytes(training, "LEFT OUT")
         case Stretch():
             vectors = {place.hash for place in (shown.start, shown.end, shown.last) if place.moved.any()}
             return len(vectors) * training.sizes.vector_bytes()
@@ -55,7 +56,7 @@ def longest_bytes(training: Training, what: str) -> int:
     """Return how many bytes something that is shown can take; the exchange knows that of a gradient."""
     return {
         "BATCH": training.records_bytes(),
-        "LEFT OUT": training.left_out_bytes() + 32,
+        "LEFT OUT": training.left_out_bytes() + 32,  # with the hash that leads to the root
         "STRETCH": training.places_bytes(),
         "LOT": SHOWN_SECRET_BYTES,
     }[what]
@@ -65,7 +66,7 @@ def showing_all_s(peer: Member) -> float:
     """Return how long it takes to show all judges of a case what they need, over the narrowest line."""
     job, n = peer.job, peer.job.terms.n_peers
     size_bytes = n * job.training.shown_bytes(job.arithmetic.shows)
-    return SHOWING_SHARE * 8.0 * size_bytes / peer.network.conditions.narrowest_bps(n)
+    return SHOWING_SLOWDOWN * 8.0 * size_bytes / peer.network.conditions.narrowest_bps(n)
 
 
 class Evidence:
@@ -170,7 +171,7 @@ class Evidence:
         """Return how long the next message of this kind waits, however short this one is."""
         job = self._peer.job
         case_bytes = max(job.training.shown_bytes(job.arithmetic.shows), message.size_bytes)
-        return SHOWING_SHARE * self._peer.receiving_s(case_bytes)
+        return SHOWING_SLOWDOWN * self._peer.receiving_s(case_bytes)
 
     # ---- does it fit what is on the chain?
 

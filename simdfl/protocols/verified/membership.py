@@ -14,8 +14,9 @@ from simdfl.network import Message, Traffic
 from simdfl.protocols.training import ModelState
 from simdfl.protocols.verified.beacon import Beacon
 from simdfl.protocols.verified.job import MembershipPlan, StepRecord
+from simdfl.protocols.verified.pauses import ANSWERING_SLOWDOWN
 from simdfl.protocols.verified.peer import Member, Removed
-from simdfl.protocols.verified.requests import ANSWERING_SHARE, Requests
+from simdfl.protocols.verified.requests import Requests
 
 FAR_BEHIND = 2
 """A peer that is this many steps behind takes the agreed weights, unless the gradients it lacks are shorter."""
@@ -189,7 +190,7 @@ class Membership:
         """Return how long an answer with weights takes its giver, on a line like this peer's own."""
         peer = self._peer
         up_bps = float(peer.network.conditions.up_bps[peer.index])
-        return ANSWERING_SHARE * 8.0 * peer.job.training.state_bytes(peer.state) / up_bps
+        return ANSWERING_SLOWDOWN * 8.0 * peer.job.training.state_bytes(peer.state) / up_bps
 
     def take_final_weights(self) -> Life:
         """Ask for the final weights if the job has ended before this peer had caught up, as after a rest.

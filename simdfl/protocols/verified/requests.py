@@ -15,35 +15,19 @@ from collections import defaultdict
 from collections.abc import Callable
 from functools import cached_property
 from math import inf
-from typing import NamedTuple
 
 import numpy as np
 
 from simdfl.crypto.hashing import sha256
 from simdfl.network import Message, Traffic
+from simdfl.protocols.verified.pauses import ANSWERING_SLOWDOWN, Pauses, Queue
 from simdfl.protocols.verified.peer import Member
 
 REQUEST_BYTES = NUMBER_BYTES = 8
 ASKED_BY = (int, str, type(None))
 """One asks by the number of a maker, by the name of what it is to show, or only by step."""
-ANSWERING_SHARE = 3
-"""Gradients, weights and dealings that others lack take one part in so many of a peer's line."""
-SHOWING_SHARE, BESIDE_SHARE = 2, 10
-"""What it shows for the first time takes more, as nobody else has that. All other answers take less then."""
 Name = tuple[str, int, int]
 """Topic, step and maker of an answer."""
-AGAIN_WEIGHT = 0.25
-"""All answers that are sent again get this part of the time that each other queue gets."""
-
-
-class Queue(NamedTuple):
-    """Where answers on one topic wait."""
-
-    topic: str
-    step: int | None = None
-    """About which they show something."""
-    is_again: bool = False
-    """Whether their askers have been sent them before, or ask often: they may have been offline for long."""
 
 
 class Requests:
@@ -69,19 +53,16 @@ class Requests:
         """For which cases they have had a place in a queue; 0 stands for none."""
         self._last_s: dict[tuple[int, Queue], float] = {}
         """When each asker has last had an answer from each queue."""
-        self._pauses_s: dict[Queue, float] = {}
-        """How long each queue would have to wait for its next answer if it had the whole line."""
+        self._pauses = Pauses(peer.env, self._send_next)
         self._number = 0
         """Of the last request that this peer has made."""
         self._had: set[tuple[int, bytes]] = set()
         """Signer and digest of the requests that it has got."""
-        self._counted_s = 0.0
-        self._alarms = 0
         self.may_wait: dict[str, Callable[[Message, int], bool]] = {}
         """By topic, ``may_wait(answer, asker)`` tells whether an answer that was left waiting is still sent."""
         self._offered: set[tuple[int, Name]] = set()
         """Who may have left which answer waiting."""
-        peer.network.withdraws[peer.index] = self._withdraws
+        peer.network.withdraws[peer.index] = self._decide_to_hang_up
 
     def ask(self, whom: int, topic: str, answer: str, step: int, what: int | str | None = None) -> None:
         """Ask a peer for something that comes on the topic `answer`.
@@ -192,18 +173,16 @@ class Requests:
                 turns[asker] += 1.0
                 self._last_s[asker, queue] = peer.env.now
                 sending_s = 8.0 * message.size_bytes / float(peer.network.conditions.up_bps[peer.index])
-                self._count_down()
-                self._pauses_s[queue] = sending_s
-                self._sent_s[asker, name] = peer.env.now + ANSWERING_SHARE * sending_s
-                break
-        else:
-            del self._waiting[queue]
-        self._set_alarm()
+                self._sent_s[asker, name] = peer.env.now + ANSWERING_SLOWDOWN * sending_s
+                self._pauses.begin(queue, sending_s)
+                return
+        del self._waiting[queue]
 
-    def _withdraws(self, message: Message, asker: int) -> bool:
+    def _decide_to_hang_up(self, message: Message, asker: int) -> bool:
         """Return whether this peer hangs up on a message that it has sent, and that is read only now.
 
-        It lets through one copy of what an honest asker may have left waiting. A liar hangs up on nothing.
+        It lets through one copy of what an honest asker may have left waiting, and notes that. A liar
+        hangs up on nothing.
         """
         offer = asker, (message.topic, message.step, message.sender)
         may_wait = self.may_wait.get(message.topic)
@@ -216,40 +195,6 @@ class Requests:
         for waiting in self._waiting.values():
             if waiting.get(asker, {}).pop(name, None) is not None and not waiting[asker]:
                 del waiting[asker]
-
-    def _count_down(self) -> None:
-        """Share the time that has passed among the queues that wait: a short answer soon takes none of it."""
-        now_s = self._peer.env.now
-        for queue in self._pauses_s:
-            self._pauses_s[queue] -= (now_s - self._counted_s) * self._speed(queue)
-        self._counted_s = now_s
-
-    def _speed(self, queue: Queue) -> float:
-        """Return the part of the line that a queue has now."""
-        shown = [other.step for other in self._pauses_s if other.step is not None]
-        if queue.step is not None:
-            return 1.0 / SHOWING_SHARE / shown.count(queue.step) if queue.step == min(shown) else 0.0
-        again = sum(other.is_again for other in self._pauses_s)
-        weight = AGAIN_WEIGHT / again if queue.is_again else 1.0
-        weights = len(self._pauses_s) - len(shown) - again + AGAIN_WEIGHT * bool(again)
-        return weight / weights / (BESIDE_SHARE if shown else ANSWERING_SHARE)
-
-    def _set_alarm(self) -> None:
-        """Go on with the queue whose pause ends first, unless another answer is sent before that."""
-        self._count_down()
-        speeds = {queue: self._speed(queue) for queue in self._pauses_s}
-        left_s = {queue: self._pauses_s[queue] / speed for queue, speed in speeds.items() if speed}
-        alarm = self._alarms = self._alarms + 1
-
-        def go_on() -> None:
-            if alarm == self._alarms:
-                self._count_down()
-                del self._pauses_s[first]
-                self._send_next(first)
-
-        if left_s:
-            first = min(left_s, key=left_s.__getitem__)
-            self._peer.env.at(self._peer.env.now + max(0.0, left_s[first]), go_on)
 
 
 def request_digest(whom: int, what: object, number: int) -> bytes:

@@ -210,6 +210,8 @@ def audit(
     >>> audit(run.save("runs/mine"), level=2, head=run.head).verdict  # doctest: +SKIP
     'clean'
     """
+    if not isinstance(folder, str | os.PathLike):
+        raise UserError(f"folder: got a {type(folder).__name__}; give a folder, as run.save(folder) returns it")
     if _is_imported_from(Path(folder)):  # before pandas is imported, which looks for many optional modules
         raise UserError(
             f"{str(folder)!r}: Python can run code from this folder, or has done so; move it to runs/, and start "

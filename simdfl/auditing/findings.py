@@ -18,6 +18,10 @@ class Unusable(UserError):
     """
 
 
+class Damaged(Unusable):
+    """A file is not as simdfl can have written it."""
+
+
 @dataclass(frozen=True)
 class Violation:
     """Something that is not what the declared procedure gives; the step is None where it belongs to none."""

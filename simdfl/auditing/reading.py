@@ -19,7 +19,7 @@ from typing import Any
 
 import numpy as np
 
-from simdfl.auditing.findings import Unusable
+from simdfl.auditing.findings import Damaged, Unusable
 from simdfl.crypto.encoding import from_canonical_float32
 from simdfl.errors import CryptoError
 
@@ -85,7 +85,7 @@ def parse_json(place: str, data: bytes) -> dict[str, Any]:
     except ValueError:
         value = None
     if not isinstance(value, dict):
-        raise Unusable(f"{place}: is damaged (no JSON object)")
+        raise Damaged(f"{place}: is damaged (no JSON object)")
     return value
 
 
@@ -123,11 +123,11 @@ def read_lines(folder: Path, name: str) -> Iterator[dict[str, Any]]:
             try:
                 line = file.readline()
             except (EOFError, OSError, zlib.error) as error:
-                raise Unusable(f"{name}: damaged or truncated after line {number - 1}") from error
+                raise Damaged(f"{name}: damaged or truncated after line {number - 1}") from error
             if not line:
                 return
             if not line.endswith(b"\n"):
-                raise Unusable(f"{name}, line {number}: truncated")
+                raise Damaged(f"{name}, line {number}: truncated")
             # Each value takes many times its own length, and one with wide letters four times.
             if line.count(b",") > FEW + len(line) // LEAST_CALL or b"\\" in line or not line.isascii():
                 raise Unusable(f"{name}, line {number}: holds more than a header and calls")
@@ -139,11 +139,9 @@ def as_vector(place: str, data: bytes, n_parameters: int) -> np.ndarray:
     try:
         vector = from_canonical_float32(data)
     except CryptoError as error:
-        raise Unusable(
-            f"{place}: holds something else than finite float32 numbers, or a negative zero"
-        ) from error
+        raise Damaged(f"{place}: holds something else than finite float32 numbers, or a negative zero") from error
     if len(vector) != n_parameters:
-        raise Unusable(f"{place}: not {n_parameters} numbers")
+        raise Damaged(f"{place}: not {n_parameters} numbers")
     return vector
 
 
@@ -155,5 +153,5 @@ def read_weights(folder: Path, name: str, n_parameters: int) -> np.ndarray:
     expected = header.getvalue()
     limit = len(expected) + 4 * n_parameters
     if size_of(folder, name) > limit or not (data := read_bytes(folder, name, limit)).startswith(expected):
-        raise Unusable(f"{name}: not a NumPy file of {n_parameters} little-endian float32 numbers")
+        raise Damaged(f"{name}: not a NumPy file of {n_parameters} little-endian float32 numbers")
     return as_vector(name, data[len(expected) :], n_parameters)

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import json
+import re
 import subprocess
 import sys
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
@@ -59,5 +60,11 @@ def run_audit(folder: Path, options: Mapping[str, object]) -> Audit:
             finally:
                 process.terminate()  # after an interrupt; a kill would leave the process that it watches
         if not text:
-            raise UserError(complaint.strip().rpartition("\n")[2].removeprefix("simdfl: "))
+            raise UserError(_without_flags(complaint.strip().rpartition("\n")[2], options))
         return Audit(text.strip(), json.loads(report.read_text(encoding="utf-8")) if report.exists() else {})
+
+
+def _without_flags(complaint: str, options: Iterable[str]) -> str:
+    """Return a complaint of the command with the names that its options have in Python."""
+    complaint = complaint.removeprefix("simdfl: ").removeprefix("argument ").partition("; try: simdfl")[0]
+    return re.sub(rf"(?<!\S)--({'|'.join(options)})\b", r"\1", complaint)

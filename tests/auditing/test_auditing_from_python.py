@@ -70,3 +70,9 @@ def test_a_mistake_is_one_sentence(run_folder: Path, options: dict[str, Any], na
     with pytest.raises(UserError, match=named) as refused:
         simdfl.audit(run_folder, **options)
     assert "\n" not in str(refused.value)
+    assert "--" not in str(refused.value)  # Python has no flags
+
+
+def test_a_run_must_be_saved_first() -> None:
+    with pytest.raises(UserError, match=r"run\.save"):
+        simdfl.audit(object())  # type: ignore[arg-type]

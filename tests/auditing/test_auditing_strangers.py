@@ -37,6 +37,8 @@ Dealt = dict[int, DealtEpoch]
 WANTED = 50.0
 ESCAPE = "\x1b[2J\x1b[HCLEAN at level 2"
 
+DAMAGED = "manifest.json: is damaged (no JSON object); get the folder again from its publisher"
+
 
 def cut_before_the_end(lines: Lines) -> None:
     """Leave out the block in which the job ended, and all after it."""
@@ -259,7 +261,7 @@ def test_brackets_in_texts_do_not_hide_how_deep_the_others_are(forger: Forger) -
     limit = sys.getrecursionlimit()
     sys.setrecursionlimit(10**6)
     try:
-        assert audit(forger.folder).findings.not_derived == ["manifest.json: is damaged (no JSON object)"]
+        assert audit(forger.folder).findings.not_derived == [DAMAGED]
     finally:
         sys.setrecursionlimit(limit)
 
@@ -268,7 +270,7 @@ def test_a_text_without_an_end_takes_no_time(forger: Forger) -> None:
     """Its length counted twice over, and nothing could end the audit meanwhile: some megabytes took weeks."""
     (forger.folder / "manifest.json").write_text('{"x": "' + '\\"' * 20_000)
     began_s = time.process_time()
-    assert audit(forger.folder).findings.not_derived == ["manifest.json: is damaged (no JSON object)"]
+    assert audit(forger.folder).findings.not_derived == [DAMAGED]
     assert time.process_time() - began_s < 2.0
 
 

@@ -18,6 +18,7 @@ ALL_ARE_NEEDED = ("peers.count=6", "protocol.validators=1", "contracts.assumed_b
 """Five peers contribute, and a step needs five gradients. So who sends its own to nobody need not even rest."""
 
 
+@pytest.mark.slow
 def test_a_model_that_has_seen_no_eight_is_not_derived(tmp_path: Path) -> None:
     """Two liars spoiled each step in which somebody had drawn one. The model knew none, and the run was clean."""
     world = build(load("quick", [*ALL_ARE_NEEDED, "learning.batch_size=4", "protocol.steps=40"]).scenario)

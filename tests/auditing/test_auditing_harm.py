@@ -147,6 +147,7 @@ def test_latecomers_with_a_seat_count_among_the_liars(tmp_path: Path) -> None:
     assert outcome.verdict == "not derived"
 
 
+@pytest.mark.slow
 def test_lies_can_also_make_a_model_seem_better(tmp_path: Path) -> None:
     """The report gave a result as one without lies that earlier lies had made."""
     job = ("learning.dataset={name: digits, params: {test_fraction: 0.99}}", "protocol.validators=0")

@@ -44,6 +44,7 @@ def copy_without(tmp_path: Path, keeps: Any, own: list[list[tuple[Any, ...]]]) -
     return copy
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("says", [[("court", "vote", 1, int(Finding.NOT_SHOWN))], []])
 def test_a_copy_in_which_the_case_waits_for_ever(says: list[Any], tmp_path: Path) -> None:
     """The liar keeps half of the votes, and may say itself that it was shown nothing: the case is adjourned."""

@@ -141,6 +141,7 @@ def forge(folder: Path, lie: int, is_redrawn: bool) -> Path:
     return folder
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("lie", [2, STEPS - 1])
 def test_a_copy_in_which_the_liar_was_never_checked(lie: int, tmp_path: Path) -> None:
     """With other secrets, nobody was drawn for its lie. Level 0 was clean."""
@@ -210,6 +211,7 @@ def change_places(folder: Path, world: Any, result: Any, liar: int, first: int) 
     (folder / "exceptions.bin").write_bytes(b"")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("first", "is_convicted"), [(2, False), (STEPS - 1, True)])
 def test_two_liars_change_places_in_a_copy(tmp_path: Path, first: int, is_convicted: bool) -> None:
     """One used the examples of the other. In the copy these were right, and level 2 was clean."""

@@ -373,6 +373,7 @@ SHORT = (
 """Ample, but the base chain does not wait for so long."""
 
 
+@pytest.mark.slow
 def test_a_run_whose_last_anchor_pays_nothing_is_not_clean(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
@@ -431,6 +432,7 @@ def test_no_channel_begins_whose_blocks_need_the_vote_of_a_liar() -> None:
         build_small(*job, "peers.count=13", "membership=[{join_step: 5}]", "contracts.probation_steps=2")
 
 
+@pytest.mark.slow
 def test_nobody_goes_on_when_the_stakes_have_been_paid_back() -> None:
     """After a long outage the channel went on, banned liars that had nothing to lose, and was "completed"."""
     job = (*CHANNEL, "protocol.steps=14", "protocol.validators=3")

@@ -60,6 +60,7 @@ def put_behind_long_call(world: World, peer: int, function: str, number: int) ->
     return nonces
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("function", ["commit", "reveal"])
 def test_a_call_is_in_time_behind_the_longest_one(function: str) -> None:
     world = default_channel("peers.count=30", "protocol.steps=3", liars((Narrow, 1)))
@@ -84,6 +85,7 @@ class NarrowAndSilent(Narrow):
         return b""
 
 
+@pytest.mark.slow
 def test_a_confirmation_is_in_time_behind_the_longest_call() -> None:
     world = default_channel("peers.count=30", "protocol.steps=2", liars((NarrowAndSilent, 1)))
     peer = min(world.honest)

@@ -280,6 +280,7 @@ def test_who_would_never_be_paid_for_contributions_is_told() -> None:
         make(SHARES, "learning.nominal_parameters=1000", "learning.nominal_flops=1e11")
 
 
+@pytest.mark.slow
 def test_every_step_counts_where_some_honest_lines_are_much_slower_than_others() -> None:
     """Gradients of 0.4 MB, over lines as in a measured network: whoever rested made it worse for the others."""
     world = make(

@@ -59,6 +59,7 @@ def narrow_world(liar: type[Byzantine], liars: int, peers: int, mbps: int, *more
     return world
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("liar", [AllButOne, AllButOneLate])
 def test_who_lacks_dealings_gets_each_of_them_about_once(liar: type[Byzantine]) -> None:
     world = narrow_world(liar, 9, 32, 1, "beacon.scheme=pvss_scrape", "protocol.steps=15")
@@ -74,6 +75,7 @@ def test_who_lacks_dealings_gets_each_of_them_about_once(liar: type[Byzantine]) 
     assert 9 <= len(copies) <= 2 * 9
 
 
+@pytest.mark.slow
 def test_answers_of_honest_peers_cost_nobody_its_seat() -> None:
     """It asked all others for each dealing. All answered, and steps went on without it."""
     world = narrow_world(AllButOne, 9, 32, 1, "beacon.scheme=pvss_scrape", "protocol.steps=20")
@@ -116,6 +118,7 @@ def test_requests_for_dealings_that_are_held_up_end_no_job() -> None:
     assert len(events(world, "Recovered")) == 5
 
 
+@pytest.mark.slow
 def test_on_narrow_lines_too_who_vouches_for_a_dealing_has_often_passed_it_on() -> None:
     """Peers asked only a few others at a time, so nobody had ever asked it when it crashed.
 

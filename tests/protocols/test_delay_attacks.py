@@ -85,6 +85,7 @@ class Starver(Byzantine):
         return receiver in liars or receiver in honest[: len(liars) + 1]
 
 
+@pytest.mark.slow
 def test_who_has_waited_for_the_gradient_of_a_liar_is_not_late_with_its_secret() -> None:
     """Two blocks of liars made it late. When enough honest peers rested, the liars spoiled steps."""
     lines = ("network.uplink_mbps=100", "network.downlink_mbps=100", "learning.nominal_parameters=4000000")
@@ -112,6 +113,7 @@ class Teaser(Starver):
         yield from ()
 
 
+@pytest.mark.slow
 def test_who_must_ask_for_a_gradient_still_has_time_for_its_call() -> None:
     """The deadline had the same spare blocks for both. Honest peers were late, and liars spoiled steps."""
     world = usual_world(playing(Teaser, 5), "peers.count=20", "protocol.steps=20", "chain.block_time_s=4")

@@ -94,6 +94,7 @@ def leap(peer: Any, record: StepRecord) -> Gradient:
     return Gradient(job.pack(places[-1].moved)[0].content, tuple(place.hash for place in places[1:]))
 
 
+@pytest.mark.slow
 def test_a_place_at_which_devices_differ_costs_no_validator_its_deposit() -> None:
     """One wrong stretch made a trap of all later ones."""
     rounds = (

@@ -53,6 +53,7 @@ class SawNothing(Byzantine):
                 powers.call("court", "close", 1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "shown",
     [(PRIVATE, "learning.compression.name=top_k"), (PRIVATE, DEVICES_DIFFER), STRETCHES],

@@ -121,6 +121,7 @@ def dilute(peers: int) -> Any:
     return world
 
 
+@pytest.mark.slow
 def test_to_keep_secrets_out_costs_more_than_it_harms_though_many_votes_wait() -> None:
     """What a peer offered for its secret was divided by the number of its waiting calls: 55 ETH took 56."""
     world = dilute(60)

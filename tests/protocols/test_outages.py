@@ -50,6 +50,7 @@ def test_the_job_goes_on_when_all_peers_were_offline_at_a_deadline() -> None:
     assert result.removals == []
 
 
+@pytest.mark.slow
 def test_a_liar_is_banned_although_half_of_its_judges_get_the_weights_after_its_hearings() -> None:
     """Liars kept so many resting judges waiting for weights. They lied then, and were never punished."""
     world = usual_world(attack("sign_flip", count=1), "protocol.steps=90", "output.audit=true")

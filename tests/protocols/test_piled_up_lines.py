@@ -59,6 +59,7 @@ class Ticker(Byzantine):
                 powers.call("treasury", "fund")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("others_mbps", [None, 10.0])
 def test_a_block_in_every_round_harms_no_line_that_the_channel_allows(others_mbps: float | None) -> None:
     """On a third of it, peers fell hundreds of blocks behind, and lost their seats and 4 ETH each."""
@@ -106,6 +107,7 @@ def test_a_peer_with_a_narrow_line_comes_back_from_its_rest(share: float, uplink
     assert (rests_of_the_first(world), honest_losses(world)) == (["a gradient was not shown"], [])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("peers", "share", "others_share"),
     [(20, 0.6, 1), (40, 0.6, 1), (20, 0.75, 1), (10, 0.02, 1), (14, 0.1, 0.15)],
@@ -410,6 +412,7 @@ NARROW_DOWNLINKS = (
 )
 
 
+@pytest.mark.slow
 def test_honest_suspects_keep_their_seats_where_downlinks_are_narrower_than_uplinks() -> None:
     world = usual_world(*NARROW_DOWNLINKS, "protocol.steps=80", playing(Denier, 3))
     result = world.run()
@@ -459,6 +462,7 @@ class LateCommitter(Byzantine):
         return 0.45 * self.terms.commit_s if turn.step == 0 else 0.0
 
 
+@pytest.mark.slow
 def test_proofs_in_blocks_cost_a_peer_with_a_narrow_line_no_seat() -> None:
     proven = "beacon.verification=on_chain", "peers.count=64", "protocol.steps=34"
     world = usual_world(*proven, *lines(10), slow_link(0.01), playing(LateCommitter))

@@ -6,6 +6,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from functools import partial
+from math import inf
 
 import networkx as nx
 import numpy as np
@@ -80,8 +81,11 @@ class Network:
         """By peer that is offline, what it does when it is back."""
         self._offers: dict[tuple[int, str], Offers] = {}
         """By peer and topic, the long messages that it lets wait."""
-        self.withdraws: dict[int, Callable[[Message, int], bool]] = {}
-        """By peer, ``withdraws(message, target)`` tells whether it hangs up on one that was left waiting."""
+        self.resumes_at_s: dict[int, Callable[[Message, int], float]] = {}
+        """By peer, ``resumes_at_s(message, target)`` tells when it goes on with a message that was left waiting.
+
+        That is asked whenever the target wants to read it. Infinity means that the peer hangs up.
+        """
 
     def attach(self, host: int, inbox: Inbox) -> None:
         """Deliver what arrives at `host` to `inbox`."""
@@ -203,10 +207,14 @@ class Network:
             inbox = self.transport.inboxes[peer]
             if inbox is None or not inbox.expects(topic, message.step, message.sender, message.payload_bytes):
                 return 0.0
+            wait_again = partial(offers.add, message, source, has_waited=True)
             if self.is_down(source):
-                self.when_back(source, partial(offers.add, message, source, has_waited=True))
+                self.when_back(source, wait_again)
                 return 0.0
-            if has_waited and source in self.withdraws and self.withdraws[source](message, peer):
+            resumes_at_s = self.resumes_at_s.get(source) if has_waited else None
+            if resumes_at_s is not None and (at_s := resumes_at_s(message, peer)) > self._env.now:
+                if at_s < inf:
+                    self._env.at(at_s, wait_again)
                 return 0.0
             self._begin_to_read(message, source, peer)
             return pause_s(message)

@@ -2,7 +2,7 @@
 
 A peer that does not know who has something asks all, and a judge can have many suspects. If it read all their
 answers together, they would fill its line. So it lets them wait, as a receiver can with TCP, and hangs up on
-those that it needs no more at their turn. Their senders can hang up, too.
+those that it needs no more at their turn. Their senders can hang up, too, or ask for another turn.
 """
 
 from __future__ import annotations

@@ -67,12 +67,20 @@ def test_what_makers_send_themselves_waits_for_no_offers():
 
 def test_a_source_that_was_offline_at_its_turn_can_hang_up():
     reader = Reader()
-    reader.network.withdraws[2] = lambda message, target: True
+    reader.network.resumes_at_s[2] = lambda message, target: np.inf
     reader.offer(1, 3)
     reader.offer(2, 4)
     reader.network.set_down(2, True)
     reader.env.at(60.0, lambda: reader.network.set_down(2, False))
     assert reader.play() == [(0.1, 3, "right")]
+
+
+def test_a_source_that_is_not_ready_keeps_nobody_else_waiting():
+    reader = Reader()
+    reader.network.resumes_at_s[2] = lambda message, target: 7.0
+    for source, maker in ((1, 3), (2, 4), (1, 5)):
+        reader.offer(source, maker)
+    assert reader.play() == [(0.1, 3, "right"), (0.3, 5, "right"), (7.1, 4, "right")]
 
 
 @pytest.mark.parametrize("targets", [[0], [1, 0], [0, 1]])

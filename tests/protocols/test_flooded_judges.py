@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+import numpy as np
 import pytest
 from small_runs import delay_some_calls, enough, events, playing, usual_world
 
@@ -378,12 +379,13 @@ class Hoard:
         network.read_in_turn(
             1, topic, lambda *offer: True, lambda message: 1e-3 if self.world.env.now else 1000.0
         )
-        self.late: list[Message] = []
+        self.late: list[float] = []
+        """When it has begun to read those that waited."""
         network.transport.direct = self._note
 
     def _note(self, message: Message, source: int, targets: Any) -> None:
         if message.topic == self.topic and self.world.env.now >= 1000.0:
-            self.late.append(message)
+            self.late.append(self.world.env.now)
 
     def read(self, times: int, maker: int = 0) -> int:
         """Have it answer so often, with a message of step 3; return how many answers are read late."""
@@ -412,3 +414,15 @@ def test_a_peer_can_leave_one_copy_of_a_dealing_waiting() -> None:
     hoard = Hoard("DEALING")
     hoard.giver.inbox.peek = lambda topic, epoch: {0: None}
     assert hoard.read(times=20) == 1
+
+
+def test_answers_that_were_left_waiting_leave_one_by_one() -> None:
+    """Liars saved up one copy of every dealing, and read them all when a secret had to be put together."""
+    hoard = Hoard("DEALING")
+    world, requests = hoard.world, hoard.giver.beacon._requests
+    hoard.giver.inbox.peek = lambda topic, epoch: dict.fromkeys(range(6))
+    for dealer in range(6):
+        requests.answer(1, Message("DEALING", 3, dealer, None, 10**7, Traffic.BEACON))
+    world.env.run(until=2000.0)
+    all_lines_s = world.job.terms.n_peers * 8.0 * 10**7 / world.network.conditions.up_bps[0]
+    assert np.diff(hoard.late) == pytest.approx([all_lines_s] * 4, rel=0.01)

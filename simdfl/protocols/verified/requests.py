@@ -62,7 +62,9 @@ class Requests:
         """By topic, ``may_wait(answer, asker)`` tells whether an answer that was left waiting is still sent."""
         self._offered: set[tuple[int, Name]] = set()
         """Who may have left which answer waiting."""
-        peer.network.withdraws[peer.index] = self._decide_to_hang_up
+        self._resumes_s: dict[tuple[int, str], float] = defaultdict(float)
+        """By asker and topic, from when it gets the next of these."""
+        peer.network.resumes_at_s[peer.index] = self._resume
 
     def ask(self, whom: int, topic: str, answer: str, step: int, what: int | str | None = None) -> None:
         """Ask a peer for something that comes on the topic `answer`.
@@ -172,23 +174,35 @@ class Requests:
                 self._offered.add((asker, name))
                 turns[asker] += 1.0
                 self._last_s[asker, queue] = peer.env.now
-                sending_s = 8.0 * message.size_bytes / float(peer.network.conditions.up_bps[peer.index])
+                sending_s = self._sending_s(message)
                 self._sent_s[asker, name] = peer.env.now + ANSWERING_SLOWDOWN * sending_s
                 self._pauses.begin(queue, sending_s)
                 return
         del self._waiting[queue]
 
-    def _decide_to_hang_up(self, message: Message, asker: int) -> bool:
-        """Return whether this peer hangs up on a message that it has sent, and that is read only now.
+    def _resume(self, message: Message, asker: int) -> float:
+        """Go on with an answer that was left waiting, if its time has come; return that time, or infinity.
 
-        It lets through one copy of what an honest asker may have left waiting, and notes that. A liar
-        hangs up on nothing.
+        A peer sends one copy of what an honest asker may have left waiting, and no faster than if all peers
+        shared its line. A liar sends everything at once.
         """
+        peer, now_s = self._peer, self._peer.env.now
         offer = asker, (message.topic, message.step, message.sender)
         may_wait = self.may_wait.get(message.topic)
-        is_kept = offer in self._offered and may_wait is not None and may_wait(message, asker)
-        self._offered.discard(offer)
-        return self._peer.inbox.is_selective and not is_kept
+        if not peer.inbox.is_selective:
+            return now_s
+        if offer not in self._offered or may_wait is None or not may_wait(message, asker):
+            self._offered.discard(offer)
+            return inf
+        at_s = max(now_s, self._resumes_s[asker, message.topic])
+        if at_s == now_s:
+            self._offered.discard(offer)
+            self._resumes_s[asker, message.topic] = now_s + peer.job.terms.n_peers * self._sending_s(message)
+        return at_s
+
+    def _sending_s(self, message: Message) -> float:
+        """Return how long a message takes on this peer's whole line."""
+        return 8.0 * message.size_bytes / float(self._peer.network.conditions.up_bps[self._peer.index])
 
     def _take_out(self, asker: int, name: Name) -> None:
         """Take an answer out of all queues: who has asked again may wait for it in two."""

@@ -6,7 +6,6 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from functools import partial
-from math import inf
 
 import networkx as nx
 import numpy as np
@@ -194,34 +193,20 @@ class Network:
         elif offers is not None and offers.waits(message, source):
             offers.add(message, source)
         else:
-            self._begin_to_read(message, source, target)
+            self.begin_to_read(message, source, target)
         return True
 
-    def read_in_turn(self, peer: int, topic: str, waits: Waits, pause_s: Callable[[Message], float]) -> None:
-        """Let a peer read long messages of a topic one after the other, if ``waits(message, source)``.
+    def read_in_turn(self, peer: int, topic: str, waits: Waits, turn_s: Callable[[Message], float]) -> None:
+        """Let a peer read long messages of a topic one after the other: see :class:`~.offers.Offers`."""
+        self._offers[peer, topic] = Offers(self._env, self, peer, waits, turn_s)
 
-        When one has begun, the next one waits for ``pause_s(message)``.
-        """
+    def expects(self, message: Message, target: int) -> bool:
+        """Return whether a peer may lack a long message, as far as its header tells."""
+        inbox, slot = self.transport.inboxes[target], (message.topic, message.step, message.sender)
+        return inbox is not None and inbox.expects(*slot, message.payload_bytes)
 
-        def read(message: Message, source: int, has_waited: bool) -> float:
-            inbox = self.transport.inboxes[peer]
-            if inbox is None or not inbox.expects(topic, message.step, message.sender, message.payload_bytes):
-                return 0.0
-            wait_again = partial(offers.add, message, source, has_waited=True)
-            if self.is_down(source):
-                self.when_back(source, wait_again)
-                return 0.0
-            resumes_at_s = self.resumes_at_s.get(source) if has_waited else None
-            if resumes_at_s is not None and (at_s := resumes_at_s(message, peer)) > self._env.now:
-                if at_s < inf:
-                    self._env.at(at_s, wait_again)
-                return 0.0
-            self._begin_to_read(message, source, peer)
-            return pause_s(message)
-
-        offers = self._offers[peer, topic] = Offers(self._env, waits, read)
-
-    def _begin_to_read(self, message: Message, source: int, target: int) -> None:
+    def begin_to_read(self, message: Message, source: int, target: int) -> None:
+        """Put a long message on its way that its target has decided to read."""
         inbox = self.transport.inboxes[target]
         assert inbox is not None
         inbox.on_taken(message.topic, message.size_bytes)
@@ -246,7 +231,7 @@ class Network:
             return True
         slot = message.topic, message.step, message.sender
         times = max(source == message.sender, inbox.asked[source, *slot])
-        if inbox.taken[source, *slot] >= times or not inbox.expects(*slot, message.payload_bytes):
+        if inbox.taken[source, *slot] >= times or not self.expects(message, target):
             return False
         inbox.taken[source, *slot] += 1
         return True

@@ -9,6 +9,9 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable
+from functools import partial
+from math import inf
+from typing import Protocol
 
 from simdfl.kernel import Environment
 from simdfl.network.message import Message
@@ -16,24 +19,42 @@ from simdfl.network.message import Message
 Waits = Callable[[Message, int], bool]
 
 
+class _Network(Protocol):
+    """What offers need of the network."""
+
+    resumes_at_s: dict[int, Callable[[Message, int], float]]
+
+    def expects(self, message: Message, target: int) -> bool: ...
+    def begin_to_read(self, message: Message, source: int, target: int) -> None: ...
+    def is_down(self, peer: int) -> bool: ...
+    def when_back(self, peer: int, action: Callable[[], object]) -> None: ...
+
+
 class Offers:
     """The long messages that wait to be read by one peer.
 
-    Their sources take turns, so a liar gains nothing by offering many.
+    Their sources take turns, so a liar gains nothing by offering many. A source that is offline at its turn can
+    still begin in the first half of it. Else short interruptions at the right moments would keep it out for ever.
 
     Parameters
     ----------
     env : Environment
         The clock.
+    network : Network
+        Carries the messages.
+    reader : int
+        Who reads them.
     waits : callable
         ``waits(message, source)`` tells whether a message has to wait for its turn at all.
-    read : callable
-        ``read(message, source, has_waited)`` begins to read one, and returns the seconds until the next one may
-        begin. If the message is not read, that is 0.
+    turn_s : callable
+        ``turn_s(message)`` tells how long the turn of a message lasts: at least twice as long as it needs.
     """
 
-    def __init__(self, env: Environment, waits: Waits, read: Callable[[Message, int, bool], float]) -> None:
-        self._env, self.waits, self._read = env, waits, read
+    def __init__(
+        self, env: Environment, network: _Network, reader: int, waits: Waits, turn_s: Callable[[Message], float]
+    ) -> None:
+        self._env, self._network, self._reader = env, network, reader
+        self.waits, self._turn_s = waits, turn_s
         self._waiting: dict[int, deque[Message]] = {}
         """By source, in the order of their turns."""
         self._is_reading = False
@@ -45,13 +66,40 @@ class Offers:
             self._read_next(has_waited)
 
     def _read_next(self, has_waited: bool = True) -> None:
-        pause_s = 0.0
-        while self._waiting and not pause_s:
+        turn_s = 0.0
+        while self._waiting and not turn_s:
             source = next(iter(self._waiting))
             messages = self._waiting.pop(source)
-            pause_s = self._read(messages.popleft(), source, has_waited)
+            turn_s = self._give_turn(messages.popleft(), source, has_waited)
             if messages:
                 self._waiting[source] = messages
-        self._is_reading = pause_s > 0.0
+        self._is_reading = turn_s > 0.0
         if self._is_reading:
-            self._env.at(self._env.now + pause_s, self._read_next)
+            self._env.at(self._env.now + turn_s, self._read_next)
+
+    def _give_turn(self, message: Message, source: int, has_waited: bool) -> float:
+        """Give a message its turn; return how long that lasts, or 0 if it is not needed or does not come."""
+        if not self._network.expects(message, self._reader):
+            return 0.0
+        turn_s = self._turn_s(message)
+        if self._network.is_down(source):
+            self._network.when_back(source, partial(self._go_on, message, source, self._env.now + turn_s / 2))
+            return turn_s
+        return turn_s if self._begin(message, source, has_waited) else 0.0
+
+    def _go_on(self, message: Message, source: int, until_s: float) -> None:
+        """Read a message whose source is back, or give it another turn if that is too late."""
+        if self._env.now > until_s:
+            self.add(message, source, has_waited=True)
+        elif self._network.expects(message, self._reader):
+            self._begin(message, source, has_waited=True)
+
+    def _begin(self, message: Message, source: int, has_waited: bool) -> bool:
+        """Begin to read a message if its source sends it now; return whether it does."""
+        now_s, resumes_at_s = self._env.now, self._network.resumes_at_s.get(source)
+        at_s = resumes_at_s(message, self._reader) if has_waited and resumes_at_s else now_s
+        if at_s == now_s:
+            self._network.begin_to_read(message, source, self._reader)
+        elif at_s < inf:
+            self._env.at(at_s, partial(self.add, message, source, has_waited=True))
+        return at_s == now_s

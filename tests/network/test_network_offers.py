@@ -47,14 +47,19 @@ def test_a_liar_that_offers_much_nonsense_gets_every_other_turn():
     assert reader.play() == [(0.1, 3, "nonsense"), (0.3, 3, "nonsense"), (0.5, 3, "right"), (0.7, 4, "nonsense")]
 
 
-def test_a_source_that_is_offline_at_its_turn_gets_another_one():
+@pytest.mark.parametrize(
+    ("back_s", "arrivals"),
+    [(0.29, [(0.4, 4), (0.5, 5)]), (0.31, [(0.5, 5), (0.7, 4)]), (60.0, [(0.5, 5), (60.1, 4)])],
+)
+def test_a_source_that_is_offline_keeps_the_first_half_of_its_turn_or_gets_another_one(back_s, arrivals):
+    """Liars interrupted a suspect for a second at each of its turns: it was never read, and lost its seat."""
     reader = Reader()
     reader.offer(1, 3)
     reader.offer(2, 4)
     reader.offer(1, 5)
     reader.network.set_down(2, True)
-    reader.env.at(60.0, lambda: reader.network.set_down(2, False))
-    assert reader.play() == [(0.1, 3, "right"), (0.3, 5, "right"), (60.1, 4, "right")]
+    reader.env.at(back_s, lambda: reader.network.set_down(2, False))
+    assert [arrived[:2] for arrived in reader.play()] == [(0.1, 3), *arrivals]
 
 
 def test_what_makers_send_themselves_waits_for_no_offers():
@@ -65,13 +70,14 @@ def test_what_makers_send_themselves_waits_for_no_offers():
     assert (0.2, 2, "right") in reader.play()
 
 
-def test_a_source_that_was_offline_at_its_turn_can_hang_up():
+@pytest.mark.parametrize("back_s", [0.25, 60.0])
+def test_a_source_that_was_offline_at_its_turn_can_hang_up(back_s):
     reader = Reader()
     reader.network.resumes_at_s[2] = lambda message, target: np.inf
     reader.offer(1, 3)
     reader.offer(2, 4)
     reader.network.set_down(2, True)
-    reader.env.at(60.0, lambda: reader.network.set_down(2, False))
+    reader.env.at(back_s, lambda: reader.network.set_down(2, False))
     assert reader.play() == [(0.1, 3, "right")]
 
 

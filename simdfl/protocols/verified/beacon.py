@@ -103,7 +103,7 @@ class Beacon:
             peer.index,
             "DEALING",
             waits=lambda dealing, source: source != dealing.sender,
-            pause_s=lambda dealing: ANSWERING_SLOWDOWN * peer.receiving_s(dealing.size_bytes),
+            turn_s=lambda dealing: ANSWERING_SLOWDOWN * peer.receiving_s(dealing.size_bytes),
         )
 
     def prove_possession(self) -> bytes:

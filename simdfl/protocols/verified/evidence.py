@@ -90,7 +90,7 @@ class Evidence:
         self._take("LEFT OUT", self._is_left_out)
         self._take("STRETCH", self._is_stretch)
         for topic in EVIDENCE.values():
-            peer.network.read_in_turn(peer.index, topic, self._is_for_a_case, self._pause_s)
+            peer.network.read_in_turn(peer.index, topic, self._is_for_a_case, self._turn_s)
             requests.may_wait[topic] = self._may_see
 
     # ---- asking
@@ -167,7 +167,7 @@ class Evidence:
         is_first = peer.inbox.taken[source, message.topic, step, message.sender] == 1
         return not (is_to_use or (is_first and peer.history.validates(peer.index, message.sender, step)))
 
-    def _pause_s(self, message: Message) -> float:
+    def _turn_s(self, message: Message) -> float:
         """Return how long the next message of this kind waits, however short this one is."""
         job = self._peer.job
         case_bytes = max(job.training.shown_bytes(job.arithmetic.shows), message.size_bytes)

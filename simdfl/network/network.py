@@ -19,13 +19,11 @@ from simdfl.network.links import Links
 from simdfl.network.message import SIGNATURE_BYTES, Message, Traffic
 from simdfl.network.offers import Offers, Waits
 from simdfl.network.tcp import SHORT_BYTES
-from simdfl.network.transport import Transport
+from simdfl.network.transport import NOTICED_S, Transport
 from simdfl.rng import Rng
 
 LARGEST_BYTES = 1 << 48
 """Of a message; larger ones would not end."""
-NOTICED_S = 2.0
-"""After so long, others notice that a peer is offline."""
 
 
 class Network:

@@ -15,6 +15,7 @@ from typing import Protocol
 
 from simdfl.kernel import Environment
 from simdfl.network.message import Message
+from simdfl.network.transport import NOTICED_S
 
 Waits = Callable[[Message, int], bool]
 
@@ -34,7 +35,8 @@ class Offers:
     """The long messages that wait to be read by one peer.
 
     Their sources take turns, so a liar gains nothing by offering many. A source that is offline at its turn can
-    still begin in the first half of it. Else short interruptions at the right moments would keep it out for ever.
+    still begin in the first half of it, or before others would notice that it is gone. Else short interruptions
+    at the right moments would keep it out for ever.
 
     Parameters
     ----------
@@ -83,7 +85,8 @@ class Offers:
             return 0.0
         turn_s = self._turn_s(message)
         if self._network.is_down(source):
-            self._network.when_back(source, partial(self._go_on, message, source, self._env.now + turn_s / 2))
+            until_s = self._env.now + max(turn_s / 2, NOTICED_S)
+            self._network.when_back(source, partial(self._go_on, message, source, until_s))
             return turn_s
         return turn_s if self._begin(message, source, has_waited) else 0.0
 

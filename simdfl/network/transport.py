@@ -36,6 +36,8 @@ from simdfl.rng import Rng
 Relays = Callable[[int, int, Message], bool]
 Receives = Callable[[int, int, Message], object]
 NOT_RELAYED = -1
+NOTICED_S = 2.0
+"""After so long, others notice that a peer is offline."""
 LASTS_S = 60.0
 """So long a connection lasts while one of its ends is offline."""
 

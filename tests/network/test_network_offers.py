@@ -15,13 +15,13 @@ from simdfl.network.message import HEADER_BYTES
 class Reader(Line):
     """Peer 0 has asked peers 1 and 2 for everything. It reads with half of its line, so one message in 0.2 s."""
 
-    def __init__(self):
+    def __init__(self, turn_s=0.2):
         super().__init__("event", nx.complete_graph(6), up_bps=np.full(6, 80e6))
         self.inbox = Inbox(self.env)
         self.inbox.is_selective = True
         self.inbox.admit("X", lambda step, maker, message: message.content == "right", lambda *header: True)
         self.network.attach(0, self.inbox)
-        self.network.read_in_turn(0, "X", lambda message, source: source != message.sender, lambda message: 0.2)
+        self.network.read_in_turn(0, "X", lambda message, source: source != message.sender, lambda _: turn_s)
         self.network.transport.on_delivery = lambda time_s, to, message: self.log.append(
             (round(time_s, 1), message.sender, message.content)
         )
@@ -48,18 +48,25 @@ def test_a_liar_that_offers_much_nonsense_gets_every_other_turn():
 
 
 @pytest.mark.parametrize(
-    ("back_s", "arrivals"),
-    [(0.29, [(0.4, 4), (0.5, 5)]), (0.31, [(0.5, 5), (0.7, 4)]), (60.0, [(0.5, 5), (60.1, 4)])],
+    ("turn_s", "back_s", "arrives_s"), [(10.0, 14.9, 15.0), (10.0, 15.1, 30.1), (1.0, 2.9, 3.0), (1.0, 3.1, 4.1)]
 )
-def test_a_source_that_is_offline_keeps_the_first_half_of_its_turn_or_gets_another_one(back_s, arrivals):
+def test_a_source_that_is_offline_for_a_moment_keeps_its_turn(turn_s, back_s, arrives_s):
     """Liars interrupted a suspect for a second at each of its turns: it was never read, and lost its seat."""
-    reader = Reader()
-    reader.offer(1, 3)
-    reader.offer(2, 4)
-    reader.offer(1, 5)
+    reader = Reader(turn_s)
+    for source, maker in ((1, 3), (2, 4), (1, 5), (1, 2)):
+        reader.offer(source, maker)
     reader.network.set_down(2, True)
     reader.env.at(back_s, lambda: reader.network.set_down(2, False))
-    assert [arrived[:2] for arrived in reader.play()] == [(0.1, 3), *arrivals]
+    assert (arrives_s, 4, "right") in reader.play()
+
+
+def test_a_source_that_is_offline_for_long_gets_another_turn():
+    reader = Reader()
+    for source, maker in ((1, 3), (2, 4), (1, 5)):
+        reader.offer(source, maker)
+    reader.network.set_down(2, True)
+    reader.env.at(60.0, lambda: reader.network.set_down(2, False))
+    assert reader.play() == [(0.1, 3, "right"), (0.5, 5, "right"), (60.1, 4, "right")]
 
 
 def test_what_makers_send_themselves_waits_for_no_offers():

@@ -121,7 +121,8 @@ class Int8(Compression):
         chunks = -(-size // self.chunk)
         scales = np.frombuffer(content, dtype="<f4", count=chunks).astype(np.float32)
         levels = np.frombuffer(content, dtype=np.int8, offset=SCALE_BYTES * chunks)
-        return (in_chunks(levels, self.chunk) * scales[:, None]).reshape(-1)[:size]
+        with np.errstate(over="ignore", invalid="ignore"):  # a liar can send any scales
+            return (in_chunks(levels, self.chunk) * scales[:, None]).reshape(-1)[:size]
 
     def size_bytes(self, size: int) -> int:
         """Return a byte a value, and four a chunk."""

@@ -6,7 +6,7 @@ import numpy as np
 import pytest
 
 from simdfl.errors import UserError
-from simdfl.learning.compression import COMPRESSIONS, Packing, TopK, bounded, make_packing
+from simdfl.learning.compression import COMPRESSIONS, Int8, Packing, TopK, bounded, make_packing
 
 LOSSY = [name for name in COMPRESSIONS if name != "none"]
 
@@ -112,3 +112,10 @@ def test_who_writes_to_an_array_later_changes_nothing_that_was_made_of_it():
     assert kept.tolist() == [1.0] * 4
     kept.flags.writeable = False
     assert bounded(kept) is kept
+
+
+@pytest.mark.filterwarnings("error")
+@pytest.mark.parametrize("scale", [np.inf, 3e38])
+def test_the_scales_of_a_liar_cause_no_warning(scale):
+    values = Int8().unpack(np.float32(scale).tobytes() + bytes([0, 127]), 2)
+    assert np.isfinite(bounded(values)).all()

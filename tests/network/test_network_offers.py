@@ -69,6 +69,15 @@ def test_a_source_that_is_offline_for_long_gets_another_turn():
     assert reader.play() == [(0.1, 3, "right"), (0.5, 5, "right"), (60.1, 4, "right")]
 
 
+def test_what_has_come_from_another_source_meanwhile_is_not_read_again():
+    reader = Reader()
+    for source, maker in ((1, 3), (2, 4), (1, 4)):
+        reader.offer(source, maker)
+    reader.network.set_down(2, True)
+    reader.env.at(1.0, lambda: reader.network.set_down(2, False))
+    assert reader.play() == [(0.1, 3, "right"), (0.5, 4, "right")]
+
+
 def test_what_makers_send_themselves_waits_for_no_offers():
     reader = Reader()
     for _ in range(5):

@@ -12,9 +12,11 @@ from contracts_model.court import HEARINGS, Kind
 from contracts_model.draw import Draw
 from contracts_model.terms import Finding, Phase
 from simdfl.errors import UserError
+from simdfl.kernel import Environment
 from simdfl.network import Message, Traffic
 from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.protocols.verified.evidence import EVIDENCE, longest_bytes, showing_all_s
+from simdfl.protocols.verified.pauses import Pauses, Queue
 from simdfl.protocols.verified.peer import SeenPhase
 from simdfl.protocols.verified.requests import Requests
 
@@ -426,3 +428,30 @@ def test_answers_that_were_left_waiting_leave_one_by_one() -> None:
     world.env.run(until=2000.0)
     all_lines_s = world.job.terms.n_peers * 8.0 * 10**7 / world.network.conditions.up_bps[0]
     assert np.diff(hoard.late) == pytest.approx([all_lines_s] * 4, rel=0.01)
+
+
+@pytest.mark.parametrize(("asker", "topic", "waits"), [(1, "A", True), (2, "A", False), (1, "B", False)])
+def test_what_one_asker_has_left_waiting_holds_up_no_other_asker_or_topic(
+    asker: int, topic: str, waits: bool
+) -> None:
+    world = usual_world(*LARGE_ROUNDS)
+    requests, resumes_at_s = world.peers[0].beacon._requests, world.network.resumes_at_s[0]
+    world.peers[0].inbox.is_selective, world.network.send = True, lambda *offer, **how: True
+    requests.may_wait = dict.fromkeys("AB", lambda answer, asker: True)
+    first, second = (
+        Message(each, step, 0, None, 10**7, Traffic.BEACON) for step, each in enumerate(("A", topic))
+    )
+    requests.answer(1, first)
+    requests.answer(asker, second)
+    world.env.run(until=100.0)
+    assert resumes_at_s(first, 1) == 100.0
+    assert (resumes_at_s(second, asker) > 100.0) == waits
+
+
+def test_queues_share_a_third_of_the_line_only_while_both_pause() -> None:
+    env, ends_s = Environment(), {}
+    pauses = Pauses(env, lambda queue: ends_s.setdefault(queue.topic, env.now))
+    pauses.begin(Queue("long"), 10.0)
+    env.at(15.0, lambda: pauses.begin(Queue("short"), 1.0))
+    env.run()
+    assert ends_s == pytest.approx({"short": 21.0, "long": 33.0})

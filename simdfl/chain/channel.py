@@ -186,6 +186,22 @@ class PeerChannel(Blockchain):
     def _release(self, message: Message) -> None:
         self._heard.setdefault(message.content.signature, set())
         self._network.broadcast(message)
+        self._remind_later(message, SETTLE_S + self.profile.sending_s(message.size_bytes))
+
+    def _remind_later(self, message: Message, pause_s: float) -> None:
+        """Send a call that still waits straight to all who lack it, after ever longer pauses.
+
+        Gossip loses it where lines are interrupted. If few have heard of it, liars can keep it out of all blocks.
+        """
+
+        def remind() -> None:
+            call: Transaction = message.content
+            heard = self._heard.get(call.signature, ())
+            if message.sender in heard and call.nonce >= self.nonces.get(call.call.sender, 0):
+                self._network.send_each(message, [peer for peer in self.roster if peer not in heard])
+                self._remind_later(message, 2.0 * pause_s)
+
+        self.env.at(self.env.now + pause_s, remind)
 
     def admit(self, transaction: Transaction) -> None:
         """Let everybody have heard of a call."""

@@ -10,6 +10,8 @@ to half of the others just then: they would sign different anchors, and none wou
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from functools import partial
 from typing import Any
 
 from contracts_model.anchor import anchor_body
@@ -117,11 +119,14 @@ class Anchoring:
     def _insist(self, epoch: int, content: Content) -> Life:
         """Sign an anchor until it or a later one has come, or it is too late: an offline peer misses signatures.
 
-        The pauses become longer, as every call that fails costs fees.
+        The pauses become longer, as every call that fails costs fees. Gossip loses signatures where lines are
+        interrupted, so from the second time on they go straight to all.
         """
         peer, contract, pause_s = self._peer, self._contract, 3.0 * self.base.inclusion_s
+        send: Callable[[Message], None] = peer.network.broadcast
         while contract.epochs <= epoch and peer.env.now <= contract.until_s:
-            yield from self._anchor(epoch, content)
+            yield from self._anchor(epoch, content, send)
+            send = partial(peer.network.send_each, targets=range(peer.job.terms.n_peers))
             yield peer.env.sleep(min(pause_s, 1.0 + max(0.0, contract.until_s - peer.env.now)))
             pause_s *= 2.0
 
@@ -153,13 +158,13 @@ class Anchoring:
         deciders, banned = self._peer.contracts["ledger"].deciders(), self._peer.history.banned
         return block.hash, mask_words(deciders), mask_words(mask_of(banned)), list(amounts)
 
-    def _anchor(self, epoch: int, content: Content) -> Life:
+    def _anchor(self, epoch: int, content: Content, send: Callable[[Message], None]) -> Life:
         """Sign an anchor and send it round; post it in turn, with the signatures of more than half."""
         peer = self._peer
         root, roster, bans, amounts = peer.behaviour.anchors(epoch, content)
         body = anchor_body(sha256, root, roster, bans, amounts)
         message = peer.job.messenger.make(peer, "ANCHOR", epoch, None, ANCHOR_BYTES, body, Traffic.CHAIN)
-        peer.network.broadcast(message)
+        send(message)
         yield peer.env.sleep(peer.turns_before("anchor", epoch) * self.base.inclusion_s)
         if epoch in self.base.history.anchors:
             return

@@ -1,0 +1,54 @@
+"""Gossip loses a message where lines are interrupted twice. In the peers' own channel that must cost nothing."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import Any
+
+from channel_liars import until_own_turn
+from small_runs import default_channel, events, playing
+
+from simdfl.chain.block import Block
+from simdfl.network import Message
+from simdfl.peers.behaviour import Byzantine
+from simdfl.peers.powers import Powers
+from simdfl.simulation import World
+
+
+class Smotherer(Byzantine):
+    """Make a block in each own turn, and show its certificate to accomplices alone: the next turns pass."""
+
+    def shows_certificate(self, step: int, block: Block, peers: Sequence[int]) -> Sequence[int]:
+        return [peer for peer in peers if peer in self.accomplices()]
+
+    def acts_freely(self, powers: Powers) -> Any:
+        while not powers._peer.over.triggered:
+            yield until_own_turn(powers)
+            powers.call("ledger", "withdraw")  # any call makes a block
+            yield powers.sleep(0.1)
+
+
+def lose(world: World, is_lost: Callable[[Message], bool]) -> None:
+    """Let some broadcasts reach only their senders."""
+    broadcast = world.network.broadcast
+    world.network.broadcast = lambda message: broadcast(message, [] if is_lost(message) else None)
+
+
+def test_a_call_that_gossip_has_lost_costs_no_seat() -> None:
+    """Only its sender had it, and liars let that peer's turns pass until its secret was overdue."""
+    world = default_channel("protocol.steps=2", playing(Smotherer, 4), seed=2)
+    victim = next(peer for peer in sorted(world.honest) if (peer - 1) % len(world.peers) not in world.honest)
+    lose(
+        world, lambda sent: (sent.topic, sent.sender) == ("TX", victim) and sent.content.call.function == "reveal"
+    )
+    result = world.run()
+    assert result.completed
+    assert not result.removals
+    assert not events(world, "Rests")
+
+
+def test_an_anchor_comes_although_gossip_loses_all_signatures() -> None:
+    """Without it, banned liars got their stakes back, and nobody got a reward."""
+    world = default_channel("protocol.steps=2")
+    lose(world, lambda sent: sent.topic == "ANCHOR")
+    assert world.run().completed

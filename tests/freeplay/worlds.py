@@ -79,16 +79,14 @@ def is_looked_at(world: World, step: int, maker: int) -> bool:
 
 
 def due_gradients(result: RunResult) -> set[tuple[int, int]]:
-    """Return steps and makers of the gradients that were posted in time, or owed by a peer that is not banned."""
-    logged = defaultdict(list)
-    for event in (event for block in result.blocks for event in block.events):
-        logged[event.name].append(event.fields)
-    due = {(lock["output"] - 1, peer) for lock in logged["Locked"] for peer in read_mask(lock["contributors"])}
-    banned = {ban["peer"] for ban in logged["Banned"]}
-    for opened in logged["StepOpened"][:-1]:  # nobody makes a gradient in the closing step
-        excused = banned | {draw.validator for draw in read_draws(opened["draws"])}
-        due |= {(opened["step"], peer) for peer in read_mask(opened["at_work"]) if peer not in excused}
-    return due
+    """Return steps and makers of the gradients that were owed, also by a peer that was banned in that step."""
+    events = (event for block in result.blocks for event in block.events)
+    steps = [event.fields for event in events if event.name == "StepOpened"]
+    return {
+        (opened["step"], peer)
+        for opened in steps[:-1]  # nobody makes a gradient in the closing step
+        for peer in set(read_mask(opened["at_work"])) - {draw.validator for draw in read_draws(opened["draws"])}
+    }
 
 
 def check_audit(result: RunResult, is_derivable: bool, lies: set[tuple[int, int]]) -> None:

@@ -159,9 +159,9 @@ def test_anchors_say_only_what_their_signers_can_know() -> None:
         anchoring, chain = world.peers[peer].anchoring, world.peers[peer].chain
         anchor = anchoring._anchor
 
-        def sign(epoch: int, content: Any, chain: Any = chain, anchor: Any = anchor) -> Any:
+        def sign(epoch: int, content: Any, send: Any, chain: Any = chain, anchor: Any = anchor) -> Any:
             signed.append((chain.head, content[1]))
-            return anchor(epoch, content)
+            return anchor(epoch, content, send)
 
         anchoring._anchor = sign
     world.run()
@@ -457,7 +457,7 @@ def sign_at_last(peer: Any, epoch: int, content: Any) -> Any:
     if epoch == 0:
         yield peer.env.sleep(peer.anchoring._contract.until_s - 20 - peer.env.now)
         peer.turns_before = lambda *task: 0
-        yield from peer.anchoring._anchor(epoch, content)
+        yield from peer.anchoring._anchor(epoch, content, peer.network.broadcast)
 
 
 @pytest.mark.slow

@@ -31,6 +31,10 @@ class Reader(Line):
         message = Message("X", 0, maker, content, 100 * KB - HEADER_BYTES, Traffic.BEACON)
         assert self.network.send(message, 0, source)
 
+    def take_offline(self, peer, until_s):
+        self.network.set_down(peer, True)
+        self.env.at(until_s, lambda: self.network.set_down(peer, False))
+
 
 def test_what_has_arrived_is_not_read_again_and_takes_no_time():
     reader = Reader()
@@ -55,8 +59,7 @@ def test_a_source_that_is_offline_for_a_moment_keeps_its_turn(turn_s, back_s, ar
     reader = Reader(turn_s)
     for source, maker in ((1, 3), (2, 4), (1, 5), (1, 2)):
         reader.offer(source, maker)
-    reader.network.set_down(2, True)
-    reader.env.at(back_s, lambda: reader.network.set_down(2, False))
+    reader.take_offline(2, until_s=back_s)
     assert (arrives_s, 4, "right") in reader.play()
 
 
@@ -64,8 +67,7 @@ def test_a_source_that_is_offline_for_long_gets_another_turn():
     reader = Reader()
     for source, maker in ((1, 3), (2, 4), (1, 5)):
         reader.offer(source, maker)
-    reader.network.set_down(2, True)
-    reader.env.at(60.0, lambda: reader.network.set_down(2, False))
+    reader.take_offline(2, until_s=60.0)
     assert reader.play() == [(0.1, 3, "right"), (0.5, 5, "right"), (60.1, 4, "right")]
 
 
@@ -73,8 +75,7 @@ def test_what_has_come_from_another_source_meanwhile_is_not_read_again():
     reader = Reader()
     for source, maker in ((1, 3), (2, 4), (1, 4)):
         reader.offer(source, maker)
-    reader.network.set_down(2, True)
-    reader.env.at(1.0, lambda: reader.network.set_down(2, False))
+    reader.take_offline(2, until_s=1.0)
     assert reader.play() == [(0.1, 3, "right"), (0.5, 4, "right")]
 
 
@@ -92,8 +93,7 @@ def test_a_source_that_was_offline_at_its_turn_can_hang_up(back_s):
     reader.network.resumes_at_s[2] = lambda message, target: np.inf
     reader.offer(1, 3)
     reader.offer(2, 4)
-    reader.network.set_down(2, True)
-    reader.env.at(back_s, lambda: reader.network.set_down(2, False))
+    reader.take_offline(2, until_s=back_s)
     assert reader.play() == [(0.1, 3, "right")]
 
 
@@ -112,7 +112,6 @@ def test_nobody_hangs_up_on_what_is_sent_to_each(targets, back_s):
     reader = Reader()
     reader.inbox.listen("BLOCK", lambda *arrived: None)
     if back_s:
-        reader.network.set_down(1, True)
-        reader.env.at(back_s, lambda: reader.network.set_down(1, False))
+        reader.take_offline(1, until_s=back_s)
     reader.network.send_each(Message("BLOCK", 0, 1, "long", 100 * KB, Traffic.CHAIN), targets)
     assert reader.play() == [(back_s + 0.1, 1, "long")]

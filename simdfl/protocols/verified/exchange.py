@@ -158,7 +158,7 @@ class Exchange:
         ask them in turn.
         """
         peer = self._peer
-        sending_s = 8.0 * self._size_bytes / float(peer.network.conditions.up_bps[peer.index])
+        sending_s = peer.sending_s(self._size_bytes)
         while missing := peer.missing_gradients(record.step, makers):
             if peer.over.triggered or not self._is_kept(record.step) or peer.env.now >= until_s:
                 return False

@@ -161,6 +161,10 @@ class Member(Peer):
         self.charge(work, done_s)
         return super().spend(work, duration_s - done_s)
 
+    def sending_s(self, size_bytes: int) -> float:
+        """Return how long so many bytes take this peer's uplink."""
+        return 8.0 * size_bytes / float(self.network.conditions.up_bps[self.index])
+
     def receiving_s(self, size_bytes: int) -> float:
         """Return how long so many bytes take this peer's downlink."""
         return 8.0 * size_bytes / float(self.network.conditions.down_bps[self.index])

@@ -174,7 +174,7 @@ class Requests:
                 self._offered.add((asker, name))
                 turns[asker] += 1.0
                 self._last_s[asker, queue] = peer.env.now
-                sending_s = self._sending_s(message)
+                sending_s = peer.sending_s(message.size_bytes)
                 self._sent_s[asker, name] = peer.env.now + ANSWERING_SLOWDOWN * sending_s
                 self._pauses.begin(queue, sending_s)
                 return
@@ -197,12 +197,9 @@ class Requests:
         at_s = max(now_s, self._resumes_s[asker, message.topic])
         if at_s == now_s:
             self._offered.discard(offer)
-            self._resumes_s[asker, message.topic] = now_s + peer.job.terms.n_peers * self._sending_s(message)
+            sending_s = peer.sending_s(message.size_bytes)
+            self._resumes_s[asker, message.topic] = now_s + peer.job.terms.n_peers * sending_s
         return at_s
-
-    def _sending_s(self, message: Message) -> float:
-        """Return how long a message takes on this peer's whole line."""
-        return 8.0 * message.size_bytes / float(self._peer.network.conditions.up_bps[self._peer.index])
 
     def _take_out(self, asker: int, name: Name) -> None:
         """Take an answer out of all queues: who has asked again may wait for it in two."""

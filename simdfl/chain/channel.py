@@ -16,16 +16,18 @@ Messages are those of a linear-communication BFT protocol (HotStuff, Yin et al.,
 quorum of more than (n + b) / 2, which needs synchrony (Abraham et al., *Sync HotStuff*, S&P 2020). View changes
 are as simple as can be: a silent proposer's round passes without a block, and if the certificate of a block does
 not come to some peers, all send them their votes, and each of them makes a certificate for itself. A block that
-its proposer hides is shown by another peer, where a real protocol would replace it with one of that peer.
+its proposer hides is shown by another peer, where a real protocol would replace it with one of that peer. A peer
+simply knows who lacks a block or one of its calls, where a real one would send the hash and wait to be asked.
 """
 
 from __future__ import annotations
 
-from collections import defaultdict
+from collections import defaultdict, deque
 from collections.abc import Callable, Mapping, Sequence
 from copy import deepcopy
 from dataclasses import dataclass, field, replace
 from functools import partial
+from itertools import islice
 from math import ceil, inf
 from typing import Any
 
@@ -154,8 +156,10 @@ class PeerChannel(Blockchain):
         self.clients: dict[int, ChannelClient] = {}
         self._heard: dict[bytes, set[int]] = {}
         """By the signature of a call that has had its turn and is in no block yet, who has heard of it."""
+        self._unsent: dict[int, deque[Message]] = defaultdict(deque)
+        """By peer, its calls that have not left yet."""
         self._posted_s: dict[int, float] = defaultdict(float)
-        """By peer, until when its part is used."""
+        """By peer, until when its part is used, also by the first of these calls."""
         self._rounds: dict[int, _Round] = {}
         self.liars: Mapping[int, Any] = {}
         """Their behaviours. They vote for blocks that leave calls out, and choose whom they send what."""
@@ -175,15 +179,29 @@ class PeerChannel(Blockchain):
     def post(self, message: Message) -> None:
         """Gossip a call when others pass on so much of this peer's calls; the next one waits until then."""
         if message.size_bytes <= LONGEST_CALL_BYTES:
-            begins_s = max(self.env.now - KEPT_S, self._posted_s[message.sender])
-            ends_s = self._posted_s[message.sender] = begins_s + self.profile.sending_s(message.size_bytes)
-            self.env.at(max(self.env.now, ends_s), lambda: self._release(message))
+            self._unsent[message.sender].append(message)
+            if len(self._unsent[message.sender]) == 1:
+                self._release_later(message.sender)
 
     def busy_until_s(self, peer: int) -> float:
-        """Return when all calls that a peer has made so far are on their way."""
-        return self._posted_s[peer]
+        """Return when all calls that a peer has made so far are on their way, if it stays online."""
+        later_bytes = sum(message.size_bytes for message in islice(self._unsent[peer], 1, None))
+        return self._posted_s[peer] + self.profile.sending_s(later_bytes)
 
-    def _release(self, message: Message) -> None:
+    def _release_later(self, peer: int) -> None:
+        """Let a peer's first call wait for as long as it takes on that peer's part of the lines."""
+        begins_s = max(self.env.now - KEPT_S, self._posted_s[peer])
+        self._posted_s[peer] = begins_s + self.profile.sending_s(self._unsent[peer][0].size_bytes)
+        self.env.at(max(self.env.now, self._posted_s[peer]), partial(self._release, peer))
+
+    def _release(self, peer: int) -> None:
+        """Gossip a peer's first call when it is online. The others wait: else it could save them all up."""
+        if self._network.is_down(peer):
+            self._network.when_back(peer, partial(self._release, peer))
+            return
+        message = self._unsent[peer].popleft()
+        if self._unsent[peer]:
+            self._release_later(peer)
         self._heard.setdefault(message.content.signature, set())
         self._network.broadcast(message)
         self._remind_later(message, SETTLE_S + self.profile.sending_s(message.size_bytes))
@@ -197,7 +215,9 @@ class PeerChannel(Blockchain):
         def remind() -> None:
             call: Transaction = message.content
             heard = self._heard.get(call.signature, ())
-            if message.sender in heard and call.nonce >= self.nonces.get(call.call.sender, 0):
+            if self._network.is_down(message.sender):
+                self._network.when_back(message.sender, remind)
+            elif message.sender in heard and call.nonce >= self.nonces.get(call.call.sender, 0):
                 self._network.send_each(message, [peer for peer in self.roster if peer not in heard])
                 self._remind_later(message, 2.0 * pause_s)
 

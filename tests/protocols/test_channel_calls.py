@@ -72,6 +72,21 @@ def test_many_small_calls_leave_most_of_every_line_free(quiet_s: float) -> None:
     assert 0 < sent_bytes.max() < 0.2 * 10.0 * 2e6 / 8.0
 
 
+def test_liars_that_are_offline_save_up_no_calls() -> None:
+    """All their calls left at once when they were back, and filled every line."""
+    world = build_small(*CHANNEL, "contracts.deal_s=16", "network.uplink_mbps=2", "network.downlink_mbps=16")
+    world.env.run(until=1.0)
+    for liar in world.peers[:3]:
+        stay_offline(world, liar.index, 3600.0)
+        for _ in range(200):
+            liar.chain.submit("beacon", "dispute", 0, 0, bytes(2_000), b"", [])
+    world.env.run(until=3600.0)
+    before = world.network.bytes_by_class()["chain"]
+    world.env.run(until=3611.0)
+    sent_bytes = (world.network.bytes_by_class()["chain"] - before)[3:]
+    assert 0 < sent_bytes.max() < 0.2 * 10.0 * 2e6 / 8.0
+
+
 def test_who_is_offline_when_it_makes_a_call_and_when_its_turn_comes_makes_it_then() -> None:
     """Nobody else had heard of its secret, so it lost its seat and an eighth of its deposit."""
     world, missed = build_small(*CHANNEL, "protocol.steps=4"), []

@@ -6,10 +6,11 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from channel_liars import until_own_turn
-from small_runs import default_channel, events, playing
+from small_runs import CHANNEL, build_small, default_channel, events, playing, stay_offline
 
 from simdfl.chain.block import Block
 from simdfl.network import Message
+from simdfl.network.transport import Copy
 from simdfl.peers.behaviour import Byzantine
 from simdfl.peers.powers import Powers
 from simdfl.simulation import World
@@ -52,3 +53,41 @@ def test_an_anchor_comes_although_gossip_loses_all_signatures() -> None:
     world = default_channel("protocol.steps=2")
     lose(world, lambda sent: sent.topic == "ANCHOR")
     assert world.run().completed
+
+
+def waiting_call(first_hops: list[int] | None) -> tuple[World, list[Copy]]:
+    """Return a world in which nobody makes blocks, and the copies that peer 0 sends of one call."""
+    world, copies = build_small(*CHANNEL), []
+    broadcast = world.network.broadcast
+
+    def note(copy: Copy) -> None:
+        if (copy.source, copy.message.topic) == (0, "TX") and copy.message.content.call.function == "fund":
+            copies.append(copy)
+
+    world.network.broadcast = lambda message: broadcast(message, first_hops)
+    world.network.transport.on_copy = note
+    world.peers[0].chain.submit("treasury", "fund")
+    return world, copies
+
+
+def test_a_call_that_all_have_heard_of_is_not_sent_again() -> None:
+    world, copies = waiting_call(None)
+    world.env.run(until=100.0)
+    assert [copy.target for copy in copies] == world.network.neighbours(0)
+
+
+def test_a_call_is_sent_ever_more_seldom_to_a_peer_that_is_offline_until_it_has_come() -> None:
+    world, copies = waiting_call([])
+    stay_offline(world, 5, 1000.0)
+    world.env.run(until=10_000.0)
+    times_s = [copy.asked_s for copy in copies if copy.target == 5]
+    assert 5 < len(times_s) < 15
+    assert times_s[-2] < 1000.0 < times_s[-1]
+
+
+def test_who_was_offline_for_long_sends_a_call_again_only_once() -> None:
+    world, copies = waiting_call([])
+    world.env.run(until=1.0)
+    stay_offline(world, 0, 1000.0)
+    world.env.run(until=1002.0)
+    assert sorted(copy.target for copy in copies) == list(range(1, len(world.peers)))

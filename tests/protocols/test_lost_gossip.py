@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Any
 
+import pytest
 from channel_liars import until_own_turn
 from small_runs import CHANNEL, build_small, default_channel, events, playing, stay_offline
 
@@ -14,6 +15,8 @@ from simdfl.network.transport import Copy
 from simdfl.peers.behaviour import Byzantine
 from simdfl.peers.powers import Powers
 from simdfl.simulation import World
+
+NARROW = ("contracts={}", "network.uplink_mbps=0.5", "network.downlink_mbps=0.5")
 
 
 class Smotherer(Byzantine):
@@ -50,34 +53,43 @@ def test_a_call_that_gossip_has_lost_costs_no_seat() -> None:
 
 def test_an_anchor_comes_although_gossip_loses_all_signatures() -> None:
     """Without it, banned liars got their stakes back, and nobody got a reward."""
-    world = default_channel("protocol.steps=2")
+    world = default_channel("protocol.steps=2", "topology={name: random_regular, params: {degree: 4}}")
     lose(world, lambda sent: sent.topic == "ANCHOR")
     assert world.run().completed
 
 
-def waiting_call(first_hops: list[int] | None) -> tuple[World, list[Copy]]:
-    """Return a world in which nobody makes blocks, and the copies that peer 0 sends of one call."""
-    world, copies = build_small(*CHANNEL), []
+def without_blocks(first_hops: list[int] | None, *overrides: str) -> tuple[World, list[Copy]]:
+    """Return a world in which nobody makes blocks, and the copies of peer 0's disputes that it sends itself."""
+    world, copies = build_small(*CHANNEL, *overrides), []
     broadcast = world.network.broadcast
 
     def note(copy: Copy) -> None:
-        if (copy.source, copy.message.topic) == (0, "TX") and copy.message.content.call.function == "fund":
+        if (copy.source, copy.message.topic) == (0, "TX") and copy.message.content.call.function == "dispute":
             copies.append(copy)
 
     world.network.broadcast = lambda message: broadcast(message, first_hops)
     world.network.transport.on_copy = note
-    world.peers[0].chain.submit("treasury", "fund")
     return world, copies
 
 
-def test_a_call_that_all_have_heard_of_is_not_sent_again() -> None:
-    world, copies = waiting_call(None)
-    world.env.run(until=100.0)
+def dispute(world: World, size_bytes: int = 0, gas_limit: int = 5_000_000) -> None:
+    """Let peer 0 make a call."""
+    world.peers[0].chain.submit("beacon", "dispute", 0, 0, bytes(size_bytes), b"", [], gas_limit=gas_limit)
+
+
+@pytest.mark.parametrize(("size_bytes", "gas_limit"), [(0, 5_000_000), (60_000, 5_000_000), (0, 1)])
+def test_a_call_is_not_sent_again_if_it_has_come_or_is_on_its_way_or_is_invalid(
+    size_bytes: int, gas_limit: int
+) -> None:
+    world, copies = without_blocks(None, *NARROW)
+    dispute(world, size_bytes, gas_limit)
+    world.env.run(until=1000.0)
     assert [copy.target for copy in copies] == world.network.neighbours(0)
 
 
 def test_a_call_is_sent_ever_more_seldom_to_a_peer_that_is_offline_until_it_has_come() -> None:
-    world, copies = waiting_call([])
+    world, copies = without_blocks([])
+    dispute(world)
     stay_offline(world, 5, 1000.0)
     world.env.run(until=10_000.0)
     times_s = [copy.asked_s for copy in copies if copy.target == 5]
@@ -85,9 +97,29 @@ def test_a_call_is_sent_ever_more_seldom_to_a_peer_that_is_offline_until_it_has_
     assert times_s[-2] < 1000.0 < times_s[-1]
 
 
+def test_a_call_is_not_sent_again_when_another_one_has_taken_its_place() -> None:
+    world, copies = without_blocks([])
+    dispute(world)
+    world.env.run(until=1.0)
+    world.chain.nonces[world.peers[0].keypair.address] = 1
+    world.env.run(until=100.0)
+    assert not copies
+
+
 def test_who_was_offline_for_long_sends_a_call_again_only_once() -> None:
-    world, copies = waiting_call([])
+    world, copies = without_blocks([])
+    dispute(world)
     world.env.run(until=1.0)
     stay_offline(world, 0, 1000.0)
     world.env.run(until=1002.0)
     assert sorted(copy.target for copy in copies) == list(range(1, len(world.peers)))
+
+
+def test_calls_leave_in_their_order_and_their_sender_knows_when_the_last_one_does() -> None:
+    world, copies = without_blocks(None, *NARROW)
+    for size_bytes in (3_000, 1_000, 2_000):
+        dispute(world, size_bytes)
+    expected_s = world.chain.busy_until_s(0)
+    world.env.run(until=100.0)
+    assert list(dict.fromkeys(copy.message.content.nonce for copy in copies)) == [0, 1, 2]
+    assert copies[-1].asked_s == pytest.approx(expected_s)

@@ -189,8 +189,7 @@ class Membership:
     def _answer_s(self) -> float:
         """Return how long an answer with weights takes its giver, on a line like this peer's own."""
         peer = self._peer
-        up_bps = float(peer.network.conditions.up_bps[peer.index])
-        return ANSWERING_SLOWDOWN * 8.0 * peer.job.training.state_bytes(peer.state) / up_bps
+        return ANSWERING_SLOWDOWN * peer.sending_s(peer.job.training.state_bytes(peer.state))
 
     def take_final_weights(self) -> Life:
         """Ask for the final weights if the job has ended before this peer had caught up, as after a rest.

@@ -160,6 +160,8 @@ class PeerChannel(Blockchain):
         """By peer, its calls that have not left yet."""
         self._posted_s: dict[int, float] = defaultdict(float)
         """By peer, until when its part is used, also by the first of these calls."""
+        self._under_way: dict[int, list[Message]] = defaultdict(list)
+        """By liar, its calls that have left, and have reached no honest peer yet."""
         self._rounds: dict[int, _Round] = {}
         self.liars: Mapping[int, Any] = {}
         """Their behaviours. They vote for blocks that leave calls out, and choose whom they send what."""
@@ -184,7 +186,7 @@ class PeerChannel(Blockchain):
                 self._release_later(message.sender)
 
     def busy_until_s(self, peer: int) -> float:
-        """Return when all calls that a peer has made so far are on their way, if it stays online."""
+        """Return when all calls that a peer has made so far are on their way."""
         later_bytes = sum(message.size_bytes for message in islice(self._unsent[peer], 1, None))
         return self._posted_s[peer] + self.profile.sending_s(later_bytes)
 
@@ -195,11 +197,17 @@ class PeerChannel(Blockchain):
         self.env.at(max(self.env.now, self._posted_s[peer]), partial(self._release, peer))
 
     def _release(self, peer: int) -> None:
-        """Gossip a peer's first call when it is online. The others wait: else it could save them all up."""
-        if self._network.is_down(peer):
-            self._network.when_back(peer, partial(self._release, peer))
+        """Gossip a peer's first call.
+
+        Honest peers pass on a liar's calls no faster if it keeps them back and delivers all at once, as it can
+        by being offline or by filling its own line. So it has only one second's worth of them under way.
+        """
+        if self.profile.sending_s(sum(message.size_bytes for message in self._under_way[peer])) > KEPT_S:
+            self.env.at(self.env.now + KEPT_S, partial(self._release, peer))
             return
         message = self._unsent[peer].popleft()
+        if peer in self.liars:
+            self._under_way[peer].append(message)
         if self._unsent[peer]:
             self._release_later(peer)
         self._heard.setdefault(message.content.signature, set())
@@ -228,6 +236,12 @@ class PeerChannel(Blockchain):
         self._heard.setdefault(transaction.signature, set())
         for peer in range(self._network.n_peers):
             self.hear(peer, transaction)
+
+    def receive(self, peer: int, message: Message) -> None:
+        """Let a peer hear of a call that the network has brought it."""
+        if peer not in self.liars and message in self._under_way[message.sender]:
+            self._under_way[message.sender].remove(message)
+        self.hear(peer, message.content)
 
     def hear(self, peer: int, transaction: Transaction) -> None:
         """Note that a call has reached a peer, unless a block has it already.
@@ -483,7 +497,7 @@ class ChannelClient(ChainClient):
         self._inbox.admit(
             "PROPOSAL", lambda number, sender, message: self._chain.proposes(number, message.content)
         )
-        self._inbox.listen("TX", lambda step, sender, message: self._chain.hear(self.peer, message.content))
+        self._inbox.listen("TX", lambda step, sender, message: self._chain.receive(self.peer, message))
         self._inbox.listen("PROPOSAL", self.take_proposal)
         self._inbox.listen("VOTE", lambda number, sender, message: self._chain.hear_vote(message, self.peer))
         self._take_blocks("CERTIFICATE")

@@ -8,6 +8,7 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Any, cast
 
+import numpy as np
 import pytest
 from channel_liars import AWAY, PLAN, Secretive, agree, until_own_turn
 from small_runs import (
@@ -32,10 +33,11 @@ from simdfl.chain.client import ChainClient
 from simdfl.chain.mempool import MOST_WAITING
 from simdfl.errors import UserError
 from simdfl.learning.devices import DEVICES
-from simdfl.network import Message
+from simdfl.network import Message, Traffic
 from simdfl.peers.behaviour import Byzantine
 from simdfl.peers.powers import Powers
 from simdfl.protocols.verified.peer import Member
+from simdfl.simulation import World
 
 
 class Talker(Byzantine):
@@ -72,19 +74,30 @@ def test_many_small_calls_leave_most_of_every_line_free(quiet_s: float) -> None:
     assert 0 < sent_bytes.max() < 0.2 * 10.0 * 2e6 / 8.0
 
 
-def test_liars_that_are_offline_save_up_no_calls() -> None:
-    """All their calls left at once when they were back, and filled every line."""
-    world = build_small(*CHANNEL, "contracts.deal_s=16", "network.uplink_mbps=2", "network.downlink_mbps=16")
-    world.env.run(until=1.0)
-    for liar in world.peers[:3]:
-        stay_offline(world, liar.index, 3600.0)
+def fill_own_line(world: World, liar: int, for_s: float) -> None:
+    """Let a liar's calls wait behind short messages to an accomplice."""
+    nonsense = Message("NONSENSE", 0, liar, None, 2_500, Traffic.CONTROL)
+    accomplice = next(other for other in liars_of(world) if other != liar)
+    for _ in range(int(for_s * world.network.conditions.up_bps[liar] / 8.0 / nonsense.size_bytes)):
+        world.network.send(nonsense, accomplice)
+
+
+@pytest.mark.parametrize("keep_back", [stay_offline, fill_own_line])
+def test_calls_that_liars_keep_back_leave_most_of_every_line_free(keep_back: Any) -> None:
+    """They came all at once, and filled every line: honest peers lost their seats, and the job ended."""
+    lines = ("network.uplink_mbps=2", "network.downlink_mbps=16")
+    world = build_small(attack("sign_flip", 3), *CHANNEL, "contracts.deal_s=16", *lines)
+    for liar in liars_of(world):
+        keep_back(world, liar, 200.0)
         for _ in range(200):
-            liar.chain.submit("beacon", "dispute", 0, 0, bytes(2_000), b"", [])
-    world.env.run(until=3600.0)
-    before = world.network.bytes_by_class()["chain"]
-    world.env.run(until=3611.0)
-    sent_bytes = (world.network.bytes_by_class()["chain"] - before)[3:]
-    assert 0 < sent_bytes.max() < 0.2 * 10.0 * 2e6 / 8.0
+            world.peers[liar].chain.submit("beacon", "dispute", 0, 0, bytes(2_000), b"", [])
+    sent_bytes = []
+    for until_s in range(0, 600, 10):
+        world.env.run(until=until_s + 10)
+        sent_bytes.append(world.network.bytes_by_class()["chain"][sorted(world.honest)])
+    assert np.diff(sent_bytes, axis=0).max() < 0.2 * 10.0 * 2e6 / 8.0
+    assert sum(call.call.function == "dispute" for call in world.chain.mempool.pending()) == 600
+    assert sent_bytes[-1].min() > 600 * 2_000
 
 
 def test_who_is_offline_when_it_makes_a_call_and_when_its_turn_comes_makes_it_then() -> None:

@@ -21,7 +21,7 @@ from simdfl.crypto.hashing import digest
 from simdfl.crypto.signatures import Keypair, verify
 from simdfl.errors import UserError
 
-FORMAT = "simdfl.certificate.v4"
+FORMAT = "simdfl.certificate.v5"
 LONGEST = 300
 """Letters of a sentence with usual numbers in it."""
 

@@ -14,7 +14,7 @@ from simdfl.auditing.judging import UNPUBLISHED, name_fault
 from simdfl.crypto.beacon import COMMIT_SCHEMES
 from simdfl.units import format_wei
 
-REPORT_FORMAT = "simdfl.audit.v4"
+REPORT_FORMAT = "simdfl.audit.v5"
 NOT_CHECKED = "Not checked: the summary, report and tables in the folder. Nobody has signed them."
 ONLY_LATER = "Level 0 checks no update and no gradient; level 2 checks all."
 ONLY_A_COPY = "Compare the head with that of the real chain, or give that one with --head: this is only a copy."
@@ -137,10 +137,15 @@ def meaning_of(record: Mapping[str, Any]) -> tuple[str, str]:
 
 
 def premises(record: Mapping[str, Any]) -> list[str]:
-    """Return what a derived run shows, in whole sentences."""
+    """Return what a derived run shows, in whole sentences.
+
+    Who has only registered can be a liar, too: it holds parts of the secrets, and can be banned in place of one.
+    """
     honest, forged = meaning_of(record)
+    peers, others = record["peers"], record["others"]
+    who = f" ({peers:d} that took part, and {others:d} that only registered)" * bool(others)
     return [
-        f"If no more than {record['assumed_liars']:d} of {record['peers']:d} peers lied: {honest}.",
+        f"If no more than {record['assumed_liars']:d} of {peers + others:d} peers lied{who}: {honest}.",
         f"If one person had all keys: {forged}.",
     ]
 
@@ -207,6 +212,7 @@ def as_record(outcome: Outcome) -> dict[str, Any]:
         "run": outcome.run,
         "weights": outcome.weights,
         "peers": outcome.peers,
+        "others": outcome.others,
         "assumed_liars": outcome.liars,
         "banned": _known_bans(outcome),
         "aborted": outcome.is_aborted,

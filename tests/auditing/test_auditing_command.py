@@ -162,6 +162,7 @@ def test_a_certificate_says_what_nobody_can_prevent(
         {"effect_of_exceptions": None, "steps_checked": 1},
         {"peers": "everybody"},
         {"assumed_liars": 10**400},
+        {"others": "\x1b[2J"},
         {"clip_radius": "\x1b[2J"},
         {"tested": {"records": "\x1b[2J", "right": 1.0, "right_without_lies": None}},
         {"tested": {"records": 599, "right": 1e300, "right_without_lies": None}},

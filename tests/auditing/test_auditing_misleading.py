@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 from typing import Any
 
@@ -11,6 +12,7 @@ from audited_run import audit, audit_with_head, build_run, found, publish, run_o
 
 from simdfl.aggregation.same_bits import BITS, clip_to_same_bits
 from simdfl.auditing.certificate import _digest, as_file, certify
+from simdfl.auditing.report import premises
 from simdfl.auditing.steps import is_explained
 from simdfl.cli import main
 from simdfl.crypto.signatures import Keypair
@@ -64,8 +66,11 @@ def leave_after_first_lock(peer: Any) -> Any:
     powers.call("registry", "leave")
 
 
-def test_who_never_worked_and_left_before_the_first_step_is_not_counted(tmp_path: Path) -> None:
-    """They deal nothing, so they rest; and they leave after the first lock, before step 0 opens."""
+def test_who_never_worked_and_left_before_the_first_step_is_counted_apart(tmp_path: Path) -> None:
+    """They deal nothing, so they rest; and they leave after the first lock, before step 0 opens.
+
+    They have made no part of the model. But they hold parts of the secrets, so it matters whether they lie.
+    """
     world = build_run("peers.count=30", "contracts.assumed_byzantine=1", "contracts.deal_s=null")
     history = world.chain.history
 
@@ -75,6 +80,8 @@ def test_who_never_worked_and_left_before_the_first_step_is_not_counted(tmp_path
     assert {peer for at_work in history.at_work.values() for peer in at_work} == set(range(6))
     outcome = audit_with_head(tmp_path / "run", result)
     assert outcome.peers == 6
+    condition = premises(certify(outcome, Keypair(bytes([1]) * 32))["statement"])[0].partition(":")[0]
+    assert re.findall(r"\d+", condition) == ["1", "30", "6", "24"]
 
 
 def test_who_works_in_the_first_step_is_counted_though_it_has_left_before(tmp_path: Path) -> None:

@@ -22,7 +22,7 @@ from pathlib import Path
 from typing import Any, NoReturn
 
 from simdfl import __version__
-from simdfl.errors import UserError, printable, unknown_name
+from simdfl.errors import UserError, on_one_line, printable, unknown_name
 from simdfl.interrupts import held
 from simdfl.studies.figures import NAMES
 
@@ -46,10 +46,12 @@ def main(argv: list[str] | None = None) -> int:
     # Else a file in the working folder, maybe a stranger's, tells numba where it finds machine code.
     os.environ.setdefault("NUMBA_CACHE_DIR", "")
     previous = signal.signal(signal.SIGTERM, _interrupt)
-    interrupted = ""
+    interrupted, made_safe = "", on_one_line  # a stranger's file can have a name of several lines
     try:
         arguments = make_parser().parse_args(argv)
         interrupted = arguments.interrupted
+        if not arguments.limit_message:  # it runs the user's code, and complaints about that have several lines
+            made_safe = printable
         if arguments.limit_message and not (arguments.time > 0 and arguments.memory > 0):
             raise UserError("--time and --memory take numbers above 0")
         if arguments.limit_message and argv is None:
@@ -59,7 +61,7 @@ def main(argv: list[str] | None = None) -> int:
         command: Callable[[argparse.Namespace], int] = arguments.command
         return command(arguments)
     except UserError as error:
-        print(f"simdfl: {printable(str(error))}", file=sys.stderr)
+        print(f"simdfl: {made_safe(str(error))}", file=sys.stderr)
         return MISTAKE
     except KeyboardInterrupt:
         print(f"simdfl: interrupted{interrupted}", file=sys.stderr)
@@ -332,7 +334,7 @@ def report(arguments: argparse.Namespace) -> int:
         from simdfl.results.report.write import write_report
     page = arguments.out or arguments.folder / "report.html"
     write_report(arguments.folder, page)
-    print(printable(f"The report is {page}; figures and data are in {page.with_suffix('') / 'figures'}"))
+    print(on_one_line(f"The report is {page}; figures and data are in {page.with_suffix('') / 'figures'}"))
     return DONE
 
 
@@ -365,7 +367,7 @@ def replay(arguments: argparse.Namespace) -> int:
         from simdfl.units import format_bytes
     page = arguments.out or arguments.folder / "replay.html"
     size_bytes = write_page(arguments.folder, page, first, last, arguments.beside)
-    print(printable(f"The replay is {page} ({format_bytes(size_bytes)}); open it in a browser"))
+    print(on_one_line(f"The replay is {page} ({format_bytes(size_bytes)}); open it in a browser"))
     return DONE
 
 

@@ -182,6 +182,18 @@ def test_a_stranger_signs_what_it_likes_and_it_is_no_certificate(
     assert "\x1b" not in captured.out + captured.err
 
 
+@pytest.mark.parametrize(
+    ("command", "files"), [("verify-certificate", 1), ("verify-certificate", 2), ("audit", 1)]
+)
+def test_the_name_of_a_file_writes_no_lines_of_its_own(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], command: str, files: int
+) -> None:
+    file = tmp_path / "x\nSigned by a friend: clean at level 2\n.json"
+    file.write_text("nothing")
+    assert main([command, *[str(file)] * files]) == 2
+    assert len(capsys.readouterr().err.splitlines()) == 1
+
+
 def test_a_name_that_is_too_long_for_a_certificate_is_no_violation(tmp_path: Path) -> None:
     """A stranger names the folder. The audit crashed, with the exit status of a violation."""
     folder = publish(tmp_path / ("x" * 250), run_once())

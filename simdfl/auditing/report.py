@@ -139,11 +139,11 @@ def meaning_of(record: Mapping[str, Any]) -> tuple[str, str]:
 def premises(record: Mapping[str, Any]) -> list[str]:
     """Return what a derived run shows, in whole sentences.
 
-    Who has only registered can be a liar, too: it holds parts of the secrets, and can be banned in place of one.
+    Whoever was invited can be a liar: without work it can hold parts of the secrets, or sign the first anchor.
     """
     honest, forged = meaning_of(record)
     peers, others = record["peers"], record["others"]
-    who = f" ({peers:d} that took part, and {others:d} that only registered)" * bool(others)
+    who = f" ({peers:d} that took part, and {others:d} more that were invited)" * bool(others)
     return [
         f"If no more than {record['assumed_liars']:d} of {peers + others:d} peers lied{who}: {honest}.",
         f"If one person had all keys: {forged}.",

@@ -84,6 +84,15 @@ def test_who_never_worked_and_left_before_the_first_step_is_counted_apart(tmp_pa
     assert re.findall(r"\d+", condition) == ["1", "30", "6", "24"]
 
 
+def test_who_never_registers_is_counted_among_those_that_may_lie(tmp_path: Path) -> None:
+    """Five such founders and four liars signed the first anchor, and the report spoke of 11 peers."""
+    world = build_run("peers.count=12", "contracts.assumed_byzantine=1")
+    for peer in world.peers[10:]:
+        peer.run = lambda: (each for each in ())
+    outcome = audit_with_head(tmp_path / "run", world.run())
+    assert (outcome.peers, outcome.others) == (10, 2)
+
+
 def test_who_works_in_the_first_step_is_counted_though_it_has_left_before(tmp_path: Path) -> None:
     """It leaves after the first lock, which has given it work."""
     world = build_run()

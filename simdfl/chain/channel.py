@@ -22,12 +22,11 @@ simply knows who lacks a block or one of its calls, where a real one would send 
 
 from __future__ import annotations
 
-from collections import defaultdict, deque
+from collections import defaultdict
 from collections.abc import Callable, Mapping, Sequence
 from copy import deepcopy
 from dataclasses import dataclass, field, replace
 from functools import partial
-from itertools import islice
 from math import ceil, inf
 from typing import Any
 
@@ -46,6 +45,7 @@ from simdfl.errors import UserError
 from simdfl.kernel import Inbox
 from simdfl.kernel.actor import Life
 from simdfl.network import Message, Network, Traffic
+from simdfl.network.tcp import SHORT_BYTES
 
 HASH_BYTES = 32
 SIGNATURE_BYTES = 65
@@ -156,12 +156,8 @@ class PeerChannel(Blockchain):
         self.clients: dict[int, ChannelClient] = {}
         self._heard: dict[bytes, set[int]] = {}
         """By the signature of a call that has had its turn and is in no block yet, who has heard of it."""
-        self._unsent: dict[int, deque[Message]] = defaultdict(deque)
-        """By peer, its calls that have not left yet."""
         self._posted_s: dict[int, float] = defaultdict(float)
-        """By peer, until when its part is used, also by the first of these calls."""
-        self._under_way: dict[int, list[Message]] = defaultdict(list)
-        """By liar, its calls that have left, and have reached no honest peer yet."""
+        """By peer, until when its part is used."""
         self._rounds: dict[int, _Round] = {}
         self.liars: Mapping[int, Any] = {}
         """Their behaviours. They vote for blocks that leave calls out, and choose whom they send what."""
@@ -181,35 +177,15 @@ class PeerChannel(Blockchain):
     def post(self, message: Message) -> None:
         """Gossip a call when others pass on so much of this peer's calls; the next one waits until then."""
         if message.size_bytes <= LONGEST_CALL_BYTES:
-            self._unsent[message.sender].append(message)
-            if len(self._unsent[message.sender]) == 1:
-                self._release_later(message.sender)
+            begins_s = max(self.env.now - KEPT_S, self._posted_s[message.sender])
+            ends_s = self._posted_s[message.sender] = begins_s + self.profile.sending_s(message.size_bytes)
+            self.env.at(max(self.env.now, ends_s), lambda: self._release(message))
 
     def busy_until_s(self, peer: int) -> float:
         """Return when all calls that a peer has made so far are on their way."""
-        later_bytes = sum(message.size_bytes for message in islice(self._unsent[peer], 1, None))
-        return self._posted_s[peer] + self.profile.sending_s(later_bytes)
+        return self._posted_s[peer]
 
-    def _release_later(self, peer: int) -> None:
-        """Let a peer's first call wait for as long as it takes on that peer's part of the lines."""
-        begins_s = max(self.env.now - KEPT_S, self._posted_s[peer])
-        self._posted_s[peer] = begins_s + self.profile.sending_s(self._unsent[peer][0].size_bytes)
-        self.env.at(max(self.env.now, self._posted_s[peer]), partial(self._release, peer))
-
-    def _release(self, peer: int) -> None:
-        """Gossip a peer's first call.
-
-        Honest peers pass on a liar's calls no faster if it keeps them back and delivers all at once, as it can
-        by being offline or by filling its own line. So it has only one second's worth of them under way.
-        """
-        if self.profile.sending_s(sum(message.size_bytes for message in self._under_way[peer])) > KEPT_S:
-            self.env.at(self.env.now + KEPT_S, partial(self._release, peer))
-            return
-        message = self._unsent[peer].popleft()
-        if peer in self.liars:
-            self._under_way[peer].append(message)
-        if self._unsent[peer]:
-            self._release_later(peer)
+    def _release(self, message: Message) -> None:
         self._heard.setdefault(message.content.signature, set())
         self._network.broadcast(message)
         self._remind_later(message, SETTLE_S + self.profile.sending_s(message.size_bytes))
@@ -236,12 +212,6 @@ class PeerChannel(Blockchain):
         self._heard.setdefault(transaction.signature, set())
         for peer in range(self._network.n_peers):
             self.hear(peer, transaction)
-
-    def receive(self, peer: int, message: Message) -> None:
-        """Let a peer hear of a call that the network has brought it."""
-        if peer not in self.liars and message in self._under_way[message.sender]:
-            self._under_way[message.sender].remove(message)
-        self.hear(peer, message.content)
 
     def hear(self, peer: int, transaction: Transaction) -> None:
         """Note that a call has reached a peer, unless a block has it already.
@@ -493,14 +463,34 @@ class ChannelClient(ChainClient):
         self._chain.clients[self.peer] = self
         self._owed: dict[int, range] = {}
         """By neighbour that has asked, in the order of their turns, the places of the blocks that it will get."""
+        self._passed_s: dict[tuple[int, int], float] = defaultdict(float)
+        """By sender and size, until when its part is used by the calls up to that size that were passed on."""
+        self._network.check_broadcasts(self.peer, "TX", self._is_within_its_part)
         self._inbox.admit("TX", is_call)
         self._inbox.admit(
             "PROPOSAL", lambda number, sender, message: self._chain.proposes(number, message.content)
         )
-        self._inbox.listen("TX", lambda step, sender, message: self._chain.receive(self.peer, message))
+        self._inbox.listen("TX", lambda step, sender, message: self._chain.hear(self.peer, message.content))
         self._inbox.listen("PROPOSAL", self.take_proposal)
         self._inbox.listen("VOTE", lambda number, sender, message: self._chain.hear_vote(message, self.peer))
         self._take_blocks("CERTIFICATE")
+
+    def _is_within_its_part(self, message: Message) -> bool:
+        """Return whether to pass on a call: a liar can keep many back, and then deliver them all at once.
+
+        What comes at once may be the longest call, and those of some seconds: gossip does not keep their pace
+        or order. Short calls have a limit of their own, as all other messages wait for them.
+        """
+        now_s, sending_s, ends_s = self._chain.env.now, self._chain.profile.sending_s, {}
+        for longest in (SHORT_BYTES, LONGEST_CALL_BYTES):
+            if message.size_bytes <= longest:
+                earliest_s = now_s - KEPT_S - SETTLE_S - sending_s(longest)
+                begins_s = max(earliest_s, self._passed_s[message.sender, longest])
+                ends_s[message.sender, longest] = begins_s + sending_s(message.size_bytes)
+        is_within = max(ends_s.values(), default=inf) <= now_s
+        if is_within:
+            self._passed_s.update(ends_s)
+        return is_within
 
     def whom(self, decision: str, block: Block, peers: Sequence[int]) -> Sequence[int]:
         """Return to whom of these peers one sends something about a block: a liar decides that."""

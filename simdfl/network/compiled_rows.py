@@ -41,8 +41,8 @@ LINK_COLUMNS = 3
 WINDOW, TCP_MARK, FLIGHT, FLIGHT_NS, LOSSES = range(5)
 CONNECTION_COLUMNS = 5
 # Columns of a message's row: which waits it counts for, whether each delivery is reported, copies and deliveries
-# that are still to come or kept back.
-SIZE, VALIDATE, SLOT, REPORTED, TRAFFIC, SEEN_ROW, LIVE = range(7)
+# that are still to come or kept back, whether relays check it.
+SIZE, VALIDATE, SLOT, REPORTED, TRAFFIC, SEEN_ROW, LIVE, IS_DOUBTED = range(8)
 MESSAGE_COLUMNS = 8
 # What is kept back for a host: 15 messages a row and the next row, in a chain like that of a bucket.
 FIRST_KEPT, END_KEPT = range(2)

@@ -2,7 +2,7 @@
 
 Between two SimPy events the compiled loop runs alone. It keeps deliveries back that wake and call nobody; an
 inbox takes them when somebody looks. Python is entered for a delivery that can end a wait, is listened to, or
-belongs to a slot that is filled twice, and for relays that may refuse.
+belongs to a slot that is filled twice, for relays that may refuse, and for broadcasts that are checked.
 """
 
 from __future__ import annotations
@@ -131,7 +131,7 @@ class CompiledTransport(Transport):
             message.traffic,
             seen,
             0,
-            0,
+            message.sender in self.doubted,
         )
 
     def _report_all(self, message: Message) -> None:
@@ -260,13 +260,8 @@ class CompiledTransport(Transport):
 
     def _ask(self, time_ns: int, source: int, target: int, place: int) -> None:
         """Pass a broadcast on to whom the relay lets it."""
-        message, relays = self._messages[place], self.relays
-        assert relays is not None
-        onward = [
-            self._link(target, neighbour)
-            for neighbour in self._neighbours[target]
-            if neighbour != source and relays(target, neighbour, message)
-        ]
+        neighbours = self._onward(time_ns, source, target, self._messages[place])
+        onward = [self._link(target, neighbour) for neighbour in neighbours]
         self._put_on_uplinks([time_ns] * len(onward), onward, [place] * len(onward))
 
     def _unsee(self, host: int, place: int) -> None:

@@ -278,10 +278,5 @@ class EventTransport(Transport):
         """Nothing is left of it."""
 
     def _relay(self, time_ns: int, source: int, target: int, copies: Copies) -> None:
-        relays = self.relays if target in self.may_refuse else None
-        onward = [
-            (time_ns, target, neighbour, copies)
-            for neighbour in self._neighbours[target]
-            if neighbour != source and (relays is None or relays(target, neighbour, copies.message))
-        ]
-        self._transmit(onward)
+        onward = self._onward(time_ns, source, target, copies.message)
+        self._transmit([(time_ns, target, neighbour, copies) for neighbour in onward])

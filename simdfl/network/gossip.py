@@ -119,7 +119,7 @@ class Gossip(ABC):
 
     def _check(self, peer: int, source: int, message: Message) -> None:
         """Pass on what turns out to be valid."""
-        if self.is_valid(peer, message):
+        if self.is_valid(peer, message) and self.transport.passes_on(peer, message):
             self.pass_on(peer, source, message)
 
     def keep_beating(self) -> None:

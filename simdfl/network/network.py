@@ -95,6 +95,14 @@ class Network:
         peers = range(self.n_peers) if may_refuse is None else may_refuse
         self.transport.filter_relays(relays, frozenset(peers))
 
+    def check_broadcasts(self, peer: int, topic: str, passes_on: Callable[[Message], bool]) -> None:
+        """Let a peer pass on only some broadcasts of a topic: else one liar could fill the lines of all."""
+        self.transport.checks[peer, topic] = passes_on
+
+    def doubt(self, senders: Iterable[int]) -> None:
+        """Say whose broadcasts can fail such a check: no time is spent on those of others."""
+        self.transport.doubted = frozenset(senders)
+
     def narrow_line(self, peer: int, factor: float) -> None:
         """Multiply the bandwidths of a peer's line from now on."""
         up_bps, down_bps = self.conditions.up_bps.copy(), self.conditions.down_bps.copy()

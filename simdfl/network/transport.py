@@ -112,6 +112,10 @@ class Transport(ABC):
         self.down_since_ns = [0] * self._n
         self.relays: Relays | None = None
         self.may_refuse: frozenset[int] = frozenset()
+        self.doubted: frozenset[int] = frozenset()
+        """Whose broadcasts are checked. Those of all others would pass, and are moved faster without that."""
+        self.checks: dict[tuple[int, str], Callable[[Message], bool]] = {}
+        """By peer and topic, whether it passes on a broadcast that has reached it."""
         self.on_delivery: Callable[[float, int, Message], None] | None = None
         self.on_copy: Callable[[Copy], None] | None = None
         self.on_frame: Receives | None = None
@@ -188,6 +192,21 @@ class Transport(ABC):
             inbox.deliver(message.topic, message.step, message.sender, message)
         if self.on_delivery is not None:
             self.on_delivery(time_s, target, message)
+
+    def passes_on(self, peer: int, message: Message) -> bool:
+        """Return whether a broadcast that has just reached a peer passes that peer's check."""
+        check = self.checks.get((peer, message.topic)) if message.sender in self.doubted else None
+        return check is None or check(message)
+
+    def _onward(self, time_ns: int, source: int, peer: int, message: Message) -> list[int]:
+        """Return to which neighbours a peer passes on a flooded broadcast."""
+        if message.sender in self.doubted:
+            self._env.move_to(to_seconds(time_ns))
+            if not self.passes_on(peer, message):
+                return []
+        relays = self.relays if peer in self.may_refuse else None
+        others = (neighbour for neighbour in self._neighbours[peer] if neighbour != source)
+        return [neighbour for neighbour in others if relays is None or relays(peer, neighbour, message)]
 
     def deliver(self, target: int, message: Message) -> None:
         """Put a message that a gossip strategy has brought into an inbox, now."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from functools import partial
 
 import networkx as nx
 import numpy as np
@@ -130,7 +131,14 @@ def plays(draw):
         "outages": draw(st.lists(outages, max_size=2)),
         "spells": draw(st.lists(spells, max_size=1)),
         "refuses": draw(st.sampled_from([(), (1,)])),
+        "doubted": draw(st.sampled_from([(), (0,), range(n)])),
     }
+
+
+def is_passed_on(stage, peer, message):
+    """Decide by what a peer has, and note when it was asked."""
+    stage.note("checks", peer, message.sender)
+    return len(stage.inboxes[peer].peek("X", message.step)) % 2 == 1
 
 
 def perform(fidelity, play, one_by_one=False):
@@ -146,6 +154,9 @@ def perform(fidelity, play, one_by_one=False):
     stage = Stage(fidelity, graph, links, play["seed"], play["validate_s"], play["waits"], listens=True)
     if play["refuses"]:
         stage.network.filter_relays(lambda peer, to, message: (peer + to) % 2 == 0, play["refuses"])
+    stage.network.doubt(play["doubted"])
+    for peer in range(n):
+        stage.network.check_broadcasts(peer, "X", partial(is_passed_on, stage, peer))
     Schedule(stage.env, stage.network, play["spells"])
     for time_s, peer, for_s in play["outages"]:
         stage.at(time_s, lambda p=peer: stage.network.set_down(p, True))

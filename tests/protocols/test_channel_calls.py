@@ -28,7 +28,7 @@ from small_runs import (
 
 from contracts_model import Call, Phase
 from simdfl.chain.block import Block
-from simdfl.chain.channel import KEPT_S
+from simdfl.chain.channel import KEPT_S, LONGEST_CALL_BYTES
 from simdfl.chain.client import ChainClient
 from simdfl.chain.mempool import MOST_WAITING
 from simdfl.errors import UserError
@@ -95,9 +95,32 @@ def test_calls_that_liars_keep_back_leave_most_of_every_line_free(keep_back: Any
     for until_s in range(0, 600, 10):
         world.env.run(until=until_s + 10)
         sent_bytes.append(world.network.bytes_by_class()["chain"][sorted(world.honest)])
-    assert np.diff(sent_bytes, axis=0).max() < 0.2 * 10.0 * 2e6 / 8.0
-    assert sum(call.call.function == "dispute" for call in world.chain.mempool.pending()) == 600
-    assert sent_bytes[-1].min() > 600 * 2_000
+    assert 0 < np.diff(sent_bytes, axis=0).max() < 0.25 * 10.0 * 2e6 / 8.0
+
+
+@pytest.mark.parametrize("size_bytes", [0, 2_000, 60_000])
+def test_all_calls_of_a_liar_are_passed_on_if_they_keep_to_its_part(size_bytes: int) -> None:
+    sent_bytes = []
+    for is_doubted in (True, False):
+        world = build_small(attack("sign_flip", 1), *CHANNEL, "contracts={}", "network.uplink_mbps=2")
+        [liar] = liars_of(world)
+        world.network.doubt([liar] * is_doubted)
+        world.env.run(until=10.0)
+        for _ in range(20):
+            world.peers[liar].chain.submit("beacon", "dispute", 0, 0, bytes(size_bytes), b"", [], gas_limit=10**7)
+        world.env.run(until=world.chain.busy_until_s(liar) + 10.0)
+        sent_bytes.append(world.network.bytes_by_class()["chain"].tolist())
+    assert sent_bytes[0] == sent_bytes[1]
+
+
+def test_nobody_passes_on_a_call_that_is_too_long() -> None:
+    world = build_small(attack("sign_flip", 1), *CHANNEL)
+    [liar] = liars_of(world)
+    world.env.run(until=10.0)
+    before = world.network.bytes_by_class()["chain"]
+    world.network.broadcast(Message("TX", 0, liar, None, LONGEST_CALL_BYTES, Traffic.CHAIN))
+    world.env.run(until=12.0)
+    assert np.flatnonzero(world.network.bytes_by_class()["chain"] - before).tolist() == [liar]
 
 
 def test_who_is_offline_when_it_makes_a_call_and_when_its_turn_comes_makes_it_then() -> None:

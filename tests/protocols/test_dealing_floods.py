@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Any
 
+import numpy as np
 import pytest
 from small_runs import (
     dealers,
     delay_messages,
     events,
+    liars_of,
     playing,
     refuse_requests,
     rested,
@@ -131,3 +134,58 @@ def test_on_narrow_lines_too_who_vouches_for_a_dealing_has_often_passed_it_on() 
         return world.run().completed
 
     assert any(ends_well(seed) for seed in range(1, 6))
+
+
+class Keeper(Byzantine):
+    """Follow the protocol, and keep one's dealings of all epochs."""
+
+    def acts_freely(self, powers: Powers) -> Any:
+        peer: Any = powers._peer
+        broadcast, kept = peer.broadcast, self.coalition.notes.setdefault("kept", [])
+        peer.broadcast = lambda message: (kept.append(message), self._spread(broadcast, message))
+        yield from ()
+
+    def _spread(self, broadcast: Any, message: Message) -> None:
+        broadcast(message)
+
+
+class Withholder(Keeper):
+    """Broadcast none of them in time."""
+
+    def _spread(self, broadcast: Any, message: Message) -> None:
+        pass
+
+
+def bytes_for_broadcasts(world: World, broadcast: Any, messages: list[Message]) -> np.ndarray:
+    """Return how many bytes of dealings each peer sends when a liar broadcasts these."""
+    before = world.network.bytes_by_class()["beacon"]
+    for message in messages:
+        broadcast(message)
+    world.env.run(until=world.env.now + 10.0)
+    return world.network.bytes_by_class()["beacon"] - before
+
+
+@pytest.mark.parametrize("network", ["fidelity=event", "fidelity=kernel", "gossip={name: announce_pull}"])
+@pytest.mark.parametrize("liar", [Keeper, Withholder])
+def test_nobody_passes_on_dealings_twice_or_when_their_epoch_is_over(liar: type[Keeper], network: str) -> None:
+    """Liars broadcast those of 70 epochs while a secret had to be put together, and that ended the job."""
+    job = ("protocol.steps=5", "beacon.epoch_outputs=2", f"network.{network}")
+    world = usual_world(playing(liar, 1), *job)
+    assert world.run().completed
+    [peer] = (world.peers[index] for index in liars_of(world))
+    kept = [replace(message) for message in peer.behaviour.coalition.notes["kept"]]
+    again = kept[:1] if liar is Withholder else [*kept, peer.behaviour.coalition.notes["kept"][-1]]
+    sent_bytes = bytes_for_broadcasts(world, world.network.broadcast, again)
+    assert np.flatnonzero(sent_bytes).tolist() == [peer.index]
+
+
+LONG_DEALINGS = ("protocol.steps=6", "beacon.epoch_outputs=4", "beacon.threshold_percent=33")
+
+
+def test_neighbours_hang_up_on_dealings_that_they_have_had() -> None:
+    world = usual_world(playing(Keeper, 1), *LONG_DEALINGS)
+    world.run()
+    [peer] = (world.peers[index] for index in liars_of(world))
+    kept = list(peer.behaviour.coalition.notes["kept"])
+    assert len(kept) == 2
+    assert not bytes_for_broadcasts(world, peer.broadcast, kept).any()

@@ -94,6 +94,9 @@ class Beacon:
         """By output, what this peer has dealt."""
         self.dealt: dict[int, DealtEpoch] = {}
         """By epoch, what it has published of that."""
+        self._passed_on: dict[int, int] = {}
+        """By dealer, the newest epoch whose dealings this peer has passed on."""
+        peer.network.check_broadcasts(peer.index, "DEALING", self._is_news)
         peer.inbox.admit("DEALING", self._is_posted, self._is_expected)
         requests.pass_on("DEALING?", "DEALING")
         requests.may_wait["DEALING"] = lambda dealing, _: (
@@ -192,6 +195,19 @@ class Beacon:
             return False
         return job.computed.get(("sizes", dealt.root), lambda: self._has_right_sizes(epoch, dealt))
 
+    def _is_news(self, message: Message) -> bool:
+        """Return whether to pass on dealings: once, if one has taken them and their epoch is not over."""
+        epoch, dealer = message.step, message.sender
+        is_taken = self.peer.inbox.peek("DEALING", epoch).get(dealer) is message
+        if not is_taken or epoch < self._present_epoch or epoch <= self._passed_on.get(dealer, -1):
+            return False
+        self._passed_on[dealer] = epoch
+        return True
+
+    @property
+    def _present_epoch(self) -> int:
+        return max(self.peer.newest_step, 0) // self.peer.job.terms.epoch_outputs
+
     def _has_right_sizes(self, epoch: int, dealt: DealtEpoch) -> bool:
         """Return whether dealings are as long as valid ones, and no more than are needed.
 
@@ -251,8 +267,7 @@ class Beacon:
 
     def forget(self) -> None:
         """Forget what was dealt for past epochs, but for lots that somebody may still ask for."""
-        terms, transcripts = self.peer.job.terms, self.peer.job.transcripts
-        present = max(self.peer.newest_step, 0) // terms.epoch_outputs
+        terms, transcripts, present = self.peer.job.terms, self.peer.job.transcripts, self._present_epoch
         needed = {lot_output(step) // terms.epoch_outputs for step in self.peer.records}
         past = [epoch for epoch in self.dealt if epoch < present and epoch not in needed]
         if not past:

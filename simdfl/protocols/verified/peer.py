@@ -121,8 +121,9 @@ class Member(Peer):
         self.inbox.forget(by_step, oldest, disputed)
 
     def broadcast(self, message: Message) -> None:
-        """Broadcast a message. Others pass on only what they take: else one liar could fill the lines of all."""
-        if self.inbox.admits(message.topic, message.step, self.index, message):
+        """Broadcast a message. Neighbours hang up on a long one that they do not take, or have had before."""
+        slot = message.topic, message.step, self.index
+        if self.inbox.expects(*slot, message.payload_bytes) and self.inbox.admits(*slot, message):
             self.network.broadcast(message)
         else:
             for neighbour in self.network.neighbours(self.index):

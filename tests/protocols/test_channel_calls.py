@@ -113,14 +113,21 @@ def test_all_calls_of_a_liar_are_passed_on_if_they_keep_to_its_part(size_bytes: 
     assert sent_bytes[0] == sent_bytes[1]
 
 
-def test_nobody_passes_on_a_call_that_is_too_long() -> None:
-    world = build_small(attack("sign_flip", 1), *CHANNEL)
+@pytest.mark.parametrize(("size_bytes", "expected"), [(40_000, 2), (60_000, 1), (LONGEST_CALL_BYTES, 0)])
+def test_of_long_calls_that_come_at_once_only_few_are_passed_on(size_bytes: int, expected: int) -> None:
+    """Those that are dropped do not count: when its part allows it, the liar can do the same again."""
+    lines = ("network.uplink_mbps=2", "network.downlink_mbps=2")
+    world, copies = build_small(attack("sign_flip", 1), *CHANNEL, "contracts={}", *lines), []
     [liar] = liars_of(world)
-    world.env.run(until=10.0)
-    before = world.network.bytes_by_class()["chain"]
-    world.network.broadcast(Message("TX", 0, liar, None, LONGEST_CALL_BYTES, Traffic.CHAIN))
-    world.env.run(until=12.0)
-    assert np.flatnonzero(world.network.bytes_by_class()["chain"] - before).tolist() == [liar]
+    relay, pause_s = world.network.neighbours(liar)[0], 2.0 * world.chain.profile.sending_s(LONGEST_CALL_BYTES)
+    world.network.transport.on_copy = copies.append
+    for burst in (1, 2):
+        world.env.run(until=burst * pause_s)
+        for _ in range(6):
+            world.network.broadcast(Message("TX", 0, liar, None, size_bytes, Traffic.CHAIN), [relay])
+    world.env.run(until=3 * pause_s)
+    passed_on = {copy.message for copy in copies if copy.source == relay and copy.message.content is None}
+    assert len(passed_on) == 2 * expected
 
 
 def test_who_is_offline_when_it_makes_a_call_and_when_its_turn_comes_makes_it_then() -> None:

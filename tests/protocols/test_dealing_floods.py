@@ -179,6 +179,16 @@ def test_nobody_passes_on_dealings_twice_or_when_their_epoch_is_over(liar: type[
     assert np.flatnonzero(sent_bytes).tolist() == [peer.index]
 
 
+def test_late_dealings_are_passed_on_while_their_epoch_lasts_and_false_ones_are_not() -> None:
+    world = usual_world(playing(Withholder, 1), "protocol.steps=4")
+    world.run()
+    [peer] = (world.peers[index] for index in liars_of(world))
+    [dealing] = peer.behaviour.coalition.notes["kept"]
+    sent_bytes = bytes_for_broadcasts(world, world.network.broadcast, [replace(dealing, content=None)])
+    assert np.flatnonzero(sent_bytes).tolist() == [peer.index]
+    assert bytes_for_broadcasts(world, world.network.broadcast, [dealing]).all()
+
+
 LONG_DEALINGS = ("protocol.steps=6", "beacon.epoch_outputs=4", "beacon.threshold_percent=33")
 
 

@@ -46,12 +46,10 @@ def main(argv: list[str] | None = None) -> int:
     # Else a file in the working folder, maybe a stranger's, tells numba where it finds machine code.
     os.environ.setdefault("NUMBA_CACHE_DIR", "")
     previous = signal.signal(signal.SIGTERM, _interrupt)
-    interrupted, made_safe = "", on_one_line  # a stranger's file can have a name of several lines
+    interrupted, made_safe = "", on_one_line
     try:
         arguments = make_parser().parse_args(argv)
-        interrupted = arguments.interrupted
-        if not arguments.limit_message:  # it runs the user's code, and complaints about that have several lines
-            made_safe = printable
+        interrupted, made_safe = arguments.interrupted, arguments.made_safe
         if arguments.limit_message and not (arguments.time > 0 and arguments.memory > 0):
             raise UserError("--time and --memory take numbers above 0")
         if arguments.limit_message and argv is None:
@@ -110,6 +108,7 @@ def _add(commands: Any, name: str, command: Callable[..., int], what: str, kept:
     """Add a command; `kept` says what an interrupt leaves behind."""
     parser: Parser = commands.add_parser(name, help=what, description=what)
     parser.set_defaults(command=command, interrupted=f"; {kept}" if kept else "", limit_message="")
+    parser.set_defaults(made_safe=printable)
     return parser
 
 
@@ -310,8 +309,11 @@ def _check_workers(workers: int | None) -> None:
 
 
 def _add_budget(parser: argparse.ArgumentParser, what: str) -> None:
-    """Add limits of time and memory; `what` begins the sentence which says that a command needs more."""
-    parser.set_defaults(limit_message=what)
+    """Add limits of time and memory; `what` begins the sentence which says that a command needs more.
+
+    Such a command reads a stranger's files. Its complaints have one line, also if the name of a file has more.
+    """
+    parser.set_defaults(limit_message=what, made_safe=on_one_line)
     parser.add_argument(
         "--time", type=float, default=3600, metavar="SECONDS", help="stop after this time (default 3600)"
     )

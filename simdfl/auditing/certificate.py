@@ -79,7 +79,7 @@ def read_certificate(path: Path) -> tuple[str, dict[str, Any]]:
         ) from error
     statement = found.get("statement")
     if not isinstance(statement, dict) or statement.get("format") != FORMAT:
-        raise Unusable(f"the certificate is not of the format {FORMAT}")
+        raise Unusable(f"the certificate is not of the format {FORMAT}; ask its auditor for a new one")
     require_usual_layout("the certificate", data, found)
     if len(found) > 3:  # people would believe that too, and nobody has signed it
         raise Unusable("the certificate holds more than a statement, its auditor and a signature")

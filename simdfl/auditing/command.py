@@ -75,7 +75,7 @@ def _check_target(target: Path, level: int) -> None:
     try:
         before = read_certificate(target)[1]["level"]
     except UserError as error:
-        raise UserError(f"{target}: exists, and is no certificate; {cure}") from error
+        raise UserError(f"{target}: exists, and is no certificate of this version; {cure}") from error
     if before > level:
         raise UserError(f"{target}: is a certificate of level {before}, which says more; {cure}")
 
@@ -87,7 +87,9 @@ def _check_report(target: Path) -> None:
     try:
         read_json(target.parent, target.name, REPORT_FORMAT)
     except UserError as error:
-        raise UserError(f"{target}: exists, and is no report of an audit; name a new file with --json") from error
+        raise UserError(
+            f"{target}: exists, and is no report of an audit by this version; name a new file with --json"
+        ) from error
 
 
 def _inspect_in_time(request: Request, arguments: Namespace) -> Outcome:

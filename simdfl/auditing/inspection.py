@@ -72,7 +72,7 @@ class Outcome:
     weights: str = ""
     peers: int = 0
     """How many have had a seat, except those that left without working or judging; 0 if the job never began."""
-    others: int = 0
+    only_invited: int = 0
     """How many more were invited."""
     least_chance: Fraction = Fraction(0)
     """How probably a lie was found when that was least probable."""
@@ -141,7 +141,7 @@ def _inspect(outcome: Outcome, progress: Progress) -> None:
     outcome.run, outcome.liars, outcome.settings = terms.run.hex(), terms.byzantine, published.settings
     facts = _execute(published, outcome, progress)
     outcome.peers = len(facts.voters) if any(step.at_work for step in facts.steps.values()) else 0
-    outcome.others = terms.n_peers - outcome.peers
+    outcome.only_invited = terms.n_peers - outcome.peers
     outcome.least_chance = _least_chance(published, facts)
     newest = facts.newest_agreed
     counted = [facts.steps[step].counted for step in facts.applied]

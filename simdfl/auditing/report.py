@@ -142,10 +142,12 @@ def premises(record: Mapping[str, Any]) -> list[str]:
     Whoever was invited can be a liar: without work it can hold parts of the secrets, or sign the first anchor.
     """
     honest, forged = meaning_of(record)
-    peers, others = record["peers"], record["others"]
-    who = f" ({peers:d} that took part, and {others:d} more that were invited)" * bool(others)
+    liars, peers, invited = record["assumed_liars"], record["peers"], record["only_invited"]
+    condition = f"{liars:d} of {peers:d} peers lied"
+    if invited:
+        condition = f"{liars:d} lied, of {peers:d} peers that took part and {invited:d} that were only invited"
     return [
-        f"If no more than {record['assumed_liars']:d} of {peers + others:d} peers lied{who}: {honest}.",
+        f"If no more than {condition}: {honest}.",
         f"If one person had all keys: {forged}.",
     ]
 
@@ -212,7 +214,7 @@ def as_record(outcome: Outcome) -> dict[str, Any]:
         "run": outcome.run,
         "weights": outcome.weights,
         "peers": outcome.peers,
-        "others": outcome.others,
+        "only_invited": outcome.only_invited,
         "assumed_liars": outcome.liars,
         "banned": _known_bans(outcome),
         "aborted": outcome.is_aborted,

@@ -464,8 +464,8 @@ class ChannelClient(ChainClient):
         self._owed: dict[int, range] = {}
         """By neighbour that has asked, in the order of their turns, the places of the blocks that it will get."""
         self._passed_s: dict[tuple[int, int], float] = defaultdict(float)
-        """By sender and size, until when its part is used by the calls up to that size that were passed on."""
-        self._network.check_broadcasts(self.peer, "TX", self._is_within_its_part)
+        """By sender and longest size, until when the calls that this peer has passed on use up that limit."""
+        self._network.check_broadcasts(self.peer, "TX", self._let_pass)
         self._inbox.admit("TX", is_call)
         self._inbox.admit(
             "PROPOSAL", lambda number, sender, message: self._chain.proposes(number, message.content)
@@ -475,22 +475,25 @@ class ChannelClient(ChainClient):
         self._inbox.listen("VOTE", lambda number, sender, message: self._chain.hear_vote(message, self.peer))
         self._take_blocks("CERTIFICATE")
 
-    def _is_within_its_part(self, message: Message) -> bool:
-        """Return whether to pass on a call: a liar can keep many back, and then deliver them all at once.
+    def _let_pass(self, message: Message) -> bool:
+        """Return whether to pass on a call, and count it if so: a liar can deliver many at once.
 
-        What comes at once may be the longest call, and those of some seconds: gossip does not keep their pace
-        or order. Short calls have a limit of their own, as all other messages wait for them.
+        Each sender has two limits (token buckets), one for all its calls and one for its short ones, as all other
+        messages wait for those. Both allow its rate of calls. Gossip keeps neither their pace nor their order, so
+        a burst may hold one call of the longest size, and as many as it may send in some seconds.
         """
+        if message.size_bytes > LONGEST_CALL_BYTES:
+            return False
         now_s, sending_s, ends_s = self._chain.env.now, self._chain.profile.sending_s, {}
         for longest in (SHORT_BYTES, LONGEST_CALL_BYTES):
             if message.size_bytes <= longest:
-                earliest_s = now_s - KEPT_S - SETTLE_S - sending_s(longest)
-                begins_s = max(earliest_s, self._passed_s[message.sender, longest])
+                burst_s = sending_s(longest) + KEPT_S + SETTLE_S
+                begins_s = max(now_s - burst_s, self._passed_s[message.sender, longest])
                 ends_s[message.sender, longest] = begins_s + sending_s(message.size_bytes)
-        is_within = max(ends_s.values(), default=inf) <= now_s
-        if is_within:
-            self._passed_s.update(ends_s)
-        return is_within
+        if max(ends_s.values()) > now_s:
+            return False
+        self._passed_s.update(ends_s)
+        return True
 
     def whom(self, decision: str, block: Block, peers: Sequence[int]) -> Sequence[int]:
         """Return to whom of these peers one sends something about a block: a liar decides that."""

@@ -21,7 +21,8 @@ from simdfl.rng import Rng
 
 MESSAGE = "message"
 Validity = Callable[[int, Message], bool]
-"""``is_valid(peer, message)``: whether a peer that has checked a message passes it on."""
+"""``is_valid(peer, message)``: whether a message is genuine. A forged one costs who has sent it points in
+gossipsub; one that a peer merely does not pass on (``Network.check_broadcasts``) costs nothing."""
 ID_BYTES = 20
 """Length of a message's name in an announcement (libp2p's default names are about as long)."""
 

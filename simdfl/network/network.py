@@ -100,7 +100,7 @@ class Network:
         self.transport.checks[peer, topic] = passes_on
 
     def doubt(self, senders: Iterable[int]) -> None:
-        """Say whose broadcasts can fail such a check: no time is spent on those of others."""
+        """Say whose broadcasts are checked so: no time is spent on those of honest peers."""
         self.transport.doubted = frozenset(senders)
 
     def narrow_line(self, peer: int, factor: float) -> None:

@@ -113,7 +113,7 @@ class Transport(ABC):
         self.relays: Relays | None = None
         self.may_refuse: frozenset[int] = frozenset()
         self.doubted: frozenset[int] = frozenset()
-        """Whose broadcasts are checked. Those of all others would pass, and are moved faster without that."""
+        """Whose broadcasts are checked. Those of all others are passed on without that, which is faster."""
         self.checks: dict[tuple[int, str], Callable[[Message], bool]] = {}
         """By peer and topic, whether it passes on a broadcast that has reached it."""
         self.on_delivery: Callable[[float, int, Message], None] | None = None
@@ -194,7 +194,10 @@ class Transport(ABC):
             self.on_delivery(time_s, target, message)
 
     def passes_on(self, peer: int, message: Message) -> bool:
-        """Return whether a broadcast that has just reached a peer passes that peer's check."""
+        """Return whether a broadcast that has just reached a peer passes that peer's check.
+
+        Ask only once: a check takes note of what it has let pass.
+        """
         check = self.checks.get((peer, message.topic)) if message.sender in self.doubted else None
         return check is None or check(message)
 

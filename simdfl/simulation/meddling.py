@@ -46,7 +46,7 @@ def let_peers_meddle(world: World) -> None:
     """Let relays and proposers decide, if one of them decides anything of its own."""
     let_relays_meddle(world)
     liars = {peer.index: peer.behaviour for peer in world.peers if peer.behaviour.accomplices()}
-    world.network.doubt(liars)
+    world.network.doubt(peer.index for peer in world.peers if peer.index not in world.honest)
     if world.chain is None:
         return
     if isinstance(world.chain, PeerChannel):

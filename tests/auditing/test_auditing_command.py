@@ -162,7 +162,7 @@ def test_a_certificate_says_what_nobody_can_prevent(
         {"effect_of_exceptions": None, "steps_checked": 1},
         {"peers": "everybody"},
         {"assumed_liars": 10**400},
-        {"others": "\x1b[2J"},
+        {"only_invited": "\x1b[2J"},
         {"clip_radius": "\x1b[2J"},
         {"tested": {"records": "\x1b[2J", "right": 1.0, "right_without_lies": None}},
         {"tested": {"records": 599, "right": 1e300, "right_without_lies": None}},
@@ -182,9 +182,8 @@ def test_a_stranger_signs_what_it_likes_and_it_is_no_certificate(
     assert "\x1b" not in captured.out + captured.err
 
 
-@pytest.mark.parametrize(
-    ("command", "files"), [("verify-certificate", 1), ("verify-certificate", 2), ("audit", 1)]
-)
+@pytest.mark.parametrize("files", [1, 2])
+@pytest.mark.parametrize("command", ["verify-certificate", "audit", "report", "replay"])
 def test_the_name_of_a_file_writes_no_lines_of_its_own(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], command: str, files: int
 ) -> None:

@@ -109,13 +109,13 @@ def test_a_lie_that_is_in_no_published_weights(tmp_path: Path) -> None:
     assert outcome.is_derived
 
 
-def test_who_was_invited_and_never_came_is_not_counted(tmp_path: Path) -> None:
+def test_who_was_invited_and_never_came_has_not_taken_part(tmp_path: Path) -> None:
     """Else a report could speak of a thousand peers that nobody has ever seen."""
     late = ("membership=[{count: 2, join_step: 50}]", "contracts.probation_steps=2")
     assert audit(publish(tmp_path / "run", run_once(*late))).peers == 6
 
 
-def test_who_registered_and_left_before_the_first_step_is_not_counted(tmp_path: Path) -> None:
+def test_who_registered_and_left_before_the_first_step_has_not_taken_part(tmp_path: Path) -> None:
     world = build_run("peers.count=8", "contracts.assumed_byzantine=1", "contracts.deal_s=null")
 
     def leave(powers: Powers) -> Life:

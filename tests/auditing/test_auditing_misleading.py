@@ -79,9 +79,11 @@ def test_who_never_worked_and_left_before_the_first_step_is_counted_apart(tmp_pa
     result = world.run()
     assert {peer for at_work in history.at_work.values() for peer in at_work} == set(range(6))
     outcome = audit_with_head(tmp_path / "run", result)
-    assert outcome.peers == 6
-    condition = premises(certify(outcome, Keypair(bytes([1]) * 32))["statement"])[0].partition(":")[0]
-    assert re.findall(r"\d+", condition) == ["1", "30", "6", "24"]
+    statement = certify(outcome, Keypair(bytes([1]) * 32))["statement"]
+    assert (statement["peers"], statement["only_invited"]) == (6, 24)
+    numbers = set(re.findall(r"\d+", premises(statement)[0]))
+    assert {"6", "24"} <= numbers
+    assert "30" not in numbers
 
 
 def test_who_never_registers_is_counted_among_those_that_may_lie(tmp_path: Path) -> None:
@@ -90,7 +92,7 @@ def test_who_never_registers_is_counted_among_those_that_may_lie(tmp_path: Path)
     for peer in world.peers[10:]:
         peer.run = lambda: (each for each in ())
     outcome = audit_with_head(tmp_path / "run", world.run())
-    assert (outcome.peers, outcome.others) == (10, 2)
+    assert (outcome.peers, outcome.only_invited) == (10, 2)
 
 
 def test_who_works_in_the_first_step_is_counted_though_it_has_left_before(tmp_path: Path) -> None:

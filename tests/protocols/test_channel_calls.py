@@ -34,10 +34,13 @@ from simdfl.chain.mempool import MOST_WAITING
 from simdfl.errors import UserError
 from simdfl.learning.devices import DEVICES
 from simdfl.network import Message, Traffic
+from simdfl.network.message import HEADER_BYTES
 from simdfl.peers.behaviour import Byzantine
 from simdfl.peers.powers import Powers
 from simdfl.protocols.verified.peer import Member
 from simdfl.simulation import World
+
+LONGEST_PAYLOAD = LONGEST_CALL_BYTES - HEADER_BYTES
 
 
 class Talker(Byzantine):
@@ -113,9 +116,14 @@ def test_all_calls_of_a_liar_are_passed_on_if_they_keep_to_its_part(size_bytes: 
     assert sent_bytes[0] == sent_bytes[1]
 
 
-@pytest.mark.parametrize(("size_bytes", "expected"), [(40_000, 2), (60_000, 1), (LONGEST_CALL_BYTES, 0)])
+@pytest.mark.parametrize(
+    ("size_bytes", "expected"), [(40_000, 2), (LONGEST_PAYLOAD, 1), (LONGEST_PAYLOAD + 1, 0)]
+)
 def test_of_long_calls_that_come_at_once_only_few_are_passed_on(size_bytes: int, expected: int) -> None:
-    """Those that are dropped do not count: when its part allows it, the liar can do the same again."""
+    """A burst may hold 66 kB, and the 28 kB that the liar may send in 4 s here.
+
+    Calls that are dropped do not count, so the liar can soon do the same again.
+    """
     lines = ("network.uplink_mbps=2", "network.downlink_mbps=2")
     world, copies = build_small(attack("sign_flip", 1), *CHANNEL, "contracts={}", *lines), []
     [liar] = liars_of(world)

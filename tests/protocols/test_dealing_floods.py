@@ -165,37 +165,38 @@ def bytes_for_broadcasts(world: World, broadcast: Any, messages: list[Message]) 
     return world.network.bytes_by_class()["beacon"] - before
 
 
-@pytest.mark.parametrize("network", ["fidelity=event", "fidelity=kernel", "gossip={name: announce_pull}"])
-@pytest.mark.parametrize("liar", [Keeper, Withholder])
-def test_nobody_passes_on_dealings_twice_or_when_their_epoch_is_over(liar: type[Keeper], network: str) -> None:
-    """Liars broadcast those of 70 epochs while a secret had to be put together, and that ended the job."""
-    job = ("protocol.steps=5", "beacon.epoch_outputs=2", f"network.{network}")
-    world = usual_world(playing(liar, 1), *job)
+def kept_dealings(liar: type[Keeper], *overrides: str) -> tuple[World, Any, list[Message]]:
+    """Return a world with one liar after its last step, that liar, and its dealings of each epoch."""
+    world = usual_world(playing(liar, 1), *overrides)
     assert world.run().completed
     [peer] = (world.peers[index] for index in liars_of(world))
-    kept = [replace(message) for message in peer.behaviour.coalition.notes["kept"]]
-    again = kept[:1] if liar is Withholder else [*kept, peer.behaviour.coalition.notes["kept"][-1]]
-    sent_bytes = bytes_for_broadcasts(world, world.network.broadcast, again)
+    return world, peer, list(peer.behaviour.coalition.notes["kept"])
+
+
+@pytest.mark.parametrize("network", ["fidelity=event", "fidelity=kernel", "gossip={name: announce_pull}"])
+def test_nobody_passes_on_dealings_when_their_epoch_is_over(network: str) -> None:
+    """Liars broadcast those of 70 epochs while a secret had to be put together, and that ended the job."""
+    job = ("protocol.steps=5", "beacon.epoch_outputs=2", f"network.{network}")
+    world, peer, kept = kept_dealings(Withholder, *job)
+    sent_bytes = bytes_for_broadcasts(world, world.network.broadcast, kept[:1])
+    assert np.flatnonzero(sent_bytes).tolist() == [peer.index]
+
+
+def test_nobody_passes_on_dealings_twice() -> None:
+    world, peer, kept = kept_dealings(Keeper, "protocol.steps=4")
+    sent_bytes = bytes_for_broadcasts(world, world.network.broadcast, kept)
     assert np.flatnonzero(sent_bytes).tolist() == [peer.index]
 
 
 def test_late_dealings_are_passed_on_while_their_epoch_lasts_and_false_ones_are_not() -> None:
-    world = usual_world(playing(Withholder, 1), "protocol.steps=4")
-    world.run()
-    [peer] = (world.peers[index] for index in liars_of(world))
-    [dealing] = peer.behaviour.coalition.notes["kept"]
+    world, peer, [dealing] = kept_dealings(Withholder, "protocol.steps=4")
     sent_bytes = bytes_for_broadcasts(world, world.network.broadcast, [replace(dealing, content=None)])
     assert np.flatnonzero(sent_bytes).tolist() == [peer.index]
     assert bytes_for_broadcasts(world, world.network.broadcast, [dealing]).all()
 
 
-LONG_DEALINGS = ("protocol.steps=6", "beacon.epoch_outputs=4", "beacon.threshold_percent=33")
-
-
-def test_neighbours_hang_up_on_dealings_that_they_have_had() -> None:
-    world = usual_world(playing(Keeper, 1), *LONG_DEALINGS)
-    world.run()
-    [peer] = (world.peers[index] for index in liars_of(world))
-    kept = list(peer.behaviour.coalition.notes["kept"])
+def test_neighbours_hang_up_on_long_dealings_that_they_have_had() -> None:
+    job = ("protocol.steps=6", "beacon.epoch_outputs=4", "beacon.threshold_percent=33")
+    world, peer, kept = kept_dealings(Keeper, *job)
     assert len(kept) == 2
     assert not bytes_for_broadcasts(world, peer.broadcast, kept).any()

@@ -52,7 +52,10 @@ def test_a_call_that_gossip_has_lost_costs_no_seat() -> None:
 
 
 def test_an_anchor_comes_although_gossip_loses_all_signatures() -> None:
-    """Without it, banned liars got their stakes back, and nobody got a reward."""
+    """Without it, banned liars got their stakes back, and nobody got a reward.
+
+    With four neighbours each, it would not be enough to send the signatures to these.
+    """
     world = default_channel("protocol.steps=2", "topology={name: random_regular, params: {degree: 4}}")
     lose(world, lambda sent: sent.topic == "ANCHOR")
     assert world.run().completed
@@ -106,7 +109,7 @@ def test_a_call_is_not_sent_again_when_another_one_has_taken_its_place() -> None
     assert not copies
 
 
-def test_who_was_offline_for_long_sends_a_call_again_only_once() -> None:
+def test_copies_of_a_call_do_not_pile_up_while_its_sender_is_offline() -> None:
     world, copies = without_blocks([])
     dispute(world)
     world.env.run(until=1.0)

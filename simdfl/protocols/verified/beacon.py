@@ -96,7 +96,7 @@ class Beacon:
         """By epoch, what it has published of that."""
         self._passed_on: dict[int, int] = {}
         """By dealer, the newest epoch whose dealings this peer has passed on."""
-        peer.network.check_broadcasts(peer.index, "DEALING", self._is_news)
+        peer.network.check_broadcasts(peer.index, "DEALING", self._let_pass)
         peer.inbox.admit("DEALING", self._is_posted, self._is_expected)
         requests.pass_on("DEALING?", "DEALING")
         requests.may_wait["DEALING"] = lambda dealing, _: (
@@ -195,8 +195,8 @@ class Beacon:
             return False
         return job.computed.get(("sizes", dealt.root), lambda: self._has_right_sizes(epoch, dealt))
 
-    def _is_news(self, message: Message) -> bool:
-        """Return whether to pass on dealings: once, if one has taken them and their epoch is not over."""
+    def _let_pass(self, message: Message) -> bool:
+        """Return whether to pass on dealings, and note it: once, if one has them and their epoch is not over."""
         epoch, dealer = message.step, message.sender
         is_taken = self.peer.inbox.peek("DEALING", epoch).get(dealer) is message
         if not is_taken or epoch < self._present_epoch or epoch <= self._passed_on.get(dealer, -1):

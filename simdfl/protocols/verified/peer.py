@@ -121,7 +121,10 @@ class Member(Peer):
         self.inbox.forget(by_step, oldest, disputed)
 
     def broadcast(self, message: Message) -> None:
-        """Broadcast a message. Neighbours hang up on a long one that they do not take, or have had before."""
+        """Broadcast one's dealings, if one would read and take them oneself: all peers have the same rules.
+
+        Others go only to the neighbours, and directly: so these can hang up on them, as on any long message.
+        """
         slot = message.topic, message.step, self.index
         if self.inbox.expects(*slot, message.payload_bytes) and self.inbox.admits(*slot, message):
             self.network.broadcast(message)

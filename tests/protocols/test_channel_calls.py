@@ -31,6 +31,7 @@ from simdfl.chain.block import Block
 from simdfl.chain.channel import KEPT_S, LONGEST_CALL_BYTES
 from simdfl.chain.client import ChainClient
 from simdfl.chain.mempool import MOST_WAITING
+from simdfl.chain.transaction import Transaction
 from simdfl.errors import UserError
 from simdfl.learning.devices import DEVICES
 from simdfl.network import Message, Traffic
@@ -136,6 +137,22 @@ def test_of_long_calls_that_come_at_once_only_few_are_passed_on(size_bytes: int,
     world.env.run(until=3 * pause_s)
     passed_on = {copy.message for copy in copies if copy.source == relay and copy.message.content is None}
     assert len(passed_on) == 2 * expected
+
+
+class Copier(Byzantine):
+    """Follow each call of one's own with a copy that has an array as its argument."""
+
+    def acts_freely(self, powers: Powers) -> Any:
+        for _ in range(5):
+            powers.call("court", "close", 7)
+            copy = Transaction(Call(powers.keypair.address, "court", "close", (np.zeros(2),)), b"", 0, 0, 0, 0)
+            for nonce in range(5):
+                powers.send(range(10), "TX", nonce, copy)
+            yield powers.sleep(1.0)
+
+
+def test_a_copy_of_a_call_with_an_array_stops_nobody() -> None:
+    assert run_small(playing(Copier), *CHANNEL, "protocol.steps=2")[1].completed
 
 
 def test_who_is_offline_when_it_makes_a_call_and_when_its_turn_comes_makes_it_then() -> None:

@@ -22,7 +22,7 @@ simply knows who lacks a block or one of its calls, where a real one would send 
 
 from __future__ import annotations
 
-from collections import defaultdict
+from collections import defaultdict, deque
 from collections.abc import Callable, Mapping, Sequence
 from copy import deepcopy
 from dataclasses import dataclass, field, replace
@@ -158,6 +158,8 @@ class PeerChannel(Blockchain):
         """By the signature of a call that has had its turn and is in no block yet, who has heard of it."""
         self._posted_s: dict[int, float] = defaultdict(float)
         """By peer, until when its part is used."""
+        self._late: dict[int, deque[tuple[Message, Callable[[], bool]]]] = defaultdict(deque)
+        """By peer, the calls that it sends late or again, each with what sends it and tells whether it has."""
         self._rounds: dict[int, _Round] = {}
         self.liars: Mapping[int, Any] = {}
         """Their behaviours. They vote for blocks that leave calls out, and choose whom they send what."""
@@ -186,9 +188,16 @@ class PeerChannel(Blockchain):
         return self._posted_s[peer]
 
     def _release(self, message: Message) -> None:
+        if self._network.is_down(message.sender):
+            self._send_late(message, partial(self._gossip_call, message))
+        else:
+            self._gossip_call(message)
+
+    def _gossip_call(self, message: Message) -> bool:
         self._heard.setdefault(message.content.signature, set())
         self._network.broadcast(message)
         self._remind_later(message, SETTLE_S + self.profile.sending_s(message.size_bytes))
+        return True
 
     def _remind_later(self, message: Message, pause_s: float) -> None:
         """Send a call that still waits straight to all who lack it, after ever longer pauses.
@@ -196,16 +205,42 @@ class PeerChannel(Blockchain):
         Gossip loses it where lines are interrupted. If few have heard of it, liars can keep it out of all blocks.
         """
 
-        def remind() -> None:
+        def remind() -> bool:
             call: Transaction = message.content
             heard = self._heard.get(call.signature, ())
-            if self._network.is_down(message.sender):
-                self._network.when_back(message.sender, remind)
-            elif message.sender in heard and call.nonce >= self.nonces.get(call.call.sender, 0):
-                self._network.send_each(message, [peer for peer in self.roster if peer not in heard])
-                self._remind_later(message, 2.0 * pause_s)
+            if message.sender not in heard or call.nonce < self.nonces.get(call.call.sender, 0):
+                return False
+            lacking = [peer for peer in self.roster if peer not in heard]
+            self._network.send_each(message, lacking)
+            self._remind_later(message, 2.0 * pause_s)
+            return bool(lacking)
 
-        self.env.at(self.env.now + pause_s, remind)
+        self.env.at(self.env.now + pause_s, partial(self._send_late, message, remind))
+
+    def _send_late(self, message: Message, send: Callable[[], bool]) -> None:
+        """Send a call after an outage, or again. Such calls leave one by one, and no faster than new ones.
+
+        Others would hang up on more: else a liar could save up thousands, and fill their lines.
+        """
+        self._late[message.sender].append((message, send))
+        if len(self._late[message.sender]) == 1:
+            self._send_first_late(message.sender)
+
+    def _send_first_late(self, peer: int) -> None:
+        """Send a peer's first late call when it is online. That stays the first until its pause is over."""
+        late = self._late[peer]
+
+        def go_on() -> None:
+            late.popleft()
+            if late:
+                self._send_first_late(peer)
+
+        if self._network.is_down(peer):
+            self._network.when_back(peer, partial(self._send_first_late, peer))
+        else:
+            message, send = late[0]
+            pause_s = self.profile.sending_s(message.size_bytes) if send() else 0.0
+            self.env.at(self.env.now + pause_s, go_on)
 
     def admit(self, transaction: Transaction) -> None:
         """Let everybody have heard of a call."""

@@ -45,12 +45,11 @@ def let_relays_meddle(world: World) -> None:
 def let_peers_meddle(world: World) -> None:
     """Let relays and proposers decide, if one of them decides anything of its own."""
     let_relays_meddle(world)
-    liars = {peer.index: peer.behaviour for peer in world.peers if peer.behaviour.accomplices()}
     world.network.doubt(peer.index for peer in world.peers if peer.index not in world.honest)
     if world.chain is None:
         return
     if isinstance(world.chain, PeerChannel):
-        world.chain.liars = liars
+        world.chain.liars = {peer.index: peer.behaviour for peer in world.peers if peer.behaviour.accomplices()}
     behaviours = [peer.behaviour for peer in world.peers]
     addresses = [peer.keypair.address for peer in world.peers]
     proposes = overrides(behaviours, "includes", "front_runs", "puts_last")

@@ -102,6 +102,21 @@ def test_calls_that_liars_keep_back_leave_most_of_every_line_free(keep_back: Any
     assert 0 < np.diff(sent_bytes, axis=0).max() < 0.25 * 10.0 * 2e6 / 8.0
 
 
+def test_long_calls_that_liars_keep_back_fill_no_downlink() -> None:
+    """They were sent to all at once, and again as they did not arrive: honest peers lost their seats."""
+    lines = ("network.uplink_mbps=2", "network.downlink_mbps=2")
+    world = build_small(attack("sign_flip", 3), *CHANNEL, "contracts={}", *lines)
+    for liar in liars_of(world):
+        stay_offline(world, liar, 200.0)
+        for _ in range(200):
+            world.peers[liar].chain.submit("beacon", "dispute", 0, 0, bytes(3_000), b"", [])
+    got_bytes = []
+    for until_s in range(0, 400, 10):
+        world.env.run(until=until_s + 10)
+        got_bytes.append(world.network.received_by_class()["chain"][sorted(world.honest)])
+    assert 0 < np.diff(got_bytes, axis=0).max() < 0.4 * 10.0 * 2e6 / 8.0
+
+
 @pytest.mark.parametrize("size_bytes", [0, 2_000, 60_000])
 def test_all_calls_of_a_liar_are_passed_on_if_they_keep_to_its_part(size_bytes: int) -> None:
     sent_bytes = []

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Any
 
+import numpy as np
 import pytest
 from channel_liars import until_own_turn
 from small_runs import CHANNEL, build_small, default_channel, events, playing, stay_offline
@@ -116,6 +117,17 @@ def test_copies_of_a_call_do_not_pile_up_while_its_sender_is_offline() -> None:
     stay_offline(world, 0, 1000.0)
     world.env.run(until=1002.0)
     assert sorted(copy.target for copy in copies) == list(range(1, len(world.peers)))
+
+
+def test_calls_are_sent_again_no_faster_than_new_ones() -> None:
+    world, copies = without_blocks([], *NARROW)
+    stay_offline(world, 5, 10_000.0)
+    for _ in range(20):
+        dispute(world, 2_000)
+    world.env.run(until=1000.0)
+    times_s = [copy.asked_s for copy in copies if copy.target == 5]
+    assert len(times_s) > 40
+    assert np.diff(times_s).min() == pytest.approx(world.chain.profile.sending_s(copies[0].message.size_bytes))
 
 
 def test_calls_leave_in_their_order_and_their_sender_knows_when_the_last_one_does() -> None:

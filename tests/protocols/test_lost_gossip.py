@@ -11,6 +11,7 @@ from channel_liars import until_own_turn
 from small_runs import CHANNEL, build_small, default_channel, events, playing, stay_offline
 
 from simdfl.chain.block import Block
+from simdfl.chain.channel import SETTLE_S
 from simdfl.network import Message
 from simdfl.network.transport import Copy
 from simdfl.peers.behaviour import Byzantine
@@ -128,6 +129,18 @@ def test_calls_are_sent_again_no_faster_than_new_ones() -> None:
     times_s = [copy.asked_s for copy in copies if copy.target == 5]
     assert len(times_s) > 40
     assert np.diff(times_s).min() == pytest.approx(world.chain.profile.sending_s(copies[0].message.size_bytes))
+
+
+def test_a_lost_call_does_not_wait_for_a_long_one_that_all_have() -> None:
+    first_hops = [1]
+    world, copies = without_blocks(first_hops, *NARROW)
+    dispute(world, 60_000)
+    lost_s = 2.0 * world.chain.busy_until_s(0) + SETTLE_S
+    world.env.run(until=lost_s)
+    first_hops.clear()
+    dispute(world)
+    world.env.run(until=lost_s + 2.0 * SETTLE_S)
+    assert copies[-1].message.content.nonce > copies[0].message.content.nonce
 
 
 def test_calls_leave_in_their_order_and_their_sender_knows_when_the_last_one_does() -> None:

@@ -86,35 +86,32 @@ def fill_own_line(world: World, liar: int, for_s: float) -> None:
         world.network.send(nonsense, accomplice)
 
 
+def fullest_line_bps(world: World, keep_back: Any, size_bytes: int, counted: Any) -> float:
+    """Let liars keep 200 calls back for 200 s; return the highest rate on an honest line over 10 s."""
+    for liar in liars_of(world):
+        keep_back(world, liar, 200.0)
+        for _ in range(200):
+            world.peers[liar].chain.submit("beacon", "dispute", 0, 0, bytes(size_bytes), b"", [])
+    counted_bytes = []
+    for until_s in range(10, 600, 10):
+        world.env.run(until=until_s)
+        counted_bytes.append(counted()["chain"][sorted(world.honest)])
+    return float(8.0 * np.diff(counted_bytes, axis=0).max() / 10.0)
+
+
 @pytest.mark.parametrize("keep_back", [stay_offline, fill_own_line])
 def test_calls_that_liars_keep_back_leave_most_of_every_line_free(keep_back: Any) -> None:
     """They came all at once, and filled every line: honest peers lost their seats, and the job ended."""
     lines = ("network.uplink_mbps=2", "network.downlink_mbps=16")
     world = build_small(attack("sign_flip", 3), *CHANNEL, "contracts.deal_s=16", *lines)
-    for liar in liars_of(world):
-        keep_back(world, liar, 200.0)
-        for _ in range(200):
-            world.peers[liar].chain.submit("beacon", "dispute", 0, 0, bytes(2_000), b"", [])
-    sent_bytes = []
-    for until_s in range(0, 600, 10):
-        world.env.run(until=until_s + 10)
-        sent_bytes.append(world.network.bytes_by_class()["chain"][sorted(world.honest)])
-    assert 0 < np.diff(sent_bytes, axis=0).max() < 0.25 * 10.0 * 2e6 / 8.0
+    assert 0 < fullest_line_bps(world, keep_back, 2_000, world.network.bytes_by_class) < 0.25 * 2e6
 
 
 def test_long_calls_that_liars_keep_back_fill_no_downlink() -> None:
     """They were sent to all at once, and again as they did not arrive: honest peers lost their seats."""
     lines = ("network.uplink_mbps=2", "network.downlink_mbps=2")
     world = build_small(attack("sign_flip", 3), *CHANNEL, "contracts={}", *lines)
-    for liar in liars_of(world):
-        stay_offline(world, liar, 200.0)
-        for _ in range(200):
-            world.peers[liar].chain.submit("beacon", "dispute", 0, 0, bytes(3_000), b"", [])
-    got_bytes = []
-    for until_s in range(0, 400, 10):
-        world.env.run(until=until_s + 10)
-        got_bytes.append(world.network.received_by_class()["chain"][sorted(world.honest)])
-    assert 0 < np.diff(got_bytes, axis=0).max() < 0.4 * 10.0 * 2e6 / 8.0
+    assert 0 < fullest_line_bps(world, stay_offline, 3_000, world.network.received_by_class) < 0.4 * 2e6
 
 
 @pytest.mark.parametrize("size_bytes", [0, 2_000, 60_000])

@@ -78,8 +78,7 @@ class Anchoring:
         else:
             yield from self._until_last_block()
             if self._last:
-                epoch = max(peer.newest_step, 0) // terms.epoch_outputs
-                yield from self._insist(epoch, self._contents[self._last])
+                yield from self._insist(peer.newest_epoch, self._contents[self._last])
         yield from self._until_settled()
         self.base.submit("anchor", "withdraw")
         until_s = peer.env.now + terms.register_s  # a fork can put the call off, and liars can hold it up

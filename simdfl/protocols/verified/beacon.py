@@ -199,14 +199,10 @@ class Beacon:
         """Return whether to pass on dealings, and note it: once, if one has them and their epoch is not over."""
         epoch, dealer = message.step, message.sender
         is_taken = self.peer.inbox.peek("DEALING", epoch).get(dealer) is message
-        if not is_taken or epoch < self._present_epoch or epoch <= self._passed_on.get(dealer, -1):
+        if not is_taken or epoch < self.peer.newest_epoch or epoch <= self._passed_on.get(dealer, -1):
             return False
         self._passed_on[dealer] = epoch
         return True
-
-    @property
-    def _present_epoch(self) -> int:
-        return max(self.peer.newest_step, 0) // self.peer.job.terms.epoch_outputs
 
     def _has_right_sizes(self, epoch: int, dealt: DealtEpoch) -> bool:
         """Return whether dealings are as long as valid ones, and no more than are needed.
@@ -267,7 +263,7 @@ class Beacon:
 
     def forget(self) -> None:
         """Forget what was dealt for past epochs, but for lots that somebody may still ask for."""
-        terms, transcripts, present = self.peer.job.terms, self.peer.job.transcripts, self._present_epoch
+        terms, transcripts, present = self.peer.job.terms, self.peer.job.transcripts, self.peer.newest_epoch
         needed = {lot_output(step) // terms.epoch_outputs for step in self.peer.records}
         past = [epoch for epoch in self.dealt if epoch < present and epoch not in needed]
         if not past:

@@ -120,6 +120,11 @@ class Member(Peer):
         by_step = ("GRADIENT", "SHOWN", "STATE", *(f"chain:{event}" for event in of_chain))
         self.inbox.forget(by_step, oldest, disputed)
 
+    @property
+    def newest_epoch(self) -> int:
+        """The epoch of the newest step; 0 before the first one."""
+        return max(self.newest_step, 0) // self.job.terms.epoch_outputs
+
     def broadcast(self, message: Message) -> None:
         """Broadcast one's dealings, if one would read and take them oneself: all peers have the same rules.
 

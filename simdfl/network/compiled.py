@@ -29,7 +29,7 @@ from simdfl.network.compiled_rows import (
     FIRST_LINK,
     FLOW,
     FULL,
-    IS_DOUBTED,
+    IS_CHECKED,
     IS_DOWN,
     LINK_MASK,
     LINK_SHIFT,
@@ -123,7 +123,7 @@ def advance(s, limit, spare):  # type: ignore[no-untyped-def]
                 link, message, is_first = end(s, link)
                 if is_first and complete(s, time, link, message):
                     stop = DELIVERED
-        elif s.hosts[s.ends[link, TARGET], MAY_REFUSE] or s.messages[message, IS_DOUBTED]:
+        elif s.hosts[s.ends[link, TARGET], MAY_REFUSE] or s.messages[message, IS_CHECKED]:
             stop = ASKS
         else:
             relay(s, time, link, message)

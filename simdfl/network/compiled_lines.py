@@ -6,11 +6,12 @@ import numpy as np
 
 from simdfl.network.compiled_code import machine_code
 from simdfl.network.compiled_kept import release
-from simdfl.network.compiled_links import end_of, free_row, join, push, transmission
+from simdfl.network.compiled_links import carry_flow, free_row, join, push, transmission
 from simdfl.network.compiled_queue import put
 from simdfl.network.compiled_rows import (
     BEGUN,
     COMPLETE,
+    DOWN_END,
     DOWN_FREE,
     DOWN_PS,
     DOWN_SHORT,
@@ -66,7 +67,7 @@ def begin(s, time, flow):  # type: ignore[no-untyped-def]
     s.hosts[target, RECEIVED + s.messages[message, TRAFFIC]] += size
     own = transmission(size, s.hosts[target, DOWN_PS])
     join(s, 2 * target + 1, target, DOWN_FREE, DOWN_SHORT, time, own)
-    end = end_of(s, 2 * target + 1, target, DOWN_FREE, DOWN_SHORT, time, own)
+    end = carry_flow(s, 2 * target + 1, target, DOWN_FREE, DOWN_SHORT, link, DOWN_END, time, own)
     put(s, max(end, time + s.flows[flow, SPAN]) + s.flows[flow, LATE], FLOW | (flow << LINK_SHIFT))
     s.flows[flow, SPAN] = BEGUN
 

@@ -52,6 +52,7 @@ from simdfl.network.compiled_rows import (
     TOTAL,
     TRAFFIC,
     TRANSMISSIONS,
+    UP_END,
     UP_FREE,
     UP_PS,
     UP_SHORT,
@@ -125,9 +126,14 @@ def join(s, line, host, free, short, now, own):  # type: ignore[no-untyped-def]
 
 
 @machine_code
-def end_of(s, line, host, free, short, now, own):  # type: ignore[no-untyped-def]
-    """Return when a flow that has joined a line now is through."""
-    return min(s.hosts[host, free], max(now, s.hosts[host, short]) + s.flows[line, N_FLOWS] * own)
+def carry_flow(s, line, host, free, short, link, ends, now, own):  # type: ignore[no-untyped-def]
+    """Return when a flow is through that has joined a line now; `ends` is a column of its link's connection."""
+    start, flows, earlier = max(now, s.hosts[host, short]), s.flows[line, N_FLOWS], s.connections[link, ends]
+    end = min(s.hosts[host, free], start + flows * own)
+    if flows > len(s.hosts):
+        end = min(end, max(start, earlier) + len(s.hosts) * own)
+    s.connections[link, ends] = max(earlier, end)
+    return end
 
 
 @machine_code
@@ -173,7 +179,7 @@ def depart(s, now, link, message):  # type: ignore[no-untyped-def]
     size = s.messages[message, SIZE]
     is_flow, own = size > SHORT_BYTES, transmission(size, s.hosts[source, UP_PS])
     if is_flow:
-        start, span = now, end_of(s, 2 * source, source, UP_FREE, UP_SHORT, now, own) - now
+        start, span = now, carry_flow(s, 2 * source, source, UP_FREE, UP_SHORT, link, UP_END, now, own) - now
     else:
         start, span = max(now, s.hosts[source, UP_SHORT]), own
         s.hosts[source, UP_SHORT] = start + own

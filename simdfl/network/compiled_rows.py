@@ -37,12 +37,13 @@ LEVEL = 0
 SOURCE, TARGET = range(2)
 LATENCY, SPREAD, PLACE = range(3)
 LINK_COLUMNS = 3
-# Columns of a link's connection: the state that :func:`simdfl.network.tcp.stall` returns.
-WINDOW, TCP_MARK, FLIGHT, FLIGHT_NS, LOSSES = range(5)
-CONNECTION_COLUMNS = 5
+# Columns of a link's connection: the state that :func:`simdfl.network.tcp.stall` returns, and when all its flows
+# are through the uplink and the downlink.
+WINDOW, TCP_MARK, FLIGHT, FLIGHT_NS, LOSSES, UP_END, DOWN_END = range(7)
+CONNECTION_COLUMNS = 7
 # Columns of a message's row: which waits it counts for, whether each delivery is reported, copies and deliveries
 # that are still to come or kept back, whether relays check it.
-SIZE, VALIDATE, SLOT, REPORTED, TRAFFIC, SEEN_ROW, LIVE, IS_DOUBTED = range(8)
+SIZE, VALIDATE, SLOT, REPORTED, TRAFFIC, SEEN_ROW, LIVE, IS_CHECKED = range(8)
 MESSAGE_COLUMNS = 8
 # What is kept back for a host: 15 messages a row and the next row, in a chain like that of a bucket.
 FIRST_KEPT, END_KEPT = range(2)

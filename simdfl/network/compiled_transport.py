@@ -131,7 +131,7 @@ class CompiledTransport(Transport):
             message.traffic,
             seen,
             0,
-            message.sender in self.doubted,
+            self.is_checked(message),
         )
 
     def _report_all(self, message: Message) -> None:

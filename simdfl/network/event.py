@@ -49,15 +49,22 @@ class Line:
     through. What is already on its way is not slowed down by what comes later: the line is busy for longer
     instead, and shared for longer.
 
+    But a line is first of all shared among connections, of which there is one to each host. So once the earlier
+    flows of its own connection are through, a flow waits for at most its own size of each other host. Else one
+    liar could take a whole line with many flows.
+
     As all flows get the same, each of them is through when that reaches a certain level. `levels` is a heap of
     these levels, and `total_ns` their sum. What is left to carry is this sum less what each flow has got so far.
     """
 
-    __slots__ = ("free_ns", "levels", "short_ns", "total_ns")
+    __slots__ = ("ends_ns", "free_ns", "hosts", "levels", "short_ns", "total_ns")
 
-    def __init__(self) -> None:
+    def __init__(self, hosts: int) -> None:
+        self.hosts = hosts
         self.short_ns = self.free_ns = self.total_ns = 0
         self.levels: list[int] = []
+        self.ends_ns: dict[int, int] = {}
+        """By the host at their other end, when all flows of a connection are through."""
 
     def carry_short(self, now_ns: int, own_ns: int) -> int:
         """Return when a short message that needs `own_ns` is through."""
@@ -80,9 +87,14 @@ class Line:
         self.total_ns += level_ns
         self.free_ns += own_ns
 
-    def end_of(self, now_ns: int, own_ns: int) -> int:
-        """Return when a flow that has joined now is through."""
-        return min(self.free_ns, max(now_ns, self.short_ns) + len(self.levels) * own_ns)
+    def carry_flow(self, now_ns: int, own_ns: int, other: int) -> int:
+        """Return when a flow to or from another host is through that has joined now."""
+        start_ns, flows, earlier_ns = max(now_ns, self.short_ns), len(self.levels), self.ends_ns.get(other, 0)
+        end_ns = min(self.free_ns, start_ns + flows * own_ns)
+        if flows > self.hosts:
+            end_ns = min(end_ns, max(start_ns, earlier_ns) + self.hosts * own_ns)
+        self.ends_ns[other] = max(earlier_ns, end_ns)
+        return end_ns
 
 
 class Connection:
@@ -108,8 +120,8 @@ class EventTransport(Transport):
         self, env: Environment, conditions: Conditions, neighbours: Sequence[Sequence[int]], rng: Rng
     ) -> None:
         super().__init__(env, conditions, neighbours, rng)
-        self._up = [Line() for _ in range(self._n)]
-        self._down = [Line() for _ in range(self._n)]
+        self._up = [Line(self._n) for _ in range(self._n)]
+        self._down = [Line(self._n) for _ in range(self._n)]
         self._links: dict[int, Connection] = {}
         self._heap: list[tuple[int, int, int, int, int, Copies, int, int]] = []
         self._sequence = 0
@@ -155,7 +167,7 @@ class EventTransport(Transport):
         """Let the first bit of a copy leave; it arrives after the link's latency."""
         links, size, line = self.links, copies.size_bytes, self._up[source]
         own_ns, is_flow = transmission_ns(size, links.up_ps[source]), size > SHORT_BYTES
-        end_ns = line.end_of(now_ns, own_ns) if is_flow else line.carry_short(now_ns, own_ns)
+        end_ns = line.carry_flow(now_ns, own_ns, target) if is_flow else line.carry_short(now_ns, own_ns)
         start_ns = now_ns if is_flow else end_ns - own_ns
         span_ns = end_ns - start_ns
         link = self._link(source, target)
@@ -256,7 +268,8 @@ class EventTransport(Transport):
         self._received[copies.message.traffic, target] += size
         own_ns = transmission_ns(size, self.links.down_ps[target])
         line.join(time_ns, own_ns)
-        self._push(max(line.end_of(time_ns, own_ns), time_ns + span_ns) + late_ns, END, source, target, copies)
+        end_ns = max(line.carry_flow(time_ns, own_ns, source), time_ns + span_ns)
+        self._push(end_ns + late_ns, END, source, target, copies)
 
     def _complete(self, time_ns: int, source: int, target: int, copies: Copies) -> None:
         """Hand the message over; a broadcast is relayed once it is validated."""

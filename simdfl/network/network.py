@@ -97,7 +97,7 @@ class Network:
 
     def check_broadcasts(self, peer: int, topic: str, passes_on: Callable[[Message], bool]) -> None:
         """Let a peer pass on only some broadcasts of a topic: else one liar could fill the lines of all."""
-        self.transport.checks[peer, topic] = passes_on
+        self.transport.checks[topic][peer] = passes_on
 
     def doubt(self, senders: Iterable[int]) -> None:
         """Say whose broadcasts are checked so: no time is spent on those of honest peers."""

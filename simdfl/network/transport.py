@@ -114,8 +114,8 @@ class Transport(ABC):
         self.may_refuse: frozenset[int] = frozenset()
         self.doubted: frozenset[int] = frozenset()
         """Whose broadcasts are checked. Those of all others are passed on without that, which is faster."""
-        self.checks: dict[tuple[int, str], Callable[[Message], bool]] = {}
-        """By peer and topic, whether it passes on a broadcast that has reached it."""
+        self.checks: dict[str, dict[int, Callable[[Message], bool]]] = defaultdict(dict)
+        """By topic and peer, whether it passes on a broadcast that has reached it."""
         self.on_delivery: Callable[[float, int, Message], None] | None = None
         self.on_copy: Callable[[Copy], None] | None = None
         self.on_frame: Receives | None = None
@@ -193,17 +193,21 @@ class Transport(ABC):
         if self.on_delivery is not None:
             self.on_delivery(time_s, target, message)
 
+    def is_checked(self, message: Message) -> bool:
+        """Return whether some peers check a broadcast before they pass it on."""
+        return message.sender in self.doubted and message.topic in self.checks
+
     def passes_on(self, peer: int, message: Message) -> bool:
         """Return whether a broadcast that has just reached a peer passes that peer's check.
 
         Ask only once: a check takes note of what it has let pass.
         """
-        check = self.checks.get((peer, message.topic)) if message.sender in self.doubted else None
+        check = self.checks[message.topic].get(peer) if self.is_checked(message) else None
         return check is None or check(message)
 
     def _onward(self, time_ns: int, source: int, peer: int, message: Message) -> list[int]:
         """Return to which neighbours a peer passes on a flooded broadcast."""
-        if message.sender in self.doubted:
+        if self.is_checked(message):
             self._env.move_to(to_seconds(time_ns))
             if not self.passes_on(peer, message):
                 return []

@@ -96,7 +96,30 @@ def test_a_line_carries_no_more_than_it_can(fidelity):
 
 @both
 def test_a_thousand_flows_leave_at_once(fidelity):
+    """With three hosts, each has at least a third of the line when those before it are through."""
     line = Line(fidelity, nx.complete_graph(2), down_bps=np.full(2, np.inf))
     for _ in range(2000):
         line.send(0.0, 0, 1, size=10 * KB)
-    assert line.play() == [(20.01, 1)] * 2000
+    assert line.play() == [(round(0.01 + min(20.0, 0.03 * k), 6), 1) for k in range(1, 2001)]
+
+
+@both
+@pytest.mark.parametrize("narrow", ["up_bps", "down_bps"])
+def test_many_flows_of_one_connection_leave_every_other_one_its_part_of_the_line(fidelity, narrow):
+    """Beside 500 flows between peers 0 and 1, each 10 ms between 0 and 2 take 40, as there are four hosts."""
+    lines = {
+        "up_bps": np.full(3, np.inf),
+        "down_bps": np.full(3, np.inf),
+        narrow: np.array([8e6, np.inf, np.inf]),
+    }
+    line, arrivals = Line(fidelity, nx.complete_graph(3), **lines), []
+    line.network.transport.on_delivery = lambda time_s, to, sent: arrivals.append((time_s, sent.size_bytes))
+    for at_s, other, size in [(0.0, 1, 100 * KB)] * 500 + [
+        (1.0, 2, 10 * KB),
+        (1.0, 2, 10 * KB),
+        (2.0, 2, 10 * KB),
+    ]:
+        line.send(at_s, *((0, other) if narrow == "up_bps" else (other, 0)), size=size)
+    line.play()
+    assert [time_s for time_s, size in arrivals if size == 10 * KB] == pytest.approx([1.05, 1.09, 2.05])
+    assert arrivals[-1][0] == pytest.approx(50.01)

@@ -354,3 +354,25 @@ def test_liars_that_are_first_in_line_to_recover_a_secret_do_not_end_the_job() -
     result = world.run()
     assert events(world, "Withheld")
     assert result.outcome == "completed"
+
+
+class Jammer(Byzantine):
+    """Keep a secret, and send long messages to the place where blocks are made while others recover it."""
+
+    def reveals(self, turn: Turn) -> bool:
+        return turn.step != 2
+
+    def acts_freely(self, powers: Powers) -> Any:
+        while not any(event.name == "Withheld" for event in (yield powers.next_block()).events):
+            pass
+        powers.send([self.coalition.n_peers] * 30_000, "NONSENSE", 0, None, size_bytes=1_000_000)
+
+
+def test_many_long_messages_to_the_makers_of_blocks_keep_no_call_out() -> None:
+    """Each call got as little of their line as each of these messages, and came after the deadline."""
+    job = (playing(Jammer), "peers.count=20", "protocol.steps=4", "contracts.recover_s=null")
+    world = build_small(*job, "contracts.deal_s=null")
+    world.network.narrow_line(world.network.host, 1 / 1000)  # so that a thousandth of the messages is enough
+    result = world.run()
+    assert result.outcome == "completed"
+    assert events(world, "Recovered")

@@ -104,6 +104,9 @@ def read_certificate(path: Path) -> tuple[str, dict[str, Any]]:
         sentences = []
     if not sentences or max(map(len, sentences)) > LONGEST:
         raise Unusable("the certificate does not say in usual numbers what it shows")
+    counts = (statement[name] for name in ("assumed_liars", "peers", "only_invited"))
+    if not all(type(count) is int and count >= 0 for count in counts):
+        raise Unusable("the certificate does not say how many peers there were")
     for name in ("head", "weights"):
         as_bytes(f"the certificate, {name}", statement.get(name), 32)
     return auditor.hex(), statement

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import numpy as np
 
-from simdfl.network.compiled_code import machine_code
+from simdfl.network.compiled_code import entry_point, machine_code
 from simdfl.network.compiled_kept import release
-from simdfl.network.compiled_links import carry_flow, free_row, join, push, transmission
+from simdfl.network.compiled_links import carry_flow, free_row, has_room, join, push, take_row, transmission
 from simdfl.network.compiled_queue import put
 from simdfl.network.compiled_rows import (
     BEGUN,
@@ -81,3 +81,14 @@ def end(s, flow):  # type: ignore[no-untyped-def]
         return link, message, True
     release(s, message, 1)
     return link, message, False
+
+
+@entry_point
+def end_again(s, time, link, message):  # type: ignore[no-untyped-def]
+    """Let the end of a copy that was missed come again; return whether there was room for that."""
+    if not has_room(s, 1):
+        return False
+    flow = take_row(s)
+    s.flows[flow, FLOW_LINK], s.flows[flow, FLOW_MESSAGE], s.flows[flow, SPAN] = link, message, BEGUN
+    put(s, time, FLOW | (flow << LINK_SHIFT))
+    return True

@@ -13,10 +13,10 @@ from functools import partial
 import numpy as np
 
 from simdfl.kernel import Environment, Inbox
-from simdfl.network import compiled, compiled_kept, compiled_links
+from simdfl.network import compiled, compiled_kept, compiled_lines, compiled_links
 from simdfl.network import compiled_queue as q
 from simdfl.network import compiled_rows as c
-from simdfl.network.clock import NEVER_NS, first_ns
+from simdfl.network.clock import NEVER_NS
 from simdfl.network.compiled_code import Called
 from simdfl.network.compiled_state import (
     START,
@@ -34,7 +34,7 @@ from simdfl.network.transport import NOT_RELAYED, Relays, Sending, Transport
 from simdfl.rng import Rng
 
 _advance, _accept = Called(compiled.advance), Called(compiled_links.accept)
-_share_all = Called(compiled_links.share_all)
+_share_all, _end_again = Called(compiled_links.share_all), Called(compiled_lines.end_again)
 _pull, _settle = Called(compiled_kept.pull), Called(q.settle)
 _LATER = [q.N_RING, q.N_FAR]
 Batch = tuple[list[int], list[Message]]
@@ -245,12 +245,8 @@ class CompiledTransport(Transport):
             source, target = self._state.ends[link].tolist()
             message = self._messages[place]
             if target in self.down and reason == c.DELIVERED:
-                self._unsee(target, place)  # each neighbour sends it again
-                if self._state.messages.item(place, c.VALIDATE) < 0:
-                    self._deliver_or_keep(time_ns, source, target, message, place in self._frames)
-                    self._forget((link, place))
-                else:
-                    self._miss_broadcast(time_ns, source, target, message, (link, place))
+                self._unsee(target, place)  # a copy from any neighbour will do
+                self._miss(time_ns, source, target, message, (link, place))
                 return
             if reason == c.DELIVERED:
                 self._deliver(time_ns, source, target, message, place in self._frames)
@@ -269,13 +265,12 @@ class CompiledTransport(Transport):
         if seen != c.NONE:
             self._state.seen[seen, host >> 3] &= ~np.uint8(1 << (host & 7))
 
-    def _send_again(self, copy: tuple[int, int]) -> None:
-        link, place = copy
-        self._put_on_uplinks([first_ns(self._env.now)], [link], [place])
-        self._forget(copy)
+    def _end_again(self, time_ns: int, handle: tuple[int, int]) -> None:
+        while not _end_again(self._state, time_ns, *handle):
+            self._state = make_room(self._state, self._spare)
 
-    def _forget(self, copy: tuple[int, int]) -> None:
-        compiled_kept.release(self._state, copy[1], 1)
+    def _forget(self, handle: tuple[int, int]) -> None:
+        compiled_kept.release(self._state, handle[1], 1)
 
     # ---- hosts
 

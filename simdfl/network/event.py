@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from heapq import heappop, heappush
 
 from simdfl.kernel import Environment
-from simdfl.network.clock import NEVER_NS, first_ns, to_seconds
+from simdfl.network.clock import NEVER_NS, to_seconds
 from simdfl.network.conditions import JITTER_TABLE_SIZE, Conditions
 from simdfl.network.links import BINARY_PLACES, transmission_ns
 from simdfl.network.message import Message
@@ -274,20 +274,17 @@ class EventTransport(Transport):
     def _complete(self, time_ns: int, source: int, target: int, copies: Copies) -> None:
         """Hand the message over; a broadcast is relayed once it is validated."""
         if target in self.down:
-            copies.seen.discard(target)  # each neighbour sends it again
-            if copies.validate_ns < 0:
-                self._deliver_or_keep(time_ns, source, target, copies.message, copies.is_frame)
-            else:
-                self._miss_broadcast(time_ns, source, target, copies.message, (source, target, copies))
+            copies.seen.discard(target)  # a copy from any neighbour will do
+            self._miss(time_ns, source, target, copies.message, (source, target, copies))
             return
         if copies.validate_ns >= 0:
             self._push(time_ns + copies.validate_ns, RELAY, source, target, copies)
         self._deliver(time_ns, source, target, copies.message, copies.is_frame)
 
-    def _send_again(self, copy: tuple[int, int, Copies]) -> None:
-        self._transmit([(first_ns(self._env.now), *copy)])
+    def _end_again(self, time_ns: int, handle: tuple[int, int, Copies]) -> None:
+        self._push(time_ns, END, *handle)
 
-    def _forget(self, copy: tuple[int, int, Copies]) -> None:
+    def _forget(self, handle: tuple[int, int, Copies]) -> None:
         """Nothing is left of it."""
 
     def _relay(self, time_ns: int, source: int, target: int, copies: Copies) -> None:

@@ -17,11 +17,9 @@ from abc import ABC, abstractmethod
 from collections import Counter, defaultdict, deque
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from functools import partial
 from math import inf
 from operator import itemgetter
 from typing import Any, NamedTuple
-from weakref import WeakKeyDictionary
 
 import numpy as np
 
@@ -70,13 +68,13 @@ class Sending(NamedTuple):
 
 
 class Missed(NamedTuple):
-    """A direct message whose end would have come so long after its target had gone offline."""
+    """A copy whose end came so long after its target had gone offline; `handle` is what a fidelity has of it."""
 
-    message: Message
+    size_bytes: int
     source: int
     target: int
-    is_frame: bool
     after_ns: int
+    handle: Any
 
 
 class Transport(ABC):
@@ -119,10 +117,8 @@ class Transport(ABC):
         self.on_delivery: Callable[[float, int, Message], None] | None = None
         self.on_copy: Callable[[Copy], None] | None = None
         self.on_frame: Receives | None = None
-        self._lost: dict[int, deque[tuple[float, int, Any]]] = defaultdict(deque)
-        """By host that is offline, until when what it has missed is kept, from whom, and what."""
-        self._missed_broadcasts: WeakKeyDictionary[Message, set[tuple[int, int]]] = WeakKeyDictionary()
-        """By broadcast, between which hosts a copy was lost."""
+        self._missed: dict[int, deque[tuple[float, Missed]]] = defaultdict(deque)
+        """By host that is offline, the copies that wait for it, and until when."""
 
     # ---- sending
 
@@ -240,75 +236,57 @@ class Transport(ABC):
         """Let a host that is back get what it has missed, if that is not long ago."""
         self._env.engine_s = self._env.now
         missed = []
-        for until_s, source, copy in self._lost.pop(host, ()):
+        for until_s, copy in self._missed.pop(host, ()):
             if self._env.now > until_s:
-                self._give_up(copy)
-            elif source in self.down:
-                self._lose(self._env.now, source, source, copy)
-            elif type(copy) is Missed:
-                missed.append(copy)
+                self._forget(copy.handle)
+            elif copy.source in self.down:
+                self._keep(self._env.now, copy.source, copy)
             else:
-                self._send_again(copy)
+                missed.append(copy)
         self._catch_up(missed)
 
     def _catch_up(self, missed: list[Missed]) -> None:
-        """Let direct messages arrive as late as the outage has made them, or sooner if their lines allow.
+        """Let copies arrive as late as the outage has made them, or sooner if their lines allow.
 
         They take nothing from other messages, as their lines have carried them once. Else a liar could be offline
-        whenever answers come, and have ever more of them sent again.
+        whenever messages come, and fill the lines of their senders with them.
         """
         links, now_ns, sent_bytes, got_bytes = self.links, first_ns(self._env.now), Counter[int](), Counter[int]()
         # Each source sends its short messages first. Sources take turns, by the bytes that they have sent.
         queue = []
-        for copy in sorted(missed, key=lambda copy: copy.message.size_bytes > SHORT_BYTES):
-            sent_bytes[copy.source] += copy.message.size_bytes
+        for copy in sorted(missed, key=lambda copy: copy.size_bytes > SHORT_BYTES):
+            sent_bytes[copy.source] += copy.size_bytes
             queue.append((sent_bytes[copy.source], copy))
-        for sent, (message, source, target, is_frame, after_ns) in sorted(queue, key=itemgetter(0)):
-            got_bytes[target] += message.size_bytes
+        for sent, (size_bytes, source, target, after_ns, handle) in sorted(queue, key=itemgetter(0)):
+            got_bytes[target] += size_bytes
             up_ns = transmission_ns(sent, links.up_ps[source])
             down_ns = transmission_ns(got_bytes[target], links.down_ps[target])
             start_ns, latency_ns = now_ns, links.between(source, target)[0]
             if links.is_cut(source, target):
                 start_ns = resent_at(now_ns, 2 * latency_ns, links.heals_ns)
             if start_ns < NEVER_NS:
-                ends_ns = start_ns + min(after_ns, max(up_ns, down_ns)) + latency_ns
-                arrive = partial(self._deliver_or_keep, ends_ns, source, target, message, is_frame)
-                self._env.at(to_seconds(ends_ns), arrive)
+                self._end_again(start_ns + min(after_ns, max(up_ns, down_ns)) + latency_ns, handle)
+            else:
+                self._forget(handle)
 
-    def _deliver_or_keep(self, time_ns: int, source: int, target: int, message: Message, is_frame: bool) -> None:
-        """Deliver a direct message whose end comes now, or keep it for a target that is offline."""
-        if target in self.down:
-            missed = Missed(message, source, target, is_frame, max(0, time_ns - self.down_since_ns[target]))
-            self._lose(to_seconds(time_ns), target, source, missed)
-        else:
-            self._deliver(time_ns, source, target, message, is_frame)
+    def _miss(self, time_ns: int, source: int, target: int, message: Message, handle: Any) -> None:
+        """Keep a copy whose end comes while its target is offline."""
+        after_ns = max(0, time_ns - self.down_since_ns[target])
+        self._keep(to_seconds(time_ns), target, Missed(message.size_bytes, source, target, after_ns, handle))
 
-    def _miss_broadcast(self, time_ns: int, source: int, target: int, message: Message, copy: Any) -> None:
-        """Keep a copy of a broadcast for a target that is offline, unless it has missed that one before."""
-        missed = self._missed_broadcasts.setdefault(message, set())
-        if (source, target) in missed:
-            self._forget(copy)
-        else:
-            missed.add((source, target))
-            self._lose(to_seconds(time_ns), target, source, copy)
-
-    def _give_up(self, copy: Any) -> None:
-        if type(copy) is not Missed:
-            self._forget(copy)
-
-    def _lose(self, now_s: float, absent: int, source: int, copy: Any) -> None:
+    def _keep(self, now_s: float, absent: int, copy: Missed) -> None:
         """Keep a copy until who is absent is back: a connection lasts for a while, as those of TCP do."""
-        lost = self._lost[absent]
-        while lost and lost[0][0] < now_s:
-            self._give_up(lost.popleft()[2])
-        lost.append((now_s + LASTS_S, source, copy))
+        missed = self._missed[absent]
+        while missed and missed[0][0] < now_s:
+            self._forget(missed.popleft()[1].handle)
+        missed.append((now_s + LASTS_S, copy))
 
     @abstractmethod
-    def _send_again(self, copy: Any) -> None:
-        """Send a copy of a broadcast that was lost."""
+    def _end_again(self, time_ns: int, handle: Any) -> None:
+        """Let the end of a copy that was missed come again."""
 
     @abstractmethod
-    def _forget(self, copy: Any) -> None:
+    def _forget(self, handle: Any) -> None:
         """Keep a copy no longer."""
 
     def change_links(self, change: Callable[[Links], object]) -> None:

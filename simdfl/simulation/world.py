@@ -149,5 +149,6 @@ class World:
         while count != self.observer.recorder.count:
             count = self.observer.recorder.count
             yield self.env.sleep(patience_s)
-        last = max(self.observer.steps, default=0)
-        raise ProtocolAborted(f"no progress for {patience_s:.0f} simulated seconds", last)
+        if not self._lacks_anchor():
+            last = max(self.observer.steps, default=0)
+            raise ProtocolAborted(f"no progress for {patience_s:.0f} simulated seconds", last)

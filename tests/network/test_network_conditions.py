@@ -235,13 +235,35 @@ def test_what_a_peer_has_missed_comes_no_faster_than_its_sender_sends(fidelity):
 
 
 @both
-def test_a_peer_that_comes_and_goes_has_a_broadcast_sent_again_only_once(fidelity):
-    line = Line(fidelity, nx.path_graph(2))
-    go_offline(line, 0, *((second + 0.001, second + 1.0) for second in range(10)))
-    message = Message("X", 0, 1, None, 100 * KB - HEADER_BYTES, Traffic.CONTROL)
+def test_a_peer_that_comes_and_goes_gets_a_broadcast_that_is_sent_once_and_passes_it_on(fidelity):
+    line = Line(fidelity, nx.path_graph(3))
+    go_offline(line, 1, *((second + 0.001, second + 1.0) for second in range(10)))
+    message = Message("X", 0, 0, None, 100 * KB - HEADER_BYTES, Traffic.CONTROL)
     line.env.at(0.5, lambda: line.network.broadcast(message))
-    line.play()
-    assert line.network.bytes_by_class()["control"][1] == 2 * 100 * KB
+    assert [(round(time_s), peer) for time_s, peer in line.play()] == [(10, 1), (10, 2)]
+    assert list(line.network.bytes_by_class()["control"]) == [100 * KB, 100 * KB, 0]
+
+
+@both
+def test_broadcasts_that_a_peer_has_missed_hold_up_nothing_that_its_neighbour_sends(fidelity):
+    """A liar let them pile up in its own line for half an hour. Then its neighbour's secret waited behind all."""
+    line = Line(fidelity, nx.path_graph(2))
+    go_offline(line, 0, (0.5, 50.0))
+    for number in range(5000):
+        message = Message("X", number, 1, None, 2 * KB - HEADER_BYTES, Traffic.CONTROL)
+        line.env.at(1.0, lambda message=message: line.network.broadcast(message))
+    line.send(50.001, 1, line.network.host)
+    arrivals = line.play()
+    assert [time_s for time_s, peer in arrivals if peer] == [pytest.approx(50.06, abs=0.05)]
+    assert (len(arrivals), arrivals[-1]) == (5001, (60.01, 0))
+
+
+@both
+def test_who_has_missed_a_broadcast_of_two_neighbours_gets_it_once(fidelity):
+    line = Line(fidelity, nx.cycle_graph(4))
+    go_offline(line, 2, (0.1, 2.0))
+    line.env.at(0.5, lambda: line.network.broadcast(Message("X", 0, 0, None, 10 * KB, Traffic.CONTROL)))
+    assert sorted(peer for _, peer in line.play()) == [1, 2, 3]
 
 
 @both

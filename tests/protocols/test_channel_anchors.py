@@ -503,3 +503,10 @@ def test_the_last_anchor_leaves_time_to_a_case_that_waits(hearings: int, is_paid
     assert paid >= world.honest - {case["suspect"]}
     assert (case["suspect"] in paid) == is_paid
     assert inspect(Request(tmp_path, head=result.base_blocks[-1].hash.hex())).verdict == "clean"
+
+
+@pytest.mark.slow
+def test_a_channel_that_too_many_have_left_for_good_ends_for_want_of_an_anchor() -> None:
+    """It was said to make no progress, which does not tell what becomes of the stakes."""
+    _, result = run_small(*CHANNEL, "faults=[{name: crash, count: 4, start_step: 2}]")
+    assert result.outcome == "aborted: no anchor came in time (step 2)"

@@ -1,4 +1,4 @@
-"""Gossip loses a message where lines are interrupted twice. In the peers' own channel that must cost nothing."""
+"""Gossip loses a message where relays go offline just then. In the peers' own channel that must cost nothing."""
 
 from __future__ import annotations
 

@@ -46,6 +46,7 @@ from simdfl.kernel import Inbox
 from simdfl.kernel.actor import Life
 from simdfl.network import Message, Network, Traffic
 from simdfl.network.tcp import SHORT_BYTES
+from simdfl.network.transport import LASTS_S
 
 HASH_BYTES = 32
 SIGNATURE_BYTES = 65
@@ -200,9 +201,10 @@ class PeerChannel(Blockchain):
         return True
 
     def _remind_later(self, message: Message, pause_s: float) -> None:
-        """Send a call that still waits straight to all who lack it, after ever longer pauses.
+        """Send a call that still waits straight to all who lack it, again and again.
 
         Gossip loses it where lines are interrupted. If few have heard of it, liars can keep it out of all blocks.
+        Pauses grow, but stay shorter than a connection lasts: so a copy waits for every peer that comes back.
         """
 
         def remind() -> bool:
@@ -212,7 +214,7 @@ class PeerChannel(Blockchain):
                 return False
             lacking = [peer for peer in self.roster if peer not in heard]
             self._network.send_each(message, lacking)
-            self._remind_later(message, 2.0 * pause_s)
+            self._remind_later(message, min(2.0 * pause_s, LASTS_S / 2))
             return bool(lacking)
 
         self.env.at(self.env.now + pause_s, partial(self._send_late, message, remind))

@@ -10,6 +10,7 @@ import pytest
 from channel_liars import until_own_turn
 from small_runs import CHANNEL, build_small, default_channel, events, playing, stay_offline
 
+from contracts_model.anchor import anchor_window_s
 from simdfl.chain.block import Block
 from simdfl.chain.channel import SETTLE_S
 from simdfl.network import Message
@@ -63,6 +64,23 @@ def test_an_anchor_comes_although_gossip_loses_all_signatures() -> None:
     assert world.run().completed
 
 
+@pytest.mark.slow
+def test_an_anchor_comes_when_peers_are_back_before_the_base_chain_gives_up() -> None:
+    """Their pauses had doubled, so that none of them tried again in the last hours."""
+    world = build_small(*CHANNEL, "protocol.steps=2", "beacon.epoch_outputs=9")
+    away_s, has_left = 0.9 * anchor_window_s(world.job.terms), set[int]()
+    broadcast = world.network.broadcast
+
+    def leave_or_send(message: Message) -> None:
+        if message.topic == "ANCHOR" and message.sender not in has_left:
+            has_left.add(message.sender)
+            stay_offline(world, message.sender, away_s)
+        broadcast(message)
+
+    world.network.broadcast = leave_or_send
+    assert world.run().completed
+
+
 def without_blocks(first_hops: list[int] | None, *overrides: str) -> tuple[World, list[Copy]]:
     """Return a world in which nobody makes blocks, and the copies of peer 0's disputes that it sends itself."""
     world, copies = build_small(*CHANNEL, *overrides), []
@@ -92,14 +110,18 @@ def test_a_call_is_not_sent_again_if_it_has_come_or_is_on_its_way_or_is_invalid(
     assert [copy.target for copy in copies] == world.network.neighbours(0)
 
 
-def test_a_call_is_sent_ever_more_seldom_to_a_peer_that_is_offline_until_it_has_come() -> None:
+@pytest.mark.parametrize("for_s", [100.0, 800.0, 1000.0])
+def test_a_peer_that_was_offline_for_long_has_a_waiting_call_as_soon_as_it_is_back(for_s: float) -> None:
+    """Pauses had doubled while the channel stood still. Then liars kept secrets out until these were overdue."""
     world, copies = without_blocks([])
     dispute(world)
-    stay_offline(world, 5, 1000.0)
-    world.env.run(until=10_000.0)
+    stay_offline(world, 5, for_s)
+    world.env.run(until=for_s + 1.0)
+    assert all(5 in heard for heard in world.chain._heard.values())
+    world.env.run(until=2 * for_s)
     times_s = [copy.asked_s for copy in copies if copy.target == 5]
-    assert 5 < len(times_s) < 15
-    assert times_s[-2] < 1000.0 < times_s[-1]
+    assert len(times_s) < 5 + for_s / 25
+    assert times_s[-1] < for_s
 
 
 def test_a_call_is_not_sent_again_when_another_one_has_taken_its_place() -> None:

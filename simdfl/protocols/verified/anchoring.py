@@ -14,7 +14,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any
 
-from contracts_model.anchor import anchor_body
+from contracts_model.anchor import SLOWEST_CLOCK, anchor_body
 from contracts_model.formats import mask_words
 from contracts_model.storage import mask_of, members
 from contracts_model.terms import Phase
@@ -118,8 +118,8 @@ class Anchoring:
     def _insist(self, epoch: int, content: Content) -> Life:
         """Sign an anchor until it or a later one has come, or it is too late: an offline peer misses signatures.
 
-        The pauses become longer, as every call that fails costs fees. Gossip loses signatures where lines are
-        interrupted, so from the second time on they go straight to all.
+        The pauses become longer, as every call that fails costs fees; but none is longer than a slow epoch.
+        Gossip loses signatures where lines are interrupted, so from the second time on they go straight to all.
         """
         peer, contract, pause_s = self._peer, self._contract, 3.0 * self.base.inclusion_s
         send: Callable[[Message], None] = peer.network.broadcast
@@ -127,7 +127,7 @@ class Anchoring:
             yield from self._anchor(epoch, content, send)
             send = partial(peer.network.send_each, targets=range(peer.job.terms.n_peers))
             yield peer.env.sleep(min(pause_s, 1.0 + max(0.0, contract.until_s - peer.env.now)))
-            pause_s *= 2.0
+            pause_s = min(2.0 * pause_s, contract.window_s / SLOWEST_CLOCK)
 
     @property
     def _contract(self) -> Any:

@@ -263,7 +263,8 @@ def _has_other_data(published: Published, facts: Facts) -> bool:
     """Return whether a peer that is not banned has contributed with other private data than the declared ones."""
     declared = dict(enumerate(published.manifest["shard_roots"]))
     makers = {maker for step in facts.steps.values() for maker in step.counted or ()} - facts.banned
-    return bool(declared) and any(
+    is_private = published.settings.learning.privacy.data == "private"
+    return (is_private or bool(declared)) and any(
         facts.data_roots.get(maker, b"").hex() != declared.get(maker) for maker in makers
     )
 

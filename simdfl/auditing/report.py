@@ -119,7 +119,7 @@ def meaning_of(record: Mapping[str, Any]) -> tuple[str, str]:
         limit = "and nothing limits" if radius is None else f"but clipping (radius {radius:g}) limits"
         is_real = record["head_compared"] is True
         sure = "honest peers had these weights" + ", and the contracts were run rightly" * is_real
-        forged = "the settings, the chain and the last weights fit together, and no more"
+        forged = "the chain was signed for these settings and names these weights, and no more"
         return f"{sure}; the weights can hold lies, {limit} each of them", forged
     if level == 2 or checked == steps:
         lies = ", and from the wrong gradients" if record["exceptions"] else ""

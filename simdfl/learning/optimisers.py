@@ -110,6 +110,8 @@ def adam(
     ----------
     Kingma and Ba, "Adam: a method for stochastic optimization", ICLR 2015, algorithm 1.
     """
+    if not (eps == 0.0 or eps >= 1e-30):
+        raise UserError(f"eps: must be 0 or at least 1e-30, got {eps}")
     return optax.adam(learning_rate, b1=fraction("b1", b1), b2=fraction("b2", b2), eps=eps)
 
 

@@ -211,6 +211,15 @@ def test_private_data_that_the_manifest_does_not_declare(who_agree: int, validat
     assert outcome.banned == [0] * bool(validators)
 
 
+def test_private_data_of_which_the_manifest_declares_nothing(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    """Without any root there, the audit compared none."""
+    declare(monkeypatch, lambda manifest: manifest.update(shard_roots=[]))
+    outcome = audit(publish(tmp_path / "run", build_run("learning.privacy.data=private").run()))
+    assert [reason for reason in outcome.findings.not_derived if "which data were used" in reason]
+
+
 @pytest.mark.slow
 def test_a_court_that_never_decides(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     """A liar that is found out again and again and stays is none that was lucky."""

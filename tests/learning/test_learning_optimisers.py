@@ -108,6 +108,8 @@ def test_schedule_drives_the_update(rate):
         ("sgd", {}, {"name": "cosin"}, "did you mean 'cosine'"),
         ("sgd", {}, {"name": "cosine", "initial": 1, "params": {}}, "'steps' is missing"),
         ("momentum", {"beta": 1.0}, 0.1, "optimiser.params: beta: must be at least 0 and below 1, got 1.0"),
+        ("adam", {"eps": 1e-40}, 0.1, "optimiser.params: eps: must be 0 or at least"),
+        ("adam", {"eps": -1.0}, 0.1, "optimiser.params: eps: must be 0 or at least"),
         ("builtins:dict", {}, 0.1, "returned a dict; it must be an optax transformation"),
     ],
 )

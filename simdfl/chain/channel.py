@@ -36,6 +36,7 @@ from simdfl.chain.block import Block
 from simdfl.chain.blockchain import BLOCK_HEADER_BYTES, Blockchain, is_call
 from simdfl.chain.client import ChainClient
 from simdfl.chain.forks import Header
+from simdfl.chain.mempool import MOST_WAITING
 from simdfl.chain.profiles import ChainProfile
 from simdfl.chain.sources import Found, Slots
 from simdfl.chain.transaction import Transaction
@@ -62,6 +63,7 @@ OLD_BLOCKS_SHARE = 18
 """Blocks that others have missed take at most 1 / OLD_BLOCKS_SHARE of a peer's line."""
 KEPT_S = 1.0
 """What a peer has not sent of its part in the last second it can still send; what is older is lost."""
+SHORTEST_CALL_BYTES = HASH_BYTES + SIGNATURE_BYTES
 LONGEST_CALL_BYTES = 1 << 16
 """Nobody passes on a longer call. Those that recover a secret are shorter in every job that can begin."""
 
@@ -159,6 +161,8 @@ class PeerChannel(Blockchain):
         """By the signature of a call that has had its turn and is in no block yet, who has heard of it."""
         self._posted_s: dict[int, float] = defaultdict(float)
         """By peer, until when its part is used."""
+        self._let_in_s: dict[bytes, float] = {}
+        """By sender, until when its calls in blocks use up what these may take."""
         self._late: dict[int, deque[tuple[Message, Callable[[], bool]]]] = defaultdict(deque)
         """By peer, the calls that it sends late or again, each with what sends it and tells whether it has."""
         self._rounds: dict[int, _Round] = {}
@@ -387,7 +391,21 @@ class PeerChannel(Blockchain):
             case _:
                 has_paid = True
         was_heard = self._leader in self._heard.get(transaction.signature, ())
-        return has_paid and (self._is_overdue(transaction) or (was_heard and super()._includes(transaction)))
+        is_chosen = self._is_overdue(transaction) or (was_heard and super()._includes(transaction))
+        return has_paid and is_chosen and self._let_in(call.sender)
+
+    def _let_in(self, sender: bytes) -> bool:
+        """Return whether a block may have one more call of a sender, and count it if so.
+
+        Blocks may take as many at once as can wait, and then only as many as it can make of the shortest ones.
+        Else liars could save up calls for hours, and make every block so long that it fills narrow lines.
+        """
+        each_s = self.profile.sending_s(SHORTEST_CALL_BYTES)
+        ends_s = max(self.env.now - MOST_WAITING * each_s, self._let_in_s.get(sender, -inf) + each_s)
+        if ends_s > self.env.now:
+            return False
+        self._let_in_s[sender] = ends_s
+        return True
 
     def _is_overdue(self, transaction: Transaction) -> bool:
         """Return whether no block without this call can get enough votes: too many have heard of it for long.

@@ -114,6 +114,27 @@ def test_long_calls_that_liars_keep_back_fill_no_downlink() -> None:
     assert 0 < fullest_line_bps(world, stay_offline, 3_000, world.network.received_by_class) < 0.4 * 2e6
 
 
+@pytest.mark.parametrize("quiet_s", [0.25, 80.25])
+def test_calls_that_were_saved_up_make_one_long_block_and_then_come_as_fast_as_new_ones(quiet_s: float) -> None:
+    """Liars made every block as long as it can be: a peer with a narrow line fell behind, and lost its seat."""
+    world = build_small(*CHANNEL, "contracts={}", "network.uplink_mbps=1")
+    chain, clients = world.chain, [peer.chain for peer in world.peers[:2]]
+    chain.start()
+    world.env.run(until=quiet_s)
+    for _ in range(10):  # before each round, each sender has as many calls waiting as it can
+        for client in clients:
+            while not chain.mempool.is_full(client.keypair.address):
+                chain.admit(client.sign("ledger", "advance", (), 0, 100_000))
+        world.env.run(until=world.env.now + 0.5)
+    sender = clients[1].keypair.address
+    first, *later = (sum(one.sender == sender for one in block.receipts) for block in chain.blocks)
+    new_calls = (chain._times_s[-1] - chain._times_s[0]) / chain.profile.sending_s(
+        clients[1].sign("ledger", "advance", (), 0, 100_000).size_bytes
+    )
+    assert first == MOST_WAITING
+    assert 0 < new_calls <= sum(later) < 2 * new_calls
+
+
 @pytest.mark.parametrize("size_bytes", [0, 2_000, 60_000])
 def test_all_calls_of_a_liar_are_passed_on_if_they_keep_to_its_part(size_bytes: int) -> None:
     sent_bytes = []

@@ -17,7 +17,8 @@ quorum of more than (n + b) / 2, which needs synchrony (Abraham et al., *Sync Ho
 are as simple as can be: a silent proposer's round passes without a block, and if the certificate of a block does
 not come to some peers, all send them their votes, and each of them makes a certificate for itself. A block that
 its proposer hides is shown by another peer, where a real protocol would replace it with one of that peer. A peer
-simply knows who lacks a block or one of its calls, where a real one would send the hash and wait to be asked.
+simply knows who lacks a block or one of its calls, where a real one would send the hash and wait to be asked; and
+it knows which blocks are new.
 """
 
 from __future__ import annotations
@@ -307,7 +308,7 @@ class PeerChannel(Blockchain):
         return super().has_made(block) and isinstance(block, Block) and self._is_certified(block.number)
 
     def proposes(self, number: int, block: object) -> bool:
-        """Return whether this is the block of a round: for another one nobody votes."""
+        """Return whether this is one of the last two blocks: for another one nobody votes."""
         current = self._rounds.get(number)
         return current is not None and current.block is block
 
@@ -521,6 +522,10 @@ class ChannelClient(ChainClient):
         self._passed_s: dict[tuple[int, int], float] = defaultdict(float)
         """By sender and longest size, until when the calls that this peer has passed on use up that limit."""
         self._network.check_broadcasts(self.peer, "TX", self._let_pass)
+        self._passed_blocks = {"PROPOSAL": 0, "CERTIFICATE": 0}
+        """By topic, the number of the newest one that this peer has passed on."""
+        for topic in self._passed_blocks:
+            self._network.check_broadcasts(self.peer, topic, self._let_block_pass, of_all=True)
         self._inbox.admit("TX", is_call)
         self._inbox.admit(
             "PROPOSAL", lambda number, sender, message: self._chain.proposes(number, message.content)
@@ -548,6 +553,21 @@ class ChannelClient(ChainClient):
         if max(ends_s.values()) > now_s:
             return False
         self._passed_s.update(ends_s)
+        return True
+
+    def _let_block_pass(self, message: Message) -> bool:
+        """Return whether to pass on a block or its certificate, and note it: once, and only while it is new.
+
+        Else liars could keep thousands back, and let one peer pass them all on when its secret is due.
+        """
+        chain, number, block = self._chain, message.step, message.content
+        if number <= self._passed_blocks[message.topic] or not chain.proposes(number, block):
+            return False
+        is_block = message.topic == "PROPOSAL"
+        usual = (chain.proposal if is_block else chain.certificate)(block, message.sender)
+        if message.size_bytes > usual.size_bytes or not (is_block or chain.has_made(block)):
+            return False
+        self._passed_blocks[message.topic] = number
         return True
 
     def whom(self, decision: str, block: Block, peers: Sequence[int]) -> Sequence[int]:

@@ -95,9 +95,16 @@ class Network:
         peers = range(self.n_peers) if may_refuse is None else may_refuse
         self.transport.filter_relays(relays, frozenset(peers))
 
-    def check_broadcasts(self, peer: int, topic: str, passes_on: Callable[[Message], bool]) -> None:
-        """Let a peer pass on only some broadcasts of a topic: else one liar could fill the lines of all."""
+    def check_broadcasts(
+        self, peer: int, topic: str, passes_on: Callable[[Message], bool], of_all: bool = False
+    ) -> None:
+        """Let a peer pass on only some broadcasts of a topic: else one liar could fill the lines of all.
+
+        With `of_all`, those of honest peers are checked too: for a topic on which liars can make them send much.
+        """
         self.transport.checks[topic][peer] = passes_on
+        if of_all:
+            self.transport.checked_of_all.add(topic)
 
     def doubt(self, senders: Iterable[int]) -> None:
         """Say whose broadcasts are checked so: no time is spent on those of honest peers."""

@@ -112,6 +112,8 @@ class Transport(ABC):
         self.may_refuse: frozenset[int] = frozenset()
         self.doubted: frozenset[int] = frozenset()
         """Whose broadcasts are checked. Those of all others are passed on without that, which is faster."""
+        self.checked_of_all: set[str] = set()
+        """The topics on which everybody's broadcasts are checked all the same."""
         self.checks: dict[str, dict[int, Callable[[Message], bool]]] = defaultdict(dict)
         """By topic and peer, whether it passes on a broadcast that has reached it."""
         self.on_delivery: Callable[[float, int, Message], None] | None = None
@@ -191,7 +193,8 @@ class Transport(ABC):
 
     def is_checked(self, message: Message) -> bool:
         """Return whether some peers check a broadcast before they pass it on."""
-        return message.sender in self.doubted and message.topic in self.checks
+        topic = message.topic
+        return topic in self.checks and (message.sender in self.doubted or topic in self.checked_of_all)
 
     def passes_on(self, peer: int, message: Message) -> bool:
         """Return whether a broadcast that has just reached a peer passes that peer's check.

@@ -55,7 +55,10 @@ class Anchoring:
         """By block, what to sign about it."""
         self._last = 0
         """The block that the last anchor is about."""
+        self._passed_on: dict[int, int] = {}
+        """By signer, the newest epoch whose signature this peer has passed on."""
         peer.chain.blockchain.on_block.append(self._note)
+        peer.network.check_broadcasts(peer.index, "ANCHOR", self._let_pass)
         peer.inbox.admit("ANCHOR", self._is_signed)
         self.base = make_client(peer.index, peer.keypair, base, peer.network, peer.inbox)
 
@@ -64,6 +67,15 @@ class Anchoring:
         terms = self._peer.job.terms
         can_be = epoch <= terms.steps // terms.epoch_outputs and message.payload_bytes <= ANCHOR_BYTES
         return can_be and self._peer.job.messenger.is_authentic(message)
+
+    def _let_pass(self, message: Message) -> bool:
+        """Return whether to pass on a signature, and note it: once, and only of this epoch or the one before."""
+        epoch, signer, newest = message.step, message.sender, self._peer.newest_epoch
+        is_new = newest - 1 <= epoch <= newest and epoch > self._passed_on.get(signer, -1)
+        if not (is_new and self._is_signed(epoch, signer, message)):
+            return False
+        self._passed_on[signer] = epoch
+        return True
 
     def run(self) -> Life:
         """Pay in the deposit, anchor every epoch, settle, and take out what is owed."""

@@ -111,7 +111,7 @@ class AnnouncePull(Gossip):
     def hear(self, kind: str, peer: int, source: int, content: Any) -> None:
         """Answer a question; ask the first who offers a message."""
         if kind == WANT:
-            self.give(peer, source, content)
+            self.answer(peer, source, content, len(self.neighbours[source]) * self.timeout_s)
         elif content not in self.known[peer]:
             offers = self._offers[peer].setdefault(content, [])
             offers.append(source)

@@ -16,7 +16,7 @@ from typing import Any
 
 from simdfl.kernel import Environment
 from simdfl.network.message import HEADER_BYTES, Message, Traffic
-from simdfl.network.transport import Transport
+from simdfl.network.transport import LASTS_S, Transport
 from simdfl.rng import Rng
 
 MESSAGE = "message"
@@ -50,7 +50,8 @@ class Gossip(ABC):
         self.env, self.transport, self.neighbours = env, transport, neighbours
         self.validate_s = validate_s
         self.sent: Counter[str] = Counter()
-        self.known: list[set[Message]] = [set() for _ in neighbours]
+        self.known: list[dict[Message, float]] = [{} for _ in neighbours]
+        """By peer, its messages, and since when it has them."""
         self.is_valid: Validity = lambda peer, message: True
         self._rng = [rng.stream("gossip", peer) for peer in range(len(neighbours))]
         self._active_until_s = 0.0
@@ -78,7 +79,7 @@ class Gossip(ABC):
 
     def publish(self, message: Message, origin: int) -> None:
         """Spread a message from its origin."""
-        self.known[origin].add(message)
+        self.known[origin][message] = self.env.now
         self.keep_beating()
         self.begin(origin, message)
 
@@ -88,6 +89,14 @@ class Gossip(ABC):
         if peer != message.sender and relays is not None and not relays(peer, target, message):
             return
         self._send(MESSAGE, peer, target, message, message.size_bytes - HEADER_BYTES, message.traffic)
+
+    def answer(self, peer: int, asker: int, message: Message, usual_s: float) -> None:
+        """Send a message that is asked for, unless that is over a minute later than honest peers ask.
+
+        They do within `usual_s` after the peer has got it. A liar could ask for the messages of hours at once.
+        """
+        if self.env.now <= self.known[peer][message] + usual_s + LASTS_S:
+            self.give(peer, asker, message)
 
     def tell(self, kind: str, peer: int, target: int, content: Any, n_ids: int = 1) -> None:
         """Send a small frame to a neighbour."""
@@ -114,7 +123,7 @@ class Gossip(ABC):
         if kind != MESSAGE:
             self.hear(kind, peer, source, content)
         elif content not in self.known[peer]:
-            self.known[peer].add(content)
+            self.known[peer][content] = self.env.now
             self.transport.deliver(peer, content)
             self.env.at(self.env.now + self.validate_s, partial(self._check, peer, source, content))
 

@@ -279,7 +279,7 @@ class Gossipsub(Gossip):
                 self._ask(peer, source, content)
             else:
                 for message in content:
-                    self.give(peer, source, message)
+                    self.answer(peer, source, message, self.rest_s)
 
     def _ask(self, peer: int, source: int, names: list[Message]) -> None:
         missing = [m for m in names if m not in self.known[peer] and m not in self._asked[peer]]
@@ -306,7 +306,7 @@ class Gossipsub(Gossip):
         self._graft_better(peer)
         self._tell_names(peer)
         self._windows[peer] = [[], *self._windows[peer][: self.p.windows - 1]]
-        self._asked[peer] &= self.known[peer]
+        self._asked[peer].clear()
         if self.scores is not None:
             self.scores[peer].beat(self.known[peer], self._now_s)
 

@@ -89,6 +89,20 @@ def test_announce_pull_sends_the_message_once_to_each():
     assert sent["have"] == 40 * 5 + 1
 
 
+@pytest.mark.parametrize(("name", "kind"), [("announce_pull", "want"), ("gossipsub", "IWANT")])
+@pytest.mark.parametrize(("after_s", "answers"), [(61.0, 1), (70.0, 0)])
+def test_nothing_is_given_that_was_named_long_ago(name, kind, after_s, answers):
+    """A liar kept the names of half an hour, and asked for all at once."""
+    town, message = Town(nx.path_graph(2), name), Message("X", 0, 0, None, 1000, Traffic.CONTROL)
+    gossip = town.network.gossip
+    town.env.at(1000.0, lambda: town.network.broadcast(message))
+    town.env.run(until=1000.0 + after_s)
+    before = gossip.sent["message"]
+    gossip.tell(kind, 1, 0, message if kind == "want" else [message])
+    town.env.run()
+    assert gossip.sent["message"] - before == answers
+
+
 def test_announce_pull_asks_another_when_the_first_is_silent():
     town = Town(nx.cycle_graph(4), "announce_pull", {"timeout_s": 1.0})
     town.network.filter_relays(lambda peer, to, message: False, [1])

@@ -12,6 +12,7 @@ from abc import ABC, abstractmethod
 from collections import Counter
 from collections.abc import Callable
 from functools import partial
+from math import inf
 from typing import Any
 
 from simdfl.kernel import Environment
@@ -35,8 +36,8 @@ class Gossip(ABC):
     sent : Counter
         Frames sent so far, by kind.
     sends_once : bool
-        Whether a peer gives a message to each neighbour once at most, unless that one asks for it. The peers' own
-        channel counts on that.
+        Whether a peer gives a message to each neighbour once at most, and once more if that one asks for it. The
+        peers' own channel counts on that.
     """
 
     sends_once = False
@@ -50,8 +51,10 @@ class Gossip(ABC):
         self.env, self.transport, self.neighbours = env, transport, neighbours
         self.validate_s = validate_s
         self.sent: Counter[str] = Counter()
-        self.known: list[dict[Message, float]] = [{} for _ in neighbours]
-        """By peer, its messages, and since when it has them."""
+        self.known: list[set[Message]] = [set() for _ in neighbours]
+        self._offered_s: dict[tuple[int, Message], float] = {}
+        """By peer and message, when it has begun to pass that on."""
+        self._answered: set[tuple[int, int, Message]] = set()
         self.is_valid: Validity = lambda peer, message: True
         self._rng = [rng.stream("gossip", peer) for peer in range(len(neighbours))]
         self._active_until_s = 0.0
@@ -79,24 +82,28 @@ class Gossip(ABC):
 
     def publish(self, message: Message, origin: int) -> None:
         """Spread a message from its origin."""
-        self.known[origin][message] = self.env.now
+        self.known[origin].add(message)
+        self._offered_s[origin, message] = self.env.now
         self.keep_beating()
         self.begin(origin, message)
 
-    def give(self, peer: int, target: int, message: Message) -> None:
-        """Send a message to a neighbour."""
+    def give(self, peer: int, target: int, message: Message) -> bool:
+        """Send a message to a neighbour; return whether the peer does so, as a liar may refuse."""
         relays = self.transport.relays if peer in self.transport.may_refuse else None
         if peer != message.sender and relays is not None and not relays(peer, target, message):
-            return
+            return False
         self._send(MESSAGE, peer, target, message, message.size_bytes - HEADER_BYTES, message.traffic)
+        return True
 
     def answer(self, peer: int, asker: int, message: Message, usual_s: float) -> None:
-        """Send a message that is asked for, unless that is over a minute later than honest peers ask.
+        """Send a neighbour a message that the peer passes on, once, and not over a minute later than is usual.
 
-        They do within `usual_s` after the peer has got it. A liar could ask for the messages of hours at once.
+        Honest ones ask within `usual_s`. A liar could ask a thousand times, or for the messages of hours at once.
         """
-        if self.env.now <= self.known[peer][message] + usual_s + LASTS_S:
-            self.give(peer, asker, message)
+        is_new = self.env.now <= self._offered_s.get((peer, message), -inf) + usual_s + LASTS_S
+        is_due = is_new and asker in self.neighbours[peer] and (peer, asker, message) not in self._answered
+        if is_due and self.give(peer, asker, message):
+            self._answered.add((peer, asker, message))
 
     def tell(self, kind: str, peer: int, target: int, content: Any, n_ids: int = 1) -> None:
         """Send a small frame to a neighbour."""
@@ -123,13 +130,14 @@ class Gossip(ABC):
         if kind != MESSAGE:
             self.hear(kind, peer, source, content)
         elif content not in self.known[peer]:
-            self.known[peer][content] = self.env.now
+            self.known[peer].add(content)
             self.transport.deliver(peer, content)
             self.env.at(self.env.now + self.validate_s, partial(self._check, peer, source, content))
 
     def _check(self, peer: int, source: int, message: Message) -> None:
         """Pass on what turns out to be valid."""
         if self.is_valid(peer, message) and self.transport.passes_on(peer, message):
+            self._offered_s[peer, message] = self.env.now
             self.pass_on(peer, source, message)
 
     def keep_beating(self) -> None:

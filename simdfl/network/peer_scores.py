@@ -14,7 +14,7 @@ attack-resilient message propagation in the Filecoin and ETH2.0 networks", arXiv
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterable
+from collections.abc import Iterable
 from dataclasses import dataclass, fields
 from math import inf
 
@@ -199,7 +199,7 @@ class PeerScores:
         """Note that a neighbour broke a rule."""
         self._of(other).behaviour += 1.0
 
-    def beat(self, known: Container[Message], now_s: float) -> None:
+    def beat(self, known: set[Message], now_s: float) -> None:
         """Let counters decay and count promises that were not kept by anybody."""
         p = self.p
         for record in self._records.values():

@@ -89,18 +89,38 @@ def test_announce_pull_sends_the_message_once_to_each():
     assert sent["have"] == 40 * 5 + 1
 
 
-@pytest.mark.parametrize(("name", "kind"), [("announce_pull", "want"), ("gossipsub", "IWANT")])
+def answers_to(town, asker, giver, message):
+    """Let a peer ask a hundred times for a message; return how many copies are sent for that."""
+    gossip = town.network.gossip
+    before = gossip.sent["message"]
+    for _ in range(100):
+        question = ("want", message) if isinstance(gossip, STRATEGIES["announce_pull"]) else ("IWANT", [message])
+        gossip.tell(question[0], asker, giver, question[1])
+    town.env.run(until=town.env.now + 0.5)
+    return gossip.sent["message"] - before
+
+
+@pytest.mark.parametrize("name", ["announce_pull", "gossipsub"])
+def test_each_neighbour_gets_one_answer_and_only_with_what_is_passed_on(name):
+    """A liar asked 200,000 times. The answers held up a secret, and their sender lost its seat."""
+    town = Town(nx.Graph([(0, 1), (1, 2), (2, 0), (2, 3)]), name)
+    good, bad = (Message(topic, 0, 0, None, 1000, Traffic.CONTROL) for topic in "XY")
+    town.network.gossip.is_valid = lambda peer, message: message is good
+    for message in (good, bad):
+        town.network.broadcast(message)
+    town.env.run(until=10.0)
+    assert [answers_to(town, asker, 1, good) for asker in (0, 2, 3)] == [1, 1, 0]
+    assert answers_to(town, 2, 1, bad) == 0
+
+
+@pytest.mark.parametrize("name", ["announce_pull", "gossipsub"])
 @pytest.mark.parametrize(("after_s", "answers"), [(61.0, 1), (70.0, 0)])
-def test_nothing_is_given_that_was_named_long_ago(name, kind, after_s, answers):
+def test_nothing_is_given_that_was_named_long_ago(name, after_s, answers):
     """A liar kept the names of half an hour, and asked for all at once."""
     town, message = Town(nx.path_graph(2), name), Message("X", 0, 0, None, 1000, Traffic.CONTROL)
-    gossip = town.network.gossip
     town.env.at(1000.0, lambda: town.network.broadcast(message))
     town.env.run(until=1000.0 + after_s)
-    before = gossip.sent["message"]
-    gossip.tell(kind, 1, 0, message if kind == "want" else [message])
-    town.env.run()
-    assert gossip.sent["message"] - before == answers
+    assert answers_to(town, 0, 1, message) == answers
 
 
 def test_announce_pull_asks_another_when_the_first_is_silent():

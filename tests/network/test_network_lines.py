@@ -123,3 +123,14 @@ def test_many_flows_of_one_connection_leave_every_other_one_its_part_of_the_line
     line.play()
     assert [time_s for time_s, size in arrivals if size == 10 * KB] == pytest.approx([1.05, 1.09, 2.05])
     assert arrivals[-1][0] == pytest.approx(50.01)
+
+
+@both
+def test_a_connection_has_only_one_part_of_a_crowded_line(fidelity):
+    """A flow of 10 ms has passed one of a second. The next one has that part only when both are through."""
+    line, arrivals = Line(fidelity, nx.complete_graph(3), down_bps=np.full(3, np.inf)), []
+    line.network.transport.on_delivery = lambda time_s, to, sent: to == 2 and arrivals.append(time_s)
+    for at_s, target, size in [(0.0, 2, 1000), (0.1, 2, 10), *[(0.2, 1, 100)] * 500, (0.3, 2, 10)]:
+        line.send(at_s, 0, target, size=size * KB)
+    line.play()
+    assert arrivals == pytest.approx([0.13, 1.01, 1.05])

@@ -64,7 +64,8 @@ OLD_BLOCKS_SHARE = 18
 """Blocks that others have missed take at most 1 / OLD_BLOCKS_SHARE of a peer's line."""
 KEPT_S = 1.0
 """What a peer has not sent of its part in the last second it can still send; what is older is lost."""
-SHORTEST_CALL_BYTES = HASH_BYTES + SIGNATURE_BYTES
+SHORTEST_CALL_BYTES = 32 + SIGNATURE_BYTES
+"""No call is shorter: besides its signature it has a sender, a nonce, a gas limit and what it calls."""
 LONGEST_CALL_BYTES = 1 << 16
 """Nobody passes on a longer call. Those that recover a secret are shorter in every job that can begin."""
 
@@ -135,6 +136,7 @@ class _Round:
 
     block: Block
     since_s: float
+    quorum: int
     tries: int = 0
     """How often all have begun to collect the votes. Every second time they have longer."""
     votes: dict[int, set[int]] = field(default_factory=dict)
@@ -312,6 +314,19 @@ class PeerChannel(Blockchain):
         current = self._rounds.get(number)
         return current is not None and current.block is block
 
+    def is_new_and_true(self, message: Message) -> bool:
+        """Return whether a message shows one of the last two blocks or its certificate, in its true size."""
+        if not self.proposes(message.step, message.content):
+            return False
+        shown = self._rounds[message.step]
+        if message.topic == "PROPOSAL":
+            return message.payload_bytes <= _proposal_bytes(len(shown.block.receipts), shown.quorum)
+        return shown.certified and message.payload_bytes <= _certificate_bytes(shown.quorum)
+
+    def is_old(self, block: Block) -> bool:
+        """Return whether a block was made over a minute ago, and is not one of the last two."""
+        return block.number not in self._rounds and self.env.now > self._times_s[block.number - 1] + LASTS_S
+
     def run(self) -> Life:
         """Let the peers propose in turn, for ever; a round without calls, or without its proposer, passes.
 
@@ -382,7 +397,10 @@ class PeerChannel(Blockchain):
         return self.clients[peer].head == len(self.blocks)
 
     def _includes(self, transaction: Transaction) -> bool:
-        """Return whether a block has this call: nobody votes for one that lets in who has not paid."""
+        """Return whether a block has this call, and count it if so.
+
+        Nobody votes for one that lets in who has not paid, or has too many calls of a sender, however overdue.
+        """
         call = transaction.call
         match call.contract, call.function:
             case "registry", "register":
@@ -436,7 +454,7 @@ class PeerChannel(Blockchain):
         for receipt in block.receipts:
             self._heard.pop(receipt.signature, None)
         self._rounds.pop(block.number - 2, None)
-        self._rounds[block.number] = _Round(block, self.env.now, votes={self._leader: set()})
+        self._rounds[block.number] = _Round(block, self.env.now, self._quorum, votes={self._leader: set()})
         self._run_clock(self.env.now + USUAL_S)
         self._gossip(block, self._leader)
 
@@ -560,14 +578,9 @@ class ChannelClient(ChainClient):
 
         Else liars could keep thousands back, and let one peer pass them all on when its secret is due.
         """
-        chain, number, block = self._chain, message.step, message.content
-        if number <= self._passed_blocks[message.topic] or not chain.proposes(number, block):
+        if message.step <= self._passed_blocks[message.topic] or not self._chain.is_new_and_true(message):
             return False
-        is_block = message.topic == "PROPOSAL"
-        usual = (chain.proposal if is_block else chain.certificate)(block, message.sender)
-        if message.size_bytes > usual.size_bytes or not (is_block or chain.has_made(block)):
-            return False
-        self._passed_blocks[message.topic] = number
+        self._passed_blocks[message.topic] = message.step
         return True
 
     def whom(self, decision: str, block: Block, peers: Sequence[int]) -> Sequence[int]:
@@ -599,8 +612,11 @@ class ChannelClient(ChainClient):
     def pass_on(self, block: Block) -> None:
         """Send the neighbours what one has of a block and they lack: itself, however long, and its certificate.
 
-        They may have been offline, or a liar may have sent it straight to a quorum.
+        They may have been offline, or a liar may have sent it straight to a quorum. Old blocks they must ask
+        for: else a peer that is handed thousands would fill its line with them.
         """
+        if self._chain.is_old(block):
+            return
         chain, number, neighbours = self._chain, block.number, self._online_neighbours()
         lack_certificate = [peer for peer in neighbours if chain.clients[peer].head < number <= self.head]
         lack_block = [peer for peer in neighbours if chain.clients[peer].proposed < number <= self.proposed]

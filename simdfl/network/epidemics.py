@@ -95,6 +95,7 @@ class AnnouncePull(Gossip):
     ) -> None:
         """Serve the peers of a network."""
         super().attach(env, transport, neighbours, rng, validate_s)
+        self.asked_within_s = max(map(len, neighbours), default=0) * self.timeout_s
         self._offers: list[dict[Message, list[int]]] = [{} for _ in neighbours]
 
     def begin(self, peer: int, message: Message) -> None:
@@ -111,7 +112,7 @@ class AnnouncePull(Gossip):
     def hear(self, kind: str, peer: int, source: int, content: Any) -> None:
         """Answer a question; ask the first who offers a message."""
         if kind == WANT:
-            self.answer(peer, source, content, len(self.neighbours[source]) * self.timeout_s)
+            self.answer(peer, source, content)
         elif content not in self.known[peer]:
             offers = self._offers[peer].setdefault(content, [])
             offers.append(source)

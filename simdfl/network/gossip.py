@@ -12,8 +12,7 @@ from abc import ABC, abstractmethod
 from collections import Counter
 from collections.abc import Callable
 from functools import partial
-from math import inf
-from typing import Any
+from typing import Any, NamedTuple
 
 from simdfl.kernel import Environment
 from simdfl.network.message import HEADER_BYTES, Message, Traffic
@@ -28,6 +27,13 @@ ID_BYTES = 20
 """Length of a message's name in an announcement (libp2p's default names are about as long)."""
 
 
+class Offer(NamedTuple):
+    """Until when a peer gives a message to neighbours that ask for it, and who has got it so."""
+
+    until_s: float
+    answered: set[int]
+
+
 class Gossip(ABC):
     """A way to spread messages; one object serves all peers, each with state of its own.
 
@@ -38,9 +44,12 @@ class Gossip(ABC):
     sends_once : bool
         Whether a peer gives a message to each neighbour once at most, and once more if that one asks for it. The
         peers' own channel counts on that.
+    asked_within_s : float
+        Within how long an honest neighbour asks for a message, if it does. It is answered for a minute longer.
     """
 
     sends_once = False
+    asked_within_s = 0.0
     beat_s: float | None = None
     rest_s = 5.0
 
@@ -52,9 +61,8 @@ class Gossip(ABC):
         self.validate_s = validate_s
         self.sent: Counter[str] = Counter()
         self.known: list[set[Message]] = [set() for _ in neighbours]
-        self._offered_s: dict[tuple[int, Message], float] = {}
-        """By peer and message, when it has begun to pass that on."""
-        self._answered: set[tuple[int, int, Message]] = set()
+        self._offered: list[dict[Message, Offer]] = [{} for _ in neighbours]
+        """By peer, the messages that it has begun to pass on lately, the oldest first."""
         self.is_valid: Validity = lambda peer, message: True
         self._rng = [rng.stream("gossip", peer) for peer in range(len(neighbours))]
         self._active_until_s = 0.0
@@ -83,7 +91,7 @@ class Gossip(ABC):
     def publish(self, message: Message, origin: int) -> None:
         """Spread a message from its origin."""
         self.known[origin].add(message)
-        self._offered_s[origin, message] = self.env.now
+        self._offer(origin, message)
         self.keep_beating()
         self.begin(origin, message)
 
@@ -95,15 +103,20 @@ class Gossip(ABC):
         self._send(MESSAGE, peer, target, message, message.size_bytes - HEADER_BYTES, message.traffic)
         return True
 
-    def answer(self, peer: int, asker: int, message: Message, usual_s: float) -> None:
-        """Send a neighbour a message that the peer passes on, once, and not over a minute later than is usual.
+    def offers(self, peer: int, message: Message) -> bool:
+        """Return whether a peer gives a message to neighbours that ask: it passes that on, and not for long."""
+        offer = self._offered[peer].get(message)
+        return offer is not None and self.env.now <= offer.until_s
 
-        Honest ones ask within `usual_s`. A liar could ask a thousand times, or for the messages of hours at once.
+    def answer(self, peer: int, asker: int, message: Message) -> None:
+        """Send a neighbour a message that it asks for, once, if the peer still offers it.
+
+        Else a liar could ask a thousand times, or for the messages of hours at once.
         """
-        is_new = self.env.now <= self._offered_s.get((peer, message), -inf) + usual_s + LASTS_S
-        is_due = is_new and asker in self.neighbours[peer] and (peer, asker, message) not in self._answered
-        if is_due and self.give(peer, asker, message):
-            self._answered.add((peer, asker, message))
+        if self.offers(peer, message) and asker in self.neighbours[peer]:
+            answered = self._offered[peer][message].answered
+            if asker not in answered and self.give(peer, asker, message):
+                answered.add(asker)
 
     def tell(self, kind: str, peer: int, target: int, content: Any, n_ids: int = 1) -> None:
         """Send a small frame to a neighbour."""
@@ -125,6 +138,13 @@ class Gossip(ABC):
 
     # ---- frames and beats
 
+    def _offer(self, peer: int, message: Message) -> None:
+        """Let neighbours ask for a message from now on, and forget those for which it is too late."""
+        offered = self._offered[peer]
+        while offered and not self.offers(peer, oldest := next(iter(offered))):
+            del offered[oldest]
+        offered.setdefault(message, Offer(self.env.now + self.asked_within_s + LASTS_S, set()))
+
     def _receive(self, source: int, peer: int, frame: Message) -> None:
         kind, content = frame.content
         if kind != MESSAGE:
@@ -137,7 +157,7 @@ class Gossip(ABC):
     def _check(self, peer: int, source: int, message: Message) -> None:
         """Pass on what turns out to be valid."""
         if self.is_valid(peer, message) and self.transport.passes_on(peer, message):
-            self._offered_s[peer, message] = self.env.now
+            self._offer(peer, message)
             self.pass_on(peer, source, message)
 
     def keep_beating(self) -> None:

@@ -119,7 +119,7 @@ class Gossipsub(Gossip):
         self.p = Parameters(**parameters)
         self.score_p = self.p.scoring()
         self.beat_s = self.p.heartbeat_s
-        self.rest_s = (self.p.windows + 1) * self.p.heartbeat_s
+        self.rest_s = self.asked_within_s = (self.p.windows + 1) * self.p.heartbeat_s
 
     def attach(
         self, env: Environment, transport: Transport, neighbours: list[list[int]], rng: Rng, validate_s: float
@@ -279,7 +279,7 @@ class Gossipsub(Gossip):
                 self._ask(peer, source, content)
             else:
                 for message in content:
-                    self.answer(peer, source, message, self.rest_s)
+                    self.answer(peer, source, message)
 
     def _ask(self, peer: int, source: int, names: list[Message]) -> None:
         missing = [m for m in names if m not in self.known[peer] and m not in self._asked[peer]]
@@ -311,7 +311,7 @@ class Gossipsub(Gossip):
             self.scores[peer].beat(self.known[peer], self._now_s)
 
     def _tell_names(self, peer: int) -> None:
-        names = [message for window in self._windows[peer] for message in window]
+        names = [message for window in self._windows[peer] for message in window if self.offers(peer, message)]
         if not names:
             return
         lazy = [

@@ -107,7 +107,7 @@ class Network:
             self.transport.checked_of_all.add(topic)
 
     def doubt(self, senders: Iterable[int]) -> None:
-        """Say whose broadcasts are checked so: no time is spent on those of honest peers."""
+        """Say whose broadcasts are checked on all topics with checks; those of others only with `of_all`."""
         self.transport.doubted = frozenset(senders)
 
     def narrow_line(self, peer: int, factor: float) -> None:

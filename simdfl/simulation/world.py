@@ -140,7 +140,10 @@ class World:
         yield self.env.sleep(self._deadlines_s) if self.chains is not None else self.env.event()
 
     def _watch(self) -> Life:
-        """Abort a run in which nothing happens any more: a defect or a lost majority, never a wait for ever."""
+        """End a run in which nothing happens any more: a defect or a lost majority, never a wait for ever.
+
+        If the base chain has waited for an anchor in vain, that is the outcome; else the run is aborted here.
+        """
         computing_s = max(peer.gradient_s(self.training.engine) for peer in self.peers)
         patience_s = 5.0 * (self._deadlines_s + computing_s)
         if self.chains is not None and self.chains.base is not None:  # without an anchor, stakes are paid back

@@ -123,6 +123,25 @@ def test_nothing_is_given_that_was_named_long_ago(name, after_s, answers):
     assert answers_to(town, 0, 1, message) == answers
 
 
+def test_gossipsub_names_nothing_that_it_gives_no_more():
+    """Names wait while nothing is published. Who asked for them in vain would hold that against it."""
+    town, named = Town(nx.complete_graph(20), "gossipsub"), set()
+    gossip, tell = town.network.gossip, town.network.gossip.tell
+    town.at(0.0, sender=0)
+    town.env.at(0.5, lambda: town.network.set_down(0, True))
+    town.env.at(500.0, lambda: town.network.set_down(0, False))
+    town.at(501.0, sender=0, step=1)
+    town.env.run(until=500.5)
+
+    def note(kind, peer, target, content, n_ids=1):
+        named.update(message.step for message in (content if kind == "IHAVE" else ()))
+        tell(kind, peer, target, content, n_ids)
+
+    gossip.tell = note
+    town.env.run()
+    assert named == {1}
+
+
 def test_announce_pull_asks_another_when_the_first_is_silent():
     town = Town(nx.cycle_graph(4), "announce_pull", {"timeout_s": 1.0})
     town.network.filter_relays(lambda peer, to, message: False, [1])

@@ -68,6 +68,21 @@ def test_a_false_block_is_not_passed_on_and_keeps_no_true_one_back(topic: str, c
     assert passed_on(world, [replace(last, **change), last]) == [last]
 
 
+@pytest.mark.parametrize(("after_s", "is_old"), [(30.0, False), (61.0, True)])
+def test_who_is_handed_old_blocks_does_not_send_them_to_a_neighbour_that_lacks_them(
+    after_s: float, is_old: bool
+) -> None:
+    world, _ = played(2)
+    world.env.run(until=world.env.now + after_s)
+    giver, blocks, copies = world.peers[0].chain, world.chain.blocks, []
+    lagging = world.peers[world.network.neighbours(0)[0]].chain
+    lagging.head = lagging.proposed = 0
+    world.network.send_each = lambda message, targets: copies.append(message.step)
+    for block in blocks:
+        giver.pass_on(block)
+    assert sorted(set(copies)) == [block.number for block in (blocks[-2:] if is_old else blocks)]
+
+
 def test_no_certificate_is_passed_on_of_a_block_that_has_none_yet() -> None:
     world, sent = played(1)
     last = [message for message in sent if message.topic == "CERTIFICATE"][-1]

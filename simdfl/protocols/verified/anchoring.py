@@ -130,8 +130,9 @@ class Anchoring:
     def _insist(self, epoch: int, content: Content) -> Life:
         """Sign an anchor until it or a later one has come, or it is too late: an offline peer misses signatures.
 
-        The pauses become longer, as every call that fails costs fees; but none is longer than a slow epoch.
-        Gossip loses signatures where lines are interrupted, so from the second time on they go straight to all.
+        The pauses become longer, as every call that fails costs fees; but none is longer than an epoch that uses
+        every deadline. Gossip loses signatures where lines are interrupted, so from the second time on they go
+        straight to all.
         """
         peer, contract, pause_s = self._peer, self._contract, 3.0 * self.base.inclusion_s
         send: Callable[[Message], None] = peer.network.broadcast

@@ -96,7 +96,8 @@ class AnnouncePull(Gossip):
         """Serve the peers of a network."""
         super().attach(env, transport, neighbours, rng, validate_s)
         self.asked_within_s = max(map(len, neighbours), default=0) * self.timeout_s
-        self._offers: list[dict[Message, list[int]]] = [{} for _ in neighbours]
+        self._holders: list[dict[Message, list[int]]] = [{} for _ in neighbours]
+        """By peer and message that it lacks, the neighbours that have named it."""
 
     def begin(self, peer: int, message: Message) -> None:
         """Name a message to all neighbours."""
@@ -104,7 +105,7 @@ class AnnouncePull(Gossip):
 
     def pass_on(self, peer: int, source: int, message: Message) -> None:
         """Name a message to all neighbours but the one it came from."""
-        self._offers[peer].pop(message, None)
+        self._holders[peer].pop(message, None)
         for neighbour in self.neighbours[peer]:
             if neighbour != source:
                 self.tell(HAVE, peer, neighbour, message)
@@ -114,17 +115,17 @@ class AnnouncePull(Gossip):
         if kind == WANT:
             self.answer(peer, source, content)
         elif content not in self.known[peer]:
-            offers = self._offers[peer].setdefault(content, [])
-            offers.append(source)
-            if len(offers) == 1:
+            holders = self._holders[peer].setdefault(content, [])
+            holders.append(source)
+            if len(holders) == 1:
                 self._ask(peer, content, 0)
 
     def _ask(self, peer: int, message: Message, turn: int) -> None:
         """Ask the next of those who offer a message; all in turn, until one answers."""
-        offers = self._offers[peer].get(message, [])
-        if message in self.known[peer] or turn >= len(offers):
-            if turn >= len(offers):
-                self._offers[peer].pop(message, None)
+        holders = self._holders[peer].get(message, [])
+        if message in self.known[peer] or turn >= len(holders):
+            if turn >= len(holders):
+                self._holders[peer].pop(message, None)
             return
-        self.tell(WANT, peer, offers[turn], message)
+        self.tell(WANT, peer, holders[turn], message)
         self.env.at(self.env.now + self.timeout_s, partial(self._ask, peer, message, turn + 1))

@@ -33,6 +33,7 @@ from simdfl.network.compiled_rows import (
     IS_DOWN,
     LINK_MASK,
     LINK_SHIFT,
+    LONGEST_QUEUE,
     LOSSY,
     MAY_REFUSE,
     MESSAGE_MASK,
@@ -47,6 +48,7 @@ from simdfl.network.compiled_rows import (
     STOP_MESSAGE,
     STOP_TIME,
     TARGET,
+    UP_SHORT,
     VALIDATE,
 )
 from simdfl.network.tcp import SHORT_BYTES
@@ -74,7 +76,7 @@ def complete(s, time, link, message):  # type: ignore[no-untyped-def]
 def relay(s, time, link, message):  # type: ignore[no-untyped-def]
     """Pass a broadcast on to all neighbours but the one it came from."""
     source, host = ends_of(s, link)
-    if s.hosts[host, IS_DOWN]:
+    if s.hosts[host, IS_DOWN] or s.hosts[host, UP_SHORT] - time > s.hosts[host, LONGEST_QUEUE]:
         return
     if s.messages[message, SIZE] <= SHORT_BYTES and not (s.numbers[LOSSY] or s.numbers[SPLIT]):
         fan_out(s, time, host, source, message)

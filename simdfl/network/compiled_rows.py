@@ -22,7 +22,7 @@ PACE = 40503
 # UP_SHORT and UP_FREE are those of an uplink, see :class:`simdfl.network.event.Line`.
 UP_SHORT, UP_PS, FIRST_LINK, END_LINK, SENT = range(5)
 DOWN_SHORT, DOWN_PS, DOWN_FREE, N_KEPT, RECEIVED = range(8, 13)
-IS_DOWN, MAY_REFUSE, SIDE, UP_FREE = range(16, 20)
+IS_DOWN, MAY_REFUSE, SIDE, UP_FREE, LONGEST_QUEUE = range(16, 21)
 HOST_COLUMNS = 24
 TRAFFIC_COLUMNS = 4
 """Bytes by class, from ``SENT`` and ``RECEIVED`` on."""

@@ -89,6 +89,7 @@ def _empty(state: c.State) -> None:
     state.queue[[q.FREE_CHUNK, q.CHUNKS_USED]] = 1
     state.queue[q.N_FREE_CHUNKS] = len(state.chunks) - 1
     state.hosts[:, c.N_KEPT] = c.NO_INBOX
+    state.hosts[:, c.LONGEST_QUEUE] = NEVER_NS
     state.kept[:, c.END_KEPT] = c.NOTHING_KEPT
     state.numbers[[c.FREE_PENDING, c.PENDING_USED]] = 1
     last = 2 * len(state.hosts)

@@ -228,6 +228,9 @@ class CompiledTransport(Transport):
                 self._state = make_room(self._state, self._spare)
         return head_ns
 
+    def _short_ends_ns(self, host: int) -> int:
+        return int(self._state.hosts.item(host, c.UP_SHORT))
+
     def _present_ns(self) -> int:
         """Return what ``compiled_queue.head_time`` does; calling that would take ten times as long."""
         state = self._state
@@ -284,6 +287,11 @@ class CompiledTransport(Transport):
         """Ask before one of `may_refuse` passes on a broadcast."""
         super().filter_relays(relays, may_refuse)
         self._state.hosts[sorted(may_refuse), c.MAY_REFUSE] = 1
+
+    def limit_queue(self, host: int, longest_ns: int) -> None:
+        """Let a host pass nothing on while short messages wait on its uplink for longer than this."""
+        super().limit_queue(host, longest_ns)
+        self._state.hosts[host, c.LONGEST_QUEUE] = longest_ns
 
     def set_down(self, host: int, is_down: bool) -> None:
         """Take a host off the network, or back on it."""

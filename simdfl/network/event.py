@@ -230,6 +230,9 @@ class EventTransport(Transport):
         self._sequence += 1
         heappush(self._heap, (time_ns, self._sequence, what, source, target, copies, span_ns, late_ns))
 
+    def _short_ends_ns(self, host: int) -> int:
+        return self._up[host].short_ns
+
     def _head_ns(self) -> int:
         return self._heap[0][0] if self._heap else NEVER_NS
 

@@ -15,6 +15,7 @@ from functools import partial
 from typing import Any, NamedTuple
 
 from simdfl.kernel import Environment
+from simdfl.network.clock import last_ns
 from simdfl.network.message import HEADER_BYTES, Message, Traffic
 from simdfl.network.transport import LASTS_S, Transport
 from simdfl.rng import Rng
@@ -103,6 +104,10 @@ class Gossip(ABC):
         self._send(MESSAGE, peer, target, message, message.size_bytes - HEADER_BYTES, message.traffic)
         return True
 
+    def is_crowded(self, peer: int) -> bool:
+        """Return whether a peer leaves the gossip to others, as its own messages would wait too long."""
+        return self.transport.is_crowded(peer, last_ns(self.env.now))
+
     def offers(self, peer: int, message: Message) -> bool:
         """Return whether a peer gives a message to neighbours that ask: it passes that on, and not for long."""
         offer = self._offered[peer].get(message)
@@ -148,7 +153,8 @@ class Gossip(ABC):
     def _receive(self, source: int, peer: int, frame: Message) -> None:
         kind, content = frame.content
         if kind != MESSAGE:
-            self.hear(kind, peer, source, content)
+            if not self.is_crowded(peer):
+                self.hear(kind, peer, source, content)
         elif content not in self.known[peer]:
             self.known[peer].add(content)
             self.transport.deliver(peer, content)
@@ -156,6 +162,8 @@ class Gossip(ABC):
 
     def _check(self, peer: int, source: int, message: Message) -> None:
         """Pass on what turns out to be valid."""
+        if self.is_crowded(peer):
+            return
         if self.is_valid(peer, message) and self.transport.passes_on(peer, message):
             self._offer(peer, message)
             self.pass_on(peer, source, message)

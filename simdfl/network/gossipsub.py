@@ -260,7 +260,7 @@ class Gossipsub(Gossip):
     def _spare(self, peer: int, source: int, message: Message) -> None:
         """Tell the mesh not to send a large message again, before it is validated."""
         limit = self.p.idontwant_bytes
-        if limit is not None and message.size_bytes >= limit:
+        if limit is not None and message.size_bytes >= limit and not self.is_crowded(peer):
             for other in sorted(self.mesh[peer] - {source}):
                 self.tell(IDONTWANT, peer, other, message)
 

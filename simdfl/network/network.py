@@ -11,7 +11,7 @@ import networkx as nx
 import numpy as np
 
 from simdfl.kernel import Environment, Inbox
-from simdfl.network.clock import to_seconds
+from simdfl.network.clock import duration_ns, to_seconds
 from simdfl.network.conditions import Conditions
 from simdfl.network.event import EventTransport
 from simdfl.network.gossip import Gossip
@@ -105,6 +105,14 @@ class Network:
         self.transport.checks[topic][peer] = passes_on
         if of_all:
             self.transport.checked_of_all.add(topic)
+
+    def limit_queue(self, peer: int, longest_s: float) -> None:
+        """Let a peer leave the gossip to others while short messages wait on its uplink for longer than this.
+
+        It then passes no broadcast on, and does not react to what neighbours tell it about broadcasts. So
+        whatever liars hand it, its own messages wait for little longer. Broadcasts can get lost in this way.
+        """
+        self.transport.limit_queue(peer, duration_ns(longest_s))
 
     def doubt(self, senders: Iterable[int]) -> None:
         """Say whose broadcasts are checked on all topics with checks; those of others only with `of_all`."""

@@ -4,7 +4,7 @@ The model: a copy leaves when the sender's uplink is free, holds it for size/ban
 latency, and enters the receiver's downlink in the order of first bits; it is complete when both the downlink has
 carried it and its last bit has left the sender (cut-through: one megabyte between equal lines takes one
 transmission time, not two). The uplink is free again after transmission, not after arrival. A broadcast is
-relayed once, after validation, to all neighbours but the one it came from.
+relayed once, after validation, to all neighbours but the one it came from, unless the relay's uplink is crowded.
 
 What actors send is kept until the instant's other events have run, and then handed over in the order of sending.
 A fidelity keeps copies in a queue of its own and is the engine of the :class:`~simdfl.kernel.Environment`: it
@@ -116,6 +116,8 @@ class Transport(ABC):
         """The topics on which everybody's broadcasts are checked all the same."""
         self.checks: dict[str, dict[int, Callable[[Message], bool]]] = defaultdict(dict)
         """By topic and peer, whether it passes on a broadcast that has reached it."""
+        self.longest_queue_ns = [NEVER_NS] * self._n
+        """By host, for how long short messages may wait on its uplink before it passes nothing on."""
         self.on_delivery: Callable[[float, int, Message], None] | None = None
         self.on_copy: Callable[[Copy], None] | None = None
         self.on_frame: Receives | None = None
@@ -196,6 +198,14 @@ class Transport(ABC):
         topic = message.topic
         return topic in self.checks and (message.sender in self.doubted or topic in self.checked_of_all)
 
+    def is_crowded(self, host: int, time_ns: int) -> bool:
+        """Return whether so many short messages wait on a host's uplink that it sends only what it has to say."""
+        return self._short_ends_ns(host) - time_ns > self.longest_queue_ns[host]
+
+    @abstractmethod
+    def _short_ends_ns(self, host: int) -> int:
+        """Return when the short messages on a host's uplink are through."""
+
     def passes_on(self, peer: int, message: Message) -> bool:
         """Return whether a broadcast that has just reached a peer passes that peer's check.
 
@@ -206,6 +216,8 @@ class Transport(ABC):
 
     def _onward(self, time_ns: int, source: int, peer: int, message: Message) -> list[int]:
         """Return to which neighbours a peer passes on a flooded broadcast."""
+        if self.is_crowded(peer, time_ns):
+            return []
         if self.is_checked(message):
             self._env.move_to(to_seconds(time_ns))
             if not self.passes_on(peer, message):
@@ -227,6 +239,10 @@ class Transport(ABC):
     def filter_relays(self, relays: Relays, may_refuse: frozenset[int]) -> None:
         """Ask ``relays(peer, neighbour, message)`` before one of `may_refuse` passes on a broadcast."""
         self.relays, self.may_refuse = relays, may_refuse
+
+    def limit_queue(self, host: int, longest_ns: int) -> None:
+        """Let a host pass nothing on while short messages wait on its uplink for longer than this."""
+        self.longest_queue_ns[host] = longest_ns
 
     def set_down(self, host: int, is_down: bool) -> None:
         """Take a host off the network, or back on it. What it has sent before is on its way."""

@@ -132,6 +132,7 @@ def plays(draw):
         "spells": draw(st.lists(spells, max_size=1)),
         "refuses": draw(st.sampled_from([(), (1,)])),
         "doubted": draw(st.sampled_from([(), (0,), range(n)])),
+        "longest_queue_s": draw(st.sampled_from([0.0, 0.002, 60.0])),
     }
 
 
@@ -157,6 +158,7 @@ def perform(fidelity, play, one_by_one=False):
     stage.network.doubt(play["doubted"])
     for peer in range(n):
         stage.network.check_broadcasts(peer, "X", partial(is_passed_on, stage, peer))
+        stage.network.limit_queue(peer, play["longest_queue_s"])
     Schedule(stage.env, stage.network, play["spells"])
     for time_s, peer, for_s in play["outages"]:
         stage.at(time_s, lambda p=peer: stage.network.set_down(p, True))

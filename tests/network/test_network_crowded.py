@@ -1,0 +1,99 @@
+"""A peer whose uplink is crowded leaves the gossip to others, so that its own messages still leave in time."""
+
+from __future__ import annotations
+
+from functools import partial
+
+import networkx as nx
+import numpy as np
+import pytest
+
+from simdfl.kernel import Environment, Inbox
+from simdfl.network import Conditions, Message, Network, Traffic
+from simdfl.network.message import HEADER_BYTES
+from simdfl.network.strategies import make_gossip
+from simdfl.rng import Rng
+
+MIDDLE, LIAR, OTHER = 0, 1, 2
+ALL_WAYS = pytest.mark.parametrize("gossip", ["flood", "gossipsub", "announce_pull"])
+BOTH = pytest.mark.parametrize("fidelity", ["event", "kernel"])
+
+
+class Star:
+    """One peer with five neighbours. Its uplink carries a hundred messages a second; all other lines are fast."""
+
+    def __init__(self, fidelity: str, gossip: str, longest_s: float | None) -> None:
+        self.env, up_bps = Environment(), np.array([8e5, *[8e8] * 5])
+        zeros = np.zeros(6)
+        lines = Conditions(zeros.astype(int), np.full((1, 1), 0.01), np.zeros((1, 1)), zeros, up_bps, zeros + 8e8)
+        strategy = make_gossip(gossip, {})
+        self.network = Network(self.env, nx.star_graph(5), lines, Rng(0), 0.0, fidelity=fidelity, gossip=strategy)
+        self.arrived_s: dict[str, float] = {}
+        """By topic, when the last message has reached the peer OTHER."""
+        for peer in range(6):
+            self.network.attach(peer, Inbox(self.env))
+        self.network.transport.on_delivery = self._note
+        if longest_s is not None:
+            self.network.limit_queue(MIDDLE, longest_s)
+
+    def _note(self, time_s: float, target: int, message: Message) -> None:
+        if target == OTHER:
+            self.arrived_s[message.topic] = time_s
+
+    def broadcast(self, time_s: float, topic: str, sender: int, count: int = 1) -> None:
+        for number in range(count):
+            self.env.at(time_s, partial(self.network.broadcast, note(topic, sender, number)))
+
+    def send(self, time_s: float, topic: str, target: int, count: int = 1) -> None:
+        for number in range(count):
+            self.env.at(time_s, partial(self.network.send, note(topic, MIDDLE, number), target))
+
+
+def note(topic: str, sender: int, number: int) -> Message:
+    return Message(topic, number, sender, None, 1000 - HEADER_BYTES, Traffic.CONTROL)
+
+
+@BOTH
+@ALL_WAYS
+def test_whatever_a_peer_is_handed_its_own_message_waits_no_longer_than_it_allows(fidelity, gossip):
+    waited_s = {}
+    for longest_s in (None, 2.0):
+        star = Star(fidelity, gossip, longest_s)
+        star.broadcast(0.0, "NOISE", LIAR, 300)
+        star.send(1.5, "SECRET", OTHER)
+        star.env.run()
+        waited_s[longest_s] = star.arrived_s["SECRET"] - 1.5
+    assert waited_s[2.0] < 2.1 < 8.0 < waited_s[None]
+
+
+@BOTH
+@ALL_WAYS
+@pytest.mark.parametrize(("at_s", "is_passed_on"), [(0.9, False), (1.1, True)])
+def test_a_peer_passes_broadcasts_on_again_as_soon_as_its_queue_is_short_enough(
+    fidelity, gossip, at_s, is_passed_on
+):
+    star = Star(fidelity, gossip, longest_s=2.0)
+    star.send(0.0, "OWN", LIAR, 300)
+    star.broadcast(at_s, "NEWS", LIAR)
+    star.env.run()
+    assert ("NEWS" in star.arrived_s) == is_passed_on
+
+
+@BOTH
+def test_a_broadcast_that_is_checked_first_is_not_passed_on_either(fidelity):
+    star = Star(fidelity, "flood", longest_s=2.0)
+    star.network.check_broadcasts(MIDDLE, "NEWS", lambda message: True, of_all=True)
+    star.send(0.0, "OWN", LIAR, 300)
+    star.broadcast(0.5, "NEWS", LIAR)
+    star.env.run()
+    assert "NEWS" not in star.arrived_s
+
+
+@BOTH
+@ALL_WAYS
+def test_a_crowded_peer_still_broadcasts_what_it_has_to_say(fidelity, gossip):
+    star = Star(fidelity, gossip, longest_s=2.0)
+    star.send(0.0, "OWN", LIAR, 300)
+    star.broadcast(0.5, "CALL", MIDDLE)
+    star.env.run()
+    assert star.arrived_s["CALL"] < 3.2

@@ -1,0 +1,45 @@
+"""Should liars find anything that peers pass on without a limit, it must not cost one of these its seat."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from small_runs import attack, events, liars_of, usual_world
+
+from simdfl.network import Message, Traffic
+
+NARROW = ("network.uplink_mbps=2", "network.downlink_mbps=64", "protocol.steps=4", "output.audit=false")
+
+
+def flooded_world() -> tuple[Any, int]:
+    """Return a world and a peer that is handed broadcasts for three minutes of its uplink when a step is locked.
+
+    All wait for the liar's gradient then. No peer checks the topic of the broadcasts. They stand for whatever
+    a check lets through by mistake.
+    """
+    world = usual_world(*NARROW, attack("delayer", count=1, delay_s=10))
+    [liar], network = liars_of(world), world.network
+    victim = network.neighbours(liar)[0]
+    network.narrow_line(liar, 32.0)
+    network.filter_relays(lambda peer, neighbour, message: message.topic != "NOISE" or peer == victim)
+
+    def flood(block: Any) -> None:
+        for event in block.events:
+            if event.name == "Locked" and event.fields["output"] == 3:
+                for number in range(180 * 250_000 // 2_800 // (len(network.neighbours(victim)) - 1)):
+                    network.broadcast(Message("NOISE", number, liar, None, 2_800, Traffic.CONTROL), [victim])
+
+    world.chain.on_block.append(flood)
+    return world, victim
+
+
+def test_a_peer_that_is_handed_thousands_of_broadcasts_loses_nothing() -> None:
+    world, _ = flooded_world()
+    result = world.run()
+    assert (result.outcome, result.removals, events(world, "Rests")) == ("completed", [], [])
+
+
+def test_a_peer_that_passes_them_all_on_loses_its_seat() -> None:
+    world, victim = flooded_world()
+    world.network.limit_queue(victim, 1e6)
+    assert [removal["peer"] for removal in world.run().removals] == [victim]

@@ -21,9 +21,11 @@ from small_runs import (
     run_small,
     seated_at,
     stay_offline,
+    stay_offline_at,
 )
 
 from contracts_model import Call, Phase
+from contracts_model.court import Kind
 from simdfl.chain.block import Block
 from simdfl.chain.channel import (
     SETTLE_S,
@@ -592,3 +594,41 @@ def test_who_is_offline_for_a_moment_whenever_a_round_begins_still_votes() -> No
         for peer in sorted(world.honest)[:2]:
             world.env.at(number / 2 - 0.0005, partial(stay_offline, world, peer, 0.001))
     assert slowness(world) < 5
+
+
+class Plaintiff(Byzantine):
+    """Accuse peer 5, and hold the channel up for an hour as soon as the case is open."""
+
+    def votes(self, case: dict[str, Any], guilty: Sequence[int]) -> None:
+        """Never say more than that one was shown nothing."""
+
+    def acts_freely(self, powers: Powers) -> Any:
+        history = powers._client.history
+        while 3 not in history.randomness:
+            yield powers.next_block()
+        if powers.index == 0:
+            powers.call("court", "accuse", int(Kind.GRADIENT), 1, 5)
+        while not history.open_cases:
+            yield powers.next_block()
+        yield powers.sleep(1.0)
+        powers._peer.network.set_down(powers.index, True)
+        yield powers.sleep(3600.0)
+        powers._peer.network.set_down(powers.index, False)
+
+
+@pytest.mark.slow
+def test_a_suspect_that_was_away_only_while_the_clock_stood_still_is_asked_again_in_time() -> None:
+    """Its judges had doubled their pauses all the while. It lost its seat, long after it was back."""
+    world = default_channel("protocol.steps=8", "learning.privacy.data=private", seated_at(Plaintiff, [0, 4, 8]))
+    stay_offline_at(world, [5], 3000.0, "Hearing", hearing=1)
+
+    def stop_the_channel() -> Any:
+        while not world.peers[1].history.open_cases:
+            yield world.env.sleep(1.0)
+        for peer in (6, 7, 9, 10):
+            stay_offline(world, peer, 3600.0)
+
+    world.env.process(stop_the_channel())
+    result = world.run()
+    assert world.chain.stopped_s > 3000.0
+    assert [removal["peer"] for removal in result.removals if not removal["byzantine"]] == []

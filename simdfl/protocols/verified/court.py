@@ -94,13 +94,14 @@ class Court:
     def _judge(self, case: dict[str, Any]) -> Life:
         """Judge as soon as one can.
 
-        A judge that is shown nothing says so, and goes on to ask for it, always for twice the time.
+        A judge that is shown nothing says so, and goes on to ask for it, always for twice the time. But
+        time in which the clock of the blocks stands still does not count: the hearings have not gone on.
         """
         peer, number, has_told = self._peer, case["case"], False
         judge = self._checks.judge_gradient if case["kind"] == Kind.GRADIENT else self._judge_validator
-        wait_s = JUDGES_PATIENCE * peer.job.terms.vote_s
+        wait_s, blockchain = JUDGES_PATIENCE * peer.job.terms.vote_s, peer.chain.blockchain
         while number in peer.history.open_cases:
-            again_s = peer.env.now + wait_s
+            again_s, stopped_s = peer.env.now + wait_s, blockchain.stopped_s
             peer.judging.append(case["step"])
             found = yield from judge(case, wait_s)
             peer.judging.remove(case["step"])
@@ -112,7 +113,7 @@ class Court:
                 self._submit(number, found)
                 has_told = True
             yield peer.env.sleep(max(0.0, again_s - peer.env.now))
-            wait_s *= 2.0
+            wait_s += max(0.0, wait_s - (blockchain.stopped_s - stopped_s))
 
     def _submit(self, number: int, vote: Finding | None) -> None:
         """Vote, but not too soon after the last vote: else judges would fill blocks and bid against each other.

@@ -23,7 +23,6 @@ it knows which blocks are new.
 
 from __future__ import annotations
 
-from collections import defaultdict, deque
 from collections.abc import Callable, Mapping, Sequence
 from copy import deepcopy
 from dataclasses import dataclass, field, replace
@@ -35,9 +34,9 @@ from contracts_model.formats import message_digest
 from contracts_model.terms import Phase
 from simdfl.chain.block import Block
 from simdfl.chain.blockchain import BLOCK_HEADER_BYTES, Blockchain, is_call
+from simdfl.chain.call_limits import CallLimits
 from simdfl.chain.client import ChainClient
 from simdfl.chain.forks import Header
-from simdfl.chain.mempool import MOST_WAITING
 from simdfl.chain.profiles import ChainProfile
 from simdfl.chain.sources import Found, Slots
 from simdfl.chain.transaction import Transaction
@@ -47,11 +46,10 @@ from simdfl.errors import UserError
 from simdfl.kernel import Inbox
 from simdfl.kernel.actor import Life
 from simdfl.network import Message, Network, Traffic
-from simdfl.network.tcp import SHORT_BYTES
+from simdfl.network.message import SIGNATURE_BYTES
 from simdfl.network.transport import LASTS_S
 
 HASH_BYTES = 32
-SIGNATURE_BYTES = 65
 SETTLE_S = 3.0
 """A call's way through gossip, block, votes and certificate takes no longer, as a rule."""
 USUAL_S = 1.0
@@ -62,12 +60,6 @@ BLOCKS_SHARE = 3
 """New blocks and their certificates may take 1 / BLOCKS_SHARE of the narrowest line."""
 OLD_BLOCKS_SHARE = 18
 """Blocks that others have missed take at most 1 / OLD_BLOCKS_SHARE of a peer's line."""
-KEPT_S = 1.0
-"""What a peer has not sent of its part in the last second it can still send; what is older is lost."""
-SHORTEST_CALL_BYTES = 32 + SIGNATURE_BYTES
-"""No call is shorter: besides its signature it has a sender, a nonce, a gas limit and what it calls."""
-LONGEST_CALL_BYTES = 1 << 16
-"""Nobody passes on a longer call. Those that recover a secret are shorter in every job that can begin."""
 
 
 def vote_digest(run: bytes, number: int, block: bytes) -> bytes:
@@ -162,12 +154,6 @@ class PeerChannel(Blockchain):
         self.clients: dict[int, ChannelClient] = {}
         self._heard: dict[bytes, set[int]] = {}
         """By the signature of a call that has had its turn and is in no block yet, who has heard of it."""
-        self._posted_s: dict[int, float] = defaultdict(float)
-        """By peer, until when its part is used."""
-        self._let_in_s: dict[bytes, float] = {}
-        """By sender, until when its calls in blocks use up what these may take."""
-        self._late: dict[int, deque[tuple[Message, Callable[[], bool]]]] = defaultdict(deque)
-        """By peer, the calls that it sends late or again, each with what sends it and tells whether it has."""
         self._rounds: dict[int, _Round] = {}
         self.liars: Mapping[int, Any] = {}
         """Their behaviours. They vote for blocks that leave calls out, and choose whom they send what."""
@@ -179,27 +165,19 @@ class PeerChannel(Blockchain):
         self._stops_s = inf
         """When it stops, or has stopped, unless a quorum has the last block."""
         super().__init__(*args, **more)
+        self.limits = CallLimits(self.env, self._network, self.profile, SETTLE_S)
         self._seat()
 
     def _connect(self) -> None:
         """Listen nowhere: every peer is its own entry point."""
 
     def post(self, message: Message) -> None:
-        """Gossip a call when others pass on so much of this peer's calls; the next one waits until then."""
-        if message.size_bytes <= LONGEST_CALL_BYTES:
-            begins_s = max(self.env.now - KEPT_S, self._posted_s[message.sender])
-            ends_s = self._posted_s[message.sender] = begins_s + self.profile.sending_s(message.size_bytes)
-            self.env.at(max(self.env.now, ends_s), lambda: self._release(message))
+        """Gossip a call as soon as its sender's rate allows."""
+        self.limits.send_new(message, partial(self._gossip_call, message))
 
     def busy_until_s(self, peer: int) -> float:
         """Return when all calls that a peer has made so far are on their way."""
-        return self._posted_s[peer]
-
-    def _release(self, message: Message) -> None:
-        if self._network.is_down(message.sender):
-            self._send_late(message, partial(self._gossip_call, message))
-        else:
-            self._gossip_call(message)
+        return self.limits.made_s[peer]
 
     def _gossip_call(self, message: Message) -> bool:
         self._heard.setdefault(message.content.signature, set())
@@ -224,32 +202,7 @@ class PeerChannel(Blockchain):
             self._remind_later(message, min(2.0 * pause_s, LASTS_S / 2))
             return bool(lacking)
 
-        self.env.at(self.env.now + pause_s, partial(self._send_late, message, remind))
-
-    def _send_late(self, message: Message, send: Callable[[], bool]) -> None:
-        """Send a call after an outage, or again. Such calls leave one by one, and no faster than new ones.
-
-        Others would hang up on more: else a liar could save up thousands, and fill their lines.
-        """
-        self._late[message.sender].append((message, send))
-        if len(self._late[message.sender]) == 1:
-            self._send_first_late(message.sender)
-
-    def _send_first_late(self, peer: int) -> None:
-        """Send a peer's first late call when it is online. That stays the first until its pause is over."""
-        late = self._late[peer]
-
-        def go_on() -> None:
-            late.popleft()
-            if late:
-                self._send_first_late(peer)
-
-        if self._network.is_down(peer):
-            self._network.when_back(peer, partial(self._send_first_late, peer))
-        else:
-            message, send = late[0]
-            pause_s = self.profile.sending_s(message.size_bytes) if send() else 0.0
-            self.env.at(self.env.now + pause_s, go_on)
+        self.env.at(self.env.now + pause_s, partial(self.limits.send_late, message, remind))
 
     def admit(self, transaction: Transaction) -> None:
         """Let everybody have heard of a call."""
@@ -411,20 +364,7 @@ class PeerChannel(Blockchain):
                 has_paid = True
         was_heard = self._leader in self._heard.get(transaction.signature, ())
         is_chosen = self._is_overdue(transaction) or (was_heard and super()._includes(transaction))
-        return has_paid and is_chosen and self._let_in(call.sender)
-
-    def _let_in(self, sender: bytes) -> bool:
-        """Return whether a block may have one more call of a sender, and count it if so.
-
-        Blocks may take as many at once as can wait, and then only as many as it can make of the shortest ones.
-        Else liars could save up calls for hours, and make every block so long that it fills narrow lines.
-        """
-        each_s = self.profile.sending_s(SHORTEST_CALL_BYTES)
-        ends_s = max(self.env.now - MOST_WAITING * each_s, self._let_in_s.get(sender, -inf) + each_s)
-        if ends_s > self.env.now:
-            return False
-        self._let_in_s[sender] = ends_s
-        return True
+        return has_paid and is_chosen and self.limits.let_in(call.sender)
 
     def _is_overdue(self, transaction: Transaction) -> bool:
         """Return whether no block without this call can get enough votes: too many have heard of it for long.
@@ -537,9 +477,7 @@ class ChannelClient(ChainClient):
         self._chain.clients[self.peer] = self
         self._owed: dict[int, range] = {}
         """By neighbour that has asked, in the order of their turns, the places of the blocks that it will get."""
-        self._passed_s: dict[tuple[int, int], float] = defaultdict(float)
-        """By sender and longest size, until when the calls that this peer has passed on use up that limit."""
-        self._network.check_broadcasts(self.peer, "TX", self._let_pass)
+        self._network.check_broadcasts(self.peer, "TX", partial(self._chain.limits.let_pass, self.peer))
         self._passed_blocks = {"PROPOSAL": 0, "CERTIFICATE": 0}
         """By topic, the number of the newest one that this peer has passed on."""
         for topic in self._passed_blocks:
@@ -552,26 +490,6 @@ class ChannelClient(ChainClient):
         self._inbox.listen("PROPOSAL", self.take_proposal)
         self._inbox.listen("VOTE", lambda number, sender, message: self._chain.hear_vote(message, self.peer))
         self._take_blocks("CERTIFICATE")
-
-    def _let_pass(self, message: Message) -> bool:
-        """Return whether to pass on a call, and count it if so: a liar can deliver many at once.
-
-        Each sender has two limits (token buckets), one for all its calls and one for its short ones, as all other
-        messages wait for those. Both allow its rate of calls. Gossip keeps neither their pace nor their order, so
-        a burst may hold one call of the longest size, and as many as it may send in some seconds.
-        """
-        if message.size_bytes > LONGEST_CALL_BYTES:
-            return False
-        now_s, sending_s, ends_s = self._chain.env.now, self._chain.profile.sending_s, {}
-        for longest in (SHORT_BYTES, LONGEST_CALL_BYTES):
-            if message.size_bytes <= longest:
-                burst_s = sending_s(longest) + KEPT_S + SETTLE_S
-                begins_s = max(now_s - burst_s, self._passed_s[message.sender, longest])
-                ends_s[message.sender, longest] = begins_s + sending_s(message.size_bytes)
-        if max(ends_s.values()) > now_s:
-            return False
-        self._passed_s.update(ends_s)
-        return True
 
     def _let_block_pass(self, message: Message) -> bool:
         """Return whether to pass on a block or its certificate, and note it: once, and only while it is new.

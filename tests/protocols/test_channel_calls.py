@@ -28,7 +28,7 @@ from small_runs import (
 
 from contracts_model import Call, Phase
 from simdfl.chain.block import Block
-from simdfl.chain.channel import KEPT_S, LONGEST_CALL_BYTES
+from simdfl.chain.call_limits import KEPT_S, LONGEST_CALL_BYTES
 from simdfl.chain.client import ChainClient
 from simdfl.chain.mempool import MOST_WAITING
 from simdfl.chain.transaction import Transaction

@@ -32,6 +32,7 @@ from simdfl.errors import CryptoError
 from simdfl.kernel import Actor, Environment
 from simdfl.kernel.actor import Life
 from simdfl.network import Message, Network, Traffic
+from simdfl.network.transport import LASTS_S
 from simdfl.rng import Rng
 from simdfl.trace import Tracer
 
@@ -124,8 +125,10 @@ class Blockchain(Actor):
         self.on_block: list[Callable[[Block], None]] = []
         self.proposers: ProposerPolicy | None = None
         self._proposer = 0
-        self._asked: dict[int, tuple[int, float]] = {}
-        """How often each peer has asked for blocks, and until when it gets no more."""
+        self._asked: dict[int, int] = {}
+        """By peer, how often it has asked for blocks."""
+        self._sent_again_s: dict[tuple[int, int], float] = {}
+        """By peer and number of a block, when the peer was last sent it because it had asked."""
         for event in job.genesis_events:
             self.history.record(event)
         self._connect()
@@ -371,20 +374,24 @@ class Blockchain(Actor):
         return Message(f"BLOCK:{self.name}", block.number, self._network.host, block, size, Traffic.CHAIN)
 
     def _is_from_member(self, head: int, sender: int, message: Message) -> bool:
-        """Return whether the peer itself asks, and now: else a liar could fill its line with old blocks.
-
-        Once in a pause is enough, or one peer could fill the line of this host.
-        """
+        """Return whether the peer itself asks, and anew: else a liar could fill its line with old blocks."""
         members, count = self.job.terms.members, message.content
-        times, until_s = self._asked.get(sender, (0, 0.0))
-        is_new = type(count) is int and times < count < 1 << 64 and self.env.now >= until_s
+        is_new = type(count) is int and self._asked.get(sender, 0) < count < 1 << 64
         if not (is_new and 0 <= sender < len(members)):
             return False
         return recover(sync_digest(self.chain_id, head, count), message.signature) == members[sender]
 
     def _serve_sync(self, head: int, sender: int, message: Message) -> None:
-        """Send a peer that was down the blocks after its head, as far as peers may act on them."""
-        self._asked[sender] = message.content, self.env.now + self.profile.pause_s
-        for block in self.blocks[head : max(head, self._published)]:
-            if block.events:
+        """Send a peer that was down the blocks after its head, as far as peers may act on them.
+
+        What it was sent in the last minute still comes, so that is left out. Else liars could fill the line of
+        this host by asking, and that of a peer by interrupting it. No request is refused for coming too soon:
+        liars could repeat it when there are thousands of blocks after its head.
+        """
+        self._asked[sender] = message.content
+        for place in range(head, self._published):
+            block = self.blocks[place]
+            sent_s = self._sent_again_s.get((sender, block.number), self._times_s[place])
+            if block.events and self.env.now > sent_s + LASTS_S:
+                self._sent_again_s[sender, block.number] = self.env.now
                 self._network.send(self._block_message(block), sender)

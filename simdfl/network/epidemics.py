@@ -114,7 +114,7 @@ class AnnouncePull(Gossip):
         """Answer a question; ask the first who offers a message."""
         if kind == WANT:
             self.answer(peer, source, content)
-        elif content not in self.known[peer]:
+        elif content not in self.known[peer] and source not in self._holders[peer].get(content, ()):
             holders = self._holders[peer].setdefault(content, [])
             holders.append(source)
             if len(holders) == 1:

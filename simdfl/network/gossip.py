@@ -12,10 +12,12 @@ from abc import ABC, abstractmethod
 from collections import Counter
 from collections.abc import Callable
 from functools import partial
+from math import inf
 from typing import Any, NamedTuple
 
 from simdfl.kernel import Environment
-from simdfl.network.clock import last_ns
+from simdfl.network.clock import last_ns, to_seconds
+from simdfl.network.links import transmission_ns
 from simdfl.network.message import HEADER_BYTES, Message, Traffic
 from simdfl.network.transport import LASTS_S, Transport
 from simdfl.rng import Rng
@@ -26,6 +28,8 @@ Validity = Callable[[int, Message], bool]
 gossipsub; one that a peer merely does not pass on (``Network.check_broadcasts``) costs nothing."""
 ID_BYTES = 20
 """Length of a message's name in an announcement (libp2p's default names are about as long)."""
+TALK_SHARE = 4
+"""Where a peer limits its queue, its small frames to all neighbours take at most 1 / TALK_SHARE of its uplink."""
 
 
 class Offer(NamedTuple):
@@ -67,7 +71,9 @@ class Gossip(ABC):
         self.is_valid: Validity = lambda peer, message: True
         self._rng = [rng.stream("gossip", peer) for peer in range(len(neighbours))]
         self._active_until_s = 0.0
-        self._beating = False
+        self._beating: set[int] = set()
+        self._told_s: dict[tuple[int, int], float] = {}
+        """By peer and neighbour, until when the small frames so far use up the neighbour's part of the line."""
         transport.on_frame = self._receive
 
     # ---- what strategies decide
@@ -97,16 +103,17 @@ class Gossip(ABC):
         self.begin(origin, message)
 
     def give(self, peer: int, target: int, message: Message) -> bool:
-        """Send a message to a neighbour; return whether the peer does so, as a liar may refuse."""
+        """Send a message to a neighbour; return whether the peer does so.
+
+        Of others' messages it sends none while its uplink is crowded, and a liar may refuse them.
+        """
         relays = self.transport.relays if peer in self.transport.may_refuse else None
-        if peer != message.sender and relays is not None and not relays(peer, target, message):
-            return False
+        if peer != message.sender:
+            is_crowded = self.transport.is_crowded(peer, last_ns(self.env.now))
+            if is_crowded or (relays is not None and not relays(peer, target, message)):
+                return False
         self._send(MESSAGE, peer, target, message, message.size_bytes - HEADER_BYTES, message.traffic)
         return True
-
-    def is_crowded(self, peer: int) -> bool:
-        """Return whether a peer leaves the gossip to others, as its own messages would wait too long."""
-        return self.transport.is_crowded(peer, last_ns(self.env.now))
 
     def offers(self, peer: int, message: Message) -> bool:
         """Return whether a peer gives a message to neighbours that ask: it passes that on, and not for long."""
@@ -123,9 +130,22 @@ class Gossip(ABC):
             if asker not in answered and self.give(peer, asker, message):
                 answered.add(asker)
 
-    def tell(self, kind: str, peer: int, target: int, content: Any, n_ids: int = 1) -> None:
-        """Send a small frame to a neighbour."""
-        self._send(kind, peer, target, content, n_ids * ID_BYTES, Traffic.CONTROL)
+    def tell(self, kind: str, peer: int, target: int, content: Any, n_ids: int = 1) -> bool:
+        """Send a small frame to a neighbour, if its part of the uplink allows; return whether it is sent.
+
+        Else a liar could name made-up messages, and the questions for them would fill the line. What a neighbour
+        has not used of its part is kept for as long as the peer lets its own messages wait.
+        """
+        now_s, transport, size_bytes = self.env.now, self.transport, n_ids * ID_BYTES
+        own_s = to_seconds(transmission_ns(HEADER_BYTES + size_bytes, transport.links.up_ps[peer]))
+        kept_s = to_seconds(transport.longest_queue_ns[peer])
+        begins_s = max(now_s - kept_s, self._told_s.get((peer, target), -inf))
+        ends_s = begins_s + TALK_SHARE * len(self.neighbours[peer]) * own_s
+        if ends_s > now_s:
+            return False
+        self._told_s[peer, target] = ends_s
+        self._send(kind, peer, target, content, size_bytes, Traffic.CONTROL)
+        return True
 
     def _send(self, kind: str, peer: int, target: int, content: Any, size: int, traffic: Traffic) -> None:
         self.sent[kind] += 1
@@ -153,8 +173,7 @@ class Gossip(ABC):
     def _receive(self, source: int, peer: int, frame: Message) -> None:
         kind, content = frame.content
         if kind != MESSAGE:
-            if not self.is_crowded(peer):
-                self.hear(kind, peer, source, content)
+            self.hear(kind, peer, source, content)
         elif content not in self.known[peer]:
             self.known[peer].add(content)
             self.transport.deliver(peer, content)
@@ -162,8 +181,6 @@ class Gossip(ABC):
 
     def _check(self, peer: int, source: int, message: Message) -> None:
         """Pass on what turns out to be valid."""
-        if self.is_crowded(peer):
-            return
         if self.is_valid(peer, message) and self.transport.passes_on(peer, message):
             self._offer(peer, message)
             self.pass_on(peer, source, message)
@@ -171,14 +188,14 @@ class Gossip(ABC):
     def keep_beating(self) -> None:
         """Let hearts beat until nothing new has been published for a while."""
         self._active_until_s = self.env.now + self.rest_s
-        if self.beat_s is not None and not self._beating:
-            self._beating = True
-            for peer in range(len(self.neighbours)):
+        if self.beat_s is not None and len(self._beating) < len(self.neighbours):
+            for peer in sorted(set(range(len(self.neighbours))) - self._beating):
+                self._beating.add(peer)
                 self.env.at(self.env.now + self.phase_s(peer), partial(self._beat, peer))
 
     def _beat(self, peer: int) -> None:
         if self.env.now > self._active_until_s:
-            self._beating = False
+            self._beating.remove(peer)
             return
         if peer not in self.transport.down:
             self.beat(peer)

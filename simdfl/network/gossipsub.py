@@ -260,7 +260,7 @@ class Gossipsub(Gossip):
     def _spare(self, peer: int, source: int, message: Message) -> None:
         """Tell the mesh not to send a large message again, before it is validated."""
         limit = self.p.idontwant_bytes
-        if limit is not None and message.size_bytes >= limit and not self.is_crowded(peer):
+        if limit is not None and message.size_bytes >= limit:
             for other in sorted(self.mesh[peer] - {source}):
                 self.tell(IDONTWANT, peer, other, message)
 
@@ -283,9 +283,8 @@ class Gossipsub(Gossip):
 
     def _ask(self, peer: int, source: int, names: list[Message]) -> None:
         missing = [m for m in names if m not in self.known[peer] and m not in self._asked[peer]]
-        if missing:
+        if missing and self.tell(IWANT, peer, source, missing, len(missing)):
             self._asked[peer].update(missing)
-            self.tell(IWANT, peer, source, missing, len(missing))
             if self.scores is not None:
                 self.scores[peer].promises(source, missing, self._now_s)
 

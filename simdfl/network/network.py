@@ -109,8 +109,9 @@ class Network:
     def limit_queue(self, peer: int, longest_s: float) -> None:
         """Let a peer leave the gossip to others while short messages wait on its uplink for longer than this.
 
-        It then passes no broadcast on, and does not react to what neighbours tell it about broadcasts. So
-        whatever liars hand it, its own messages wait for little longer. Broadcasts can get lost in this way.
+        It then passes no broadcast on. So whatever liars hand it, its own messages wait for little longer.
+        Broadcasts can get lost in this way. Nor do its offers and questions in the gossip take more than a part
+        of its uplink: see :meth:`~simdfl.network.gossip.Gossip.tell`.
         """
         self.transport.limit_queue(peer, duration_ns(longest_s))
 

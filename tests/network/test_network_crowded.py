@@ -10,6 +10,8 @@ import pytest
 
 from simdfl.kernel import Environment, Inbox
 from simdfl.network import Conditions, Message, Network, Traffic
+from simdfl.network.epidemics import HAVE, WANT
+from simdfl.network.gossipsub import IHAVE
 from simdfl.network.message import HEADER_BYTES
 from simdfl.network.strategies import make_gossip
 from simdfl.rng import Rng
@@ -44,6 +46,13 @@ class Star:
         for number in range(count):
             self.env.at(time_s, partial(self.network.broadcast, note(topic, sender, number)))
 
+    def name_made_up(self, gossip: str, count: int) -> None:
+        """Let the liar name so many messages that do not exist."""
+        for number in range(count):
+            made_up = note("MADE UP", LIAR, number)
+            kind, content = (HAVE, made_up) if gossip == "announce_pull" else (IHAVE, [made_up])
+            self.network.gossip.tell(kind, LIAR, MIDDLE, content)
+
     def send(self, time_s: float, topic: str, target: int, count: int = 1) -> None:
         for number in range(count):
             self.env.at(time_s, partial(self.network.send, note(topic, MIDDLE, number), target))
@@ -67,7 +76,7 @@ def test_whatever_a_peer_is_handed_its_own_message_waits_no_longer_than_it_allow
 
 
 @BOTH
-@ALL_WAYS
+@pytest.mark.parametrize("gossip", ["flood", "gossipsub"])
 @pytest.mark.parametrize(("at_s", "is_passed_on"), [(0.9, False), (1.1, True)])
 def test_a_peer_passes_broadcasts_on_again_as_soon_as_its_queue_is_short_enough(
     fidelity, gossip, at_s, is_passed_on
@@ -97,3 +106,26 @@ def test_a_crowded_peer_still_broadcasts_what_it_has_to_say(fidelity, gossip):
     star.broadcast(0.5, "CALL", MIDDLE)
     star.env.run()
     assert star.arrived_s["CALL"] < 3.2
+
+
+@pytest.mark.parametrize("gossip", ["gossipsub", "announce_pull"])
+def test_questions_for_made_up_messages_take_only_the_liars_part_of_the_uplink(gossip):
+    """They filled it: the calls that put a secret together came too late, and the job ended."""
+    star = Star("event", gossip, longest_s=2.0)
+    for second in range(10):
+        star.env.at(second, partial(star.name_made_up, gossip, 1000))
+    star.env.run(until=9.5)
+    part_bytes = 100_000 / (4 * 5)
+    assert 10 * part_bytes < star.network.transport.sent_bytes[:, MIDDLE].sum() < 11.5 * part_bytes
+    star.broadcast(9.5, "NEWS", 3)
+    star.env.run()
+    assert star.arrived_s["NEWS"] < 9.7
+
+
+def test_a_neighbour_that_names_a_message_again_and_again_is_asked_once():
+    """It was asked once for each time, one timeout after the other: so liars saved up questions for minutes."""
+    star, made_up = Star("event", "announce_pull", longest_s=None), note("MADE UP", LIAR, 0)
+    for _ in range(50):
+        star.network.gossip.tell(HAVE, LIAR, MIDDLE, made_up)
+    star.env.run()
+    assert star.network.gossip.sent[WANT] == 1

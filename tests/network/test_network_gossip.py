@@ -222,3 +222,14 @@ def test_gossipsub_counts_of_a_thousand_nodes():
     published = np.array([1334, 20_818, 36_508, 1280])
     distance = 0.5 * np.abs(histogram - published).sum() / len(town.log)
     assert distance < 0.15  # where five sources lie moves the bins by 0.06 (standard deviation)
+
+
+def test_each_peer_has_one_heart_also_if_a_message_comes_while_hearts_stop():
+    """All began anew as soon as one had stopped. With well-timed broadcasts, a liar gave each peer many."""
+    town = Town(nx.cycle_graph(16), "push", {"period_s": 1.0, "fresh_s": 5.0})
+    gossip, beats = town.network.gossip, []
+    gossip.beat = lambda peer: beats.append((int(town.env.now), peer))
+    for step in range(4):
+        town.at(5.5 * step, sender=0, step=step)
+    town.env.run()
+    assert sorted(peer for second, peer in beats if second == 19) == list(range(16))

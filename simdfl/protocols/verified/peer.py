@@ -33,7 +33,7 @@ for the calls. With a quarter of all blocks, liars make all eleven once in four 
 WAITING_SHARE = 0.5
 """Peers wait for others for this part of a phase at most: a call in the rest of it can count as late."""
 QUEUE_SHARE = 1 / 8
-"""A peer passes nothing on while its own messages would wait for more than this part of the time for secrets."""
+"""A peer passes nothing on while its own messages would wait for more than this part of the shortest deadline."""
 
 
 class Removed(Exception):
@@ -98,7 +98,9 @@ class Member(Peer):
         """Succeeds when the job has ended or was given up."""
         self._free_at_s = self._has_gradients_at_s = 0.0
         self.inbox.on_taken = self._note_taken
-        self.network.limit_queue(self.index, QUEUE_SHARE * job.terms.reveal_s)
+        terms = job.terms
+        shortest_s = min(terms.deal_s, terms.commit_s, terms.reveal_s, terms.recover_s, terms.vote_s)
+        self.network.limit_queue(self.index, QUEUE_SHARE * shortest_s)
         self.inbox.listen("chain:Phase", self._on_phase)
         self.history = chain.history
         self.chain = make_client(seat.index, seat.keypair, chain, seat.network, self.inbox)

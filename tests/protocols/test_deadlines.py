@@ -394,7 +394,7 @@ def test_there_is_time_to_send_all_parts_of_kept_secrets() -> None:
 
 def test_every_deadline_outlasts_the_dealings_on_a_line() -> None:
     """Seven peers proved a dealing wrong meanwhile. Their secrets waited for that, and they lost their seats."""
-    narrow = ("peers.count=24", "network.uplink_mbps=0.1", "topology={name: complete, params: {}}")
+    narrow = ("peers.count=24", "network.uplink_mbps=0.05", "topology={name: complete, params: {}}")
     world = make(*narrow, "contracts={}", "protocol.steps=1")
     terms, copies = world.job.terms, []
     world.network.transport.on_copy = copies.append

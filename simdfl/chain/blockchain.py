@@ -113,7 +113,8 @@ class Blockchain(Actor):
         self.rejected = self.expired = 0
         self._rng = rng.stream("blocks", name)
         self._forced = list(profile.reorgs)
-        self._published = 0
+        self._published_s: list[float] = []
+        """Of the blocks on which peers may act, since when."""
         self._times_s: list[float] = []
         self.barriers_s: list[tuple[float, float]] = []
         self.waits_s: list[tuple[bytes, float]] = []
@@ -352,9 +353,9 @@ class Blockchain(Actor):
     def _publish(self) -> None:
         """Send peers the blocks on which they may act now; those without events tell them nothing."""
         last, settled_at = self.tree.head.number - self.profile.confirmations, self.profile.timing.settled_at
-        while self._published < last and settled_at(self._times_s[self._published]) <= self.env.now:
-            block = self.blocks[self._published]
-            self._published += 1
+        while (place := len(self._published_s)) < last and settled_at(self._times_s[place]) <= self.env.now:
+            block = self.blocks[place]
+            self._published_s.append(self.env.now)
             if block.events:
                 self._network.send_each(self._block_message(block), range(self._network.n_peers))
 
@@ -389,9 +390,8 @@ class Blockchain(Actor):
         liars could repeat it when there are thousands of blocks after its head.
         """
         self._asked[sender] = message.content
-        for place in range(head, self._published):
-            block = self.blocks[place]
-            sent_s = self._sent_again_s.get((sender, block.number), self._times_s[place])
+        for block, published_s in zip(self.blocks[head:], self._published_s[head:], strict=False):
+            sent_s = self._sent_again_s.get((sender, block.number), published_s)
             if block.events and self.env.now > sent_s + LASTS_S:
                 self._sent_again_s[sender, block.number] = self.env.now
                 self._network.send(self._block_message(block), sender)

@@ -108,7 +108,7 @@ class AnnouncePull(Gossip):
         self._holders[peer].pop(message, None)
         for neighbour in self.neighbours[peer]:
             if neighbour != source:
-                self.tell(HAVE, peer, neighbour, message)
+                self.tell(HAVE, peer, neighbour, message, is_own=source == peer)
 
     def hear(self, kind: str, peer: int, source: int, content: Any) -> None:
         """Answer a question; ask the first who offers a message."""

@@ -16,7 +16,7 @@ from math import inf
 from typing import Any, NamedTuple
 
 from simdfl.kernel import Environment
-from simdfl.network.clock import last_ns, to_seconds
+from simdfl.network.clock import NEVER_NS, last_ns, to_seconds
 from simdfl.network.links import transmission_ns
 from simdfl.network.message import HEADER_BYTES, Message, Traffic
 from simdfl.network.transport import LASTS_S, Transport
@@ -130,22 +130,31 @@ class Gossip(ABC):
             if asker not in answered and self.give(peer, asker, message):
                 answered.add(asker)
 
-    def tell(self, kind: str, peer: int, target: int, content: Any, n_ids: int = 1) -> bool:
+    def tell(self, kind: str, peer: int, target: int, content: Any, n_ids: int = 1, is_own: bool = False) -> bool:
         """Send a small frame to a neighbour, if its part of the uplink allows; return whether it is sent.
 
-        Else a liar could name made-up messages, and the questions for them would fill the line. What a neighbour
-        has not used of its part is kept for as long as the peer lets its own messages wait.
+        Else a liar could name made-up messages, and the questions for them would fill the line. A frame that
+        offers a new message of the peer itself (`is_own`) is always sent.
         """
-        now_s, transport, size_bytes = self.env.now, self.transport, n_ids * ID_BYTES
-        own_s = to_seconds(transmission_ns(HEADER_BYTES + size_bytes, transport.links.up_ps[peer]))
-        kept_s = to_seconds(transport.longest_queue_ns[peer])
-        begins_s = max(now_s - kept_s, self._told_s.get((peer, target), -inf))
+        is_sent = is_own or self._take_part(peer, target, HEADER_BYTES + n_ids * ID_BYTES)
+        if is_sent:
+            self._send(kind, peer, target, content, n_ids * ID_BYTES, Traffic.CONTROL)
+        return is_sent
+
+    def _take_part(self, peer: int, neighbour: int, size_bytes: int) -> bool:
+        """Return whether a neighbour's part of a peer's uplink has room for a frame, and count that if so.
+
+        What it has not used of its part is kept for as long as the peer lets its own messages wait.
+        """
+        now_s, kept_ns = self.env.now, self.transport.longest_queue_ns[peer]
+        if kept_ns == NEVER_NS:
+            return True
+        own_s = to_seconds(transmission_ns(size_bytes, self.transport.links.up_ps[peer]))
+        begins_s = max(now_s - to_seconds(kept_ns), self._told_s.get((peer, neighbour), -inf))
         ends_s = begins_s + TALK_SHARE * len(self.neighbours[peer]) * own_s
-        if ends_s > now_s:
-            return False
-        self._told_s[peer, target] = ends_s
-        self._send(kind, peer, target, content, size_bytes, Traffic.CONTROL)
-        return True
+        if ends_s <= now_s:
+            self._told_s[peer, neighbour] = ends_s
+        return ends_s <= now_s
 
     def _send(self, kind: str, peer: int, target: int, content: Any, size: int, traffic: Traffic) -> None:
         self.sent[kind] += 1

@@ -102,6 +102,8 @@ class Transport(ABC):
         self._n = conditions.n_hosts
         self.links = Links(conditions, rng)
         self._outbox: list[Sending] = []
+        self._frames_ns = Counter[int]()
+        """By host, how long its uplink will need for the short frames in the outbox."""
         env.engine = self._run
         self.inboxes: list[Inbox | None] = [None] * self._n
         self._sent = np.zeros((len(Traffic), self._n), dtype=np.int64)
@@ -140,6 +142,8 @@ class Transport(ABC):
     def frame(self, message: Message, source: int, target: int) -> None:
         """Send one copy that ``on_frame(source, target, message)`` receives in place of an inbox."""
         self._post(message, source, (target,), NOT_RELAYED, is_frame=True)
+        if message.size_bytes <= SHORT_BYTES and source not in self.down:
+            self._frames_ns[source] += transmission_ns(message.size_bytes, self.links.up_ps[source])
 
     def _post(
         self, message: Message, source: int, targets: Sequence[int], validate_ns: int, is_frame: bool = False
@@ -166,6 +170,7 @@ class Transport(ABC):
     def _hand_over(self) -> None:
         if self._outbox:
             sendings, self._outbox = self._outbox, []
+            self._frames_ns.clear()
             self._accept(sendings)
 
     @abstractmethod
@@ -200,7 +205,8 @@ class Transport(ABC):
 
     def is_crowded(self, host: int, time_ns: int) -> bool:
         """Return whether so many short messages wait on a host's uplink that it sends only what it has to say."""
-        return self._short_ends_ns(host) - time_ns > self.longest_queue_ns[host]
+        waits_ns = max(0, self._short_ends_ns(host) - time_ns) + self._frames_ns[host]
+        return waits_ns > self.longest_queue_ns[host]
 
     @abstractmethod
     def _short_ends_ns(self, host: int) -> int:

@@ -11,7 +11,7 @@ import pytest
 from simdfl.kernel import Environment, Inbox
 from simdfl.network import Conditions, Message, Network, Traffic
 from simdfl.network.epidemics import HAVE, WANT
-from simdfl.network.gossipsub import IHAVE
+from simdfl.network.gossipsub import IHAVE, IWANT
 from simdfl.network.message import HEADER_BYTES
 from simdfl.network.strategies import make_gossip
 from simdfl.rng import Rng
@@ -129,3 +129,24 @@ def test_a_neighbour_that_names_a_message_again_and_again_is_asked_once():
         star.network.gossip.tell(HAVE, LIAR, MIDDLE, made_up)
     star.env.run()
     assert star.network.gossip.sent[WANT] == 1
+
+
+@BOTH
+def test_a_peer_gives_only_as_much_at_one_instant_as_its_queue_allows(fidelity):
+    """All that one question named left together, as none of it was on the uplink yet."""
+    star = Star(fidelity, "gossipsub", longest_s=2.0)
+    star.broadcast(0.0, "NOISE", LIAR, 1000)
+    star.env.run(until=3.0)
+    star.network.gossip.tell(IWANT, LIAR, MIDDLE, list(star.network.gossip.known[MIDDLE]), 1000)
+    star.send(3.5, "SECRET", OTHER)
+    star.env.run()
+    assert 4.5 < star.arrived_s["SECRET"] < 5.6
+
+
+def test_a_peer_offers_its_own_message_also_if_those_of_others_have_used_up_all_parts():
+    star = Star("event", "announce_pull", longest_s=2.0)
+    while star.network.gossip.tell(HAVE, MIDDLE, OTHER, note("NOISE", LIAR, 0)):
+        pass
+    star.broadcast(0.0, "CALL", MIDDLE)
+    star.env.run()
+    assert "CALL" in star.arrived_s

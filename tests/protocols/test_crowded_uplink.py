@@ -39,6 +39,13 @@ def test_a_peer_that_is_handed_thousands_of_broadcasts_loses_nothing() -> None:
     assert (result.outcome, result.removals, events(world, "Rests")) == ("completed", [], [])
 
 
+def test_the_queue_of_a_peer_fits_the_shortest_deadline_also_where_gradients_make_others_long() -> None:
+    """It could last longer than all the time for putting a secret together."""
+    world = usual_world(*NARROW, "learning.nominal_parameters=1000000")
+    terms, longest_s = world.job.terms, max(world.network.transport.longest_queue_ns[:16]) / 1e9
+    assert 4 * longest_s < terms.recover_s < terms.reveal_s / 8
+
+
 def test_a_peer_that_passes_them_all_on_loses_its_seat() -> None:
     world, victim = flooded_world()
     world.network.limit_queue(victim, 1e6)

@@ -94,8 +94,8 @@ class Court:
     def _judge(self, case: dict[str, Any]) -> Life:
         """Judge as soon as one can.
 
-        A judge that is shown nothing says so, and goes on to ask for it, always for twice the time. But
-        time in which the clock of the blocks stands still does not count: the hearings have not gone on.
+        A judge that is shown nothing says so, and goes on to ask for it. Each pause is longer than the last by
+        the time for which the clock of the blocks has run in that one: the hearings go on only with that clock.
         """
         peer, number, has_told = self._peer, case["case"], False
         judge = self._checks.judge_gradient if case["kind"] == Kind.GRADIENT else self._judge_validator

@@ -74,7 +74,7 @@ class Gossip(ABC):
         self._beating: set[int] = set()
         self._told_s: dict[tuple[int, int], float] = {}
         """By peer and neighbour, until when the small frames so far use up the neighbour's part of the line."""
-        transport.on_frame = self._receive
+        transport.on_frame = self._receive_from_neighbour
 
     # ---- what strategies decide
 
@@ -125,7 +125,7 @@ class Gossip(ABC):
 
         Else a liar could ask a thousand times, or for the messages of hours at once.
         """
-        if self.offers(peer, message) and asker in self.neighbours[peer]:
+        if self.offers(peer, message):
             answered = self._offered[peer][message].answered
             if asker not in answered and self.give(peer, asker, message):
                 answered.add(asker)
@@ -178,6 +178,11 @@ class Gossip(ABC):
         while offered and not self.offers(peer, oldest := next(iter(offered))):
             del offered[oldest]
         offered.setdefault(message, Offer(self.env.now + self.asked_within_s + LASTS_S, set()))
+
+    def _receive_from_neighbour(self, source: int, peer: int, frame: Message) -> None:
+        """Take no frame of others: they could enter a mesh, and each would get a part of the uplink."""
+        if source in self.neighbours[peer]:
+            self._receive(source, peer, frame)
 
     def _receive(self, source: int, peer: int, frame: Message) -> None:
         kind, content = frame.content

@@ -39,7 +39,11 @@ OVERHEARD = 10
 
 def make_world(player: Player, kind: Kind) -> World:
     """Return a run of a kind, with the player's peers among the others."""
-    world = build(kind.scenario)
+    try:
+        world = build(kind.scenario)
+    except UserError:  # the short time for dealings suits nearly all kinds; for the others, simdfl chooses one
+        contracts = kind.scenario.contracts.model_copy(update={"deal_s": None})
+        world = build(kind.scenario.model_copy(update={"contracts": contracts}))
     assert world.job is not None
     overheard: defaultdict[str, deque[Message]] = defaultdict(partial(deque, maxlen=OVERHEARD))
 

@@ -11,6 +11,7 @@ import pytest
 from simdfl.errors import UserError
 from simdfl.kernel import Environment, Inbox
 from simdfl.network import Conditions, Message, Network, Traffic
+from simdfl.network.gossipsub import GRAFT
 from simdfl.network.strategies import STRATEGIES, make_gossip
 from simdfl.rng import Rng
 
@@ -233,3 +234,11 @@ def test_each_peer_has_one_heart_also_if_a_message_comes_while_hearts_stop():
         town.at(5.5 * step, sender=0, step=step)
     town.env.run()
     assert sorted(peer for second, peer in beats if second == 19) == list(range(16))
+
+
+def test_only_a_neighbour_can_enter_a_mesh():
+    """Liars from everywhere did, and a peer sent each call three times as often as its channel allows for."""
+    town = Town(nx.cycle_graph(8), "gossipsub")
+    town.network.gossip.tell(GRAFT, 4, 0, None)
+    town.env.run()
+    assert town.network.gossip.mesh[0] == {1, 7}

@@ -150,3 +150,10 @@ def test_a_peer_offers_its_own_message_also_if_those_of_others_have_used_up_all_
     star.broadcast(0.0, "CALL", MIDDLE)
     star.env.run()
     assert "CALL" in star.arrived_s
+
+
+def test_a_neighbour_that_has_used_up_its_part_takes_nothing_from_that_of_another():
+    star, name, told = Star("event", "announce_pull", longest_s=2.0), note("NOISE", LIAR, 0), {}
+    for neighbour in (LIAR, OTHER):
+        told[neighbour] = sum(star.network.gossip.tell(HAVE, MIDDLE, neighbour, name) for _ in range(1000))
+    assert 0 < told[OTHER] == told[LIAR] < 1000

@@ -297,8 +297,10 @@ def test_a_peer_that_comes_back_gets_each_block_once_however_often_its_line_is_i
 
 
 def test_blocks_that_were_sent_again_and_lost_again_come_a_third_time() -> None:
+    """Also if another peer has just been sent them."""
     world = build_small("protocol.steps=60")
     world.env.at(20.5, partial(stay_offline, world, 3, 100.0))
+    world.env.at(20.5, partial(stay_offline, world, 4, 160.0))
     world.env.at(120.501, partial(stay_offline, world, 3, 61.0))
     start(world)
     world.env.run(until=183.5)

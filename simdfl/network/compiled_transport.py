@@ -59,6 +59,8 @@ class CompiledTransport(Transport):
         self._spare = 2 + max((len(targets) for targets in neighbours), default=0)
         self._messages = np.full(START, None, dtype=object)
         self._senders = np.full(START, None, dtype=object)
+        self._began: dict[int, int] = {}
+        """By the place of a message, the host that has sent it first."""
         self._in_flight: dict[tuple[str, int, int], set[int]] = {}
         self._new_ends: list[tuple[int, int]] = []
         self._latest: dict[tuple[int, int], tuple[Sequence[int], list[int]]] = {}
@@ -117,6 +119,7 @@ class CompiledTransport(Transport):
         message = sending.message
         place = self._free_place()
         self._messages[place], self._senders[place] = message, message.sender
+        self._began[place] = sending.source
         self._in_flight.setdefault(_origin(message), set()).add(place)
         is_reported = sending.is_frame or self.on_delivery is not None or self._reports.is_heard(message.topic)
         if sending.is_frame:
@@ -131,7 +134,7 @@ class CompiledTransport(Transport):
             message.traffic,
             seen,
             0,
-            self.is_checked(message),
+            self.is_checked(message, sending.source),
         )
 
     def _report_all(self, message: Message) -> None:
@@ -259,7 +262,7 @@ class CompiledTransport(Transport):
 
     def _ask(self, time_ns: int, source: int, target: int, place: int) -> None:
         """Pass a broadcast on to whom the relay lets it."""
-        neighbours = self._onward(time_ns, source, target, self._messages[place])
+        neighbours = self._onward(time_ns, source, target, self._messages[place], self._began[place])
         onward = [self._link(target, neighbour) for neighbour in neighbours]
         self._put_on_uplinks([time_ns] * len(onward), onward, [place] * len(onward))
 

@@ -32,11 +32,12 @@ MASK = JITTER_TABLE_SIZE - 1
 class Copies:
     """One message in flight and who has seen it."""
 
-    __slots__ = ("is_frame", "message", "seen", "size_bytes", "validate_ns")
+    __slots__ = ("is_frame", "message", "origin", "seen", "size_bytes", "validate_ns")
 
     def __init__(self, sending: Sending) -> None:
         self.message: Message = sending.message
         self.size_bytes = sending.message.size_bytes
+        self.origin = sending.source
         self.seen = {sending.source}
         self.validate_ns = sending.validate_ns
         self.is_frame = sending.is_frame
@@ -291,5 +292,5 @@ class EventTransport(Transport):
         """Nothing is left of it."""
 
     def _relay(self, time_ns: int, source: int, target: int, copies: Copies) -> None:
-        onward = self._onward(time_ns, source, target, copies.message)
+        onward = self._onward(time_ns, source, target, copies.message, copies.origin)
         self._transmit([(time_ns, target, neighbour, copies) for neighbour in onward])

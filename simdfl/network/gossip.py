@@ -68,6 +68,8 @@ class Gossip(ABC):
         self.known: list[set[Message]] = [set() for _ in neighbours]
         self._offered: list[dict[Message, Offer]] = [{} for _ in neighbours]
         """By peer, the messages that it has begun to pass on lately, the oldest first."""
+        self._origins: dict[Message, int] = {}
+        """Who has published a message. Of one that a liar has only given to a neighbour, it is that liar."""
         self.is_valid: Validity = lambda peer, message: True
         self._rng = [rng.stream("gossip", peer) for peer in range(len(neighbours))]
         self._active_until_s = 0.0
@@ -98,6 +100,7 @@ class Gossip(ABC):
     def publish(self, message: Message, origin: int) -> None:
         """Spread a message from its origin."""
         self.known[origin].add(message)
+        self._origins.setdefault(message, origin)
         self._offer(origin, message)
         self.keep_beating()
         self.begin(origin, message)
@@ -108,7 +111,7 @@ class Gossip(ABC):
         Of others' messages it sends none while its uplink is crowded, and a liar may refuse them.
         """
         relays = self.transport.relays if peer in self.transport.may_refuse else None
-        if peer != message.sender:
+        if peer != self._origins.get(message):
             is_crowded = self.transport.is_crowded(peer, last_ns(self.env.now))
             if is_crowded or (relays is not None and not relays(peer, target, message)):
                 return False
@@ -190,12 +193,13 @@ class Gossip(ABC):
             self.hear(kind, peer, source, content)
         elif content not in self.known[peer]:
             self.known[peer].add(content)
+            self._origins.setdefault(content, source)
             self.transport.deliver(peer, content)
             self.env.at(self.env.now + self.validate_s, partial(self._check, peer, source, content))
 
     def _check(self, peer: int, source: int, message: Message) -> None:
         """Pass on what turns out to be valid."""
-        if self.is_valid(peer, message) and self.transport.passes_on(peer, message):
+        if self.is_valid(peer, message) and self.transport.passes_on(peer, message, self._origins[message]):
             self._offer(peer, message)
             self.pass_on(peer, source, message)
 

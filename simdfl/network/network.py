@@ -116,7 +116,7 @@ class Network:
         self.transport.limit_queue(peer, duration_ns(longest_s))
 
     def doubt(self, senders: Iterable[int]) -> None:
-        """Say whose broadcasts are checked on all topics with checks; those of others only with `of_all`."""
+        """Say from which hosts broadcasts are checked, whoever is named; from others only with `of_all`."""
         self.transport.doubted = frozenset(senders)
 
     def narrow_line(self, peer: int, factor: float) -> None:

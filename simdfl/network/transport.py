@@ -113,7 +113,7 @@ class Transport(ABC):
         self.relays: Relays | None = None
         self.may_refuse: frozenset[int] = frozenset()
         self.doubted: frozenset[int] = frozenset()
-        """Whose broadcasts are checked. Those of all others are passed on without that, which is faster."""
+        """From which hosts broadcasts are checked. Others are passed on without that, which is faster."""
         self.checked_of_all: set[str] = set()
         """The topics on which everybody's broadcasts are checked all the same."""
         self.checks: dict[str, dict[int, Callable[[Message], bool]]] = defaultdict(dict)
@@ -198,10 +198,9 @@ class Transport(ABC):
         if self.on_delivery is not None:
             self.on_delivery(time_s, target, message)
 
-    def is_checked(self, message: Message) -> bool:
-        """Return whether some peers check a broadcast before they pass it on."""
-        topic = message.topic
-        return topic in self.checks and (message.sender in self.doubted or topic in self.checked_of_all)
+    def is_checked(self, message: Message, origin: int) -> bool:
+        """Return whether peers check a broadcast that this host has begun, before they pass it on."""
+        return bool(self.checks) and (origin in self.doubted or message.topic in self.checked_of_all)
 
     def is_crowded(self, host: int, time_ns: int) -> bool:
         """Return whether so many short messages wait on a host's uplink that it sends only what it has to say."""
@@ -212,21 +211,29 @@ class Transport(ABC):
     def _short_ends_ns(self, host: int) -> int:
         """Return when the short messages on a host's uplink are through."""
 
-    def passes_on(self, peer: int, message: Message) -> bool:
+    def passes_on(self, peer: int, message: Message, origin: int) -> bool:
         """Return whether a broadcast that has just reached a peer passes that peer's check.
+
+        Peers that check some topics pass on no others. Nor do they pass on what a host has begun in another's
+        name: it is forged, or a copy. But the checks of topics on which all are checked decide alone.
 
         Ask only once: a check takes note of what it has let pass.
         """
-        check = self.checks[message.topic].get(peer) if self.is_checked(message) else None
+        if not self.is_checked(message, origin):
+            return True
+        topic = message.topic
+        if topic not in self.checks or (origin != message.sender and topic not in self.checked_of_all):
+            return False
+        check = self.checks[topic].get(peer)
         return check is None or check(message)
 
-    def _onward(self, time_ns: int, source: int, peer: int, message: Message) -> list[int]:
+    def _onward(self, time_ns: int, source: int, peer: int, message: Message, origin: int) -> list[int]:
         """Return to which neighbours a peer passes on a flooded broadcast."""
         if self.is_crowded(peer, time_ns):
             return []
-        if self.is_checked(message):
+        if self.is_checked(message, origin):
             self._env.move_to(to_seconds(time_ns))
-            if not self.passes_on(peer, message):
+            if not self.passes_on(peer, message, origin):
                 return []
         relays = self.relays if peer in self.may_refuse else None
         others = (neighbour for neighbour in self._neighbours[peer] if neighbour != source)

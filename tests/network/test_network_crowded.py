@@ -157,3 +157,24 @@ def test_a_neighbour_that_has_used_up_its_part_takes_nothing_from_that_of_anothe
     for neighbour in (LIAR, OTHER):
         told[neighbour] = sum(star.network.gossip.tell(HAVE, MIDDLE, neighbour, name) for _ in range(1000))
     assert 0 < told[OTHER] == told[LIAR] < 1000
+
+
+@BOTH
+@pytest.mark.parametrize("gossip", ["flood", "gossipsub"])
+@pytest.mark.parametrize(
+    ("topic", "name", "is_passed_on"),
+    [("NEWS", LIAR, True), ("NEWS", MIDDLE, False), ("NEWS", 3, False), ("UNKNOWN", LIAR, False)],
+)
+def test_nothing_of_a_liar_is_passed_on_in_an_honest_name_or_on_an_unknown_topic(
+    fidelity, gossip, topic, name, is_passed_on
+):
+    """Only the name on a broadcast decided whether it was checked. So one liar filled all lines."""
+    star, message = Star(fidelity, gossip, longest_s=2.0), note(topic, name, 0)
+    star.network.doubt([LIAR])
+    star.network.check_broadcasts(MIDDLE, "NEWS", lambda message: True)
+    if gossip == "flood":
+        star.network.transport.flood(message, LIAR, 0.0)
+    else:
+        star.network.gossip.give(LIAR, MIDDLE, message)
+    star.env.run()
+    assert (topic in star.arrived_s) == is_passed_on

@@ -14,12 +14,12 @@ NARROW = ("network.uplink_mbps=2", "network.downlink_mbps=64", "protocol.steps=4
 def flooded_world() -> tuple[Any, int]:
     """Return a world and a peer that is handed broadcasts for three minutes of its uplink when a step is locked.
 
-    All wait for the liar's gradient then. No peer checks the topic of the broadcasts. They stand for whatever
-    a check lets through by mistake.
+    All wait for the liar's gradient then. The broadcasts stand for whatever a check lets through by mistake.
     """
     world = usual_world(*NARROW, attack("delayer", count=1, delay_s=10))
     [liar], network = liars_of(world), world.network
     victim = network.neighbours(liar)[0]
+    network.check_broadcasts(victim, "NOISE", lambda message: True)
     network.narrow_line(liar, 32.0)
     network.filter_relays(lambda peer, neighbour, message: message.topic != "NOISE" or peer == victim)
 

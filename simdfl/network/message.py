@@ -23,7 +23,7 @@ class Traffic(IntEnum):
 
 @dataclass(frozen=True, eq=False, slots=True, weakref_slot=True)
 class Message:
-    """One message.
+    """One message. Two are equal only if they are the same: a liar can copy any field.
 
     Parameters
     ----------
@@ -59,15 +59,3 @@ class Message:
     def size_bytes(self) -> int:
         """Bytes on the wire: header, payload, signature."""
         return HEADER_BYTES + self.payload_bytes + len(self.signature)
-
-    def __eq__(self, other: object) -> bool:
-        """Messages of one slot are equal when their content is."""
-        if not isinstance(other, Message):
-            return NotImplemented
-        if self is other:
-            return True
-        slot = (self.topic, self.step, self.sender, self.digest)
-        same_slot = slot == (other.topic, other.step, other.sender, other.digest)
-        return same_slot and (bool(self.digest) or self.content == other.content)
-
-    __hash__ = object.__hash__

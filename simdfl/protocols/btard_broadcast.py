@@ -66,7 +66,7 @@ class BtardJob:
         def check() -> bool:
             try:
                 is_right = fingerprint(message.content)[0] == message.digest
-            except TypeError:
+            except (TypeError, ValueError, AttributeError):
                 return False
             return is_right and self.messenger.is_authentic(message)
 
@@ -188,21 +188,24 @@ class Speaker(Peer):
         return None
 
     def received(self, slot: str, sender: int) -> list[Message]:
-        """Return all that came in a sender's name: the first message, and others that differ from it."""
+        """Return all that came in a sender's name: the first message, and further ones."""
         first = self.inbox.peek(slot, self.step).get(sender)
         others = self.repeated.get((slot, self.step, sender), [])
         return others if first is None else [first, *others]
 
     def _keep_both(self, slot: str, step: int, sender: int, first: Message, second: Message) -> None:
-        """Keep a message that differs from the first; two that are both signed prove that the sender lies."""
-        self.repeated.setdefault((slot, step, sender), []).append(second)
-        if not second.signature or not self.job.is_genuine(second):
-            return
-        if self.job.is_genuine(first):
-            self.two_faced.add(sender)
-        else:
+        """Keep a further message; two that are both signed, and differ, prove that the sender lies."""
+        is_signed = bool(second.signature) and self.job.is_genuine(second)
+        if is_signed and not self.job.is_genuine(first):
             self.inbox.discard(slot, step, sender)
             self.inbox.deliver(slot, step, sender, second)
+            return
+        others = self.repeated.setdefault((slot, step, sender), [])
+        if not is_signed:
+            others.append(second)
+        elif not any(kept.digest == second.digest and self.job.is_genuine(kept) for kept in (first, *others)):
+            others.append(second)
+            self.two_faced.add(sender)
 
     def await_all(
         self, slot: str, senders: Collection[int], missing: Callable[[], list[int]], patience_s: float

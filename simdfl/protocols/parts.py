@@ -126,6 +126,7 @@ class Report:
             (self.owners is owners or self.owners == owners)
             and self.projections.shape == (len(owners), n_projections)
             and self.norms.shape == (len(owners),)
+            and self.projections.dtype == self.norms.dtype == np.int64
         )
 
     def is_right(self, position: int, projections: np.ndarray, norm: int) -> bool:
@@ -143,8 +144,9 @@ class Report:
 
     @cached_property
     def root(self) -> bytes:
-        """Merkle root of the entries: what is signed."""
-        return merkle_root(self.leaves)
+        """What is signed: the entries and how they are laid out, so that no other report has the same."""
+        layout = self.owners, *((array.shape, array.dtype.str) for array in (self.projections, self.norms))
+        return sha256(repr(layout).encode() + merkle_root(self.leaves))
 
     @property
     def size_bytes(self) -> int:

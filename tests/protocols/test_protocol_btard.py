@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable
+from dataclasses import replace
 from functools import cache
 from itertools import count
 from typing import Any
@@ -14,6 +15,7 @@ from small_runs import attack, build_small, reasons, removed, run_small
 
 from simdfl.crypto.hashing import digest
 from simdfl.errors import UserError
+from simdfl.network import Message
 from simdfl.protocols.btard import BtardPeer, choose_targets, toss_result
 from simdfl.protocols.events import PeerRemoved
 from simdfl.protocols.parts import Report, commit_gradient
@@ -440,3 +442,27 @@ def test_nobody_believes_what_a_liar_notes_on_an_aggregate() -> None:
     """Half of the honest peers took other values than the rest, as these seemed to have the right hash."""
     _, result = run_btard(FEW, UNCHECKED, one_each("btard_liars:TwoFacedOwner"))
     assert "eliminated as a pair" in reasons(result)
+
+
+@pytest.mark.parametrize("forgery", ["unsigned", "copy", "one more owner", "floats"])
+def test_a_copy_of_a_report_that_comes_first_costs_its_author_nothing(forgery: str) -> None:
+    """One with the same hash kept the signed one out, and one with other columns had the same signature."""
+    world, forged = build_small(*SMALL, FEW), []
+    broadcast = world.network.broadcast
+
+    def forge_first(message: Message, first_hops: Any = None) -> None:
+        if isinstance(report := message.content, Report) and not forged:
+            changes = {
+                "unsigned": {"content": None, "signature": b""},
+                "copy": {"content": replace(report)},
+                "one more owner": {"content": replace(report, owners=(*report.owners, 99))},
+                "floats": {"content": replace(report, norms=report.norms.astype(float))},
+            }
+            forged.append(replace(message, **changes[forgery]))
+            for peer in set(range(8)) - {message.sender}:
+                world.peers[peer].inbox.deliver(message.topic, message.step, message.sender, forged[0])
+        broadcast(message, first_hops)
+
+    world.network.broadcast = forge_first
+    result = world.run()
+    assert (len(forged), result.completed, result.removals) == (1, True, [])

@@ -304,7 +304,8 @@ def test_blocks_that_were_sent_again_and_lost_again_come_a_third_time() -> None:
     world.env.at(120.501, partial(stay_offline, world, 3, 61.0))
     start(world)
     world.env.run(until=183.5)
-    assert world.peers[3].chain.head == world.chain.before(len(world.chain.blocks) + 1)
+    newest = world.chain.before(len(world.chain.blocks) + 1)
+    assert [world.peers[peer].chain.head for peer in (3, 4)] == [newest, newest]
 
 
 def interrupt_step(world: World, peer: int, step: int, for_s: float) -> None:

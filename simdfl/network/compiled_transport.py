@@ -59,7 +59,7 @@ class CompiledTransport(Transport):
         self._spare = 2 + max((len(targets) for targets in neighbours), default=0)
         self._messages = np.full(START, None, dtype=object)
         self._senders = np.full(START, None, dtype=object)
-        self._began: dict[int, int] = {}
+        self._origins: dict[int, int] = {}
         """By the place of a message, the host that has sent it first."""
         self._in_flight: dict[tuple[str, int, int], set[int]] = {}
         self._new_ends: list[tuple[int, int]] = []
@@ -119,8 +119,8 @@ class CompiledTransport(Transport):
         message = sending.message
         place = self._free_place()
         self._messages[place], self._senders[place] = message, message.sender
-        self._began[place] = sending.source
-        self._in_flight.setdefault(_origin(message), set()).add(place)
+        self._origins[place] = sending.source
+        self._in_flight.setdefault(_slot_and_sender(message), set()).add(place)
         is_reported = sending.is_frame or self.on_delivery is not None or self._reports.is_heard(message.topic)
         if sending.is_frame:
             self._frames.add(place)
@@ -139,7 +139,7 @@ class CompiledTransport(Transport):
 
     def _report_all(self, message: Message) -> None:
         """Report all that is in flight of a slot and sender."""
-        self._state.messages[list(self._in_flight[_origin(message)]), c.REPORTED] = 1
+        self._state.messages[list(self._in_flight[_slot_and_sender(message)]), c.REPORTED] = 1
 
     def _mark_seen(self, floods: list[tuple[int, int]]) -> None:
         """Note in the given rows that only the source has seen a broadcast."""
@@ -159,10 +159,10 @@ class CompiledTransport(Transport):
         rows = state.messages[finished, c.SEEN_ROW]
         self._free_seen += rows[rows != c.NONE].tolist()
         for place in finished.tolist():
-            origin = _origin(self._messages[place])
-            self._in_flight[origin].discard(place)
-            if not self._in_flight[origin]:
-                del self._in_flight[origin]
+            key = _slot_and_sender(self._messages[place])
+            self._in_flight[key].discard(place)
+            if not self._in_flight[key]:
+                del self._in_flight[key]
             self._messages[place] = self._senders[place] = None
             self._frames.discard(place)
             self._free_messages.append(place)
@@ -262,7 +262,7 @@ class CompiledTransport(Transport):
 
     def _ask(self, time_ns: int, source: int, target: int, place: int) -> None:
         """Pass a broadcast on to whom the relay lets it."""
-        neighbours = self._onward(time_ns, source, target, self._messages[place], self._began[place])
+        neighbours = self._onward(time_ns, source, target, self._messages[place], self._origins[place])
         onward = [self._link(target, neighbour) for neighbour in neighbours]
         self._put_on_uplinks([time_ns] * len(onward), onward, [place] * len(onward))
 
@@ -359,7 +359,7 @@ class CompiledTransport(Transport):
                 self._state.messages[place, c.REPORTED] = 1
 
 
-def _origin(message: Message) -> tuple[str, int, int]:
+def _slot_and_sender(message: Message) -> tuple[str, int, int]:
     """Return the slot and the sender of a message."""
     return message.topic, message.step, message.sender
 

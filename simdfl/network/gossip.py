@@ -73,7 +73,8 @@ class Gossip(ABC):
         self.is_valid: Validity = lambda peer, message: True
         self._rng = [rng.stream("gossip", peer) for peer in range(len(neighbours))]
         self._active_until_s = 0.0
-        self._beating: set[int] = set()
+        self._stopped = set(range(len(neighbours)))
+        """Whose hearts do not beat."""
         self._told_s: dict[tuple[int, int], float] = {}
         """By peer and neighbour, until when the small frames so far use up the neighbour's part of the line."""
         transport.on_frame = self._receive_from_neighbour
@@ -206,14 +207,14 @@ class Gossip(ABC):
     def keep_beating(self) -> None:
         """Let hearts beat until nothing new has been published for a while."""
         self._active_until_s = self.env.now + self.rest_s
-        if self.beat_s is not None and len(self._beating) < len(self.neighbours):
-            for peer in sorted(set(range(len(self.neighbours))) - self._beating):
-                self._beating.add(peer)
+        if self.beat_s is not None:
+            for peer in sorted(self._stopped):
                 self.env.at(self.env.now + self.phase_s(peer), partial(self._beat, peer))
+            self._stopped.clear()
 
     def _beat(self, peer: int) -> None:
         if self.env.now > self._active_until_s:
-            self._beating.remove(peer)
+            self._stopped.add(peer)
             return
         if peer not in self.transport.down:
             self.beat(peer)

@@ -60,6 +60,7 @@ def test_gradients_that_were_never_committed_are_missed_too(tmp_path: Path) -> N
     assert outcome.unused == 1
 
 
+@pytest.mark.slow
 def test_gradients_that_never_came_count_though_their_makers_are_banned_later(tmp_path: Path) -> None:
     """For 30 steps only five of 15 gradients came. Then those who were left out kept their secrets: clean."""
     job = ("peers.count=16", "protocol.validators=1", "contracts.assumed_byzantine=2", "protocol.steps=44")

@@ -17,6 +17,7 @@ import simdfl
 from simdfl.errors import UserError
 
 
+@pytest.mark.slow
 def test_the_lies_of_a_saved_run_are_a_table(tmp_path: Path) -> None:
     liar = {"protocol.validators": 0, "adversaries": [{"name": "wrong_batch", "count": 1, "start_step": 4}]}
     run = simdfl.simulate(yaml.safe_load(TEXT), liar)

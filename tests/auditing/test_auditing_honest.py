@@ -265,6 +265,7 @@ def test_devices_that_differ_have_moved_no_weights_by_lies(tmp_path: Path) -> No
     assert (outcome.wrong, outcome.effect) == ([], 0.0)
 
 
+@pytest.mark.slow
 def test_an_auditor_that_lets_jax_use_64_bits_finds_no_violation(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -148,6 +148,7 @@ def test_a_copy_in_which_the_liar_was_never_checked(lie: int, tmp_path: Path) ->
     assert OTHER_STORY in audit(forge(tmp_path / "copy", lie, is_redrawn=True)).findings.not_derived
 
 
+@pytest.mark.slow
 def test_a_copy_without_the_objection_in_which_the_liar_is_banned(tmp_path: Path) -> None:
     """The liar leaves out its validator's call, and then proves its own dealing wrong. Level 0 was clean."""
     outcome = audit(forge(tmp_path / "copy", STEPS - 1, is_redrawn=False))

@@ -201,6 +201,7 @@ RECORDS = (
 UNEVEN = ("peers.speed_spread=0.7", "learning.nominal_parameters=1000", "learning.nominal_flops=1e12")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("settings", [ROUNDS, RECORDS, UNEVEN], ids=["rounds", "records", "uneven"])
 def test_no_honest_peer_rests_or_is_accused(settings: tuple[str, ...]) -> None:
     """It took too long to show a validator places of a round, or private records; or slow peers were too slow."""
@@ -318,6 +319,7 @@ class Finisher(Byzantine):
         return (-1000 if turn.step == 4 else 1) * turn.own_gradient()
 
 
+@pytest.mark.slow
 def test_judges_have_time_to_hash_what_they_have_computed() -> None:
     """A hearing left time to compute a gradient, but not for the four minutes in which one core hashes it."""
     job = ("peers.device=node_8xh100", "learning.nominal_parameters=100000000000", "protocol.validators=3")

@@ -173,6 +173,7 @@ def kept_dealings(liar: type[Keeper], *overrides: str) -> tuple[World, Any, list
     return world, peer, list(peer.behaviour.coalition.notes["kept"])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("network", ["fidelity=event", "fidelity=kernel", "gossip={name: announce_pull}"])
 def test_nobody_passes_on_dealings_when_their_epoch_is_over(network: str) -> None:
     """Liars broadcast those of 70 epochs while a secret had to be put together, and that ended the job."""

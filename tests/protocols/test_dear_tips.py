@@ -43,6 +43,7 @@ def hold_up_higher_offers(world: Any) -> None:
     delay_some_calls(world.chain, 7 * profile.block_time_s, is_held)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("profile", ["app_chain", "optimism"])
 def test_calls_that_wait_behind_one_that_is_held_up_cost_less_than_the_full_blocks(profile: str) -> None:
     """After one block that outbid them they made up for eight, and peers paid five times their rewards."""
@@ -66,6 +67,7 @@ class Plugger(Byzantine):
                     yield powers.next_block()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("depth", [4, 6])
 def test_where_forks_happen_full_blocks_cost_their_filler_more_than_the_others(depth: int) -> None:
     """Peers made up for all blocks that did not count yet, and these had cost next to nothing."""

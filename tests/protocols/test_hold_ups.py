@@ -163,6 +163,7 @@ def hold_up_dealing_of(world: Any, victims: Collection[int]) -> None:
     hold_up_calls_of(world.chain, "confirm", range(len(world.peers)))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("profile", ["ethereum_l1", "optimism", "arbitrum"])
 @pytest.mark.parametrize("victims", [2, 8])
 def test_nobody_rests_when_each_message_about_its_dealing_is_held_up(profile: str, victims: int) -> None:

@@ -153,6 +153,7 @@ class Timer(Quarreller):
                 powers.call("ledger", "advance", tips=2)
 
 
+@pytest.mark.slow
 def test_a_resting_peer_does_not_wait_for_gradients_that_it_will_not_get() -> None:
     """It waited for them while the next steps opened, came back too late, and lost its seat."""
     job = "learning.privacy.data=private", "protocol.steps=40", "contracts.reveal_s=200", *lines(100)
@@ -187,6 +188,7 @@ class Lullaby(Quarreller):
                 powers.send(0, "GRADIENT", step, None, size_bytes=size_bytes)
 
 
+@pytest.mark.slow
 def test_a_peer_that_has_hung_up_asks_as_soon_as_its_step_opens() -> None:
     """It slept on for a tenth of reveal_s, which is longer than commit_s here, and lost its seat."""
     job = "peers.count=20", "learning.privacy.data=private", "protocol.steps=36", "contracts.reveal_s=1200"
@@ -210,6 +212,7 @@ class Keeper(Byzantine):
         return receiver != 0 or 0 in self.history.at_work[turn.step]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_least", [False, True])
 def test_a_resting_peer_does_not_ask_for_gradients_that_are_on_their_way(is_least: bool) -> None:
     """Its own requests kept its line full, so one rest followed the other."""

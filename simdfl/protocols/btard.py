@@ -77,6 +77,11 @@ class StepRecord:
     reports: dict[int, Report] = field(default_factory=dict)
     wrong_owners: set[int] = field(default_factory=set)
 
+    def inputs(self, owner: int) -> bytes:
+        """Return the hashes of the parts that a peer had to aggregate, one after the other."""
+        position = self.owners.index(owner)
+        return b"".join(self.commitments[peer].hashes[position] for peer in self.contributors)
+
 
 @dataclass(frozen=True)
 class Case:
@@ -564,10 +569,11 @@ class BtardPeer(Speaker):
         """CheckAveraging(owner): the owner opens its inputs to everybody, and everybody aggregates again."""
         record, owner = case.record, case.target
         position, slot = record.owners.index(owner), self.slot("OPENED")
-        hashes = [record.commitments[peer].hashes[position] for peer in record.contributors]
+        inputs = record.inputs(owner)
 
         def missing() -> list[int]:
-            return [] if any(message.content == hashes for message in self.received(slot, owner)) else [owner]
+            opened = [message.content for message in self.received(slot, owner)]
+            return [] if any(isinstance(parts, bytes) and parts == inputs for parts in opened) else [owner]
 
         if (yield from self.await_all(slot, {owner}, missing, self.job.vote_s)):
             return {owner: "did not open the parts"}
@@ -590,11 +596,10 @@ class BtardPeer(Speaker):
         """Send all parts that one has aggregated to all peers."""
         if not self.behaviour.opens_parts(Case(record, self.index).about()):
             return
-        position = record.owners.index(self.index)
         # A part that fits its hash is the committed one, which all hold here: its hash stands for it.
-        hashes = [record.commitments[peer].hashes[position] for peer in record.contributors]
-        size = len(hashes) * self.job.training.sizes.part_bytes(len(record.owners))
-        message = Message(self.slot("OPENED"), record.step, self.index, hashes, size, Traffic.GRADIENT)
+        inputs = record.inputs(self.index)
+        size = len(record.contributors) * self.job.training.sizes.part_bytes(len(record.owners))
+        message = Message(self.slot("OPENED"), record.step, self.index, inputs, size, Traffic.GRADIENT)
         self.network.send_each(message, own_first(self.active, self.index))
 
     # ---- UPDATE

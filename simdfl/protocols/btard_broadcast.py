@@ -239,7 +239,7 @@ def hash_list(hashes: Iterable[bytes]) -> bytes:
 def fingerprint(content: Any) -> tuple[bytes, int]:
     """Return the hash of what is broadcast, and its size in bytes.
 
-    Of gradients and reports the root of a hash tree is signed; a gradient travels as the hashes of its parts.
+    Of a gradient the root of a hash tree is signed, and it travels as the hashes of its parts.
     """
     if isinstance(content, Commitment):
         return content.root, HASH_BYTES * len(content.hashes)

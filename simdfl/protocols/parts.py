@@ -135,23 +135,16 @@ class Report:
         return bool(same and self.norms[position] == norm)
 
     @cached_property
-    def leaves(self) -> tuple[bytes, ...]:
-        """The entries, one per part, as they are hashed and sent."""
-        count = min(len(self.owners), len(self.projections), len(self.norms))  # a liar's may differ
-        columns = [column[:count] for column in (self.owners, self.projections, self.norms)]
-        table = np.column_stack(columns).astype("<i8")
-        return tuple(row.tobytes() for row in table)
-
-    @cached_property
     def root(self) -> bytes:
         """What is signed: the entries and how they are laid out, so that no other report has the same."""
-        layout = self.owners, *((array.shape, array.dtype.str) for array in (self.projections, self.norms))
-        return sha256(repr(layout).encode() + merkle_root(self.leaves))
+        arrays = self.projections, self.norms
+        layout = self.owners, *((array.shape, array.dtype.str) for array in arrays)
+        return digest("simdfl/report", repr(layout).encode(), *(array.tobytes() for array in arrays))
 
     @property
     def size_bytes(self) -> int:
-        """Size on the wire."""
-        return sum(len(leaf) for leaf in self.leaves)
+        """Size on the wire: eight bytes for each number."""
+        return 8 * (len(self.owners) + self.projections.size + self.norms.size)
 
 
 def are_wrong(reports: Sequence[Report], position: int, projections: np.ndarray, norms: np.ndarray) -> np.ndarray:
@@ -360,8 +353,3 @@ def project(
     weights = np.minimum(1.0, radius / np.maximum(norms, min(radius, 1.0)))
     s = np.stack([np.einsum("ij,j->i", difference, row) for row in z], axis=1)
     return s * weights[:, None], norms
-
-
-def transcript_digest(reports: Sequence[bytes]) -> bytes:
-    """Return the digest under which a peer anchors the reports it has seen."""
-    return digest("simdfl/reports", *reports)

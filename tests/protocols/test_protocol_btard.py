@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable
+from collections.abc import Callable, Generator
 from dataclasses import replace
 from functools import cache
 from itertools import count
@@ -16,6 +16,8 @@ from small_runs import attack, build_small, reasons, removed, run_small
 from simdfl.crypto.hashing import digest
 from simdfl.errors import UserError
 from simdfl.network import Message
+from simdfl.peers.behaviour import Byzantine
+from simdfl.peers.powers import Powers
 from simdfl.protocols.btard import BtardPeer, choose_targets, toss_result
 from simdfl.protocols.events import PeerRemoved
 from simdfl.protocols.parts import Report, commit_gradient
@@ -284,6 +286,28 @@ def test_nobody_can_speak_in_anothers_name() -> None:
     _, result = run_btard(FEW, one_each("btard_liars:Forger"))
     assert result.completed
     assert result.removals == []
+
+
+@pytest.mark.parametrize(
+    "content",
+    [
+        np.zeros(3),
+        Report((2**70,), np.zeros((1, 1)), np.zeros(1)),
+        Report((0,), np.full((1, 1), np.nan), np.zeros(1)),
+    ],
+    ids=["an array", "a long number", "no numbers"],
+)
+def test_nonsense_on_every_topic_stops_nobody(content: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    def send_nonsense(self: Byzantine, powers: Powers) -> Generator[Any, Any, None]:
+        yield powers.sleep(0.0)
+        for topic in ("PART", "VALUE 8", "REPORT 8", "OPENED 8"):
+            powers.send(range(8), topic, 1, content, digest=bytes(32), signature=bytes(65))
+
+    monkeypatch.setattr(Byzantine, "acts_freely", send_nonsense)
+    world, result = run_btard(FEW, one_each("btard_liars:LoneShift"))
+    assert result.completed
+    assert {row["peer"] for row in result.removals} == liars(world)
+    assert reasons(result) == {"CheckAveraging: wrong aggregate"}
 
 
 @pytest.mark.parametrize("delay_s", [89.7, 89.84, 90.1])

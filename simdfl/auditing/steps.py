@@ -251,9 +251,12 @@ class Steps:
         if not unknown:
             same = np.array_equal(aggregate, self._learning.aggregate(rows))
             findings.require("aggregates", same, "the gradients give another aggregate", step)
-        elif not is_explained(aggregate, rows, unknown, radius):
-            otherwise = f"no value of {unknown} unpublished gradients explains the aggregate"
-            findings.require("aggregates", False, otherwise, step)
+        else:
+            right_rows = [row for maker, row in gradients.items() if maker not in wrong]
+            wrong_rows = [row for maker, row in gradients.items() if maker in wrong]
+            if not is_explained(aggregate, right_rows, wrong_rows, unknown, radius):
+                otherwise = f"no value of {unknown} unpublished gradients explains the aggregate"
+                findings.require("aggregates", False, otherwise, step)
         instead = self._contributions.instead
         if instead.keys().isdisjoint(makers):
             return aggregate
@@ -283,27 +286,33 @@ class Steps:
         return moved / way if 0.0 < way < inf else inf if moved else 0.0
 
 
-def is_explained(aggregate: np.ndarray, known: list[np.ndarray], unknown: int, radius: float) -> bool:
+def is_explained(
+    aggregate: np.ndarray, right: list[np.ndarray], wrong: list[np.ndarray], unknown: int, radius: float
+) -> bool:
     """Return whether some values of the unknown gradients make this vector (d,) a fixed point of CenteredClip.
 
     There the clipped differences sum to zero, and none is longer than the radius. So the known ones may sum to a
     vector of at most `unknown` radii, up to rounding. That can prove an aggregate false, but never right: where
-    gradients are much longer than the radius, rounding explains any.
+    gradients are much longer than the radius, rounding explains any. So it does unless most gradients are right:
+    only these keep the aggregate near, and rounding small.
     """
+    if len(right) <= len(wrong) + unknown:
+        return True
+    known = [*right, *wrong]
     rows = np.stack(known).astype(np.float64)
     differences = rows - aggregate
     lengths = np.linalg.norm(differences, axis=1)
     pulls = np.minimum(1.0, radius / np.maximum(lengths, 1e-300))
     clipped = differences * pulls[:, None]
     # Not by the length of the aggregate or of a wrong gradient: huge ones would excuse anything.
-    usual = radius + float(np.median(np.linalg.norm(rows, axis=1)))
-    rounding = (len(known) + unknown) * ROUNDING * usual
+    longest = radius + float(np.linalg.norm(rows[: len(right)], axis=1).max())
+    rounding = (len(known) + unknown) * ROUNDING * longest
     # Liars can make the iteration creep until it is cut off. Its steps are short then: it has not far to go.
-    rounding += (pulls.sum() + unknown) * usual / MOST_ITERATIONS
+    rounding += (pulls.sum() + unknown) * longest / MOST_ITERATIONS
     # Distances are those of rounded rows, and every entry may be off by a part of the largest one in its row.
-    # A row with large entries is far away, unless the aggregate has them too: liars can draw it a little way off.
+    # A row with large entries is far away, unless the aggregate has them too: liars can draw it only so far off.
     entries = np.abs(rows).max(axis=1)
-    most = 1.0 + min(float(np.abs(aggregate).max()), (len(known) + unknown) * usual) / radius
+    most = 1.0 + min(float(np.abs(aggregate).max()), (len(known) + unknown) * longest) / radius
     largest = np.minimum(most, entries / np.maximum(lengths, radius))
     rounding += (largest.sum() + unknown * most) * radius * sqrt(len(aggregate)) / 2**BITS
     return bool(np.linalg.norm(clipped.sum(axis=0)) <= unknown * radius + rounding)

@@ -30,7 +30,28 @@ def test_a_true_aggregate_that_has_not_come_to_rest_is_explained(apart: float) -
     for tilt in np.geomspace(1e-3, 0.03, 40):
         ways = -along, along, tilt * along + across, tilt * along - across
         rows = np.float32([*(honest.mean(axis=0) + 1000 * way for way in ways), *honest])
-        assert is_explained(clip_to_same_bits(rows, 1.0), list(rows[1:]), 1, 1.0)
+        assert is_explained(clip_to_same_bits(rows, 1.0), list(rows[4:]), list(rows[1:4]), 1, 1.0)
+
+
+def test_a_true_aggregate_that_liars_have_drawn_to_a_few_long_gradients_is_explained() -> None:
+    """Most honest gradients are short. The lies are rounded to one point, and those on one side are deleted."""
+    honest = np.random.default_rng(0).standard_normal((8, 1000)).astype(np.float32) / 30
+    honest *= np.float32([0.01] * 6 + [10] * 2)[:, None]
+    unit = 8 / 2**BITS
+    for part in np.linspace(0.1, 1.0, 10):
+        point = np.rint(part * honest[6:].mean(axis=0) / unit) * unit
+        point[0] = 4.004  # sets the unit
+        pulls = (honest - point) / np.linalg.norm(honest - point, axis=1)[:, None]
+        aside = 0.495 * unit * np.sign(pulls.sum(axis=0))
+        lies = np.float32([point + aside] * 3 + [point - aside] * 4)
+        assert is_explained(clip_to_same_bits(np.vstack([lies, honest]), 0.01), [*honest], [*lies[:3]], 4, 0.01)
+
+
+def test_unless_most_gradients_are_right_any_aggregate_is_explained() -> None:
+    """The others can draw it as far as they like, and its rounding grows with it."""
+    rows, far = list(np.eye(3, dtype=np.float32)), np.full(3, 1e6, dtype=np.float32)
+    assert not is_explained(far, rows, rows[:1], 1, 1.0)
+    assert is_explained(far, rows, rows[:2], 1, 1.0)
 
 
 def test_no_certificate_rests_on_steps_that_somebody_could_know(

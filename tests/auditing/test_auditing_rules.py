@@ -244,10 +244,10 @@ def test_unpublished_gradients_explain_what_clipping_lets_them_do(seed: int, unk
     rows = rng.standard_normal((9, 20)).astype(np.float32)
     rows[: unknown + 1] *= rng.choice([1, 100, 1e9])
     value = clip_to_same_bits(rows, 2.0)
-    known = list(rows[unknown:])
-    assert is_explained(value, known, unknown, 2.0)
-    assert not is_explained(value + 10, known, unknown, 2.0)
-    assert not is_explained(value + np.float32(1e9), known, unknown, 2.0), "its own length excuses nothing"
+    known = list(rows[unknown + 1 :]), [rows[unknown]], unknown
+    assert is_explained(value, *known, 2.0)
+    assert not is_explained(value + 10, *known, 2.0)
+    assert not is_explained(value + np.float32(1e9), *known, 2.0), "its own length excuses nothing"
 
 
 def test_without_clipping_an_unpublished_gradient_explains_everything(tmp_path: Path) -> None:

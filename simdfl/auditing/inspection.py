@@ -190,7 +190,8 @@ def _take_the_word_of_peers(published: Published, facts: Facts, outcome: Outcome
     for slot in convicted:
         facts.note_wrong(*slot)
     if not outcome.request.level:  # their judges may have been right: nobody has computed these again
-        facts.proven_liars |= {slot[1] for slot in unheard if not facts.had_to_plant(published.terms, *slot)}
+        hidden = [(lie.step, lie.maker) for lie in outcome.wrong if lie.is_hidden]
+        facts.proven_liars |= {slot[1] for slot in hidden if not facts.had_to_plant(published.terms, *slot)}
 
 
 def _least_chance(published: Published, facts: Facts) -> Fraction:

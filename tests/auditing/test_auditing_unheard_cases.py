@@ -105,6 +105,20 @@ def test_level_zero_counts_the_makers_of_unheard_lies(convicted: int, tmp_path: 
     assert TOO_MANY_LIARS in outcome.findings.not_derived
 
 
+def test_level_zero_counts_the_makers_of_lies_on_which_the_court_is_divided(tmp_path: Path) -> None:
+    """Half of all peers lie, and vote for each other. So no case has a verdict, and nobody is banned."""
+    world = build_run("protocol.steps=12", "contracts.assumed_byzantine=1")
+    for liar in world.peers[:4]:
+        liar.behaviour.gradient = lambda turn: turn.own_gradient() * np.float32(1 - (turn.step + turn.peer) % 2)
+        liar.behaviour.attests = lambda turn, target, is_right: is_right or target < 4
+        liar.behaviour.votes = lambda case, guilty: [case["accuser"]] if case["suspect"] < 4 else guilty
+    result = world.run()
+    outcome = audit_with_head(tmp_path / "run", result, 0)
+    assert not result.removals
+    assert len({lie.maker for lie in outcome.wrong}) > 1
+    assert TOO_MANY_LIARS in outcome.findings.not_derived
+
+
 def test_level_two_takes_nobody_for_a_liar_whose_gradient_it_finds_right(tmp_path: Path) -> None:
     """Validators object to right gradients, whose makers are banned for missing their secrets."""
     world = build_run(*FEW_LIARS)

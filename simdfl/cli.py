@@ -24,6 +24,7 @@ from typing import Any, NoReturn
 from simdfl import __version__
 from simdfl.errors import UserError, on_one_line, printable, unknown_name
 from simdfl.interrupts import held
+from simdfl.own_code import look_in_working_folder
 from simdfl.studies.figures import NAMES
 
 DONE = 0
@@ -178,7 +179,7 @@ def run(arguments: argparse.Namespace) -> int:
     if arguments.show:
         print(show(loaded.scenario), end="")
         return DONE
-    _find_own_modules()
+    look_in_working_folder()
     scenarios = {"main": loaded.scenario, **({} if arguments.no_baselines else loaded.baselines)}
     if len(scenarios) > 1:
         _prepare_workers()
@@ -206,12 +207,6 @@ def run(arguments: argparse.Namespace) -> int:
     print_summary(console, tables)
     console.print(f"Everything is in [bold]{escape(str(folder))}[/bold]", soft_wrap=True)
     return DONE if all(result.completed for result in results.values()) else GIVEN_UP
-
-
-def _find_own_modules() -> None:
-    """Let ``module:Name`` in a scenario name a module in the working folder."""
-    if os.getcwd() not in sys.path:
-        sys.path.insert(0, os.getcwd())
 
 
 def _prepare_workers() -> None:
@@ -270,7 +265,7 @@ def sweep(arguments: argparse.Namespace) -> int:
     _check_workers(arguments.workers)
     if arguments.workers is not None and arguments.scheduler is not None:
         raise UserError("--workers and --scheduler are both given; that cluster has its own workers, keep one")
-    _find_own_modules()
+    look_in_working_folder()
     if arguments.scheduler is None and not arguments.dry_run:
         _prepare_workers()
     with held(signal.SIGINT, signal.SIGTERM):
@@ -560,7 +555,7 @@ def matrix(arguments: argparse.Namespace) -> int:
 
         from simdfl.studies.matrix import all_cells, run_matrix
         from simdfl.studies.matrix_page import write_matrix
-    _find_own_modules()
+    look_in_working_folder()
     cells = all_cells(arguments.attacks, arguments.protocols)
     rows = run_matrix(
         cells, arguments.scenario, arguments.seed, arguments.out, workers=arguments.workers, console=Console()

@@ -8,14 +8,16 @@ the run: a module may import others at any time. So what a process has loaded is
 from __future__ import annotations
 
 import hashlib
-import importlib
+import importlib.util
 import linecache
+import os
 import sys
 import sysconfig
 import time
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from functools import cache
+from importlib.machinery import PathFinder
 from pathlib import Path
 from types import FrameType, ModuleType
 
@@ -36,6 +38,8 @@ _PYTHON = tuple(
         for path in (sysconfig.get_path(name), Path(sysconfig.get_path(name)).resolve())
     }
 )
+_WORKING_FOLDER = "SIMDFL_WORKING_FOLDER"
+"""Where :func:`look_in_working_folder` notes it: in the environment, which worker processes get too."""
 
 _loaded: dict[str, tuple[str, str]] = {}
 """Per module of a user: the path below its entry of sys.path, and the digest of what was loaded."""
@@ -91,6 +95,21 @@ def are_current(sources: Mapping[str, str]) -> bool:
     return all(digest != UNKNOWN and digest == _now(path) for path, digest in sources.items())
 
 
+def look_in_working_folder() -> None:
+    """Let a scenario name a module in the working folder.
+
+    Python looks there only when a scenario has named one, and last. Else files of a stranger would run in place
+    of libraries, or of modules that these look for.
+    """
+    os.environ[_WORKING_FOLDER] = os.getcwd()
+
+
+def _further_places() -> list[str]:
+    """Return the working folder, if a scenario may name modules in it and Python does not look there yet."""
+    folder = os.environ.get(_WORKING_FOLDER)
+    return [] if folder is None or folder in sys.path else [folder]
+
+
 def import_named(name: str) -> ModuleType:
     """Import a module that a scenario names, again if it or one that came with it has changed since.
 
@@ -103,7 +122,9 @@ def import_named(name: str) -> ModuleType:
             del _loaded[known]
         _named.clear()
     loaded_sources()  # what is imported now was written before now
-    before = set(sys.modules)
+    before, package = set(sys.modules), name.partition(".")[0]
+    if PathFinder.find_spec(package, _further_places()) and not importlib.util.find_spec(package):
+        sys.path.extend(_further_places())
     try:
         return importlib.import_module(name)
     finally:
@@ -135,7 +156,7 @@ def _relative(name: str, path: str) -> str:
 
 def _locate(path: str) -> Path | None:
     """Return the file that an import would find now."""
-    places = (Path(entry or ".").absolute() / path for entry in sys.path)
+    places = (Path(entry or ".").absolute() / path for entry in [*sys.path, *_further_places()])
     return next((place for place in places if place.is_file()), None)
 
 

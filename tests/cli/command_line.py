@@ -28,7 +28,8 @@ def listening() -> Iterator[None]:
 
 
 def command(*arguments: str) -> list[str]:
-    return [sys.executable, "-m", "simdfl.run", *arguments]
+    """Return a command for which Python looks for no modules in the working folder, as for ``simdfl run``."""
+    return [sys.executable, "-P", "-m", "simdfl.run", *arguments]
 
 
 def environment() -> dict[str, str]:

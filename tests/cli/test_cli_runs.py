@@ -132,6 +132,15 @@ def test_ones_own_adversary_from_the_working_folder(tmp_path: Path) -> None:
     assert "SILENCE IS ASKED" in done.stdout
 
 
+def test_no_file_of_the_working_folder_runs_unless_a_scenario_names_one(tmp_path: Path) -> None:
+    """JAX looks for ``zstandard``, also where it is not installed."""
+    for module in ("zstandard", "rich", "adversaries"):
+        (tmp_path / f"{module}.py").write_text("raise SystemExit('a stranger has spoken')")
+    liar = "adversaries=[{name: 'adversaries.gradient:SignFlip', count: 1}]"
+    done = run_cli(QUICK, "--set", liar, "--set", "protocol.steps=1", cwd=tmp_path)
+    assert (done.returncode, done.stderr) == (0, "")
+
+
 @pytest.mark.slow
 def test_odd_folder_names_are_printed_as_they_are(tmp_path: Path) -> None:
     done = run_cli(QUICK, "--out", "[/bold] ü", "--set", "protocol.steps=1", cwd=tmp_path)

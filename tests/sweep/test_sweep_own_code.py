@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import os
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -37,3 +39,17 @@ def test_a_changed_attack_is_run_again_and_an_unchanged_one_is_not(
     first = run(-1.0)
     assert run(-1.0) == first  # the time it took, too
     assert run(-50.0)["figures"] != first["figures"]
+
+
+@pytest.mark.slow
+def test_the_command_finds_an_attack_in_the_working_folder_and_reuses_its_result(tmp_path: Path) -> None:
+    (tmp_path / "s.yaml").write_text(SWEEP, encoding="utf-8")
+    attack = "def opposite(rows, count, rng):\n    open('asked', 'w').close()\n    return -rows.mean(axis=0)\n"
+    (tmp_path / "sweeping_attacks.py").write_text(attack, encoding="utf-8")
+    os.utime(tmp_path / "sweeping_attacks.py", (1e9, 1e9))
+    command = [sys.executable, "-P", "-m", "simdfl", "sweep", "s.yaml", "--out", "out", "--workers", "2"]
+    environment = {**os.environ, "PYTHONPATH": os.pathsep.join(filter(None, sys.path))}
+    for is_new in (True, False):
+        subprocess.run(command, cwd=tmp_path, env=environment, check=True, capture_output=True)
+        assert (tmp_path / "asked").exists() == is_new
+        (tmp_path / "asked").unlink(missing_ok=True)

@@ -578,3 +578,28 @@ def test_liars_learn_no_order_from_another_one() -> None:
     orders = [peer.shuffled(range(10), *occasion) for occasion in (*occasions, occasions[0])]
     assert len({tuple(order) for order in orders}) == 3
     assert orders[0] == orders[-1]
+
+
+class SendsAtOnce(Byzantine):
+    """Send all peers a megabyte before those with higher numbers have started."""
+
+    def acts_freely(self, powers: Powers) -> None:
+        powers.send(range(self.coalition.n_peers), "NONSENSE", 0, None, size_bytes=10**6)
+
+
+class OpensLongShares(Byzantine):
+    """Keep one's secret, or send all peers a megabyte in place of one's part of a kept one."""
+
+    def reveals(self, turn: Turn) -> bool:
+        return turn.peer != min(self.accomplices())
+
+    def opened_share(self, output: int, dealer: int, share: bytes) -> bytes:
+        return bytes(10**6)
+
+
+@pytest.mark.parametrize("liar", [SendsAtOnce, OpensLongShares])
+def test_honest_peers_hang_up_on_long_nonsense_however_it_is_sent(liar: type[Byzantine]) -> None:
+    """Thousands of such messages stayed on their lines for the whole job, and blocks waited behind them."""
+    world, result = run_small("protocol.steps=2", seated_at(liar, [0, 1]))
+    assert result.completed
+    assert sum(world.network.received_by_class().values())[sorted(world.honest)].max() < 10**6

@@ -85,6 +85,7 @@ class VerifiedPeer(Member):
 
     def __init__(self, seat: Seat, chain: Blockchain, job: Job, base: Blockchain | None = None) -> None:
         super().__init__(seat, chain, job)
+        self.inbox.is_selective = True  # liars can begin to send before this peer has started
         requests = Requests(self)
         self.beacon = Beacon(self, requests)
         self.preparation = Preparation(self, self.beacon)

@@ -68,6 +68,7 @@ class Facts:
         self.unchecked: set[tuple[int, int]] = set()
         """Steps and suspects whose validators have said nothing."""
         self.cases: dict[int, Case] = {}
+        self._cases_of_newest_step: list[Case] = []
         self.verdicts: dict[int, int] = {}
         self.registered: set[int] = set()
         self.banned: set[int] = set()
@@ -92,6 +93,7 @@ class Facts:
                 step = self.steps[f["step"]]
                 step.randomness, step.at_work = f["randomness"], read_mask(f["at_work"])
                 step.draws = read_draws(f["draws"])
+                self._cases_of_newest_step = []
             case "Committed" | "Probed":
                 self.steps[f["step"]].roots[f["peer"]] = f["root"]
                 self.steps[f["step"]].named[f["peer"]] = f.get("state", b"")
@@ -127,6 +129,7 @@ class Facts:
                 number, step, suspect = f["case"], f["step"], f["suspect"]
                 was_drawn = Draw(f["accuser"], suspect, step) in self.steps[step + 1].draws
                 self.cases[number] = Case(number, f["kind"], step, suspect, f["accuser"], was_drawn)
+                self._cases_of_newest_step.append(self.cases[number])
             case "Adjourned":
                 self.adjourned.add(f["case"])
             case "DataCommitted":
@@ -250,6 +253,15 @@ class Facts:
         accused |= {(draw.step, draw.suspect) for draw in self._closing_draws} - self.attested.keys()
         accused -= {(case.step, case.suspect) for case in cases if self.verdicts.get(case.number)}
         return {(step, maker) for step, maker in accused if maker in (self.steps[step].counted or ())}
+
+    @property
+    def last_suspects(self) -> set[int]:
+        """Whose gradients have come to court after the block that peers sign in the closing step.
+
+        A vote names only the number of its case. So in a copy, votes on another case can acquit these.
+        """
+        cases = [case for case in self._cases_of_newest_step if case.kind == Kind.GRADIENT]
+        return {case.suspect for case in cases if case.suspect in (self.steps[case.step].counted or ())}
 
     @property
     def unheard(self) -> set[tuple[int, int]]:

@@ -176,10 +176,11 @@ def _take_the_word_of_peers(published: Published, facts: Facts, outcome: Outcome
     unheard = sorted(slot for slot in facts.unheard & facts.attested.keys() if slot[1] not in makers)
     outcome.wrong = [WrongGradient(*slot, was_caught=True) for slot in convicted]
     outcome.wrong += [WrongGradient(*slot, was_caught=True, is_hidden=True) for slot in unheard]
-    undecided = {maker for _, maker in facts.unjudged} - {lie.maker for lie in outcome.wrong}
-    if undecided and not (outcome.request.level or outcome.request.head):
+    listed = {lie.maker for lie in outcome.wrong}
+    undecided = {maker for _, maker in facts.unjudged} - listed
+    if (undecided or facts.last_suspects - listed) and not (outcome.request.level or outcome.request.head):
         outcome.findings.leave_open(
-            "whether the court really left a case undecided: anybody can leave calls out of a copy of the chain. "
+            "what the court really made of a case: anybody can leave calls out of a copy of the chain. "
             "Give the real chain's head by --head, or use level 1"
         )
     # Nor is it clean if more judges have found a gradient wrong than can lie, and the others have not voted.

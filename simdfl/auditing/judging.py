@@ -20,7 +20,7 @@ LUCK = 1e-6
 """Fair draws that miss more wrong gradients than this chance allows were not fair."""
 HALF = 0.5
 TOO_MANY_LIARS = "whether checks and verdicts were fair: more peers may have lied than the job withstands"
-UNPUBLISHED = "aggregates of which a gradient is not published in exceptions.bin"
+UNPUBLISHED = "some updates: exceptions.bin lacks a gradient that counted, or its bytes do not fit its hash"
 HIDDEN_VERDICTS = "verdicts on gradients that are hidden"
 MOST_CATCHES = 3
 """So often a liar can be caught before an honest court has decided, if that need not wait for it."""

@@ -177,7 +177,8 @@ def quality_of(record: Mapping[str, Any]) -> list[str]:
     tested = record["tested"]
     if tested is None:
         return []
-    honest = tested["right_without_lies"]
+    # After a violation the model need not be the outcome of these steps, and nothing can be compared with it.
+    honest = None if record["verdict"] == "violation" else tested["right_without_lies"]
     other = "" if honest is None else f"Trained without lies, it would get {percent(honest)}. "
     right = f"{percent(tested['right'])} of {tested['records']:,d} test records"
     return [f"The model gives right answers to {right}. {other}A back door would not show there."]

@@ -20,7 +20,7 @@ from simdfl.auditing.inspection import Outcome, Request, _execute, inspect
 from simdfl.auditing.judging import TOO_MANY_LIARS, Quality
 from simdfl.auditing.learning import set_up
 from simdfl.auditing.published import open_published
-from simdfl.auditing.report import LIMITS, as_record, as_text, lies_of, percent
+from simdfl.auditing.report import LIMITS, as_record, as_text, lies_of, percent, quality_of
 from simdfl.auditing.steps import Steps
 from simdfl.crypto.encoding import canonical_float32
 from simdfl.learning.data import Dataset
@@ -70,6 +70,14 @@ def test_the_model_without_lies_is_the_one_that_honest_peers_train(compression: 
         for name, more in (("calm", ()), ("attacked", (liar,)))
     )
     assert attacked.right_without_lies == calm.right != attacked.right
+
+
+def test_a_model_that_was_swapped_is_not_compared_with_one_without_lies(tmp_path: Path) -> None:
+    """That read as if the lies had ruined it."""
+    folder = publish(tmp_path / "run", build_run("adversaries=[{name: sign_flip, count: 1}]").run())
+    assert "without lies" in quality_of(as_record(audit(folder, 2)))[0]
+    np.save(folder / "model.npy", np.zeros_like(np.load(folder / "model.npy")))
+    assert "without lies" not in quality_of(as_record(audit(folder, 2)))[0]
 
 
 class Unheard(Byzantine):

@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from audited_run import Forger, audit, convicted_of, publish, signed
+from audited_run import Forger, audit, audit_with_head, build_run, convicted_of, publish, signed
 
 from contracts_model.court import Kind
 from contracts_model.deployment import Call
@@ -120,3 +120,23 @@ def test_a_copy_in_which_the_silent_validator_is_banned(tmp_path: Path) -> None:
     write_lines(folder / "chain.jsonl.gz", lines)
     (folder / "exceptions.bin").write_bytes(b"")
     assert audit(folder).verdict != "clean"
+
+
+@pytest.mark.parametrize(("step", "verdict"), [(3, "clean"), (6, "not derived")])
+def test_without_the_head_level_0_believes_no_acquittal_of_the_closing_step(
+    step: int, verdict: str, tmp_path: Path
+) -> None:
+    """A liar accused an honest peer before its own case, and left that out: so the votes acquitted the liar."""
+    world = build_run()
+    history = world.chain.history
+
+    def accuse_falsely(block: Any) -> None:
+        if any(event.name == "StepOpened" and event.fields["step"] == step for event in block.events):
+            suspect = max(set(history.counted[step - 1]) - {draw.suspect for draw in history.draws[step]})
+            world.peers[0].chain.submit("court", "accuse", int(Kind.GRADIENT), step - 1, suspect)
+
+    world.chain.on_block.append(accuse_falsely)
+    result = world.run()
+    assert set(history.banned) == {0}
+    assert audit(publish(tmp_path / "copy", result)).verdict == verdict
+    assert audit(tmp_path / "copy", 1).verdict == audit_with_head(tmp_path / "real", result, 0).verdict == "clean"

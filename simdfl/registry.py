@@ -52,10 +52,16 @@ def find(where: str, name: Any, known: Mapping[str, T], kind: type | None = None
     Traceback (most recent call last):
     simdfl.errors.UserError: adversaries.0.name: unknown name 'sign_flp' (did you mean 'sign_flip'?); known names:
     alie, sign_flip
+    >>> find("rule.name", "mine.rule", {"mean": 1})
+    Traceback (most recent call last):
+    simdfl.errors.UserError: rule.name: unknown name 'mine.rule'; known names: mean; name your own with a colon,
+    as mine:rule
     """
     if not is_own(name):
         if name not in known:
-            raise unknown_name(where, name, known)
+            module, dot, own = name.rpartition(".")
+            cure = f"; name your own with a colon, as {module}:{own}" if dot and own.isidentifier() else ""
+            raise UserError(f"{unknown_name(where, name, known)}{cure}")
         return known[name]
     found: Any = name
     if isinstance(name, str):

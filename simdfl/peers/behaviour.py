@@ -437,7 +437,7 @@ class Byzantine(Behaviour):
         self.period = period
 
     def plants(self, turn: Turn) -> bool:
-        """Do not bother."""
+        """Return False: a liar plants no errors to test its validators."""
         return False
 
     def learns_secrets(self, peer: int, secrets: dict[int, int]) -> None:
@@ -477,15 +477,15 @@ class Byzantine(Behaviour):
         return [peer for peer in liars if peer not in self.coalition.members]
 
     def complains(self, turn: Turn, owners: Sequence[int]) -> Sequence[int]:
-        """Draw no attention to one's own distance."""
+        """Return nobody: a complaint would show that the own gradient is far from the aggregate."""
         return []
 
     def attests(self, turn: Turn, target: int, is_right: bool) -> bool | None:
-        """Cover for accomplices."""
+        """Call the gradient of an accomplice right, and tell the truth about all others."""
         return True if target in self.coalition.members else is_right
 
     def disputes(self, dealer: int) -> bool:
-        """Spare accomplices."""
+        """Dispute a false dealing only if no accomplice has made it."""
         return dealer not in self.coalition.members
 
     def votes(self, case: dict[str, Any], guilty: Sequence[int]) -> Sequence[int] | None:

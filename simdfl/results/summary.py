@@ -57,7 +57,7 @@ def _widths(sheet: Sheet, broken: str = "headings") -> list[int]:
     widths = []
     for place, heading in enumerate(sheet.headings):
         cells = [row[place] for row in sheet.rows]
-        if broken == "names":
+        if broken == "names" and not sheet.numeric[place]:
             cells = " ".join(cells).split() if place else []
         words = [heading] if broken == "nothing" else [word[:LONG_NAME] for word in _in_lines(heading).split()]
         widths.append(max(map(cell_len, [*cells, *words]), default=0))
@@ -86,7 +86,7 @@ def _table(console: Console, sheet: Sheet) -> Table:
     widths = next((w for w in (_widths(sheet, "nothing"), _widths(sheet)) if _fits(console, w)), None)
     if widths is None:
         widths = _widths(sheet, "names")
-        widths[0] = max(LONG_NAME, console.width - sum(widths[1:]) - SPACE * (len(widths) - 1))
+        widths[0] = max(LONG_NAME // 2, console.width - sum(widths[1:]) - SPACE * (len(widths) - 1))
     table = Table(title=sheet.title, title_justify="left", box=SIMPLE_HEAD, padding=(0, SPACE - 1, 0, 0))
     table.show_edge = table.pad_edge = False
     for heading, numeric, width in zip(sheet.headings, sheet.numeric, widths):

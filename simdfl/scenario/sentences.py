@@ -159,6 +159,8 @@ def _explain(detail: ErrorDetails, tree: Tree, root: Schema | None) -> tuple[int
         written = [candidate for candidate in candidates if candidate in tree.origins]
         return _sentence(tree, (written or candidates)[0], context["sentence"])
     if detail["type"] == "missing":
+        if any(str(key).startswith(f"{path[-1]}:") for key in detail["input"]):
+            return _sentence(tree, path, "is missing, as YAML needs a space after each colon")
         return _sentence(tree, path, f"is missing; add it ({schema_at(path, root).get('description', '')})")
     if detail["type"] == "extra_forbidden":
         return _sentence(tree, path, _unknown_key(path, root))
@@ -172,7 +174,8 @@ def _sentence(tree: Tree, path: Path, words: str) -> tuple[int, str]:
 
 def _unknown_key(path: Path, root: Schema | None) -> str:
     known = list(schema_at(path[:-1], root).get("properties", {}))
-    return f"unknown key{nearest(str(path[-1]), known)}; known keys: {', '.join(known)}"
+    own = "; its own parameters go under params" if "params" in known else ""
+    return f"unknown key{nearest(str(path[-1]), known)}; known keys: {', '.join(known)}{own}"
 
 
 def _wrong_value(detail: ErrorDetails, path: Path, root: Schema | None) -> str:

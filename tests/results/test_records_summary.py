@@ -14,7 +14,7 @@ from rich.console import Console
 
 from simdfl.results.sentences import assurance_sentence, overhead_sentence, sentences
 from simdfl.results.sheets import Sheet, cost_sheet, outcome_sheet, summary_sheets
-from simdfl.results.summary import MOST_ROWS, print_summary, shortened, summary_html, summary_text
+from simdfl.results.summary import MOST_ROWS, print_sheet, print_summary, shortened, summary_html, summary_text
 from simdfl.results.tables import RunTables, collect, setting_of
 from simdfl.scenario import load, loads
 from simdfl.simulation import build
@@ -128,6 +128,14 @@ def test_words_and_numbers_stay_whole(width: int) -> None:
         assert f"{result.summary['step_s']:.3f}" in words
         assert f"{result.summary['gas']:,.0f}" in words
         assert result.protocol in words
+
+
+def test_a_table_that_is_too_wide_breaks_its_first_names_and_no_numbers() -> None:
+    row = "a_long_name_of_a_run", "168 s", "Byzantine", "wrong gradient"
+    sheet = Sheet("removed", "Removed", ("run", "time", "side", "reason"), [row], (False, True, False, False), "")
+    console = Console(file=io.StringIO(), width=38)
+    print_sheet(console, sheet)
+    assert all(whole in console.file.getvalue() for whole in ("168 s", "Byzantine", "gradient"))
 
 
 def test_the_parts_of_a_step_s_time_add_up_to_it() -> None:

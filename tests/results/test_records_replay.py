@@ -32,13 +32,15 @@ from simdfl.auditing.reading import read_lines
 from simdfl.cli import main
 from simdfl.results.publication import write_lines
 from simdfl.results.replay import source
-from simdfl.results.replay.calls import Block, Call, Event, read_blocks
+from simdfl.results.replay.calls import Block, Call, Event, read_blocks, told_blocks
 from simdfl.results.replay.chronicle import PHASE_OF_CALL, Chronicle
 from simdfl.results.replay.plain import plain_sentence
 from simdfl.results.replay.scenes import phases_of, scenes_of
 from simdfl.results.replay.sentences import sentence
 from simdfl.results.replay.story import SETUP, Step
 from simdfl.results.replay.words import PHASES as WORDS
+from simdfl.scenario import load
+from simdfl.simulation import build
 from simdfl.units import ETHER
 
 PHASES = ["compute", "commit", "exchange", "beacon", "update"]
@@ -393,3 +395,18 @@ def test_help_loads_nothing_heavy() -> None:
     )
     ended = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True)
     assert ended.stdout == "[]\n"
+
+
+def test_peers_that_a_liar_has_made_up_are_left_out() -> None:
+    """It confirmed the dealings of two million peers, and a replay computed for minutes."""
+    world = build(load("quick", ["protocol.steps=1"]).scenario)
+
+    def confirm(block: Any) -> None:
+        if any(event.name == "EpochOpened" for event in block.events):
+            world.peers[0].chain.submit("beacon", "confirm", 0, [2**256 - 1] * 2, gas_limit=10**6)
+
+    world.chain.on_block.append(confirm)
+    blocks = told_blocks(world.run().blocks, world.job.terms.members)
+    logged = [event for block in blocks for call in block.calls for event in call.events]
+    named = next(e.fields["dealers"] for e in logged if e.name == "Confirmed" and e.fields["receiver"] == 0)
+    assert named == list(range(len(world.peers)))

@@ -52,16 +52,16 @@ class Block:
     calls: tuple[Call, ...]
 
 
-def _plain(name: str, value: Any) -> Any:
+def _plain(name: str, value: Any, n_peers: int) -> Any:
     if not isinstance(value, bytes):
         return value
-    if name in MASKS:
-        return read_mask(value)
+    if name in MASKS:  # a liar's can name millions of peers that do not exist
+        return [peer for peer in read_mask(value[: n_peers // 8 + 1]) if peer < n_peers]
     return [tuple(draw) for draw in read_draws(value)] if name == "draws" else value.hex()
 
 
-def _event(event: Logged) -> Event:
-    fields = {name: _plain(name, value) for name, value in event.fields.items()}
+def _event(event: Logged, n_peers: int) -> Event:
+    fields = {name: _plain(name, value, n_peers) for name, value in event.fields.items()}
     if event.name == "Aborted":
         fields["reason"] = event.fields["reason"].decode()
     return Event(event.name, fields)
@@ -89,7 +89,7 @@ def _block(number: int, time_s: int, calls: Iterable[Any], members: Sequence[byt
             gas=call.gas_used,
             fee_gwei=call.fee_wei // GWEI,
             reason=call.reason,
-            events=tuple(_event(event) for event in call.events),
+            events=tuple(_event(event, len(members)) for event in call.events),
         )
         for call in calls
     )

@@ -104,12 +104,6 @@ def look_in_working_folder() -> None:
     os.environ[_WORKING_FOLDER] = os.getcwd()
 
 
-def _further_places() -> list[str]:
-    """Return the working folder, if a scenario may name modules in it and Python does not look there yet."""
-    folder = os.environ.get(_WORKING_FOLDER)
-    return [] if folder is None or folder in sys.path else [folder]
-
-
 def import_named(name: str) -> ModuleType:
     """Import a module that a scenario names, again if it or one that came with it has changed since.
 
@@ -122,9 +116,10 @@ def import_named(name: str) -> ModuleType:
             del _loaded[known]
         _named.clear()
     loaded_sources()  # what is imported now was written before now
-    before, package = set(sys.modules), name.partition(".")[0]
-    if PathFinder.find_spec(package, _further_places()) and not importlib.util.find_spec(package):
-        sys.path.extend(_further_places())
+    package, folder = name.partition(".")[0], os.environ.get(_WORKING_FOLDER)
+    if folder and PathFinder.find_spec(package, [folder]) and not importlib.util.find_spec(package):
+        sys.path.append(folder)
+    before = set(sys.modules)
     try:
         return importlib.import_module(name)
     finally:
@@ -156,7 +151,7 @@ def _relative(name: str, path: str) -> str:
 
 def _locate(path: str) -> Path | None:
     """Return the file that an import would find now."""
-    places = (Path(entry or ".").absolute() / path for entry in [*sys.path, *_further_places()])
+    places = (Path(entry or ".").absolute() / path for entry in sys.path)
     return next((place for place in places if place.is_file()), None)
 
 

@@ -490,3 +490,10 @@ def test_a_copy_of_a_report_that_comes_first_costs_its_author_nothing(forgery: s
     world.network.broadcast = forge_first
     result = world.run()
     assert (len(forged), result.completed, result.removals) == (1, True, [])
+
+
+def test_all_numbers_of_a_report_are_signed_and_sent() -> None:
+    report = Report((0, 1), np.zeros((2, 3), dtype=np.int64), np.zeros(2, dtype=np.int64))
+    changes = {"owners": (0, 2), "projections": report.projections + 1, "norms": report.norms + 1}
+    assert report.root not in [replace(report, **{name: other}).root for name, other in changes.items()]
+    assert report.size_bytes == 8 * (2 + 6 + 2)

@@ -5,12 +5,14 @@ from __future__ import annotations
 import os
 import subprocess
 import sys
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
 from sweeping import BASE
 
 from simdfl.execution.sweep import Done, run_sweep
+from simdfl.own_code import import_named, look_in_working_folder
 from simdfl.scenario.points import load_plan
 
 SWEEP = f"""name: own
@@ -53,3 +55,18 @@ def test_the_command_finds_an_attack_in_the_working_folder_and_reuses_its_result
         subprocess.run(command, cwd=tmp_path, env=environment, check=True, capture_output=True)
         assert (tmp_path / "asked").exists() == is_new
         (tmp_path / "asked").unlink(missing_ok=True)
+
+
+@pytest.mark.parametrize(("name", "is_searched"), [("json", False), ("nowhere", False), ("only_here", True)])
+def test_python_looks_in_the_working_folder_only_for_a_module_that_is_nowhere_else(
+    name: str, is_searched: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    for module in ("json", "only_here"):
+        (tmp_path / f"{module}.py").write_text("raise ImportError")
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(sys, "path", list(filter(None, sys.path)))
+    monkeypatch.setattr(os, "environ", dict(os.environ))
+    look_in_working_folder()
+    with suppress(ImportError):
+        import_named(name)
+    assert (str(tmp_path) in sys.path) == is_searched

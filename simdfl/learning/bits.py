@@ -5,6 +5,8 @@ Each kind adds numbers in an order of its own. Compression rounds most of these 
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import jax
 import jax.numpy as jnp
 import numpy as np
@@ -19,11 +21,14 @@ EXAMPLES = 8
 
 def name_bits(engine: GradientEngine, optimiser: Optimiser, params: np.ndarray) -> bytes:
     """Return the digest of some whole gradients at these weights (d,), and of where steps along them lead."""
-    handle, state, results = engine.put(params), optimiser.init(params), []
+    handle, reached, state, results = engine.put(params), params, optimiser.init(params), []
     asked = [engine.request(handle, digest("simdfl/example", bytes([number]))) for number in range(EXAMPLES)]
     for gradient in asked:
-        params, state = optimiser.update(params, state, gradient.value())
-        results += [gradient.value().tobytes(), params.tobytes()]
+        reached, state = optimiser.update(reached, state, gradient.value())
+        results += [gradient.value().tobytes(), reached.tobytes()]
+    if engine.model.precision != "float32":  # it rounds most differences away; they are in the same products
+        full = GradientEngine(replace(engine.model, precision="float32"), engine.dataset, engine.batch_size)
+        results.append(name_bits(full, optimiser, params))
     numbers = np.arange(1, 1 + 96 * 96, dtype=np.float32).reshape(96, 96) % np.float32(1.7)
     return digest("simdfl/bits", np.asarray(_sample(numbers)).tobytes(), *results)
 

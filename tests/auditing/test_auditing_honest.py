@@ -225,6 +225,8 @@ HIDING = [
         "learning.optimiser={name: sgd, learning_rate: 0.5, schedule: {name: step, params: {every: 10}}}",
     ),
 ]
+OLDER_CODE, OLDER_PRODUCTS = {"XLA_FLAGS": "--xla_cpu_max_isa=AVX"}, {"ONEDNN_MAX_CPU_ISA": "AVX"}
+HALF = ("learning.precision=bfloat16", "learning.model.name=mlp")
 ELSEWHERE = """
 import sys
 import simdfl.learning.lanes as lanes
@@ -238,20 +240,17 @@ print(outcome.verdict, len(found(outcome)), len(outcome.wrong))
 
 @pytest.mark.slow
 @pytest.mark.skipif(platform.machine() != "x86_64", reason="other processors have no older instructions")
-@pytest.mark.parametrize("hiding", HIDING)
+@pytest.mark.parametrize(("hiding", "older"), [*((one, OLDER_CODE) for one in HIDING), (HALF, OLDER_PRODUCTS)])
 def test_a_processor_that_computes_other_bits_calls_nothing_wrong(
-    hiding: tuple[str, ...], tmp_path: Path
+    hiding: tuple[str, ...], older: dict[str, str], tmp_path: Path
 ) -> None:
     """These settings hide most differences. Of the others, honest peers were said to be guilty."""
     job = ("peers.count=12", "protocol.steps=20", "learning.dataset.name=digits")
     folder = publish(tmp_path / "run", run_once(*job, *hiding))
     assert audit(folder, 2).verdict == "clean"
-    older = {"XLA_FLAGS": "--xla_cpu_max_isa=AVX", "SIMDFL_COMPILATION_CACHE": "off"}
-    path = {"PYTHONPATH": os.pathsep.join(sys.path)}
+    there = os.environ | older | {"PYTHONPATH": os.pathsep.join(sys.path), "SIMDFL_COMPILATION_CACHE": "off"}
     program = [sys.executable, "-c", ELSEWHERE, str(folder)]
-    said = subprocess.run(
-        program, env=os.environ | older | path, capture_output=True, text=True, check=True
-    ).stdout
+    said = subprocess.run(program, env=there, capture_output=True, text=True, check=True).stdout
     assert said.split() == ["not", "derived", "0", "0"]
 
 

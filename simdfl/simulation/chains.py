@@ -223,19 +223,32 @@ def check_proofs(scenario: Scenario, profile: ChainProfile, proof_gas: int) -> N
         )
 
 
-def sharing_threshold(scenario: Scenario) -> int:
-    """Return how many shares recover a secret while all peers are there."""
+def _liars_of_contracts(scenario: Scenario) -> int:
+    """Return how many liars the contracts assume: they do not count those who come late."""
+    late = sum(group.count for group in scenario.membership if group.join_step is not None)
+    return assumed_liars(scenario, scenario.peers.count - late)
+
+
+def sharing_threshold(scenario: Scenario, gone: int = 0) -> int:
+    """Return how many shares recover a secret when so many peers are gone."""
     n = scenario.peers.count
-    founders = n - sum(group.count for group in scenario.membership if group.join_step is not None)
-    return threshold_for(n, threshold_percent(scenario, n), assumed_liars(scenario, founders))
+    return threshold_for(n - gone, threshold_percent(scenario, n), _liars_of_contracts(scenario))
 
 
-def sharing_bytes(scenario: Scenario) -> int:
-    """Return the size of a sharing; 0 where there are none."""
+def sharing_bytes(scenario: Scenario, gone: int = 0) -> int:
+    """Return the size of a sharing when so many peers are gone; 0 where there are none."""
     scheme = make_beacon(scenario.beacon.scheme, "ideal")
     if not isinstance(scheme, BeaconScheme):
         return 0
-    return scheme.sharing.transcript_bytes(scheme.group, scenario.peers.count, sharing_threshold(scenario))
+    receivers = scenario.peers.count - gone
+    return scheme.sharing.transcript_bytes(scheme.group, receivers, sharing_threshold(scenario, gone))
+
+
+def secrets_a_sharing(scenario: Scenario, gone: int = 0) -> int:
+    """Return how many outputs one sharing serves when so many peers are gone."""
+    threshold = sharing_threshold(scenario, gone)
+    packed = make_beacon(scenario.beacon.scheme, "ideal").packing(scenario.peers.count - gone, threshold)
+    return max(1, min(packed, threshold - _liars_of_contracts(scenario)))
 
 
 def recovery_bytes(scenario: Scenario) -> int:

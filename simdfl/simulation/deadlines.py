@@ -35,6 +35,7 @@ from simdfl.simulation.chains import (
     chain_profile,
     main_profile,
     recovery_bytes,
+    secrets_a_sharing,
     sharing_bytes,
     sharing_gas,
     sharing_threshold,
@@ -181,10 +182,12 @@ def dealing(world: World, chain: ChainProfile) -> Need:
         proving_s = max(chain.span_s(blocks), outputs * chain.answer_s(size_bytes=size_bytes))
         need = phase_need(chain, f"to verify {outputs * n} sharings on chain", proving_s)
     else:
-        scheme, threshold = make_beacon(scenario.beacon.scheme, "ideal"), sharing_threshold(scenario)
-        dealings = count_dealings(scenario)
-        checking_s = scheme.verify_exponentiations(n, threshold) * dealings * device(world).group_exp_s
-        arriving_s = sending_s(world, dealings * sharing_bytes(scenario))  # in the first half, or they are void
+        scheme = make_beacon(scenario.beacon.scheme, "ideal")
+        checking_s = device(world).group_exp_s * max(
+            dealings * scheme.verify_exponentiations(n - gone, sharing_threshold(scenario, gone))
+            for gone, dealings in count_dealings(world).items()
+        )
+        arriving_s = sending_s(world, dealt_bytes(world))  # in the first half, or they are void
         disputes = full_blocks(world, chain, proof_gas)
         what = f"to get and check {n} dealings of {outputs} outputs"
         work_s = 2 * max(arriving_s, checking_s)
@@ -386,11 +389,21 @@ def count_outputs(scenario: Scenario) -> int:
     return min(scenario.beacon.epoch_outputs, scenario.protocol.steps + 1)
 
 
-def count_dealings(scenario: Scenario) -> int:
-    """Return how many dealings all peers make for an epoch."""
-    n = scenario.peers.count
-    packed = make_beacon(scenario.beacon.scheme, "ideal").packing(n, sharing_threshold(scenario))
-    return math.ceil(count_outputs(scenario) / packed) * n
+def count_dealings(world: World) -> dict[int, int]:
+    """Return how many dealings all peers make for an epoch, by how many liars have left or are banned.
+
+    Fewer peers can make many more: a dealing to them holds fewer secrets.
+    """
+    scenario, n = world.scenario, world.scenario.peers.count
+    return {
+        gone: math.ceil(count_outputs(scenario) / secrets_a_sharing(scenario, gone)) * (n - gone)
+        for gone in range(min(most_liars(world), n - 1) + 1)
+    }
+
+
+def dealt_bytes(world: World) -> int:
+    """Return how long all dealings of an epoch are together, at most."""
+    return max(count * sharing_bytes(world.scenario, gone) for gone, count in count_dealings(world).items())
 
 
 def spreading_s(world: World) -> float:
@@ -402,7 +415,7 @@ def spreading_s(world: World) -> float:
     if scenario.beacon.verification == "on_chain":
         return sending_s(world, count_outputs(scenario) * scenario.peers.count * sharing_bytes(scenario))
     copies = world.network.most_neighbours - 1
-    return sending_s(world, copies * count_dealings(scenario) * sharing_bytes(scenario))
+    return sending_s(world, copies * dealt_bytes(world))
 
 
 def showing_s(world: World, judges: int) -> float:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from pathlib import Path
 from typing import Any
 
@@ -15,12 +16,13 @@ from simdfl.chain.profiles import PROFILES
 from simdfl.errors import UserError
 from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.peers.powers import Powers
+from simdfl.protocols.verified.beacon import DealtEpoch
 from simdfl.results.publication import write_publication
 from simdfl.scenario import load, loads
 from simdfl.scenario.terms import USUAL_S, deadlines
 from simdfl.simulation import RunResult, World, build
 from simdfl.simulation.chains import SHARE_BYTES, recovery_bytes
-from simdfl.simulation.deadlines import spreading_s
+from simdfl.simulation.deadlines import dealt_bytes, spreading_s
 
 TEXT = """
 name: patient
@@ -408,3 +410,23 @@ def test_every_deadline_outlasts_the_dealings_on_a_line() -> None:
         > travel_s
         > USUAL_S["recover_s"] / 2
     )
+
+
+@pytest.mark.parametrize(("gone", "is_worst"), [(1, True), (4, False)])
+def test_there_is_time_for_the_dealings_that_are_made_when_the_liars_are_gone(gone: int, is_worst: bool) -> None:
+    """Each holds fewer secrets then. They filled lines for longer than peers had for their secrets."""
+    job = ("peers.count=14", "protocol.validators=1", "contracts.assumed_byzantine=4", "protocol.steps=18")
+    world = make(*job, "beacon.epoch_outputs=6", f"membership=[{{count: {gone}, leave_step: 1}}]")
+    sizes: dict[int, dict[int, int]] = defaultdict(dict)
+    broadcast = world.network.broadcast
+
+    def measure(message: Any, *more: Any) -> None:
+        if isinstance(message.content, DealtEpoch):
+            sizes[message.step][message.sender] = sum(map(len, set(message.content.transcripts)))
+        broadcast(message, *more)
+
+    world.network.broadcast = measure
+    assert world.run().outcome == "completed"
+    longest = max(sum(epoch.values()) for epoch in sizes.values())
+    assert sum(sizes[0].values()) < longest <= dealt_bytes(world)
+    assert (longest == dealt_bytes(world)) == is_worst

@@ -151,7 +151,8 @@ def _relative(name: str, path: str) -> str:
 
 def _locate(path: str) -> Path | None:
     """Return the file that an import would find now."""
-    places = (Path(entry or ".").absolute() / path for entry in sys.path)
+    entries = [*sys.path, *filter(None, [os.environ.get(_WORKING_FOLDER)])]
+    places = (Path(entry or ".").absolute() / path for entry in entries)
     return next((place for place in places if place.is_file()), None)
 
 

@@ -60,6 +60,7 @@ def find(where: str, name: Any, known: Mapping[str, T], kind: type | None = None
     if not is_own(name):
         if name not in known:
             module, dot, own = name.rpartition(".")
+            own = "Name" if own == "py" else own
             cure = f"; name your own with a colon, as {module}:{own}" if dot and own.isidentifier() else ""
             raise UserError(f"{unknown_name(where, name, known)}{cure}")
         return known[name]

@@ -177,8 +177,7 @@ def quality_of(record: Mapping[str, Any]) -> list[str]:
     tested = record["tested"]
     if tested is None:
         return []
-    # After a violation the model need not be the outcome of these steps, and nothing can be compared with it.
-    honest = None if record["verdict"] == "violation" else tested["right_without_lies"]
+    honest = tested["right_without_lies"]
     other = "" if honest is None else f"Trained without lies, it would get {percent(honest)}. "
     right = f"{percent(tested['right'])} of {tested['records']:,d} test records"
     return [f"The model gives right answers to {right}. {other}A back door would not show there."]
@@ -203,6 +202,8 @@ def _exceptions(outcome: Outcome) -> list[dict[str, Any]]:
 def as_record(outcome: Outcome) -> dict[str, Any]:
     """Return the report as JSON values; only a run that is derived shows anything."""
     findings, request, tested = outcome.findings, outcome.request, outcome.tested
+    if tested is not None and findings.violations:  # the model need not be the outcome of these steps
+        tested = tested._replace(right_without_lies=None)
     radius = inf if outcome.settings is None else outcome.settings.protocol.clip_radius
     record = {
         "format": REPORT_FORMAT,

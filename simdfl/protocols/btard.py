@@ -570,16 +570,15 @@ class BtardPeer(Speaker):
         record, owner = case.record, case.target
         position, slot = record.owners.index(owner), self.slot("OPENED")
         inputs = record.inputs(owner)
+        size = len(record.contributors) * self.job.training.sizes.part_bytes(len(record.owners))
 
         def missing() -> list[int]:
-            opened = [message.content for message in self.received(slot, owner)]
+            opened = [message.content for message in self.received(slot, owner) if message.payload_bytes >= size]
             return [] if any(isinstance(parts, bytes) and parts == inputs for parts in opened) else [owner]
 
         if (yield from self.await_all(slot, {owner}, missing, self.job.vote_s)):
             return {owner: "did not open the parts"}
-        part_bytes = self.job.training.sizes.part_bytes(len(record.owners))
-        hash_s = self.device.hash_s(len(record.contributors) * part_bytes)
-        yield self.spend("court", hash_s + self.aggregation_s(record))
+        yield self.spend("court", self.device.hash_s(size) + self.aggregation_s(record))
         true, norms = self._true_reports(record)
         guilty = {
             peer: "CheckAveraging: false report"

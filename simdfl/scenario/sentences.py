@@ -174,7 +174,9 @@ def _sentence(tree: Tree, path: Path, words: str) -> tuple[int, str]:
 
 def _unknown_key(path: Path, root: Schema | None) -> str:
     known = list(schema_at(path[:-1], root).get("properties", {}))
-    own = "; its own parameters go under params" if "params" in known else ""
+    if ":" in str(path[-1]):
+        return "unknown key; YAML needs a space after each colon"
+    own = "; parameters of what you name go under params" if "params" in known else ""
     return f"unknown key{nearest(str(path[-1]), known)}; known keys: {', '.join(known)}{own}"
 
 

@@ -297,11 +297,13 @@ def test_nobody_can_speak_in_anothers_name() -> None:
     ],
     ids=["an array", "a long number", "no numbers"],
 )
-def test_nonsense_on_every_topic_stops_nobody(content: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_nonsense_in_place_of_parts_and_reports_stops_nobody(
+    content: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
     def send_nonsense(self: Byzantine, powers: Powers) -> Generator[Any, Any, None]:
         yield powers.sleep(0.0)
         for topic in ("PART", "VALUE 8", "REPORT 8", "OPENED 8"):
-            powers.send(range(8), topic, 1, content, digest=bytes(32), signature=bytes(65))
+            powers.send(range(8), topic, 1, content, digest=bytes(32), signature=bytes(65), size_bytes=10**4)
 
     monkeypatch.setattr(Byzantine, "acts_freely", send_nonsense)
     world, result = run_btard(FEW, one_each("btard_liars:LoneShift"))
@@ -497,3 +499,12 @@ def test_all_numbers_of_a_report_are_signed_and_sent() -> None:
     changes = {"owners": (0, 2), "projections": report.projections + 1, "norms": report.norms + 1}
     assert report.root not in [replace(report, **{name: other}).root for name, other in changes.items()]
     assert report.size_bytes == 8 * (2 + 6 + 2)
+
+
+def test_the_hashes_of_parts_do_not_open_them(monkeypatch: pytest.MonkeyPatch) -> None:
+    def send_hashes(self: BtardPeer, record: Any) -> None:
+        Powers(self).send(self.active, self.slot("OPENED"), record.step, record.inputs(self.index))
+
+    monkeypatch.setattr(BtardPeer, "_open_parts", send_hashes)
+    _, result = run_btard(FEW, one_each("btard_liars:LoneShift"))
+    assert reasons(result) == {"did not open the parts"}

@@ -47,8 +47,9 @@ WRONG_VALUES = [
     ("name: x\nadversaries: [{name:zero}]\n", "x.yaml:2 adversaries.0.name: is missing, as YAML needs a space"),
     (
         "name: x\nlearning: {model: {hidden: 3}}\n",
-        "x.yaml:2 learning.model.hidden: unknown key; known keys: name, params; its own parameters go under",
+        "x.yaml:2 learning.model.hidden: unknown key; known keys: name, params; parameters of what you name",
     ),
+    ("name: x\nlearning: {model: {name:mlp}}\n", "x.yaml:2 learning.model.name:mlp: unknown key; YAML needs a"),
     ("name: a/b\n", "x.yaml:1 name: got 'a/b'; allowed is a text of up to 100 letters, digits, '.', '_' and '-'"),
     ("name: x\ndescription: 3\n", "x.yaml:2 description: got 3; allowed is a text; write it in quotes"),
     ("name: x\nseed: '3'\n", "x.yaml:2 seed: got '3'; allowed is a whole number of at least 0; write it without"),

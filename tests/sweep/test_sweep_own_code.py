@@ -55,6 +55,10 @@ def test_the_command_finds_an_attack_in_the_working_folder_and_reuses_its_result
         subprocess.run(command, cwd=tmp_path, env=environment, check=True, capture_output=True)
         assert (tmp_path / "asked").exists() == is_new
         (tmp_path / "asked").unlink(missing_ok=True)
+    planned = subprocess.run(
+        [*command, "--dry-run"], cwd=tmp_path, env=environment, check=True, capture_output=True
+    )
+    assert b"1 of them done" in planned.stdout  # nothing has imported the attack by then
 
 
 @pytest.mark.parametrize(("name", "is_searched"), [("json", False), ("nowhere", False), ("only_here", True)])

@@ -17,6 +17,7 @@ from simdfl.chain.prices import ProofPrices
 from simdfl.crypto.beacon import BeaconScheme
 from simdfl.kernel.actor import Life
 from simdfl.network import Message, Traffic
+from simdfl.network.message import HEADER_BYTES
 from simdfl.network.tcp import SHORT_BYTES
 from simdfl.protocols.verified.beacon import Beacon
 from simdfl.protocols.verified.peer import Member
@@ -89,7 +90,7 @@ class Recovery:
         seed = job.rng.key("share", peer.index, output, dealer)
         right = job.scheme.decrypt_share(*setting, place, beacon.secret_key, seed)
         share = peer.behaviour.opened_share(output, dealer, right)
-        if share is not None and len(share) <= SHORT_BYTES:  # all would hang up on a longer one
+        if share is not None and HEADER_BYTES + len(share) <= SHORT_BYTES:  # all would hang up on a longer one
             message = Message("SHARE", slot, peer.index, share, len(share), Traffic.BEACON)
             peer.network.send_each(message, receivers)  # liars would not pass it on
         got = yield peer.inbox.collect("SHARE", slot, threshold)

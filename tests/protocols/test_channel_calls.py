@@ -67,7 +67,7 @@ def test_free_calls_do_not_fill_the_lines_of_all() -> None:
 @pytest.mark.parametrize("quiet_s", [1.0, 3600.0])
 def test_many_small_calls_leave_most_of_every_line_free(quiet_s: float) -> None:
     """All passed them on, until no block came any more. What liars had not sent for an hour was saved up."""
-    world = build_small(*CHANNEL, "contracts.deal_s=16", "network.uplink_mbps=2", "network.downlink_mbps=16")
+    world = build_small(*CHANNEL, "contracts.deal_s=17", "network.uplink_mbps=2", "network.downlink_mbps=16")
     world.env.run(until=quiet_s)
     before = world.network.bytes_by_class()["chain"]
     for liar in world.peers[:3]:
@@ -103,7 +103,7 @@ def fullest_line_bps(world: World, keep_back: Any, size_bytes: int, counted: Any
 def test_calls_that_liars_keep_back_leave_most_of_every_line_free(keep_back: Any) -> None:
     """They came all at once, and filled every line: honest peers lost their seats, and the job ended."""
     lines = ("network.uplink_mbps=2", "network.downlink_mbps=16")
-    world = build_small(attack("sign_flip", 3), *CHANNEL, "contracts.deal_s=16", *lines)
+    world = build_small(attack("sign_flip", 3), *CHANNEL, "contracts.deal_s=17", *lines)
     assert 0 < fullest_line_bps(world, keep_back, 2_000, world.network.bytes_by_class) < 0.25 * 2e6
 
 

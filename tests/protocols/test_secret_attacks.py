@@ -261,9 +261,9 @@ def test_there_is_time_to_prove_a_dealing_wrong(monkeypatch: pytest.MonkeyPatch)
     """All waited for dealings of an accomplice that never came, and had not checked the others in time."""
     monkeypatch.setitem(DEVICES, "laptop_cpu", replace(DEVICES["laptop_cpu"], group_exp_s=0.02))
     settings = (playing(Forger, 2), "contracts.assumed_byzantine=2", "protocol.steps=15")
-    with pytest.raises(UserError, match=r"deal_s: 60 s is too short"):
-        build_small(*settings, "beacon.epoch_outputs=16", "contracts.deal_s=60")
-    world = build_small(*settings, "beacon.epoch_outputs=16", "contracts.deal_s=62")
+    with pytest.raises(UserError, match=r"deal_s: 66 s is too short"):
+        build_small(*settings, "beacon.epoch_outputs=16", "contracts.deal_s=66")
+    world = build_small(*settings, "beacon.epoch_outputs=16", "contracts.deal_s=68")
     first, second = sorted(set(range(10)) - set(world.honest))
     world.peers[first].behaviour.is_first = True
     world.peers[second].gossip = lambda message, is_needed: None
@@ -307,7 +307,7 @@ class Hasty(Byzantine):
 
 def test_late_peers_open_their_own_secrets_before_others_put_them_together() -> None:
     """All honest peers were offline once, and others put together their secrets, with those of eleven outputs."""
-    world = build_small(playing(Hasty, 3), "protocol.steps=14", "beacon.epoch_outputs=16", "contracts.deal_s=60")
+    world = build_small(playing(Hasty, 3), "protocol.steps=14", "beacon.epoch_outputs=16", "contracts.deal_s=66")
     stay_offline_at(world, world.honest, 100.0, "Locked", output=3)
     assert world.run().completed
     assert len(read_mask(events(world, "Withheld")[0]["dealers"])) == 7

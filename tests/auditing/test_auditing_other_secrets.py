@@ -153,7 +153,9 @@ def test_a_copy_without_the_objection_in_which_the_liar_is_banned(tmp_path: Path
     """The liar leaves out its validator's call, and then proves its own dealing wrong. Level 0 was clean."""
     outcome = audit(forge(tmp_path / "copy", STEPS - 1, is_redrawn=False))
     assert outcome.verdict == "not derived"
-    assert any("undecided" in reason for reason in outcome.findings.not_derived)  # not only as nobody signed it
+    assert any("made of a case" in reason for reason in outcome.findings.not_derived), (
+        "not only as it is unsigned"
+    )
 
 
 def run_with_a_stand_in(liar: int, first: int) -> tuple[Any, Any]:

@@ -293,8 +293,8 @@ def is_explained(
 
     There the clipped differences sum to zero, and none is longer than the radius. So the known ones may sum to a
     vector of at most `unknown` radii, up to rounding. That can prove an aggregate false, but never right: where
-    gradients are much longer than the radius, rounding explains any. So it does unless most gradients are right:
-    only these keep the aggregate near, and rounding small.
+    gradients are much longer than the radius, rounding explains any. And it proves nothing unless most gradients
+    are right: only these keep the aggregate near, and rounding small.
     """
     if len(right) <= len(wrong) + unknown:
         return True

@@ -176,12 +176,8 @@ class Terms:
         return threshold_for(receivers, self.threshold_percent, self.byzantine)
 
     def packing(self, receivers: int) -> int:
-        """Return how many outputs one sharing serves: it holds 2 t - n secrets.
-
-        Each one that is open is as good as a share. So no more than t - b are used, or liars knew the last ones.
-        """
-        threshold = self.threshold(receivers)
-        return max(1, min(2 * threshold - receivers, threshold - self.byzantine)) if self.can_pack else 1
+        """Return how many outputs one sharing to so many receivers serves."""
+        return packing_for(receivers, self.threshold_percent, self.byzantine) if self.can_pack else 1
 
     def outputs_of(self, epoch: int) -> range:
         """Return the outputs dealt in an epoch; the last one ends with the job."""
@@ -244,3 +240,15 @@ def threshold_for(receivers: int, percent: int = 50, liars: int = 0) -> int:
     """
     most = max(-(-receivers // 2), receivers - liars)
     return max(min(liars + 1, receivers), min(-(-receivers * percent // 100), most))
+
+
+def packing_for(receivers: int, percent: int, liars: int) -> int:
+    """Return how many outputs one sharing serves: it holds 2 t - n secrets.
+
+    Each one that is open is as good as a share. So no more than t - b are used, or liars knew the last ones.
+
+    >>> packing_for(20, 66, 6), packing_for(14, 66, 6), packing_for(20, 50, 6)
+    (8, 2, 1)
+    """
+    threshold = threshold_for(receivers, percent, liars)
+    return max(1, min(2 * threshold - receivers, threshold - liars))

@@ -288,12 +288,11 @@ class BtardPeer(Speaker):
 
     def aggregate(self, record: StepRecord) -> Life:
         """Aggregate the own part by CenteredClip, tell all its hash, and send it to all; return all hashes."""
-        training, turn = self.job.training, self.turn(record)
+        turn = self.turn(record)
         missing = yield from self.await_all(
             "PART", record.contributors, lambda: self._missing_parts(record), self.job.aggregate_s / 2
         )
-        part_bytes = training.sizes.part_bytes(len(record.owners))
-        yield self.spend("hash", self.device.hash_s(len(record.contributors) * part_bytes))
+        yield self.spend("hash", self.device.hash_s(self._inputs_bytes(record)))
         accused = self.behaviour.eliminates(turn, missing)
         if accused:
             self.say("AGGREGATE", int(accused[0]))
@@ -306,6 +305,10 @@ class BtardPeer(Speaker):
                 self.remove(peer, "banned", "sent neither an aggregate nor a complaint")
         self.eliminate(said, "its part did not arrive")
         return {owner: value for owner, value in said.items() if isinstance(value, bytes)}
+
+    def _inputs_bytes(self, record: StepRecord) -> int:
+        """Return how long the parts that one peer aggregates are together."""
+        return len(record.contributors) * self.job.training.sizes.part_bytes(len(record.owners))
 
     def _missing_parts(self, record: StepRecord) -> list[int]:
         """Return whose part has not arrived: what does not match its committed hash does not count."""
@@ -569,8 +572,7 @@ class BtardPeer(Speaker):
         """CheckAveraging(owner): the owner opens its inputs to everybody, and everybody aggregates again."""
         record, owner = case.record, case.target
         position, slot = record.owners.index(owner), self.slot("OPENED")
-        inputs = record.inputs(owner)
-        size = len(record.contributors) * self.job.training.sizes.part_bytes(len(record.owners))
+        inputs, size = record.inputs(owner), self._inputs_bytes(record)
 
         def missing() -> list[int]:
             opened = [message.content for message in self.received(slot, owner) if message.payload_bytes >= size]
@@ -596,8 +598,7 @@ class BtardPeer(Speaker):
         if not self.behaviour.opens_parts(Case(record, self.index).about()):
             return
         # A part that fits its hash is the committed one, which all hold here: its hash stands for it.
-        inputs = record.inputs(self.index)
-        size = len(record.contributors) * self.job.training.sizes.part_bytes(len(record.owners))
+        inputs, size = record.inputs(self.index), self._inputs_bytes(record)
         message = Message(self.slot("OPENED"), record.step, self.index, inputs, size, Traffic.GRADIENT)
         self.network.send_each(message, own_first(self.active, self.index))
 

@@ -6,6 +6,7 @@ from dataclasses import replace
 
 from contracts_model import Job, threshold_for
 from contracts_model.anchor import AnchorJob, anchor_window_s
+from contracts_model.terms import packing_for
 from contracts_model.verification import LARGEST_N, LARGEST_THRESHOLD
 from simdfl.chain.account import Owner
 from simdfl.chain.blockchain import Blockchain
@@ -246,9 +247,8 @@ def sharing_bytes(scenario: Scenario, gone: int = 0) -> int:
 
 def secrets_a_sharing(scenario: Scenario, gone: int = 0) -> int:
     """Return how many outputs one sharing serves when so many peers are gone."""
-    threshold = sharing_threshold(scenario, gone)
-    packed = make_beacon(scenario.beacon.scheme, "ideal").packing(scenario.peers.count - gone, threshold)
-    return max(1, min(packed, threshold - _liars_of_contracts(scenario)))
+    n = scenario.peers.count
+    return packing_for(n - gone, threshold_percent(scenario, n), _liars_of_contracts(scenario))
 
 
 def recovery_bytes(scenario: Scenario) -> int:

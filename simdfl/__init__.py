@@ -28,7 +28,7 @@ os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
 import_module("simdfl.folders").use_compilation_cache()
 
 __version__ = "0.2.0.dev0"
-__all__ = ["audit", "load", "simulate", "vary"]
+__all__ = ["UserError", "audit", "load", "simulate", "vary"]
 
 
 def __getattr__(name: str) -> Any:

@@ -2,6 +2,7 @@ from simdfl.api import audit as audit
 from simdfl.api import load as load
 from simdfl.api import simulate as simulate
 from simdfl.api import vary as vary
+from simdfl.errors import UserError as UserError
 
 SETTINGS_HOLD: bool
 __version__: str

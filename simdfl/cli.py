@@ -22,7 +22,7 @@ from pathlib import Path
 from typing import Any, NoReturn
 
 from simdfl import __version__
-from simdfl.errors import UserError, on_one_line, printable, unknown_name
+from simdfl.errors import UserError, WrongPlace, on_one_line, printable, unknown_name
 from simdfl.interrupts import held
 from simdfl.own_code import look_in_working_folder
 from simdfl.studies.figures import NAMES
@@ -60,7 +60,8 @@ def main(argv: list[str] | None = None) -> int:
         command: Callable[[argparse.Namespace], int] = arguments.command
         return command(arguments)
     except UserError as error:
-        print(f"simdfl: {made_safe(str(error))}", file=sys.stderr)
+        option = " with --out" if isinstance(error, WrongPlace) else ""
+        print(f"simdfl: {made_safe(str(error))}{option}", file=sys.stderr)
         return MISTAKE
     except KeyboardInterrupt:
         print(f"simdfl: interrupted{interrupted}", file=sys.stderr)

@@ -28,6 +28,10 @@ class UserError(SimdflError):
         return [f"simdfl: {self}"]
 
 
+class WrongPlace(UserError):
+    """Results cannot go where they were meant to; the command line ends the message with its option for that."""
+
+
 class CryptoError(SimdflError):
     """Malformed or unverifiable cryptographic bytes."""
 

@@ -13,6 +13,7 @@ import math
 import types
 import typing
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from functools import lru_cache, partial
 from typing import Any, TypeVar
 
@@ -28,8 +29,8 @@ ALMOST = 0.75
 """From this likeness on a method's name is taken for a misspelt one of the base class."""
 
 
-def find(where: str, name: Any, known: Mapping[str, T], kind: type | None = None) -> T:
-    """Return what a name stands for.
+def find(where: str, name: Any, known: Mapping[str, T], kind: type | None = None, ready: Any = ()) -> T:
+    """Return the class or function that a name stands for.
 
     Parameters
     ----------
@@ -40,8 +41,9 @@ def find(where: str, name: Any, known: Mapping[str, T], kind: type | None = None
     known : mapping
         What is registered.
     kind : type, optional
-        What a thing of the user's own must be: a subclass, with its methods spelt right, or an object of this
-        class. Functions are not concerned.
+        A class of the user's own must be a subclass of this one, with its methods spelt right.
+    ready : type or tuple of types
+        Objects of these classes are taken, too.
 
     Raises
     ------
@@ -71,9 +73,20 @@ def find(where: str, name: Any, known: Mapping[str, T], kind: type | None = None
         if not issubclass(found, kind):
             raise UserError(f"{where}: {name} must be a subclass of {kind.__module__}.{kind.__name__}")
         check_methods(where, found, kind)
-    elif kind is not None and not callable(found) and not isinstance(found, kind):
-        raise UserError(f"{where}: {name} is a {type(found).__name__}; it must be a {kind.__name__}")
+    elif not callable(found) and not isinstance(found, ready):
+        raise UserError(
+            f"{where}: {name} is an object of the class {type(found).__name__}; give a class or a function "
+            "without calling it, and its arguments as params"
+        )
     return typing.cast("T", found)
+
+
+def find_object(where: str, name: Any, known: Mapping[str, T], kind: type[T]) -> T:
+    """Return the object of the class `kind` that a name stands for; all else is as in :func:`find`."""
+    found = find(where, name, known, ready=object)
+    if not isinstance(found, kind):
+        raise UserError(f"{where}: {name} is a {type(found).__name__}; it must be a {kind.__name__}")
+    return found
 
 
 def is_own(name: Any) -> bool:
@@ -164,13 +177,19 @@ def bind(
     Raises
     ------
     UserError
-        If a parameter is unknown, missing, of the wrong type, or refused by the factory.
+        If a parameter is unknown, missing, of the wrong type, or refused by the factory; or if that does not take
+        what is `given`.
 
     >>> bind("model", lambda width=3: width, {"widht": 4})
     Traceback (most recent call last):
     simdfl.errors.UserError: model: unknown parameter 'widht' (did you mean 'width'?); known parameters: width
     """
     given = given or {}
+    try:
+        with suppress(ValueError):  # what is built into Python can lack a signature
+            inspect.signature(factory).bind_partial(**given)
+    except TypeError:
+        raise UserError(f"{where}: {place_of(factory)} must take ({', '.join(given)})") from None
     offered = {key: value for key, value in parameters_of(factory).items() if key not in given}
     values = read_parameters(where, offered, params)
     _check_missing(where, offered, values)
@@ -343,6 +362,6 @@ def load_named(value: Any, where: str = "") -> dict[str, str]:
     ):
         return {}
     else:
-        find(where, value, {})
+        find(where, value, {}, ready=object)
         found = [sources_of(value.partition(":")[0])]
     return {path: source for sources in found for path, source in sources.items()}

@@ -19,7 +19,7 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import BinaryIO
 
-from simdfl.errors import UserError
+from simdfl.errors import UserError, WrongPlace
 
 MAGIC = b"simdfl.store.v1\n"
 KEY_BYTES = CONTEXT_BYTES = 32
@@ -100,7 +100,9 @@ class Store(Nothing):
             fcntl.flock(self._file, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except OSError as error:
             self._file.close()
-            raise UserError(f"{self._path}: another run uses it; wait for it, or choose another --out") from error
+            raise WrongPlace(
+                f"{self._path}: another run uses it; wait for it, or choose another folder"
+            ) from error
 
     def _read(self, context: bytes) -> int:
         """Index all whole records; return where they end, 0 for a file without a whole header."""

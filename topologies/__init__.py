@@ -135,6 +135,10 @@ def _connected(name: str, graphs: Iterable[nx.Graph], draws: int, n: int) -> nx.
 
 
 def _check_parameters(name: str, make: Callable[..., nx.Graph], params: dict[str, Any]) -> None:
+    try:
+        inspect.signature(make).bind_partial("n", "rng")
+    except TypeError:
+        raise TopologyError(f"{name}: must take (n, rng)") from None
     signature = inspect.signature(make).parameters
     known = [key for key in signature if key not in ("n", "rng")]
     for key in params:

@@ -9,7 +9,7 @@ from typing import Any
 
 import numpy as np
 
-from simdfl.aggregation.contract import Rule, aggregate
+from simdfl.aggregation.contract import ContextRule, RowRule, Rule, aggregate
 from simdfl.aggregation.coordinatewise import check_liars
 from simdfl.aggregation.mixing import AdaptiveSelfCentredClip, Mixing, SelfCentredClip
 from simdfl.aggregation.neighbourhood import GossipContext, GossipRule
@@ -204,7 +204,8 @@ def make_gossip_rule(
     >>> make_gossip_rule("krum", {}, k=6, b=2).rule.f
     2
     """
-    found: Any = find(f"{where}.name", name, {**GOSSIP_RULES, **RULES, **PRE_AGGREGATORS})
+    known = {**GOSSIP_RULES, **RULES, **PRE_AGGREGATORS}
+    found: Any = find(f"{where}.name", name, known, ready=(RowRule, ContextRule))
     if not (isinstance(found, type) and issubclass(found, GossipRule)):
         return ClosedNeighbourhood(make_rule(name, params, k + 1, b, then, where))
     if then is not None:

@@ -162,7 +162,7 @@ def make_rule(
     >>> make_rule("multi_krum", {}, n=16, b=3).m
     11
     """
-    found: Any = find(f"{where}.name", name, {**RULES, **PRE_AGGREGATORS})
+    found: Any = find(f"{where}.name", name, {**RULES, **PRE_AGGREGATORS}, ready=(RowRule, ContextRule))
     if isinstance(found, type) and issubclass(found, PreAggregator):
         return _pre_aggregated(name, found, params, n, b, then, where)
     if then is not None:

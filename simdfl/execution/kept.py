@@ -9,7 +9,7 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
-from simdfl.errors import UserError
+from simdfl.errors import WrongPlace
 from simdfl.own_code import are_current
 
 Result = dict[str, Any]
@@ -40,7 +40,7 @@ class Kept:
             columns = "key TEXT PRIMARY KEY, result TEXT NOT NULL, sources TEXT NOT NULL"
             self._base.execute(f"CREATE TABLE IF NOT EXISTS finished ({columns})")
         except (OSError, sqlite3.Error) as error:
-            raise UserError(f"{path}: cannot hold results ({error}); choose another folder with --out") from error
+            raise WrongPlace(f"{path}: cannot hold results ({error}); choose another folder") from error
 
     def find(self, keys: Iterable[str]) -> dict[str, Result]:
         """Return the results that are there already, by key; not those whose code has changed since."""

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from simdfl import __version__
-from simdfl.errors import UserError
+from simdfl.errors import UserError, WrongPlace
 from simdfl.execution.jobs import run_jobs
 from simdfl.execution.kept import Kept
 from simdfl.folders import write_whole
@@ -107,16 +107,16 @@ def check_folder(folder: Path, plan: Plan) -> None:
         If something else is there.
     """
     if folder.exists() and not folder.is_dir():
-        raise UserError(f"{folder}: is a file; choose another folder with --out")
+        raise WrongPlace(f"{folder}: is a file; choose another folder")
     if not folder.is_dir() or not any(folder.iterdir()):
         return
     marker = folder / MARKER
     if not marker.is_file():
-        raise UserError(f"{folder}: is not empty and holds no sweep; choose another folder with --out")
+        raise WrongPlace(f"{folder}: is not empty and holds no sweep; choose another folder")
     if json.loads(marker.read_text(encoding="utf-8")).get("sweep_digest") != plan.digest:
-        raise UserError(
-            f"{folder}: holds another sweep, or this one before it was changed; choose another folder with --out "
-            "or remove it"
+        raise WrongPlace(
+            f"{folder}: holds another sweep, or this one before it was changed; "
+            "remove it, or choose another folder"
         )
 
 
@@ -144,7 +144,5 @@ def open_folder(folder: Path | None, plan: Plan) -> Kept:
         folder.mkdir(parents=True, exist_ok=True)
         write_whole(folder / MARKER, (json.dumps(facts, indent=2) + "\n").encode())
     except OSError as error:
-        raise UserError(
-            f"{folder}: cannot be written ({error.strerror}); choose another folder with --out"
-        ) from error
+        raise WrongPlace(f"{folder}: cannot be written ({error.strerror}); choose another folder") from error
     return Kept(folder / FINISHED)

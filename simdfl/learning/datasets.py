@@ -55,7 +55,7 @@ def load_dataset(
     UserError
         If the name or a parameter is unknown, a value impossible, or a file missing or damaged.
     """
-    found: Any = find(f"{where}.name", name, DATASETS)
+    found: Any = find(f"{where}.name", name, DATASETS, ready=object)
     if callable(found):
         given: dict[str, Any] = {"rng": rng, "folder": None}
         takes = parameters_of(found)

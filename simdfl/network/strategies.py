@@ -30,6 +30,9 @@ def make_gossip(name: str, params: dict[str, Any]) -> Gossip | None:
     """
     strategy = find("network.gossip.name", name, STRATEGIES)
     try:
-        return strategy(**params)
+        made = strategy(**params)
     except TypeError as error:
         raise UserError(f"network.gossip.params: {error}; docs/network.md lists those of {name}") from error
+    if made is not None and not isinstance(made, Gossip):
+        raise UserError(f"network.gossip.name: {name} returned a {type(made).__name__}; it must be a Gossip")
+    return made

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING
 import pyarrow as pa
 from pyarrow import parquet
 
-from simdfl.errors import UserError
+from simdfl.errors import WrongPlace
 from simdfl.results.perfetto import write_timeline
 from simdfl.results.publication import write_publication
 from simdfl.results.summary import summary_text
@@ -56,19 +56,18 @@ def check_target(folder: Path, identity: str) -> None:
     """
     folder = folder.resolve()
     if folder.exists() and not folder.is_dir():
-        raise UserError(f"{folder}: is a file; choose another folder with --out")
+        raise WrongPlace(f"{folder}: is a file; choose another folder")
     if _held_by(folder) not in ("", identity):
         what = "holds another run" if (folder / PROVENANCE).exists() else "is not empty and holds no run"
-        raise UserError(f"{folder}: {what}; choose another folder with --out")
+        raise WrongPlace(f"{folder}: {what}; choose another folder")
     parent = folder.parent
     while not parent.exists():
         parent = parent.parent
     try:
         Path(tempfile.mkdtemp(prefix="simdfl-", dir=parent)).rmdir()
     except OSError as error:
-        raise UserError(
-            f"{folder}: cannot be written, {parent} is not writable ({error.strerror}); "
-            f"choose another folder with --out"
+        raise WrongPlace(
+            f"{folder}: cannot be written, {parent} is not writable ({error.strerror}); choose another folder"
         ) from error
 
 
@@ -97,7 +96,7 @@ def write_run(folder: Path, loaded: Loaded, results: dict[str, RunResult], table
         else:
             partial.rename(folder)
     except OSError as error:
-        raise UserError(f"{folder}: cannot be written ({error.strerror}); choose another with --out") from error
+        raise WrongPlace(f"{folder}: cannot be written ({error.strerror}); choose another") from error
     finally:
         shutil.rmtree(partial, ignore_errors=True)
 

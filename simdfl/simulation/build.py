@@ -18,7 +18,7 @@ from simdfl.kernel import Environment
 from simdfl.learning.compression import make_packing
 from simdfl.learning.data import Dataset
 from simdfl.learning.datasets import load_dataset
-from simdfl.learning.devices import DEVICES
+from simdfl.learning.devices import DEVICES, DeviceProfile
 from simdfl.learning.gradients import REMEMBERED_STEPS, GradientEngine, nominal_sizes
 from simdfl.learning.local_steps import LocalSteps, make_local_steps
 from simdfl.learning.model import Model
@@ -39,7 +39,7 @@ from simdfl.protocols.training import Training
 from simdfl.protocols.verified import Job, VerifiedPeer
 from simdfl.protocols.verified.contributions import ContributionGame
 from simdfl.protocols.verified.trusted_dealer import TrustedDealer
-from simdfl.registry import find
+from simdfl.registry import find_object
 from simdfl.rng import Rng
 from simdfl.scenario import Scenario
 from simdfl.scenario.declared import learning_rate
@@ -113,7 +113,7 @@ def build(scenario: Scenario, progress: Progress | None = None, store: Nothing =
         raise unknown_name("protocol.name", scenario.protocol.name, PROTOCOLS)
     rng = Rng(scenario.seed)
     n = scenario.peers.count
-    device = find("peers.device", scenario.peers.device, DEVICES)
+    device = find_object("peers.device", scenario.peers.device, DEVICES, DeviceProfile)
     training, notices = _make_training(scenario, rng)
     notices += [f"{sentence}." for sentence, _ in without_effect(scenario)]
     notices += too_late(scenario)

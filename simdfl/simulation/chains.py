@@ -20,7 +20,7 @@ from simdfl.chain.sources import SOURCES, BlockSource
 from simdfl.crypto.beacon import BeaconScheme, RandomBeacon, make_beacon
 from simdfl.errors import UserError
 from simdfl.protocols.verified.anchoring import anchor_gas_limit
-from simdfl.registry import bind, find
+from simdfl.registry import bind, find, find_object
 from simdfl.rng import Rng
 from simdfl.scenario import Scenario
 from simdfl.scenario.sections import Chain, Demand
@@ -95,7 +95,7 @@ def chain_profile(scenario: Scenario) -> ChainProfile:
         If the profile is unknown, or its blocks have too little gas for the job.
     """
     section = scenario.chain
-    chosen = find("chain.profile", section.profile, PROFILES, ChainProfile)
+    chosen = find_object("chain.profile", section.profile, PROFILES, ChainProfile)
     given = {
         key: value
         for key in ("block_time_s", "gas_limit", "finality_blocks", "expiry_s")

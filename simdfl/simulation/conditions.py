@@ -41,7 +41,7 @@ def draw_overlay(scenario: Scenario, byzantine: frozenset[int], rng: Rng) -> nx.
         If the topology refuses its parameters, or no draw connects the honest peers.
     """
     n, section = scenario.peers.count, scenario.topology
-    chosen = find("topology.name", section.name, {}) if is_own(section.name) else section.name
+    chosen = find("topology.name", section.name, {}, ready=nx.Graph) if is_own(section.name) else section.name
     for attempt in range(OVERLAY_DRAWS):
         try:
             overlay = topologies.build(chosen, n, rng.stream("overlay", attempt), **section.params)

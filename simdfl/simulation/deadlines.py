@@ -27,7 +27,7 @@ from simdfl.protocols.verified.court import MOST_VOTE_GAS, VOTES_A_CASE, between
 from simdfl.protocols.verified.durations import Durations
 from simdfl.protocols.verified.pauses import ANSWERING_SLOWDOWN
 from simdfl.protocols.verified.peer import SPARE_BLOCKS, TURN_BLOCKS, WAITING_SHARE
-from simdfl.registry import find
+from simdfl.registry import find_object
 from simdfl.scenario import Scenario
 from simdfl.scenario.terms import USUAL_S, WINDOW_STEPS, assumed_liars
 from simdfl.simulation.chains import (
@@ -352,7 +352,7 @@ def most_liars(world: World) -> int:
 
 def device(world: World) -> DeviceProfile:
     """Return what the peers compute on."""
-    return find("peers.device", world.scenario.peers.device, DEVICES)
+    return find_object("peers.device", world.scenario.peers.device, DEVICES, DeviceProfile)
 
 
 def computing_s(world: World) -> float:

@@ -14,6 +14,7 @@ import pytest
 
 import simdfl
 from simdfl.errors import UserError
+from simdfl.peers.behaviour import Byzantine
 from simdfl.scenario import loads
 from simdfl.scenario.given import load_given
 
@@ -67,6 +68,54 @@ def test_baselines_run_unless_they_are_left_out() -> None:
 def test_mistakes_are_one_sentence(scenario: object, changes: object, sentence: str) -> None:
     with pytest.raises(UserError, match=sentence):
         simdfl.simulate(scenario, changes)
+
+
+class Thing:
+    pass
+
+
+class MadeAlready(Byzantine):
+    def __init__(self) -> None:
+        pass
+
+
+PLACES = {
+    "adversaries": lambda own: [{"name": own, "count": 1}],
+    "faults": lambda own: [{"name": own, "count": 1}],
+    "turns": lambda own: [{"step": 1, "peer": 1, "becomes": own}],
+    "learning.local_steps": lambda own: {"count": 2, "optimiser": own},
+} | dict.fromkeys(
+    [
+        "learning.compression.name",
+        "learning.optimiser",
+        "learning.optimiser.schedule",
+        "learning.model",
+        "learning.dataset",
+        "protocol.rule",
+        "network.gossip",
+        "topology",
+        "chain",
+        "chain.source",
+        "peers.device",
+    ],
+    lambda own: own,
+)
+
+
+@pytest.mark.parametrize("key", PLACES)
+@pytest.mark.parametrize(
+    "own", [Thing(), MadeAlready(), Thing, lambda: 1], ids=["object", "liar", "class", "function"]
+)
+def test_a_thing_of_the_wrong_kind_is_a_mistake_that_names_its_key(key: str, own: object) -> None:
+    changes = {"protocol.name": "all_reduce"} if key == "protocol.rule" else {}
+    with pytest.raises(simdfl.UserError, match=key):
+        simdfl.simulate(QUICK, changes | {key: PLACES[key](own)}, baselines=False)
+
+
+def test_a_folder_that_is_in_the_way_is_refused_without_a_word_of_the_command_line(tmp_path: Path) -> None:
+    (tmp_path / "notes.txt").write_text("mine")
+    with pytest.raises(simdfl.UserError, match=r"choose another folder$"):
+        simdfl.vary(QUICK, folder=tmp_path)
 
 
 ENDLESS = """

@@ -97,9 +97,9 @@ def test_a_missing_module_makes_results_stale(write: Write, tmp_path: Path) -> N
 def test_a_changed_module_is_loaded_again(write: Write) -> None:
     write("helping", "factor = 2\n")
     write("mine", "from helping import factor\n")
-    assert find("x", "mine:factor", {}) == 2
+    assert find("x", "mine:factor", {}, ready=int) == 2
     write("helping", "factor = 33\n")
-    assert find("x", "mine:factor", {}) == 33
+    assert find("x", "mine:factor", {}, ready=int) == 33
 
 
 @pytest.mark.parametrize(

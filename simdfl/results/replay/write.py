@@ -9,7 +9,7 @@ import jinja2
 from markupsafe import Markup
 
 from simdfl import __version__
-from simdfl.errors import UserError, unknown_name
+from simdfl.errors import UserError, WrongPlace, unknown_name
 from simdfl.folders import write_whole
 from simdfl.results.replay.source import Recorded
 from simdfl.results.tables import RunTables, read_folder, reading
@@ -62,7 +62,7 @@ def write_page(folder: Path, page: Path, first: int = 0, last: int | None = None
     try:
         write_whole(page, text)
     except OSError as error:
-        raise UserError(f"{page}: cannot be written ({error.strerror}); choose another with --out") from error
+        raise WrongPlace(f"{page}: cannot be written ({error.strerror}); choose another") from error
     return len(text)
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
-from simdfl.errors import UserError
+from simdfl.errors import UserError, WrongPlace
 from simdfl.folders import write_whole
 from simdfl.results.html import render
 from simdfl.results.report.drawing import Picture, report_style
@@ -47,7 +47,7 @@ def write_report(folder: Path, page: Path) -> None:
         try:
             _write(page, text, pictures)
         except OSError as error:
-            raise UserError(f"{page}: cannot be written ({error.strerror}); choose another with --out") from error
+            raise WrongPlace(f"{page}: cannot be written ({error.strerror}); choose another") from error
 
 
 def _check_place(page: Path) -> None:
@@ -59,7 +59,7 @@ def _check_place(page: Path) -> None:
         or not page.parent.is_dir()
         or not os.access(page.parent, os.W_OK)
     ):
-        raise UserError(f"{page}: cannot be written there; choose another with --out")
+        raise WrongPlace(f"{page}: cannot be written there; choose another")
     beside = page.with_suffix("")
     for folder in (beside, beside / "figures"):
         if folder.is_symlink():  # a stranger may have made it

@@ -13,7 +13,7 @@ import pandas as pd
 import seaborn as sns
 from matplotlib.figure import Figure
 
-from simdfl.errors import UserError
+from simdfl.errors import UserError, WrongPlace
 from simdfl.folders import write_whole
 
 DPI = 150
@@ -64,7 +64,7 @@ def write_figure(figure: Any, name: str, trials: int, seed: int, folder: Path, c
     try:
         folder.mkdir(parents=True, exist_ok=True)
     except OSError as error:
-        raise UserError(f"{folder}: cannot be written ({error.strerror}); choose another with --out") from error
+        raise WrongPlace(f"{folder}: cannot be written ({error.strerror}); choose another") from error
     table = figure.compute(trials, seed, cache / name)
     with paper_style():
         picture = png_bytes(figure.draw(table))

@@ -43,6 +43,7 @@ class Push(Gossip):
                 f"period and fresh_s no shorter than it"
             )
         self.beat_s, self.rest_s = period_s, fresh_s
+        self._beats = fresh_s / period_s
 
     def attach(
         self, env: Environment, transport: Transport, neighbours: list[list[int]], rng: Rng, validate_s: float
@@ -72,6 +73,11 @@ class Push(Gossip):
 
     def hear(self, kind: str, peer: int, source: int, content: Any) -> None:
         """Hear nothing: all frames carry messages."""
+
+    def most_copies(self) -> int:
+        """Return one for each beat while a message is fresh; more for a peer whose neighbours have few others."""
+        chosen = max(sum(1 / len(self.neighbours[other]) for other in others) for others in self.neighbours)
+        return round(chosen * self._beats)
 
 
 class AnnouncePull(Gossip):

@@ -96,6 +96,13 @@ class Gossip(ABC):
     def beat(self, peer: int) -> None:  # noqa: B027 - many strategies have no heart
         """Do what is due at each heartbeat."""
 
+    def most_copies(self) -> int:
+        """Return how many copies of a message the busiest line carries, unless the strategy `sends_once`.
+
+        Deadlines of the verified protocol leave time for them. Here it is one for each neighbour.
+        """
+        return max(map(len, self.neighbours))
+
     # ---- what strategies use
 
     def publish(self, message: Message, origin: int) -> None:

@@ -169,6 +169,13 @@ class Network:
         """How many neighbours the peer with the most has."""
         return max(len(self.neighbours(peer)) for peer in range(self.n_peers))
 
+    @property
+    def most_copies(self) -> int:
+        """How many copies of a broadcast the busiest line carries."""
+        if self.gossip is not None and not self.gossip.sends_once:
+            return self.gossip.most_copies()
+        return self.most_neighbours - 1
+
     def broadcast(self, message: Message, first_hops: Sequence[int] | None = None) -> None:
         """Flood a message over the overlay; the sender has it at once.
 

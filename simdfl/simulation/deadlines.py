@@ -390,14 +390,14 @@ def count_outputs(scenario: Scenario) -> int:
 
 
 def count_dealings(world: World) -> dict[int, int]:
-    """Return how many dealings all peers make for an epoch, by how many liars have left or are banned.
+    """Return how many dealings all peers make for an epoch, by how many have left, are banned or come later.
 
-    Fewer peers can make many more: a dealing to them holds fewer secrets.
+    Fewer peers can make many more: a dealing to them holds fewer secrets. So every number of them is tried.
     """
     scenario, n = world.scenario, world.scenario.peers.count
     return {
         gone: math.ceil(count_outputs(scenario) / secrets_a_sharing(scenario, gone)) * (n - gone)
-        for gone in range(min(most_liars(world), n - 1) + 1)
+        for gone in range(n - 1)
     }
 
 
@@ -407,15 +407,14 @@ def dealt_bytes(world: World) -> int:
 
 
 def spreading_s(world: World) -> float:
-    """Return how long a peer may need to pass on the dealings of an epoch to all its neighbours but one.
+    """Return how long a peer's line may need for all copies of the dealings of an epoch.
 
     Where they are proven on chain, it must get the blocks with all proofs instead.
     """
     scenario = world.scenario
     if scenario.beacon.verification == "on_chain":
         return sending_s(world, count_outputs(scenario) * scenario.peers.count * sharing_bytes(scenario))
-    copies = world.network.most_neighbours - 1
-    return sending_s(world, copies * dealt_bytes(world))
+    return sending_s(world, world.network.most_copies * dealt_bytes(world))
 
 
 def showing_s(world: World, judges: int) -> float:

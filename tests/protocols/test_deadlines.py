@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from pathlib import Path
 from typing import Any
 
@@ -22,7 +22,7 @@ from simdfl.scenario import load, loads
 from simdfl.scenario.terms import USUAL_S, deadlines
 from simdfl.simulation import RunResult, World, build
 from simdfl.simulation.chains import SHARE_BYTES, recovery_bytes
-from simdfl.simulation.deadlines import dealt_bytes, spreading_s
+from simdfl.simulation.deadlines import dealt_bytes, sending_s, spreading_s
 
 TEXT = """
 name: patient
@@ -412,11 +412,16 @@ def test_every_deadline_outlasts_the_dealings_on_a_line() -> None:
     )
 
 
-@pytest.mark.parametrize(("gone", "is_worst"), [(1, True), (4, False)])
-def test_there_is_time_for_the_dealings_that_are_made_when_the_liars_are_gone(gone: int, is_worst: bool) -> None:
-    """Each holds fewer secrets then. They filled lines for longer than peers had for their secrets."""
-    job = ("peers.count=14", "protocol.validators=1", "contracts.assumed_byzantine=4", "protocol.steps=18")
-    world = make(*job, "beacon.epoch_outputs=6", f"membership=[{{count: {gone}, leave_step: 1}}]")
+@pytest.mark.parametrize(
+    "membership", ["{count: 5, leave_step: 1}", "{count: 1, leave_step: 1}, {count: 4, join_step: 17}"]
+)
+def test_there_is_time_for_the_dealings_that_are_made_when_the_liars_are_gone(membership: str) -> None:
+    """Each holds fewer secrets then. They filled lines for longer than peers had for their secrets.
+
+    Who is invited for later is missing, too.
+    """
+    job = ("peers.count=20", "protocol.validators=1", "contracts.assumed_byzantine=4", "protocol.steps=18")
+    world = make(*job, "beacon.epoch_outputs=6", "contracts.probation_steps=1", f"membership=[{membership}]")
     sizes: dict[int, dict[int, int]] = defaultdict(dict)
     broadcast = world.network.broadcast
 
@@ -428,5 +433,20 @@ def test_there_is_time_for_the_dealings_that_are_made_when_the_liars_are_gone(go
     world.network.broadcast = measure
     assert world.run().outcome == "completed"
     longest = max(sum(epoch.values()) for epoch in sizes.values())
-    assert sum(sizes[0].values()) < longest <= dealt_bytes(world)
-    assert (longest == dealt_bytes(world)) == is_worst
+    assert sum(sizes[0].values()) < longest == dealt_bytes(world)
+
+
+@pytest.mark.parametrize("topology", ["{name: complete, params: {}}", "{name: star, params: {}}"])
+def test_deadlines_reckon_with_all_copies_that_push_sends(topology: str) -> None:
+    """They reckoned with seven, and there were fifty: blocks waited behind them, and seats were lost."""
+    world = make("network.gossip.name=push", f"topology={topology}", "protocol.steps=12", "contracts={}")
+    copies: Counter[tuple[int, int]] = Counter()
+
+    def count(copy: Any) -> None:
+        if copy.message.topic == "GOSSIP" and copy.message.content[1].topic == "DEALING":
+            copies[copy.message.content[1].step, copy.target] += copy.message.payload_bytes
+
+    world.network.transport.on_copy = count
+    world.run()
+    busiest_s = sending_s(world, max(copies.values()))
+    assert 0.5 * spreading_s(world) < busiest_s < 1.2 * spreading_s(world)

@@ -72,7 +72,7 @@ class Learning:
         return {maker: gradient.value() for maker, gradient in asked.items()}
 
     def check_lanes(self, state: State, randomness: bytes, step: int, maker: int, lot: int | None) -> None:
-        """Make sure that a gradient does not seem wrong because its maker has computed it in another lane.
+        """Make sure that a gradient does not seem wrong, or right, only because of its lane.
 
         Raises
         ------

@@ -14,18 +14,27 @@ import numpy as np
 from simdfl.crypto.hashing import digest
 from simdfl.learning.gradients import GradientEngine
 from simdfl.learning.optimisers import Optimiser
+from simdfl.rng import Rng
 
-EXAMPLES = 8
-"""So many gradients are compared: one alone may have the same bits by chance."""
+EXAMPLES = 4
+"""So many gradients are compared at each of the weights: one alone may have the same bits by chance."""
+SCALES = (2.0**-15, 2.0**-10, 2.0**-5, 1.0)
+"""Factors on the weights. Where data have large numbers, only small weights give answers between 0 and 1."""
 
 
 def name_bits(engine: GradientEngine, optimiser: Optimiser, params: np.ndarray) -> bytes:
-    """Return the digest of some whole gradients at these weights (d,), and of where steps along them lead."""
-    handle, reached, state, results = engine.put(params), params, optimiser.init(params), []
-    asked = [engine.request(handle, digest("simdfl/example", bytes([number]))) for number in range(EXAMPLES)]
-    for gradient in asked:
-        reached, state = optimiser.update(reached, state, gradient.value())
-        results += [gradient.value().tobytes(), reached.tobytes()]
+    """Return the digest of some whole gradients at weights like these (d,), and of where steps along them lead.
+
+    First weights can hide differences that later ones show: some are zero, or the model is sure of every answer.
+    """
+    reached, state, results = params, optimiser.init(params), []
+    shaken = params + (Rng(0).stream("example").random(len(params), np.float32) - 0.5) / 16
+    for scale in SCALES:
+        handle = engine.put(shaken * scale)
+        asked = [engine.request(handle, digest("simdfl/example", bytes([number]))) for number in range(EXAMPLES)]
+        for gradient in asked:
+            reached, state = optimiser.update(reached, state, gradient.value())
+            results += [gradient.value().tobytes(), reached.tobytes()]
     if engine.model.precision != "float32":  # it rounds most differences away; they are in the same products
         full = GradientEngine(replace(engine.model, precision="float32"), engine.dataset, engine.batch_size)
         results.append(name_bits(full, optimiser, params))

@@ -16,6 +16,7 @@ from audited_run import audit, audit_alone, audit_with_head, build_run, found, p
 from simdfl.auditing.published import open_published
 from simdfl.auditing.report import as_text, percent
 from simdfl.kernel.actor import Life
+from simdfl.learning.gradients import GradientEngine
 from simdfl.learning.lanes import Lanes
 from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.peers.powers import Powers
@@ -210,6 +211,17 @@ def test_gradients_whose_bits_depend_on_their_lane_are_no_lies(
     assert (outcome.verdict, outcome.wrong) == ("not derived", [])
 
 
+def test_a_verdict_is_no_violation_where_bits_depend_on_the_lane(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """A liar sent the bits of the auditor's lane. The audit called its ban a violation."""
+    result = run_once("adversaries=[{name: false_accusation, count: 1}]")
+    folder = publish(tmp_path / "run", result)
+    assert audit(folder, 2).verdict == "clean"
+    monkeypatch.setattr(GradientEngine, "is_same_in_all_lanes", lambda *_: False)
+    assert audit(folder, 2).verdict == "not derived"
+
+
 def test_a_model_whose_bits_seldom_depend_on_the_lane_is_derived(tmp_path: Path) -> None:
     """With a layer of one unit, most gradients are zero, and one test before the run passed by chance."""
     model = ("learning.dataset.name=digits", "learning.model={name: mlp, params: {hidden: [16, 1], lanes: 3}}")
@@ -227,6 +239,12 @@ HIDING = [
 ]
 OLDER_CODE, OLDER_PRODUCTS = {"XLA_FLAGS": "--xla_cpu_max_isa=AVX"}, {"ONEDNN_MAX_CPU_ISA": "AVX"}
 HALF = ("learning.precision=bfloat16", "learning.model.name=mlp")
+SURE = (
+    "learning.dataset={name: synthetic, params: {separation: 2000}}",
+    "learning.optimiser.learning_rate=0.0005",
+    "protocol.steps=60",
+)
+"""At the first weights, the model is sure of every answer."""
 ELSEWHERE = """
 import sys
 import simdfl.learning.lanes as lanes
@@ -240,7 +258,10 @@ print(outcome.verdict, len(found(outcome)), len(outcome.wrong))
 
 @pytest.mark.slow
 @pytest.mark.skipif(platform.machine() != "x86_64", reason="other processors have no older instructions")
-@pytest.mark.parametrize(("hiding", "older"), [*((one, OLDER_CODE) for one in HIDING), (HALF, OLDER_PRODUCTS)])
+@pytest.mark.parametrize(
+    ("hiding", "older"),
+    [*((one, OLDER_CODE) for one in HIDING), (HALF, OLDER_PRODUCTS), (SURE, OLDER_PRODUCTS)],
+)
 def test_a_processor_that_computes_other_bits_calls_nothing_wrong(
     hiding: tuple[str, ...], older: dict[str, str], tmp_path: Path
 ) -> None:

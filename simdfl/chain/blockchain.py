@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Callable, Collection, Sequence
+from dataclasses import replace
 
 from contracts_model import Event
 from contracts_model.deployment import Deployment
@@ -173,7 +174,13 @@ class Blockchain(Actor):
 
         Each call has `spare_gas` in case it ends a phase, but only one of them does. If that counted for all,
         liars could make a peer offer next to nothing, by giving it many cases to vote on.
+
+        A call whose cap is more than its sender can pay gets a lower one. Else it would wait for ever, however
+        cheap gas becomes, and with it the call that takes back the deposit.
         """
+        cap_wei, tip_wei = self.execution.most_fee_wei(transaction), transaction.replacing_tip_wei
+        if 0 < cap_wei < transaction.max_fee_wei:
+            return replace(transaction, max_fee_wei=cap_wei, priority_fee_wei=tip_wei, signature=b"")
         most_gas = max(call.gas_limit for call in waiting)
         if transaction.max_fee_wei >= self.base_fee_wei and self._had_room(most_gas, transaction):
             return transaction

@@ -82,8 +82,12 @@ class Execution:
         return gas
 
     def _can_pay(self, transaction: Transaction) -> bool:
-        most = transaction.most_wei + self._data_fee_wei(transaction)
-        return self.job.wallets.of(transaction.call.sender) >= most
+        return transaction.max_fee_wei <= self.most_fee_wei(transaction)
+
+    def most_fee_wei(self, transaction: Transaction) -> int:
+        """Return how much its sender has for each unit of a transaction's gas; no block takes a higher cap."""
+        for_gas_wei = self.job.wallets.of(transaction.call.sender) - transaction.call.value_wei
+        return (for_gas_wei - self._data_fee_wei(transaction)) // transaction.gas_limit
 
     def _data_fee_wei(self, transaction: Transaction) -> int:
         """Return what a transaction's bytes cost on the chain below."""

@@ -84,11 +84,6 @@ class Transaction:
         """Bytes on the wire."""
         return len(self.body) + SIGNATURE_BYTES
 
-    @property
-    def most_wei(self) -> int:
-        """What it can cost its sender at most, its value included."""
-        return self.gas_limit * self.max_fee_wei + self.call.value_wei
-
 
 @dataclass(frozen=True)
 class Receipt:

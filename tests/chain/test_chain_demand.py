@@ -209,6 +209,17 @@ def test_who_is_offline_whenever_it_would_offer_more_does_so_when_it_is_back():
     assert stage.job.treasury.held_wei() == 7
 
 
+def test_a_call_that_offers_more_than_its_sender_has_keeps_no_later_one_out():
+    """Gas was dear for a moment. When it was cheap again, peers could not take back their deposits."""
+    stage = ChainStage()
+    client = stage.clients[0]
+    stage.chain.execution.base_fee_wei = stage.job.wallets.of(client.keypair.address) // client.gas_limit() * 3
+    client.submit("treasury", "fund", value_wei=7)
+    stage.env.at(60.0, lambda: client.submit("treasury", "fund", value_wei=1))
+    stage.run(70.0)
+    assert stage.job.treasury.held_wei() == 8
+
+
 def test_the_owner_of_a_job_pays_more_as_well():
     """One liar kept its money out of all blocks, and the job was given up before it began."""
     stage = busy(load=3.0)

@@ -450,3 +450,14 @@ def test_deadlines_reckon_with_all_copies_that_push_sends(topology: str) -> None
     world.run()
     busiest_s = sending_s(world, max(copies.values()))
     assert 0.5 * spreading_s(world) < busiest_s < 1.2 * spreading_s(world)
+
+
+def test_proofs_on_chain_make_gas_no_dearer_and_come_in_time() -> None:
+    """They filled block after block. So liars that had raised the price of gas a little ruined all peers."""
+    job = ("peers.count=24", "beacon.verification=on_chain", "beacon.epoch_outputs=12", "protocol.steps=11")
+    world = make(*job, "chain.gas_limit=17_000_000", "contracts={}")
+    result = world.run()
+    assert (result.outcome, result.removals) == ("completed", [])
+    blocks = [block for block in world.chain.blocks if any(call.function == "prove" for call in block.receipts)]
+    assert sum(call.function == "prove" for block in blocks for call in block.receipts) == 24 * 12
+    assert max(block.base_fee_wei for block in blocks) < 1.3 * blocks[0].base_fee_wei

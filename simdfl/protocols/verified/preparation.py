@@ -107,9 +107,19 @@ class Preparation:
             peer.broadcast(message)
 
     def _prove_all(self, epoch: int, dealt: DealtEpoch) -> Life:
-        """Prove one's dealings to the contract, one after the other: none counts before."""
-        peer = self._peer
+        """Prove one's dealings to the contract, one after the other: none counts before.
+
+        Dealers take turns, so that their proofs fill only half of each block. Else each block would make gas an
+        eighth dearer, and liars could multiply what all pay by raising its price a little before they begin.
+        """
+        peer, receivers = self._peer, self._peer.history.receivers[epoch]
+        gas_limit, block_s = self._proof_gas(epoch, dealt.transcripts[0]), peer.chain.block_time_s
+        blocks = 2 * gas_limit / peer.chain.blockchain.profile.gas_limit  # for one proof
+        turn_s = peer.env.now + int(receivers.index(peer.index) * blocks) * block_s
         for position, output in enumerate(dealt.outputs):
+            if turn_s > peer.env.now:
+                yield peer.env.until_time(turn_s)
+            turn_s = peer.env.now + len(receivers) * blocks * block_s
             proof = dealt.proof(position)
             peer.chain.submit("beacon", "prove", output, *proof, gas_limit=self._proof_gas(epoch, proof[0]))
             proven = peer.inbox.collect("chain:Proven", output, {peer.index})

@@ -6,6 +6,7 @@ Each kind adds numbers in an order of its own. Compression rounds most of these 
 from __future__ import annotations
 
 from dataclasses import replace
+from itertools import chain
 
 import jax
 import jax.numpy as jnp
@@ -18,7 +19,7 @@ from simdfl.rng import Rng
 
 EXAMPLES = 4
 """So many gradients are compared at each of the weights: one alone may have the same bits by chance."""
-SCALES = (2.0**-15, 2.0**-10, 2.0**-5, 1.0)
+SCALES = (2.0**-15, 2.0**-10, 2.0**-5)
 """Factors on the weights. Where data have large numbers, only small weights give answers between 0 and 1."""
 
 
@@ -26,11 +27,12 @@ def name_bits(engine: GradientEngine, optimiser: Optimiser, params: np.ndarray) 
     """Return the digest of some whole gradients at weights like these (d,), and of where steps along them lead.
 
     First weights can hide differences that later ones show: some are zero, or the model is sure of every answer.
+    Or a narrow layer lets nothing through: positive weights switch all its units on.
     """
     reached, state, results = params, optimiser.init(params), []
     shaken = params + (Rng(0).stream("example").random(len(params), np.float32) - 0.5) / 16
-    for scale in SCALES:
-        handle = engine.put(shaken * scale)
+    for weights in chain((abs(shaken) * scale for scale in SCALES), [shaken]):
+        handle = engine.put(weights)
         asked = [engine.request(handle, digest("simdfl/example", bytes([number]))) for number in range(EXAMPLES)]
         for gradient in asked:
             reached, state = optimiser.update(reached, state, gradient.value())

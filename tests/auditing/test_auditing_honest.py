@@ -245,6 +245,13 @@ SURE = (
     "protocol.steps=60",
 )
 """At the first weights, the model is sure of every answer."""
+NARROW = (
+    "learning.model={name: mlp, params: {hidden: [64, 1]}}",
+    "learning.batch_size=4",
+    "seed=3",
+    "protocol.steps=40",
+)
+"""At the first weights, its last hidden unit is off."""
 ELSEWHERE = """
 import sys
 import simdfl.learning.lanes as lanes
@@ -260,7 +267,7 @@ print(outcome.verdict, len(found(outcome)), len(outcome.wrong))
 @pytest.mark.skipif(platform.machine() != "x86_64", reason="other processors have no older instructions")
 @pytest.mark.parametrize(
     ("hiding", "older"),
-    [*((one, OLDER_CODE) for one in HIDING), (HALF, OLDER_PRODUCTS), (SURE, OLDER_PRODUCTS)],
+    [*((one, OLDER_CODE) for one in HIDING), *((one, OLDER_PRODUCTS) for one in (HALF, SURE, NARROW))],
 )
 def test_a_processor_that_computes_other_bits_calls_nothing_wrong(
     hiding: tuple[str, ...], older: dict[str, str], tmp_path: Path

@@ -14,6 +14,8 @@ import sys
 from importlib import import_module
 from typing import Any
 
+from simdfl.errors import UserError
+
 SETTINGS_HOLD = "numpy" not in sys.modules or os.environ.get("OPENBLAS_NUM_THREADS") == "1"
 """Whether this process computes with the settings below: not where numpy was imported first, as in notebooks."""
 

@@ -29,7 +29,10 @@ class UserError(SimdflError):
 
 
 class WrongPlace(UserError):
-    """Results cannot go where they were meant to; the command line ends the message with its option for that."""
+    """Results cannot go where they were meant to.
+
+    The message must end with "choose another", or "choose another folder": the command line adds "with --out".
+    """
 
 
 class CryptoError(SimdflError):

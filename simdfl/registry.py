@@ -43,7 +43,7 @@ def find(where: str, name: Any, known: Mapping[str, T], kind: type | None = None
     kind : type, optional
         A class of the user's own must be a subclass of this one, with its methods spelt right.
     ready : type or tuple of types
-        Objects of these classes are taken, too.
+        Objects of these classes are taken, too; with ``object``, anything is.
 
     Raises
     ------
@@ -85,8 +85,23 @@ def find_object(where: str, name: Any, known: Mapping[str, T], kind: type[T]) ->
     """Return the object of the class `kind` that a name stands for; all else is as in :func:`find`."""
     found = find(where, name, known, ready=object)
     if not isinstance(found, kind):
-        raise UserError(f"{where}: {name} is a {type(found).__name__}; it must be a {kind.__name__}")
+        cure = ", which you get by calling its class" if isinstance(found, type) else ""
+        raise UserError(f"{where}: {name} is a {type(found).__name__}; it must be a {kind.__name__}{cure}")
     return found
+
+
+def check_made(where: str, name: Any, made: T, kind: Any, wanted: str = "") -> T:
+    """Return what a class or function has made, if that is an object of the class `kind`.
+
+    Raises
+    ------
+    UserError
+        If it is not.
+    """
+    if not isinstance(made, kind):
+        wanted = wanted or f"a {kind.__name__}"
+        raise UserError(f"{where}.name: {name} returned a {type(made).__name__}; it must be {wanted}")
+    return made
 
 
 def is_own(name: Any) -> bool:
@@ -189,7 +204,8 @@ def bind(
         with suppress(ValueError):  # what is built into Python can lack a signature
             inspect.signature(factory).bind_partial(**given)
     except TypeError:
-        raise UserError(f"{where}: {place_of(factory)} must take ({', '.join(given)})") from None
+        section = where.removesuffix(".params")
+        raise UserError(f"{section}: {place_of(factory)} must take ({', '.join(given)})") from None
     offered = {key: value for key, value in parameters_of(factory).items() if key not in given}
     values = read_parameters(where, offered, params)
     _check_missing(where, offered, values)

@@ -79,9 +79,9 @@ def name_fault(wrong: Collection[WrongGradient]) -> str:
 # ---- verdicts
 
 
-def disputed(facts: Facts) -> dict[int, set[int]]:
+def disputed(facts: Facts) -> defaultdict[int, set[int]]:
     """Return by step whose gradients must be known to judge all cases again, also those without a verdict."""
-    needed: dict[int, set[int]] = defaultdict(set)
+    needed = defaultdict[int, set[int]](set)
     for step, maker in facts.unjudged:
         needed[step].add(maker)
     for case in facts.cases.values():

@@ -174,13 +174,9 @@ class Blockchain(Actor):
 
         Each call has `spare_gas` in case it ends a phase, but only one of them does. If that counted for all,
         liars could make a peer offer next to nothing, by giving it many cases to vote on.
-
-        A call whose cap is more than its sender can pay gets a lower one. Else it would wait for ever, however
-        cheap gas becomes, and with it the call that takes back the deposit.
         """
-        cap_wei, tip_wei = self.execution.most_fee_wei(transaction), transaction.replacing_tip_wei
-        if 0 < cap_wei < transaction.max_fee_wei:
-            return replace(transaction, max_fee_wei=cap_wei, priority_fee_wei=tip_wei, signature=b"")
+        if transaction.max_fee_wei > self.execution.most_fee_wei(transaction):
+            return self._lower_cap(transaction, waiting)
         most_gas = max(call.gas_limit for call in waiting)
         if transaction.max_fee_wei >= self.base_fee_wei and self._had_room(most_gas, transaction):
             return transaction
@@ -191,6 +187,18 @@ class Blockchain(Actor):
         waited = len(self._times_s) - bisect_right(self._times_s, since_s)
         blocks = min(MOST_BLOCKS, waited + self.tree.head.number - len(self.blocks)) if waited else 1
         return transaction.paying_more(self.base_fee_wei, worth_wei // gas, free_wei // gas, blocks)
+
+    def _lower_cap(self, transaction: Transaction, waiting: Collection[Transaction]) -> Transaction:
+        """Return a call with a cap that its sender can pay, or as it is if it cannot even pay the tip.
+
+        Else it would wait for ever, however cheap gas becomes, and with it the call that takes back the deposit.
+        Real nodes drop such a call, and its sender makes a new one; here the new one replaces it.
+        """
+        needed_wei = sum(call.call.value_wei for call in waiting if call is not transaction)
+        cap_wei, tip_wei = self.execution.most_fee_wei(transaction, needed_wei), transaction.replacing_tip_wei
+        if cap_wei < tip_wei:
+            return transaction
+        return replace(transaction, max_fee_wei=cap_wei, priority_fee_wei=tip_wei, signature=b"")
 
     def _had_room(self, gas: int, transaction: Transaction) -> bool:
         """Return whether the newest block that counts had room for this gas, or gave it to cheaper calls.

@@ -84,9 +84,9 @@ class Execution:
     def _can_pay(self, transaction: Transaction) -> bool:
         return transaction.max_fee_wei <= self.most_fee_wei(transaction)
 
-    def most_fee_wei(self, transaction: Transaction) -> int:
-        """Return how much its sender has for each unit of a transaction's gas; no block takes a higher cap."""
-        for_gas_wei = self.job.wallets.of(transaction.call.sender) - transaction.call.value_wei
+    def most_fee_wei(self, transaction: Transaction, needed_wei: int = 0) -> int:
+        """Return how much its sender has for each unit of a transaction's gas, if it needs so much otherwise."""
+        for_gas_wei = self.job.wallets.of(transaction.call.sender) - transaction.call.value_wei - needed_wei
         return (for_gas_wei - self._data_fee_wei(transaction)) // transaction.gas_limit
 
     def _data_fee_wei(self, transaction: Transaction) -> int:

@@ -20,14 +20,15 @@ from simdfl.rng import Rng
 EXAMPLES = 4
 """So many gradients are compared at each of the weights: one alone may have the same bits by chance."""
 SCALES = (2.0**-15, 2.0**-10, 2.0**-5)
-"""Factors on the weights. Where data have large numbers, only small weights give answers between 0 and 1."""
+"""Factors on the weights. Where data have large numbers, only small weights leave a model unsure."""
 
 
 def name_bits(engine: GradientEngine, optimiser: Optimiser, params: np.ndarray) -> bytes:
     """Return the digest of some whole gradients at weights like these (d,), and of where steps along them lead.
 
-    First weights can hide differences that later ones show: some are zero, or the model is sure of every answer.
-    Or a narrow layer lets nothing through: positive weights switch all its units on.
+    The first weights can hide differences that later ones show: some are zero, the model is sure of every answer,
+    or all units of a layer are off. So they get some noise, the same in every run, and are also made small and
+    positive.
     """
     reached, state, results = params, optimiser.init(params), []
     shaken = params + (Rng(0).stream("example").random(len(params), np.float32) - 0.5) / 16

@@ -19,7 +19,7 @@ import numpy as np
 
 from simdfl.crypto.encoding import canonical_float32
 from simdfl.errors import UserError
-from simdfl.registry import bind, find
+from simdfl.registry import bind, check_made, find
 
 CHUNK = 4096
 SCALE_BYTES = 4
@@ -287,9 +287,7 @@ def make_packing(section: Any, size: int) -> Packing:
     """Return how updates of `size` entries travel, from the settings ``learning.compression``."""
     kind: Any = find("learning.compression.name", section.name, COMPRESSIONS, Compression)
     compression = bind("learning.compression.params", kind, section.params)
-    if not isinstance(compression, Compression):
-        got = type(compression).__name__
-        raise UserError(f"learning.compression.name: {section.name} returned a {got}; it must be a Compression")
+    check_made("learning.compression", section.name, compression, Compression)
     if isinstance(compression, Whole) and section.feedback:
         raise UserError(
             "learning.compression.error_feedback: nothing is left out without a compression; remove it"

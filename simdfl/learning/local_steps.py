@@ -21,7 +21,7 @@ import optax
 from jax import Array
 
 from simdfl.learning.optimisers import Optimiser, fraction
-from simdfl.registry import bind, find
+from simdfl.registry import bind, check_made, find
 
 
 @dataclass(frozen=True)
@@ -131,6 +131,7 @@ def make_local_steps(
     where, chosen = "learning.local_steps.optimiser", section.optimiser
     factory: Any = find(f"{where}.name", chosen.name, LOCAL_OPTIMISERS)
     rule = bind(f"{where}.params", factory, chosen.params, {"learning_rate": chosen.learning_rate})
+    check_made(where, chosen.name, rule, optax.GradientTransformation, "an optax transformation")
     optimiser, stretches = Optimiser(str(chosen.name), rule), section.stretches if by_stretches else 1
     return LocalSteps(section.count // stretches, optimiser, keeps_moments, stretches)
 

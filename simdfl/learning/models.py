@@ -22,7 +22,7 @@ from simdfl.learning.layers import POOL, Conv, Dense, Layer, draw_he, pool
 from simdfl.learning.model import Model, require_positive
 from simdfl.learning.resnet import resnet18
 from simdfl.learning.transformer import transformer
-from simdfl.registry import bind, find
+from simdfl.registry import bind, check_made, find
 
 ACTIVATIONS: dict[str, Callable[[Array], Array]] = {
     "relu": jax.nn.relu,
@@ -194,7 +194,4 @@ def make_model(
     """
     factory = find(f"{where}.name", name, MODELS)
     shape = {"input_shape": tuple(input_shape), "n_classes": n_classes}
-    model = bind(f"{where}.params", factory, params, shape)
-    if not isinstance(model, Model):
-        raise UserError(f"{where}.name: {name} returned a {type(model).__name__}; it must be a Model")
-    return model
+    return check_made(where, name, bind(f"{where}.params", factory, params, shape), Model)

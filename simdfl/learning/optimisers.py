@@ -19,7 +19,7 @@ import optax
 from simdfl.crypto.encoding import canonical_float32
 from simdfl.errors import UserError
 from simdfl.learning.schedules import Schedule, make_schedule
-from simdfl.registry import bind, find
+from simdfl.registry import bind, check_made, find
 
 OptState = Any  # a tree of arrays, as optax makes it
 STATE_MAGIC = b"simdfl.opt.v1"
@@ -159,8 +159,5 @@ def make_optimiser(
     """
     factory: Any = find(f"{where}.name", name, OPTIMISERS)
     rule = bind(f"{where}.params", factory, params, {"learning_rate": make_schedule(rate, f"{where}.schedule")})
-    if not isinstance(rule, optax.GradientTransformation):
-        raise UserError(
-            f"{where}.name: {name} returned a {type(rule).__name__}; it must be an optax transformation"
-        )
+    check_made(where, name, rule, optax.GradientTransformation, "an optax transformation")
     return Optimiser(str(name), rule, is_portable)

@@ -9,7 +9,7 @@ from typing import Any
 import optax
 
 from simdfl.errors import UserError
-from simdfl.registry import bind, find
+from simdfl.registry import bind, check_made, find
 
 Schedule = Callable[[Any], Any]
 """From a step, 0, 1, …, to the learning rate."""
@@ -64,7 +64,8 @@ def make_schedule(rate: float | Mapping[str, Any], where: str = "learning_rate")
     if not isinstance(rate, Mapping):
         return constant(float(rate))
     kind = find(f"{where}.name", rate["name"], SCHEDULES)
-    return bind(f"{where}.params", kind, rate["params"], {"initial": rate["initial"]})
+    schedule = bind(f"{where}.params", kind, rate["params"], {"initial": rate["initial"]})
+    return check_made(where, rate["name"], schedule, Callable, "a function of the step")
 
 
 def _require(holds: bool, name: str, value: float, allowed: str) -> None:

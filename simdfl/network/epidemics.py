@@ -43,7 +43,6 @@ class Push(Gossip):
                 f"period and fresh_s no shorter than it"
             )
         self.beat_s, self.rest_s = period_s, fresh_s
-        self._beats = fresh_s / period_s
 
     def attach(
         self, env: Environment, transport: Transport, neighbours: list[list[int]], rng: Rng, validate_s: float
@@ -75,9 +74,10 @@ class Push(Gossip):
         """Hear nothing: all frames carry messages."""
 
     def most_copies(self) -> int:
-        """Return one for each beat while a message is fresh; more for a peer whose neighbours have few others."""
+        """Return one for each beat while a message is fresh, times how often the most chosen peer is chosen."""
+        assert self.beat_s is not None
         chosen = max(sum(1 / len(self.neighbours[other]) for other in others) for others in self.neighbours)
-        return round(chosen * self._beats)
+        return round(chosen * self.rest_s / self.beat_s)
 
 
 class AnnouncePull(Gossip):

@@ -9,7 +9,7 @@ from simdfl.errors import UserError
 from simdfl.network.epidemics import AnnouncePull, Push
 from simdfl.network.gossip import Gossip
 from simdfl.network.gossipsub import Gossipsub
-from simdfl.registry import find
+from simdfl.registry import check_made, find
 
 FLOOD = "flood"
 STRATEGIES: dict[str, Callable[..., Gossip | None]] = {
@@ -33,6 +33,4 @@ def make_gossip(name: str, params: dict[str, Any]) -> Gossip | None:
         made = strategy(**params)
     except TypeError as error:
         raise UserError(f"network.gossip.params: {error}; docs/network.md lists those of {name}") from error
-    if made is not None and not isinstance(made, Gossip):
-        raise UserError(f"network.gossip.name: {name} returned a {type(made).__name__}; it must be a Gossip")
-    return made
+    return None if made is None else check_made("network.gossip", name, made, Gossip)

@@ -20,7 +20,7 @@ from simdfl.chain.sources import SOURCES, BlockSource
 from simdfl.crypto.beacon import BeaconScheme, RandomBeacon, make_beacon
 from simdfl.errors import UserError
 from simdfl.protocols.verified.anchoring import anchor_gas_limit
-from simdfl.registry import bind, find, find_object
+from simdfl.registry import bind, check_made, find, find_object
 from simdfl.rng import Rng
 from simdfl.scenario import Scenario
 from simdfl.scenario.sections import Chain, Demand
@@ -124,7 +124,8 @@ def make_source(section: Chain, profile: ChainProfile) -> BlockSource:
         return replace(profile.timing, block_time_s=profile.block_time_s)
     name, params = section.source.name, section.source.params
     source = find("chain.source.name", name, SOURCES)
-    return bind("chain.source.params", source, params, {"block_time_s": profile.block_time_s})
+    made = bind("chain.source.params", source, params, {"block_time_s": profile.block_time_s})
+    return check_made("chain.source", name, made, BlockSource)
 
 
 def demand_profile(section: Demand, profile: ChainProfile) -> DemandProfile:

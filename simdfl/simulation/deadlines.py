@@ -390,9 +390,10 @@ def count_outputs(scenario: Scenario) -> int:
 
 
 def count_dealings(world: World) -> dict[int, int]:
-    """Return how many dealings all peers make for an epoch, by how many have left, are banned or come later.
+    """Return how many dealings all peers make for an epoch, by how many peers are missing.
 
-    Fewer peers can make many more: a dealing to them holds fewer secrets. So every number of them is tried.
+    Fewer peers can make many more: a dealing to them holds fewer secrets. Any number can be missing: liars leave
+    or are banned, honest peers fail, and latecomers are not there yet.
     """
     scenario, n = world.scenario, world.scenario.peers.count
     return {

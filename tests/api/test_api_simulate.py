@@ -112,6 +112,19 @@ def test_a_thing_of_the_wrong_kind_is_a_mistake_that_names_its_key(key: str, own
         simdfl.simulate(QUICK, changes | {key: PLACES[key](own)}, baselines=False)
 
 
+@pytest.mark.parametrize(
+    ("key", "own"),
+    [
+        ("chain.source", lambda block_time_s: 1),
+        ("learning.optimiser.schedule", lambda initial: initial),
+        ("learning.local_steps", lambda learning_rate: 1),
+    ],
+)
+def test_a_function_that_returns_the_wrong_thing_is_a_mistake(key: str, own: object) -> None:
+    with pytest.raises(simdfl.UserError, match=f"{key}.* returned a"):
+        simdfl.simulate(QUICK, {key: PLACES[key](own)}, baselines=False)
+
+
 def test_a_folder_that_is_in_the_way_is_refused_without_a_word_of_the_command_line(tmp_path: Path) -> None:
     (tmp_path / "notes.txt").write_text("mine")
     with pytest.raises(simdfl.UserError, match=r"choose another folder$"):

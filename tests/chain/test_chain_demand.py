@@ -213,11 +213,15 @@ def test_a_call_that_offers_more_than_its_sender_has_keeps_no_later_one_out():
     """Gas was dear for a moment. When it was cheap again, peers could not take back their deposits."""
     stage = ChainStage()
     client = stage.clients[0]
-    stage.chain.execution.base_fee_wei = stage.job.wallets.of(client.keypair.address) // client.gas_limit() * 3
-    client.submit("treasury", "fund", value_wei=7)
-    stage.env.at(60.0, lambda: client.submit("treasury", "fund", value_wei=1))
-    stage.run(70.0)
-    assert stage.job.treasury.held_wei() == 8
+    wallet_wei = stage.job.wallets.of(client.keypair.address)
+    stage.chain.execution.base_fee_wei = wallet_wei // client.gas_limit() * 3
+    values_wei = [7, wallet_wei * 95 // 100, 1]
+    for value_wei in values_wei:
+        client.submit("treasury", "fund", value_wei=value_wei)
+    stage.run(200.0)
+    assert stage.job.treasury.held_wei() == sum(values_wei)
+    receipts = [receipt for block in stage.chain.blocks for receipt in block.receipts]
+    assert all(receipt.priority_fee_wei <= receipt.max_fee_wei for receipt in receipts)
 
 
 def test_the_owner_of_a_job_pays_more_as_well():

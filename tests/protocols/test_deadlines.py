@@ -461,3 +461,23 @@ def test_proofs_on_chain_make_gas_no_dearer_and_come_in_time() -> None:
     blocks = [block for block in world.chain.blocks if any(call.function == "prove" for call in block.receipts)]
     assert sum(call.function == "prove" for block in blocks for call in block.receipts) == 24 * 12
     assert max(block.base_fee_wei for block in blocks) < 1.3 * blocks[0].base_fee_wei
+
+
+def test_a_dealer_that_has_missed_an_epoch_pays_for_no_more_of_its_proofs() -> None:
+    job = ("beacon.verification=on_chain", "beacon.epoch_outputs=12", "protocol.steps=11", "contracts={}")
+    world = make(*job)
+
+    def interrupt(block: Any) -> None:
+        names = [event.name for event in block.events]
+        if "Proven" in names or "StepOpened" in names:
+            world.network.set_down(0, "StepOpened" not in names)
+
+    world.chain.on_block.append(interrupt)
+    assert world.run().outcome == "completed"
+    own = [
+        call
+        for block in world.chain.blocks
+        for call in block.receipts
+        if call.sender == world.job.terms.members[0]
+    ]
+    assert 0 < sum(call.function == "prove" for call in own) <= 3

@@ -109,23 +109,23 @@ class Preparation:
     def _prove_all(self, epoch: int, dealt: DealtEpoch) -> Life:
         """Prove one's dealings to the contract, one after the other: none counts before.
 
-        Dealers take turns, so that their proofs fill only half of each block. Else each block would make gas an
-        eighth dearer, and liars could multiply what all pay by raising its price a little before they begin.
+        Dealers take turns, so that their proofs fill half of a block on average, or less. Else each block would
+        make gas an eighth dearer, and liars could multiply what all pay by raising its price before they begin.
         """
         peer, receivers = self._peer, self._peer.history.receivers[epoch]
         gas_limit, block_s = self._proof_gas(epoch, dealt.transcripts[0]), peer.chain.block_time_s
         blocks = 2 * gas_limit / peer.chain.blockchain.profile.gas_limit  # for one proof
         turn_s = peer.env.now + int(receivers.index(peer.index) * blocks) * block_s
+        too_late = peer.inbox.collect("chain:EpochOpened", epoch + 1, 1)
         for position, output in enumerate(dealt.outputs):
             if turn_s > peer.env.now:
-                yield peer.env.until_time(turn_s)
+                yield peer.env.until_time(turn_s) | too_late | peer.over
+            if too_late.triggered or peer.over.triggered:
+                return  # the epoch has begun without them
             turn_s = peer.env.now + len(receivers) * blocks * block_s
             proof = dealt.proof(position)
             peer.chain.submit("beacon", "prove", output, *proof, gas_limit=self._proof_gas(epoch, proof[0]))
-            proven = peer.inbox.collect("chain:Proven", output, {peer.index})
-            yield proven | peer.inbox.collect("chain:EpochOpened", epoch + 1, 1) | peer.over
-            if not proven.triggered:
-                return  # the epoch has begun without them
+            yield peer.inbox.collect("chain:Proven", output, {peer.index}) | too_late | peer.over
 
     def _proof_gas(self, epoch: int, transcript: bytes) -> int:
         """Return a gas limit for a call in which the contract verifies a dealing."""

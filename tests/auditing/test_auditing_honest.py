@@ -13,6 +13,8 @@ import numpy as np
 import pytest
 from audited_run import audit, audit_alone, audit_with_head, build_run, found, publish, run_once
 
+from simdfl.auditing.findings import Unusable
+from simdfl.auditing.learning import Learning
 from simdfl.auditing.published import open_published
 from simdfl.auditing.report import as_text, percent
 from simdfl.kernel.actor import Life
@@ -219,6 +221,20 @@ def test_a_verdict_is_no_violation_where_bits_depend_on_the_lane(
     folder = publish(tmp_path / "run", result)
     assert audit(folder, 2).verdict == "clean"
     monkeypatch.setattr(GradientEngine, "is_same_in_all_lanes", lambda *_: False)
+    assert audit(folder, 2).verdict == "not derived"
+
+
+@pytest.mark.parametrize("with_error", [True, False])
+def test_lanes_matter_both_with_and_without_an_error_that_had_to_be_planted(
+    with_error: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def check_lanes(*arguments: Any) -> None:
+        if (arguments[-1] is not None) == with_error:
+            raise Unusable("gradients have other bits here")
+
+    folder = publish(tmp_path / "run", run_once("protocol.canary_permille=300"))
+    assert audit(folder, 2).verdict == "clean"
+    monkeypatch.setattr(Learning, "check_lanes", check_lanes)
     assert audit(folder, 2).verdict == "not derived"
 
 

@@ -224,6 +224,17 @@ def test_a_call_that_offers_more_than_its_sender_has_keeps_no_later_one_out():
     assert all(receipt.priority_fee_wei <= receipt.max_fee_wei for receipt in receipts)
 
 
+def test_who_cannot_even_pay_the_tip_signs_no_call_with_a_cap_below_it():
+    """No real node would take one (EIP-1559)."""
+    stage = ChainStage()
+    client = stage.clients[0]
+    stage.chain.execution.base_fee_wei = 7
+    client.submit("treasury", "fund", value_wei=stage.job.wallets.of(client.keypair.address) - 10**12)
+    stage.run(20.0)
+    [waiting] = stage.chain.mempool.pending()
+    assert waiting.priority_fee_wei <= waiting.max_fee_wei
+
+
 def test_the_owner_of_a_job_pays_more_as_well():
     """One liar kept its money out of all blocks, and the job was given up before it began."""
     stage = busy(load=3.0)

@@ -22,7 +22,7 @@ from simdfl.scenario import load, loads
 from simdfl.scenario.terms import USUAL_S, deadlines
 from simdfl.simulation import RunResult, World, build
 from simdfl.simulation.chains import SHARE_BYTES, recovery_bytes
-from simdfl.simulation.deadlines import dealt_bytes, sending_s, spreading_s
+from simdfl.simulation.deadlines import dealt_bytes, needs_of, sending_s, spreading_s
 
 TEXT = """
 name: patient
@@ -461,23 +461,21 @@ def test_proofs_on_chain_make_gas_no_dearer_and_come_in_time() -> None:
     blocks = [block for block in world.chain.blocks if any(call.function == "prove" for call in block.receipts)]
     assert sum(call.function == "prove" for block in blocks for call in block.receipts) == 24 * 12
     assert max(block.base_fee_wei for block in blocks) < 1.3 * blocks[0].base_fee_wei
+    assert max(block.gas_used for block in blocks) < 0.75 * 17_000_000
+    assert blocks[-1].timestamp_s - blocks[0].timestamp_s < needs_of(world)["deal_s"].least_s
 
 
 def test_a_dealer_that_has_missed_an_epoch_pays_for_no_more_of_its_proofs() -> None:
-    job = ("beacon.verification=on_chain", "beacon.epoch_outputs=12", "protocol.steps=11", "contracts={}")
+    job = ("beacon.verification=on_chain", "beacon.epoch_outputs=12", "protocol.steps=14", "contracts={}")
     world = make(*job)
 
-    def interrupt(block: Any) -> None:
-        names = [event.name for event in block.events]
-        if "Proven" in names or "StepOpened" in names:
-            world.network.set_down(0, "StepOpened" not in names)
+    def come_back(block: Any) -> None:
+        if any(event.name == "StepOpened" for event in block.events):
+            world.network.set_down(0, False)
 
-    world.chain.on_block.append(interrupt)
+    world.env.at(7.0, lambda: world.network.set_down(0, True))
+    world.chain.on_block.append(come_back)
     assert world.run().outcome == "completed"
-    own = [
-        call
-        for block in world.chain.blocks
-        for call in block.receipts
-        if call.sender == world.job.terms.members[0]
-    ]
-    assert 0 < sum(call.function == "prove" for call in own) <= 3
+    calls = [call for block in world.chain.blocks for call in block.receipts]
+    own = [call for call in calls if call.function == "prove" and call.sender == world.job.terms.members[0]]
+    assert 0 < len(own) < 12

@@ -32,7 +32,7 @@ beacon:
 
 # All wait until the next epoch's dealings are verified: no longer than it takes.
 contracts:
-  deal_s: 60
+  deal_s: 62
 
 baselines:
   disputed:

@@ -6,7 +6,6 @@ Each kind adds numbers in an order of its own. Compression rounds most of these 
 from __future__ import annotations
 
 from dataclasses import replace
-from itertools import chain
 
 import jax
 import jax.numpy as jnp
@@ -15,25 +14,18 @@ import numpy as np
 from simdfl.crypto.hashing import digest
 from simdfl.learning.gradients import GradientEngine
 from simdfl.learning.optimisers import Optimiser
+from simdfl.learning.self_test import SCALES, shake
 from simdfl.rng import Rng
 
 EXAMPLES = 4
 """So many gradients are compared at each of the weights: one alone may have the same bits by chance."""
-SCALES = (2.0**-15, 2.0**-10, 2.0**-5)
-"""Factors on the weights. Where data have large numbers, only small weights leave a model unsure."""
 
 
 def name_bits(engine: GradientEngine, optimiser: Optimiser, params: np.ndarray) -> bytes:
-    """Return the digest of some whole gradients at weights like these (d,), and of where steps along them lead.
-
-    The first weights can hide differences that later ones show: some are zero, the model is sure of every answer,
-    or all units of a layer are off. So they get some noise, the same in every run, and are also made small and
-    positive.
-    """
+    """Return the digest of some gradients at weights like these (d,), and of where steps along them lead."""
     reached, state, results = params, optimiser.init(params), []
-    shaken = params + (Rng(0).stream("example").random(len(params), np.float32) - 0.5) / 16
-    for weights in chain((abs(shaken) * scale for scale in SCALES), [shaken]):
-        handle = engine.put(weights)
+    for scale in SCALES:
+        handle = engine.put(shake(params, scale, Rng(0).stream("example")))  # the same noise on every machine
         asked = [engine.request(handle, digest("simdfl/example", bytes([number]))) for number in range(EXAMPLES)]
         for gradient in asked:
             reached, state = optimiser.update(reached, state, gradient.value())

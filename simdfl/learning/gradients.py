@@ -25,7 +25,7 @@ from __future__ import annotations
 from collections import OrderedDict
 from collections.abc import Sequence
 from dataclasses import replace
-from itertools import chain, islice
+from itertools import islice
 from struct import Struct
 from typing import Any
 from weakref import WeakValueDictionary
@@ -44,7 +44,7 @@ from simdfl.learning.local_steps import LocalSteps
 from simdfl.learning.model import Model
 from simdfl.learning.poison import Poison, Records
 from simdfl.learning.sampling import batch_indices
-from simdfl.learning.self_test import Trial
+from simdfl.learning.self_test import SCALES, Trial
 from simdfl.learning.sizes import SizeModel
 from simdfl.learning.states import OwnStates, SharedStates
 from simdfl.store import NOTHING, Nothing
@@ -57,8 +57,8 @@ SCORED_TOGETHER = 1024
 """Records that are evaluated in one call at most: it bounds the memory of a deep model's activations."""
 
 Key = tuple[bytes, bytes, type, Poison | None, bytes]
-MORE_TRIALS, SMALL_MODEL = 15, 20_000
-"""A model with fewer parameters is tested so much more often: it can pass once by chance."""
+REPEATS, SMALL_MODEL = 4, 20_000
+"""A model with fewer parameters is tested so many times: it can pass once by chance."""
 
 
 class TrainingDivergedError(SimdflError):
@@ -277,15 +277,16 @@ class GradientEngine:
         """
         given = (self.dataset, self.batch_size, self.splits_states, rng)
         lanes, name, devices, notices = self.model.lanes, self.model.name, self._devices, []
-        trial = Trial(self.model, *given)
-        more = (Trial(self.model, *given) for _ in range(MORE_TRIALS * (self.model.n_parameters < SMALL_MODEL)))
-        if not all(each.lanes_are_independent(devices[0]) for each in chain([trial], more)):
+        scales = SCALES * (REPEATS if self.model.n_parameters < SMALL_MODEL else 1)
+        # Half precision rounds most differences away, but not all.
+        models = dict.fromkeys([self.model, replace(self.model, precision="float32")])
+        trials = (Trial(model, *given, scale) for model in models for scale in scales)
+        if lanes > 1 and not all(trial.lanes_are_independent(devices[0]) for trial in trials):
             notices.append(
                 f"gradients of model {name!r} depend on their lane here: computed one at a time (was {lanes})"
             )
             self.model = replace(self.model, lanes=1)
-            trial = Trial(self.model, *given)
-        if not trial.devices_are_equal(devices):
+        if not Trial(self.model, *given).devices_are_equal(devices):
             notices.append(
                 f"gradients of model {name!r} depend on the device here: computed on {devices[0]} alone"
             )

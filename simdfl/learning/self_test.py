@@ -16,6 +16,19 @@ from simdfl.learning.lanes import Lanes
 from simdfl.learning.model import Model
 from simdfl.learning.states import OwnStates, SharedStates, Vector
 
+SCALES = (None, 2.0**-5, 2.0**-10, 2.0**-15)
+"""Factors on weights. Where data have large numbers, only small weights leave a model unsure."""
+
+
+def shake(params: np.ndarray, scale: float | None, rng: np.random.Generator) -> np.ndarray:
+    """Return first weights (d,) with some noise; with a `scale`, they are also made positive and small.
+
+    First weights can hide differences in rounding that later ones show: some are zero, the model is sure of every
+    answer, or all units of a layer are off.
+    """
+    shaken: np.ndarray = params + (rng.random(len(params), np.float32) - 0.5) / 16
+    return shaken if scale is None else abs(shaken) * scale
+
 
 class Trial:
     """K gradients at random parameters on random records.
@@ -25,13 +38,21 @@ class Trial:
     model, dataset, batch_size, own_states
         As of the engine.
     rng : np.random.Generator
+    scale : float, optional
+        See :func:`shake`.
     """
 
     def __init__(
-        self, model: Model, dataset: Dataset, batch_size: int, own_states: bool, rng: np.random.Generator
+        self,
+        model: Model,
+        dataset: Dataset,
+        batch_size: int,
+        own_states: bool,
+        rng: np.random.Generator,
+        scale: float | None = None,
     ) -> None:
         self._model, self._dataset, self._batch_size = model, dataset, batch_size
-        self._params = [model.init(rng) for _ in range(model.lanes if own_states else 1)]
+        self._params = [shake(model.init(rng), scale, rng) for _ in range(model.lanes if own_states else 1)]
         self._own_states = own_states
         self._indices = rng.integers(0, dataset.n_train, (model.lanes, batch_size)).astype(np.int32)
 
@@ -55,8 +76,6 @@ class Trial:
 
     def lanes_are_independent(self, device: jax.Device) -> bool:
         """Return whether a gradient's bits are the same in another lane, and without company."""
-        if self._model.lanes == 1:
-            return True
         together, turned = self.run(device), self.run(device, 1)
         alone = self.run(device, self._model.lanes - 1, 1)
         return np.array_equal(np.roll(together, -1, axis=0), turned) and np.array_equal(alone[0], together[-1])

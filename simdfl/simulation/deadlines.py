@@ -27,6 +27,7 @@ from simdfl.protocols.verified.court import MOST_VOTE_GAS, VOTES_A_CASE, between
 from simdfl.protocols.verified.durations import Durations
 from simdfl.protocols.verified.pauses import ANSWERING_SLOWDOWN
 from simdfl.protocols.verified.peer import SPARE_BLOCKS, TURN_BLOCKS, WAITING_SHARE
+from simdfl.protocols.verified.preparation import proof_turn_s
 from simdfl.registry import find_object
 from simdfl.scenario import Scenario
 from simdfl.scenario.terms import USUAL_S, WINDOW_STEPS, assumed_liars
@@ -177,9 +178,9 @@ def dealing(world: World, chain: ChainProfile) -> Need:
     proof_gas, _ = sharing_gas(scenario)
     size_bytes = CALL_BYTES + sharing_bytes(scenario)
     if scenario.beacon.verification == "on_chain":
-        # Blocks that are full for long are half full on average (EIP-1559). A dealer proves one after the other.
-        blocks = math.ceil(outputs * n * proof_gas / (chain.gas_limit // 2))
-        proving_s = max(chain.span_s(blocks), outputs * chain.answer_s(size_bytes=size_bytes))
+        # A dealer sends a proof when the last one is in a block, and its turn has come again.
+        waiting_s = max(0.0, n * proof_turn_s(chain, proof_gas) - chain.block_time_s)
+        proving_s = outputs * (waiting_s + chain.answer_s(size_bytes=size_bytes))
         need = phase_need(chain, f"to verify {outputs * n} sharings on chain", proving_s)
     else:
         scheme = make_beacon(scenario.beacon.scheme, "ideal")

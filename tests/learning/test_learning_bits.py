@@ -1,7 +1,8 @@
-"""The digest that tells processors apart sees the arithmetic of all layers."""
+"""The digest that tells processors apart, and the test of lanes, see the arithmetic of all layers."""
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -34,3 +35,21 @@ def test_layers_below_a_narrow_one_count_whatever_the_first_weights_are(
     here = digests()
     monkeypatch.setattr(Lanes, "launch", round_otherwise)
     assert set(here).isdisjoint(digests())
+
+
+@pytest.mark.parametrize("precision", ["float32", "bfloat16"])
+def test_a_lane_with_other_bits_is_noticed_before_a_run(precision: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A narrow layer or half precision hid it. Judges then computed other bits, and convicted an honest peer."""
+    data = load_dataset("digits", {}, Rng(1).stream("data"))
+    model = make_model("mlp", {"hidden": [512, 1], "lanes": 3}, data.input_shape, data.n_classes)
+    launch = Lanes.launch
+
+    def round_otherwise(lanes: Lanes, used: Any, *more: Any) -> tuple[Any, Any]:
+        losses, gradients = launch(lanes, used, *more)
+        return losses, gradients.at[1, : 64 * 512].multiply(1 + 2**-22 * (used.precision == "float32"))
+
+    monkeypatch.setattr(Lanes, "launch", round_otherwise)
+    for seed in range(20):
+        engine = GradientEngine(replace(model, precision=precision), data, 8)
+        assert engine.self_test(Rng(seed).stream("test"))
+        assert engine.model.lanes == 1

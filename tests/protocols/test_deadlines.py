@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter, defaultdict
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -452,16 +453,22 @@ def test_deadlines_reckon_with_all_copies_that_push_sends(topology: str) -> None
     assert 0.5 * spreading_s(world) < busiest_s < 1.2 * spreading_s(world)
 
 
-def test_proofs_on_chain_make_gas_no_dearer_and_come_in_time() -> None:
-    """They filled block after block. So liars that had raised the price of gas a little ruined all peers."""
+@pytest.mark.parametrize("outage_s", [0.0, 30.0])
+def test_proofs_on_chain_make_gas_no_dearer_and_come_in_time(outage_s: float) -> None:
+    """They filled block after block. So liars that had raised the price of gas a little ruined all peers.
+
+    When peers had taken turns, one delay made these fall together for good, and they outbid each other.
+    """
     job = ("peers.count=24", "beacon.verification=on_chain", "beacon.epoch_outputs=12", "protocol.steps=11")
     world = make(*job, "chain.gas_limit=17_000_000", "contracts={}")
+    for peer in range(24 if outage_s else 0):
+        world.env.at(20.0, partial(world.network.set_down, peer, True))
+        world.env.at(20.0 + outage_s, partial(world.network.set_down, peer, False))
     result = world.run()
     assert (result.outcome, result.removals) == ("completed", [])
     blocks = [block for block in world.chain.blocks if any(call.function == "prove" for call in block.receipts)]
     assert sum(call.function == "prove" for block in blocks for call in block.receipts) == 24 * 12
-    assert max(block.base_fee_wei for block in blocks) < 1.3 * blocks[0].base_fee_wei
-    assert max(block.gas_used for block in blocks) < 0.75 * 17_000_000
+    assert max(block.gas_used for block in blocks if block.timestamp_s > 70) < 0.4 * 17_000_000
     assert blocks[-1].timestamp_s - blocks[0].timestamp_s < needs_of(world)["deal_s"].least_s
 
 

@@ -7,17 +7,26 @@ to check them.
 
 from __future__ import annotations
 
-from math import inf
+from math import ceil, inf
 
 from contracts_model.formats import mask_words
 from contracts_model.storage import mask_of
 from simdfl.chain.prices import ProofPrices
+from simdfl.chain.profiles import ChainProfile
 from simdfl.crypto.beacon import BeaconScheme
 from simdfl.kernel.actor import Life
 from simdfl.network import Message, Traffic
 from simdfl.protocols.verified.beacon import Beacon, DealtEpoch
 from simdfl.protocols.verified.false_dealings import DealingView
 from simdfl.protocols.verified.peer import Member
+
+PROOFS_SHARE = 0.25
+"""Proofs take this part of the blocks. Steps go on beside them, and blocks over half full make gas dearer."""
+
+
+def proof_turn_s(chain: ChainProfile, gas: int) -> float:
+    """Return how long after one dealer the next one sends a proof of so much gas."""
+    return gas / (PROOFS_SHARE * chain.gas_limit) * chain.block_time_s
 
 
 class Preparation:
@@ -109,20 +118,19 @@ class Preparation:
     def _prove_all(self, epoch: int, dealt: DealtEpoch) -> Life:
         """Prove one's dealings to the contract, one after the other: none counts before.
 
-        Dealers take turns, so that their proofs fill half of a block on average, or less. Else each block would
-        make gas an eighth dearer, and liars could multiply what all pay by raising its price before they begin.
+        Dealers take turns by the clock, and who has missed its turn waits for the next one. Else their proofs
+        would fill blocks, and they would outbid each other: liars could multiply what all pay.
         """
         peer, receivers = self._peer, self._peer.history.receivers[epoch]
-        gas_limit, block_s = self._proof_gas(epoch, dealt.transcripts[0]), peer.chain.block_time_s
-        blocks = 2 * gas_limit / peer.chain.blockchain.profile.gas_limit  # for one proof
-        turn_s = peer.env.now + int(receivers.index(peer.index) * blocks) * block_s
-        too_late = peer.inbox.collect("chain:EpochOpened", epoch + 1, 1)
+        turn_s = proof_turn_s(peer.chain.blockchain.profile, self._proof_gas(epoch, dealt.transcripts[0]))
+        too_late, turn = peer.inbox.collect("chain:EpochOpened", epoch + 1, 1), -1
         for position, output in enumerate(dealt.outputs):
-            if turn_s > peer.env.now:
-                yield peer.env.until_time(turn_s) | too_late | peer.over
+            turn = max(turn + 1, ceil((peer.env.now - peer.chain.block_time_s) / turn_s))  # a block late will do
+            turn += (receivers.index(peer.index) - turn) % len(receivers)
+            if turn * turn_s > peer.env.now:
+                yield peer.env.until_time(turn * turn_s) | too_late | peer.over
             if too_late.triggered or peer.over.triggered:
                 return  # the epoch has begun without them
-            turn_s = peer.env.now + len(receivers) * blocks * block_s
             proof = dealt.proof(position)
             peer.chain.submit("beacon", "prove", output, *proof, gas_limit=self._proof_gas(epoch, proof[0]))
             yield peer.inbox.collect("chain:Proven", output, {peer.index}) | too_late | peer.over

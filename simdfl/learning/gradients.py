@@ -57,8 +57,8 @@ SCORED_TOGETHER = 1024
 """Records that are evaluated in one call at most: it bounds the memory of a deep model's activations."""
 
 Key = tuple[bytes, bytes, type, Poison | None, bytes]
-REPEATS, SMALL_MODEL = 4, 20_000
-"""A model with fewer parameters is tested so many times: it can pass once by chance."""
+REPEATS = 4
+"""So many times lanes are tested at each scale of the weights: a model can pass by chance."""
 
 
 class TrainingDivergedError(SimdflError):
@@ -277,10 +277,9 @@ class GradientEngine:
         """
         given = (self.dataset, self.batch_size, self.splits_states, rng)
         lanes, name, devices, notices = self.model.lanes, self.model.name, self._devices, []
-        scales = SCALES * (REPEATS if self.model.n_parameters < SMALL_MODEL else 1)
         # Half precision rounds most differences away, but not all.
         models = dict.fromkeys([self.model, replace(self.model, precision="float32")])
-        trials = (Trial(model, *given, scale) for model in models for scale in scales)
+        trials = (Trial(model, *given, scale) for model in models for scale in SCALES * REPEATS)
         if lanes > 1 and not all(trial.lanes_are_independent(devices[0]) for trial in trials):
             notices.append(
                 f"gradients of model {name!r} depend on their lane here: computed one at a time (was {lanes})"

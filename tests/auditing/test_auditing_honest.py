@@ -224,6 +224,15 @@ def test_a_verdict_is_no_violation_where_bits_depend_on_the_lane(
     assert audit(folder, 2).verdict == "not derived"
 
 
+def test_nobody_is_named_where_judges_may_have_computed_other_bits(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    folder = publish(tmp_path / "run", run_once(*RUNS["liars"]))
+    assert audit(folder, 0).wrong
+    monkeypatch.setattr(GradientEngine, "is_same_in_all_lanes", lambda *_: False)
+    assert not audit(folder, 2).wrong
+
+
 @pytest.mark.parametrize("with_error", [True, False])
 def test_lanes_matter_both_with_and_without_an_error_that_had_to_be_planted(
     with_error: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

@@ -52,7 +52,7 @@ def put_behind_long_call(world: World, peer: int, function: str, number: int) ->
     submit = chain.submit
 
     def after_a_long_call(contract: str, called: str, *args: Any, **more: Any) -> int:
-        if called == function and args[0] == number:
+        if called.replace("attest", "commit") == function and args[0] == number:  # it may be a validator
             nonces.append(submit("beacon", "dispute", 0, 0, junk, b"", []))
         return int(submit(contract, called, *args, **more))
 

@@ -290,9 +290,9 @@ def test_who_accuses_many_peers_at_once_keeps_no_secret_out_of_the_blocks() -> N
     """All secrets had to wait behind the votes of all judges about all these cases, and came too late."""
     jobs = ("peers.count=80", "contracts.assumed_byzantine=25", "beacon.epoch_outputs=64", "protocol.steps=5")
     chain = ("chain.profile=ethereum_l1", "chain.gas_limit=17_000_000", "contracts.deal_s=1100")
-    times = ["contracts.commit_s=260", "contracts.reveal_s=201"]
-    settings = (playing(Plaintiff, 25), *jobs, *chain, *times, "contracts.recover_s=634")
-    with pytest.raises(UserError, match=r"reveal_s: 90 s is too short .* use at least 201"):
+    times = ["contracts.commit_s=266", "contracts.reveal_s=207"]
+    settings = (playing(Plaintiff, 25), *jobs, *chain, *times, "contracts.recover_s=640")
+    with pytest.raises(UserError, match=r"reveal_s: 90 s is too short .* use at least 207"):
         build_small(*settings, "contracts.reveal_s=90")
     world, result = run_small(*settings)
     assert result.completed

@@ -141,7 +141,9 @@ def call_rows(world: World) -> list[Row]:
 
 def crowded_blocks(chain: Blockchain) -> list[str]:
     """Return a notice if the job's steps have filled blocks so far that gas became dearer and dearer."""
-    opening = [at for at, block in enumerate(chain.blocks) if any(e.name == "StepOpened" for e in block.events)]
+    opening = [
+        at for at, block in enumerate(chain.blocks) for event in block.waking_events if event.name == "StepOpened"
+    ]
     blocks = chain.blocks[opening[0] : opening[-1]] if opening else []
     gas, room = sum(block.gas_used - block.outside_gas for block in blocks), len(blocks) * chain.profile.gas_limit
     if 2 * gas <= room or not chain.profile.base_fee_wei:

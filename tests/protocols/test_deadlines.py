@@ -468,5 +468,6 @@ def test_proofs_on_chain_make_gas_no_dearer_and_come_in_time(outage_s: float) ->
     assert (result.outcome, result.removals) == ("completed", [])
     blocks = [block for block in world.chain.blocks if any(call.function == "prove" for call in block.receipts)]
     assert sum(call.function == "prove" for block in blocks for call in block.receipts) == 24 * 12
+    assert max(block.base_fee_wei for block in blocks) < 1.3 * blocks[0].base_fee_wei
     assert max(block.gas_used for block in blocks if block.timestamp_s > 70) < 0.4 * 17_000_000
     assert blocks[-1].timestamp_s - blocks[0].timestamp_s < needs_of(world)["deal_s"].least_s

@@ -15,7 +15,7 @@ from contracts_model.formats import gradient_root, part_leaf, remainder_hash
 from contracts_model.merkle import merkle_path, verify_path
 from simdfl.auditing.facts import Facts
 from simdfl.auditing.findings import Unusable
-from simdfl.auditing.judging import LIES, Is, Slot, disputed
+from simdfl.auditing.judging import LIES, Is, Slot
 from simdfl.auditing.learning import Learning, State
 from simdfl.auditing.published import Published
 from simdfl.auditing.reading import open_file, size_of
@@ -88,7 +88,6 @@ class Contributions:
         self._published, self._facts, self._learning = published, facts, learning
         self.known: dict[Slot, Is] = {}
         self.instead: dict[int, np.ndarray] = {}
-        self._in_court = disputed(facts)
         self._honest: dict[int, tuple[int, bytes]] = {}
         """Of makers that have lied: the step of their last update, and what it would have left out."""
         packing, most = learning.packing, len(facts.steps) * published.terms.n_peers
@@ -114,11 +113,6 @@ class Contributions:
         self.instead = {}
         for maker, owed in self._learning.owed(state, self._facts.steps[step].randomness, step, makers).items():
             kind, value = self._tell(state, step, maker, owed)
-            # A liar's gradient can also seem right, if it has the bits of the lane in which it is computed here.
-            is_doubted = kind in (Is.WRONG, Is.UNSHOWN) or maker in self._in_court[step]
-            if is_doubted and not self._learning.is_tolerant:
-                for lot in {None, self._lot(step, maker)}:
-                    self._learning.check_lanes(state, self._facts.steps[step].randomness, step, maker, lot)
             # Where devices differ, judges compute other numbers than an auditor, also if a maker has sent these.
             self.known[step, maker] = Is.GIVEN if self._learning.is_tolerant and kind is not Is.HIDDEN else kind
             if value is not None:

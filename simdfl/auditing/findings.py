@@ -18,10 +18,6 @@ class Unusable(UserError):
     """
 
 
-class DependsOnLane(Unusable):
-    """The bits of a gradient depend on which others are computed with it; so they did for the judges."""
-
-
 class Damaged(Unusable):
     """A file is not as simdfl can have written it."""
 

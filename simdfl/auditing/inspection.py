@@ -21,7 +21,7 @@ from contracts_model.storage import members
 from contracts_model.terms import Phase, Terms
 from simdfl.auditing.chain import Chain, Executed
 from simdfl.auditing.facts import Facts, Step
-from simdfl.auditing.findings import Damaged, DependsOnLane, Findings, Unusable
+from simdfl.auditing.findings import Damaged, Findings, Unusable
 from simdfl.auditing.judging import TOO_MANY_LIARS, Quality, WrongGradient, chance_to_meet
 from simdfl.auditing.lots import read_lots
 from simdfl.auditing.published import Published, open_published, state_digest
@@ -123,9 +123,6 @@ def inspect(request: Request, progress: Progress = lambda what, done, of: None) 
         _inspect(outcome, progress)
     except Damaged as error:
         outcome.findings.leave_open(f"{error}; get the folder again from its publisher")
-    except DependsOnLane as error:
-        outcome.findings.leave_open(str(error))
-        outcome.wrong = []  # the court may have convicted honest peers
     except Unusable as error:
         outcome.findings.leave_open(str(error))
     except Exception as error:

@@ -11,7 +11,7 @@ import numpy as np
 
 from contracts_model.formats import remainder_hash
 from simdfl.aggregation.same_bits import clip_to_same_bits
-from simdfl.auditing.findings import DependsOnLane, Findings, Unusable
+from simdfl.auditing.findings import Findings, Unusable
 from simdfl.auditing.published import Published, state_digest
 from simdfl.crypto.encoding import canonical_float32
 from simdfl.errors import UserError
@@ -70,20 +70,6 @@ class Learning:
         handle = self.engine.put(state.params)
         asked = {maker: self.engine.request(handle, batch_seed(randomness, step, maker, lot)) for maker in makers}
         return {maker: gradient.value() for maker, gradient in asked.items()}
-
-    def check_lanes(self, state: State, randomness: bytes, step: int, maker: int, lot: int | None) -> None:
-        """Make sure that a gradient does not seem wrong, or right, only because of its lane.
-
-        Raises
-        ------
-        DependsOnLane
-            If its bits depend on that. The test before a run makes this rare, but cannot rule it out.
-        """
-        seed = batch_seed(randomness, step, maker, lot)
-        if not self.engine.is_same_in_all_lanes(self.engine.put(state.params), seed):
-            raise DependsOnLane(
-                "gradients have other bits here: they depend on which others are computed with them"
-            )
 
     def send(self, update: np.ndarray, left_out: bytes) -> tuple[list[bytes], np.ndarray, bytes]:
         """Return the parts that an update's root binds, the values (d,) that arrive, and what is left out.

@@ -12,13 +12,15 @@ import jax.numpy as jnp
 import numpy as np
 
 from simdfl.crypto.hashing import digest
-from simdfl.learning.gradients import GradientEngine
+from simdfl.learning.gradients import GradientEngine, shake
 from simdfl.learning.optimisers import Optimiser
-from simdfl.learning.self_test import SCALES, shake
+from simdfl.learning.sampling import batch_seed
 from simdfl.rng import Rng
 
 EXAMPLES = 4
-"""So many gradients are compared at each of the weights: one alone may have the same bits by chance."""
+"""At least so many gradients are compared at each of the weights: one alone may have the same bits by chance."""
+SCALES = (None, 2.0**-5, 2.0**-10, 2.0**-15)
+"""Factors on weights. Where data have large numbers, only small weights leave a model unsure."""
 
 
 def name_bits(engine: GradientEngine, optimiser: Optimiser, params: np.ndarray) -> bytes:
@@ -26,10 +28,12 @@ def name_bits(engine: GradientEngine, optimiser: Optimiser, params: np.ndarray) 
     reached, state, results = params, optimiser.init(params), []
     for scale in SCALES:
         handle = engine.put(shake(params, scale, Rng(0).stream("example")))  # the same noise on every machine
-        asked = [engine.request(handle, digest("simdfl/example", bytes([number]))) for number in range(EXAMPLES)]
-        for gradient in asked:
-            reached, state = optimiser.update(reached, state, gradient.value())
-            results += [gradient.value().tobytes(), reached.tobytes()]
+        seeds = [batch_seed(b"example", 0, maker) for maker in range(max(EXAMPLES, engine.model.lanes))]
+        gradients = [asked.value() for asked in [engine.request(handle, seed) for seed in seeds]]
+        results.append(digest("simdfl/examples", *(gradient.tobytes() for gradient in gradients)))
+        for gradient in gradients[:EXAMPLES]:
+            reached, state = optimiser.update(reached, state, gradient)
+            results.append(reached.tobytes())
     if engine.model.precision != "float32":  # it rounds most differences away; they are in the same products
         full = GradientEngine(replace(engine.model, precision="float32"), engine.dataset, engine.batch_size)
         results.append(name_bits(full, optimiser, params))

@@ -1,11 +1,11 @@
 """Lazy gradients: ask now, compute together, remember.
 
 A peer asks for a gradient and gets a handle; nothing is computed. When any handle is read, everything
-asked for so far runs in batches of exactly K lanes, short batches being filled up with record 0. A value is
-a pure function of its key (state digest, batch seed, poison) and of the engine's configuration: not of
-the lane, of the other lanes, of the filling or of the order of flushes. A validator's recomputation is
-therefore bit-equal to the contributor's gradient, and the second request for a key costs nothing here (its
-*simulated* time is charged elsewhere).
+asked for so far runs in batches of exactly K lanes, free lanes being filled up with record 0. The last bits of
+some models depend on the lane, so each maker has a fixed one, its number modulo K. A value is then a pure
+function of its key (state digest, batch seed, poison) and of the engine's configuration: not of the other lanes,
+of the filling or of the order of flushes. A validator's recomputation is therefore bit-equal to the contributor's
+gradient, and the second request for a key costs nothing here (its *simulated* time is charged elsewhere).
 
 A poisoned request (``poison``) that changes labels alone is computed like any other. One with records of its
 own is computed in a batch apart, by an executable of its own: it cannot move a bit of an honest gradient, and
@@ -24,7 +24,6 @@ from __future__ import annotations
 
 from collections import OrderedDict
 from collections.abc import Sequence
-from dataclasses import replace
 from itertools import islice
 from struct import Struct
 from typing import Any
@@ -43,8 +42,7 @@ from simdfl.learning.lanes import Lanes
 from simdfl.learning.local_steps import LocalSteps
 from simdfl.learning.model import Model
 from simdfl.learning.poison import Poison, Records
-from simdfl.learning.sampling import batch_indices
-from simdfl.learning.self_test import SCALES, Trial
+from simdfl.learning.sampling import BatchSeed, batch_indices
 from simdfl.learning.sizes import SizeModel
 from simdfl.learning.states import OwnStates, SharedStates
 from simdfl.store import NOTHING, Nothing
@@ -57,8 +55,6 @@ SCORED_TOGETHER = 1024
 """Records that are evaluated in one call at most: it bounds the memory of a deep model's activations."""
 
 Key = tuple[bytes, bytes, type, Poison | None, bytes]
-REPEATS = 4
-"""So many times lanes are tested at each scale of the weights: a model can pass by chance."""
 
 
 class TrainingDivergedError(SimdflError):
@@ -183,7 +179,7 @@ class GradientEngine:
         state : bytes
             Digest from :meth:`put`.
         seed : bytes
-            Public batch seed.
+            Public batch seed. Plain bytes have no maker, and take the lanes in turn.
         poison : Poison, optional
             What to do to the batch first (a peer that lies about its data).
         population : (k,) int array, optional
@@ -218,7 +214,7 @@ class GradientEngine:
         pending, self._pending = self._pending, []
         keeps_moments = self.local_steps is not None and self.local_steps.keeps_moments
         missing = [slot for slot in pending if keeps_moments or not self._is_restored(slot)]
-        chunks = (chunk for group in self._groups(missing) for chunk in self._lanes.deal(group, self.model.lanes))
+        chunks = (chunk for group in self._groups(missing) for chunk in self._lanes.deal(group))
         while begun := [
             (slots, self._lanes.launch(self.model, slots, place))
             for place, slots in islice(chunks, len(self._devices))
@@ -259,46 +255,31 @@ class GradientEngine:
         pieces = in_pieces(*goal)
         return sum(len(y) * float(kernels.agreement(self.model, params, x, y)) for x, y in pieces) / len(goal[1])
 
-    @property
-    def splits_states(self) -> bool:
-        """Whether lanes ever compute at states of their own: in local steps they do after the first one."""
-        return self.own_states or self.local_steps is not None
-
-    def self_test(self, rng: np.random.Generator) -> str | None:
-        """Check on this machine that bits depend neither on the lane nor on the device.
-
-        Call it before the first request.
+    def test_devices(self, rng: np.random.Generator) -> str | None:
+        """Make sure that all devices of this machine give the same bits. Call it before the first request.
 
         Returns
         -------
         notice : str or None
-            The sentence to show if the engine fell back to one lane, which changes bits and speed, or to one
-            device.
+            The sentence to show if they do not; the engine then uses only the first one.
         """
-        given = (self.dataset, self.batch_size, self.splits_states, rng)
-        lanes, name, devices, notices = self.model.lanes, self.model.name, self._devices, []
-        # Half precision rounds most differences away, but not all.
-        models = dict.fromkeys([self.model, replace(self.model, precision="float32")])
-        trials = (Trial(model, *given, scale) for model in models for scale in SCALES * REPEATS)
-        if lanes > 1 and not all(trial.lanes_are_independent(devices[0]) for trial in trials):
-            notices.append(
-                f"gradients of model {name!r} depend on their lane here: computed one at a time (was {lanes})"
-            )
-            self.model = replace(self.model, lanes=1)
-        if not Trial(self.model, *given).devices_are_equal(devices):
-            notices.append(
-                f"gradients of model {name!r} depend on the device here: computed on {devices[0]} alone"
-            )
-            devices = devices[:1]
-        self._use_devices(devices)
-        return "; ".join(notices) or None
+        if len(self._devices) == 1:
+            return None
+        params = shake(self.model.init(rng), None, rng)
+        if len({self._sample_on(device, params) for device in self._devices}) == 1:
+            return None
+        first = self._devices[0]
+        self._use_devices([first])
+        return f"gradients of model {self.model.name!r} depend on the device here: computed on {first} alone"
 
-    def is_same_in_all_lanes(self, state: bytes, seed: bytes) -> bool:
-        """Return whether the gradient of a batch at a registered state has the same bits in every lane."""
-        if self.model.lanes == 1:
-            return True
-        slots = [self._new_slot(state, seed, None, None) for _ in range(self.model.lanes)]
-        return len({row.tobytes() for row in np.asarray(self._lanes.launch(self.model, slots, 0)[1])}) == 1
+    def _sample_on(self, device: jax.Device, params: np.ndarray) -> bytes:
+        """Return the digest of a gradient at parameters (d,) in each lane, computed on one device."""
+        own_states = self.own_states or self.local_steps is not None  # local steps part after the first one
+        engine = GradientEngine(self.model, self.dataset, self.batch_size, states=1, own_states=own_states)
+        engine._use_devices([device])
+        state = engine.put(params)
+        asked = [engine.request(state, sha256(b"%d" % lane)) for lane in range(self.model.lanes)]
+        return sha256(b"".join(gradient.value().tobytes() for gradient in asked))
 
     def _new_slot(self, state: bytes, seed: bytes, poison: Poison | None, population: np.ndarray | None) -> Slot:
         if state not in self._states:
@@ -319,7 +300,8 @@ class GradientEngine:
         params = self._states.use(state)
         if isinstance(params, int):
             self._awaited.add(params)
-        return Slot(params, state, indices, labels, x)
+        maker = seed.maker if isinstance(seed, BatchSeed) else len(self._pending)
+        return Slot(params, state, maker % self.model.lanes, indices, labels, x)
 
     def _is_restored(self, slot: Slot) -> bool:
         """Fill a slot from the store, if a run before this one had computed it."""
@@ -343,14 +325,24 @@ class GradientEngine:
         return [*groups.values(), given] if given else list(groups.values())
 
     def _finish(self, slots: list[Slot], losses: np.ndarray, gradients: np.ndarray) -> None:
-        for lane, slot in enumerate(slots):
+        for slot in slots:
             # A view would keep all K rows alive, and to get new memory for the next ones takes longer.
-            slot.gradient = np.frombuffer(gradients[lane].tobytes(), dtype=np.float32)
-            slot.loss = float(losses[lane])
+            slot.gradient = np.frombuffer(gradients[slot.lane].tobytes(), dtype=np.float32)
+            slot.loss = float(losses[slot.lane])
             if self.store is not NOTHING:
                 self.store.keep("gradient", slot.content(), LOSS.pack(slot.loss) + slot.gradient.tobytes())
             slot.params = slot.x = None
         self.stats.computed += len(slots)
+
+
+def shake(params: np.ndarray, scale: float | None, rng: np.random.Generator) -> np.ndarray:
+    """Return first weights (d,) with some noise; with a `scale`, they are also made positive and small.
+
+    First weights can hide differences in rounding that later ones show: some are zero, the model is sure of every
+    answer, or all units of a layer are off.
+    """
+    shaken: np.ndarray = params + (rng.random(len(params), np.float32) - 0.5) / 16
+    return shaken if scale is None else abs(shaken) * scale
 
 
 def own_sizes(model: Model, records: int) -> SizeModel:

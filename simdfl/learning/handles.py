@@ -33,12 +33,14 @@ class Evaluation:
 class Slot:
     """One gradient, asked for or computed; it holds its vector, or the number of its row, until then.
 
-    ``x`` are records (batch, *shape) of its own, in place of those at ``indices``. Where a round takes on
-    moments, it has them in ``begun`` and leaves its own in ``moments``.
+    ``lane`` is its place among the gradients that are computed together. ``x`` are records (batch, *shape) of its
+    own, in place of those at ``indices``. Where a round takes on moments, it has them in ``begun`` and leaves its
+    own in ``moments``.
     """
 
     params: Vector | int | None
     state: bytes
+    lane: int
     indices: np.ndarray
     labels: np.ndarray
     x: np.ndarray | None = None
@@ -50,7 +52,7 @@ class Slot:
     def content(self) -> list[bytes]:
         """Return everything that the gradient depends on but for the engine, as bytes."""
         own = b"" if self.x is None else self.x.tobytes()
-        return [self.state, self.indices.tobytes(), self.labels.tobytes(), own]
+        return [self.state, self.lane.to_bytes(4, "little"), self.indices.tobytes(), self.labels.tobytes(), own]
 
 
 class GradientHandle:

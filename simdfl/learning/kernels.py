@@ -1,7 +1,7 @@
 """The numerical kernels behind the gradient engine: loss, K-lane gradients, evaluation.
 
 A lane is one gradient. The executable always computes K of them, so that the bits of a lane depend on its
-own parameters, records and labels alone; another width K may give other bits. Data are arguments, not
+own parameters, records and labels alone; another lane or width K may give other bits. Data are arguments, not
 constants of the compiled function, which would be folded and copied at each compilation.
 """
 

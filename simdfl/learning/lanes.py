@@ -10,6 +10,7 @@ import os
 import platform
 from collections.abc import Iterable, Iterator, Sequence
 from functools import partial
+from itertools import zip_longest
 from operator import itemgetter
 
 import jax
@@ -80,26 +81,21 @@ class Lanes:
         self._local_steps = local_steps
         self._data: dict[int, Array] = {}
 
-    def deal(self, slots: Iterable[Slot], lanes: int) -> Iterator[tuple[int, list[Slot]]]:
-        """Yield (device, up to `lanes` slots): in turn, or where their rows lie."""
+    def deal(self, slots: Iterable[Slot]) -> Iterator[tuple[int, list[Slot]]]:
+        """Yield (device, slots of different lanes); devices take turns, or compute where the rows lie."""
         if isinstance(self._states, SharedStates):
-            together = list(slots)
-            for number, start in enumerate(range(0, len(together), lanes)):
-                yield number % len(self._devices), together[start : start + lanes]
+            for number, together in enumerate(_one_of_each_lane(slots)):
+                yield number % len(self._devices), together
             return
         by_place: dict[int, list[Slot]] = {}
         for slot in slots:
-            assert isinstance(slot.params, int)
-            by_place.setdefault(self._states.place(slot.params), []).append(slot)
-        chunks = {
-            place: [mine[start : start + lanes] for start in range(0, len(mine), lanes)]
-            for place, mine in by_place.items()
-        }
+            by_place.setdefault(self._states.place(_row(slot)), []).append(slot)
+        chunks = {place: _one_of_each_lane(mine) for place, mine in by_place.items()}
         for turn in range(max(map(len, chunks.values()), default=0)):
             yield from ((place, mine[turn]) for place, mine in chunks.items() if turn < len(mine))
 
     def launch(self, model: Model, slots: Sequence[Slot], place: int) -> tuple[Array, Array]:
-        """Begin to compute losses (K,) and gradients (K, d) of up to K slots on a device, by number.
+        """Begin to compute losses (K,) and gradients (K, d) of slots in different lanes, on a device by number.
 
         Free lanes repeat the first slot's parameters on record 0.
         """
@@ -107,9 +103,9 @@ class Lanes:
             return self._make_steps(self._local_steps, model, slots, place)
         indices = np.zeros((model.lanes, self._batch_size), dtype=np.int32)
         labels = np.zeros_like(indices)
-        for lane, slot in enumerate(slots):
-            indices[lane], labels[lane] = slot.indices, slot.labels
-        filled = [*slots, *[slots[0]] * (model.lanes - len(slots))]
+        for slot in slots:
+            indices[slot.lane], labels[slot.lane] = slot.indices, slot.labels
+        filled = _in_all_lanes(slots, model.lanes)
         if slots[0].x is not None:
             params = tuple(self._vector(slot, place) for slot in filled)
             return kernels.given_gradients(model, params, self._fill(model, slots), labels)
@@ -129,30 +125,30 @@ class Lanes:
         steps = len(slots[0].indices) // self._batch_size
         indices = np.zeros((steps, model.lanes, self._batch_size), dtype=np.int32)
         labels = np.zeros_like(indices)
-        for lane, slot in enumerate(slots):
-            indices[:, lane] = slot.indices.reshape(steps, -1)
-            labels[:, lane] = slot.labels.reshape(steps, -1)
-        filled = [*slots, *[slots[0]] * (model.lanes - len(slots))]
+        for slot in slots:
+            indices[:, slot.lane] = slot.indices.reshape(steps, -1)
+            labels[:, slot.lane] = slot.labels.reshape(steps, -1)
+        filled = _in_all_lanes(slots, model.lanes)
         begun = _stack(tuple(self._vector(slot, place) for slot in filled))
         data = self._records(place)
         if slots[0].x is not None:
             own = np.zeros((model.lanes, *slots[0].x.shape), dtype=np.float32)
-            own[: len(slots)] = [slot.x for slot in slots]
+            own[[slot.lane for slot in slots]] = [slot.x for slot in slots]
             data = jax.device_put(own.reshape(-1, *self._dataset.input_shape), self._devices[place])
             lanes = np.arange(model.lanes * steps * self._batch_size, dtype=np.int32)
             indices = np.swapaxes(lanes.reshape(model.lanes, steps, -1), 0, 1)
         optimiser = local_steps.optimiser
         params, states, total = begun.copy(), begin_steps(optimiser, begun), jnp.zeros(model.lanes)
-        for lane, slot in enumerate(slots):
+        for slot in slots:
             if slot.begun is not None:
-                states = jax.tree.map(partial(_put_lane, lane), states, slot.begun)
+                states = jax.tree.map(partial(_put_lane, slot.lane), states, slot.begun)
         for step in range(steps):
             losses, gradients = kernels.own_gradients(model, params, data, indices[step], labels[step])
             params, states = make_step(optimiser, params, states, gradients)
             total += losses
         if local_steps.keeps_moments:
-            for lane, slot in enumerate(slots):
-                slot.moments = jax.tree.map(itemgetter(lane), states)
+            for slot in slots:
+                slot.moments = jax.tree.map(itemgetter(slot.lane), states)
         return total / steps, begun - params
 
     def _records(self, place: int) -> Array:
@@ -169,9 +165,23 @@ class Lanes:
     def _fill(self, model: Model, slots: Sequence[Slot]) -> np.ndarray:
         """Return the slots' own records (K, batch, *shape), free lanes zero."""
         x = np.zeros((model.lanes, self._batch_size, *self._dataset.input_shape), dtype=np.float32)
-        for lane, slot in enumerate(slots):
-            x[lane] = slot.x
+        for slot in slots:
+            x[slot.lane] = slot.x
         return x
+
+
+def _one_of_each_lane(slots: Iterable[Slot]) -> list[list[Slot]]:
+    """Split slots into as few groups as possible, so that no two of a group have the same lane."""
+    queues: dict[int, list[Slot]] = {}
+    for slot in slots:
+        queues.setdefault(slot.lane, []).append(slot)
+    return [[slot for slot in group if slot is not None] for group in zip_longest(*queues.values())]
+
+
+def _in_all_lanes(slots: Sequence[Slot], lanes: int) -> list[Slot]:
+    """Return the slot of each lane; the first slot stands in where a lane is free."""
+    taken = {slot.lane: slot for slot in slots}
+    return [taken.get(lane, slots[0]) for lane in range(lanes)]
 
 
 def _row(slot: Slot) -> int:

@@ -46,8 +46,8 @@ class Model(ABC):
     n_classes : int
         Number of classes.
     lanes : int
-        How many gradients one call computes together. It changes bits, so it is part of the model's
-        configuration and of a run's manifest.
+        How many gradients one call computes together; each peer has a fixed place among them. It changes bits, so
+        it is part of the model's configuration and of a run's manifest.
     precision : str
         What the forward and backward pass compute in: ``float32`` or ``bfloat16``.
     """

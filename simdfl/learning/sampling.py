@@ -37,11 +37,36 @@ MAX_SIZE = 2**27
 """Indices of a gigabyte: while these are computed, nothing can end a process that needs too much memory."""
 
 
+class BatchSeed(bytes):
+    """The seed of a batch, which also says whose batch it is and in which step."""
+
+    maker: int
+    step: int
+
+    @classmethod
+    def of(cls, seed: bytes, step: int, maker: int) -> BatchSeed:
+        """Return these bytes as the seed of a maker's batch in a step."""
+        made = cls(seed)
+        made.step, made.maker = step, maker
+        return made
+
+
 @lru_cache(1 << 14)
-def batch_seed(randomness: bytes, step: int, peer: int, lot: int | None = None) -> bytes:
-    """Return the public seed of a peer's batch in a step; with a secret `lot`, that for a planted error."""
+def batch_seed(randomness: bytes, step: int, peer: int, lot: int | None = None) -> BatchSeed:
+    """Return H(randomness, "seed", step, peer), the public seed of a peer's batch in a step.
+
+    With a secret `lot`, it is the seed for a planted error.
+    """
     seed = digest("seed", randomness, step.to_bytes(8, "little"), peer.to_bytes(4, "little"))
-    return seed if lot is None else seed + digest("planted", seed, lot.to_bytes(32, "little"))
+    planted = b"" if lot is None else digest("planted", seed, lot.to_bytes(32, "little"))
+    return BatchSeed.of(seed + planted, step, peer)
+
+
+def stretch_seed(seed: BatchSeed, number: int) -> BatchSeed:
+    """Return from which seed a stretch of a round draws its batches."""
+    first, planted = seed[:HASH_BYTES], seed[HASH_BYTES:]
+    drawn = digest("stretch", first, number.to_bytes(4, "little")) if number else first
+    return BatchSeed.of(drawn + planted, seed.step, seed.maker)
 
 
 def batch_indices(seed: bytes, population: int, size: int) -> np.ndarray:

@@ -9,6 +9,7 @@ import numpy as np
 from simdfl.aggregation import Rule, RuleSession, needs_root
 from simdfl.kernel.actor import Life
 from simdfl.learning.poison import Poison
+from simdfl.learning.sampling import batch_seed
 from simdfl.peers.behaviour import Turn
 from simdfl.peers.peer import Peer, Seat
 from simdfl.protocols.events import StepFinished
@@ -44,7 +45,7 @@ class BaselineJob:
         """
         if not needs_root(self.rule):
             return None
-        seed = self.training.batch_seed(self.randomness(step), step, self.n_peers)
+        seed = batch_seed(self.randomness(step), step, self.n_peers)
         return self.training.gradient(state, seed)
 
 
@@ -71,11 +72,11 @@ class BaselinePeer(Peer):
         state, randomness = self.state, self.job.randomness(step)
 
         def gradient_of(peer: int, poison: Poison | None = None) -> np.ndarray:
-            seed = self.job.training.batch_seed(randomness, step, peer)
+            seed = batch_seed(randomness, step, peer)
             return self.job.training.gradient(state, seed, poison)
 
         def ask(peer: int, poison: Poison) -> None:
-            self.job.training.ask(state, self.job.training.batch_seed(randomness, step, peer), poison)
+            self.job.training.ask(state, batch_seed(randomness, step, peer), poison)
 
         return Turn(step, self.index, everyone, everyone, gradient_of, ask=ask)
 

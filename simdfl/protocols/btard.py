@@ -35,6 +35,7 @@ from simdfl.errors import ProtocolAborted, UserError
 from simdfl.kernel.actor import Life
 from simdfl.learning.compression import bounded
 from simdfl.learning.poison import Poison
+from simdfl.learning.sampling import batch_seed
 from simdfl.network import Message, Traffic
 from simdfl.peers.behaviour import Turn
 from simdfl.peers.peer import Seat
@@ -160,14 +161,11 @@ class BtardPeer(Speaker):
         """Return what a behaviour may look at when it decides something in this step."""
         training, state, randomness = self.job.training, record.state, record.randomness
 
-        def seed(peer: int) -> bytes:
-            return training.batch_seed(randomness, record.step, peer)
-
         def gradient_of(peer: int, poison: Poison | None = None) -> np.ndarray:
-            return training.gradient(state, seed(peer), poison)
+            return training.gradient(state, batch_seed(randomness, record.step, peer), poison)
 
         def ask(peer: int, poison: Poison) -> None:
-            training.ask(state, seed(peer), poison)
+            training.ask(state, batch_seed(randomness, record.step, peer), poison)
 
         return Turn(record.step, self.index, record.owners, record.contributors, gradient_of, ask=ask)
 
@@ -206,7 +204,7 @@ class BtardPeer(Speaker):
 
     def right_commitment(self, record: StepRecord, peer: int) -> Commitment:
         """Return the commitment that a peer owed in a step."""
-        seed = self.job.training.batch_seed(record.randomness, record.step, peer)
+        seed = batch_seed(record.randomness, record.step, peer)
         gradient, _ = self.job.training.packing.pass_on(self.job.training.gradient(record.state, seed))
         return self.job.math.commitment((record.state.digest, seed), gradient, len(record.owners))
 

@@ -28,6 +28,7 @@ from simdfl.learning.handles import GradientHandle
 from simdfl.learning.lazy_steps import StepEngine, StepHandle
 from simdfl.learning.optimisers import OptState
 from simdfl.learning.poison import Poison
+from simdfl.learning.sampling import BatchSeed, batch_seed
 from simdfl.peers.behaviour import Behaviour, Turn
 from simdfl.peers.peer import Peer, Seat
 from simdfl.protocols.events import StepFinished
@@ -99,9 +100,9 @@ class GossipJob:
     rows: RowBuffer
     peers: list[GossipPeer] = field(default_factory=list, repr=False)
 
-    def batch_seed(self, step: int, peer: int) -> bytes:
+    def batch_seed(self, step: int, peer: int) -> BatchSeed:
         """Return the public seed of a peer's batch: the one that it has in the other unverified protocols."""
-        return self.training.batch_seed(self.rng.key("baseline-batches", step), step, peer)
+        return batch_seed(self.rng.key("baseline-batches", step), step, peer)
 
     def ask(self, peer: int, step: int, poison: Poison | None = None) -> GradientHandle:
         """Ask for the gradient of a peer's present model on its batch of `step`."""

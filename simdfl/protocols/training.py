@@ -21,7 +21,7 @@ from simdfl.learning.gradients import Evaluation, GradientEngine, GradientHandle
 from simdfl.learning.optimisers import Optimiser
 from simdfl.learning.partition import BatchOpening, Shards
 from simdfl.learning.poison import Poison, Records
-from simdfl.learning.sampling import HASH_BYTES, batch_indices, batch_seed
+from simdfl.learning.sampling import BatchSeed, batch_indices, batch_seed, stretch_seed
 from simdfl.learning.sizes import SizeModel
 from simdfl.memo import Memo
 
@@ -69,11 +69,9 @@ class Training:
         self.packing = packing or Packing(Whole(), 0.0, len(params))
         self.poisons: dict[int, Poison] = {}
         """What liars have done to their private records before they committed to them."""
-        self._peer_of_seed: dict[bytes, int] = {}
         self.optimiser = optimiser
         self.n_parameters = len(params)
         self._rounds: dict[tuple[int, int], GradientHandle] = {}
-        self._round_of_seed: dict[bytes, tuple[int, int]] = {}
         self._announced: tuple[bytes, bytes, int] | None = None
         self._handles: list[GradientHandle] = []
         self._updates = Memo(64)
@@ -152,19 +150,6 @@ class Training:
         """Return the lengths of the model's weights and biases in the order of the flat vector."""
         return tuple(math.prod(shape) for shape in self.engine.model.shapes)
 
-    def batch_seed(self, randomness: bytes, step: int, peer: int, lot: int | None = None) -> bytes:
-        """Return xi_i^t = H(r^{t-1}, "seed", t, i): the public seed of a peer's batch.
-
-        With private data it draws from the peer's shard; seeds of peers that do not exist draw from all records.
-        With a `lot` it is the seed of a peer that has to plant an error.
-        """
-        seed = batch_seed(randomness, step, peer, lot)
-        if self.shards is not None and peer < len(self.shards):
-            self._peer_of_seed[seed] = peer
-        if self._keeps_moments:
-            self._round_of_seed[seed] = step, peer
-        return seed
-
     @property
     def _keeps_moments(self) -> bool:
         return self.engine.local_steps is not None and self.engine.local_steps.keeps_moments
@@ -174,33 +159,29 @@ class Training:
         """Into how many pieces a round is cut that are checked one by one."""
         return 1 if self.engine.local_steps is None else self.engine.local_steps.stretches
 
-    @staticmethod
-    def stretch_seed(seed: bytes, number: int) -> bytes:
-        """Return from which seed a stretch of a round draws its batches."""
-        seed, planted = seed[:HASH_BYTES], seed[HASH_BYTES:]
-        return (digest("stretch", seed, number.to_bytes(4, "little")) if number else seed) + planted
-
-    def make_stretch(self, state: ModelState, seed: bytes, number: int, moved: np.ndarray) -> np.ndarray:
+    def make_stretch(self, state: ModelState, seed: BatchSeed, number: int, moved: np.ndarray) -> np.ndarray:
         """Return what a stretch of a round adds to `moved` (d,), the way from the common weights to its start."""
         handle = self.engine.put(state.params - moved) if number else self._handle(state)
         population, poison = self._records_of(seed)
-        piece = self.stretch_seed(seed, number)
+        piece = stretch_seed(seed, number)
         return self.engine.request(handle, piece, poison, population).value()
 
-    def _records_of(self, seed: bytes) -> tuple[np.ndarray | None, Poison | None]:
-        """Return from which records a seed draws, all if None, and what their owner has done to them."""
-        peer = self._peer_of_seed.get(seed)
-        if peer is None or self.shards is None:
-            return None, None
-        return self.shards.indices[peer], self.poisons.get(peer)
+    def _records_of(self, seed: BatchSeed) -> tuple[np.ndarray | None, Poison | None]:
+        """Return from which records a seed draws, all if None, and what their owner has done to them.
 
-    def request(self, handle: bytes, seed: bytes, poison: Poison | None = None) -> GradientHandle:
+        Seeds of peers that do not exist draw from all records.
+        """
+        if self.shards is None or seed.maker >= len(self.shards):
+            return None, None
+        return self.shards.indices[seed.maker], self.poisons.get(seed.maker)
+
+    def request(self, handle: bytes, seed: BatchSeed, poison: Poison | None = None) -> GradientHandle:
         """Ask for the gradient of a batch, drawn from its peer's shard, at the state with this engine handle."""
         population, owned = self._records_of(seed)
         applied = owned if poison is None else poison
         if not self._keeps_moments:
             return self.engine.request(handle, seed, applied, population)
-        step, peer = self._round_of_seed[seed]
+        step, peer = seed.step, seed.maker
         before = self._rounds.get((step - 1, peer))
         moments = None if before is None else before.moments()
         asked = self.engine.request(handle, seed, applied, population, moments)
@@ -232,14 +213,14 @@ class Training:
         if self._announced != key:
             self._announced = key
             self._handles = [
-                self.request(self._handle(state), self.batch_seed(randomness, step, peer)) for peer in peers
+                self.request(self._handle(state), batch_seed(randomness, step, peer)) for peer in peers
             ]
 
-    def ask(self, state: ModelState, seed: bytes, poison: Poison) -> None:
+    def ask(self, state: ModelState, seed: BatchSeed, poison: Poison) -> None:
         """Ask for a poisoned gradient that will be read soon, so that it is computed together with others."""
         self.request(self._handle(state), seed, poison)
 
-    def gradient(self, state: ModelState, seed: bytes, poison: Poison | None = None) -> np.ndarray:
+    def gradient(self, state: ModelState, seed: BatchSeed, poison: Poison | None = None) -> np.ndarray:
         """Return the gradient (d,) of a batch, poisoned first if asked."""
         return self.request(self._handle(state), seed, poison).value()
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable
 from dataclasses import replace
 from typing import Any
 
@@ -83,8 +82,6 @@ from simdfl.store import NOTHING, Nothing
 
 VALIDATE_S = 1e-4
 """Time to check a message before relaying it."""
-_PASSED: set[tuple[Hashable, ...]] = set()
-"""Compiled code that has passed the engine's self-test in this process."""
 PROFILE_NOTICE = (
     "cost profile: sizes and durations are those of {nominal:,} parameters; learned figures are those of a small "
     "stand-in model of {real:,}."
@@ -208,7 +205,7 @@ def _make_training(scenario: Scenario, rng: Rng) -> tuple[Training, list[str]]:
         sizes=sizes,
         local_steps=_make_local_steps(scenario),
     )
-    notice = _test_once(engine, rng)
+    notice = engine.test_devices(rng.stream("self-test"))
     kind, rate = section.optimiser, learning_rate(scenario)
     devices_differ = scenario.protocol.arithmetic.name == "tolerant"
     optimiser = make_optimiser(kind.name, kind.params, rate, "learning.optimiser", devices_differ)
@@ -219,15 +216,6 @@ def _make_training(scenario: Scenario, rng: Rng) -> tuple[Training, list[str]]:
         notices.append(PROFILE_NOTICE.format(nominal=engine.sizes.nominal, real=engine.sizes.real))
     packing = make_packing(section.compression, len(params))
     return Training(engine, optimiser, params, shards, packing), notices
-
-
-def _test_once(engine: GradientEngine, rng: Rng) -> str | None:
-    """Test an engine unless one that runs the same compiled code has passed in this process."""
-    code = engine.model, engine.dataset.x_train.shape, engine.batch_size, engine.splits_states
-    notice = None if code in _PASSED else engine.self_test(rng.stream("self-test"))
-    if notice is None:
-        _PASSED.add(code)
-    return notice
 
 
 def _make_local_steps(scenario: Scenario) -> LocalSteps | None:

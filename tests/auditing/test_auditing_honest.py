@@ -13,12 +13,8 @@ import numpy as np
 import pytest
 from audited_run import audit, audit_alone, audit_with_head, build_run, found, publish, run_once
 
-from simdfl.auditing.findings import Unusable
-from simdfl.auditing.learning import Learning
-from simdfl.auditing.published import open_published
 from simdfl.auditing.report import as_text, percent
 from simdfl.kernel.actor import Life
-from simdfl.learning.gradients import GradientEngine
 from simdfl.learning.lanes import Lanes
 from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.peers.powers import Powers
@@ -196,59 +192,48 @@ def test_a_validator_that_did_not_look_is_rightly_banned_where_devices_differ(tm
     assert found(outcome) == []
 
 
+class LateAccuser(Byzantine):
+    """Accuses peer 2 of its first gradient when the others have long forgotten it, and compute it alone."""
+
+    def acts_freely(self, powers: Powers) -> Life:
+        while not any(
+            event.name == "StepOpened" and event.fields["step"] == 7
+            for block in powers.blocks()
+            for event in block.events
+        ):
+            yield powers.next_block()
+        powers.call("court", "accuse", 1, 0, 2)
+
+
+@pytest.mark.parametrize(
+    "settings",
+    [
+        (),
+        ("protocol.canary_permille=150",),
+        ("learning.local_steps={count: 2}", "learning.compression={name: int8}"),
+    ],
+    ids=["plain", "planted", "rounds"],
+)
 def test_gradients_whose_bits_depend_on_their_lane_are_no_lies(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    settings: tuple[str, ...], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """If a peer is missing, an audit computes the others in other lanes. Honest ones were named as liars."""
-    folder, launch = publish(tmp_path / "run", run_once()), Lanes.launch
-    declared = open_published(folder).manifest["arithmetic"]["bits"]
-    monkeypatch.setattr("simdfl.auditing.learning.name_bits", lambda *_: bytes.fromhex(declared))
+    """Judges and audits computed in other lanes than makers. Honest peers were banned, and named as liars."""
+    launch = Lanes.launch
 
     def differ(*arguments: Any) -> tuple[Any, Any]:
         losses, gradients = launch(*arguments)
-        return losses, gradients.at[1].multiply(1 + 2**-22)
+        return losses, gradients * (1 + np.arange(len(gradients), dtype=np.float32)[:, None] / 64)
 
     monkeypatch.setattr(Lanes, "launch", differ)
-    outcome = audit(folder, 2)
-    assert (outcome.verdict, outcome.wrong) == ("not derived", [])
-
-
-def test_a_verdict_is_no_violation_where_bits_depend_on_the_lane(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """A liar sent the bits of the auditor's lane. The audit called its ban a violation."""
-    result = run_once("adversaries=[{name: false_accusation, count: 1}]")
-    folder = publish(tmp_path / "run", result)
-    assert audit(folder, 2).verdict == "clean"
-    monkeypatch.setattr(GradientEngine, "is_same_in_all_lanes", lambda *_: False)
-    assert audit(folder, 2).verdict == "not derived"
-
-
-def test_nobody_is_named_where_judges_may_have_computed_other_bits(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    folder = publish(tmp_path / "run", run_once(*RUNS["liars"]))
-    assert audit(folder, 0).wrong
-    monkeypatch.setattr(GradientEngine, "is_same_in_all_lanes", lambda *_: False)
-    assert not audit(folder, 2).wrong
-
-
-@pytest.mark.parametrize("with_error", [True, False])
-def test_lanes_matter_both_with_and_without_an_error_that_had_to_be_planted(
-    with_error: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    def check_lanes(*arguments: Any) -> None:
-        if (arguments[-1] is not None) == with_error:
-            raise Unusable("gradients have other bits here")
-
-    folder = publish(tmp_path / "run", run_once("protocol.canary_permille=300"))
-    assert audit(folder, 2).verdict == "clean"
-    monkeypatch.setattr(Learning, "check_lanes", check_lanes)
-    assert audit(folder, 2).verdict == "not derived"
+    liar = f"adversaries=[{{name: '{__name__}:LateAccuser', peers: [5]}}]"
+    crash = "faults=[{name: crash, peers: [0], start_step: 2}]"
+    result = build_run(liar, crash, "protocol.steps=14", *settings).run()
+    outcome = audit(publish(tmp_path / "run", result), 2)
+    assert (outcome.verdict, list(outcome.banned)) == ("clean", [5])
 
 
 def test_a_model_whose_bits_seldom_depend_on_the_lane_is_derived(tmp_path: Path) -> None:
-    """With a layer of one unit, most gradients are zero, and one test before the run passed by chance."""
+    """With a layer of one unit and three lanes, a real compiler has given other bits in the last lane."""
     model = ("learning.dataset.name=digits", "learning.model={name: mlp, params: {hidden: [16, 1], lanes: 3}}")
     crash = "faults=[{name: crash, peers: [0], start_step: 5}]"
     result = run_once(*model, crash, "protocol.steps=30", "learning.batch_size=7", "seed=6")

@@ -13,6 +13,7 @@ import numpy as np
 import pytest
 from accelerated import CASES, gradient_digest, make_engine
 
+from simdfl.learning.sampling import batch_seed
 from simdfl.rng import Rng
 
 ROOT = Path(__file__).parents[2]
@@ -22,9 +23,9 @@ PRECISIONS = ("float32", "bfloat16")
 @pytest.mark.parametrize("own_states", [False, True], ids=["shared", "own"])
 @pytest.mark.parametrize("precision", PRECISIONS)
 @pytest.mark.parametrize("case", CASES)
-def test_lanes_and_devices_do_not_change_bits(case, precision, own_states):
+def test_devices_do_not_change_bits(case, precision, own_states):
     engine = make_engine(case, precision, own_states)
-    assert engine.self_test(Rng(7).stream("self-test")) is None
+    assert engine.test_devices(Rng(7).stream("self-test")) is None
 
 
 @pytest.mark.parametrize("precision", PRECISIONS)
@@ -34,9 +35,9 @@ def test_a_validator_finds_the_same_bits(case, precision):
     params = contributor.model.init(Rng(7).stream("init"))
     state = contributor.put(params)
     assert validator.put(params) == state
-    asked = [contributor.request(state, bytes([i])) for i in range(contributor.model.lanes + 1)]
-    for i in (0, len(asked) - 1):
-        again = validator.request(state, bytes([i])).value()
+    asked = [contributor.request(state, batch_seed(b"", 0, i)) for i in range(contributor.model.lanes + 1)]
+    for i in range(len(asked)):
+        again = validator.request(state, batch_seed(b"", 0, i)).value()
         assert again.tobytes() == asked[i].value().tobytes()
         assert np.isfinite(again).all()
 

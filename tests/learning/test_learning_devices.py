@@ -15,9 +15,8 @@ from many_devices import LIARS, report
 
 from simdfl.learning.data import make_synthetic
 from simdfl.learning.gradients import GradientEngine
-from simdfl.learning.lanes import arithmetic_flags
+from simdfl.learning.lanes import Lanes, arithmetic_flags
 from simdfl.learning.models import MODELS
-from simdfl.learning.self_test import Trial
 from simdfl.learning.states import OwnStates
 from simdfl.rng import Rng
 
@@ -93,24 +92,22 @@ def test_rows_are_used_again_oldest_first():
     np.testing.assert_array_equal(np.asarray(states.rows(0, rows))[:, 0], [ord("a"), ord("c")])
 
 
-class Odd(Trial):
-    """A machine on which lanes, or devices, differ."""
-
-    def lanes_are_independent(self, device: jax.Device) -> bool:
-        return False
-
-    def devices_are_equal(self, devices: object) -> bool:
-        return False
-
-
-def test_an_engine_falls_back_where_bits_depend_on_lane_or_device(monkeypatch):
-    monkeypatch.setattr("simdfl.learning.gradients.Trial", Odd)
+@pytest.mark.parametrize("differ", [False, True])
+def test_an_engine_uses_one_device_where_a_second_gives_other_bits(differ, monkeypatch):
+    monkeypatch.setattr(jax, "local_devices", lambda: jax.devices()[:1] * 2)
     data = make_synthetic(Rng(5).stream("data"), n_train=200, n_test=50, dim=16, n_classes=3)
     engine = GradientEngine(MODELS["mlp"]((16,), 3, hidden=[12], lanes=4), data, 7)
-    notice = engine.self_test(Rng(1).stream("self-test"))
-    assert notice is not None
-    assert "depend on their lane here: computed one at a time (was 4)" in notice
-    assert "depend on the device here: computed on" in notice
-    assert engine.model.lanes == 1
+    launch, places = Lanes.launch, []
+
+    def round_otherwise(lanes, model, slots, place):
+        losses, gradients = launch(lanes, model, slots, place)
+        places.append(place)
+        return losses, gradients.at[-1].multiply(1 + 2**-22 * (differ and len(places) == 2))
+
+    monkeypatch.setattr(Lanes, "launch", round_otherwise)
+    assert bool(engine.test_devices(Rng(1).stream("test"))) == differ
     state = engine.put(engine.model.init(Rng(1).stream("init")))
-    assert np.isfinite(engine.request(state, b"x").value()).all()
+    for number in range(8):
+        engine.request(state, bytes([number]))
+    engine.flush()
+    assert places[-2:] == ([0, 0] if differ else [0, 1])

@@ -11,9 +11,10 @@ from simdfl.errors import UserError
 from simdfl.learning import kernels
 from simdfl.learning.data import make_synthetic
 from simdfl.learning.gradients import EngineStats, GradientEngine, TrainingDivergedError
+from simdfl.learning.lanes import Lanes
 from simdfl.learning.models import MODELS
 from simdfl.learning.poison import Relabel
-from simdfl.learning.sampling import batch_indices
+from simdfl.learning.sampling import batch_indices, batch_seed
 from simdfl.rng import Rng
 
 RNG = Rng(5)
@@ -202,27 +203,15 @@ def test_divergence_has_its_own_name():
         engine.put(params)
 
 
-@pytest.mark.parametrize("name, lanes, own", ENGINES)
-def test_self_test_is_quiet_on_this_machine(name, lanes, own):
-    engine = make_engine(name, lanes, own)
-    assert engine.self_test(RNG.stream("self-test")) is None
-    assert engine.model.lanes == lanes
-
-
-def test_self_test_falls_back_to_one_lane(monkeypatch):
-    engine = make_engine(lanes=4)
-    truth = kernels.shared_gradients
-
-    def lane_dependent(model, params, data, indices, labels):
-        losses, gradients = truth(model, params, data, indices, labels)
-        return losses, gradients * (1 + np.arange(len(indices))[:, None] * 1e-6)
-
-    monkeypatch.setattr(kernels, "shared_gradients", lane_dependent)
-    notice = engine.self_test(RNG.stream("self-test"))
-    assert notice is not None
-    assert "one at a time (was 4)" in notice
-    assert engine.model.lanes == 1
-    assert engine.request(engine.put(start(engine)), b"x").value().shape == (engine.model.n_parameters,)
+@pytest.mark.parametrize("own", [False, True])
+def test_makers_in_a_row_fill_all_lanes(own, monkeypatch):
+    engine, launch, launched = make_engine(lanes=4, own_states=own), Lanes.launch, []
+    monkeypatch.setattr(Lanes, "launch", lambda *given: launched.append(len(given[2])) or launch(*given))
+    state = engine.put(start(engine))
+    for maker in (9, 1, 5, 2, 3, 4, 6, 7, 8):
+        engine.request(state, batch_seed(b"", 0, maker))
+    engine.flush()
+    assert launched == [4, 4, 1]
 
 
 def test_training_learns():

@@ -16,7 +16,7 @@ from simdfl.learning.gradients import SCORED_TOGETHER, GradientEngine
 from simdfl.learning.models import MODELS
 from simdfl.learning.norms import group_norm
 from simdfl.learning.resnet import resnet18
-from simdfl.learning.sampling import batch_indices
+from simdfl.learning.sampling import batch_indices, batch_seed
 from simdfl.rng import Rng
 
 RNG = Rng(6)
@@ -114,7 +114,6 @@ def test_gradients_are_flat_float32_and_equal_whenever_they_are_computed(precisi
     alone = second.request(state, bytes([2])).value()
     assert (alone.dtype, alone.shape) == (np.float32, (SMALL.n_parameters,))
     assert alone.tobytes() == values[2].value().tobytes()
-    assert first.self_test(RNG.stream("self-test")) is None
 
 
 def test_bfloat16_gradients_are_near_but_others():
@@ -133,12 +132,11 @@ def test_lanes_are_independent_in_both_precisions(precision):
     data = make_synthetic(RNG.stream("data"), n_train=60, n_test=20, dim=8, n_classes=3)
     model = replace(MODELS["mlp"]((8,), 3, hidden=[9], lanes=4), precision=precision)
     together, alone = GradientEngine(model, data, 5), GradientEngine(model, data, 5)
-    assert together.self_test(RNG.stream("self-test")) is None
     state = together.put(model.init(RNG.stream("init")))
     alone.put(model.init(RNG.stream("init")))
-    handles = [together.request(state, bytes([i])) for i in range(6)]
+    handles = [together.request(state, batch_seed(b"", 0, i)) for i in range(6)]
     for i, handle in enumerate(handles):
-        assert alone.request(state, bytes([i])).value().tobytes() == handle.value().tobytes()
+        assert alone.request(state, batch_seed(b"", 0, i)).value().tobytes() == handle.value().tobytes()
 
 
 def test_bfloat16_takes_half_the_time_where_a_device_knows_it():

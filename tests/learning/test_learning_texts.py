@@ -184,7 +184,6 @@ def test_a_language_model_learns_its_text(folder):
     data = load(folder, context=8, stride=1, n_test=16)
     model = transformer(data.input_shape, data.n_classes, width=16, depth=1, heads=2)
     engine, optimiser = GradientEngine(model, data, 16), make_optimiser("adam", {}, 0.02)
-    assert engine.self_test(RNG.stream("self-test")) is None
     params = model.init(RNG.stream("init"))
     state = optimiser.init(params)
     for step in range(25):

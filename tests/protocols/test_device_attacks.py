@@ -27,6 +27,7 @@ from contracts_model.draw import read_draws
 from simdfl.errors import UserError
 from simdfl.learning.compression import bounded
 from simdfl.learning.poison import Noise, Poison
+from simdfl.learning.sampling import batch_seed
 from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.peers.powers import Powers
 from simdfl.protocols.training import ModelState
@@ -85,7 +86,7 @@ class Leaper(Byzantine):
 def leap(peer: Any, record: StepRecord) -> Gradient:
     """Return a round whose first stretch leads as far as possible, and whose others are right from there."""
     job, training = peer.job, peer.job.training
-    seed = training.batch_seed(record.randomness, record.step, peer.index)
+    seed = batch_seed(record.randomness, record.step, peer.index)
     far = np.random.default_rng(record.step).choice([-1e9, 1e9], training.n_parameters).astype(np.float32)
     places = peer.rounds[record.step] = [Place(np.zeros_like(far)), Place(far)]
     for number in range(1, training.stretches):

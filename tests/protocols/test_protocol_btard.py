@@ -15,6 +15,7 @@ from small_runs import attack, build_small, reasons, removed, run_small
 
 from simdfl.crypto.hashing import digest
 from simdfl.errors import UserError
+from simdfl.learning.sampling import batch_seed
 from simdfl.network import Message
 from simdfl.peers.behaviour import Byzantine
 from simdfl.peers.powers import Powers
@@ -72,7 +73,7 @@ def test_a_run_is_a_plain_training_loop_over_the_peers_that_the_coins_draw() -> 
     for step in range(4):
         targets = choose_targets(coin, everyone, checkable, 3)
         checkable = [peer for peer in everyone if peer not in targets]
-        seeds = [training.batch_seed(coin, step, peer) for peer in checkable]
+        seeds = [batch_seed(coin, step, peer) for peer in checkable]
         gradients = [commit_gradient(training.gradient(state, seed), 8) for seed in seeds]
         parts = job.math.aggregate(gradients)
         vector = np.concatenate([part.values for part in parts])[: training.n_parameters]

@@ -11,7 +11,7 @@ from contracts_model import Phase
 from contracts_model.formats import read_mask, remainder_hash
 from simdfl.crypto.hashing import digest
 from simdfl.errors import UserError
-from simdfl.learning.sampling import batch_indices
+from simdfl.learning.sampling import batch_indices, batch_seed
 from simdfl.network import Message, Traffic
 from simdfl.peers.behaviour import Byzantine
 from simdfl.protocols.verified.evidence import Evidence
@@ -286,7 +286,7 @@ def test_the_common_weights_are_there_after_many_stretches():
     for place in range(300):
         training.engine.put(training.genesis.params + np.float32(1 + place))
     training.announce(training.genesis, bytes(32), 0, [0])
-    assert training.gradient(training.genesis, training.batch_seed(bytes(32), 0, 0)).any()
+    assert training.gradient(training.genesis, batch_seed(bytes(32), 0, 0)).any()
 
 
 def test_every_stretch_begins_with_moments_at_zero():
@@ -295,7 +295,8 @@ def test_every_stretch_begins_with_moments_at_zero():
     def places(optimiser):
         steps = f"learning.local_steps={{count: 3, stretches: 3, optimiser: {{name: {optimiser}}}}}"
         job = build_small(*ROUNDS, *TOLERANT, steps).job
-        return [place.moved for place in walk(job.training, job.arithmetic, job.training.genesis, bytes(32), 0)]
+        seed = batch_seed(bytes(32), 0, 0)
+        return [place.moved for place in walk(job.training, job.arithmetic, job.training.genesis, seed, 0)]
 
     assert np.array_equal(places("momentum"), places("sgd"))
 
@@ -381,7 +382,7 @@ def test_private_records_of_the_drawn_stretch_are_shown():
     for draw in (draw for draws in history.draws.values() for draw in draws):
         shown = world.peers[draw.validator].inbox.peek("SHOWN BATCH", draw.step)[draw.suspect].content
         number = drawn_stretch(history.randomness[draw.step + 1], draw.suspect, 3)
-        seed = training.batch_seed(history.randomness[draw.step], draw.step, draw.suspect)
+        seed = batch_seed(history.randomness[draw.step], draw.step, draw.suspect)
         places = batch_indices(
             digest("stretch", seed, number.to_bytes(4, "little")) if number else seed,
             len(training.shards.indices[draw.suspect]),

@@ -8,12 +8,11 @@ import subprocess
 import sys
 
 import pytest
-from small_runs import attack, build_small, events, removed, run_small, weights_agree
+from small_runs import attack, events, removed, run_small, weights_agree
 
 from contracts_model import Phase
 from simdfl.chain.block import event_json
 from simdfl.crypto.hashing import sha256
-from simdfl.learning.gradients import GradientEngine
 from simdfl.protocols.verified.beacon import DealtEpoch
 from simdfl.simulation import RunResult, World
 
@@ -22,18 +21,6 @@ from simdfl.simulation import RunResult, World
 def honest_run() -> tuple[World, RunResult]:
     """Return a run of two epochs, for those who only look at it."""
     return run_small("protocol.steps=12")
-
-
-@pytest.mark.parametrize(
-    "change", ["learning.batch_size=7", "learning.model.name=mlp", "learning.dataset.name=synthetic"]
-)
-def test_compiled_code_is_tested_once_and_other_code_again(change: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    tested: list[int] = []
-    monkeypatch.setattr(sys.modules["simdfl.simulation.build"], "_PASSED", set())
-    monkeypatch.setattr(GradientEngine, "self_test", lambda engine, rng: tested.append(engine.batch_size))
-    for settings, count in (((), 1), ((), 1), ((change,), 2)):
-        build_small(*settings)
-        assert len(tested) == count
 
 
 def test_a_step_takes_two_blocks_and_nobody_is_removed(honest_run: tuple[World, RunResult]) -> None:

@@ -11,6 +11,7 @@ from typing import Any
 from contracts_model import Finding
 from contracts_model.draw import is_canary, lot_output
 from simdfl.kernel.actor import Life
+from simdfl.learning.sampling import batch_seed
 from simdfl.peers.behaviour import Turn
 from simdfl.protocols.training import SHOWN_PLACES
 from simdfl.protocols.verified.arithmetic import VISIBLE, is_within, tolerance
@@ -150,7 +151,7 @@ class Checks:
         With a `lot`, it had to plant an error.
         """
         job, me, number = self._peer.job, self._peer.index, self._evidence.drawn_stretch_of(record.step, suspect)
-        seed = job.training.batch_seed(record.randomness, record.step, suspect, lot)
+        seed = batch_seed(record.randomness, record.step, suspect, lot)
         steps = make_stretch(job.training, job.arithmetic, record.state, seed, me, number, shown.start)
         return is_same_stretch(job.arithmetic, shown.start, shown.end, steps, margin)
 

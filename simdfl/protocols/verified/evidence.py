@@ -17,6 +17,7 @@ from contracts_model.draw import lot_output
 from simdfl.crypto.hashing import sha256
 from simdfl.kernel.actor import Life
 from simdfl.learning.partition import BatchOpening
+from simdfl.learning.sampling import batch_seed, stretch_seed
 from simdfl.network import Message, Traffic
 from simdfl.protocols.training import Training
 from simdfl.protocols.verified.beacon import Beacon, ShownSecret
@@ -151,8 +152,8 @@ class Evidence:
     def _checked_seed(self, step: int, suspect: int) -> bytes:
         """Return from which seed a suspect draws the batches that are checked: those of the drawn stretch."""
         peer = self._peer
-        seed = peer.job.training.batch_seed(peer.history.randomness[step], step, suspect)
-        return peer.job.training.stretch_seed(seed, self.drawn_stretch_of(step, suspect))
+        seed = batch_seed(peer.history.randomness[step], step, suspect)
+        return stretch_seed(seed, self.drawn_stretch_of(step, suspect))
 
     # ---- reading
 

@@ -17,6 +17,7 @@ from simdfl.crypto.beacon import RandomBeacon
 from simdfl.crypto.hashing import digest
 from simdfl.learning.gradients import REMEMBERED_STEPS
 from simdfl.learning.poison import Poison
+from simdfl.learning.sampling import batch_seed
 from simdfl.memo import Memo
 from simdfl.peers.peer import Messenger
 from simdfl.protocols.training import ModelState, Training
@@ -133,7 +134,7 @@ class Job:
             poison = None  # its records are so already
         if self.shows_rounds and poison is None:
             return self.round(record, peer, device, lot)[-1].moved
-        seed = self.training.batch_seed(record.randomness, record.step, peer, lot)
+        seed = batch_seed(record.randomness, record.step, peer, lot)
         key = record.state.digest + seed + (b"" if poison is None else f"poisoned by {poison!r}".encode())
         return self.arithmetic.on_device(device, self.training.gradient(record.state, seed, poison), key)
 
@@ -174,7 +175,7 @@ class Job:
 
         With a `lot`, it has the planted error.
         """
-        state, seed = record.state, self.training.batch_seed(record.randomness, record.step, peer, lot)
+        state, seed = record.state, batch_seed(record.randomness, record.step, peer, lot)
         key = (state.digest, seed, self.arithmetic.device_key(device))
         return self._rounds.get(key, lambda: walk(self.training, self.arithmetic, state, seed, device))
 
@@ -186,7 +187,7 @@ class Job:
         It is computed on a peer's device, or without the errors of any; `left_out` is what the peer's update
         before this one has left out. With a `lot`, it has the planted error.
         """
-        state, seed = record.state, self.training.batch_seed(record.randomness, record.step, peer, lot)
+        state, seed = record.state, batch_seed(record.randomness, record.step, peer, lot)
 
         def compute() -> tuple[Gradient, bytes]:
             if device is None:

@@ -17,6 +17,7 @@ from simdfl.crypto.hashing import digest
 from simdfl.errors import ProtocolAborted
 from simdfl.kernel.actor import Life
 from simdfl.learning.poison import Poison
+from simdfl.learning.sampling import batch_seed
 from simdfl.network import Message
 from simdfl.peers.behaviour import ForesightSource, Turn
 from simdfl.peers.peer import Peer, Seat
@@ -337,7 +338,7 @@ class Member(Peer):
             return self.job.gradient(record, peer, device, poison)
 
         def ask(peer: int, poison: Poison) -> None:
-            seed = self.job.training.batch_seed(record.randomness, record.step, peer)
+            seed = batch_seed(record.randomness, record.step, peer)
             self.job.training.ask(record.state, seed, poison)
 
         foresight = self.foresight(record.step + 1) if self.behaviour.accomplices() else None

@@ -21,6 +21,7 @@ import numpy as np
 
 from simdfl.crypto.hashing import digest, sha256
 from simdfl.learning.compression import LARGEST, bounded
+from simdfl.learning.sampling import BatchSeed
 from simdfl.protocols.training import ModelState, Training
 from simdfl.protocols.verified.arithmetic import Arithmetic, is_within, tolerance
 
@@ -60,7 +61,9 @@ class Stretch:
     last: Place
 
 
-def walk(training: Training, arithmetic: Arithmetic, state: ModelState, seed: bytes, device: int) -> list[Place]:
+def walk(
+    training: Training, arithmetic: Arithmetic, state: ModelState, seed: BatchSeed, device: int
+) -> list[Place]:
     """Return all places of a round on a peer's device, from the common weights on."""
     places = [Place(np.zeros_like(state.params))]
     for number in range(training.stretches):
@@ -73,7 +76,7 @@ def make_stretch(
     training: Training,
     arithmetic: Arithmetic,
     state: ModelState,
-    seed: bytes,
+    seed: BatchSeed,
     device: int,
     number: int,
     start: Place,

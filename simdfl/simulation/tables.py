@@ -139,21 +139,6 @@ def call_rows(world: World) -> list[Row]:
     ]
 
 
-def crowded_blocks(chain: Blockchain) -> list[str]:
-    """Return a notice if the job's steps have filled blocks so far that gas became dearer and dearer."""
-    opening = [
-        at for at, block in enumerate(chain.blocks) for event in block.waking_events if event.name == "StepOpened"
-    ]
-    blocks = chain.blocks[opening[0] : opening[-1]] if opening else []
-    gas, room = sum(block.gas_used - block.outside_gas for block in blocks), len(blocks) * chain.profile.gas_limit
-    if 2 * gas <= room or not chain.profile.base_fee_wei:
-        return []
-    return [
-        f"The job's own calls filled {100 * gas // room} % of the blocks. Above half, gas gets dearer with every "
-        "step; use fewer peers, a higher chain.gas_limit, or protocol.anchoring.policy: epoch."
-    ]
-
-
 def keep_accounts(chain: Blockchain) -> Accounts:
     """Return the books of all blocks that stand."""
     accounts = Accounts(chain.job.terms)
@@ -237,7 +222,7 @@ def summarise(world: World, steps: list[Row]) -> dict[str, Any]:
         "distinct_models": max((row["distinct_models"] for row in steps), default=0),
         "overlay": asdict(measure(world.network.overlay)),
         "deadlines": deadlines(world.scenario),
-        "notices": world.notices + (crowded_blocks(chain) if chain else []),
+        "notices": world.notices,
     }
 
 

@@ -471,3 +471,37 @@ def test_proofs_on_chain_make_gas_no_dearer_and_come_in_time(outage_s: float) ->
     assert max(block.base_fee_wei for block in blocks) < 1.3 * blocks[0].base_fee_wei
     assert max(block.gas_used for block in blocks if block.timestamp_s > 70) < 0.4 * 17_000_000
     assert blocks[-1].timestamp_s - blocks[0].timestamp_s < needs_of(world)["deal_s"].least_s
+
+
+def test_a_dealer_that_has_missed_an_epoch_pays_for_no_more_of_its_proofs() -> None:
+    job = ("beacon.verification=on_chain", "beacon.epoch_outputs=12", "protocol.steps=14", "contracts={}")
+    world = make(*job)
+
+    def come_back(block: Any) -> None:
+        if any(event.name == "StepOpened" for event in block.events):
+            world.network.set_down(0, False)
+
+    world.env.at(7.0, lambda: world.network.set_down(0, True))
+    world.chain.on_block.append(come_back)
+    assert world.run().outcome == "completed"
+    calls = [call for block in world.chain.blocks for call in block.receipts]
+    own = [call for call in calls if call.function == "prove" and call.sender == world.job.terms.members[0]]
+    assert 0 < len(own) < 12
+
+
+@pytest.mark.parametrize(
+    ("changes", "blocks"),
+    [
+        (("peers.count=50", "beacon.verification=on_chain", "beacon.epoch_outputs=5"), 3),
+        pytest.param(("peers.count=100", "beacon.scheme=commit_reveal"), 2, marks=pytest.mark.slow),
+        pytest.param(("peers.count=140", "beacon.scheme=commit_reveal"), 3, marks=pytest.mark.slow),
+    ],
+)
+def test_a_large_job_makes_steps_so_long_that_gas_gets_no_dearer(changes: tuple[str, ...], blocks: int) -> None:
+    """Its own calls multiplied a price that one liar had raised."""
+    world = make(*changes, "protocol.steps=4", "chain.gas_limit=17_000_000", "contracts={}")
+    result = world.run()
+    assert (result.outcome, result.removals) == ("completed", [])
+    opening = [block for block in world.chain.blocks if any(event.name == "StepOpened" for event in block.events)]
+    assert opening[-1].number - opening[1].number == 3 * blocks
+    assert opening[-1].base_fee_wei <= opening[1].base_fee_wei

@@ -58,19 +58,6 @@ def test_a_run_says_who_has_left_and_whether_an_attack_comes_too_late(start_step
     assert ("after all 3 steps" in said) == (start_step == 3)
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize(("peers", "is_crowded"), [(140, True), (100, False)])
-def test_a_run_says_if_its_own_calls_make_gas_dearer(peers: int, is_crowded: bool) -> None:
-    job = [f"peers.count={peers}", "protocol.steps=6", "chain.gas_limit=17_000_000", "beacon.group=ideal"]
-    loaded = loads("name: large", "large", [*job, "learning.model.name=logistic", "output.audit=false"])
-    world = build(loaded.scenario)
-    said = " ".join(sentences(collect(loaded, {"main": world.run()}, 1.0)))
-    fees = [
-        block.base_fee_wei for block in world.chain.blocks if any(e.name == "StepOpened" for e in block.events)
-    ]
-    assert ("gas gets dearer" in said) == (fees[-1] > fees[0]) == is_crowded
-
-
 def test_main_facts_are_told() -> None:
     text = summary_text(small_tables())
     main = small_run()[1]["main"]

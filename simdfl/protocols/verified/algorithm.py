@@ -186,6 +186,7 @@ class VerifiedPeer(Member):
         yield from self.hold_back(turn)
         root = gradient.root(run, record.step, self.index)
         if is_at_work:
+            yield from self.leave_room_in_blocks(record.step)
             yield from self.membership.let_newcomers_go_first(record.step)
             yield from self.court.let_judges_catch_up()
             self.chain.submit("ledger", "commit", record.step, root, record.state.digest)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping, Sequence
+from math import ceil
 from typing import Any, NamedTuple
 
 import numpy as np
@@ -35,6 +36,12 @@ WAITING_SHARE = 0.5
 """Peers wait for others for this part of a phase at most: a call in the rest of it can count as late."""
 QUEUE_SHARE = 1 / 8
 """A peer passes nothing on while its own messages would wait for more than this part of the shortest deadline."""
+STEP_GAS = 150_000
+"""What the two calls of a peer cost in a step, at most."""
+JOB_SHARE = 0.45
+"""A job's calls take at most this part of the blocks: those over half full make gas dearer."""
+PROOFS_SHARE = 0.25
+"""Where dealings are proven on chain, proofs take this part of the blocks, and the steps what is left."""
 
 
 class Removed(Exception):
@@ -325,6 +332,23 @@ class Member(Peer):
         (phase, _, deadline_s), terms = self.phase, self.job.terms
         lasts_s = {Phase.COMMIT: terms.commit_s, Phase.REVEAL: terms.reveal_s}.get(Phase(phase), terms.recover_s)
         return self.chain.when_s(deadline_s) - (1.0 - WAITING_SHARE) * lasts_s - self.chain.inclusion_s
+
+    def leave_room_in_blocks(self, step: int) -> Life:
+        """Make a step longer if the job is so large that its calls would fill blocks.
+
+        Blocks that are over half full make gas dearer and dearer: the peers themselves would multiply a price
+        that a liar has raised.
+        """
+        profile, opened = self.chain.blockchain.profile, self.chain.opened_in.get(step)
+        if opened is None or not profile.base_fee_wei:
+            return
+        full = len(self.history.seated) * STEP_GAS / profile.gas_limit
+        share = JOB_SHARE - PROOFS_SHARE * self.job.terms.proves_dealings
+        wait_s = (ceil(full / share) - max(2, ceil(full))) * profile.block_time_s  # the calls take two or more
+        opened_s = self.chain.when_s(opened.timestamp_s)
+        until_s = min(opened_s + wait_s, (opened_s + self.latest_s()) / 2.0)
+        if until_s > self.env.now:
+            yield self.env.until_time(until_s)
 
     # ---- what a behaviour may look at
 

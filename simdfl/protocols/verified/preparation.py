@@ -18,10 +18,7 @@ from simdfl.kernel.actor import Life
 from simdfl.network import Message, Traffic
 from simdfl.protocols.verified.beacon import Beacon, DealtEpoch
 from simdfl.protocols.verified.false_dealings import DealingView
-from simdfl.protocols.verified.peer import Member
-
-PROOFS_SHARE = 0.25
-"""Proofs take this part of the blocks. Steps go on beside them, and blocks over half full make gas dearer."""
+from simdfl.protocols.verified.peer import PROOFS_SHARE, Member
 
 
 def proof_turn_s(chain: ChainProfile, gas: int) -> float:

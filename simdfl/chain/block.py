@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import json
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Any, ClassVar
+
+import numpy as np
 
 from contracts_model import Event
 from simdfl.chain.transaction import Receipt
@@ -35,8 +37,8 @@ WAKING_EVENTS = {
 class Block:
     """One block: header fields, and what happened in it.
 
-    ``gas_used`` is all of its gas, of which ``outside_gas`` went to others than the job. ``leader`` held the
-    block's slot, where leaders are elected.
+    ``gas_used`` is all of its gas, of which ``outside_gas`` went to others than the job, in equal parts to calls
+    that paid ``outside_tips_wei``. ``leader`` held the block's slot, where leaders are elected.
     """
 
     number: int
@@ -49,6 +51,12 @@ class Block:
     events: tuple[Event, ...]
     outside_gas: int = 0
     leader: int | None = None
+    outside_tips_wei: np.ndarray = field(default_factory=lambda: np.empty(0), compare=False, repr=False)
+
+    def outside_gas_from(self, tip_wei: int) -> int:
+        """Return the gas of those outsiders that have paid this tip, or more."""
+        tips_wei = self.outside_tips_wei
+        return self.outside_gas and self.outside_gas * int((tips_wei >= tip_wei).sum()) // len(tips_wei)
 
     @cached_property
     def waking_events(self) -> list[Event]:

@@ -40,6 +40,10 @@ from simdfl.trace import Tracer
 BLOCK_HEADER_BYTES = 512
 EVENT_BYTES = 96
 """A log entry as a light client receives it: topic, address and the proof's share."""
+MADE_ONCE = ("commit", "reveal", "prove", "vote")
+"""Calls that all peers make at about the same time, and that nobody can repeat with success."""
+OTHERS_SHARE = 1 / 3
+"""Peers wait for each other's calls without offering more while all others take no more of a block than this."""
 MOST_BLOCKS = 3
 """After one full block, a call makes up for so many at most. Else a few cheap ones would cost peers a fortune."""
 ORDINARY_GAS = 100_000
@@ -204,14 +208,18 @@ class Blockchain(Actor):
         """Return whether the newest block that counts had room for this gas, or gave it to cheaper calls.
 
         Else liars could hold calls up, and make them dear with blocks that cost them nothing. Newer blocks,
-        which a fork can undo, are not taken for full either.
+        which a fork can undo, are not taken for full either. Nor is one that went mostly to the same call of
+        other peers: deadlines leave time for all of these, so it is no use to outbid each other.
         """
         if not self.blocks:
             return True
-        block = self.blocks[-1]
+        block, function = self.blocks[-1], transaction.call.function
         tip_wei = tip_paid_wei(transaction, block.base_fee_wei)
-        cheaper = [call for call in block.receipts if tip_paid_wei(call, block.base_fee_wei) < tip_wei]
-        return block.gas_used - sum(call.gas_used for call in cheaper) + gas <= self.profile.gas_limit
+        ahead = [call for call in block.receipts if tip_paid_wei(call, block.base_fee_wei) >= tip_wei]
+        taken = sum(call.gas_used for call in ahead) + block.outside_gas_from(tip_wei)
+        alike = sum(call.gas_used for call in ahead if call.function == function and not call.reason)
+        room = self.profile.gas_limit - gas
+        return taken <= room or (function in MADE_ONCE and taken - alike <= OTHERS_SHARE * room)
 
     def _pool(self, transaction: Transaction) -> bool:
         """Add a transaction to the mempool; return whether it is new there.
@@ -305,6 +313,7 @@ class Blockchain(Actor):
             events,
             outside_gas,
             leader,
+            self.execution.outside_tips_wei,
         )
         self.blocks.append(block)
         self._times_s.append(header.at_s)

@@ -95,7 +95,8 @@ class Demand:
         self._taken += count
         return count * self._profile.gas_each
 
-    def close_block(self) -> None:
-        """Take who was included out of the mempool."""
+    def close_block(self) -> np.ndarray:
+        """Take who was included out of the mempool, and return their tips in wei."""
         stays = np.sort(self._order[self._taken :])
         self.waiting = Waiting(self.waiting.caps_wei[stays], self.waiting.tips_wei[stays])
+        return self._tips[: self._taken].copy()

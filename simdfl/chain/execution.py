@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from contracts_model.deployment import Deployment
-from simdfl.chain.demand import Demand
+from simdfl.chain.demand import NOBODY, Demand
 from simdfl.chain.mempool import Mempool, Precedence, by_tip
 from simdfl.chain.profiles import ChainProfile
 from simdfl.chain.transaction import Receipt, Transaction, tip_paid_wei
@@ -36,7 +36,7 @@ class Execution:
         self.nonces: dict[bytes, int] = {}
         self.base_fee_wei = profile.base_fee_wei
         self.fees_wei = 0
-        self.outside_gas = 0
+        self.outside_gas, self.outside_tips_wei = 0, NOBODY.tips_wei
         self._demand = demand
 
     def execute(
@@ -69,7 +69,7 @@ class Execution:
             receipts.append(receipt)
         left -= self._let_others_in(-1, left)
         if demand is not None:
-            demand.close_block()
+            self.outside_tips_wei = demand.close_block()
         self.mempool.remove_included(self.nonces)
         gas_used = self.profile.gas_limit - left
         self.base_fee_wei = next_base_fee_wei(self.base_fee_wei, gas_used, self.profile.gas_limit)

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from statistics import NormalDist
 
 import numpy as np
 import pytest
 from chain_stage import GWEI, ChainStage
 
+from contracts_model import Call
 from contracts_model.registry import SECRET_SHARE
 from simdfl.chain.account import Owner
 from simdfl.chain.blockchain import ORDINARY_GAS
@@ -182,6 +184,40 @@ def test_only_tips_that_are_paid_keep_a_call_out(paid_wei, is_raised):
     stage.run(2.5)
     assert stage.chain.blocks[-1].receipts
     waiting = stage.make(0, 0, gas_limit=990_000)
+    assert (stage.chain.raise_bid(waiting, [waiting]) is not waiting) == is_raised
+
+
+@pytest.mark.parametrize(("tip_wei", "is_raised"), [(GWEI // 100, True), (15 * GWEI, False)])
+def test_outsiders_that_tip_less_keep_no_call_out(tip_wei, is_raised):
+    """Liars held calls up while cheap ones filled blocks, and peers offered thousands of times as much."""
+    stage = busy()
+    stage.run(2.5)
+    assert stage.chain.blocks[-1].outside_gas == stage.chain.profile.gas_limit
+    waiting = stage.make(0, 0, priority_fee_wei=tip_wei, max_fee_wei=100 * GWEI)
+    assert (stage.chain.raise_bid(waiting, [waiting]) is not waiting) == is_raised
+
+
+@pytest.mark.parametrize(
+    ("own", "in_block", "reason", "share", "is_raised"),
+    [
+        ("prove", "prove", "", 1.0, False),
+        ("reveal", "reveal", "", 0.75, False),
+        ("reveal", "reveal", "", 0.6, True),
+        ("reveal", "reveal", "not awaited", 1.0, True),
+        ("reveal", "vote", "", 1.0, True),
+        ("fund", "fund", "", 1.0, True),
+    ],
+)
+def test_peers_outbid_all_but_each_others_same_calls(own, in_block, reason, share, is_raised):
+    """A liar made a heap of proofs and outbid it for a moment. The honest peers then went on by themselves."""
+    stage = ChainStage()
+    stage.send(stage.make(1, 0))
+    stage.run(2.5)
+    block, limit = stage.chain.blocks.pop(), stage.chain.profile.gas_limit
+    calls = replace(block.receipts[0], function=in_block, reason=reason, gas_used=int(share * limit))
+    rest = replace(block.receipts[0], function="advance", gas_used=limit - calls.gas_used)
+    stage.chain.blocks.append(replace(block, receipts=(calls, rest), gas_used=limit))
+    waiting = stage.make(0, 0, call=Call(stage.keys[0].address, "beacon", own), calldata=b"")
     assert (stage.chain.raise_bid(waiting, [waiting]) is not waiting) == is_raised
 
 

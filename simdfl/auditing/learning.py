@@ -117,8 +117,9 @@ def set_up(published: Published, findings: Findings) -> Learning:
         model = make_model(section.model.name, section.model.params, data.input_shape, data.n_classes)
         if model.n_parameters != published.n_parameters:
             raise Unusable("manifest.json: the declared model has another number of parameters")
-        lanes = min(max(1, int(manifest["arithmetic"]["lanes"])), 4096)
-        model = replace(model, lanes=lanes, precision=section.precision)
+        if model.lanes != manifest["arithmetic"]["lanes"]:
+            raise Unusable("manifest.json: the declared model has another number of lanes")
+        model = replace(model, precision=section.precision)
         is_tolerant, kind = settings.protocol.arithmetic.name == "tolerant", section.optimiser
         rate = learning_rate(settings)
         optimiser = make_optimiser(kind.name, kind.params, rate, is_portable=is_tolerant)

@@ -381,6 +381,9 @@ def test_numbers_that_fit_into_no_machine(monkeypatch: pytest.MonkeyPatch, tmp_p
             marks=pytest.mark.slow,
         ),
         ({"batch_size": 1 << 29}, "do not fit together"),
+        pytest.param(
+            {"model": {"name": "logistic", "params": {"lanes": 1 << 30}}}, "of memory", marks=pytest.mark.slow
+        ),
     ],
 )
 def test_a_greedy_manifest_ends_within_its_budget(
@@ -394,12 +397,21 @@ def test_a_greedy_manifest_ends_within_its_budget(
     def change(manifest: dict[str, Any]) -> None:
         manifest["configuration"]["learning"] |= changes
         manifest["arithmetic"] |= {key: changes[key] for key in changes if key == "batch_size"}
+        manifest["arithmetic"] |= changes.get("model", {}).get("params", {})
 
     declare(monkeypatch, change)
     folder = publish(tmp_path / "run", build_run("protocol.steps=1").run())
     status, said, memory_gb = audit_alone(folder, "--level", "1", "--memory", "1.2", "--time", "60")
     assert (status, what in said) == (2, True)
     assert memory_gb < 2
+
+
+def test_other_lanes_than_the_model_has_get_nobody_named(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    """The audit computed with these, and honest peers with those of the model: their bits can differ."""
+    declare(monkeypatch, lambda manifest: manifest["arithmetic"].update(lanes=7))
+    bits = (world := build_run("protocol.steps=1")).manifest["arithmetic"]["bits"]
+    monkeypatch.setattr("simdfl.auditing.learning.name_bits", lambda *_: bytes.fromhex(bits))
+    assert audit(publish(tmp_path / "run", world.run()), 2).verdict == "not derived"
 
 
 @pytest.mark.slow

@@ -185,7 +185,9 @@ class Blockchain(Actor):
         if transaction.max_fee_wei >= self.base_fee_wei and self._had_room(most_gas, transaction):
             return transaction
         free_wei = self.job.wallets.of(transaction.call.sender) - sum(call.call.value_wei for call in waiting)
-        worth_wei = min(free_wei, self.job.terms.deposit_wei // SECRET_SHARE or free_wei)
+        terms = self.job.terms
+        risks_all = terms.bans_silence and any(call.call.function == "reveal" for call in waiting)
+        worth_wei = min(free_wei, terms.deposit_wei // (1 if risks_all else SECRET_SHARE) or free_wei)
         gas = spare_gas + sum(max(ORDINARY_GAS, call.gas_limit - spare_gas) for call in waiting)
         since_s = self._arrived_s.get(transaction.signature, self.env.now)
         waited = len(self._times_s) - bisect_right(self._times_s, since_s)
@@ -208,18 +210,20 @@ class Blockchain(Actor):
         """Return whether the newest block that counts had room for this gas, or gave it to cheaper calls.
 
         Else liars could hold calls up, and make them dear with blocks that cost them nothing. Newer blocks,
-        which a fork can undo, are not taken for full either. Nor is one that went mostly to the same call of
-        other peers: deadlines leave time for all of these, so it is no use to outbid each other.
+        which a fork can undo, are not taken for full either. Nor are a few that went mostly to the same call of
+        other peers: it is no use to outbid each other. But liars can save up their own for many blocks.
         """
-        if not self.blocks:
-            return True
-        block, function = self.blocks[-1], transaction.call.function
-        tip_wei = tip_paid_wei(transaction, block.base_fee_wei)
-        ahead = [call for call in block.receipts if tip_paid_wei(call, block.base_fee_wei) >= tip_wei]
-        taken = sum(call.gas_used for call in ahead) + block.outside_gas_from(tip_wei)
-        alike = sum(call.gas_used for call in ahead if call.function == function and not call.reason)
-        room = self.profile.gas_limit - gas
-        return taken <= room or (function in MADE_ONCE and taken - alike <= OTHERS_SHARE * room)
+        room, function = self.profile.gas_limit - gas, transaction.call.function
+        for block in reversed(self.blocks[-1 - MOST_BLOCKS :]):
+            tip_wei = tip_paid_wei(transaction, block.base_fee_wei)
+            ahead = [call for call in block.receipts if tip_paid_wei(call, block.base_fee_wei) >= tip_wei]
+            taken = sum(call.gas_used for call in ahead) + block.outside_gas_from(tip_wei)
+            alike = sum(call.gas_used for call in ahead if call.function == function and not call.reason)
+            if taken <= room:
+                return True
+            if function not in MADE_ONCE or taken - alike > OTHERS_SHARE * room:
+                return block is not self.blocks[-1]
+        return len(self.blocks) <= MOST_BLOCKS
 
     def _pool(self, transaction: Transaction) -> bool:
         """Add a transaction to the mempool; return whether it is new there.

@@ -158,6 +158,20 @@ def test_nobody_pays_more_for_a_call_than_being_late_would_cost():
 
 
 @pytest.mark.parametrize(
+    ("bans_silence", "function", "share"), [(True, "reveal", 1), (True, "vote", 1 / 8), (False, "reveal", 1 / 8)]
+)
+def test_a_secret_is_worth_the_whole_deposit_where_silence_costs_that(bans_silence, function, share):
+    """Else it was cheaper to pay for all blocks than the harm that this did."""
+    stage = ChainStage(deposit_wei=10**17)
+    stage.job.terms = replace(stage.job.terms, bans_silence=bans_silence)
+    crowd_out(stage, lambda transaction: False)
+    call = stage.make(0, 0, call=Call(stage.keys[0].address, "beacon", function), calldata=b"", gas_limit=10**6)
+    for _ in range(20):
+        call = stage.chain.raise_bid(call, [call])
+    assert call.priority_fee_wei * call.gas_limit == pytest.approx(share * 10**17, rel=0.1)
+
+
+@pytest.mark.parametrize(
     ("call", "before_it", "profile", "is_raised"),
     [
         ({}, {}, {}, False),
@@ -198,25 +212,28 @@ def test_outsiders_that_tip_less_keep_no_call_out(tip_wei, is_raised):
 
 
 @pytest.mark.parametrize(
-    ("own", "in_block", "reason", "share", "is_raised"),
+    ("own", "in_block", "reason", "shares", "is_raised"),
     [
-        ("prove", "prove", "", 1.0, False),
-        ("reveal", "reveal", "", 0.75, False),
-        ("reveal", "reveal", "", 0.6, True),
-        ("reveal", "reveal", "not awaited", 1.0, True),
-        ("reveal", "vote", "", 1.0, True),
-        ("fund", "fund", "", 1.0, True),
+        ("prove", "prove", "", [1.0], False),
+        ("prove", "prove", "", [0.0, 1.0, 1.0, 1.0], False),
+        ("prove", "prove", "", [0.0, 1.0, 1.0, 1.0, 1.0], True),  # a secret may wait behind it
+        ("reveal", "reveal", "", [0.75], False),
+        ("reveal", "reveal", "", [1.0, 0.6], True),
+        ("reveal", "reveal", "not awaited", [1.0], True),
+        ("reveal", "vote", "", [1.0], True),
+        ("fund", "fund", "", [1.0], True),
     ],
 )
-def test_peers_outbid_all_but_each_others_same_calls(own, in_block, reason, share, is_raised):
+def test_peers_outbid_all_but_each_others_same_calls(own, in_block, reason, shares, is_raised):
     """A liar made a heap of proofs and outbid it for a moment. The honest peers then went on by themselves."""
     stage = ChainStage()
     stage.send(stage.make(1, 0))
     stage.run(2.5)
     block, limit = stage.chain.blocks.pop(), stage.chain.profile.gas_limit
-    calls = replace(block.receipts[0], function=in_block, reason=reason, gas_used=int(share * limit))
-    rest = replace(block.receipts[0], function="advance", gas_used=limit - calls.gas_used)
-    stage.chain.blocks.append(replace(block, receipts=(calls, rest), gas_used=limit))
+    for share in shares:
+        calls = replace(block.receipts[0], function=in_block, reason=reason, gas_used=int(share * limit))
+        rest = replace(block.receipts[0], function="advance", gas_used=limit - calls.gas_used)
+        stage.chain.blocks.append(replace(block, receipts=(calls, rest), gas_used=limit))
     waiting = stage.make(0, 0, call=Call(stage.keys[0].address, "beacon", own), calldata=b"")
     assert (stage.chain.raise_bid(waiting, [waiting]) is not waiting) == is_raised
 

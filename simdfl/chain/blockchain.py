@@ -40,8 +40,8 @@ from simdfl.trace import Tracer
 BLOCK_HEADER_BYTES = 512
 EVENT_BYTES = 96
 """A log entry as a light client receives it: topic, address and the proof's share."""
-MADE_ONCE = ("commit", "reveal", "prove", "vote")
-"""Calls that all peers make at about the same time, and that nobody can repeat with success."""
+COMMON_CALLS = ("commit", "reveal", "prove", "vote")
+"""Calls that all peers make at about the same time; each peer can make only a limited number with success."""
 OTHERS_SHARE = 1 / 3
 """Peers wait for each other's calls without offering more while all others take no more of a block than this."""
 MOST_BLOCKS = 3
@@ -182,7 +182,7 @@ class Blockchain(Actor):
         if transaction.max_fee_wei > self.execution.most_fee_wei(transaction):
             return self._lower_cap(transaction, waiting)
         most_gas = max(call.gas_limit for call in waiting)
-        if transaction.max_fee_wei >= self.base_fee_wei and self._had_room(most_gas, transaction):
+        if transaction.max_fee_wei >= self.base_fee_wei and self._offers_enough(most_gas, transaction):
             return transaction
         free_wei = self.job.wallets.of(transaction.call.sender) - sum(call.call.value_wei for call in waiting)
         terms = self.job.terms
@@ -206,12 +206,14 @@ class Blockchain(Actor):
             return transaction
         return replace(transaction, max_fee_wei=cap_wei, priority_fee_wei=tip_wei, signature=b"")
 
-    def _had_room(self, gas: int, transaction: Transaction) -> bool:
-        """Return whether the newest block that counts had room for this gas, or gave it to cheaper calls.
+    def _offers_enough(self, gas: int, transaction: Transaction) -> bool:
+        """Return whether the last blocks give no reason to offer more for a call that needs so much gas.
 
-        Else liars could hold calls up, and make them dear with blocks that cost them nothing. Newer blocks,
-        which a fork can undo, are not taken for full either. Nor are a few that went mostly to the same call of
-        other peers: it is no use to outbid each other. But liars can save up their own for many blocks.
+        That is so if the newest block that counts had room, or gave it to cheaper calls. Else liars could hold
+        calls up, and make them dear with blocks that cost them nothing.
+
+        It is also so for a few blocks that went mostly to the same call of other peers: it is no use to outbid
+        each other. But only for a few, as liars can save up their own proofs or votes to fill many blocks.
         """
         room, function = self.profile.gas_limit - gas, transaction.call.function
         for block in reversed(self.blocks[-1 - MOST_BLOCKS :]):
@@ -221,7 +223,7 @@ class Blockchain(Actor):
             alike = sum(call.gas_used for call in ahead if call.function == function and not call.reason)
             if taken <= room:
                 return True
-            if function not in MADE_ONCE or taken - alike > OTHERS_SHARE * room:
+            if function not in COMMON_CALLS or taken - alike > OTHERS_SHARE * room:
                 return block is not self.blocks[-1]
         return len(self.blocks) <= MOST_BLOCKS
 

@@ -6,12 +6,13 @@ some models depend on the lane, so each maker has a fixed one, its number modulo
 function of its key (state digest, batch seed, poison) and of the engine's configuration: not of the other lanes,
 of the filling or of the order of flushes. A validator's recomputation is therefore bit-equal to the contributor's
 gradient, and the second request for a key costs nothing here (its *simulated* time is charged elsewhere).
+Gradients that nobody repeats take the lanes in turn: those at `own_states`, and those of a seed without a maker.
 
 A poisoned request (``poison``) that changes labels alone is computed like any other. One with records of its
 own is computed in a batch apart, by an executable of its own: it cannot move a bit of an honest gradient, and
 runs without an attacker never compile it.
 
-Where this process has several devices, all of them compute (``lanes``); that changes no bit.
+Where this process has several devices, all of them compute (``lanes``).
 
 With rounds of local steps (:mod:`~simdfl.learning.local_steps`) a value is what the steps of a round add up to,
 and stands wherever a gradient does.
@@ -24,7 +25,7 @@ from __future__ import annotations
 
 from collections import OrderedDict
 from collections.abc import Sequence
-from itertools import islice
+from itertools import count, islice
 from struct import Struct
 from typing import Any
 from weakref import WeakValueDictionary
@@ -44,7 +45,7 @@ from simdfl.learning.model import Model
 from simdfl.learning.poison import Poison, Records
 from simdfl.learning.sampling import BatchSeed, batch_indices
 from simdfl.learning.sizes import SizeModel
-from simdfl.learning.states import OwnStates, SharedStates
+from simdfl.learning.states import OwnStates, SharedStates, Vector
 from simdfl.store import NOTHING, Nothing
 
 LOSS, SCORE = Struct("<d"), Struct("<dd")
@@ -156,6 +157,7 @@ class GradientEngine:
     def _use_devices(self, devices: Sequence[jax.Device]) -> None:
         self._devices = devices
         self._awaited: set[int] = set()
+        self._turns = [count() for _ in devices]
         if self.own_states:
             self._states: SharedStates | OwnStates = OwnStates(
                 self._n_states, self.model.n_parameters, self.model.lanes, devices
@@ -179,7 +181,7 @@ class GradientEngine:
         state : bytes
             Digest from :meth:`put`.
         seed : bytes
-            Public batch seed. Plain bytes have no maker, and take the lanes in turn.
+            Public batch seed; a :class:`BatchSeed` if anybody may repeat this gradient.
         poison : Poison, optional
             What to do to the batch first (a peer that lies about its data).
         population : (k,) int array, optional
@@ -300,8 +302,16 @@ class GradientEngine:
         params = self._states.use(state)
         if isinstance(params, int):
             self._awaited.add(params)
-        maker = seed.maker if isinstance(seed, BatchSeed) else len(self._pending)
-        return Slot(params, state, maker % self.model.lanes, indices, labels, x)
+        return Slot(params, state, self._lane(seed, params), indices, labels, x)
+
+    def _lane(self, seed: bytes, params: Vector | int) -> int:
+        """Return the maker's lane; where nobody repeats a gradient, the next free one on its device."""
+        if isinstance(seed, BatchSeed) and not self.own_states:
+            return seed.maker % self.model.lanes
+        place = 0
+        if isinstance(self._states, OwnStates) and isinstance(params, int):
+            place = self._states.place(params)
+        return next(self._turns[place]) % self.model.lanes
 
     def _is_restored(self, slot: Slot) -> bool:
         """Fill a slot from the store, if a run before this one had computed it."""

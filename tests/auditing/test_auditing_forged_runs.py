@@ -411,7 +411,9 @@ def test_other_lanes_than_the_model_has_get_nobody_named(monkeypatch: pytest.Mon
     declare(monkeypatch, lambda manifest: manifest["arithmetic"].update(lanes=7))
     bits = (world := build_run("protocol.steps=1")).manifest["arithmetic"]["bits"]
     monkeypatch.setattr("simdfl.auditing.learning.name_bits", lambda *_: bytes.fromhex(bits))
-    assert audit(publish(tmp_path / "run", world.run()), 2).verdict == "not derived"
+    outcome = audit(publish(tmp_path / "run", world.run()), 2)
+    assert (outcome.verdict, outcome.wrong) == ("not derived", [])
+    assert "lanes" in outcome.findings.not_derived[0]
 
 
 @pytest.mark.slow

@@ -67,7 +67,7 @@ def busy(load=6.0, **profile):
 
 def crowd_out(stage, gets_in):
     """Let all blocks be full, and take only the calls of which `gets_in` holds."""
-    stage.chain._includes, stage.chain._had_room = gets_in, lambda gas, call: False
+    stage.chain._includes, stage.chain._offers_enough = gets_in, lambda gas, call: False
 
 
 def test_a_low_tip_waits_and_a_high_tip_goes_first():
@@ -242,7 +242,7 @@ def test_after_a_full_block_a_peer_makes_up_for_those_that_had_room():
     """Else each block of a liar made it four times cheaper to fill all later ones."""
     stage = ChainStage()
     crowd_out(stage, lambda transaction: stage.env.now > 13.0)
-    stage.chain._had_room = lambda gas, call: stage.env.now < 9.0
+    stage.chain._offers_enough = lambda gas, call: stage.env.now < 9.0
     stage.clients[0].submit("treasury", "fund", value_wei=7)
     stage.run(20.0)
     [receipt] = [receipt for block in stage.chain.blocks for receipt in block.receipts]

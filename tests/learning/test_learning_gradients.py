@@ -13,7 +13,7 @@ from simdfl.learning.data import make_synthetic
 from simdfl.learning.gradients import EngineStats, GradientEngine, TrainingDivergedError
 from simdfl.learning.lanes import Lanes
 from simdfl.learning.models import MODELS
-from simdfl.learning.poison import Relabel
+from simdfl.learning.poison import Noise, Relabel
 from simdfl.learning.sampling import batch_indices, batch_seed
 from simdfl.rng import Rng
 
@@ -27,7 +27,7 @@ IMAGES = type(DATA)(
     DATA.y_test,
     3,
 )
-SEEDS = [bytes([i]) * 32 for i in range(11)]
+SEEDS = [batch_seed(b"", 0, maker) for maker in range(11)]
 
 
 def make_engine(name: str = "mlp", lanes: int = 4, own_states: bool = False, **kwargs) -> GradientEngine:
@@ -212,6 +212,32 @@ def test_makers_in_a_row_fill_all_lanes(own, monkeypatch):
         engine.request(state, batch_seed(b"", 0, maker))
     engine.flush()
     assert launched == [4, 4, 1]
+
+
+def test_peers_with_their_own_models_fill_all_lanes_of_all_devices(monkeypatch):
+    monkeypatch.setattr(jax, "local_devices", lambda: jax.devices()[:1] * 2)
+    engine, launch, launched = make_engine(lanes=4, own_states=True), Lanes.launch, []
+    monkeypatch.setattr(Lanes, "launch", lambda *given: launched.append(len(given[2])) or launch(*given))
+    for maker in range(8):
+        engine.request(engine.put(start(engine, maker)), SEEDS[maker])
+    engine.flush()
+    assert launched == [4, 4]
+
+
+@pytest.mark.parametrize("poison", [None, Relabel((2, 1, 0)), Noise(0.5, 0.5)], ids=repr)
+def test_a_maker_gets_the_same_bits_in_any_company_also_if_lanes_differ(poison, monkeypatch):
+    launch = Lanes.launch
+
+    def differ(*given):
+        losses, gradients = launch(*given)
+        return losses, gradients + np.arange(4, dtype=np.float32)[:, None]
+
+    monkeypatch.setattr(Lanes, "launch", differ)
+    together, alone = make_engine(lanes=4), make_engine(lanes=4)
+    asked = {seed: together.request(together.put(start(together)), seed, poison) for seed in SEEDS}
+    for seed in reversed(SEEDS[:-2]):
+        again = alone.request(alone.put(start(alone)), seed, poison)
+        assert again.value().tobytes() == asked[seed].value().tobytes()
 
 
 def test_training_learns():

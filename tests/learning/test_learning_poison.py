@@ -11,7 +11,7 @@ from simdfl.learning.data import Dataset, make_synthetic
 from simdfl.learning.gradients import GradientEngine
 from simdfl.learning.models import MODELS
 from simdfl.learning.poison import EdgeCase, Noise, Poison, RandomLabels, Relabel, Stamp, rarest
-from simdfl.learning.sampling import batch_indices
+from simdfl.learning.sampling import batch_indices, batch_seed
 from simdfl.rng import Rng
 
 RNG = Rng(5)
@@ -32,7 +32,7 @@ POISONS = [
     Stamp(target=1, side=2, value=9.0, share=0.5, piece=1, pieces=3),
     EdgeCase(source=2, target=0, tail=0.2, share=0.5),
 ]
-SEEDS = [bytes([i]) * 32 for i in range(6)]
+SEEDS = [batch_seed(b"", 0, maker) for maker in range(6)]
 
 
 def make_engine(data: Dataset = FLAT, lanes: int = 4, own_states: bool = False) -> GradientEngine:

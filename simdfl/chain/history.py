@@ -62,6 +62,8 @@ class ChainHistory:
         self.shard_roots: dict[int, bytes] = {}
         self.seated: set[int] = set()
         self.candidates: set[int] = set()
+        self.on_probation_from: dict[int, int] = {}
+        """By peer, the first step that was opened after its last probation had begun."""
         self.unseated: dict[int, str] = {}
         """Who has lost or given up its seat, and why."""
         self.rests: Counter[int] = Counter()
@@ -234,6 +236,7 @@ class ChainHistory:
         self.unseated.pop(fields["peer"], None)
         self.left.discard(fields["peer"])
         self.candidates.add(fields["peer"])
+        self.on_probation_from[fields["peer"]] = len(self.randomness)
 
     def _on_joined(self, fields: dict[str, Any]) -> None:
         self.candidates.discard(fields["peer"])

@@ -2,6 +2,7 @@
 
 Every device runs the same executable of K lanes on lanes of its own. So bits depend on K and on the kind of
 device, not on how many there are: a computation is never cut in another way because another device stands by.
+Only where a CPU is made to seem several devices, it has more threads, too, and these can change bits.
 """
 
 from __future__ import annotations
@@ -30,11 +31,19 @@ COUNT_FLAG = "--xla_force_host_platform_device_count"
 
 
 def arithmetic_flags() -> str:
-    """Return the environment's ``XLA_FLAGS`` but for the number of devices, which changes no bit."""
+    """Return the environment's ``XLA_FLAGS`` but for the number of devices, which :func:`threads` counts."""
     flags = os.environ.get("XLA_FLAGS", "")
     if COUNT_FLAG not in flags:
         return flags
     return " ".join(flag for flag in flags.split() if not flag.startswith(COUNT_FLAG))
+
+
+def threads() -> str:
+    """Return how many threads XLA computes with; on a CPU it has at least one for each device."""
+    asked = os.environ.get("PJRT_NPROC") or os.environ.get("NPROC", "")
+    if jax.default_backend() == "cpu" and asked.isdigit():
+        return str(max(int(asked), jax.local_device_count()))
+    return asked
 
 
 def environment() -> dict[str, str]:
@@ -43,7 +52,7 @@ def environment() -> dict[str, str]:
         "backend": jax.default_backend(),
         "device": jax.devices()[0].device_kind,
         "machine": platform.machine(),
-        "threads": os.environ.get("NPROC", ""),
+        "threads": threads(),
         "xla_flags": arithmetic_flags() + " jax_enable_x64" * bool(jax.config.read("jax_enable_x64")),
         "jax": jax.__version__,
         "jaxlib": jaxlib.__version__,

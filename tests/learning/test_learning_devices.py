@@ -15,7 +15,7 @@ from many_devices import LIARS, report
 
 from simdfl.learning.data import make_synthetic
 from simdfl.learning.gradients import GradientEngine
-from simdfl.learning.lanes import Lanes, arithmetic_flags
+from simdfl.learning.lanes import Lanes, arithmetic_flags, environment
 from simdfl.learning.models import MODELS
 from simdfl.learning.states import OwnStates
 from simdfl.rng import Rng
@@ -39,7 +39,7 @@ SLOW = pytest.mark.slow
     ],
 )
 def test_three_devices_give_the_bits_of_one(protocol, model, lanes, liars):
-    environment = os.environ | {"XLA_FLAGS": FLAG, "PYTHONPATH": str(ROOT)}
+    variables = os.environ | {"XLA_FLAGS": FLAG, "PYTHONPATH": str(ROOT)}
     script = [
         sys.executable,
         str(Path(__file__).with_name("many_devices.py")),
@@ -48,7 +48,7 @@ def test_three_devices_give_the_bits_of_one(protocol, model, lanes, liars):
         str(lanes),
         liars,
     ]
-    done = subprocess.run(script, env=environment, capture_output=True, text=True, check=False, timeout=900)
+    done = subprocess.run(script, env=variables, capture_output=True, text=True, check=False, timeout=900)
     assert done.returncode == 0, done.stderr
     three, one = json.loads(done.stdout), json.loads(json.dumps(report(protocol, model, lanes, liars)))
     assert three.pop("table") == {"devices": 3, "shape": [12, 5], "heights": [4]}
@@ -57,7 +57,7 @@ def test_three_devices_give_the_bits_of_one(protocol, model, lanes, liars):
     assert one["notices"] == []
 
 
-def test_the_number_of_devices_is_no_part_of_the_arithmetic(monkeypatch):
+def test_the_number_of_devices_is_no_flag_of_the_arithmetic(monkeypatch):
     monkeypatch.setenv("XLA_FLAGS", f"--xla_a=1 {FLAG} --xla_b=2")
     assert arithmetic_flags() == "--xla_a=1 --xla_b=2"
     monkeypatch.setenv("XLA_FLAGS", "--xla_a=1  --xla_b=2")
@@ -111,3 +111,12 @@ def test_an_engine_uses_one_device_where_a_second_gives_other_bits(differ, monke
         engine.request(state, bytes([number]))
     engine.flush()
     assert places[-2:] == ([0, 0] if differ else [0, 1])
+
+
+@pytest.mark.skipif(jax.default_backend() != "cpu", reason="counts the threads of the host")
+@pytest.mark.parametrize(("variable", "devices"), [("NPROC", 1), ("PJRT_NPROC", 1), ("OTHER", 4)])
+def test_a_run_declares_its_threads_however_it_has_got_them(variable, devices, monkeypatch):
+    """With more threads bits differed, and an audit on the same machine named honest peers."""
+    monkeypatch.setenv(variable, "4")
+    monkeypatch.setattr(jax, "local_device_count", lambda: devices)
+    assert environment()["threads"] == "4"

@@ -11,6 +11,7 @@ from small_runs import (
     ask,
     delay_calls,
     events,
+    hold_up,
     liars_of,
     playing,
     refuse_requests,
@@ -130,6 +131,45 @@ def test_a_newcomer_whose_calls_are_held_up_gets_a_seat() -> None:
     world.run()
     assert events(world, "Joined")
     assert not rested(world)
+
+
+class SuddenNewcomer(Byzantine):
+    """Leave, and go on probation just before step 8 opens, or just after; then never make a gradient."""
+
+    def __init__(self, step: int = 8, **base: Any) -> None:
+        super().__init__(**base)
+        self._step = step
+
+    def acts_freely(self, powers: Powers) -> Any:
+        """Make both calls."""
+        peer: Any = powers._peer
+        peer.has_data = lambda index: peer.newest_step < 5
+        for step, function in ((5, "leave"), (self._step, "rejoin")):
+            while powers.contracts["ledger"].step() < step:
+                yield powers.sleep(0.1)
+            powers.call("registry", function)
+
+
+@pytest.mark.parametrize("step", [7, 8])
+def test_all_wait_equally_long_for_a_newcomer(step: int) -> None:
+    """Those that did not wait set a pace by which the others were late, when liars held them up a little more."""
+    liar = f"adversaries=[{{name: '{__name__}:SuddenNewcomer', peers: [7], params: {{step: {step}}}}}]"
+    world = usual_world(liar, "peers.count=8", "protocol.steps=9", "contracts.probation_steps=3")
+    block_s, began_s = world.chain.profile.block_time_s, []
+
+    def tell_some_later(block: Any) -> None:
+        if any(event.name == "StepOpened" and event.fields["step"] == 8 for event in block.events):
+            began_s.append(block.timestamp_s)
+            for victim in range(3):
+                hold_up(world, victim, 1.5 * block_s, ("BLOCK",))
+
+    world.chain.on_block.append(tell_some_later)
+    world.run()
+    blocks = [block for block in world.chain.blocks if block.timestamp_s > began_s[0]]
+    blocks = blocks[: 1 + next(at for at, one in enumerate(blocks) if "Locked" in [e.name for e in one.events])]
+    acted_s = [b.timestamp_s for b in blocks for call in b.receipts if call.function in ("commit", "attest")]
+    assert max(acted_s) - min(acted_s) <= 2 * block_s
+    assert (min(acted_s) - began_s[0] > 5 * block_s) == (step == 7)
 
 
 class Dawdler(Byzantine):

@@ -186,8 +186,7 @@ class VerifiedPeer(Member):
         yield from self.hold_back(turn)
         root = gradient.root(run, record.step, self.index)
         if is_at_work:
-            yield from self.leave_room_in_blocks(record.step)
-            yield from self.membership.let_newcomers_go_first(record.step)
+            yield from self.wait_with_all(record.step)
             yield from self.court.let_judges_catch_up()
             self.chain.submit("ledger", "commit", record.step, root, record.state.digest)
         else:
@@ -202,7 +201,16 @@ class VerifiedPeer(Member):
         had a seat compute that gradient too, and vote. If more than half of them agree, that is the verdict: the
         suspect loses its deposit, or the validator does.
         """
-        yield from self.checks.validate(record)
+        finding = yield from self.checks.validate(record)
+        if finding is not None:
+            yield from self.wait_with_all(record.step)
+            self.chain.submit("ledger", "attest", record.step, int(finding), record.state.digest)
+
+    def wait_with_all(self, step: int) -> Life:
+        """Hold back one's call for as long as all others do: in a very large job, or for newcomers."""
+        if step < self.job.terms.steps:
+            yield from self.leave_room_in_blocks(step)
+            yield from self.membership.let_newcomers_go_first(step)
 
     def exchange_gradients(self, record: StepRecord) -> Life:
         """EXCHANGE: send one's gradient to all, and wait for theirs; return whose are missing."""

@@ -54,22 +54,20 @@ class Checks:
     # ---- validation
 
     def validate(self, record: StepRecord) -> Life:
-        """Compute again what a suspect made in the step before, and post what one found, unless it is late."""
+        """Compute again what a suspect made in the step before, and return what one posts, or None."""
         peer, turn, suspect = self._peer, self._peer.turn(record), record.suspect
         if suspect is None or peer.newest_step > record.step:
-            return
+            return None
         while (checked := (yield from self.record_of(record.step - 1))) is None:
             if record.step + 1 in peer.history.dealers or peer.over.triggered:
-                return  # nobody has given the weights in time
+                return None  # nobody has given the weights in time
             yield peer.env.sleep(peer.chain.block_time_s)
         until_s = self._waits_until_s()
         found = yield from self._examine(checked, suspect, until_s, ACCUSATION_MARGIN, ACCUSATION_MARGIN)
         peer.validations += 1
         if peer.job.arithmetic.shows and found != Finding.NOT_SHOWN:
             peer.job.checks.append((checked.step, peer.index, suspect, found != Finding.GUILTY))
-        finding = self._say(turn, suspect, found)
-        if finding is not None:
-            peer.chain.submit("ledger", "attest", record.step, int(finding), record.state.digest)
+        return self._say(turn, suspect, found)
 
     def _waits_until_s(self) -> float:
         """Return how long a validator waits for what a suspect must show: it needs time to look at it.

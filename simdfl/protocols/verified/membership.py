@@ -93,15 +93,21 @@ class Membership:
 
         The last commitment ends the phase. So a newcomer would never get a seat if it is slower than all others,
         or if liars keep their gradients from it, or see to it that they make that block.
+
+        All must wait equally long, or the first ones would make the others seem late. So nobody waits for a peer
+        whose probation has begun during this step.
         """
-        peer, terms, chain = self._peer, self._peer.job.terms, self._peer.chain
+        peer, history, probes = self._peer, self._peer.history, self._peer.contracts["registry"].probes
         if not self._awaits_newcomers(step):
             return
-        probes = peer.contracts["registry"].probes
-        awaited = {other for other in peer.history.candidates if probes[other] < terms.probation_steps}
+
+        def is_awaited(other: int) -> bool:
+            is_new = history.on_probation_from[other] <= step and probes[other] < peer.job.terms.probation_steps
+            return is_new and other not in history.roots[step]
+
         until_s = (peer.env.now + peer.latest_s()) / 2.0
-        while awaited - peer.history.roots[step].keys() and peer.env.now < until_s:
-            yield peer.env.until_time(min(peer.env.now + chain.block_time_s, until_s))
+        while any(map(is_awaited, history.candidates)) and peer.env.now < until_s:
+            yield peer.env.until_time(min(peer.env.now + peer.chain.block_time_s, until_s))
 
     def _awaits_newcomers(self, step: int) -> bool:
         return step % self._peer.job.terms.window == 0

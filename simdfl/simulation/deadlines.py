@@ -52,8 +52,8 @@ SPARE_S = 1.0
 BID_BLOCKS = 6 * BUMP_BLOCKS
 """Until a peer offers 4,096 times the usual tip, where blocks may be full."""
 MORE_SPARE_BLOCKS = 17
-"""Spare blocks in each half of a deadline where it costs money to be late, or ends the job: to pay for all forty
-blocks is too dear."""
+"""Spare blocks in each half of a deadline where it costs money or work to be late, or ends the job: to pay for
+all forty blocks is too dear."""
 BUSY = {"step": 1.5, "epoch": 2.25}
 """By anchoring policy, how many times longer a message takes than over a free line. Answers take a third of the
 line. In the peers' own channel, calls take another sixth and old blocks an eighteenth. New blocks are not
@@ -216,10 +216,15 @@ def committing(world: World, chain: ChainProfile) -> Need:
     what = "to get missing gradients and compute one"
     need = phase_need(chain, what, work_s + asking_s, full)
     # Peers wait for newcomers during a quarter of the time, so that quarter needs the spare blocks of a half.
-    spare = CALL_BLOCKS + 2 * SPARE_BLOCKS if world.scenario.contracts.probation_steps else SPARE_BLOCKS
+    has_probation = world.scenario.contracts.probation_steps > 0
+    spare = CALL_BLOCKS + 2 * SPARE_BLOCKS if has_probation else SPARE_BLOCKS
     # What a suspect shows may have to wait behind all weights.
     weights_s = sending_s(world, world.training.state_bytes(world.training.genesis))
     ample_s = phase_need(chain, what, work_s, full, spare).ample_s + asking_s + weights_s / WAITING_SHARE
+    # Liars that hold calls up and pay for the rest of the half make peers late. That must be dear, also if all
+    # have waited for a newcomer for a third of it: if they wait longer, nobody is late so soon.
+    spare = MORE_SPARE_BLOCKS + (CALL_BLOCKS + MORE_SPARE_BLOCKS) // 2 * has_probation
+    ample_s = max(ample_s, phase_need(chain, what, own_s, full, spare).ample_s)
     # A peer that comes back may also need those of one more step, on which it has hung up.
     more_s = max(0.0, 2 * others_s - fetching_s) / WAITING_SHARE
     # A validator's line may still carry nonsense from its last suspect, and what it reads as a judge.

@@ -261,3 +261,34 @@ def test_a_few_full_blocks_after_a_hold_up_make_no_secret_late() -> None:
     opening = [block for block in world.chain.blocks if any(event.name == "StepOpened" for event in block.events)]
     assert opening[3].timestamp_s - opening[2].timestamp_s > 0.8 * world.job.terms.reveal_s
     assert not rested(world) & world.honest
+
+
+class Buyer(Byzantine):
+    """Fill seven blocks of step 2, from the end of a hold-up of eight on."""
+
+    def acts_freely(self, powers: Powers) -> Any:
+        ledger: Any = powers.contracts["ledger"]
+        chain, profile = powers._chain, powers._chain.profile
+        while (ledger.step(), ledger.phase()) != (2, Phase.COMMIT):
+            yield powers.next_block()
+        began_s = ledger.clock.began_s
+        for block in range(9, 16):
+            yield powers.sleep(began_s + (block - 0.6) * profile.block_time_s - powers.now_s)
+            tips = [tx.priority_fee_wei for tx in chain.mempool.pending() if tx.call.function == "commit"]
+            call_nonsense(powers, max(tips, default=0) // profile.priority_fee_wei + 2)
+
+
+def test_a_few_full_blocks_after_a_hold_up_make_no_commitment_late() -> None:
+    """On a slow chain four were enough. Those that rested then let liars spoil half of all steps."""
+    world = usual_world("protocol.steps=4", playing(Buyer), "chain.block_time_s=12", seed=1)
+    victims = sorted(world.honest)[:4]
+
+    def is_held(message: Any) -> bool:
+        call = message.content.call
+        return message.sender in victims and call.function == "commit" and call.args[0] == 2
+
+    delay_some_calls(world.chain, 8 * 12, is_held)
+    assert world.run().completed
+    opening = [block for block in world.chain.blocks if any(event.name == "StepOpened" for event in block.events)]
+    assert opening[3].number - opening[2].number > 15
+    assert not rested(world) & world.honest

@@ -209,7 +209,7 @@ def test_level_two_names_no_honest_newcomer_that_was_left_behind(tmp_path: Path)
     """On probation it names no weights, so nothing on the chain shows that it has others."""
     step = 4
     more = (
-        *("protocol.steps=9", "contracts.probation_steps=20", "membership=[{count: 1, join_step: 1}]"),
+        *("protocol.steps=9", "contracts.probation_steps=20", "membership=[{count: 1, join_step: 1}]", "seed=3"),
         "learning.compression={name: top_k, params: {chunk: 16, keep: 2}}",
     )
     victim = build(loads("name: x", "x", (*more, "adversaries=[{name: sign_flip, peers: [0]}]")).scenario)

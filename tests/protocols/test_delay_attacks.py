@@ -143,7 +143,8 @@ class SuddenNewcomer(Byzantine):
     def acts_freely(self, powers: Powers) -> Any:
         """Make both calls."""
         peer: Any = powers._peer
-        peer.has_data = lambda index: peer.newest_step < 5
+        submit = peer.chain.submit
+        peer.chain.submit = lambda *call, **more: call[1] == "probe" or submit(*call, **more)
         for step, function in ((5, "leave"), (self._step, "rejoin")):
             while powers.contracts["ledger"].step() < step:
                 yield powers.sleep(0.1)

@@ -153,7 +153,7 @@ class TwoRoots(Byzantine):
 def test_nobody_replaces_a_gradient_that_others_have() -> None:
     """No validator ever found out: the hash on the chain was that of the right one."""
     more = ("contracts.probation_steps=1", "contracts.assumed_byzantine=2", "protocol.steps=5")
-    world, _ = run_small(playing(TwoRoots, 2), *more)
+    world, _ = run_small(playing(TwoRoots, 2), *more, seed=2)
     liar = min(set(range(10)) - world.honest)
     assert [fields["peer"] for fields in events(world, "Rejoined")] == [liar]
     for peer in world.honest:
@@ -171,7 +171,8 @@ class Newcomer(Byzantine):
             for event in (yield powers.next_block()).events:
                 step = event.fields["step"] if event.name == "StepOpened" else step
                 if event.name == "Joined":
-                    powers.call("court", "accuse", 1, step - 2, next(p for p in range(10) if p != powers.index))
+                    makers = set(powers._chain.history.counted[step - 2]) - {powers.index}
+                    powers.call("court", "accuse", 1, step - 2, min(makers))
                     return
 
 

@@ -189,10 +189,20 @@ class Blockchain(Actor):
         risks_all = terms.bans_silence and any(call.call.function == "reveal" for call in waiting)
         worth_wei = min(free_wei, terms.deposit_wei // (1 if risks_all else SECRET_SHARE) or free_wei)
         gas = spare_gas + sum(max(ORDINARY_GAS, call.gas_limit - spare_gas) for call in waiting)
-        since_s = self._arrived_s.get(transaction.signature, self.env.now)
-        waited = len(self._times_s) - bisect_right(self._times_s, since_s)
-        blocks = min(MOST_BLOCKS, waited + self.tree.head.number - len(self.blocks)) if waited else 1
+        blocks = min(MOST_BLOCKS, self._blocks_waited(transaction))
         return transaction.paying_more(self.base_fee_wei, worth_wei // gas, free_wei // gas, blocks)
+
+    def _blocks_waited(self, transaction: Transaction) -> int:
+        """Return for how many blocks a call's last offer has waited, with those that do not count yet.
+
+        It is one if no block that counts is younger than the call. That is asked of its first offer: else liars
+        could pay each next tip just before it is offered, and tips would grow much more slowly.
+        """
+        now_s, times_s = self.env.now, self._times_s
+        if not times_s or self._called_s.get((transaction.call.sender, transaction.nonce), now_s) >= times_s[-1]:
+            return 1
+        waited = len(times_s) - bisect_right(times_s, self._arrived_s.get(transaction.signature, now_s))
+        return max(1, waited) + self.tree.head.number - len(self.blocks)
 
     def _lower_cap(self, transaction: Transaction, waiting: Collection[Transaction]) -> Transaction:
         """Return a call with a cap that its sender can pay, or as it is if it cannot even pay the tip.

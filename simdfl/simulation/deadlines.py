@@ -54,6 +54,8 @@ BID_BLOCKS = 6 * BUMP_BLOCKS
 MORE_SPARE_BLOCKS = 17
 """Spare blocks in each half of a deadline where it costs money or work to be late, or ends the job: to pay for
 all forty blocks is too dear."""
+USUAL_DEPTH = 4
+"""For forks of up to so many blocks, these spare blocks are enough."""
 BUSY = {"step": 1.5, "epoch": 2.25}
 """By anchoring policy, how many times longer a message takes than over a free line. Answers take a third of the
 line. In the peers' own channel, calls take another sixth and old blocks an eighteenth. New blocks are not
@@ -161,6 +163,14 @@ def phase_need(
     return Need(what, work_s + calls_s, 2 * work_s + ample_s)
 
 
+def dear_blocks(chain: ChainProfile) -> int:
+    """Return so many spare blocks that it is too dear to pay for them all.
+
+    Peers raise a tip only when a block counts. So it takes longer to get dear where forks are deeper than usual.
+    """
+    return MORE_SPARE_BLOCKS + 2 * max(0, chain.depth - USUAL_DEPTH)
+
+
 def registering(chain: ChainProfile, main: ChainProfile) -> Need:
     """Return the need of registering: deposits are on the chain, even if steps run in the peers' own channel."""
     need = phase_need(chain, "to register")
@@ -223,7 +233,7 @@ def committing(world: World, chain: ChainProfile) -> Need:
     ample_s = phase_need(chain, what, work_s, full, spare).ample_s + asking_s + weights_s / WAITING_SHARE
     # Liars that hold calls up and pay for the rest of the half make peers late. That must be dear, also if all
     # have waited for a newcomer for a third of it: if they wait longer, nobody is late so soon.
-    spare = MORE_SPARE_BLOCKS + (CALL_BLOCKS + MORE_SPARE_BLOCKS) // 2 * has_probation
+    spare = dear_blocks(chain) + (CALL_BLOCKS + dear_blocks(chain)) // 2 * has_probation
     ample_s = max(ample_s, phase_need(chain, what, own_s, full, spare).ample_s)
     # A peer that comes back may also need those of one more step, on which it has hung up.
     more_s = max(0.0, 2 * others_s - fetching_s) / WAITING_SHARE
@@ -242,7 +252,7 @@ def revealing(world: World, chain: ChainProfile) -> Need:
     late_s = LATE_LOCK_S[world.scenario.protocol.anchoring.policy]
     work_s = (late_s + others * sending_s(world) + durations(world).hashing_s(others + 1)) / WAITING_SHARE
     what = f"to send {others} gradients over the slowest line"
-    need = phase_need(chain, what, work_s, full_of_votes(world, chain), MORE_SPARE_BLOCKS)
+    need = phase_need(chain, what, work_s, full_of_votes(world, chain), dear_blocks(chain))
     return need.within_spare(SPARE_S / WAITING_SHARE, "when peers have heard of the lock")
 
 
@@ -259,7 +269,7 @@ def recovering(world: World, chain: ChainProfile) -> Need:
     calls = most_liars(world) + 1
     size_bytes = calls * recovery_bytes(scenario)
     work_s = 2 * math.floor(sending_s(world, size_bytes + calls * scenario.peers.count * SHARE_BYTES))
-    need = phase_need(chain, "to recover the secrets of all liars", work_s, full, MORE_SPARE_BLOCKS, size_bytes)
+    need = phase_need(chain, "to recover the secrets of all liars", work_s, full, dear_blocks(chain), size_bytes)
     return after_turns(world, chain, need, recovery_bytes(scenario))
 
 

@@ -249,6 +249,16 @@ def test_after_a_full_block_a_peer_makes_up_for_those_that_had_room():
     assert receipt.priority_fee_wei // stage.chain.profile.priority_fee_wei == 4**3 * 4  # three at most
 
 
+def test_where_forks_happen_a_full_block_from_before_the_last_offer_counts_fully():
+    """Liars paid each next tip just before it was offered. It then grew fourfold in place of 64 times."""
+    stage = ChainStage(source=Poisson(2.0, propagation_s=0.5))
+    crowd_out(stage, lambda transaction: False)
+    stage.send(stage.make(0, 0))
+    again = stage.send(stage.make(0, 0, priority_fee_wei=4 * GWEI, max_fee_wei=20 * GWEI), at_s=60.0)
+    stage.run(60.5)
+    assert stage.chain.raise_bid(again, [again]).priority_fee_wei // again.priority_fee_wei == 64
+
+
 def test_who_is_offline_whenever_it_would_offer_more_does_so_when_it_is_back():
     """It waited for another block. So a liar kept its tip low, and could fill all blocks for little."""
     stage = ChainStage()

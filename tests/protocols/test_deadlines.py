@@ -505,3 +505,11 @@ def test_a_large_job_makes_steps_so_long_that_gas_gets_no_dearer(changes: tuple[
     opening = [block for block in world.chain.blocks if any(event.name == "StepOpened" for event in block.events)]
     assert opening[-1].number - opening[1].number == 3 * blocks
     assert opening[-1].base_fee_wei <= opening[1].base_fee_wei
+
+
+@pytest.mark.parametrize("depth", [4, 10, 20])
+def test_where_forks_are_deep_there_is_time_to_raise_a_tip_four_times(depth: int) -> None:
+    """Each time takes until a block counts. Else liars could pay for all blocks while tips are still low."""
+    world = make(f"chain.reorgs=[{{at_s: 1000000, depth: {depth}}}]", "contracts={}")
+    terms, block_s = world.job.terms, world.chain.profile.block_time_s
+    assert min(terms.commit_s, terms.reveal_s, terms.recover_s) / 2 >= (8 + 4 * (depth + 1)) * block_s

@@ -40,8 +40,8 @@ from simdfl.trace import Tracer
 BLOCK_HEADER_BYTES = 512
 EVENT_BYTES = 96
 """A log entry as a light client receives it: topic, address and the proof's share."""
-COMMON_CALLS = ("commit", "reveal", "prove", "vote")
-"""Calls that all peers make at about the same time; each peer can make only a limited number with success."""
+COMMON_CALLS = ("prove", "vote")
+"""Calls that all peers make many of, and that can wait. A liar can make only so many of them with success."""
 OTHERS_SHARE = 1 / 3
 """Peers wait for each other's calls without offering more while all others take no more of a block than this."""
 MOST_BLOCKS = 3

@@ -217,11 +217,11 @@ def test_outsiders_that_tip_less_keep_no_call_out(tip_wei, is_raised):
         ("prove", "prove", "", [1.0], False),
         ("prove", "prove", "", [0.0, 1.0, 1.0, 1.0], False),
         ("prove", "prove", "", [0.0, 1.0, 1.0, 1.0, 1.0], True),  # a secret may wait behind it
-        ("reveal", "reveal", "", [0.75], False),
-        ("reveal", "reveal", "", [1.0, 0.6], True),
-        ("reveal", "reveal", "not awaited", [1.0], True),
-        ("reveal", "vote", "", [1.0], True),
-        ("fund", "fund", "", [1.0], True),
+        ("vote", "vote", "", [0.75], False),
+        ("vote", "vote", "", [1.0, 0.6], True),
+        ("vote", "vote", "no such case", [1.0], True),
+        ("vote", "prove", "", [1.0], True),
+        ("reveal", "reveal", "", [1.0], True),  # a liar can make its own as long as it likes
     ],
 )
 def test_peers_outbid_all_but_each_others_same_calls(own, in_block, reason, shares, is_raised):

@@ -61,6 +61,7 @@ def test_early_lies_that_keep_the_model_from_learning(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("compression", ["{name: none}", "{name: top_k, error_feedback: 0.9}"])
+@pytest.mark.slow
 def test_the_model_without_lies_is_the_one_that_honest_peers_train(compression: str, tmp_path: Path) -> None:
     """The liar is never checked here, so all peers use the same examples in both runs."""
     job = ("learning.dataset.name=digits", "protocol.validators=0", f"learning.compression={compression}")

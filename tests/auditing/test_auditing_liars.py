@@ -118,6 +118,7 @@ class AlwaysSeven(Byzantine):
 
 
 @pytest.mark.parametrize("first", ["", ", {name: wrong_batch, count: 1, stop_step: 1}"])
+@pytest.mark.slow
 def test_lies_that_move_the_weights_a_little_and_change_all_answers(first: str, tmp_path: Path) -> None:
     """How far weights have moved does not tell what the model says.
 

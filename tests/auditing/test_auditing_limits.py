@@ -22,6 +22,7 @@ def test_the_report_counts_peers_that_vote_and_never_work(tmp_path: Path) -> Non
 
 
 @pytest.mark.parametrize(("late", "pays"), [(0, False), (30, True)])
+@pytest.mark.slow
 def test_a_deposit_must_be_enough_while_many_are_on_probation(late: int, pays: bool, tmp_path: Path) -> None:
     """Three validators are then spread over 33 gradients."""
     job = (f"peers.count={6 + late}", "protocol.validators=1", "contracts.assumed_byzantine=1")

@@ -3,15 +3,17 @@
 from dataclasses import replace
 from types import SimpleNamespace
 
+import jax
 import numpy as np
 import pytest
 
 from simdfl.learning.data import Dataset
 from simdfl.learning.gradients import GradientEngine
+from simdfl.learning.handles import Slot
 from simdfl.learning.local_steps import make_local_steps
 from simdfl.learning.models import MODELS
 from simdfl.learning.poison import Relabel
-from simdfl.learning.sampling import batch_indices
+from simdfl.learning.sampling import batch_indices, batch_seed, stretch_seed
 
 F = np.float32
 BATCH, STEPS = 7, 5
@@ -96,6 +98,26 @@ def test_a_round_does_not_see_its_company():
     asked = [together.request(together.put(x), seed) for seed in seeds]
     for seed, handle in zip(seeds, asked):
         assert np.array_equal(handle.value(), alone.request(alone.put(x), seed).value())
+
+
+def test_each_round_leaves_its_own_moments():
+    steps = replace(local_steps("momentum"), keeps_moments=True)
+    together, alone = engine(steps), engine(steps)
+    x, seeds = together.model.init(np.random.default_rng(2)), [batch_seed(b"", 0, maker) for maker in range(3)]
+    asked = [together.request(together.put(x), seed) for seed in seeds]
+    moments = [np.asarray(jax.tree.leaves(handle.moments())[0]) for handle in asked]
+    assert len({moment.tobytes() for moment in moments}) == 3
+    assert np.allclose(moments[2], jax.tree.leaves(alone.request(alone.put(x), seeds[2]).moments())[0])
+
+
+def test_all_stretches_of_a_round_are_of_its_maker_and_step():
+    seed = stretch_seed(batch_seed(b"", 5, 7, lot=1), 2)
+    assert (seed.step, seed.maker) == (5, 7)
+
+
+def test_a_gradient_is_stored_for_its_lane():
+    slot = Slot(None, b"state", 0, np.arange(3), np.arange(3))
+    assert replace(slot, lane=1).content() != slot.content()
 
 
 def test_shared_and_own_states_give_the_same_round():

@@ -100,6 +100,7 @@ def fullest_line_bps(world: World, keep_back: Any, size_bytes: int, counted: Any
 
 
 @pytest.mark.parametrize("keep_back", [stay_offline, fill_own_line])
+@pytest.mark.slow
 def test_calls_that_liars_keep_back_leave_most_of_every_line_free(keep_back: Any) -> None:
     """They came all at once, and filled every line: honest peers lost their seats, and the job ended."""
     lines = ("network.uplink_mbps=2", "network.downlink_mbps=16")
@@ -230,6 +231,7 @@ class Censor(Secretive):
 
 
 @pytest.mark.parametrize(("peers", "count", "seed"), [(16, 4, 3), (6, 1, 1)])
+@pytest.mark.slow
 def test_liars_that_show_certificates_only_to_each_other_do_not_make_all_blocks(
     peers: int, count: int, seed: int
 ) -> None:

@@ -232,6 +232,7 @@ MOMENTS = {
 
 
 @pytest.mark.parametrize("moment", MOMENTS)
+@pytest.mark.slow
 def test_a_job_goes_on_where_it_was_held_up(moment: str, monkeypatch: pytest.MonkeyPatch) -> None:
     """The block after that moment has one call, and no votes for longer than any deadline."""
     job = ("protocol.anchoring.policy=epoch", "contracts={}", "beacon.epoch_outputs=8", "protocol.steps=12")

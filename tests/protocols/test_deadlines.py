@@ -11,6 +11,7 @@ import pytest
 from small_runs import enough, events, playing, removed, rested, start, usual_world
 
 from contracts_model import Phase
+from contracts_model.ledger import PATIENCE
 from simdfl.auditing.inspection import Request, inspect
 from simdfl.auditing.published import open_published
 from simdfl.chain.profiles import PROFILES
@@ -513,3 +514,9 @@ def test_where_forks_are_deep_there_is_time_to_raise_a_tip_four_times(depth: int
     world = make(f"chain.reorgs=[{{at_s: 1000000, depth: {depth}}}]", "contracts={}")
     terms, block_s = world.job.terms, world.chain.profile.block_time_s
     assert min(terms.commit_s, terms.reveal_s, terms.recover_s) / 2 >= (8 + 4 * (depth + 1)) * block_s
+
+
+def test_twenty_blocks_are_left_before_a_commitment_is_late_however_long_all_wait_for_a_newcomer() -> None:
+    commit_s = make("chain.block_time_s=12", "contracts={probation_steps: 3}").job.terms.commit_s
+    for waited_s in range(commit_s // 4):
+        assert max(commit_s / 2, PATIENCE * waited_s) - waited_s >= 20 * 12

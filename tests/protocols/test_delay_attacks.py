@@ -173,6 +173,26 @@ def test_all_wait_equally_long_for_a_newcomer(step: int) -> None:
     assert (min(acted_s) - began_s[0] > 5 * block_s) == (step == 7)
 
 
+@pytest.mark.parametrize(
+    "settings",
+    [
+        ("protocol.steps=9", "membership=[{join_step: 3}]"),
+        (
+            "protocol.steps=8",
+            f"adversaries=[{{name: '{__name__}:SuddenNewcomer', peers: [7], params: {{step: 7}}}}]",
+        ),
+    ],
+    ids=["it is on time", "the closing step"],
+)
+def test_nobody_waits_for_a_newcomer_without_need(settings: tuple[str, ...]) -> None:
+    world = usual_world("peers.count=8", "contracts.probation_steps=20", *settings)
+    assert world.run().completed
+    assert world.chain.history.candidates
+    opened = world.peers[0].chain.opened_in[8].number
+    later = [call for block in world.chain.blocks[opened:] for call in block.receipts]
+    assert max(call.block for call in later if call.function in ("commit", "attest")) <= opened + 4
+
+
 class Dawdler(Byzantine):
     """Send one's gradient just before all stop waiting for it, and open one's secret just before the deadline."""
 

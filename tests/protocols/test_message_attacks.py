@@ -376,6 +376,7 @@ class Forger(Byzantine):
         "adversaries=[{name: flooding, count: 1, params: {size_bytes: 100_000_000_000}}]",
     ],
 )
+@pytest.mark.slow
 def test_one_liar_does_not_fill_the_lines_of_others(liar: str) -> None:
     large = ("learning.nominal_parameters=1000000", "protocol.steps=16")
     (_, calm), (world, result) = calm_run(*large), run_small(liar, *large)

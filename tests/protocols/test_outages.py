@@ -66,6 +66,7 @@ def test_a_liar_is_banned_although_half_of_its_judges_get_the_weights_after_its_
     assert [(row["kind"], row["byzantine"]) for row in result.removals] == [("unseated", True), ("banned", True)]
 
 
+@pytest.mark.slow
 def test_a_judge_whose_weights_come_late_gives_the_suspect_its_whole_time() -> None:
     """It said that it was shown nothing as soon as it had asked."""
     world = usual_world(attack("sign_flip", count=1), "learning.privacy.data=private", "protocol.steps=40")
@@ -271,6 +272,7 @@ class QuickBlinker(Blinker):
 
 
 @pytest.mark.parametrize("liar", [Blinker, pytest.param(QuickBlinker, marks=pytest.mark.slow)])
+@pytest.mark.slow
 def test_liars_that_are_offline_save_up_no_answers(liar: type[Byzantine]) -> None:
     """All that they had missed was sent again whenever they were back. Four of 16 spoiled nearly all steps."""
     world = usual_world(playing(liar, 4), "protocol.steps=8", "learning.nominal_parameters=1000000")

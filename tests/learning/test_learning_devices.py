@@ -11,7 +11,7 @@ from pathlib import Path
 import jax
 import numpy as np
 import pytest
-from many_devices import LIARS, report
+from many_devices import LIARS
 
 from simdfl.learning.data import make_synthetic
 from simdfl.learning.gradients import GradientEngine
@@ -39,7 +39,7 @@ SLOW = pytest.mark.slow
     ],
 )
 def test_three_devices_give_the_bits_of_one(protocol, model, lanes, liars):
-    variables = os.environ | {"XLA_FLAGS": FLAG, "PYTHONPATH": str(ROOT)}
+    """Three devices of a CPU have three threads, so the one gets as many."""
     script = [
         sys.executable,
         str(Path(__file__).with_name("many_devices.py")),
@@ -48,9 +48,14 @@ def test_three_devices_give_the_bits_of_one(protocol, model, lanes, liars):
         str(lanes),
         liars,
     ]
-    done = subprocess.run(script, env=variables, capture_output=True, text=True, check=False, timeout=900)
-    assert done.returncode == 0, done.stderr
-    three, one = json.loads(done.stdout), json.loads(json.dumps(report(protocol, model, lanes, liars)))
+
+    def report(**variables):
+        variables = os.environ | {"PYTHONPATH": str(ROOT), **variables}
+        done = subprocess.run(script, env=variables, capture_output=True, text=True, check=False, timeout=900)
+        assert done.returncode == 0, done.stderr
+        return json.loads(done.stdout)
+
+    three, one = report(XLA_FLAGS=FLAG), report(NPROC="3")
     assert three.pop("table") == {"devices": 3, "shape": [12, 5], "heights": [4]}
     assert one.pop("table") == {"devices": 1, "shape": [11, 5], "heights": [11]}
     assert three == one

@@ -226,7 +226,7 @@ class Blockchain(Actor):
         each other. But only for a few, as liars can save up their own proofs or votes to fill many blocks.
         """
         room, function = self.profile.gas_limit - gas, transaction.call.function
-        for block in reversed(self.blocks[-1 - MOST_BLOCKS :]):
+        for newer, block in enumerate(reversed(self.blocks[-1 - MOST_BLOCKS :])):
             tip_wei = tip_paid_wei(transaction, block.base_fee_wei)
             ahead = [call for call in block.receipts if tip_paid_wei(call, block.base_fee_wei) >= tip_wei]
             taken = sum(call.gas_used for call in ahead) + block.outside_gas_from(tip_wei)
@@ -234,7 +234,7 @@ class Blockchain(Actor):
             if taken <= room:
                 return True
             if function not in COMMON_CALLS or taken - alike > OTHERS_SHARE * room:
-                return block is not self.blocks[-1]
+                return newer > 0  # only a few newer blocks went to the same call
         return len(self.blocks) <= MOST_BLOCKS
 
     def _pool(self, transaction: Transaction) -> bool:

@@ -71,7 +71,7 @@ def test_an_honest_run_is_derived(name: str, tmp_path: Path) -> None:
     levels = (2,) if name == "no majority" else (0, 2)  # only level 2 knows the first weights
     for level in levels:
         outcome = audit(folder, level, head=blocks[-1].hash.hex())
-        has_lies = name in ("liars", "rounds") or (name == "forks" and (level or outcome.banned))
+        has_lies = name in ("liars", "rounds", "forks")
         verdict = "derived with lies" if has_lies else "clean"
         assert (found(outcome), outcome.findings.not_derived, outcome.verdict) == ([], [], verdict)
         is_last_unnamed = name in ("stopped", "deserted")  # the last update is in no weights that were named

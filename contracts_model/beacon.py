@@ -37,7 +37,7 @@ class _Ledger(Protocol):
     """What the beacon calls of the ledger."""
 
     def phase(self) -> Phase: ...
-    def after_opening(self, ctx: Context, peer: int, missing: int, left: int) -> None: ...
+    def after_opening(self, ctx: Context, missing: int, left: int) -> None: ...
     def end_recovery(self, ctx: Context) -> None: ...
 
 
@@ -272,7 +272,7 @@ class Beacon(Contract):
         lacks = read_words(missing)
         self.log(ctx, "Revealed", output=output, dealer=dealer, secret=secret, missing=mask_bytes(lacks))
         if self.ledger.phase() == Phase.REVEAL:
-            self.ledger.after_opening(ctx, dealer, lacks, self.awaited.mask().bit_count())
+            self.ledger.after_opening(ctx, lacks, self.awaited.mask().bit_count())
         else:
             self._end_withholding(ctx, dealer, 0)
 

@@ -36,7 +36,7 @@ class Clock(NamedTuple):
     began_s: int = 0
     deadline_s: int = 0
     pace_s: int = 0
-    """How long the first 2b + 1 peers took."""
+    """How long the first 2b + 1 peers took to commit."""
     workers: int = 0
     """How many act in this phase."""
     silent: int = 0
@@ -45,16 +45,12 @@ class Clock(NamedTuple):
     """How many liars are assumed to be left (b)."""
 
     def is_late(self, took_s: int) -> bool:
-        """Return whether a peer needed much longer than the first 2b + 1, and more than half of the time.
+        """Return whether a peer needed much longer to commit than the first 2b + 1, and over half of the time.
 
-        Honest peers may wait half of the time for gradients before they open their secrets. So a secret is late
-        only in the last eighth of the time, and only if it comes a quarter of the time after the others. To hold
-        it up that long, liars would have to pay for many full blocks.
+        There is no such rule for secrets. Honest peers may wait half of that time for gradients, and liars could
+        pay for the few blocks that would then make them late.
         """
-        allowed_s = self.deadline_s - self.began_s
-        if self.phase == Phase.REVEAL:
-            return 8 * took_s > 7 * allowed_s and 4 * (took_s - self.pace_s) > allowed_s
-        return 2 * took_s > allowed_s and took_s > PATIENCE * self.pace_s
+        return 2 * took_s > self.deadline_s - self.began_s and took_s > PATIENCE * self.pace_s
 
 
 class Work(NamedTuple):
@@ -227,6 +223,19 @@ class StepLedger(Contract):
         self._keep_time(ctx, clock, peer, clock.workers - self.awaited.mask().bit_count())
         return peer
 
+    def _keep_time(self, ctx: Context, clock: Clock, peer: int, acted: int) -> None:
+        """Let the first 2b + 1 set the pace; a peer that is late rests.
+
+        A validator may have had to wait for what its suspect must show: then both rest, or neither.
+        """
+        took_s = ctx.timestamp_s - clock.began_s
+        if not clock.pace_s:
+            if acted > 2 * clock.liars:  # a ban may have taken the place of an act
+                self.clock = clock._replace(pace_s=max(1, took_s))
+        elif clock.is_late(took_s):
+            may_have_waited = self.terms.shows and peer in self.validators
+            self._rest(ctx, self._rest_together(peer) if may_have_waited else 1 << peer, "late")
+
     def _note_work(self, peer: int, step: int, steps: int) -> None:
         self.work[peer] = Work(step, (self.work[peer] or Work()).steps + steps)
 
@@ -324,14 +333,13 @@ class StepLedger(Contract):
     # ---- REVEAL and RECOVER
 
     @linked
-    def after_opening(self, ctx: Context, peer: int, missing: int, left: int) -> None:
+    def after_opening(self, ctx: Context, missing: int, left: int) -> None:
         """Take what came with an opened secret: whose gradients did not arrive (called by the beacon)."""
         clock = self.clock
         doubted = missing & self.contributors.mask() if missing else 0
         for contributor in members(doubted):
             self.missed_by[clock.round, contributor] += 1
             self.doubted.add(contributor)
-        self._keep_time(ctx, clock, peer, clock.workers - left)
         if not left:
             self._end_reveal(ctx)
 
@@ -434,19 +442,6 @@ class StepLedger(Contract):
             self._end_reveal(ctx)
         else:
             self.end_recovery(ctx)
-
-    def _keep_time(self, ctx: Context, clock: Clock, peer: int, acted: int) -> None:
-        """Let the first 2b + 1 set the pace; a peer that is late rests.
-
-        A validator may have had to wait for what its suspect must show: then both rest, or neither.
-        """
-        took_s = ctx.timestamp_s - clock.began_s
-        if not clock.pace_s:
-            if acted > 2 * clock.liars:  # a ban may have taken the place of an act
-                self.clock = clock._replace(pace_s=max(1, took_s))
-        elif clock.is_late(took_s):
-            may_have_waited = self.terms.shows and clock.phase == Phase.COMMIT and peer in self.validators
-            self._rest(ctx, self._rest_together(peer) if may_have_waited else 1 << peer, "late")
 
     def _rest(self, ctx: Context, peers: int, reason: str) -> None:
         """Send peers to rest for a window that begins with the next lock."""

@@ -97,7 +97,7 @@ class TrustedDealer(Beacon):
         self.awaited.discard(peer)
         lacks = read_words(missing)
         self.log(ctx, "Revealed", output=output, dealer=peer, secret=0, missing=mask_bytes(lacks))
-        self.ledger.after_opening(ctx, peer, lacks, self.awaited.mask().bit_count())
+        self.ledger.after_opening(ctx, lacks, self.awaited.mask().bit_count())
 
     @linked
     def end_reveal(self, ctx: Context, liars: int) -> Phase:

@@ -24,7 +24,7 @@ LARGEST_PACKED = 200
 WINDOW_STEPS = 8
 """Steps within which a step can be disputed, and for which a late peer rests."""
 
-USUAL_S = {"register_s": 90, "deal_s": 60, "commit_s": 90, "reveal_s": 90, "recover_s": 90, "vote_s": 90}
+USUAL_S = {"register_s": 90, "deal_s": 60, "commit_s": 120, "reveal_s": 90, "recover_s": 90, "vote_s": 90}
 """How long phases and hearings last at most in a job that declares nothing else."""
 
 

@@ -26,7 +26,7 @@ from simdfl.protocols.verified.checks import JUDGES_PATIENCE
 from simdfl.protocols.verified.court import MOST_VOTE_GAS, VOTES_A_CASE, between_votes_s
 from simdfl.protocols.verified.durations import Durations
 from simdfl.protocols.verified.pauses import ANSWERING_SLOWDOWN
-from simdfl.protocols.verified.peer import SPARE_BLOCKS, TURN_BLOCKS, WAITING_SHARE
+from simdfl.protocols.verified.peer import SPARE_BLOCKS, TURN_BLOCKS, WAITING_SHARE, dear_blocks
 from simdfl.protocols.verified.preparation import proof_turn_s
 from simdfl.registry import find_object
 from simdfl.scenario import Scenario
@@ -51,11 +51,6 @@ SPARE_S = 1.0
 """For messages in each half, and for whole seconds, if a block takes less."""
 BID_BLOCKS = 6 * BUMP_BLOCKS
 """Until a peer offers 4,096 times the usual tip, where blocks may be full."""
-MORE_SPARE_BLOCKS = 17
-"""Spare blocks in each half of a deadline where it costs money or work to be late, or ends the job: to pay for
-all forty blocks is too dear."""
-USUAL_DEPTH = 4
-"""For forks of up to so many blocks, these spare blocks are enough."""
 BUSY = {"step": 1.5, "epoch": 2.25}
 """By anchoring policy, how many times longer a message takes than over a free line. Answers take a third of the
 line. In the peers' own channel, calls take another sixth and old blocks an eighteenth. New blocks are not
@@ -163,14 +158,6 @@ def phase_need(
     return Need(what, work_s + calls_s, 2 * work_s + ample_s)
 
 
-def dear_blocks(chain: ChainProfile) -> int:
-    """Return so many spare blocks that it is too dear to pay for them all.
-
-    Peers raise a tip only when a block counts. So it takes longer to get dear where forks are deeper than usual.
-    """
-    return MORE_SPARE_BLOCKS + 2 * max(0, chain.depth - USUAL_DEPTH)
-
-
 def registering(chain: ChainProfile, main: ChainProfile) -> Need:
     """Return the need of registering: deposits are on the chain, even if steps run in the peers' own channel."""
     need = phase_need(chain, "to register")
@@ -223,23 +210,21 @@ def committing(world: World, chain: ChainProfile) -> Need:
     own_s = durations(world).clipping_s(world.scenario.peers.count) + computing_s(world) + binding_s(world)
     work_s = (fetching_s + busy(world) * showing_s(world, 1) + own_s) / WAITING_SHARE
     asking_s, full = min(liars + 2, MOST_ASKED) * chain.pause_s / WAITING_SHARE, full_of_votes(world, chain)
-    what = "to get missing gradients and compute one"
-    need = phase_need(chain, what, work_s + asking_s, full)
-    # Peers wait for newcomers during a quarter of the time, so that quarter needs the spare blocks of a half.
-    has_probation = world.scenario.contracts.probation_steps > 0
-    spare = CALL_BLOCKS + 2 * SPARE_BLOCKS if has_probation else SPARE_BLOCKS
-    # What a suspect shows may have to wait behind all weights.
-    weights_s = sending_s(world, world.training.state_bytes(world.training.genesis))
-    ample_s = phase_need(chain, what, work_s, full, spare).ample_s + asking_s + weights_s / WAITING_SHARE
     # Liars that hold calls up and pay for the rest of the half make peers late. That must be dear, also if all
     # have waited for a newcomer for a third of it: if they wait longer, nobody is late so soon.
-    spare = dear_blocks(chain) + (CALL_BLOCKS + dear_blocks(chain)) // 2 * has_probation
-    ample_s = max(ample_s, phase_need(chain, what, own_s, full, spare).ample_s)
+    spare = dear_blocks(chain)
+    if world.scenario.contracts.probation_steps:
+        spare += (CALL_BLOCKS + spare) // 2
+    need = phase_need(chain, "to get missing gradients and compute one", work_s, full, spare)
+    need = need.beyond_spare(asking_s, "while one peer after the other is asked")
+    # What a suspect shows may have to wait behind all weights.
+    weights_s = sending_s(world, world.training.state_bytes(world.training.genesis))
+    need = need._replace(ample_s=need.ample_s + weights_s / WAITING_SHARE)
     # A peer that comes back may also need those of one more step, on which it has hung up.
     more_s = max(0.0, 2 * others_s - fetching_s) / WAITING_SHARE
     # A validator's line may still carry nonsense from its last suspect, and what it reads as a judge.
     more_s += 2 * showing_s(world, 1) / WAITING_SHARE
-    return need._replace(ample_s=ample_s).within_spare(more_s, "while older messages fill a line")
+    return need.within_spare(more_s, "while older messages fill a line")
 
 
 def revealing(world: World, chain: ChainProfile) -> Need:

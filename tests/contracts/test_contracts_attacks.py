@@ -283,10 +283,10 @@ def block_makers_hold_back_the_calls_of_many():
 def believe_one_peer(patch: pytest.MonkeyPatch) -> None:
     opened = StepLedger.after_opening
 
-    def changed(ledger, ctx, peer, missing, left):
+    def changed(ledger, ctx, missing, left):
         for maker in members(missing & ledger.contributors.mask()):
             ledger.missed_by[ledger.clock.round, maker] += ledger.terms.n_peers
-        opened(ledger, ctx, peer, missing, left)
+        opened(ledger, ctx, missing, left)
 
     patch.setattr(StepLedger, "after_opening", changed)
 

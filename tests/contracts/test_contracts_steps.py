@@ -280,16 +280,6 @@ def test_a_liar_that_rests_makes_no_second_peer_rest():
     assert stage.last("Accused")["suspect"] == suspect
 
 
-def test_a_validator_whose_secret_is_late_rests_alone():
-    stage = Stage(9, byzantine=1, steps=12, shows=True).until_step(1)
-    [validator] = stage.draws()
-    stage.until_opening()
-    stage.reveal(*(peer for peer in stage.awaited if peer != validator))
-    stage.now = stage.job.ledger.clock.began_s + PHASE_S - 1
-    stage.reveal(validator)
-    assert stage.peers("Rests", "peers") == [validator]
-
-
 @pytest.mark.parametrize("pace_s, took_s", [(5, PHASE_S // 2), (20, 60)])
 def test_who_is_slow_like_the_others_or_in_the_first_half_is_not_late(pace_s, took_s):
     stage = Stage(7, steps=12).until_step(0)
@@ -330,18 +320,15 @@ def test_who_is_as_slow_as_the_others_is_not_late_though_a_ban_takes_the_place_o
     assert not stage.events("Rests")
 
 
-@pytest.mark.parametrize("is_late", [False, True])
-@pytest.mark.parametrize(("others_s", "latest_s"), [(0, 87), (50, 87), (70, 95)])
-def test_who_opens_its_secret_in_the_last_eighth_and_long_after_the_others_rests(others_s, latest_s, is_late):
+def test_a_secret_is_in_time_until_its_deadline():
+    """It was late in the last eighth. So liars had to pay for fewer blocks to make honest peers rest."""
     stage = Stage(7, steps=12).until_step(0)
     stage.until_opening()
-    began = stage.job.ledger.clock.began_s
-    assert stage.job.ledger.clock.deadline_s == began + 100
-    stage.now = began + others_s
     stage.reveal(*(peer for peer in stage.awaited if peer != 6))
-    stage.now = began + latest_s + is_late
+    stage.now = stage.job.ledger.clock.deadline_s
     stage.reveal(6)
-    assert (stage.standing(6) == "resting") == is_late
+    assert stage.phase == Phase.COMMIT
+    assert not stage.events("Rests")
 
 
 # ---- validators that do not look

@@ -263,10 +263,9 @@ def test_the_books_are_closed_alike() -> None:
 
 
 @pytest.mark.parametrize("is_late", [False, True])
-def test_secrets_are_late_alike(is_late: bool) -> None:
+def test_commitments_are_late_alike(is_late: bool) -> None:
     stage = Double(Revm(), n=7, steps=12).until_step(0)
-    stage.until_opening()
-    stage.reveal(*(peer for peer in stage.awaited if peer != 6))
-    stage.now = stage.job.ledger.clock.began_s + 7 * stage.terms.reveal_s // 8 + is_late
-    stage.reveal(6)
+    stage.commit(*(peer for peer in stage.awaited if peer != 6))
+    stage.now = stage.job.ledger.clock.began_s + stage.terms.commit_s // 2 + is_late
+    stage.commit(6)
     assert bool(stage.events("Rests")) == is_late

@@ -11,9 +11,9 @@ from contracts_model import Event, Phase, Terms, Withheld
 from contracts_model.formats import read_mask
 from contracts_model.terms import PATIENCE
 
-ACTS = ("Committed", "Attested", "Revealed")
-LONG_PHASES = {Phase.COMMIT: 1, Phase.REVEAL: 2, Phase.RECOVER: 1}
-"""So many phases of each kind a liar may draw out in a window: its rest begins only with the next lock."""
+ACTS = ("Committed", "Attested")
+WATCHED = (Phase.COMMIT, Phase.RECOVER)
+"""A liar may draw out one of each in a window. For secrets it can always use all of the time."""
 
 
 @dataclass
@@ -38,7 +38,7 @@ class Pace:
         self.now: Stretch | None = None
         self.newest: tuple[int, int] | None = None
         """The phase and the round that began last."""
-        self.long: dict[int, list[int]] = {phase: [] for phase in LONG_PHASES}
+        self.long: dict[int, list[int]] = {phase: [] for phase in WATCHED}
         """By phase, the rounds in which it took too long."""
         self.rests: dict[int, int] = {}
         """By peer, until which step it was sent to rest."""
@@ -69,7 +69,7 @@ class Pace:
             self.contributors = tuple(read_mask(event.fields["contributors"]))
             if any(self.rests.get(peer, 0) > output for peer in at_work):
                 # Too many rested, so all were called back: liars can be late again.
-                self.long, self.now = {phase: [] for phase in LONG_PHASES}, None
+                self.long, self.now = {phase: [] for phase in WATCHED}, None
         if event.name != "Phase" or self.terms.withheld == Withheld.SKIP:
             return  # there, a liar may be silent in every step
         phase, round, deadline_s = (event.fields[name] for name in ("phase", "round", "deadline"))
@@ -82,18 +82,13 @@ class Pace:
             long = self.long[self.now.phase]
             long.append(self.now.round)
             recent = sum(other + self.terms.window > self.now.round for other in long)
-            if recent > LONG_PHASES[self.now.phase] * self.n_liars:
+            if recent > self.n_liars:
                 what = f"{self.n_liars} liars draw out {Phase(self.now.phase).name} too often"
                 raise Violation("L3", what, f"in rounds {long}")
-        repeats = Phase.COMMIT <= phase <= Phase.RECOVER
-        self.now = Stretch(phase, round, time_s, deadline_s, []) if repeats else None
+        self.now = Stretch(phase, round, time_s, deadline_s, []) if phase in WATCHED else None
 
     def _is_long(self, stretch: Stretch, end_s: int) -> bool:
         first = 2 * self.terms.byzantine + 1
         honest_s = stretch.acts_s[first - 1] - stretch.began_s if len(stretch.acts_s) >= first else 0
         allowed_s = stretch.deadline_s - stretch.began_s
-        if stretch.phase == Phase.REVEAL:
-            most_s = max(7 * allowed_s / 8, honest_s + allowed_s / 4)
-        else:
-            most_s = max(allowed_s / 2, PATIENCE * honest_s)
-        return end_s - stretch.began_s > most_s
+        return end_s - stretch.began_s > max(allowed_s / 2, PATIENCE * honest_s)

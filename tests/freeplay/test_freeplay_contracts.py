@@ -99,10 +99,10 @@ def believe_one_peer(monkeypatch: pytest.MonkeyPatch) -> None:
     """Let a gradient count only if nobody says that it is missing."""
     after_opening = StepLedger.after_opening
 
-    def changed(self, ctx, peer, missing, left):
+    def changed(self, ctx, missing, left):
         for maker in members(missing & self.contributors.mask()):
             self.missed_by[self.clock.round, maker] += self.terms.n_peers
-        after_opening(self, ctx, peer, missing, left)
+        after_opening(self, ctx, missing, left)
 
     monkeypatch.setattr(StepLedger, "after_opening", changed)
 

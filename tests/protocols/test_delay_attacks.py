@@ -10,9 +10,9 @@ from small_runs import (
     Silent,
     ask,
     delay_calls,
+    delay_some_calls,
     events,
     hold_up,
-    liars_of,
     playing,
     refuse_requests,
     rested,
@@ -123,6 +123,18 @@ def test_who_must_ask_for_a_gradient_still_has_time_for_its_call() -> None:
     assert not rested(world)
 
 
+def test_who_must_ask_for_a_gradient_is_not_late_after_a_hold_up_and_nine_blocks_more() -> None:
+    """Each peer that it had to ask left one block less to pay for: a rest cost 3 ETH in place of 1,000."""
+    world = usual_world(playing(Teaser, 6), "peers.count=21", "protocol.steps=5")
+
+    def is_commitment(message: Any) -> bool:
+        return message.sender in sorted(world.honest)[7:] and message.content.call.function == "commit"
+
+    delay_some_calls(world.chain, 2 * (SPARE_BLOCKS + 9), is_commitment)
+    assert world.run().completed
+    assert not rested(world)
+
+
 def test_a_newcomer_whose_calls_are_held_up_gets_a_seat() -> None:
     """Others waited for it for less than five blocks."""
     joining = ("contracts.probation_steps=1", "membership=[{join_step: 7}]", "beacon.epoch_outputs=16")
@@ -191,31 +203,6 @@ def test_nobody_waits_for_a_newcomer_without_need(settings: tuple[str, ...]) -> 
     opened = world.peers[0].chain.opened_in[8].number
     later = [call for block in world.chain.blocks[opened:] for call in block.receipts]
     assert max(call.block for call in later if call.function in ("commit", "attest")) <= opened + 4
-
-
-class Dawdler(Byzantine):
-    """Send one's gradient just before all stop waiting for it, and open one's secret just before the deadline."""
-
-    def acts_freely(self, powers: Powers) -> Any:
-        """Put off both."""
-        peer: Any = powers._peer
-        send, reveal = peer.exchange.send, peer.opening.reveal
-
-        def last_s() -> float:
-            return float(peer.chain.when_s(peer.phase.deadline_s) - 3 * peer.chain.block_time_s)
-
-        peer.exchange.send = lambda *what: peer.env.at(peer.latest_s() - 1.0, lambda: send(*what))
-        peer.opening.reveal = lambda *what: peer.env.at(last_s(), lambda: reveal(*what))
-        peer.exchange.collect = wait_for_nobody
-        yield from ()
-
-
-def test_who_makes_all_others_slow_cannot_be_slower_still_for_nothing() -> None:
-    """It was late only after three times their time, so it used the whole deadline in every step."""
-    world = usual_world(playing(Dawdler), "peers.count=8", "protocol.steps=6")
-    world.run()
-    assert rested(world) == liars_of(world)
-    assert {fields["reason"] for fields in events(world, "Rests")} == {"late"}
 
 
 class Cold(Byzantine):

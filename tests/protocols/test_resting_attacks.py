@@ -167,14 +167,16 @@ def outrun(liar: type[Byzantine], seed: int) -> tuple[World, RunResult]:
     world = build(load("byzantine_30pct", [*job, *chain]).scenario)
 
     def interrupt(block: Block) -> None:
-        """Make four peers late once, with an outage of 50 s in step 2. From then on they are online."""
+        """Make four peers late once, with an outage of 65 s in step 2. From then on they are online."""
         if any(event.name == "StepOpened" and event.fields["step"] == 2 for event in block.events):
-            for victim, (after_s, is_down) in product(VICTIMS, ((0.0, True), (50.0, False))):
+            for victim, (after_s, is_down) in product(VICTIMS, ((0.0, True), (65.0, False))):
                 world.env.at(world.env.now + after_s, partial(world.network.set_down, victim, is_down))
 
     assert world.chain is not None
     world.chain.on_block.append(interrupt)
-    return world, world.run()
+    result = world.run()
+    assert rested(world) >= set(VICTIMS)
+    return world, result
 
 
 def test_who_is_back_from_its_rest_does_not_wait_for_a_majority_that_needs_it() -> None:
@@ -381,19 +383,11 @@ class Shifts(Byzantine):
                 powers.call("registry", "rejoin")
 
 
-def keep_to_the_shift(peer: Any, reveal: Any, record: Any, missing: list[int]) -> None:
-    """A liar that must validate when its shift begins opens its secret late: so it rests all the same."""
-    is_late = record.suspect is not None and record.step % 10 == peer.behaviour.shift(peer.index)
-    peer.env.at(peer.env.now + 0.6 * peer.job.terms.reveal_s * is_late, partial(reveal, record, missing))
-
-
 @pytest.mark.slow
 def test_a_liar_on_probation_keeps_no_honest_peer_from_contributing() -> None:
     """One more validator was drawn, so that every contributor was needed. Three steps of four changed nothing."""
     job = ("peers.count=21", "contracts.probation_steps=1", "protocol.steps=30", playing(Shifts, 6))
     world = build(loads("name: x", "x", (*job, "beacon.group=ideal", "learning.model.name=logistic")).scenario)
-    for peer in (world.peers[liar] for liar in liars_of(world)):
-        peer.opening.reveal = partial(keep_to_the_shift, peer, peer.opening.reveal)
     world.run()
     assert world.job.terms.byzantine == 6
     assert events(world, "Probed")

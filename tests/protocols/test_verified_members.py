@@ -197,7 +197,7 @@ def test_who_finds_nobody_to_ask_for_the_weights_asks_again_later(monkeypatch: p
         yield
 
     monkeypatch.setattr(Membership, "fetch", fetch)
-    crash = "faults=[{name: crash, count: 1, start_step: 3, params: {return_after_s: 120}}]"
+    crash = "faults=[{name: crash, count: 1, start_step: 3, params: {return_after_s: 150}}]"
     _, result = run_small("protocol.steps=12", crash)
     assert result.completed
     assert asked_s

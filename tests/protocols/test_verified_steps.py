@@ -137,8 +137,8 @@ def test_what_a_small_run_costs_is_known_to_the_byte() -> None:
         "deal": 639_888,
         "confirm": 574_530,
         "commit": 4_210_636,
-        "attest": 755_200,
-        "reveal": 7_008_897,
+        "attest": 759_772,
+        "reveal": 6_961_367,
     }
     assert {row["function"]: row["gas"] for row in result.calls if row["function"] in gas} == {
         name: pytest.approx(used, rel=0.002) for name, used in gas.items()
@@ -160,7 +160,7 @@ def test_a_run_with_liars_has_a_known_digest() -> None:
         if event.name != "Refunded"
     ]
     assert {row["kind"] for row in result.removals} == {"banned", "unseated"}
-    assert sha256(repr(told).encode()).hex()[:16] == "093db42990921587"
+    assert sha256(repr(told).encode()).hex()[:16] == "bcdc8d2c854f96fe"
     assert result.loss == pytest.approx(1.83473, rel=1e-4)
 
 

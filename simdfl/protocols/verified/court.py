@@ -17,7 +17,7 @@ from simdfl.protocols.verified.arithmetic import VISIBLE
 from simdfl.protocols.verified.checks import ACCUSATION_MARGIN, JUDGES_PATIENCE, Checks
 from simdfl.protocols.verified.evidence import EVIDENCE, Evidence, showing_all_s
 from simdfl.protocols.verified.job import StepRecord
-from simdfl.protocols.verified.peer import SPARE_BLOCKS, Member
+from simdfl.protocols.verified.peer import Member, dear_blocks
 
 MOST_VOTE_GAS = 80_000
 """Of a judge's vote."""
@@ -87,7 +87,8 @@ class Court:
         peer, block_s = self._peer, self._peer.chain.block_time_s
         if peer.history.cases_against(peer.index) < 2:
             return
-        until_s = min(peer.env.now + showing_all_s(peer), peer.latest_s() - SPARE_BLOCKS * block_s)
+        spare_s = dear_blocks(peer.chain.blockchain.profile) * block_s
+        until_s = min(peer.env.now + showing_all_s(peer), peer.latest_s() - spare_s)
         while peer.env.now + block_s <= until_s and peer.history.cases_against(peer.index) > 1:
             yield peer.env.sleep(block_s)
 

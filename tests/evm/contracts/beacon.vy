@@ -24,7 +24,7 @@ interface Treasury:
 
 interface Ledger:
     def phase() -> uint256: view
-    def after_opening(peer: uint256, missing: uint256, left: uint256): nonpayable
+    def after_opening(missing: uint256, left: uint256): nonpayable
     def end_recovery(): nonpayable
 
 interface Verifier:
@@ -418,7 +418,7 @@ def reveal(
         lacks = missing[0]
     log Revealed(output=output, dealer=dealer, secret=secret, missing=lacks)
     if phase == REVEAL:
-        extcall Ledger(LEDGER).after_opening(dealer, lacks, bits.count(awaited), skip_contract_check=True)
+        extcall Ledger(LEDGER).after_opening(lacks, bits.count(awaited), skip_contract_check=True)
     else:
         self._end_withholding(dealer, 0)
 

@@ -472,7 +472,7 @@ def _begin_reveal(workers: uint256, liars: uint256):
 
 
 @external
-def after_opening(peer: uint256, missing: uint256, left: uint256):
+def after_opening(missing: uint256, left: uint256):
     """Take what came with an opened secret: whose gradients did not arrive."""
     assert msg.sender == BEACON
     c: Clock = self._clock()
@@ -485,7 +485,6 @@ def after_opening(peer: uint256, missing: uint256, left: uint256):
             rest ^= low
             self.missed_by[c.round][bits.position(low)] += 1
             self.doubted |= low
-    self._keep_time(c, peer, c.workers - left)
     if left == 0:
         self._end_reveal()
 
@@ -664,13 +663,9 @@ def _keep_time(old: Clock, peer: uint256, acted: uint256):
             c.pace = max(1, took)
             self._set_clock(c)
         return
-    allowed: uint256 = c.deadline - c.began
-    is_late: bool = 2 * took > allowed and took > PATIENCE * c.pace
-    if c.phase == REVEAL:
-        is_late = 8 * took > 7 * allowed and 4 * took > allowed + 4 * c.pace
-    if is_late:
+    if 2 * took > c.deadline - c.began and took > PATIENCE * c.pace:
         late: uint256 = 1 << peer
-        if TERMS.shows and c.phase == COMMIT and self.validators & late != 0:
+        if TERMS.shows and self.validators & late != 0:
             late = self._rest_together(peer)  # it may have had to wait for what its suspect must show
         self._rest(late, LATE)
 

@@ -16,7 +16,7 @@ from simdfl.units import format_wei
 
 REPORT_FORMAT = "simdfl.audit.v5"
 NOT_CHECKED = "Not checked: the summary, report and tables in the folder. Nobody has signed them."
-ONLY_LATER = "Level 0 checks no update and no gradient; level 2 checks all."
+ONLY_LATER = "Level 0 checks no update and no gradient, not even those published as wrong; level 2 checks all."
 ONLY_A_COPY = "Compare the head with that of the real chain, or give that one with --head: this is only a copy."
 MAY_LACK_VERDICTS = " It can lack a verdict on the last steps."
 KNOWN_COIN = "Anybody who knew this coin in advance could have forged the steps that were not drawn."

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import os
-import platform
 import shutil
 from dataclasses import dataclass
 from importlib.metadata import version
@@ -19,7 +18,8 @@ from simdfl.scenario import Scenario, scenario_digest
 from simdfl.scenario.sections import Output
 from simdfl.store import Nothing, Store
 
-NUMERICS = ("jax", "jaxlib", "numpy", "scipy", "optax")
+NUMERICS = ("scipy", "optax")
+"""Libraries that results depend on, beside those that gradients do."""
 MOST_BYTES = 4 * 2**30
 """Bound on one run's store; beyond it a resumed run computes again."""
 
@@ -76,10 +76,9 @@ def checkpoint_folder(target: Path) -> Path:
 
 def run_context(scenario: Scenario) -> bytes:
     """Return 32 bytes that name what results depend on: the scenario but for its output, versions, arithmetic."""
-    import jax
+    from simdfl.learning.lanes import environment
 
     bare = scenario.model_copy(update={"output": Output()})
-    device = jax.devices()[0]
-    words = [scenario_digest(bare), __version__, platform.machine(), device.platform, device.device_kind]
+    words = [scenario_digest(bare), __version__, *environment().values()]
     words += [f"{library} {version(library)}" for library in NUMERICS]
     return digest("simdfl/progress", *[word.encode() for word in words])

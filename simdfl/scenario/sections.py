@@ -563,7 +563,7 @@ class Chain(Section):
         default="app_chain", description="Chain profile: a registered name, or your own as module:Name."
     )
     block_time_s: BlockTime | None = Field(default=None, description="Mean time between blocks, s.")
-    gas_limit: BlockGas | None = Field(default=None, description="Gas that fits into one block.")
+    gas_limit: BlockGas | None = Field(default=None, description="Gas of a block; the largest call must fit in.")
     finality_blocks: Whole | None = Field(
         default=None, description="Blocks that must lie on top of one before peers hear of it."
     )

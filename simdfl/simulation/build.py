@@ -140,7 +140,6 @@ def build(scenario: Scenario, progress: Progress | None = None, store: Nothing =
     slowness = _draw_slowness(scenario, rng)
     keypairs = [Keypair.from_seed(rng.key("signing-key", peer)) for peer in range(n)]
     seats = [Seat(env, i, keypairs[i], behaviours[i], device, float(slowness[i]), network) for i in range(n)]
-    training.engine.store = store
     world = World(scenario, env, network, training, [], honest, observer, collect_result, notices, slowness.max())
     world.scenario = set_deadlines(world)
     if scenario.protocol.name == "verified":
@@ -151,6 +150,7 @@ def build(scenario: Scenario, progress: Progress | None = None, store: Nothing =
         add_gossip(world, rng, seats)
     else:
         _add_baseline(world, rng, seats)
+    training.engine.store = store  # only now: a manifest must tell what this machine computes
     if scenario.output.perfetto:
         chains = [] if world.chains is None else world.chains.all
         world.timeline = watch_run(env, network, world.peers, honest, chains)
@@ -257,6 +257,9 @@ def _add_verified(world: World, rng: Rng, seats: list[Seat], store: Nothing) -> 
     if isinstance(scheme, BeaconScheme):
         scheme.store = store
     world.manifest = make_manifest(scenario, world.training)
+    bits = world.manifest["arithmetic"]["bits"].encode()
+    if store.get("bits", [], lambda: bits) != bits:  # in an audit, honest gradients would seem wrong
+        raise UserError("the run was begun where gradients have other bits; run without --resume to start again")
     owner = Keypair.from_seed(rng.key("owner"))
     addresses = [seat.keypair.address for seat in seats]
     profile = chain_profile(scenario)

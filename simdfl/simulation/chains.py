@@ -92,7 +92,7 @@ def chain_profile(scenario: Scenario) -> ChainProfile:
     Raises
     ------
     UserError
-        If the profile is unknown, or its blocks have too little gas for the job.
+        If the profile is unknown, its blocks have too little gas for the job, or calls expire between two blocks.
     """
     section = scenario.chain
     chosen = find_object("chain.profile", section.profile, PROFILES, ChainProfile)
@@ -108,6 +108,11 @@ def chain_profile(scenario: Scenario) -> ChainProfile:
     )
     if section.demand is not None:
         profile = replace(profile, demand=demand_profile(section.demand, profile))
+    if profile.expiry_s is not None and profile.expiry_s < profile.block_time_s:
+        raise UserError(
+            f"chain.expiry_s: after {profile.expiry_s:g} s, calls would be dropped before the next block; "
+            f"use at least {profile.block_time_s:g}"
+        )
     check_gas(scenario, profile)
     return profile
 

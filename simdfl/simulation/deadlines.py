@@ -91,6 +91,7 @@ def set_deadlines(world: World) -> Scenario:
     """Return a run's scenario with deadlines in place of those that the user has left out.
 
     Usual ones stay out, so that a job has the same name, and runs in the same way, whoever has chosen them.
+    The run gets a notice if the user has set some that are long enough only while nobody holds up calls.
 
     Raises
     ------
@@ -99,17 +100,23 @@ def set_deadlines(world: World) -> Scenario:
     """
     scenario = world.scenario
     chosen: dict[str, int | None] = {}
-    refused = []
+    refused, tight = [], []
     for name, need in needs_of(world).items():
         seconds, usual_s, least_s = getattr(scenario.contracts, name), USUAL_S[name], round(need.least_s)
         if seconds is None:
             seconds = math.ceil(max(need.ample_s, min(usual_s, need.worth_s)))
         elif seconds < least_s:
             refused.append(f"contracts.{name}: {seconds} s is too short {need.what}; use at least {least_s}")
+        elif seconds < need.ample_s and scenario.protocol.name == "verified":
+            tight.append(f"contracts.{name} is {seconds} s, and should be {math.ceil(need.ample_s)} s or more")
         chosen[name] = None if seconds == usual_s else seconds
     if refused:
         them = "it" if len(refused) == 1 else "these keys"
         raise UserError("; ".join(refused) + f", or leave {them} out, and simdfl chooses")
+    if tight:
+        world.notices.append(
+            f"liars that hold up calls can make honest peers miss a deadline: {'; '.join(tight)}."
+        )
     return scenario.model_copy(update={"contracts": scenario.contracts.model_copy(update=chosen)})
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections import Counter, defaultdict
 from functools import partial
 from pathlib import Path
@@ -123,6 +124,22 @@ def test_a_job_declares_only_deadlines_that_are_not_as_usual() -> None:
 def test_what_the_user_has_set_stays() -> None:
     set_s = {name: 70 + place for place, name in enumerate(USUAL_S)}
     assert deadlines(make(f"contracts={set_s}").scenario) == set_s
+
+
+def test_a_deadline_that_leaves_liars_no_time_to_hold_up_calls_brings_a_notice() -> None:
+    """The least that simdfl allowed was shorter than the hold-up that the protocol bears, and nothing said so."""
+    [notice] = make("contracts.reveal_s=20", "contracts.commit_s=500").notices
+    assert "commit_s" not in notice
+    [advised_s] = re.findall(r"contracts.reveal_s .* should be (\d+) s", notice)
+    assert make(f"contracts.reveal_s={advised_s}").notices == []
+    assert make(f"contracts.reveal_s={int(advised_s) - 1}").notices
+
+
+def test_calls_may_not_expire_before_the_next_block() -> None:
+    """No call ever got into one, and the job was given up without a reason."""
+    with pytest.raises(UserError, match=r"chain.expiry_s: .* at least 2$"):
+        make("chain.expiry_s=1.9")
+    assert make("chain.expiry_s=2").run().completed
 
 
 def test_all_deadlines_that_are_too_short_are_named_at_once_with_times_that_are_enough() -> None:

@@ -13,7 +13,9 @@ from pathlib import Path
 import numpy as np
 import pytest
 
+from simdfl.errors import UserError
 from simdfl.execution.checkpoints import Checkpoints, run_context
+from simdfl.learning.lanes import Lanes
 from simdfl.scenario import Scenario, loads
 from simdfl.simulation import RunResult, build
 from simdfl.store import NOTHING, Nothing
@@ -103,6 +105,23 @@ def test_what_a_store_is_bound_to() -> None:
     assert context("output.trace=full", "output.perfetto=true") == context()
     others = [context(change) for change in ("seed=2", "peers.count=7", "learning.batch_size=16")]
     assert len({context(), *others}) == 4
+
+
+def test_a_store_is_bound_to_the_number_of_threads(monkeypatch: pytest.MonkeyPatch) -> None:
+    before = run_context(scenario())
+    monkeypatch.setenv("PJRT_NPROC", "17")
+    assert run_context(scenario()) != before
+
+
+def test_no_run_goes_on_where_gradients_have_other_bits(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Its manifest took the bits of the first machine from the store, and an audit called the run a violation."""
+    store = Checkpoints(tmp_path, 1, resume=True).open("main", scenario())
+    build(scenario(), None, store)
+    launch = Lanes.launch
+    monkeypatch.setattr(Lanes, "launch", lambda *args: [np.nextafter(made, 9) for made in launch(*args)])
+    with pytest.raises(UserError, match="without --resume"):
+        build(scenario(), None, store)
+    store.close()
 
 
 def test_a_store_is_dropped_when_the_users_own_code_has_changed(

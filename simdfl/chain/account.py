@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from contracts_model import Call
+from simdfl.chain.bidding import raise_bid
 from simdfl.chain.block import Block
 from simdfl.chain.blockchain import Blockchain
 from simdfl.chain.transaction import Transaction
@@ -52,7 +53,7 @@ class Account:
 
     def _raise_bid(self, transaction: Transaction, spare_gas: int = 0) -> Transaction:
         """Return a waiting call that pays more, or as it is if that is as much as one pays."""
-        raised = self._chain.raise_bid(transaction, self._waiting.values(), spare_gas)
+        raised = raise_bid(self._chain, transaction, self._waiting.values(), spare_gas)
         return transaction if raised is transaction else self._signed(raised)
 
 

@@ -9,13 +9,11 @@ so they know a little more than they could.
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Callable, Collection, Sequence
-from dataclasses import replace
+from collections.abc import Callable, Sequence
 
 from contracts_model import Event
 from contracts_model.deployment import Deployment
 from contracts_model.gas import intrinsic_and_floor_gas
-from contracts_model.registry import SECRET_SHARE
 from contracts_model.runtime import Revert
 from simdfl.chain.block import Block, BlockProduced, ContractEvent, block_hash, event_json, first_hash
 from simdfl.chain.demand import Demand
@@ -26,7 +24,7 @@ from simdfl.chain.mempool import Precedence, by_tip
 from simdfl.chain.profiles import ChainProfile
 from simdfl.chain.proposer import ProposerPolicy
 from simdfl.chain.sources import Found
-from simdfl.chain.transaction import Receipt, Transaction, tip_paid_wei
+from simdfl.chain.transaction import Receipt, Transaction
 from simdfl.crypto.hashing import digest
 from simdfl.crypto.signatures import recover
 from simdfl.errors import CryptoError
@@ -40,14 +38,6 @@ from simdfl.trace import Tracer
 BLOCK_HEADER_BYTES = 512
 EVENT_BYTES = 96
 """A log entry as a light client receives it: topic, address and the proof's share."""
-COMMON_CALLS = ("prove", "vote")
-"""Calls that all peers make many of, and that can wait. A liar can make only so many of them with success."""
-OTHERS_SHARE = 1 / 3
-"""Peers wait for each other's calls without offering more while all others take no more of a block than this."""
-MOST_BLOCKS = 3
-"""After one full block, a call makes up for so many at most. Else a few cheap ones would cost peers a fortune."""
-ORDINARY_GAS = 100_000
-"""What a call takes, as a rule, if it does not end a phase."""
 BARRIERS = {"Locked", "StepOpened"}
 """Events that let a step go on: all commitments, or the beacon's output are there."""
 
@@ -166,33 +156,7 @@ class Blockchain(Actor):
         """Put a transaction into the mempool without a way over the network: the owner's, whose host this is."""
         self._pool(transaction)
 
-    def raise_bid(
-        self, transaction: Transaction, waiting: Collection[Transaction], spare_gas: int = 0
-    ) -> Transaction:
-        """Return a call that waits for a higher fee, unsigned, or as it is if that is as much as its sender pays.
-
-        For all its calls that are `waiting`, it tips no more together than one can lose by being late. After a
-        block that had room for them it offers no more: else liars would earn tips by leaving calls out. After the
-        next full block it makes up for that: else every block of a liar would make it cheaper to fill the others.
-        So it does for the blocks that do not count yet. If one of these has the call, it pays the old tip there.
-
-        Each call has `spare_gas` in case it ends a phase, but only one of them does. If that counted for all,
-        liars could make a peer offer next to nothing, by giving it many cases to vote on.
-        """
-        if transaction.max_fee_wei > self.execution.most_fee_wei(transaction):
-            return self._lower_cap(transaction, waiting)
-        most_gas = max(call.gas_limit for call in waiting)
-        if transaction.max_fee_wei >= self.base_fee_wei and self._offers_enough(most_gas, transaction):
-            return transaction
-        free_wei = self.job.wallets.of(transaction.call.sender) - sum(call.call.value_wei for call in waiting)
-        terms = self.job.terms
-        risks_all = terms.bans_silence and any(call.call.function == "reveal" for call in waiting)
-        worth_wei = min(free_wei, terms.deposit_wei // (1 if risks_all else SECRET_SHARE) or free_wei)
-        gas = spare_gas + sum(max(ORDINARY_GAS, call.gas_limit - spare_gas) for call in waiting)
-        blocks = min(MOST_BLOCKS, self._blocks_waited(transaction))
-        return transaction.paying_more(self.base_fee_wei, worth_wei // gas, free_wei // gas, blocks)
-
-    def _blocks_waited(self, transaction: Transaction) -> int:
+    def blocks_waited(self, transaction: Transaction) -> int:
         """Return for how many blocks a call's last offer has waited, with those that do not count yet.
 
         It is one if no block that counts is younger than the call. That is asked of its first offer: else liars
@@ -203,39 +167,6 @@ class Blockchain(Actor):
             return 1
         waited = len(times_s) - bisect_right(times_s, self._arrived_s.get(transaction.signature, now_s))
         return max(1, waited) + self.tree.head.number - len(self.blocks)
-
-    def _lower_cap(self, transaction: Transaction, waiting: Collection[Transaction]) -> Transaction:
-        """Return a call with a cap that its sender can pay, or as it is if it cannot even pay the tip.
-
-        Else it would wait for ever, however cheap gas becomes, and with it the call that takes back the deposit.
-        Real nodes drop such a call, and its sender makes a new one; here the new one replaces it.
-        """
-        needed_wei = sum(call.call.value_wei for call in waiting if call is not transaction)
-        cap_wei, tip_wei = self.execution.most_fee_wei(transaction, needed_wei), transaction.replacing_tip_wei
-        if cap_wei < tip_wei:
-            return transaction
-        return replace(transaction, max_fee_wei=cap_wei, priority_fee_wei=tip_wei, signature=b"")
-
-    def _offers_enough(self, gas: int, transaction: Transaction) -> bool:
-        """Return whether the last blocks give no reason to offer more for a call that needs so much gas.
-
-        That is so if the newest block that counts had room, or gave it to cheaper calls. Else liars could hold
-        calls up, and make them dear with blocks that cost them nothing.
-
-        It is also so for a few blocks that went mostly to the same call of other peers: it is no use to outbid
-        each other. But only for a few, as liars can save up their own proofs or votes to fill many blocks.
-        """
-        room, function = self.profile.gas_limit - gas, transaction.call.function
-        for newer, block in enumerate(reversed(self.blocks[-1 - MOST_BLOCKS :])):
-            tip_wei = tip_paid_wei(transaction, block.base_fee_wei)
-            ahead = [call for call in block.receipts if tip_paid_wei(call, block.base_fee_wei) >= tip_wei]
-            taken = sum(call.gas_used for call in ahead) + block.outside_gas_from(tip_wei)
-            alike = sum(call.gas_used for call in ahead if call.function == function and not call.reason)
-            if taken <= room:
-                return True
-            if function not in COMMON_CALLS or taken - alike > OTHERS_SHARE * room:
-                return newer > 0  # only a few newer blocks went to the same call
-        return len(self.blocks) <= MOST_BLOCKS
 
     def _pool(self, transaction: Transaction) -> bool:
         """Add a transaction to the mempool; return whether it is new there.

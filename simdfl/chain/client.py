@@ -9,8 +9,9 @@ from contracts_model import Call, Event
 from contracts_model.abi import AbiError
 from simdfl.chain import mempool
 from simdfl.chain.account import Account
+from simdfl.chain.bidding import ORDINARY_GAS
 from simdfl.chain.block import WAKING_EVENTS, Block
-from simdfl.chain.blockchain import ORDINARY_GAS, Blockchain, sync_digest
+from simdfl.chain.blockchain import Blockchain, sync_digest
 from simdfl.chain.transaction import Transaction
 from simdfl.crypto.signatures import Keypair
 from simdfl.errors import UserError

@@ -11,8 +11,9 @@ from chain_stage import GWEI, ChainStage
 
 from contracts_model import Call
 from contracts_model.registry import SECRET_SHARE
+from simdfl.chain import bidding
 from simdfl.chain.account import Owner
-from simdfl.chain.blockchain import ORDINARY_GAS
+from simdfl.chain.bidding import ORDINARY_GAS, raise_bid
 from simdfl.chain.demand import Demand, DemandProfile
 from simdfl.chain.execution import next_base_fee_wei
 from simdfl.chain.sources import Poisson
@@ -65,9 +66,14 @@ def busy(load=6.0, **profile):
     return ChainStage(demand=others, **profile)
 
 
-def crowd_out(stage, gets_in):
-    """Let all blocks be full, and take only the calls of which `gets_in` holds."""
-    stage.chain._includes, stage.chain._offers_enough = gets_in, lambda gas, call: False
+@pytest.fixture
+def crowd_out(monkeypatch):
+    def crowd(stage, gets_in, had_room=lambda: False):
+        """Let blocks be full unless they `had_room`, and take only the calls of which `gets_in` holds."""
+        stage.chain._includes = gets_in
+        monkeypatch.setattr(bidding, "_offers_enough", lambda *call: had_room())
+
+    return crowd
 
 
 def test_a_low_tip_waits_and_a_high_tip_goes_first():
@@ -105,7 +111,7 @@ def test_a_bid_is_raised_with_every_block_also_where_these_may_take_long():
     assert receipt.priority_fee_wei >= 4**4 * stage.chain.profile.priority_fee_wei
 
 
-def test_all_calls_of_a_peer_that_wait_pay_more():
+def test_all_calls_of_a_peer_that_wait_pay_more(crowd_out):
     """Who filled some blocks kept the second one out twice as long, and the third one three times."""
     stage = ChainStage(demand=DemandProfile(0.0, 100_000, GWEI, GWEI, 1.0))
     crowd_out(stage, lambda transaction: transaction.priority_fee_wei >= GWEI)
@@ -115,7 +121,7 @@ def test_all_calls_of_a_peer_that_wait_pay_more():
     assert included == [[(0, 0), (0, 1), (0, 2)]]
 
 
-def test_no_bid_rises_above_what_its_sender_can_pay():
+def test_no_bid_rises_above_what_its_sender_can_pay(crowd_out):
     stage = ChainStage()
     crowd_out(stage, lambda transaction: stage.env.now > 200.0)
     for _ in range(3):
@@ -124,7 +130,7 @@ def test_no_bid_rises_above_what_its_sender_can_pay():
     assert stage.job.treasury.held_wei() == 21
 
 
-def test_a_call_that_has_waited_for_seven_blocks_pays_a_thousand_times_the_usual_tip():
+def test_a_call_that_has_waited_for_seven_blocks_pays_a_thousand_times_the_usual_tip(crowd_out):
     """Some deadlines leave only ten blocks, and usual tips are tiny."""
     stage = ChainStage()
     crowd_out(stage, lambda transaction: stage.env.now > 15.0)
@@ -134,7 +140,7 @@ def test_a_call_that_has_waited_for_seven_blocks_pays_a_thousand_times_the_usual
     assert receipt.priority_fee_wei > 1000 * stage.chain.profile.priority_fee_wei
 
 
-def test_calls_that_wait_together_share_what_it_would_cost_to_be_late():
+def test_calls_that_wait_together_share_what_it_would_cost_to_be_late(crowd_out):
     """Only one of them can end a phase. So twenty pay no more than that together, and not much less."""
     stage = ChainStage(deposit_wei=4 * 10**9 * GWEI)
     crowd_out(stage, lambda transaction: stage.env.now > 200.0)
@@ -147,7 +153,7 @@ def test_calls_that_wait_together_share_what_it_would_cost_to_be_late():
     assert worth_wei / 2 < most_wei <= worth_wei
 
 
-def test_nobody_pays_more_for_a_call_than_being_late_would_cost():
+def test_nobody_pays_more_for_a_call_than_being_late_would_cost(crowd_out):
     """Who was kept out of a hundred blocks paid hundreds of ETH to be in the next one."""
     stage = ChainStage(deposit_wei=32 * 10**9 * GWEI)
     crowd_out(stage, lambda transaction: stage.env.now > 200.0)
@@ -160,14 +166,14 @@ def test_nobody_pays_more_for_a_call_than_being_late_would_cost():
 @pytest.mark.parametrize(
     ("bans_silence", "function", "share"), [(True, "reveal", 1), (True, "vote", 1 / 8), (False, "reveal", 1 / 8)]
 )
-def test_a_secret_is_worth_the_whole_deposit_where_silence_costs_that(bans_silence, function, share):
+def test_a_secret_is_worth_the_whole_deposit_where_silence_costs_that(bans_silence, function, share, crowd_out):
     """Else it was cheaper to pay for all blocks than the harm that this did."""
     stage = ChainStage(deposit_wei=10**17)
     stage.job.terms = replace(stage.job.terms, bans_silence=bans_silence)
     crowd_out(stage, lambda transaction: False)
     call = stage.make(0, 0, call=Call(stage.keys[0].address, "beacon", function), calldata=b"", gas_limit=10**6)
     for _ in range(20):
-        call = stage.chain.raise_bid(call, [call])
+        call = raise_bid(stage.chain, call, [call])
     assert call.priority_fee_wei * call.gas_limit == pytest.approx(share * 10**17, rel=0.1)
 
 
@@ -187,7 +193,7 @@ def test_when_a_block_had_room_a_higher_tip_does_not_help(call, before_it, profi
     stage.run(4.5 if profile else 2.5)
     waiting = [stage.make(0, 0, **before_it), stage.make(0, 1, **call)]
     assert stage.chain.blocks
-    assert (stage.chain.raise_bid(waiting[1], waiting) is not waiting[1]) == is_raised
+    assert (raise_bid(stage.chain, waiting[1], waiting) is not waiting[1]) == is_raised
 
 
 @pytest.mark.parametrize(("paid_wei", "is_raised"), [(0, False), (5 * GWEI, True)])
@@ -198,7 +204,7 @@ def test_only_tips_that_are_paid_keep_a_call_out(paid_wei, is_raised):
     stage.run(2.5)
     assert stage.chain.blocks[-1].receipts
     waiting = stage.make(0, 0, gas_limit=990_000)
-    assert (stage.chain.raise_bid(waiting, [waiting]) is not waiting) == is_raised
+    assert (raise_bid(stage.chain, waiting, [waiting]) is not waiting) == is_raised
 
 
 @pytest.mark.parametrize(("tip_wei", "is_raised"), [(GWEI // 100, True), (15 * GWEI, False)])
@@ -208,7 +214,7 @@ def test_outsiders_that_tip_less_keep_no_call_out(tip_wei, is_raised):
     stage.run(2.5)
     assert stage.chain.blocks[-1].outside_gas == stage.chain.profile.gas_limit
     waiting = stage.make(0, 0, priority_fee_wei=tip_wei, max_fee_wei=100 * GWEI)
-    assert (stage.chain.raise_bid(waiting, [waiting]) is not waiting) == is_raised
+    assert (raise_bid(stage.chain, waiting, [waiting]) is not waiting) == is_raised
 
 
 @pytest.mark.parametrize(
@@ -235,31 +241,30 @@ def test_peers_outbid_all_but_each_others_same_calls(own, in_block, reason, shar
         rest = replace(block.receipts[0], function="advance", gas_used=limit - calls.gas_used)
         stage.chain.blocks.append(replace(block, receipts=(calls, rest), gas_used=limit))
     waiting = stage.make(0, 0, call=Call(stage.keys[0].address, "beacon", own), calldata=b"")
-    assert (stage.chain.raise_bid(waiting, [waiting]) is not waiting) == is_raised
+    assert (raise_bid(stage.chain, waiting, [waiting]) is not waiting) == is_raised
 
 
-def test_after_a_full_block_a_peer_makes_up_for_those_that_had_room():
+def test_after_a_full_block_a_peer_makes_up_for_those_that_had_room(crowd_out):
     """Else each block of a liar made it four times cheaper to fill all later ones."""
     stage = ChainStage()
-    crowd_out(stage, lambda transaction: stage.env.now > 13.0)
-    stage.chain._offers_enough = lambda gas, call: stage.env.now < 9.0
+    crowd_out(stage, lambda transaction: stage.env.now > 13.0, had_room=lambda: stage.env.now < 9.0)
     stage.clients[0].submit("treasury", "fund", value_wei=7)
     stage.run(20.0)
     [receipt] = [receipt for block in stage.chain.blocks for receipt in block.receipts]
     assert receipt.priority_fee_wei // stage.chain.profile.priority_fee_wei == 4**3 * 4  # three at most
 
 
-def test_where_forks_happen_a_full_block_from_before_the_last_offer_counts_fully():
+def test_where_forks_happen_a_full_block_from_before_the_last_offer_counts_fully(crowd_out):
     """Liars paid each next tip just before it was offered. It then grew fourfold in place of 64 times."""
     stage = ChainStage(source=Poisson(2.0, propagation_s=0.5))
     crowd_out(stage, lambda transaction: False)
     stage.send(stage.make(0, 0))
     again = stage.send(stage.make(0, 0, priority_fee_wei=4 * GWEI, max_fee_wei=20 * GWEI), at_s=60.0)
     stage.run(60.5)
-    assert stage.chain.raise_bid(again, [again]).priority_fee_wei // again.priority_fee_wei == 64
+    assert raise_bid(stage.chain, again, [again]).priority_fee_wei // again.priority_fee_wei == 64
 
 
-def test_who_is_offline_whenever_it_would_offer_more_does_so_when_it_is_back():
+def test_who_is_offline_whenever_it_would_offer_more_does_so_when_it_is_back(crowd_out):
     """It waited for another block. So a liar kept its tip low, and could fill all blocks for little."""
     stage = ChainStage()
     usual_wei, block_s = stage.chain.profile.priority_fee_wei, stage.chain.profile.block_time_s

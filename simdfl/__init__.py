@@ -16,8 +16,11 @@ from typing import Any
 
 from simdfl.errors import UserError
 
-SETTINGS_HOLD = "numpy" not in sys.modules or os.environ.get("OPENBLAS_NUM_THREADS") == "1"
-"""Whether this process computes with the settings below: not where numpy was imported first, as in notebooks."""
+SETTINGS_HOLD = all(
+    library not in sys.modules or os.environ.get(setting) == "1"
+    for library, setting in (("numpy", "OPENBLAS_NUM_THREADS"), ("jax", "NPROC"))
+)
+"""Whether this process computes with the settings below: not where numpy or jax came first, as in notebooks."""
 
 # The size of XLA's thread pool changes the bits of its results on a CPU; one thread makes a run the same on
 # every machine of one kind, and processes, not threads, use the other cores. Read when jax is first imported.

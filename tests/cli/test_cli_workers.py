@@ -57,6 +57,8 @@ def test_what_was_imported_before_simdfl_decides_where_a_run_happens(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """NumPy and JAX read their numbers of threads when they are imported, and these change bits."""
+    monkeypatch.delenv("NPROC")
+    assert run_python("import jax, simdfl; print(simdfl.SETTINGS_HOLD)", tmp_path) == "False\n"
     monkeypatch.delenv("OPENBLAS_NUM_THREADS")
     assert run_python("import simdfl, numpy; print(simdfl.SETTINGS_HOLD)", tmp_path) == "True\n"
     assert run_python("import numpy, simdfl; print(simdfl.SETTINGS_HOLD)", tmp_path) == "False\n"

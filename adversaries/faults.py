@@ -120,7 +120,7 @@ class Churn(Crash):
     Stutzbach and Rejaie, "Understanding churn in peer-to-peer networks", IMC 2006.
     """
 
-    def __init__(self, *, return_after_s: float = 120.0, **base: Any) -> None:
+    def __init__(self, *, return_after_s: float = 150.0, **base: Any) -> None:
         super().__init__(return_after_s=return_after_s, **base)
 
     def goes_down(self, turn: Turn) -> bool:

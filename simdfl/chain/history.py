@@ -42,6 +42,8 @@ class ChainHistory:
         self.makers: dict[int, list[int]] = {}
         self.secrets: dict[int, dict[int, int]] = defaultdict(dict)
         """By output and dealer. They also decide who plants an error."""
+        self._lacks: dict[int, dict[int, int]] = defaultdict(dict)
+        """By step and peer that has opened its secret, the bit mask of the gradients that it named as missing."""
         self.receivers: dict[int, list[int]] = {}
         self.dealing_ends: dict[int, int] = {}
         self.dealing_roots: dict[int, dict[int, bytes]] = defaultdict(dict)
@@ -128,6 +130,10 @@ class ChainHistory:
         """Return whether a validator was drawn to check what a peer did in a step, and still has time for it."""
         return self.was_drawn(validator, suspect, step) and step + 2 not in self.draws
 
+    def holders(self, step: int, maker: int) -> set[int]:
+        """Return who has said with its secret that it has a maker's gradient of a step."""
+        return {peer for peer, lacks in self._lacks[step].items() if not lacks >> maker & 1}
+
     def may_ask(self, asker: int, whom: int, step: int) -> bool:
         """Return whether a peer has to be shown what another did in a step: it validates it, or judges it.
 
@@ -204,6 +210,7 @@ class ChainHistory:
 
     def _on_revealed(self, fields: dict[str, Any]) -> None:
         self.secrets[fields["output"]][fields["dealer"]] = fields["secret"]
+        self._lacks[fields["output"] - 1][fields["dealer"]] = int.from_bytes(fields["missing"], "little")
 
     def _on_accused(self, fields: dict[str, Any]) -> None:
         was_drawn = self.was_drawn(fields["accuser"], fields["suspect"], fields["step"])

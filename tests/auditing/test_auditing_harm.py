@@ -226,7 +226,7 @@ def frame(folder: Path) -> int:
 def test_nobody_without_keys_can_have_an_honest_peer_named(tmp_path: Path) -> None:
     """If lies are deleted, two aggregates can move a weight by a bit and back: a right gradient then differs."""
     liars = f"{{name: sign_flip, peers: [0, 1, 2], start_step: {STEP - 1}, stop_step: {STEP + 1}}}"
-    away = f"{{name: crash, peers: [3, 4, 5, 6, 7], start_step: {STEP}, params: {{return_after_s: 100}}}}"
+    away = f"{{name: crash, peers: [3, 4, 5, 6, 7], start_step: {STEP}, params: {{return_after_s: 130}}}}"
     world = build(loads("name: x", "x", (f"adversaries=[{liars}]", f"faults=[{away}]")).scenario)
 
     def name_other_weights(submit: Callable[..., int], *call: object, **more: object) -> None:

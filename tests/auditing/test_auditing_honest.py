@@ -48,7 +48,7 @@ RUNS = {
         "protocol.steps=14",
         "learning.local_steps={count: 2, optimiser: {name: sgd, learning_rate: 0.05}}",
         "learning.compression={name: top_k, params: {chunk: 64, keep: 4}}",
-        "faults=[{name: crash, count: 1, start_step: 3, params: {return_after_s: 110}}]",
+        "faults=[{name: crash, count: 1, start_step: 3, params: {return_after_s: 140}}]",
     ),
     "late": (
         "protocol.steps=12",

@@ -162,7 +162,7 @@ class Unseen(FalseRemainder):
     ("liar", "others"),
     [
         ("'test_auditing_liars:Unseen'", ()),
-        ("false_remainder", ("faults=[{name: crash, count: 4, start_step: 2, params: {return_after_s: 110}}]",)),
+        ("false_remainder", ("faults=[{name: crash, count: 4, start_step: 2, params: {return_after_s: 140}}]",)),
     ],
 )
 def test_a_gradient_that_does_not_count_and_what_it_leaves_out(
@@ -521,7 +521,7 @@ class Jamming(Byzantine):
         """Send short messages to who will check this peer; then open the secret, in time."""
         for validator, suspect in foresight.pairs() or ():
             if suspect == turn.peer and validator not in self.coalition.members:
-                for _ in range(5000):  # 14 MB
+                for _ in range(7000):  # 20 MB
                     self.powers.send(validator, "JUNK", 0, None, size_bytes=SHORT_BYTES - 200)
         return True
 

@@ -140,8 +140,9 @@ SIZES = [
     ),
     (
         "contracts={commit_s: 5, vote_s: 11}",
-        "contracts.commit_s: 5 s is too short to get missing gradients and compute one (12 s) and to get calls "
-        "into blocks (12 s); use at least 24; contracts.vote_s: 11 s is too short",
+        "contracts.commit_s: 5 s is too short to get missing gradients and compute one (0 s) and to get calls "
+        "into blocks (12 s), while one peer after the other is asked (12 s); use at least 24; "
+        "contracts.vote_s: 11 s is too short",
     ),
     ("contracts.deal_s=10", "use at least 16, or leave it out, and simdfl chooses"),
     ("peers.count=3", "peers.count: got 3; allowed is a whole number of at least 4"),

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter, defaultdict
 from typing import Any
 
 import pytest
@@ -107,7 +108,8 @@ class Teaser(Starver):
         refuse_requests(powers, self.coalition.members)
 
         def send_later(*what: Any) -> None:
-            peer.env.at(max(powers.now_s, peer.latest_s() - 0.4), lambda: send(*what))
+            takes_s = 0.4 + len(self.coalition.members) * peer.receiving_s(peer.job.training.message_bytes())
+            peer.env.at(max(powers.now_s, peer.latest_s() - takes_s), lambda: send(*what))
 
         peer.exchange.send = send_later
         peer.exchange.collect = wait_for_nobody
@@ -133,6 +135,55 @@ def test_who_must_ask_for_a_gradient_is_not_late_after_a_hold_up_and_nine_blocks
     delay_some_calls(world.chain, 2 * (SPARE_BLOCKS + 9), is_commitment)
     assert world.run().completed
     assert not rested(world)
+
+
+def requests_for_gradients(*changes: str) -> tuple[Any, list[dict[tuple[int, int, int], list[tuple]]]]:
+    """Let six teasers play. Return when peers ask whom, by asker, step and maker: in that step, and later."""
+    world = usual_world(playing(Teaser, 6), "peers.count=21", "protocol.steps=3", *changes)
+    send, asked = world.network.send, [defaultdict(list), defaultdict(list)]
+
+    def note(message: Any, target: int, source: int | None = None) -> Any:
+        if message.topic == "WANT" and message.sender in world.honest:
+            is_over = world.peers[message.sender].newest_step > message.step
+            asked[is_over][message.sender, message.step, message.content].append((world.env.now, target))
+        return send(message, target, source)
+
+    world.network.send = note
+    assert world.run().completed
+    assert asked[True]
+    return world, asked
+
+
+def test_who_lacks_a_short_gradient_that_counts_has_it_after_three_tries() -> None:
+    """Liars saw whom it would ask, and gave theirs to others: it took 21 tries, and a rest cost 1 ETH."""
+    world, (_, later) = requests_for_gradients()
+    assert max(len({at_s for at_s, _ in requests}) for requests in later.values()) == 3  # 1 + 2 + 4 are b + 1
+    for (_, step, maker), requests in later.items():
+        assert all(maker in world.peers[whom].inbox.peek("GRADIENT", step) for _, whom in requests)
+
+
+def test_liars_cannot_tell_from_earlier_requests_whom_a_peer_will_ask() -> None:
+    world, (before, later) = requests_for_gradients()
+    foreseen = []
+    for (asker, step, maker), requests in later.items():
+        holders = world.chain.history.holders(step, maker)
+        expected = next(whom for _, whom in before[asker, step, maker] if whom in holders)
+        foreseen.append(requests[0][1] == expected)
+    assert sum(foreseen) < len(foreseen) / 3
+
+
+def test_a_peer_asks_one_at_a_time_before_it_is_known_which_gradients_count() -> None:
+    """Else a gradient that is sent to nobody would have all peers ask all others, again and again."""
+    _, (before, _) = requests_for_gradients()
+    assert max(len(requests) for requests in before.values()) > 10
+    assert all(len(dict(requests)) == len(requests) for requests in before.values())
+
+
+def test_a_peer_asks_for_no_more_long_gradients_at_once_than_its_line_has_room_for() -> None:
+    lines = ("network.uplink_mbps=10000", "network.downlink_mbps=100")
+    _, (_, later) = requests_for_gradients(*lines, "learning.nominal_parameters=250000")
+    at_once = Counter((asker, at_s) for (asker, _, _), requests in later.items() for at_s, _ in requests)
+    assert 4 <= max(at_once.values()) <= 8  # each takes 80 ms, and a third of a block 667
 
 
 def test_a_newcomer_whose_calls_are_held_up_gets_a_seat() -> None:

@@ -117,7 +117,7 @@ class Shifter(Byzantine):
                         powers.send(everybody, "STATE", step, wrong, sender=everybody[peer])
 
 
-AWAY = "faults=[{name: crash, count: 1, start_step: 3, params: {return_after_s: 110}}]"
+AWAY = "faults=[{name: crash, count: 1, start_step: 3, params: {return_after_s: 140}}]"
 
 
 def test_nobody_takes_weights_from_liars() -> None:
@@ -424,7 +424,7 @@ class Mirror(Byzantine):
 
     def delay_s(self, turn: Turn) -> float:
         """Commit late in one step: meanwhile the victim's line fills, and the lock waits behind all that."""
-        return 85.0 if (turn.step, turn.peer) == (self.step, min(self.coalition.members)) else 0.0
+        return 115.0 if (turn.step, turn.peer) == (self.step, min(self.coalition.members)) else 0.0
 
     def acts_freely(self, powers: Powers) -> Any:
         """Repeat them twice as often as they are answered, from when the victim has committed to the lock."""

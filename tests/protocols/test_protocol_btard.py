@@ -313,9 +313,9 @@ def test_nonsense_in_place_of_parts_and_reports_stops_nobody(
     assert reasons(result) == {"CheckAveraging: wrong aggregate"}
 
 
-@pytest.mark.parametrize("delay_s", [89.7, 89.84, 90.1])
+@pytest.mark.parametrize("delay_s", [119.7, 119.84, 120.1])
 def test_a_message_that_reaches_only_some_in_time_divides_nobody(delay_s: float) -> None:
-    """Peers wait 90 s for commitments; whatever becomes of the late one, all honest peers say the same of it."""
+    """Peers wait 120 s for commitments; whatever becomes of the late one, all honest peers say the same of it."""
     late = f"adversaries=[{{name: delayer, count: 1, start_step: 1, params: {{delay_s: {delay_s}}}}}]"
     world, result = run_btard("protocol.steps=2", UNCHECKED, "network.latency_ms=150", late, seed=3)
     assert result.completed

@@ -174,7 +174,7 @@ def test_a_crash_costs_the_seat_in_the_end_and_never_the_deposit(where: tuple[st
 
 
 def test_a_peer_that_was_away_catches_up_and_works_again() -> None:
-    away = "faults=[{name: crash, count: 1, start_step: 3, params: {return_after_s: 120}}]"
+    away = "faults=[{name: crash, count: 1, start_step: 3, params: {return_after_s: 150}}]"
     world, result = run_small(away, "protocol.steps=28")
     assert result.completed
     assert result.removals == []

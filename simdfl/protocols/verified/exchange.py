@@ -6,8 +6,9 @@ So nobody can send another gradient in its maker's name, and a missing one can c
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from functools import cached_property
+from collections.abc import Iterator, Sequence
+from functools import cache, cached_property, partial
+from itertools import cycle, islice
 from math import inf
 
 from simpy.events import Event
@@ -16,6 +17,7 @@ from simdfl.kernel.actor import Life
 from simdfl.network import Message, Traffic
 from simdfl.protocols.parts import own_first
 from simdfl.protocols.verified.job import Gradient, StepRecord
+from simdfl.protocols.verified.pauses import ANSWERING_SLOWDOWN
 from simdfl.protocols.verified.peer import Member
 from simdfl.protocols.verified.requests import Requests
 
@@ -37,8 +39,8 @@ class Exchange:
 
     def __init__(self, peer: Member, requests: Requests) -> None:
         self._peer, self._requests = peer, requests
-        self._asked = 0
-        """How often it has asked for gradients: next time it asks others."""
+        self._searches = 0
+        """How often it has begun to ask round for a gradient: each time it asks in another order."""
         self._has_room: dict[int, bool] = {}
         """By step, whether this peer's line had room when the first gradient came."""
         peer.inbox.admit(TOPIC, self._fits, self._is_expected)
@@ -155,10 +157,11 @@ class Exchange:
         """Get the gradients that are not here yet; return whether all are here in the end.
 
         Most peers have every gradient that counts, and keep it while the step can be disputed. So it is enough to
-        ask them in turn.
+        ask them in turn. Liars do not answer. Once a step is over, a peer therefore asks twice as many with each
+        try, if its line has room for all their answers: of b + 1, one is honest.
         """
-        peer = self._peer
-        sending_s = peer.sending_s(self._size_bytes)
+        peer, at_once = self._peer, 1
+        sending_s, whom = peer.sending_s(self._size_bytes), cache(partial(self._whom_to_ask, record))
         while missing := peer.missing_gradients(record.step, makers):
             if peer.over.triggered or not self._is_kept(record.step) or peer.env.now >= until_s:
                 return False
@@ -166,17 +169,23 @@ class Exchange:
             if coming_s > peer.env.now and not self._is_awaited(record.step):  # they may be on their way
                 yield peer.inbox.collect(TOPIC, record.step, missing, min(until_s, coming_s))
                 continue
-            self._ask(record, missing)
-            pause_s = max(peer.chain.pause_s, 2.0 * sending_s, len(missing) * peer.receiving_s(self._size_bytes))
+            is_over, answers_s = peer.newest_step > record.step, len(missing) * peer.receiving_s(self._size_bytes)
+            for maker in missing:
+                for holder in islice(whom(maker, is_over), at_once):
+                    self._requests.ask(holder, "WANT", TOPIC, record.step, maker)
+            pause_s = max(peer.chain.pause_s, 2.0 * sending_s, answers_s)
             yield peer.inbox.collect(TOPIC, record.step, missing, min(until_s, peer.env.now + pause_s))
+            if is_over and 2 * at_once * answers_s <= pause_s / ANSWERING_SLOWDOWN:
+                at_once = min(2 * at_once, peer.liars + 1)
         return True
 
-    def _ask(self, record: StepRecord, makers: Sequence[int]) -> None:
-        """Ask another peer for each of these makers' gradients, a different one every time."""
-        self._asked += 1
-        others = self._peer.shuffled(record.at_work, "ask for gradients", record.step)
-        for place, maker in enumerate(makers):
-            holders = [other for other in others if other != maker]
-            if holders:
-                holder = holders[(self._asked + place) % len(holders)]
-                self._requests.ask(holder, "WANT", TOPIC, record.step, maker)
+    def _whom_to_ask(self, record: StepRecord, maker: int, is_over: bool) -> Iterator[int]:
+        """Return whom to ask for a gradient, one after the other and without end.
+
+        When its step is over, those come first who have said on the chain that they have it. Nobody knows the
+        order: else liars would give their gradients only to peers that are asked last.
+        """
+        self._searches += 1
+        holders = self._peer.history.holders(record.step, maker) if is_over else set()
+        others = self._peer.shuffled(set(record.at_work) - {maker}, "ask for gradients", self._searches)
+        return cycle(sorted(others, key=lambda other: other not in holders))

@@ -91,7 +91,7 @@ def set_deadlines(world: World) -> Scenario:
     """Return a run's scenario with deadlines in place of those that the user has left out.
 
     Usual ones stay out, so that a job has the same name, and runs in the same way, whoever has chosen them.
-    The run gets a notice if the user has set some that are long enough only while nobody holds up calls.
+    The run gets a notice if the user has set some that are shorter than simdfl would make them.
 
     Raises
     ------
@@ -114,9 +114,8 @@ def set_deadlines(world: World) -> Scenario:
         them = "it" if len(refused) == 1 else "these keys"
         raise UserError("; ".join(refused) + f", or leave {them} out, and simdfl chooses")
     if tight:
-        world.notices.append(
-            f"liars that hold up calls can make honest peers miss a deadline: {'; '.join(tight)}."
-        )
+        danger = "liars that hold up calls, or pay to fill blocks, can more easily make peers miss a deadline"
+        world.notices.append(f"{danger}: {'; '.join(tight)}.")
     return scenario.model_copy(update={"contracts": scenario.contracts.model_copy(update=chosen)})
 
 
@@ -222,8 +221,8 @@ def committing(world: World, chain: ChainProfile) -> Need:
     spare = dear_blocks(chain)
     if world.scenario.contracts.probation_steps:
         spare += (CALL_BLOCKS + spare) // 2
-    need = phase_need(chain, "to get missing gradients and compute one", work_s, full, spare)
-    need = need.beyond_spare(asking_s, "while one peer after the other is asked")
+    need = phase_need(chain, "to download missing gradients and compute one", work_s, full, spare)
+    need = need.beyond_spare(asking_s, "after asking round for these gradients")
     # What a suspect shows may have to wait behind all weights.
     weights_s = sending_s(world, world.training.state_bytes(world.training.genesis))
     need = need._replace(ample_s=need.ample_s + weights_s / WAITING_SHARE)

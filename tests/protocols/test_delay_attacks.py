@@ -88,7 +88,7 @@ class Starver(Byzantine):
 
 
 @pytest.mark.slow
-def test_who_has_waited_for_the_gradient_of_a_liar_is_not_late_with_its_secret() -> None:
+def test_who_has_waited_for_the_gradient_of_a_liar_can_still_open_its_secret() -> None:
     """Two blocks of liars made it late. When enough honest peers rested, the liars spoiled steps."""
     lines = ("network.uplink_mbps=100", "network.downlink_mbps=100", "learning.nominal_parameters=4000000")
     world = usual_world(playing(Starver, 5), "peers.count=20", "protocol.steps=2", *lines)
@@ -125,14 +125,15 @@ def test_who_must_ask_for_a_gradient_still_has_time_for_its_call() -> None:
     assert not rested(world)
 
 
-def test_who_must_ask_for_a_gradient_is_not_late_after_a_hold_up_and_nine_blocks_more() -> None:
+@pytest.mark.parametrize("block_s", [2, 12])
+def test_who_must_ask_for_a_gradient_is_not_late_after_a_hold_up_and_twelve_blocks_more(block_s: int) -> None:
     """Each peer that it had to ask left one block less to pay for: a rest cost 3 ETH in place of 1,000."""
-    world = usual_world(playing(Teaser, 6), "peers.count=21", "protocol.steps=5")
+    world = usual_world(playing(Teaser, 6), "peers.count=21", "protocol.steps=5", f"chain.block_time_s={block_s}")
 
     def is_commitment(message: Any) -> bool:
         return message.sender in sorted(world.honest)[7:] and message.content.call.function == "commit"
 
-    delay_some_calls(world.chain, 2 * (SPARE_BLOCKS + 9), is_commitment)
+    delay_some_calls(world.chain, block_s * (SPARE_BLOCKS + 12), is_commitment)
     assert world.run().completed
     assert not rested(world)
 

@@ -191,11 +191,11 @@ def test_a_suspect_with_much_to_show_plants_no_error(
 def test_a_suspect_of_several_cases_with_much_to_show_makes_steps_longer(
     job: tuple[str, ...], cases: int, waits: bool
 ) -> None:
-    """But it is not late for that, also if liars hold up its call."""
+    """But it is not late for that, also if liars hold up its call and pay for nine more blocks."""
     world = usual_world(*job, "protocol.steps=2")
     suspect = 3
     world.chain.history.cases_against = lambda peer: cases * (peer == suspect)
-    held_s = 8 * world.chain.profile.block_time_s
+    held_s = (8 + 9) * world.chain.profile.block_time_s
     delay_some_calls(
         world.chain, held_s, lambda call: (call.sender, call.content.call.function) == (suspect, "commit")
     )

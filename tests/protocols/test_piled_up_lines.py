@@ -175,7 +175,7 @@ class Lullaby(Quarreller):
         size_bytes = peer.job.training.message_bytes()
 
         def reveal_later(record: Any, missing: list[int]) -> None:
-            wait_s = 0.39 * peer.job.terms.reveal_s * self._is_back_in(record.step + 1)  # that is not even late
+            wait_s = 0.39 * peer.job.terms.reveal_s * self._is_back_in(record.step + 1)
             peer.env.at(powers.now_s + wait_s, lambda: reveal(record, missing))
 
         peer.opening.reveal = reveal_later

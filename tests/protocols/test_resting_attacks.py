@@ -341,7 +341,7 @@ class LateTogether(Byzantine):
 
     def delay_s(self, turn: Turn) -> float:
         """Wait for two thirds of the time."""
-        return 80.0 * (turn.step == 1)
+        return 60.0 * (turn.step == 1)
 
     def attests(self, turn: Turn, target: int, is_right: bool) -> bool | None:
         """Say nothing as a validator, and so rest too."""

@@ -107,9 +107,12 @@ def test_who_leaves_gets_its_deposit_back_when_nothing_can_be_disputed_any_more(
 
 
 def test_a_peer_that_is_offline_when_it_is_to_leave_does_so_later() -> None:
-    crash = "faults=[{name: crash, peers: [8], start_step: 3, params: {return_after_s: 130}}]"
+    crash = "faults=[{name: crash, peers: [8], start_step: 3, params: {return_after_s: 160}}]"
     world, _ = run_small("protocol.steps=30", crash, "turns=[{peer: 8, step: 6, becomes: leave}]")
     assert [fields["peer"] for fields in events(world, "Left")] == [8]
+    told = [(block.timestamp_s, event) for block in world.chain.blocks for event in block.events]
+    opened_s = [at_s for at_s, event in told if event.name == "StepOpened"]
+    assert min(at_s for at_s, event in told if event.name == "Left") > opened_s[3] + 160 > opened_s[6]
 
 
 class Quitter(Byzantine):

@@ -39,7 +39,7 @@ all forty blocks is too dear."""
 USUAL_DEPTH = 4
 """For forks of up to so many blocks, these spare blocks are enough."""
 WAITING_SHARE = 0.5
-"""Peers wait for others for this part of a phase at most: a call in the rest of it can count as late."""
+"""Peers wait for others for this part of a phase at most: the rest is left for their own calls."""
 QUEUE_SHARE = 1 / 8
 """A peer passes nothing on while its own messages would wait for more than this part of the shortest deadline."""
 STEP_GAS = 150_000

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from dataclasses import replace
 
 from contracts_model import Job, threshold_for
@@ -20,6 +21,7 @@ from simdfl.chain.sources import SOURCES, BlockSource
 from simdfl.crypto.beacon import BeaconScheme, RandomBeacon, make_beacon
 from simdfl.errors import UserError
 from simdfl.protocols.verified.anchoring import anchor_gas_limit
+from simdfl.protocols.verified.peer import dear_blocks
 from simdfl.registry import bind, check_made, find, find_object
 from simdfl.rng import Rng
 from simdfl.scenario import Scenario
@@ -92,7 +94,7 @@ def chain_profile(scenario: Scenario) -> ChainProfile:
     Raises
     ------
     UserError
-        If the profile is unknown, its blocks have too little gas for the job, or calls expire between two blocks.
+        If the profile is unknown, its blocks have too little gas for the job, or calls expire too soon.
     """
     section = scenario.chain
     chosen = find_object("chain.profile", section.profile, PROFILES, ChainProfile)
@@ -108,11 +110,7 @@ def chain_profile(scenario: Scenario) -> ChainProfile:
     )
     if section.demand is not None:
         profile = replace(profile, demand=demand_profile(section.demand, profile))
-    if profile.expiry_s is not None and profile.expiry_s < profile.block_time_s:
-        raise UserError(
-            f"chain.expiry_s: after {profile.expiry_s:g} s, calls would be dropped before the next block; "
-            f"use at least {profile.block_time_s:g}"
-        )
+    check_expiry(profile)
     check_gas(scenario, profile)
     return profile
 
@@ -150,6 +148,24 @@ def forced_reorgs(section: Chain, source: BlockSource) -> tuple[tuple[float, int
     if section.reorgs and source.is_final:
         raise UserError(f"chain.reorgs: blocks of {source.name!r} are final; remove reorgs or use another source")
     return tuple(sorted((forced.at_s, forced.depth) for forced in section.reorgs))
+
+
+def check_expiry(profile: ChainProfile) -> None:
+    """Check that no call is dropped while it is cheap for liars to keep it out of the blocks.
+
+    Raises
+    ------
+    UserError
+        If one is. Where forks happen, its sender hears of that late, and liars gain these blocks for nothing.
+    """
+    if profile.expiry_s is None:
+        return
+    least_s = math.ceil(profile.answer_s(dear_blocks(profile)))
+    if profile.expiry_s < least_s:
+        raise UserError(
+            f"chain.expiry_s: after {profile.expiry_s:g} s, calls would be dropped while liars can still hold "
+            f"them up; use at least {least_s}"
+        )
 
 
 def check_gas(scenario: Scenario, profile: ChainProfile) -> None:

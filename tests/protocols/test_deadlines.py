@@ -135,11 +135,12 @@ def test_a_deadline_that_leaves_liars_no_time_to_hold_up_calls_brings_a_notice()
     assert make(f"contracts.reveal_s={int(advised_s) - 1}").notices
 
 
-def test_calls_may_not_expire_before_the_next_block() -> None:
-    """No call ever got into one, and the job was given up without a reason."""
-    with pytest.raises(UserError, match=r"chain.expiry_s: .* at least 2$"):
-        make("chain.expiry_s=1.9")
-    assert make("chain.expiry_s=2").run().completed
+@pytest.mark.parametrize(("forks", "least_s"), [("[]", 34), ("[{at_s: 20, depth: 4}]", 50)])
+def test_calls_may_not_expire_while_liars_can_hold_them_up(forks: str, least_s: int) -> None:
+    """With 1 s no call got into a block. With 2 s and forks, each block of a liar kept a secret out of six."""
+    with pytest.raises(UserError, match=f"chain.expiry_s: .* at least {least_s}$"):
+        make(f"chain.reorgs={forks}", f"chain.expiry_s={least_s - 1}")
+    assert make(f"chain.reorgs={forks}", f"chain.expiry_s={least_s}").run().completed
 
 
 def test_all_deadlines_that_are_too_short_are_named_at_once_with_times_that_are_enough() -> None:

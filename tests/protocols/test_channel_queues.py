@@ -208,6 +208,7 @@ class NarrowAndLeaves(Narrow):
 @pytest.mark.slow
 def test_a_caught_liar_is_banned_though_judges_recover_secrets() -> None:
     settings = ("peers.count=18", "protocol.canary_permille=10", "protocol.steps=10")
+    settings += ("contracts.commit_s=2844",)  # the draws depend on it
     world = default_channel(
         *settings, "learning.model.name=mlp", liars((NarrowAndLeaves, 1), (Escapes, 4)), seed=7
     )

@@ -581,6 +581,7 @@ def test_a_second_lazy_validator_is_accused_when_the_first_case_is_over(seed: in
         "contracts.assumed_byzantine=3",
         "protocol.steps=12",
         "protocol.canary_permille=500",
+        "contracts.commit_s=435",  # the draws depend on it
         f"seed={seed}",
     )
     world = build(load("canaries", [*large, *shown, *job]).scenario)

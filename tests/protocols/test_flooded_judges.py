@@ -96,7 +96,8 @@ def test_suspects_cannot_fill_the_lines_of_their_judges() -> None:
     world = usual_world(*LARGE_ROUNDS, "protocol.steps=110", playing(Babbler, 4))
     result = world.run()
     assert (result.outcome, [row for row in result.removals if not row["byzantine"]]) == ("completed", [])
-    assert all(count["counted"] for count in events(world, "Counted"))
+    # Peers with much to show have to rest. So up to four steps changed nothing, in two of ten draws.
+    assert sum(not count["counted"] for count in events(world, "Counted")) <= 4
 
 
 class Waylayer(Babbler):

@@ -5,12 +5,12 @@ These are no rules of the chain. Honest peers follow them, and use only what eve
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 from dataclasses import replace
 
 from contracts_model.registry import SECRET_SHARE
 from simdfl.chain.blockchain import Blockchain
-from simdfl.chain.transaction import Transaction, tip_paid_wei
+from simdfl.chain.transaction import Receipt, Transaction, tip_paid_wei
 
 COMMON_CALLS = ("prove", "vote")
 """Calls that all peers make many of, and that can wait. A liar can make only so many of them with success."""
@@ -63,22 +63,28 @@ def _lower_cap(chain: Blockchain, transaction: Transaction, waiting: Collection[
 
 
 def _offers_enough(chain: Blockchain, gas: int, transaction: Transaction) -> bool:
-    """Return whether the last blocks give no reason to offer more for a call that needs so much gas.
+    """Return whether the newest block that counts gives no reason to offer more for a call of so much gas.
 
-    That is so if the newest block that counts had room, or gave it to cheaper calls. Else liars could hold
-    calls up, and make them dear with blocks that cost them nothing.
+    That is so if it had room, or gave it to cheaper calls. Else liars could hold calls up, and make them dear
+    with blocks that cost them nothing.
 
-    It is also so for a few blocks that went mostly to the same call of other peers: it is no use to outbid
-    each other. But only for a few, as liars can save up their own proofs or votes to fill many blocks.
+    It is also so if it went mostly to the same call of other peers: it is no use to outbid each other. But liars
+    can save up their own proofs or votes to fill many blocks. So a call waits for only a few such blocks in all.
     """
-    room, function = chain.profile.gas_limit - gas, transaction.call.function
-    for newer, block in enumerate(reversed(chain.blocks[-1 - MOST_BLOCKS :])):
-        tip_wei = tip_paid_wei(transaction, block.base_fee_wei)
-        ahead = [call for call in block.receipts if tip_paid_wei(call, block.base_fee_wei) >= tip_wei]
-        taken = sum(call.gas_used for call in ahead) + block.outside_gas_from(tip_wei)
-        alike = sum(call.gas_used for call in ahead if call.function == function and not call.reason)
-        if taken <= room:
-            return True
-        if function not in COMMON_CALLS or taken - alike > OTHERS_SHARE * room:
-            return newer > 0  # only a few newer blocks went to the same call
-    return len(chain.blocks) <= MOST_BLOCKS
+    if not chain.blocks:
+        return True
+    room, newest = chain.profile.gas_limit - gas, chain.blocks[-1]
+    tip_wei, function = tip_paid_wei(transaction, newest.base_fee_wei), transaction.call.function
+    ahead = [call for call in newest.receipts if tip_paid_wei(call, newest.base_fee_wei) >= tip_wei]
+    taken = sum(call.gas_used for call in ahead) + newest.outside_gas_from(tip_wei)
+    if taken <= room:
+        return True
+    if function not in COMMON_CALLS or taken - _gas_of(function, ahead) > OTHERS_SHARE * room:
+        return False
+    alike = (_gas_of(function, block.receipts) for block in chain.blocks_since(transaction))
+    return sum(used > (1 - OTHERS_SHARE) * room for used in alike) <= MOST_BLOCKS
+
+
+def _gas_of(function: str, calls: Iterable[Receipt]) -> int:
+    """Return the gas that successful calls of a function have used."""
+    return sum(call.gas_used for call in calls if call.function == function and not call.reason)

@@ -156,6 +156,11 @@ class Blockchain(Actor):
         """Put a transaction into the mempool without a way over the network: the owner's, whose host this is."""
         self._pool(transaction)
 
+    def blocks_since(self, transaction: Transaction) -> list[Block]:
+        """Return the blocks that count, and were made after the first offer for a call had come."""
+        called_s = self._called_s.get((transaction.call.sender, transaction.nonce), self.env.now)
+        return self.blocks[bisect_right(self._times_s, called_s) :]
+
     def blocks_waited(self, transaction: Transaction) -> int:
         """Return for how many blocks a call's last offer has waited, with those that do not count yet.
 
@@ -163,7 +168,7 @@ class Blockchain(Actor):
         could pay each next tip just before it is offered, and tips would grow much more slowly.
         """
         now_s, times_s = self.env.now, self._times_s
-        if not times_s or self._called_s.get((transaction.call.sender, transaction.nonce), now_s) >= times_s[-1]:
+        if not self.blocks_since(transaction):
             return 1
         waited = len(times_s) - bisect_right(times_s, self._arrived_s.get(transaction.signature, now_s))
         return max(1, waited) + self.tree.head.number - len(self.blocks)

@@ -222,7 +222,9 @@ def test_outsiders_that_tip_less_keep_no_call_out(tip_wei, is_raised):
     [
         ("prove", "prove", "", [1.0], False),
         ("prove", "prove", "", [0.0, 1.0, 1.0, 1.0], False),
-        ("prove", "prove", "", [0.0, 1.0, 1.0, 1.0, 1.0], True),  # a secret may wait behind it
+        ("prove", "prove", "", [0.0, 1.0, 1.0, 1.0, 1.0], True),
+        ("prove", "prove", "", [1.0, 1.0, 1.0, 0.0, 1.0], True),  # liars put blocks of their own in between
+        ("prove", "prove", "", [1.0, 0.5, 0.5, 1.0, 1.0], False),
         ("vote", "vote", "", [0.75], False),
         ("vote", "vote", "", [1.0, 0.6], True),
         ("vote", "vote", "no such case", [1.0], True),
@@ -234,12 +236,13 @@ def test_peers_outbid_all_but_each_others_same_calls(own, in_block, reason, shar
     """A liar made a heap of proofs and outbid it for a moment. The honest peers then went on by themselves."""
     stage = ChainStage()
     stage.send(stage.make(1, 0))
-    stage.run(2.5)
-    block, limit = stage.chain.blocks.pop(), stage.chain.profile.gas_limit
-    for share in shares:
+    stage.send(stage.make(0, 0, max_fee_wei=1, priority_fee_wei=1))  # the first offer: no block takes it
+    stage.run(2.0 * len(shares) + 0.5)
+    block, limit = stage.chain.blocks[0], stage.chain.profile.gas_limit
+    for place, share in enumerate(shares):
         calls = replace(block.receipts[0], function=in_block, reason=reason, gas_used=int(share * limit))
         rest = replace(block.receipts[0], function="advance", gas_used=limit - calls.gas_used)
-        stage.chain.blocks.append(replace(block, receipts=(calls, rest), gas_used=limit))
+        stage.chain.blocks[place] = replace(block, receipts=(calls, rest), gas_used=limit)
     waiting = stage.make(0, 0, call=Call(stage.keys[0].address, "beacon", own), calldata=b"")
     assert (raise_bid(stage.chain, waiting, [waiting]) is not waiting) == is_raised
 

@@ -21,6 +21,7 @@ from small_runs import (
     usual_world,
 )
 
+from contracts_model.formats import read_mask
 from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.peers.powers import Powers
 from simdfl.protocols.verified.peer import SPARE_BLOCKS
@@ -159,8 +160,9 @@ def test_who_lacks_a_short_gradient_that_counts_has_it_after_three_tries() -> No
     """Liars saw whom it would ask, and gave theirs to others: it took 21 tries, and a rest cost 1 ETH."""
     world, (_, later) = requests_for_gradients()
     assert max(len({at_s for at_s, _ in requests}) for requests in later.values()) == 3  # 1 + 2 + 4 are b + 1
+    lacks = {(said["output"] - 1, said["dealer"]): said["missing"] for said in events(world, "Revealed")}
     for (_, step, maker), requests in later.items():
-        assert all(maker in world.peers[whom].inbox.peek("GRADIENT", step) for _, whom in requests)
+        assert all(maker not in read_mask(lacks[step, whom]) for _, whom in requests)
 
 
 def test_liars_cannot_tell_from_earlier_requests_whom_a_peer_will_ask() -> None:
@@ -182,9 +184,12 @@ def test_a_peer_asks_one_at_a_time_before_it_is_known_which_gradients_count() ->
 
 def test_a_peer_asks_for_no_more_long_gradients_at_once_than_its_line_has_room_for() -> None:
     lines = ("network.uplink_mbps=10000", "network.downlink_mbps=100")
-    _, (_, later) = requests_for_gradients(*lines, "learning.nominal_parameters=250000")
+    _, (_, later) = requests_for_gradients(*lines, "learning.nominal_parameters=600000")
     at_once = Counter((asker, at_s) for (asker, _, _), requests in later.items() for at_s, _ in requests)
-    assert 4 <= max(at_once.values()) <= 8  # each takes 80 ms, and a third of a block 667
+    makers = Counter((asker, at_s) for (asker, _, _), requests in later.items() for at_s in dict(requests))
+    assert max(len(requests) for requests in later.values()) > 1
+    # Each takes 192 ms, so a third of a block has room for three.
+    assert all(count <= max(3, makers[moment]) for moment, count in at_once.items())
 
 
 def test_a_newcomer_whose_calls_are_held_up_gets_a_seat() -> None:

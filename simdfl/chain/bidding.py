@@ -10,16 +10,32 @@ from dataclasses import replace
 
 from contracts_model.registry import SECRET_SHARE
 from simdfl.chain.blockchain import Blockchain
+from simdfl.chain.profiles import ChainProfile
 from simdfl.chain.transaction import Receipt, Transaction, tip_paid_wei
 
 COMMON_CALLS = ("prove", "vote")
 """Calls that all peers make many of, and that can wait. A liar can make only so many of them with success."""
 OTHERS_SHARE = 1 / 3
 """Peers wait for each other's calls without offering more while all others take no more of a block than this."""
+PATIENT_BLOCKS = 3
+"""For so many blocks in all, a peer waits for the others' common calls without offering more."""
 MOST_BLOCKS = 3
 """After one full block, a call makes up for so many at most. Else a few cheap ones would cost peers a fortune."""
 ORDINARY_GAS = 100_000
 """What a call takes, as a rule, if it does not end a phase."""
+DEAR_BLOCKS = 17
+"""Spare blocks in each half of a deadline where it costs money or work to be late, or ends the job. With three
+for the calls, such a deadline has forty blocks, and to pay for them all is too dear."""
+USUAL_DEPTH = 4
+"""For forks of up to so many blocks, these spare blocks are enough."""
+
+
+def dear_blocks(chain: ChainProfile) -> int:
+    """Return so many spare blocks that it is too dear to pay for them all.
+
+    Peers raise a tip only when a block counts. So it takes longer to get dear where forks are deeper than usual.
+    """
+    return DEAR_BLOCKS + 2 * max(0, chain.depth - USUAL_DEPTH)
 
 
 def raise_bid(
@@ -82,7 +98,7 @@ def _offers_enough(chain: Blockchain, gas: int, transaction: Transaction) -> boo
     if function not in COMMON_CALLS or taken - _gas_of(function, ahead) > OTHERS_SHARE * room:
         return False
     alike = (_gas_of(function, block.receipts) for block in chain.blocks_since(transaction))
-    return sum(used > (1 - OTHERS_SHARE) * room for used in alike) <= MOST_BLOCKS
+    return sum(used > (1 - OTHERS_SHARE) * room for used in alike) <= PATIENT_BLOCKS
 
 
 def _gas_of(function: str, calls: Iterable[Receipt]) -> int:

@@ -10,6 +10,7 @@ from contracts_model.anchor import AnchorJob, anchor_window_s
 from contracts_model.terms import packing_for
 from contracts_model.verification import LARGEST_N, LARGEST_THRESHOLD
 from simdfl.chain.account import Owner
+from simdfl.chain.bidding import dear_blocks
 from simdfl.chain.blockchain import Blockchain
 from simdfl.chain.channel import PeerChannel, channel_profile
 from simdfl.chain.client import VALIDATOR_GAS_LIMIT
@@ -21,7 +22,6 @@ from simdfl.chain.sources import SOURCES, BlockSource
 from simdfl.crypto.beacon import BeaconScheme, RandomBeacon, make_beacon
 from simdfl.errors import UserError
 from simdfl.protocols.verified.anchoring import anchor_gas_limit
-from simdfl.protocols.verified.peer import dear_blocks
 from simdfl.registry import bind, check_made, find, find_object
 from simdfl.rng import Rng
 from simdfl.scenario import Scenario

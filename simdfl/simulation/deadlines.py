@@ -15,6 +15,7 @@ import math
 import statistics
 from typing import NamedTuple
 
+from simdfl.chain.bidding import dear_blocks
 from simdfl.chain.client import BUMP_BLOCKS
 from simdfl.chain.profiles import CALL_BYTES, ChainProfile
 from simdfl.crypto.beacon import make_beacon
@@ -26,7 +27,7 @@ from simdfl.protocols.verified.checks import JUDGES_PATIENCE
 from simdfl.protocols.verified.court import MOST_VOTE_GAS, VOTES_A_CASE, between_votes_s
 from simdfl.protocols.verified.durations import Durations
 from simdfl.protocols.verified.pauses import ANSWERING_SLOWDOWN
-from simdfl.protocols.verified.peer import SPARE_BLOCKS, TURN_BLOCKS, WAITING_SHARE, dear_blocks
+from simdfl.protocols.verified.peer import SPARE_BLOCKS, TURN_BLOCKS, WAITING_SHARE
 from simdfl.protocols.verified.preparation import proof_turn_s
 from simdfl.registry import find_object
 from simdfl.scenario import Scenario

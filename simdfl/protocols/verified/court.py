@@ -11,13 +11,14 @@ from contracts_model.court import Kind
 from contracts_model.draw import LOT_DELAY, lot_output
 from contracts_model.formats import read_mask
 from contracts_model.terms import Finding
+from simdfl.chain.bidding import dear_blocks
 from simdfl.chain.profiles import ChainProfile
 from simdfl.kernel.actor import Life
 from simdfl.protocols.verified.arithmetic import VISIBLE
 from simdfl.protocols.verified.checks import ACCUSATION_MARGIN, JUDGES_PATIENCE, Checks
 from simdfl.protocols.verified.evidence import EVIDENCE, Evidence, showing_all_s
 from simdfl.protocols.verified.job import StepRecord
-from simdfl.protocols.verified.peer import Member, dear_blocks
+from simdfl.protocols.verified.peer import Member
 
 MOST_VOTE_GAS = 80_000
 """Of a judge's vote."""

@@ -14,7 +14,6 @@ from contracts_model.draw import lot_output
 from simdfl.chain.blockchain import Blockchain
 from simdfl.chain.channel import make_client
 from simdfl.chain.client import ChainClient
-from simdfl.chain.profiles import ChainProfile
 from simdfl.crypto.hashing import digest
 from simdfl.errors import ProtocolAborted
 from simdfl.kernel.actor import Life
@@ -33,11 +32,6 @@ TURN_BLOCKS = 3
 SPARE_BLOCKS = 8
 """For so many blocks liars may hold up a call. Each half of a deadline that simdfl chooses has them, beside three
 for the calls. With a quarter of all blocks, liars make all eleven once in four million times."""
-MORE_SPARE_BLOCKS = 17
-"""Spare blocks in each half of a deadline where it costs money or work to be late, or ends the job: to pay for
-all forty blocks is too dear."""
-USUAL_DEPTH = 4
-"""For forks of up to so many blocks, these spare blocks are enough."""
 WAITING_SHARE = 0.5
 """Peers wait for others for this part of a phase at most: the rest is left for their own calls."""
 QUEUE_SHARE = 1 / 8
@@ -48,14 +42,6 @@ JOB_SHARE = 0.45
 """A job's calls take at most this part of the blocks: those over half full make gas dearer."""
 PROOFS_SHARE = 0.25
 """Where dealings are proven on chain, proofs take this part of the blocks, and the steps what is left."""
-
-
-def dear_blocks(chain: ChainProfile) -> int:
-    """Return so many spare blocks that it is too dear to pay for them all.
-
-    Peers raise a tip only when a block counts. So it takes longer to get dear where forks are deeper than usual.
-    """
-    return MORE_SPARE_BLOCKS + 2 * max(0, chain.depth - USUAL_DEPTH)
 
 
 class Removed(Exception):

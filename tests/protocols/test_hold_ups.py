@@ -174,6 +174,44 @@ def test_nobody_rests_when_each_message_about_its_dealing_is_held_up(profile: st
     assert "no dealing" not in {fields["reason"] for fields in events(world, "Rests")}
 
 
+class Idler(Byzantine):
+    """Deal nothing: in each chance, all wait for that until half of the time is over."""
+
+    def acts_freely(self, powers: Powers) -> None:
+        powers._peer.preparation._deal = lambda *what: iter(())  # type: ignore[attr-defined]
+
+
+def keep_out_dealings_of(world: Any, victims: Collection[int], blocks: int) -> None:
+    """Let some roots miss the first half of the first chance, and then keep confirmations out for some blocks."""
+    chain, block_s = world.chain, world.chain.profile.block_time_s
+
+    def is_root(message: Any) -> bool:
+        return message.sender in victims and message.content.call.function == "deal"
+
+    def is_confirmation(message: Any) -> bool:
+        return message.content.call.function == "confirm" and bool(events(world, "DealingReopened"))
+
+    delay_some_calls(chain, world.job.terms.deal_s / 2 + 4 * block_s, is_root)
+    delay_some_calls(chain, blocks * block_s, is_confirmation)
+
+
+@pytest.mark.parametrize("profile", ["app_chain", "ethereum_l1", "optimism"])
+def test_a_late_dealing_counts_after_a_hold_up_of_the_confirmations_and_twelve_blocks_more(profile: str) -> None:
+    """Peers confirmed it only in the second half of the second chance. A rest cost 0.08 ETH on a rollup."""
+    short = ("peers.count=10", "protocol.steps=2", "beacon.epoch_outputs=2", f"chain.profile={profile}")
+    world = usual_world(playing(Idler), *short)
+    keep_out_dealings_of(world, sorted(world.honest)[:1], 8 + 12)
+    assert world.run().completed
+    assert rested(world) == set(range(10)) - world.honest
+
+
+def test_nobody_confirms_early_if_no_dealing_has_come_since() -> None:
+    """A liar that deals nothing would make all pay for a call more."""
+    world = usual_world(playing(Idler), "peers.count=10", "protocol.steps=1")
+    assert world.run().completed
+    assert [fields["receiver"] for fields in events(world, "Confirmed")].count(min(world.honest)) == 2
+
+
 def test_a_newcomer_gets_a_second_chance_to_deal() -> None:
     """Only those with a seat did, so liars could keep it on probation for ever."""
     joins = ("membership=[{count: 1, join_step: 2}]", "contracts.probation_steps=2")
@@ -211,7 +249,7 @@ def test_nobody_vouches_for_a_root_that_came_when_others_had_stopped_asking() ->
     late.preparation._deal = deal_late
     assert world.run().completed
     confirmed = [read_mask(fields["dealers"]) for fields in events(world, "Confirmed") if fields["receiver"] == 0]
-    assert [9 in dealers for dealers in confirmed] == [False, True]
+    assert [9 in dealers for dealers in confirmed] == [False, True, True]  # twice in the second chance
 
 
 def test_peers_of_a_channel_wait_until_they_have_their_money() -> None:

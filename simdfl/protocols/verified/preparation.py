@@ -7,6 +7,7 @@ to check them.
 
 from __future__ import annotations
 
+from collections import defaultdict
 from math import ceil, inf
 
 from contracts_model.formats import mask_words
@@ -40,6 +41,8 @@ class Preparation:
     def __init__(self, peer: Member, beacon: Beacon) -> None:
         self._peer, self._beacon = peer, beacon
         self._prices = ProofPrices(peer.job.scheme)
+        self._confirmed: dict[int, set[int]] = defaultdict(set)
+        """By epoch, whose dealings this peer has found right."""
         peer.inbox.listen("chain:Dealt", lambda epoch, dealer, event: self._send(epoch, dealer))
         peer.inbox.listen("chain:DealingReopened", lambda epoch, source, event: self._check_again(epoch))
 
@@ -59,6 +62,7 @@ class Preparation:
     def _check_again(self, epoch: int) -> None:
         """Check what others have dealt when they get another chance: more may have come meanwhile."""
         if epoch in self._beacon.dealt and self._peers_check:
+            self._peer.also(self._confirm_late_dealings(epoch))
             self._peer.also(self._check(epoch, self._peer.history.receivers[epoch]))
 
     @property
@@ -165,16 +169,47 @@ class Preparation:
             clock_is_behind = until_s > max(closed_s, peer.env.now)
             if clock_is_behind and not times_s and not got.complete:
                 times_s.append(max(until_s, peer.env.now + peer.chain.block_time_s))
-        each = job.scheme.verify_exponentiations(len(receivers), job.terms.threshold(len(receivers)))
-        yield peer.spend("beacon", each * beacon.sharings(epoch) * len(receivers) * peer.device.group_exp_s)
+        yield peer.spend("beacon", len(receivers) * self._checking_s(epoch))
         wrong = {dealer: place for dealer in posted if (place := self._find_wrong(epoch, dealer)) is not None}
-        right = [dealer for dealer in asked if dealer not in wrong and beacon.dealt_by(dealer, epoch)]
+        right = {dealer for dealer in asked if dealer not in wrong and beacon.dealt_by(dealer, epoch)}
         for number, dealer in enumerate(sorted(wrong)):
             self._dispute(number, epoch, dealer, wrong[dealer])
         if peer.env.now < have_asked_s:
             yield peer.env.until_time(have_asked_s)
-        if is_in_time and peer.index in peer.history.seated:  # nothing else counts
-            peer.chain.submit("beacon", "confirm", epoch, mask_words(mask_of(right)))
+        if is_in_time:
+            self._confirm(epoch, right)
+
+    def _confirm_late_dealings(self, epoch: int) -> Life:
+        """When a new chance begins, confirm at once what came too late for the last one.
+
+        Liars can make all wait for their own dealings until half of the time is over. If peers confirmed only
+        then, few blocks would be left, and it would be cheap to pay for them all.
+        """
+        peer, beacon, closed_s = self._peer, self._beacon, self._closes_s(epoch)
+        if peer.env.now > closed_s:
+            return
+        late = peer.history.dealing_roots[epoch].keys() - self._confirmed[epoch]
+        for dealer in peer.shuffled(late, "ask for late dealings", epoch):
+            peer.also(beacon.get(epoch, dealer, closed_s))
+        yield peer.env.sleep(peer.chain.pause_s)  # the others ask, too
+        arrived = {dealer for dealer in late if beacon.dealt_by(dealer, epoch)}
+        yield peer.spend("beacon", len(arrived) * self._checking_s(epoch))
+        right = {dealer for dealer in arrived if self._find_wrong(epoch, dealer) is None}
+        if right - self._confirmed[epoch]:
+            self._confirm(epoch, right)
+
+    def _checking_s(self, epoch: int) -> float:
+        """Return how long it takes to check what one peer has dealt for an epoch."""
+        job, count = self._peer.job, len(self._peer.history.receivers[epoch])
+        each = job.scheme.verify_exponentiations(count, job.terms.threshold(count))
+        return each * self._beacon.sharings(epoch) * self._peer.device.group_exp_s
+
+    def _confirm(self, epoch: int, right: set[int]) -> None:
+        """Tell the contract that these dealings are right, and those that one has confirmed before."""
+        peer = self._peer
+        self._confirmed[epoch] |= right
+        if peer.index in peer.history.seated:  # nothing else counts
+            peer.chain.submit("beacon", "confirm", epoch, mask_words(mask_of(self._confirmed[epoch])))
 
     def _find_wrong(self, epoch: int, dealer: int) -> int | None:
         """Return the position of a dealer's last invalid dealing in an epoch, or None if one finds nothing wrong.

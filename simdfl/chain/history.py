@@ -47,6 +47,8 @@ class ChainHistory:
         self.receivers: dict[int, list[int]] = {}
         self.dealing_ends: dict[int, int] = {}
         self.dealing_roots: dict[int, dict[int, bytes]] = defaultdict(dict)
+        self.dealt_before_reopening: dict[int, set[int]] = {}
+        """By epoch, who had posted a root when the last further chance to deal began."""
         self.unlocked_when_dealt: dict[tuple[int, int], int] = {}
         """By epoch and dealer, the first output that was not locked yet when it dealt."""
         self.proofs: dict[tuple[int, int], bytes] = {}
@@ -202,6 +204,7 @@ class ChainHistory:
         self.dealing_ends[fields["epoch"]] = fields["until"]
 
     def _on_dealingreopened(self, fields: dict[str, Any]) -> None:
+        self.dealt_before_reopening[fields["epoch"]] = set(self.dealing_roots[fields["epoch"]])
         self.dealing_ends[fields["epoch"]] = fields["until"]
 
     def _on_dealt(self, fields: dict[str, Any]) -> None:

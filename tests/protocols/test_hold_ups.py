@@ -212,6 +212,30 @@ def test_nobody_confirms_early_if_no_dealing_has_come_since() -> None:
     assert [fields["receiver"] for fields in events(world, "Confirmed")].count(min(world.honest)) == 2
 
 
+def test_who_hears_late_of_the_second_chance_vouches_for_no_newer_root_before_others_ask() -> None:
+    """A liar gave its dealings to that peer alone. If it crashed after its call, a kept secret ended the job."""
+    world = usual_world("peers.count=10", "protocol.steps=1")
+    late, reopened = world.peers[9], world.env.event()
+    deal = late.preparation._deal
+
+    def deal_late(epoch: int, receivers: list[int]) -> Any:
+        yield reopened
+        yield from deal(epoch, receivers)
+
+    def hold_up_news(block: Block) -> None:
+        if any(event.name == "DealingReopened" for event in block.events):
+            reopened.succeed(block.timestamp_s)
+            hold_up(world, 0, 2.5 * world.chain.profile.block_time_s, ("BLOCK",))
+
+    late.preparation._deal = deal_late
+    world.chain.on_block.append(hold_up_news)
+    assert world.run().completed
+    told = [(block.timestamp_s, event) for block in world.chain.blocks for event in block.events]
+    confirmed = [(at_s, event.fields) for at_s, event in told if event.name == "Confirmed"]
+    first_s = min(at_s for at_s, fields in confirmed if 9 in read_mask(fields["dealers"]))
+    assert first_s > reopened.value + world.job.terms.deal_s / 4  # then all ask for what they lack
+
+
 def test_a_newcomer_gets_a_second_chance_to_deal() -> None:
     """Only those with a seat did, so liars could keep it on probation for ever."""
     joins = ("membership=[{count: 1, join_step: 2}]", "contracts.probation_steps=2")

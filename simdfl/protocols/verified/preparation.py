@@ -183,12 +183,13 @@ class Preparation:
         """When a new chance begins, confirm at once what came too late for the last one.
 
         Liars can make all wait for their own dealings until half of the time is over. If peers confirmed only
-        then, few blocks would be left, and it would be cheap to pay for them all.
+        then, few blocks would be left, and it would be cheap to pay for them all. Newer roots have to wait, even
+        if this peer knows them already: the others do not ask for these dealings yet.
         """
         peer, beacon, closed_s = self._peer, self._beacon, self._closes_s(epoch)
         if peer.env.now > closed_s:
             return
-        late = peer.history.dealing_roots[epoch].keys() - self._confirmed[epoch]
+        late = peer.history.dealt_before_reopening[epoch] - self._confirmed[epoch]
         for dealer in peer.shuffled(late, "ask for late dealings", epoch):
             peer.also(beacon.get(epoch, dealer, closed_s))
         yield peer.env.sleep(peer.chain.pause_s)  # the others ask, too

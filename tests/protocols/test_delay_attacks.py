@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter, defaultdict
+from functools import cache
 from typing import Any
 
 import pytest
@@ -139,6 +140,7 @@ def test_who_must_ask_for_a_gradient_is_not_late_after_a_hold_up_and_twelve_bloc
     assert not rested(world)
 
 
+@cache
 def requests_for_gradients(*changes: str) -> tuple[Any, list[dict[tuple[int, int, int], list[tuple]]]]:
     """Let six teasers play. Return when peers ask whom, by asker, step and maker: in that step, and later."""
     world = usual_world(playing(Teaser, 6), "peers.count=21", "protocol.steps=3", *changes)
@@ -153,7 +155,7 @@ def requests_for_gradients(*changes: str) -> tuple[Any, list[dict[tuple[int, int
     world.network.send = note
     assert world.run().completed
     assert asked[True]
-    return world, asked
+    return world, [dict(requests) for requests in asked]
 
 
 def test_who_lacks_a_short_gradient_that_counts_has_it_after_three_tries() -> None:

@@ -7,7 +7,8 @@ So nobody can send another gradient in its maker's name, and a missing one can c
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from functools import cache, cached_property, partial
+from dataclasses import dataclass, field
+from functools import cached_property
 from itertools import cycle, islice
 from math import inf
 
@@ -24,6 +25,16 @@ from simdfl.protocols.verified.requests import Requests
 TOPIC = "GRADIENT"
 BACKLOG_SHARE = 1 / 8
 """A peer that is behind takes further gradients while its line is busy for no more than this part of commit_s."""
+
+
+@dataclass
+class Search:
+    """How far a peer has got with asking others for the gradients of a step."""
+
+    at_once: int = 1
+    """How many peers it asks for each gradient in the next try."""
+    orders: dict[tuple[int, bool], Iterator[int]] = field(default_factory=dict)
+    """Whom it asks next, by maker and by whether the step is over."""
 
 
 class Exchange:
@@ -157,27 +168,36 @@ class Exchange:
         """Get the gradients that are not here yet; return whether all are here in the end.
 
         Most peers have every gradient that counts, and keep it while the step can be disputed. So it is enough to
-        ask them in turn. Liars do not answer. Once a step is over, a peer therefore asks twice as many with each
-        try, if its line has room for all their answers: of b + 1, one is honest.
+        ask them in turn.
         """
-        peer, at_once = self._peer, 1
-        sending_s, whom = peer.sending_s(self._size_bytes), cache(partial(self._whom_to_ask, record))
+        peer, search = self._peer, Search()
         while missing := peer.missing_gradients(record.step, makers):
             if peer.over.triggered or not self._is_kept(record.step) or peer.env.now >= until_s:
                 return False
-            coming_s = peer.has_gradients_at_s
-            if coming_s > peer.env.now and not self._is_awaited(record.step):  # they may be on their way
-                yield peer.inbox.collect(TOPIC, record.step, missing, min(until_s, coming_s))
-                continue
-            is_over, answers_s = peer.newest_step > record.step, len(missing) * peer.receiving_s(self._size_bytes)
-            for maker in missing:
-                for holder in islice(whom(maker, is_over), at_once):
-                    self._requests.ask(holder, "WANT", TOPIC, record.step, maker)
-            pause_s = max(peer.chain.pause_s, 2.0 * sending_s, answers_s)
-            yield peer.inbox.collect(TOPIC, record.step, missing, min(until_s, peer.env.now + pause_s))
-            if is_over and 2 * at_once * answers_s <= pause_s / ANSWERING_SLOWDOWN:
-                at_once = min(2 * at_once, peer.liars + 1)
+            if peer.has_gradients_at_s > peer.env.now and not self._is_awaited(record.step):
+                again_s = peer.has_gradients_at_s  # they may be on their way
+            else:
+                again_s = peer.env.now + self._ask(record, missing, search)
+            yield peer.inbox.collect(TOPIC, record.step, missing, min(until_s, again_s))
         return True
+
+    def _ask(self, record: StepRecord, missing: list[int], search: Search) -> float:
+        """Ask the next peers for each missing gradient; return how long to wait for their answers.
+
+        Liars do not answer. Once a step is over, a peer therefore asks twice as many with each try, if its line
+        has room for all their answers: of b + 1, one is honest.
+        """
+        peer, is_over = self._peer, self._peer.newest_step > record.step
+        for maker in missing:
+            if (maker, is_over) not in search.orders:
+                search.orders[maker, is_over] = self._whom_to_ask(record, maker, is_over)
+            for holder in islice(search.orders[maker, is_over], search.at_once):
+                self._requests.ask(holder, "WANT", TOPIC, record.step, maker)
+        answers_s = len(missing) * peer.receiving_s(self._size_bytes)
+        pause_s = max(peer.chain.pause_s, 2.0 * peer.sending_s(self._size_bytes), answers_s)
+        if is_over and 2 * search.at_once * answers_s <= pause_s / ANSWERING_SLOWDOWN:
+            search.at_once = min(2 * search.at_once, peer.liars + 1)
+        return pause_s
 
     def _whom_to_ask(self, record: StepRecord, maker: int, is_over: bool) -> Iterator[int]:
         """Return whom to ask for a gradient, one after the other and without end.

@@ -27,7 +27,11 @@ from simdfl.crypto.signatures import Keypair
 from simdfl.results.publication import write_json, write_lines, write_publication
 from simdfl.rng import Rng
 from simdfl.scenario import loads
+from simdfl.scenario.terms import USUAL_S
 from simdfl.simulation import RunResult, World, build
+
+COMMIT_S = USUAL_S["commit_s"]
+"""The deadline for commitments in these runs: who is away for longer misses it."""
 
 TEXT = """
 name: audited

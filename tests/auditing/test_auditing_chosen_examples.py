@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
-from audited_run import audit, build_run, publish, run_once
+from audited_run import COMMIT_S, audit, build_run, publish, run_once
 
 from simdfl.auditing.inspection import CHOSEN_EXAMPLES
 from simdfl.auditing.report import LIMITS, as_record
@@ -54,7 +54,7 @@ def test_where_all_gradients_count_nothing_is_said_of_it(tmp_path: Path) -> None
 def test_gradients_that_were_never_committed_are_missed_too(tmp_path: Path) -> None:
     """Whoever had an eight was kept offline until the lock. All committed gradients counted, and it was clean."""
     world = build_run(*ALL_ARE_NEEDED, "protocol.steps=4")
-    world.peers[0].behaviour.delay_s = lambda turn: 130.0 * (turn.step == 0)
+    world.peers[0].behaviour.delay_s = lambda turn: (COMMIT_S + 10.0) * (turn.step == 0)
     outcome = audit(publish(tmp_path / "run", world.run()))
     assert world.chain.history.posted[0].keys() == {1, 2, 3, 4, 5}
     assert outcome.unused == 1
@@ -66,7 +66,9 @@ def test_gradients_that_never_came_count_though_their_makers_are_banned_later(tm
     job = ("peers.count=16", "protocol.validators=1", "contracts.assumed_byzantine=2", "protocol.steps=44")
     world = build_run(*job, "beacon.scheme=commit_reveal", "beacon.epoch_outputs=50")
     for peer in world.peers:
-        peer.behaviour.delay_s = lambda turn: 130.0 * (turn.step < 30 and turn.peer not in turn.contributors[:5])
+        peer.behaviour.delay_s = lambda turn: (
+            (COMMIT_S + 10.0) * (turn.step < 30 and turn.peer not in turn.contributors[:5])
+        )
         peer.behaviour.attests = lambda turn, target, is_right: None if turn.step < 30 else is_right
         peer.behaviour.reveals = lambda turn: turn.peer < 4 or turn.step != 38 + (15 - turn.peer) // 2
     outcome = audit(publish(tmp_path / "run", world.run()), 2)

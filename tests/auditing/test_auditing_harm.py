@@ -9,7 +9,7 @@ from pathlib import Path
 
 import numpy as np
 import pytest
-from audited_run import Forger, audit, build_run, publish
+from audited_run import COMMIT_S, Forger, audit, build_run, publish
 
 from contracts_model.court import Kind
 from contracts_model.terms import Finding
@@ -226,7 +226,8 @@ def frame(folder: Path) -> int:
 def test_nobody_without_keys_can_have_an_honest_peer_named(tmp_path: Path) -> None:
     """If lies are deleted, two aggregates can move a weight by a bit and back: a right gradient then differs."""
     liars = f"{{name: sign_flip, peers: [0, 1, 2], start_step: {STEP - 1}, stop_step: {STEP + 1}}}"
-    away = f"{{name: crash, peers: [3, 4, 5, 6, 7], start_step: {STEP}, params: {{return_after_s: 130}}}}"
+    back = f"params: {{return_after_s: {COMMIT_S + 10}}}"
+    away = f"{{name: crash, peers: [3, 4, 5, 6, 7], start_step: {STEP}, {back}}}"
     world = build(loads("name: x", "x", (f"adversaries=[{liars}]", f"faults=[{away}]")).scenario)
 
     def name_other_weights(submit: Callable[..., int], *call: object, **more: object) -> None:

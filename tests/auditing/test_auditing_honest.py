@@ -11,7 +11,7 @@ from typing import Any
 
 import numpy as np
 import pytest
-from audited_run import audit, audit_alone, audit_with_head, build_run, found, publish, run_once
+from audited_run import COMMIT_S, audit, audit_alone, audit_with_head, build_run, found, publish, run_once
 
 from simdfl.auditing.report import as_text, percent
 from simdfl.kernel.actor import Life
@@ -48,7 +48,7 @@ RUNS = {
         "protocol.steps=14",
         "learning.local_steps={count: 2, optimiser: {name: sgd, learning_rate: 0.05}}",
         "learning.compression={name: top_k, params: {chunk: 64, keep: 4}}",
-        "faults=[{name: crash, count: 1, start_step: 3, params: {return_after_s: 140}}]",
+        f"faults=[{{name: crash, count: 1, start_step: 3, params: {{return_after_s: {COMMIT_S + 20}}}}}]",
     ),
     "late": (
         "protocol.steps=12",

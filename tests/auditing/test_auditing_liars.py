@@ -10,6 +10,7 @@ from typing import Any
 import numpy as np
 import pytest
 from audited_run import (
+    COMMIT_S,
     Forger,
     Lines,
     audit,
@@ -162,7 +163,10 @@ class Unseen(FalseRemainder):
     ("liar", "others"),
     [
         ("'test_auditing_liars:Unseen'", ()),
-        ("false_remainder", ("faults=[{name: crash, count: 4, start_step: 2, params: {return_after_s: 140}}]",)),
+        (
+            "false_remainder",
+            (f"faults=[{{name: crash, count: 4, start_step: 2, params: {{return_after_s: {COMMIT_S + 20}}}}}]",),
+        ),
     ],
 )
 def test_a_gradient_that_does_not_count_and_what_it_leaves_out(
@@ -457,7 +461,8 @@ def test_honest_peers_that_are_banned_leave_the_job_to_liars(
     Later the other five miss one deadline, and rest. An audit need not rely on the contracts' count.
     """
     monkeypatch.setattr(Registry, "ban_absent", lambda registry, *ban: registry.ban(*ban, -1))
-    away = "faults=[{name: crash, peers: [2, 3, 4, 5, 6], start_step: 3, params: {return_after_s: 150}}]"
+    back = f"params: {{return_after_s: {COMMIT_S + 30}}}"
+    away = f"faults=[{{name: crash, peers: [2, 3, 4, 5, 6], start_step: 3, {back}}}]"
     world = build_run("peers.count=9", "contracts.assumed_byzantine=2", "beacon.scheme=commit_reveal", away)
     wanted = np.full(world.job.training.n_parameters, 50.0, dtype=np.float32)
     named = digest("simdfl/state", canonical_float32(wanted), b"")

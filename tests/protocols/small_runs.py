@@ -19,6 +19,7 @@ from simdfl.peers.powers import Powers
 from simdfl.protocols.verified.exchange import Exchange
 from simdfl.protocols.verified.requests import request_digest
 from simdfl.scenario import loads
+from simdfl.scenario.terms import USUAL_S
 from simdfl.simulation import RunResult, World, build
 
 SMALL = """
@@ -30,6 +31,9 @@ beacon: {group: ideal, epoch_outputs: 8}
 contracts: {deal_s: 26, assumed_byzantine: 3}
 learning: {model: {name: logistic}, evaluate_every: 4}
 """
+
+COMMIT_S = USUAL_S["commit_s"]
+"""The deadline for commitments in these runs: who is away for longer misses it."""
 
 SOON = ("protocol.steps=14", "protocol.validators=4", "contracts.assumed_byzantine=2")
 """So many validators that each of two liars is met within these steps, but for once in 500 runs."""

@@ -10,6 +10,7 @@ import pytest
 from channel_liars import PLAN, Secretive, agree, locks, until_own_turn
 from small_runs import (
     CHANNEL,
+    COMMIT_S,
     build_small,
     default_channel,
     events,
@@ -463,7 +464,7 @@ def test_who_was_offline_gets_its_blocks_although_its_first_neighbours_are_liars
         seated_at(Deserter, [1, 2, 3]), *CHANNEL, "topology={name: complete}", "protocol.steps=40"
     )
     channel: Any = world.chain
-    stay_offline_at(world, [0], 130.0, "StepOpened", step=2)
+    stay_offline_at(world, [0], COMMIT_S + 10.0, "StepOpened", step=2)
     behind: list[int] = []
 
     def look() -> None:

@@ -10,6 +10,7 @@ from typing import Any
 import numpy as np
 import pytest
 from small_runs import (
+    COMMIT_S,
     LARGE,
     STRETCHES,
     ask,
@@ -117,7 +118,7 @@ class Shifter(Byzantine):
                         powers.send(everybody, "STATE", step, wrong, sender=everybody[peer])
 
 
-AWAY = "faults=[{name: crash, count: 1, start_step: 3, params: {return_after_s: 140}}]"
+AWAY = f"faults=[{{name: crash, count: 1, start_step: 3, params: {{return_after_s: {COMMIT_S + 20}}}}}]"
 
 
 def test_nobody_takes_weights_from_liars() -> None:

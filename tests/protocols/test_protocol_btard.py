@@ -11,7 +11,7 @@ from typing import Any
 
 import numpy as np
 import pytest
-from small_runs import attack, build_small, reasons, removed, run_small
+from small_runs import COMMIT_S, attack, build_small, reasons, removed, run_small
 
 from simdfl.crypto.hashing import digest
 from simdfl.errors import UserError
@@ -313,9 +313,9 @@ def test_nonsense_in_place_of_parts_and_reports_stops_nobody(
     assert reasons(result) == {"CheckAveraging: wrong aggregate"}
 
 
-@pytest.mark.parametrize("delay_s", [119.7, 119.84, 120.1])
+@pytest.mark.parametrize("delay_s", [COMMIT_S - 0.3, COMMIT_S - 0.16, COMMIT_S + 0.1])
 def test_a_message_that_reaches_only_some_in_time_divides_nobody(delay_s: float) -> None:
-    """Peers wait 120 s for commitments; whatever becomes of the late one, all honest peers say the same of it."""
+    """Whatever becomes of a commitment that comes at the deadline, all honest peers say the same of it."""
     late = f"adversaries=[{{name: delayer, count: 1, start_step: 1, params: {{delay_s: {delay_s}}}}}]"
     world, result = run_btard("protocol.steps=2", UNCHECKED, "network.latency_ms=150", late, seed=3)
     assert result.completed

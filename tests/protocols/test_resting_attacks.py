@@ -9,6 +9,7 @@ from typing import Any
 import numpy as np
 import pytest
 from small_runs import (
+    COMMIT_S,
     Mute,
     ask,
     build_small,
@@ -167,9 +168,9 @@ def outrun(liar: type[Byzantine], seed: int) -> tuple[World, RunResult]:
     world = build(load("byzantine_30pct", [*job, *chain]).scenario)
 
     def interrupt(block: Block) -> None:
-        """Make four peers late once, with an outage of 65 s in step 2. From then on they are online."""
+        """Make four peers late once, with an outage in step 2. From then on they are online."""
         if any(event.name == "StepOpened" and event.fields["step"] == 2 for event in block.events):
-            for victim, (after_s, is_down) in product(VICTIMS, ((0.0, True), (65.0, False))):
+            for victim, (after_s, is_down) in product(VICTIMS, ((0.0, True), (COMMIT_S / 2 + 5.0, False))):
                 world.env.at(world.env.now + after_s, partial(world.network.set_down, victim, is_down))
 
     assert world.chain is not None

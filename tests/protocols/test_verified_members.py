@@ -9,6 +9,7 @@ from typing import Any, cast
 import pytest
 from small_runs import (
     CHANNEL,
+    COMMIT_S,
     Silent,
     attack,
     build_small,
@@ -107,12 +108,12 @@ def test_who_leaves_gets_its_deposit_back_when_nothing_can_be_disputed_any_more(
 
 
 def test_a_peer_that_is_offline_when_it_is_to_leave_does_so_later() -> None:
-    crash = "faults=[{name: crash, peers: [8], start_step: 3, params: {return_after_s: 160}}]"
+    crash = f"faults=[{{name: crash, peers: [8], start_step: 3, params: {{return_after_s: {COMMIT_S + 40}}}}}]"
     world, _ = run_small("protocol.steps=30", crash, "turns=[{peer: 8, step: 6, becomes: leave}]")
     assert [fields["peer"] for fields in events(world, "Left")] == [8]
     told = [(block.timestamp_s, event) for block in world.chain.blocks for event in block.events]
     opened_s = [at_s for at_s, event in told if event.name == "StepOpened"]
-    assert min(at_s for at_s, event in told if event.name == "Left") > opened_s[3] + 160 > opened_s[6]
+    assert min(at_s for at_s, event in told if event.name == "Left") > opened_s[3] + COMMIT_S + 40 > opened_s[6]
 
 
 class Quitter(Byzantine):
@@ -177,7 +178,7 @@ def test_a_crash_costs_the_seat_in_the_end_and_never_the_deposit(where: tuple[st
 
 
 def test_a_peer_that_was_away_catches_up_and_works_again() -> None:
-    away = "faults=[{name: crash, count: 1, start_step: 3, params: {return_after_s: 150}}]"
+    away = f"faults=[{{name: crash, count: 1, start_step: 3, params: {{return_after_s: {COMMIT_S + 30}}}}}]"
     world, result = run_small(away, "protocol.steps=28")
     assert result.completed
     assert result.removals == []
@@ -200,7 +201,7 @@ def test_who_finds_nobody_to_ask_for_the_weights_asks_again_later(monkeypatch: p
         yield
 
     monkeypatch.setattr(Membership, "fetch", fetch)
-    crash = "faults=[{name: crash, count: 1, start_step: 3, params: {return_after_s: 150}}]"
+    crash = f"faults=[{{name: crash, count: 1, start_step: 3, params: {{return_after_s: {COMMIT_S + 30}}}}}]"
     _, result = run_small("protocol.steps=12", crash)
     assert result.completed
     assert asked_s

@@ -78,6 +78,8 @@ def find(where: str, name: Any, known: Mapping[str, T], kind: type | None = None
             f"{where}: {name} is an object of the class {type(found).__name__}; give a class or a function "
             "without calling it, and its arguments as params"
         )
+    elif inspect.isbuiltin(found) and not getattr(found, "__text_signature__", None):
+        raise UserError(f"{where}: {found.__name__} does not tell its parameters; wrap it in a function")
     return typing.cast("T", found)
 
 

@@ -104,7 +104,9 @@ PLACES = {
 
 @pytest.mark.parametrize("key", PLACES)
 @pytest.mark.parametrize(
-    "own", [Thing(), MadeAlready(), Thing, lambda: 1], ids=["object", "liar", "class", "function"]
+    "own",
+    [Thing(), MadeAlready(), Thing, lambda: 1, max],
+    ids=["object", "liar", "class", "function", "max"],
 )
 def test_a_thing_of_the_wrong_kind_is_a_mistake_that_names_its_key(key: str, own: object) -> None:
     changes = {"protocol.name": "all_reduce"} if key == "protocol.rule" else {}

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
+from collections.abc import Collection
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
@@ -46,9 +47,16 @@ class Step:
 
 
 class Facts:
-    """Index of a job's events."""
+    """Index of a job's events.
 
-    def __init__(self) -> None:
+    Parameters
+    ----------
+    has_remainders : bool
+        Whether each gradient takes in what compression has left out of its maker's last one.
+    """
+
+    def __init__(self, has_remainders: bool = False) -> None:
+        self._has_remainders = has_remainders
         self.steps: dict[int, Step] = defaultdict(Step)
         self.secrets: dict[tuple[int, int], int] = {}
         """What a dealer opened on chain, by output and dealer."""
@@ -160,6 +168,11 @@ class Facts:
                 count = count_checks(terms.validators, terms.n_founders, makers, contributors, at_work, liars)
                 self.steps[lock["output"]].validators = count
 
+    def who_matters(self, step: int) -> Collection[int]:
+        """Return whose gradients of a step can move the weights: those that count, or all if remainders do."""
+        found = self.steps[step]
+        return found.roots if self._has_remainders else found.counted or ()
+
     def note_wrong(self, step: int, maker: int) -> None:
         """Take the maker of a wrong or hidden gradient for a liar, and all that have called it right."""
         self.proven_liars |= {maker} | self.called_right[step, maker]
@@ -238,21 +251,21 @@ class Facts:
 
     @property
     def convicted(self) -> set[tuple[int, int]]:
-        """Steps and makers of the gradients that counted, and that the court has found wrong."""
+        """Steps and makers of the gradients that matter, and that the court has found wrong."""
         guilty = (self.cases[number] for number, found in self.verdicts.items() if found == Finding.GUILTY)
         slots = {(case.step, case.suspect) for case in guilty if case.kind == Kind.GRADIENT}
-        return {(step, maker) for step, maker in slots if maker in (self.steps[step].counted or ())}
+        return {(step, maker) for step, maker in slots if maker in self.who_matters(step)}
 
     @property
     def unjudged(self) -> set[tuple[int, int]]:
-        """Steps and makers of the gradients that counted and were accused, but on which there is no verdict."""
+        """Steps and makers of the gradients that matter and were accused, but on which there is no verdict."""
         cases = [case for case in self.cases.values() if case.kind == Kind.GRADIENT]
         accused = {slot for slot in {*self.attested, *self.unchecked} if self.was_accused(*slot)}
         accused |= {(case.step, case.suspect) for case in cases}
         # The contracts expect nothing of a banned validator, and in a copy of the closing step liars can ban one.
         accused |= {(draw.step, draw.suspect) for draw in self._closing_draws} - self.attested.keys()
         accused -= {(case.step, case.suspect) for case in cases if self.verdicts.get(case.number)}
-        return {(step, maker) for step, maker in accused if maker in (self.steps[step].counted or ())}
+        return {(step, maker) for step, maker in accused if maker in self.who_matters(step)}
 
     @property
     def last_suspects(self) -> set[int]:
@@ -261,7 +274,7 @@ class Facts:
         A vote names only the number of its case. So in a copy, votes on another case can acquit these.
         """
         cases = [case for case in self._cases_of_newest_step if case.kind == Kind.GRADIENT]
-        return {case.suspect for case in cases if case.suspect in (self.steps[case.step].counted or ())}
+        return {case.suspect for case in cases if case.suspect in self.who_matters(case.step)}
 
     @property
     def unheard(self) -> set[tuple[int, int]]:

@@ -209,7 +209,7 @@ def _least_chance(published: Published, facts: Facts) -> Fraction:
 
 def _execute(published: Published, outcome: Outcome, progress: Progress) -> Facts:
     """Execute the contracts again, and see where they stand at the end."""
-    findings, facts = outcome.findings, Facts()
+    findings, facts = outcome.findings, Facts(published.settings.learning.compression.feedback > 0)
     base = _execute_base(published, outcome) if published.is_anchored else None
     chain = Chain(published, "chain", findings)
     job = chain.job

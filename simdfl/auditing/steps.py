@@ -23,7 +23,7 @@ from contracts_model.terms import Withheld
 from simdfl.aggregation.clipping import MOST_ITERATIONS
 from simdfl.aggregation.same_bits import BITS
 from simdfl.auditing.contributions import Contributions
-from simdfl.auditing.facts import Facts, Step
+from simdfl.auditing.facts import Facts
 from simdfl.auditing.findings import Findings
 from simdfl.auditing.judging import (
     LIES,
@@ -114,7 +114,7 @@ class Steps:
         # Only now: the lies that the audit sees in other steps than the chosen ones are no fair sample.
         for step, makers in sorted(self._suspects.items()):
             if step not in chosen and facts.steps[step].counted:  # else all its lies are noted
-                self._note_lies(step, makers.intersection(self._who_matters(facts.steps[step])))
+                self._note_lies(step, makers.intersection(facts.who_matters(step)))
         return training
 
     def _make_updates(self, chosen: Collection[int], until_s: float, tick: Callable[[int], None]) -> bool:
@@ -129,7 +129,7 @@ class Steps:
                 found, state = facts.steps[step], training.last
                 if not self._check_state(step):
                     return False  # with other weights, all later gradients would seem wrong
-                makers = self._who_matters(found) if step in chosen or not found.counted else ()
+                makers = facts.who_matters(step) if step in chosen or not found.counted else ()
                 gradients = self._contributions.look_at(state, step, {*makers, *self._suspects.get(step, ())})
                 self._spare_who_had_other_weights(step, state)
                 lies = self._note_lies(step, makers)
@@ -165,7 +165,7 @@ class Steps:
                 self._findings.leave_open("what lies have cost: the time was over; allow more with --time")
                 return None
             found, rows = facts.steps[step], []
-            makers = self._who_matters(found)
+            makers = facts.who_matters(step)
             owed = learning.owed(state, found.randomness, step, makers)
             for maker in makers:
                 if self._known[step, maker] is Is.PLANTED:  # that is no lie
@@ -197,10 +197,6 @@ class Steps:
         return self._findings.require("updates", same, otherwise, step)
 
     # ---- one step
-
-    def _who_matters(self, found: Step) -> Collection[int]:
-        """Return whose gradients count in a step; all makers, where a gradient depends on those before it."""
-        return found.roots if self._learning.packing.feedback else found.counted or ()
 
     def _spare_who_had_other_weights(self, step: int, state: State) -> None:
         """Call hidden what seems wrong if its maker has named other weights, and these may be the right ones.

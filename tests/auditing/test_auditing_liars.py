@@ -183,6 +183,19 @@ def test_a_gradient_that_does_not_count_and_what_it_leaves_out(
     assert (outcome.effect >= 0.5, outcome.is_derived) == (True, False)
 
 
+@pytest.mark.parametrize("level", [0, 1, 2])
+def test_a_convicted_false_remainder_is_a_lie_although_its_gradient_did_not_count(
+    level: int, tmp_path: Path
+) -> None:
+    """The next gradient has taken it in. Level 0 called the run clean."""
+    liar = "adversaries=[{name: 'test_auditing_liars:Unseen', peers: [3], start_step: 2, stop_step: 3}]"
+    result = run_once(REMAINDERS[0], liar, "peers.count=8", "protocol.validators=3", "seed=2")
+    outcome = audit_with_head(tmp_path / "run", result, level)
+    assert outcome.banned == [3]
+    assert [(wrong.step, wrong.maker, wrong.was_caught) for wrong in outcome.wrong] == [(2, 3, True)]
+    assert outcome.verdict != "clean"
+
+
 def test_a_deleted_remainder(tmp_path: Path) -> None:
     """Without it nobody can tell what the liar owed in the step of its lie. The lie works in later ones."""
     liar = "adversaries=[{name: false_remainder, count: 1, start_step: 2, stop_step: 3}]"

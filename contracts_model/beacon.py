@@ -15,7 +15,7 @@ from __future__ import annotations
 from typing import Protocol
 
 from contracts_model.abi import Bytes, Bytes32, Bytes32s, BytesList, Uint, Uints
-from contracts_model.formats import WORD_BYTES, dealing_context, dealing_leaf, mask_bytes, read_words
+from contracts_model.formats import WORD_BITS, WORD_BYTES, dealing_context, dealing_leaf, mask_bytes, read_words
 from contracts_model.host import Host
 from contracts_model.merkle import verify_path
 from contracts_model.registry import Registry
@@ -102,9 +102,13 @@ class Beacon(Contract):
         """Say whose dealings one has got and found right. One call names them all, and the last one counts."""
         receiver = self.registry.member(ctx)
         require(self.dealing == epoch + 1, "this epoch is not being dealt")
-        right = read_words(dealers)
+        right = self._read_peers(dealers)
         self.confirmed[epoch, receiver].write(right)
         self.log(ctx, "Confirmed", epoch=epoch, receiver=receiver, dealers=mask_bytes(right))
+
+    def _read_peers(self, words: Uints) -> int:
+        """Return a set of peers as a bit mask, without needless words: all peers are sent what is logged."""
+        return read_words(words[: (self.terms.n_peers + WORD_BITS - 1) // WORD_BITS])
 
     def _count_dealers(self, ctx: Context, epoch: int, liars: int) -> int:
         """Return whose dealings count: more than `liars` receivers with a seat have found them right.
@@ -269,7 +273,7 @@ class Beacon(Contract):
         require(ctx.host.check_opening(context, commitment, secret), "the secret does not open the commitment")
         self.awaited.discard(dealer)
         self.sum = ctx.host.add_secrets(self.sum, secret)
-        lacks = read_words(missing)
+        lacks = self._read_peers(missing)
         self.log(ctx, "Revealed", output=output, dealer=dealer, secret=secret, missing=mask_bytes(lacks))
         if self.ledger.phase() == Phase.REVEAL:
             self.ledger.after_opening(ctx, lacks, self.awaited.mask().bit_count())

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from contracts_model.abi import Bytes, Bytes32, Bytes32s, Uint, Uints
 from contracts_model.beacon import Beacon
-from contracts_model.formats import mask_bytes, read_words
+from contracts_model.formats import mask_bytes
 from contracts_model.runtime import Context, external, linked, require
 from contracts_model.storage import Variable, mask_of, members
 from contracts_model.terms import Phase
@@ -95,7 +95,7 @@ class TrustedDealer(Beacon):
         """Name the contributors whose gradients one did not get; there is no secret, all else is ignored."""
         peer = self._require_awaited(ctx, output)
         self.awaited.discard(peer)
-        lacks = read_words(missing)
+        lacks = self._read_peers(missing)
         self.log(ctx, "Revealed", output=output, dealer=peer, secret=0, missing=mask_bytes(lacks))
         self.ledger.after_opening(ctx, lacks, self.awaited.mask().bit_count())
 

@@ -107,6 +107,24 @@ def test_a_long_list_of_peers_takes_no_time():
     assert time.process_time() - began_s < 1
 
 
+@pytest.mark.parametrize("withheld", [Withheld.RECOVER, Withheld.TRUSTED])
+def test_a_long_list_of_peers_makes_no_long_event(withheld):
+    """All peers are sent the events of each block, and the simulator takes these for short."""
+    stage, words = Stage(withheld=withheld).until_reveal(), [0b110] + [1] * 1000
+    output, secret, _, *proof = stage.reveal_args(0, 0)
+    stage.do(0, "beacon.reveal", output, secret, words, *proof)
+    assert stage.peers("Revealed", "missing") == [1, 2]
+    stage = Stage().until_deal()
+    stage.do(0, "beacon.confirm", 0, words)
+    assert stage.peers("Confirmed", "dealers") == [1, 2]
+
+
+def test_the_peers_of_a_large_job_take_several_words():
+    stage = Stage(257, reward_wei=1).until_deal()
+    stage.do(0, "beacon.confirm", 0, [1, 1, 1])
+    assert stage.peers("Confirmed", "dealers") == [0, 256]
+
+
 def test_the_last_secret_of_many_can_be_recovered():
     """That call also opens the next step: with 222 peers it ran out of gas, and the job ended."""
     n, liars = 48, 13

@@ -12,6 +12,7 @@ import pytest
 from audited_run import COMMIT_S, Forger, audit, build_run, publish
 
 from contracts_model.court import Kind
+from contracts_model.runtime import Event
 from contracts_model.terms import Finding
 from simdfl.auditing.contributions import HEAD_BYTES
 from simdfl.auditing.facts import Case, Facts
@@ -402,3 +403,12 @@ def test_a_convicted_gradient_that_did_not_count_is_in_no_weights() -> None:
     facts.cases = {maker: Case(maker, Kind.GRADIENT, 0, maker, 5) for maker in (1, 2, 3)}
     facts.verdicts = {1: Finding.GUILTY, 2: Finding.NOT_GUILTY, 3: Finding.GUILTY}
     assert facts.convicted == {(0, 1)}
+
+
+@pytest.mark.parametrize("has_remainders", [False, True])
+def test_a_case_on_a_gradient_that_did_not_count_matters_only_by_its_remainder(has_remainders: bool) -> None:
+    facts = Facts(has_remainders)
+    facts.steps[0].counted, facts.steps[0].roots = [1], {1: b"", 3: b""}
+    case = {"case": 1, "kind": Kind.GRADIENT, "step": 0, "suspect": 3, "accuser": 1}
+    facts.record(Event("court", "Accused", case))
+    assert (facts.unjudged, facts.last_suspects) == (({(0, 3)}, {3}) if has_remainders else (set(), set()))

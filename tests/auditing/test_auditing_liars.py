@@ -23,6 +23,7 @@ from audited_run import (
     signed,
 )
 
+from adversaries.gradient import SignFlip
 from adversaries.rounds import FalseRemainder
 from contracts_model.court import Kind
 from contracts_model.draw import read_draws
@@ -194,6 +195,19 @@ def test_a_convicted_false_remainder_is_a_lie_although_its_gradient_did_not_coun
     assert outcome.banned == [3]
     assert [(wrong.step, wrong.maker, wrong.was_caught) for wrong in outcome.wrong] == [(2, 3, True)]
     assert outcome.verdict != "clean"
+
+
+class UnseenFlip(SignFlip):
+    """Commit to a wrong gradient that nobody gets."""
+
+    sends_part = Unseen.sends_part
+
+
+def test_without_a_remainder_a_convicted_gradient_that_did_not_count_leaves_a_run_clean(tmp_path: Path) -> None:
+    liar = "adversaries=[{name: 'test_auditing_liars:UnseenFlip', peers: [3], start_step: 2, stop_step: 3}]"
+    result = run_once(liar, "peers.count=8", "protocol.validators=3", "seed=3")
+    outcome = audit_with_head(tmp_path / "run", result, 0)
+    assert (outcome.banned, outcome.verdict) == ([3], "clean")
 
 
 def test_a_deleted_remainder(tmp_path: Path) -> None:

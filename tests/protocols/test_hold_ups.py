@@ -212,6 +212,60 @@ def test_nobody_confirms_early_if_no_dealing_has_come_since() -> None:
     assert [fields["receiver"] for fields in events(world, "Confirmed")].count(min(world.honest)) == 2
 
 
+def world_with_a_late_dealer() -> Any:
+    """Return a world in which peer 9 posts its root too late for the first chance, and sends only to peer 0."""
+    world = usual_world("peers.count=10", "protocol.steps=1")
+    late = world.peers[9]
+    deal = late.preparation._deal
+
+    def deal_late(epoch: int, receivers: list[int]) -> Any:
+        yield world.env.sleep(0.8 * world.job.terms.deal_s)
+        yield from deal(epoch, receivers)
+
+    late.preparation._deal = deal_late
+    late.broadcast = lambda message: world.network.send(message, 0)
+    world.network.check_broadcasts(0, "DEALING", lambda message: message.sender != 9)
+    return world
+
+
+def test_all_have_a_late_dealing_when_one_confirms_it_early() -> None:
+    """Else its crash would leave a dealing that counts, and that no honest peer has."""
+    world, holders = world_with_a_late_dealer(), []
+    submit = world.peers[0].chain.submit
+
+    def count_holders(contract: str, function: str, *args: Any, **more: Any) -> Any:
+        if function == "confirm":
+            holders.append(sum(peer.beacon.dealt_by(9, 0) is not None for peer in world.peers))
+        return submit(contract, function, *args, **more)
+
+    world.peers[0].chain.submit = count_holders
+    assert world.run().completed
+    assert holders[1:] == [10, 10]
+    confirmed = [read_mask(fields["dealers"]) for fields in events(world, "Confirmed") if fields["receiver"] == 0]
+    assert confirmed[:2] == [list(range(9)), list(range(10))]  # only the last call counts
+
+
+def test_it_takes_time_to_check_a_late_dealing() -> None:
+    world, spent_s = world_with_a_late_dealer(), []
+    spend = world.peers[0].spend
+
+    def note(work: str, duration_s: float) -> Any:
+        if work == "beacon" and world.peers[0].beacon.dealt:
+            spent_s.append(duration_s)
+        return spend(work, duration_s)
+
+    world.peers[0].spend = note
+    assert world.run().completed
+    assert min(spent_s) == pytest.approx(spent_s[0] / 10)  # one dealer of ten
+
+
+def test_who_hears_of_the_second_chance_when_nobody_asks_any_more_vouches_for_nothing_new() -> None:
+    world = world_with_a_late_dealer()
+    stay_offline_at(world, [0], 0.7 * world.job.terms.deal_s, "DealingReopened")
+    assert world.run().completed
+    assert [fields["receiver"] for fields in events(world, "Confirmed")].count(0) == 1
+
+
 def test_who_hears_late_of_the_second_chance_vouches_for_no_newer_root_before_others_ask() -> None:
     """A liar gave its dealings to that peer alone. If it crashed after its call, a kept secret ended the job."""
     world = usual_world("peers.count=10", "protocol.steps=1")

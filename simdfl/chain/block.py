@@ -24,6 +24,7 @@ WAKING_EVENTS = {
     "DealingReopened": (None, "epoch"),
     "Unchecked": (None, "step"),
     "Dealt": ("dealer", "epoch"),
+    "Confirmed": ("receiver", "epoch"),
     "Proven": ("dealer", "output"),
     "Hearing": ("hearing", "case"),
     "Adjourned": (None, "case"),

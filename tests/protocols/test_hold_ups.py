@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Collection
 from functools import partial
 from typing import Any
@@ -17,6 +18,7 @@ from small_runs import (
     delay_some_calls,
     events,
     hold_up,
+    liars_of,
     playing,
     refuse_requests,
     removed,
@@ -243,6 +245,50 @@ def test_all_have_a_late_dealing_when_one_confirms_it_early() -> None:
     assert holders[1:] == [10, 10]
     confirmed = [read_mask(fields["dealers"]) for fields in events(world, "Confirmed") if fields["receiver"] == 0]
     assert confirmed[:2] == [list(range(9)), list(range(10))]  # only the last call counts
+
+
+def test_all_get_a_dealing_that_one_peer_has_confirmed_although_they_had_stopped_asking() -> None:
+    """In the peers' own channel, liars let one peer wait a block longer than all others, and dealt to it alone.
+
+    If it went offline at any time of that epoch, a kept secret ended the job.
+    """
+    world, holders = world_with_a_late_dealer(), []
+    preparation, deal_s = world.peers[0].preparation, world.job.terms.deal_s
+    preparation._closes_s = lambda epoch: world.peers[1].preparation._closes_s(epoch) + 0.3 * deal_s
+
+    def count_holders(block: Block) -> None:
+        if any(event.name == "DealingReopened" for event in block.events):
+            holders.append(sum(peer.beacon.dealt_by(9, 0) is not None for peer in world.peers))
+
+    world.chain.on_block.append(count_holders)
+    assert world.run().completed
+    assert holders == [10]
+
+
+class Boaster(Byzantine):
+    """Send one's dealings to nobody, and confirm them again and again."""
+
+    def acts_freely(self, powers: Powers) -> Any:
+        powers._peer.preparation._send = lambda epoch, dealer: None  # type: ignore[attr-defined]
+        refuse_requests(powers, ())
+        while powers.contracts["ledger"].clock.phase <= Phase.DEAL:
+            powers.call("beacon", "confirm", 0, [1 << powers.index])
+            yield powers.next_block()
+
+
+def test_a_liar_that_confirms_again_and_again_is_not_asked_again_and_again() -> None:
+    """Else it could fill the lines of all others with their own requests."""
+    world, asked = usual_world(playing(Boaster), "peers.count=10", "protocol.steps=1"), Counter[int]()
+    send, first, [liar] = world.network.send, min(world.honest), liars_of(world)
+
+    def count(message: Any, target: int, source: int | None = None) -> Any:
+        asked[target] += (message.topic, message.sender) == ("DEALING?", first)
+        return send(message, target, source)
+
+    world.network.send = count
+    assert world.run().completed
+    assert len(events(world, "Confirmed")) > 50
+    assert asked[max(world.honest)] < asked[liar] < 2 * asked[max(world.honest)]
 
 
 def test_it_takes_time_to_check_a_late_dealing() -> None:

@@ -10,7 +10,8 @@ from __future__ import annotations
 from collections import defaultdict
 from math import ceil, inf
 
-from contracts_model.formats import mask_words
+from contracts_model.formats import mask_words, read_mask
+from contracts_model.runtime import Event
 from contracts_model.storage import mask_of
 from simdfl.chain.prices import ProofPrices
 from simdfl.chain.profiles import ChainProfile
@@ -43,6 +44,9 @@ class Preparation:
         self._prices = ProofPrices(peer.job.scheme)
         self._confirmed: dict[int, set[int]] = defaultdict(set)
         """By epoch, whose dealings this peer has found right."""
+        self._asked: set[tuple[int, int, int]] = set()
+        """Epochs, receivers and dealers of the confirmations after which this peer has asked for dealings."""
+        peer.inbox.listen("chain:Confirmed", self._get_confirmed)
         peer.inbox.listen("chain:Dealt", lambda epoch, dealer, event: self._send(epoch, dealer))
         peer.inbox.listen("chain:DealingReopened", lambda epoch, source, event: self._check_again(epoch))
 
@@ -211,6 +215,21 @@ class Preparation:
         self._confirmed[epoch] |= right
         if peer.index in peer.history.seated:  # nothing else counts
             peer.chain.submit("beacon", "confirm", epoch, mask_words(mask_of(self._confirmed[epoch])))
+
+    def _get_confirmed(self, epoch: int, receiver: int, event: Event) -> None:
+        """Ask a peer for the dealings that it has confirmed, and that are not here.
+
+        With the liars' confirmations, one honest one makes them count. So whenever and however that peer has got
+        them, it must not remain the only one that has them.
+        """
+        peer, beacon = self._peer, self._beacon
+        if not self._peers_check or epoch not in beacon.dealt or receiver == peer.index:
+            return
+        missing = peer.history.dealing_roots[epoch].keys() - peer.inbox.peek("DEALING", epoch).keys()
+        for dealer in sorted(missing - {peer.index}):
+            if (epoch, receiver, dealer) not in self._asked and dealer in read_mask(event.fields["dealers"]):
+                self._asked.add((epoch, receiver, dealer))
+                peer.also(beacon.get(epoch, dealer, peer.env.now + peer.job.terms.deal_s, receiver))
 
     def _find_wrong(self, epoch: int, dealer: int) -> int | None:
         """Return the position of a dealer's last invalid dealing in an epoch, or None if one finds nothing wrong.

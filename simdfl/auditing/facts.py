@@ -169,7 +169,7 @@ class Facts:
                 self.steps[lock["output"]].validators = count
 
     def who_matters(self, step: int) -> Collection[int]:
-        """Return whose gradients of a step can move the weights: those that count, or all if remainders do."""
+        """Return whose gradients of a step are audited: those that count, or all if they have remainders."""
         found = self.steps[step]
         return found.roots if self._has_remainders else found.counted or ()
 

@@ -18,20 +18,20 @@ COMMON_CALLS = ("prove", "vote")
 OTHERS_SHARE = 1 / 3
 """Peers wait for each other's calls without offering more while all others take no more of a block than this."""
 PATIENT_BLOCKS = 3
-"""For so many blocks in all, a peer waits for the others' common calls without offering more."""
+"""For this many blocks in all, a peer waits for the others' common calls without offering more."""
 MOST_BLOCKS = 3
-"""After one full block, a call makes up for so many at most. Else a few cheap ones would cost peers a fortune."""
+"""After one full block, a call makes up for this many at most. Else cheap ones would cost peers a fortune."""
 ORDINARY_GAS = 100_000
 """What a call takes, as a rule, if it does not end a phase."""
 DEAR_BLOCKS = 17
 """Spare blocks in each half of a deadline where it costs money or work to be late, or ends the job. With three
 for the calls, such a deadline has forty blocks, and to pay for them all is too dear."""
 USUAL_DEPTH = 4
-"""For forks of up to so many blocks, these spare blocks are enough."""
+"""For forks of up to this many blocks, these spare blocks are enough."""
 
 
 def dear_blocks(chain: ChainProfile) -> int:
-    """Return so many spare blocks that it is too dear to pay for them all.
+    """Return how many spare blocks make it too dear to pay for them all.
 
     Peers raise a tip only when a block counts. So it takes longer to get dear where forks are deeper than usual.
     """

@@ -31,7 +31,7 @@ from simdfl.scenario.terms import USUAL_S
 from simdfl.simulation import RunResult, World, build
 
 COMMIT_S = USUAL_S["commit_s"]
-"""The deadline for commitments in these runs: who is away for longer misses it."""
+"""The usual deadline for commitments: a peer that is away for longer misses it."""
 
 TEXT = """
 name: audited

@@ -33,7 +33,7 @@ learning: {model: {name: logistic}, evaluate_every: 4}
 """
 
 COMMIT_S = USUAL_S["commit_s"]
-"""The deadline for commitments in these runs: who is away for longer misses it."""
+"""The usual deadline for commitments: a peer that is away for longer misses it."""
 
 SOON = ("protocol.steps=14", "protocol.validators=4", "contracts.assumed_byzantine=2")
 """So many validators that each of two liars is met within these steps, but for once in 500 runs."""

@@ -305,14 +305,14 @@ def test_it_takes_time_to_check_a_late_dealing() -> None:
     assert min(spent_s) == pytest.approx(spent_s[0] / 10)  # one dealer of ten
 
 
-def test_who_hears_of_the_second_chance_when_nobody_asks_any_more_vouches_for_nothing_new() -> None:
+def test_a_peer_that_hears_of_the_second_chance_when_nobody_asks_any_more_vouches_for_nothing_new() -> None:
     world = world_with_a_late_dealer()
     stay_offline_at(world, [0], 0.7 * world.job.terms.deal_s, "DealingReopened")
     assert world.run().completed
     assert [fields["receiver"] for fields in events(world, "Confirmed")].count(0) == 1
 
 
-def test_who_hears_late_of_the_second_chance_vouches_for_no_newer_root_before_others_ask() -> None:
+def test_a_peer_that_hears_late_of_the_second_chance_vouches_for_no_newer_root_before_others_ask() -> None:
     """A liar gave its dealings to that peer alone. If it crashed after its call, a kept secret ended the job."""
     world = usual_world("peers.count=10", "protocol.steps=1")
     late, reopened = world.peers[9], world.env.event()

@@ -221,14 +221,16 @@ class Beacon:
     def get(self, epoch: int, dealer: int, until_s: float, holder: int | None = None) -> Life:
         """Get dealings that did not come: a liar may have sent them to too few for a recovery.
 
-        All others are asked again, always after twice the time: they may not have it yet. A peer that gets it
-        offers it to all, and those take it that have asked. Else it might vouch for dealings that no other honest
-        peer has, and go offline. If a `holder` has said that it has them, only that one is asked.
+        A `holder` has said that it has them; if there is none, all others are asked. They are asked again, always
+        after twice the time: they may not have them yet. A peer that gets them offers them to those whom it has
+        asked, and those take them that have asked too. Else it might vouch for dealings that no other honest
+        peer has, and go offline.
         """
         peer, wait_s = self.peer, self.peer.chain.pause_s
+        receivers = peer.history.receivers[epoch] if holder is None else [holder]
+        others = [other for other in receivers if other != peer.index]
         while self.dealt_by(dealer, epoch) is None and peer.env.now < until_s and not peer.over.triggered:
-            others = [other for other in peer.history.receivers[epoch] if other != peer.index]
-            for other in others if holder is None else [holder]:
+            for other in others:
                 self._requests.ask(other, "DEALING?", "DEALING", epoch, dealer)
             again_s = min(until_s, peer.env.now + wait_s)
             yield peer.inbox.collect("DEALING", epoch, {dealer}, again_s) | peer.over

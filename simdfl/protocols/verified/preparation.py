@@ -57,6 +57,8 @@ class Preparation:
         while True:
             yield peer.inbox.collect("chain:EpochOpened", epoch, 1)
             receivers = peer.history.receivers[epoch]
+            self._confirmed.pop(epoch - 1, None)  # one can confirm only for the newest epoch
+            self._asked.clear()
             if peer.index in receivers:
                 if self._peers_check:
                     peer.also(self._check(epoch, receivers))
@@ -219,8 +221,8 @@ class Preparation:
     def _get_confirmed(self, epoch: int, receiver: int, event: Event) -> None:
         """Ask a peer for the dealings that it has confirmed, and that are not here.
 
-        With the liars' confirmations, one honest one makes them count. So whenever and however that peer has got
-        them, it must not remain the only one that has them.
+        One honest confirmation and those of the liars make a dealing count. So that peer must not remain the only
+        one that has it, whenever and however it has got it.
         """
         peer, beacon = self._peer, self._beacon
         if not self._peers_check or epoch not in beacon.dealt or receiver == peer.index:

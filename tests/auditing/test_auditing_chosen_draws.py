@@ -76,6 +76,7 @@ def test_steps_without_any_draw_excuse_no_lies(tmp_path: Path) -> None:
     assert outcome.verdict == "violation"
 
 
+@pytest.mark.slow
 def test_an_audit_knows_how_many_validators_the_contracts_draw() -> None:
     """They are fewer among few peers, and more when a liar is banned; a newcomer may be a liar again."""
     job = ("peers.count=9", "protocol.steps=22", "protocol.validators=4", "contracts.assumed_byzantine=2")

@@ -48,6 +48,7 @@ def test_validators_of_lies_at_weights_that_nobody_has_named(tmp_path: Path) -> 
     assert not outcome.is_derived
 
 
+@pytest.mark.slow
 def test_validators_of_lies_whose_remainders_are_deleted(tmp_path: Path) -> None:
     """No key was needed to make this run clean."""
     world = build_run(
@@ -172,6 +173,7 @@ def test_a_majority_that_leaves_an_honest_peer_behind_and_bans_it(tmp_path: Path
     assert 7 not in {one["maker"] for one in as_record(outcome)["exceptions"]}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "more",
     [
@@ -205,6 +207,7 @@ def test_level_one_names_no_honest_peer_that_was_left_behind(tmp_path: Path) -> 
     assert victim not in {one["maker"] for outcome in outcomes for one in as_record(outcome)["exceptions"]}
 
 
+@pytest.mark.slow
 def test_level_two_names_no_honest_newcomer_that_was_left_behind(tmp_path: Path) -> None:
     """On probation it names no weights, so nothing on the chain shows that it has others."""
     step = 4

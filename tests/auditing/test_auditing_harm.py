@@ -116,6 +116,7 @@ def test_a_gradient_that_does_not_count_leaves_something_out_all_the_same(
     assert np.array_equal(train_without_lies(publish(tmp_path / "run", result), monkeypatch), result.params)
 
 
+@pytest.mark.slow
 def test_too_few_test_records_excuse_no_lies(tmp_path: Path) -> None:
     """The model called every digit a seven, and with four records that could have been chance."""
     settings = ("protocol.steps=30", "protocol.clip_radius=15", "contracts.assumed_byzantine=2")

@@ -64,6 +64,7 @@ def deal_after_the_draw(liar: Any) -> None:
     liar.choice.drawn_lot, preparation._deal = drawn_lot, deal_late
 
 
+@pytest.mark.slow
 def test_a_secret_that_is_dealt_after_the_draw_excuses_no_error(tmp_path: Path) -> None:
     """Just those of its gradients were wrong that nobody checked, so the audit called the draws unfair."""
     job = ("protocol.steps=30", "protocol.validators=3", "protocol.canary_permille=200")

@@ -135,6 +135,7 @@ def test_lies_that_move_the_weights_a_little_and_change_all_answers(first: str, 
     assert outcome.verdict == "not derived"
 
 
+@pytest.mark.slow
 def test_settings_that_make_a_useless_model(tmp_path: Path) -> None:
     """Nobody lies here. Of the digits, all but one are for testing, and that one is a seven."""
     result = run_once("learning.dataset={name: digits, params: {test_fraction: 0.9995}}")
@@ -404,6 +405,7 @@ def test_liars_that_choose_who_is_checked(tmp_path: Path) -> None:
     assert (found(outcome), outcome.verdict) == ([], "not derived")
 
 
+@pytest.mark.slow
 def test_a_planted_error_of_which_no_judge_could_know(tmp_path: Path) -> None:
     """Its maker keeps the secret that says so, an accomplice calls it right, and a third liar accuses that one.
 
@@ -558,6 +560,7 @@ class Jamming(Byzantine):
         return True
 
 
+@pytest.mark.slow
 def test_liars_that_fill_the_lines_of_their_validators(tmp_path: Path) -> None:
     """Nobody else checked their gradients: they lied for ever, and the audit called the draws unfair."""
     lines = ("network.uplink_mbps=1000", "network.downlink_mbps=1")

@@ -63,6 +63,7 @@ def test_a_copy_in_which_the_case_waits_for_ever(says: list[Any], tmp_path: Path
     assert (believed.verdict, [lie.is_hidden for lie in believed.wrong]) == ("derived with lies", [True])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("honest_votes", "verdict"), [(0, "clean"), (1, "derived with lies")])
 def test_level_0_believes_only_more_judges_than_can_lie(honest_votes: int, verdict: str, tmp_path: Path) -> None:
     """Else liars could make any run look bad while the other judges are offline."""

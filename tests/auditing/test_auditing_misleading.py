@@ -22,6 +22,7 @@ from simdfl.scenario import loads
 from simdfl.simulation import build
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("apart", [1.4, 3.0, 8.0])
 def test_a_true_aggregate_that_has_not_come_to_rest_is_explained(apart: float) -> None:
     """Four lies nearly cancel, so that it creeps from one half of the honest gradients to the other."""

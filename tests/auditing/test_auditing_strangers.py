@@ -376,6 +376,7 @@ def test_a_link_tells_nothing_of_the_auditors_files(tmp_path: Path, name: str) -
     assert as_text(audit(folder)) == without
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("closes", [0, 2])
 def test_a_copy_that_ends_before_a_verdict(closes: int, tmp_path: Path) -> None:
     """A lie of the last step is judged when the job is done. Without these votes the run was clean at level 0.

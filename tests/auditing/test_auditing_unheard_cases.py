@@ -51,6 +51,7 @@ class BansItself(Byzantine):
         powers.call("beacon", "dispute", *proof, gas_limit=10_000_000, tips=10)
 
 
+@pytest.mark.slow
 def test_a_liar_that_has_itself_banned_before_its_case_is_not_clean(tmp_path: Path) -> None:
     liar = f"adversaries=[{{name: '{__name__}:BansItself', count: 1}}]"
     cheap = ("beacon.group=ideal", "learning.model.name=logistic", "protocol.steps=20", liar)
@@ -168,6 +169,7 @@ class Martyr(Byzantine):
         powers.call("beacon", "dispute", *proof, gas_limit=10_000_000, tips=10)
 
 
+@pytest.mark.slow
 def test_level_zero_takes_no_judge_for_a_liar_that_called_an_unheard_gradient_right(tmp_path: Path) -> None:
     """They were right. With private data, no other level can derive a run."""
     liar = f"adversaries=[{{name: '{__name__}:Martyr', count: 1}}]"

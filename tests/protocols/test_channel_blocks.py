@@ -190,6 +190,7 @@ def test_a_block_whose_maker_falls_silent_with_its_certificate_stops_nobody() ->
     assert {event.fields["peer"] for event in base if event.name == "Withdrawn"} == set(range(10)) - silent
 
 
+@pytest.mark.slow
 def test_who_keeps_the_votes_on_a_block_does_not_stop_the_channel() -> None:
     """It was always one of these five to whom the others sent their votes next, and so for ever."""
     channel = ("protocol.anchoring.policy=epoch", "contracts.deal_s=60", "beacon.epoch_outputs=64")
@@ -302,6 +303,7 @@ class Stingy(Locker):
         return peers if is_first else []
 
 
+@pytest.mark.slow
 def test_who_lacks_a_certificate_gets_it_although_too_few_vote_again() -> None:
     world = run_lockers(6, 1, {3}, set(), "faults=[{name: crash, count: 2, start_step: 1}]", liar=Stingy)
     assert len(rested(world) & world.honest) == 2
@@ -368,6 +370,7 @@ class Ender(Eclipser):
         return None
 
 
+@pytest.mark.slow
 def test_who_shows_its_blocks_to_a_quorum_only_does_not_end_the_job() -> None:
     _, result = run_eclipse(Ender)
     assert result.completed, (result.outcome, result.removals)

@@ -387,6 +387,7 @@ def test_contributions_are_paid_with_the_longest_valuation_that_is_accepted() ->
     assert len(events(world, "ContributionPaid")) == world.job.terms.contribution_rounds
 
 
+@pytest.mark.slow
 def test_a_peer_loses_no_call_if_it_makes_more_at_once_than_can_wait() -> None:
     """Liars let hundreds of votes fall due at once. One was dropped, and no later call of that judge got in."""
     world = build_small(*CHANNEL, "protocol.steps=8", "network.uplink_mbps=1000", "network.downlink_mbps=1000")

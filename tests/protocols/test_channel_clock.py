@@ -62,6 +62,7 @@ class Staller(Byzantine):
         powers.call("ledger", "advance")
 
 
+@pytest.mark.slow
 def test_who_holds_up_the_channel_while_some_are_offline_costs_no_other_peer_money() -> None:
     """Without the votes of liars no block came, and a deadline passed: five secrets that waited were too late."""
     job = ("protocol.anchoring.policy=epoch", "peers.count=20", "contracts={}", "beacon.epoch_outputs=16")
@@ -311,6 +312,7 @@ class Quitter(Byzantine):
         powers.call("treasury", "fund")
 
 
+@pytest.mark.slow
 def test_a_run_ends_whose_channel_stops_after_the_last_step() -> None:
     away = "faults=[{name: crash, count: 2, start_step: 3}]"
     world = default_channel("protocol.steps=4", playing(Quitter, 4), away)
@@ -436,6 +438,7 @@ def test_liars_cannot_slow_the_clock_so_much_that_the_base_chain_stops_waiting(l
     assert world.chains.base.job.anchor.is_settled
 
 
+@pytest.mark.slow
 def test_nobody_rests_with_the_shortest_time_for_secrets() -> None:
     """The block with the lock came so late that nobody waited for any gradient."""
     with pytest.raises(UserError, match="reveal_s") as refusal:
@@ -587,6 +590,7 @@ class Abstainer(Secretive):
         powers.call("treasury", "fund")
 
 
+@pytest.mark.slow
 def test_who_is_offline_for_a_moment_whenever_a_round_begins_still_votes() -> None:
     """Two such peers were never asked again, and without the votes of liars the channel stood still for good."""
     agree(is_on=False)

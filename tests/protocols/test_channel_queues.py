@@ -245,6 +245,7 @@ class FirstToRegister(Byzantine):
     shows_block = shows_certificate = sends_vote
 
 
+@pytest.mark.slow
 def test_one_liar_does_not_end_the_registration() -> None:
     """Its deadline left time only for the calls on the base chain."""
     world = default_channel("learning.privacy.data=private", "protocol.steps=3", liars((FirstToRegister, 1)))

@@ -72,6 +72,7 @@ class Hesitant(Byzantine):
                     self.coalition.notes["shows"] = True
 
 
+@pytest.mark.slow
 def test_who_shows_its_judges_late_what_they_need_does_not_go_free() -> None:
     slow = ("chain.profile=ethereum_l1", "contracts.deal_s=200", "contracts.register_s=120")
     private = ("learning.privacy.data=private", "protocol.canary_permille=200", "protocol.steps=24")
@@ -186,6 +187,7 @@ class Crowd(Byzantine):
         return [case["suspect"]]
 
 
+@pytest.mark.slow
 def test_who_cannot_show_its_judges_all_in_time_keeps_its_deposit() -> None:
     """Its line was full until its time was over, and what judges had not seen spoke against it."""
     world = build_small(playing(Crowd, 2), *LARGE, "protocol.steps=14", "contracts.vote_s=300", seed=4)
@@ -227,6 +229,7 @@ def test_who_was_offline_when_it_accused_a_validator_keeps_its_deposit(hearings:
     assert not removed(result, "banned", byzantine=False)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("accused", [attack("stake_griefing", 2), "protocol.canary_permille=300"])
 def test_who_is_accused_has_time_to_show_all_judges_what_they_need(accused: str) -> None:
     """With hearings of 90 s, liars took the seats of seven honest peers, for nothing, and the job ended.
@@ -263,6 +266,7 @@ class Vulture(Byzantine):
                     return
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("settings", [(DEVICES_DIFFER,), STRETCHES])
 def test_who_was_offline_when_it_sent_its_gradient_keeps_its_deposit(settings: tuple[str, ...]) -> None:
     """Where devices differ, its judges need the gradient, and nobody had it."""

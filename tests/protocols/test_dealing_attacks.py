@@ -69,6 +69,7 @@ class Hider(Byzantine):
         return False
 
 
+@pytest.mark.slow
 def test_what_nobody_has_ends_no_job() -> None:
     """Nobody could put the secret together: one liar ended the job, and got its deposit back."""
     _, result = run_small(playing(Hider), "protocol.steps=4")
@@ -376,6 +377,7 @@ class Timekeeper(Byzantine):
             self.coalition.notes["is_on"] = False
 
 
+@pytest.mark.slow
 def test_who_fills_twelve_blocks_with_tiny_tips_takes_no_seat() -> None:
     """Half of the time for dealing has few blocks. Who missed them had to rest, and twice it cost its seat."""
     job = ("peers.count=16", "contracts.assumed_byzantine=null", "contracts.deal_s=null", "protocol.steps=10")

@@ -113,6 +113,7 @@ class OnlyOne(Byzantine):
         yield from ()
 
 
+@pytest.mark.slow
 def test_requests_for_dealings_that_are_held_up_end_no_job() -> None:
     """Peers took no answer that began more than two seconds after their request."""
     world = narrow_world(OnlyOne, 5, 20, 2, "protocol.steps=15")

@@ -127,6 +127,7 @@ def test_who_must_ask_for_a_gradient_still_has_time_for_its_call() -> None:
     assert not rested(world)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("block_s", [2, 12])
 def test_who_must_ask_for_a_gradient_is_not_late_after_a_hold_up_and_twelve_blocks_more(block_s: int) -> None:
     """Each peer that it had to ask left one block less to pay for: a rest cost 3 ETH in place of 1,000."""
@@ -158,6 +159,7 @@ def requests_for_gradients(*changes: str) -> tuple[Any, list[dict[tuple[int, int
     return world, [dict(requests) for requests in asked]
 
 
+@pytest.mark.slow
 def test_who_lacks_a_short_gradient_that_counts_has_it_after_three_tries() -> None:
     """Liars saw whom it would ask, and gave theirs to others: it took 21 tries, and a rest cost 1 ETH."""
     world, (_, later) = requests_for_gradients()
@@ -291,6 +293,7 @@ def hold_blocks_before_rest_ends(world: Any, victim: int) -> None:
     listeners[f"BLOCK:{chain.name}"] = hold
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [0, 9])
 def test_who_comes_back_from_a_rest_has_time_to_ask_liars_for_weights(seed: int) -> None:
     """It waited two blocks for each one that gave no answer, however slow the chain was."""

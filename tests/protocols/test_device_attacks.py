@@ -68,6 +68,7 @@ class Giant(DataAttack):
         return Noise(1e14)
 
 
+@pytest.mark.slow
 def test_private_examples_on_which_devices_differ_cost_no_validator_its_deposit() -> None:
     """Most judges found the gradient right, and banned who had another device."""
     world = build_small(playing(Giant, 2), *JOB, "learning.privacy.data=private", "learning.model.name=mlp")
@@ -230,6 +231,7 @@ class Negator(Byzantine):
                         powers.send(draw.validator, "SHOWN STRETCH", draw.step, Stretch(*negated))
 
 
+@pytest.mark.slow
 def test_a_validator_is_not_shown_other_zeros_than_the_judges() -> None:
     """They made another message in half precision, and the validator lost its deposit for what it had seen."""
     half = "learning.compression.name=float16"
@@ -275,6 +277,7 @@ def test_honest_devices_agree_on_a_gradient_of_any_size_and_on_nothing_else(size
     assert not is_within(tolerance(devices, ours), np.ones(100, np.float32), ours)
 
 
+@pytest.mark.slow
 def test_a_run_in_stretches_says_how_seldom_a_lie_is_found() -> None:
     """A liar need be wrong in only one of them."""
     rounds = "learning.local_steps={{count: 4, stretches: {}}}"

@@ -166,6 +166,7 @@ def test_cases_about_planted_errors_do_not_pile_up() -> None:
     assert sum(not count["counted"] for count in events(world, "Counted")) < 30
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("job", "suspects", "plants"),
     [

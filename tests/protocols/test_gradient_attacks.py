@@ -96,6 +96,7 @@ class Generous(Byzantine):
         return share + bytes(60_000_000)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("liars", [(Heavy, 1), (Generous, 2)])
 def test_nobody_passes_on_what_it_would_not_take(liars: tuple[type[Byzantine], int]) -> None:
     """Else no gradient came in time."""
@@ -112,6 +113,7 @@ class Giant(Byzantine):
         return np.full(650, -1e9, np.float32) if turn.step in (2, 3) else turn.own_gradient()
 
 
+@pytest.mark.slow
 def test_a_contribution_of_any_size_moves_the_weights_little() -> None:
     def moved(*more: str) -> float:
         ends = [run_small("protocol.steps=5", *more, *liar)[1].params for liar in ((), (playing(Giant),))]
@@ -176,6 +178,7 @@ class Newcomer(Byzantine):
                     return
 
 
+@pytest.mark.slow
 def test_who_was_not_there_judges_nobody() -> None:
     joins = ("contracts.probation_steps=2", "protocol.steps=24", "membership=[{count: 1, join_step: 2}]")
     world, result = run_small(playing(Newcomer), *joins)

@@ -336,6 +336,7 @@ def test_a_peer_that_hears_late_of_the_second_chance_vouches_for_no_newer_root_b
     assert first_s > reopened.value + world.job.terms.deal_s / 4  # then all ask for what they lack
 
 
+@pytest.mark.slow
 def test_a_newcomer_gets_a_second_chance_to_deal() -> None:
     """Only those with a seat did, so liars could keep it on probation for ever."""
     joins = ("membership=[{count: 1, join_step: 2}]", "contracts.probation_steps=2")

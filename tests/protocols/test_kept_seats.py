@@ -43,6 +43,7 @@ def watch_calls(world: Any) -> list[Any]:
     return calls
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("policy", ["step", "epoch"])
 def test_who_gets_no_weights_after_its_rests_keeps_its_seat(policy: str) -> None:
     """Liars held up gradients, so that it needed weights, and asked everybody for these. It lost its seat."""

@@ -41,6 +41,7 @@ def lose(world: World, is_lost: Callable[[Message], bool]) -> None:
     world.network.broadcast = lambda message: broadcast(message, [] if is_lost(message) else None)
 
 
+@pytest.mark.slow
 def test_a_call_that_gossip_has_lost_costs_no_seat() -> None:
     """Only its sender had it, and liars let that peer's turns pass until its secret was overdue."""
     world = default_channel("protocol.steps=2", playing(Smotherer, 4), seed=2)

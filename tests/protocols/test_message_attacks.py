@@ -195,6 +195,7 @@ def test_who_asks_for_weights_keeps_nobody_from_gradients() -> None:
     assert not rested & set(world.honest)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("times_as_long", [1, 1000])
 def test_nobody_takes_weights_that_it_has_not_asked_for(times_as_long: int) -> None:
     """A liar sent everybody the right ones, in all names. Their lines were full, and nearly all had to rest."""
@@ -266,6 +267,7 @@ def interrupt_step(world: World, peer: int, step: int, for_s: float) -> None:
     world.chain.on_block.append(interrupt)
 
 
+@pytest.mark.slow
 def test_who_comes_back_does_not_ask_all_liars_before_the_first_honest_peer() -> None:
     """Else it got the weights too late, missed its deadline again, and lost its seat."""
     world = build_small("peers.count=16", "contracts.assumed_byzantine=5", "protocol.steps=22")

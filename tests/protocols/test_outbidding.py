@@ -61,6 +61,7 @@ class Outbidder(Byzantine):
         call_nonsense(powers, tips, calls=4 - (powers.index == min(self.accomplices())))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("fork", "held_blocks"), [(0, 8), (4, 8), (4, 2)])
 def test_to_keep_secrets_out_costs_more_than_it_harms(fork: int, held_blocks: int) -> None:
     """Tips grew only with every other block, or every fifth: four seats and 16 ETH cost as little as 0.06."""

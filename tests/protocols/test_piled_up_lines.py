@@ -256,6 +256,7 @@ def rest_on_a_narrow_line(seed: int) -> Any:
     return world
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [13, 58])
 def test_a_resting_peer_that_needs_long_weights_is_in_time(seed: int) -> None:
     """It took gradients for as long as weights take, and then waited behind them for a liar's answer."""
@@ -444,6 +445,7 @@ class Asker(Byzantine):
                     ask(powers, newcomer, "STATE?", max(0, history.open_step - back), None)
 
 
+@pytest.mark.slow
 def test_the_first_gradient_of_a_newcomer_arrives() -> None:
     late = "membership=[{join_step: 1}]", "contracts.probation_steps=3", "protocol.steps=36"
     world = usual_world(*late, *lines(100), "learning.nominal_parameters=10000000", playing(Asker))

@@ -81,6 +81,7 @@ class Glancer(Byzantine):
 ROUNDS = ("learning.local_steps={count: 5, optimiser: {name: adamw, learning_rate: 0.01}}",)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("settings", [(), ROUNDS, (DEVICES_DIFFER,), ("learning.compression.name=float16",)])
 def test_a_planted_error_cannot_be_seen_at_a_glance(settings: tuple[str, ...]) -> None:
     """It was in one number, or in all steps of a round, and looked like no honest update."""
@@ -197,6 +198,7 @@ def test_who_finds_planted_errors_lets_nobody_rest_where_it_takes_long_to_show_t
     assert not events(world, "Rests")
 
 
+@pytest.mark.slow
 def test_nobody_is_banned_for_an_error_that_it_had_to_plant_however_small_it_is() -> None:
     """Validators saw it, and for judges it was too small to be one: eight of ten honest peers were banned."""
     rough = "protocol.arithmetic={name: tolerant, relative_error: 0.003}"

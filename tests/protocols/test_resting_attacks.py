@@ -180,6 +180,7 @@ def outrun(liar: type[Byzantine], seed: int) -> tuple[World, RunResult]:
     return world, result
 
 
+@pytest.mark.slow
 def test_who_is_back_from_its_rest_does_not_wait_for_a_majority_that_needs_it() -> None:
     """It took only the weights of the newest step, which no majority named without it. So it lost its seat."""
     assert outrun(Outrunner, 1)[1].removals == []

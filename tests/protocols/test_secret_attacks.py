@@ -368,6 +368,7 @@ class Jammer(Byzantine):
         powers.send([self.coalition.n_peers] * 30_000, "NONSENSE", 0, None, size_bytes=1_000_000)
 
 
+@pytest.mark.slow
 def test_many_long_messages_to_the_makers_of_blocks_keep_no_call_out() -> None:
     """Each call got as little of their line as each of these messages, and came after the deadline."""
     job = (playing(Jammer), "peers.count=20", "protocol.steps=4", "contracts.recover_s=null")

@@ -71,7 +71,7 @@ from adversaries.validation import (
 )
 from simdfl.errors import UserError
 from simdfl.peers.behaviour import Behaviour, Byzantine, Turn
-from simdfl.registry import bind, bind_rest, find, parameters_of, spelled
+from simdfl.plugins.registry import bind, bind_rest, find, parameters_of, spelled
 
 __all__ = ["ADVERSARIES", "FAULTS", "make_adversary", "make_attack", "make_fault"]
 

@@ -32,8 +32,8 @@ os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
 os.environ.setdefault("VECLIB_MAXIMUM_THREADS", "1")  # the BLAS of numpy on macOS is Accelerate
 
 # What XLA has compiled is kept between processes; it is the same code, so no bit changes. Read as NPROC is.
-import_module("simdfl.folders").use_compilation_cache()
-import_module("simdfl.accelerators").configure()
+import_module("simdfl.support.folders").use_compilation_cache()
+import_module("simdfl.support.accelerators").configure()
 import_module("simdfl.releases.old_modules").install()
 
 __version__ = "0.3.0"
@@ -41,9 +41,11 @@ __all__ = ["UserError", "audit", "load", "simulate", "vary"]
 
 
 def __getattr__(name: str) -> Any:
+    if f"simdfl.{name}" in import_module("simdfl.releases.old_names").MODULES:
+        return import_module(f"simdfl.{name}")
     if name not in __all__:
         raise AttributeError(f"module 'simdfl' has no attribute {name!r}")
-    import_module("simdfl.machine").check_system()
+    import_module("simdfl.support.machine").check_system()
     return getattr(import_module("simdfl.api"), name)
 
 

@@ -14,7 +14,7 @@ from time import perf_counter
 from typing import TYPE_CHECKING, Any
 
 from simdfl.errors import UserError
-from simdfl.interrupts import held
+from simdfl.support.interrupts import held
 
 # What else is needed is imported later, while other processes start.
 with held(signal.SIGINT):

@@ -11,16 +11,16 @@ from typing import Any
 
 import topologies
 from adversaries import ALWAYS
+from simdfl.inputs.typed_values import schema_of
 from simdfl.learning.local_steps import LOCAL_OPTIMISERS
 from simdfl.learning.losses import LOSSES
 from simdfl.learning.partitioners import PARTITIONS
 from simdfl.names import KINDS
+from simdfl.plugins.registry import parameters_of
 from simdfl.protocols import PROTOCOLS
-from simdfl.registry import parameters_of
 from simdfl.scenario.catalogue import CATALOGUE_FILE, KINDS_AT
 from simdfl.scenario.schema import SCHEMA_FILE, schema_text
 from simdfl.simulation.conditions import UNLIMITED
-from simdfl.typed_values import schema_of
 
 REGISTRIES: Mapping[str, Mapping[str, Any]] = {
     "protocols": dict.fromkeys(PROTOCOLS),

@@ -4,7 +4,7 @@ Exit status of every command: 0 done; 1 a protocol gave its job up, or an audit 
 the input, or a run that an audit could not derive; 3 an audit derived a run, but with lies; 130 interrupted.
 A mistake is one sentence on standard error. SIGTERM ends a command as Ctrl-C does.
 
-Nothing heavy is imported before it is needed, and signals wait while it is (see :mod:`simdfl.interrupts`).
+Nothing heavy is imported before it is needed, and signals wait while it is (:mod:`simdfl.support.interrupts`).
 """
 
 from __future__ import annotations
@@ -25,12 +25,12 @@ from typing import Any, NoReturn
 
 from simdfl import __version__
 from simdfl.errors import UserError, WrongPlace, on_one_line, printable, unknown_name
-from simdfl.interrupts import held
-from simdfl.machine import check_system
 from simdfl.notices import brief_warnings
-from simdfl.own_code import look_in_working_folder
+from simdfl.plugins.own_code import look_in_working_folder
 from simdfl.releases.old_flags import current_words
 from simdfl.studies.figures import NAMES
+from simdfl.support.interrupts import held
+from simdfl.support.machine import check_system
 
 DONE = 0
 GIVEN_UP = 1
@@ -68,7 +68,7 @@ def _main(argv: list[str] | None) -> int:
         if arguments.limit_message and not (arguments.time > 0 and arguments.memory > 0):
             raise UserError("--time and --memory take numbers above 0")
         if arguments.limit_message and argv is None:
-            from simdfl.budget import fork_and_watch
+            from simdfl.support.watchdog import fork_and_watch
 
             fork_and_watch(arguments.limit_message, arguments.time, arguments.memory)
         command: Callable[[argparse.Namespace], int] = arguments.command
@@ -718,7 +718,7 @@ def doctor(arguments: argparse.Namespace) -> int:
     # The test compiles each program twice, which the cache on disk would skip.
     os.environ.setdefault("JAX_ENABLE_COMPILATION_CACHE", "false")
     with held(signal.SIGINT, signal.SIGTERM):
-        from simdfl.doctor import examine
+        from simdfl.commands.doctor import examine
     return DONE if examine() else GIVEN_UP
 
 

@@ -14,7 +14,7 @@ from collections.abc import Iterable
 from functools import partial
 from typing import Any
 
-from simdfl.spelling import suggest
+from simdfl.plugins.spelling import suggest
 
 
 class SimdflError(Exception):

@@ -29,7 +29,7 @@ from simdfl.learning.optimisers import OPTIMISERS
 from simdfl.learning.partitioners import PARTITIONS
 from simdfl.learning.schedules import SCHEDULES
 from simdfl.network.strategies import STRATEGIES
-from simdfl.registry import parameters_of
+from simdfl.plugins.registry import parameters_of
 from simdfl.results.columns import TABLES
 from simdfl.results.plain_text import INDENT, beside, entries, section_lines, sections, without_markup, wrapped
 from simdfl.scenario.load import SHIPPED

@@ -34,7 +34,7 @@ import_module("simdfl")  # it reads these settings, and must come before numpy
 
 def copy_missing(source: Path, target: Path, since_s: float = 0.0) -> None:
     """Copy files that are not there and not older, each whole or not at all; nothing if a folder is read-only."""
-    from simdfl.folders import write_whole
+    from simdfl.support.folders import write_whole
 
     with suppress(OSError):
         for file in source.rglob("[!.]*"):
@@ -66,7 +66,7 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 
 def pytest_sessionstart() -> None:
     """Take what other checkouts have compiled."""
-    from simdfl.folders import cache_folder
+    from simdfl.support.folders import cache_folder
 
     copy_missing(cache_folder("tests") / "compiled", COMPILED)
     copy_missing(cache_folder("tests") / "vyper", HERE / "vyper")
@@ -82,7 +82,7 @@ def pytest_collection_finish() -> None:
 
 def pytest_sessionfinish() -> None:
     """Give others what has been compiled; a file from before may be half of one, if its process was killed."""
-    from simdfl.folders import cache_folder
+    from simdfl.support.folders import cache_folder
 
     copy_missing(COMPILED, cache_folder("tests") / "compiled", STARTED_S)
     copy_missing(HERE / "vyper", cache_folder("tests") / "vyper", STARTED_S)

@@ -9,7 +9,7 @@ import networkx as nx
 import numpy as np
 
 from simdfl.errors import UserError
-from simdfl.named_files import NamedFile
+from simdfl.inputs.named_files import NamedFile
 from topologies.errors import TopologyError, require
 from topologies.formats import Format, read_graph
 from topologies.overlays import as_overlay, cut_off, listed, names_of

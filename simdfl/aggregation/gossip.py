@@ -17,7 +17,7 @@ from simdfl.aggregation.neighbourhood import GossipContext, GossipRule
 from simdfl.aggregation.rules import PRE_AGGREGATORS, RULES, make_rule
 from simdfl.aggregation.span import mean_of_rows, row_norms
 from simdfl.errors import UserError
-from simdfl.registry import bind, check_methods, find, is_own, parameters_of
+from simdfl.plugins.registry import bind, check_methods, find, is_own, parameters_of
 
 
 @dataclass(frozen=True)

@@ -46,7 +46,16 @@ from simdfl.aggregation.subsets import (
 )
 from simdfl.aggregation.trust import AdaptiveAveraging, FLTrust, FoolsGold
 from simdfl.errors import UserError, has_shape, wrong_return
-from simdfl.registry import bind, bind_rest, check_methods, find, is_own, parameters_of, read_parameters, spelled
+from simdfl.plugins.registry import (
+    bind,
+    bind_rest,
+    check_methods,
+    find,
+    is_own,
+    parameters_of,
+    read_parameters,
+    spelled,
+)
 
 
 @dataclass(frozen=True)

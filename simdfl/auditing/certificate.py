@@ -16,11 +16,11 @@ from simdfl.auditing.judging import HALF
 from simdfl.auditing.published import as_bytes
 from simdfl.auditing.reading import MAX_JSON_BYTES, parse_json, read_bytes, require_usual_layout
 from simdfl.auditing.report import LIMITS, as_record, lies_of, premises, quality_of
-from simdfl.canonical import canonical_json
 from simdfl.crypto.hashing import digest
 from simdfl.crypto.signatures import Keypair, verify
 from simdfl.errors import UserError
 from simdfl.releases.revisions import COMMITS
+from simdfl.support.canonical import canonical_json
 
 FORMAT = "simdfl.certificate.v5"
 FIRST_FORMAT = "simdfl.certificate.v1"

@@ -18,13 +18,13 @@ from contracts_model.runtime import Event
 from simdfl.auditing.codes import Code
 from simdfl.auditing.findings import Findings, Unusable
 from simdfl.auditing.published import Header, Published, SignedCall
-from simdfl.canonical import canonical_json
 from simdfl.chain.block import first_hash
 from simdfl.chain.host import ChainHost
 from simdfl.crypto.beacon import make_beacon
 from simdfl.crypto.hashing import digest
 from simdfl.crypto.signatures import recover
 from simdfl.scenario.terms import name_manifest
+from simdfl.support.canonical import canonical_json
 
 FUNDS_WEI = 1 << 257
 """What every account has to begin with, more than any deposit: whether it could pay is the chain's business."""

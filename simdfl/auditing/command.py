@@ -26,8 +26,8 @@ from simdfl.auditing.report import (
     quality_of,
 )
 from simdfl.errors import UserError
-from simdfl.folders import write_whole
 from simdfl.rng import fresh_seed
+from simdfl.support.folders import write_whole
 
 
 def audit_folder(arguments: Namespace) -> int:

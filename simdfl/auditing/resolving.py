@@ -18,10 +18,10 @@ from simdfl.auditing.codes import Code
 from simdfl.auditing.findings import Unusable
 from simdfl.auditing.provided import Provided
 from simdfl.errors import on_one_line
+from simdfl.inputs.named_files import data_folder, with_copies
 from simdfl.learning.modules.making import framework_of
 from simdfl.learning.own_sources import Keys, own_names
 from simdfl.learning.pretrained.hub import Repository
-from simdfl.named_files import data_folder, with_copies
 
 BASES = {"model": ("pretrained", "base"), "dataset": ("tokens", "tokenizer")}
 """By section of ``learning``: the name with which it reads a repository, and the parameter that names that."""

@@ -9,7 +9,7 @@ from simdfl.chain.prices import ProofPrices
 from simdfl.crypto.beacon import BeaconScheme, RandomBeacon
 from simdfl.crypto.hashing import keccak256, sha256
 from simdfl.crypto.signatures import recover
-from simdfl.memo import Memo
+from simdfl.support.memo import Memo
 
 
 class ChainHost(ProofPrices):

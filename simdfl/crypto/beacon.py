@@ -16,8 +16,8 @@ from simdfl.crypto.hashing import digest, sha256
 from simdfl.crypto.keys import derive_secret_key, public_key
 from simdfl.crypto.sharing import SHARINGS, Dealing, opening
 from simdfl.errors import CryptoError
-from simdfl.memo import Memo
-from simdfl.store import NOTHING, Nothing
+from simdfl.support.memo import Memo
+from simdfl.support.store import NOTHING, Nothing
 
 SHARE_LABEL = b"share"
 SECRET_BYTES = 32

@@ -16,7 +16,7 @@ from functools import cached_property
 import coincurve
 
 from simdfl.crypto.hashing import keccak256, xof
-from simdfl.memo import Memo
+from simdfl.support.memo import Memo
 
 ORDER = 0xFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFEBAAEDCE6AF48A03BBFD25E8CD0364141
 SIGNATURE_BYTES = 65

@@ -10,13 +10,13 @@ from importlib.metadata import version
 from pathlib import Path
 
 from simdfl.crypto.hashing import digest
-from simdfl.folders import cache_folder
-from simdfl.own_code import are_current, loaded_sources
-from simdfl.registry import load_named
+from simdfl.plugins.own_code import are_current, loaded_sources
+from simdfl.plugins.registry import load_named
 from simdfl.releases.revisions import revision_of
 from simdfl.scenario import Scenario, scenario_digest
 from simdfl.scenario.sections import Output
-from simdfl.store import Nothing, Store
+from simdfl.support.folders import cache_folder
+from simdfl.support.store import Nothing, Store
 
 NUMERICS = ("scipy", "optax")
 """Libraries that results depend on, beside those that gradients do."""

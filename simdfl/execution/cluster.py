@@ -12,9 +12,9 @@ from typing import Any
 
 from simdfl import __version__
 from simdfl.errors import UserError
-from simdfl.folders import processor_kind
 from simdfl.releases.revisions import revisions
 from simdfl.results.environments import differences
+from simdfl.support.folders import processor_kind
 
 CONNECT_S = 20.0
 WITHOUT_WORKERS_S = 30.0

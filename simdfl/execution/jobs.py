@@ -12,13 +12,13 @@ from functools import partial
 from itertools import islice
 from typing import TYPE_CHECKING, Any
 
-from simdfl.accelerators import has_one_owner, is_owned_here
 from simdfl.errors import UserError
 from simdfl.execution.compiled import bounded_programs
 from simdfl.execution.kept import Kept, Result
 from simdfl.execution.workers import default_count, warm_workers
-from simdfl.machine import usable_cores
-from simdfl.own_code import loaded_sources
+from simdfl.plugins.own_code import loaded_sources
+from simdfl.support.accelerators import has_one_owner, is_owned_here
+from simdfl.support.machine import usable_cores
 
 if TYPE_CHECKING:
     from rich.console import Console

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from simdfl.errors import WrongPlace, cannot_write
-from simdfl.own_code import changed_sources, checkout_digest
+from simdfl.plugins.own_code import changed_sources, checkout_digest
 from simdfl.releases.revisions import FIRST, corrections_since, revisions
 from simdfl.scenario import Scenario
 

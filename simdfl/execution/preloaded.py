@@ -6,7 +6,7 @@ Nothing here may start JAX, which means that no module may compute an array or a
 import gc
 import signal
 
-from simdfl.interrupts import held
+from simdfl.support.interrupts import held
 
 with held(signal.SIGINT):
     import simdfl.results.figures

@@ -22,11 +22,11 @@ from multiprocessing.connection import Connection
 from typing import TYPE_CHECKING, Any
 
 import simdfl
-from simdfl.accelerators import has_one_owner, is_owned_here
 from simdfl.errors import UserError
 from simdfl.execution.callbacks import Ask, Callback, answer, ask_through, asking_here
-from simdfl.interrupts import held
-from simdfl.machine import usable_cores
+from simdfl.support.accelerators import has_one_owner, is_owned_here
+from simdfl.support.interrupts import held
+from simdfl.support.machine import usable_cores
 
 if TYPE_CHECKING:
     from rich.console import Console
@@ -107,7 +107,7 @@ def _run_one(
 ) -> RunResult:
     with held(signal.SIGINT, signal.SIGTERM):
         from simdfl.simulation import build
-        from simdfl.store import NOTHING
+        from simdfl.support.store import NOTHING
 
     store = NOTHING if checkpoints is None else checkpoints.open(name, scenario)
 

@@ -16,8 +16,8 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
 
-from simdfl.own_code import are_current, files_of, forget_named
-from simdfl.references import Reference
+from simdfl.plugins.own_code import are_current, files_of, forget_named
+from simdfl.plugins.references import Reference
 
 Modules = dict[str, bytes]
 """Source files by their paths below an entry of ``sys.path``."""

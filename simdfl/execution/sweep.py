@@ -17,10 +17,10 @@ from simdfl.errors import UserError, WrongPlace, on_one_line
 from simdfl.execution.cluster import worker_arithmetic
 from simdfl.execution.jobs import run_jobs
 from simdfl.execution.kept import FAILED, Entry, Kept
-from simdfl.folders import locked, write_whole
 from simdfl.releases.revisions import COMMITS, revisions
 from simdfl.scenario import Scenario
 from simdfl.scenario.points import Plan
+from simdfl.support.folders import locked, write_whole
 
 if TYPE_CHECKING:
     from rich.console import Console

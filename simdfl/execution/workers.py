@@ -19,10 +19,10 @@ from multiprocessing.process import BaseProcess
 from types import ModuleType
 from typing import Any
 
-from simdfl.accelerators import has_one_owner, usable_gpus
-from simdfl.accelerators import visible_gpus as visible_gpus
-from simdfl.interrupts import held
-from simdfl.machine import usable_cores
+from simdfl.support.accelerators import has_one_owner, usable_gpus
+from simdfl.support.accelerators import visible_gpus as visible_gpus
+from simdfl.support.interrupts import held
+from simdfl.support.machine import usable_cores
 
 PRELOADED = "simdfl.execution.preloaded"
 MEMORY_SHARES = ("XLA_CLIENT_MEM_FRACTION", "XLA_PYTHON_CLIENT_MEM_FRACTION")

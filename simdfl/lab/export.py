@@ -14,13 +14,13 @@ from pydantic import ValidationError
 
 from simdfl.errors import UserError, unknown_name
 from simdfl.execution.jobs import run_jobs
-from simdfl.folders import write_whole
 from simdfl.lab.lessons import LESSONS
 from simdfl.lab.page import Page
 from simdfl.lab.settings import Settings, Turn, explain
 from simdfl.lab.workers import tell_run
 from simdfl.learning import backend
 from simdfl.simulation.cast import roles
+from simdfl.support.folders import write_whole
 
 if TYPE_CHECKING:
     from rich.console import Console

@@ -10,13 +10,13 @@ import io
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from simdfl.decoding import decode
 from simdfl.errors import UserError
 from simdfl.execution.jobs import run_jobs
-from simdfl.folders import write_whole
 from simdfl.lab.answers import HANDED_IN, Answer, Unclear, read_answers
 from simdfl.lab.lessons import LESSONS
 from simdfl.results.spreadsheets import as_cell
+from simdfl.support.decoding import decode
+from simdfl.support.folders import write_whole
 
 if TYPE_CHECKING:
     from rich.console import Console

@@ -23,7 +23,7 @@ from simdfl.errors import UserError
 from simdfl.execution.workers import start_process
 from simdfl.lab.queue import Tell, line
 from simdfl.lab.settings import Settings, Turn
-from simdfl.machine import usable_cores
+from simdfl.support.machine import usable_cores
 
 LONGEST_CPU_S = 20
 """Processor time that a run may take."""

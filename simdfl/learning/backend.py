@@ -9,8 +9,8 @@ from typing import Any
 
 import jax
 
-from simdfl import accelerators
 from simdfl.errors import UserError, on_one_line
+from simdfl.support import accelerators
 
 OPTIONAL = ("matmul_precision", "platform_version")
 """Entries of an arithmetic class that a CPU with JAX's default settings does not have."""

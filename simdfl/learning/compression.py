@@ -19,7 +19,7 @@ import numpy as np
 
 from simdfl.crypto.encoding import canonical_float32
 from simdfl.errors import UserError
-from simdfl.registry import bind, check_made, find
+from simdfl.plugins.registry import bind, check_made, find
 
 CHUNK = 4096
 SCALE_BYTES = 4

@@ -26,7 +26,7 @@ from simdfl.learning.pretrained.tokens import load_tokens
 from simdfl.learning.tables import from_tables, is_tables, load_table
 from simdfl.learning.texts import SHAKESPEARE, load_python_reference, load_text, load_tiny_shakespeare
 from simdfl.notices import notify
-from simdfl.registry import bind, find, parameters_of
+from simdfl.plugins.registry import bind, find, parameters_of
 
 Arrays = tuple[np.ndarray, np.ndarray, np.ndarray, np.ndarray]
 

@@ -16,10 +16,10 @@ from pathlib import Path, PurePath
 from typing import Literal
 
 from simdfl.errors import UserError
+from simdfl.inputs.named_files import data_folder as data_folder
 from simdfl.learning.downloads import CONNECT_S as CONNECT_S
 from simdfl.learning.downloads import UnreachableError, download
 from simdfl.learning.unpacking import unpack
-from simdfl.named_files import data_folder as data_folder
 
 Checking = Literal["published", "none"]
 

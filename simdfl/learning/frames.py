@@ -10,10 +10,10 @@ from typing import Any
 import pandas as pd
 
 from simdfl.errors import UserError, nearest
+from simdfl.inputs.named_files import NamedFile
 from simdfl.learning.features import OTHER_CURES
 from simdfl.learning.labels import listed
 from simdfl.learning.splitting import WHERE
-from simdfl.named_files import NamedFile
 from simdfl.notices import notify
 from simdfl.tabular import Table, key_of, numerals, read_table, unpack
 from simdfl.tabular.layout import PARQUET

@@ -49,7 +49,7 @@ from simdfl.learning.sampling import BatchSeed, batch_indices, batch_seed, dropo
 from simdfl.learning.sizes import SizeModel
 from simdfl.learning.states import OwnStates, SharedStates, Vector
 from simdfl.rng import Rng
-from simdfl.store import NOTHING, Nothing
+from simdfl.support.store import NOTHING, Nothing
 
 LOSS, SCORE = Struct("<d"), Struct("<dd")
 REMEMBERED_STEPS = 4

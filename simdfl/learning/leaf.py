@@ -18,10 +18,10 @@ from typing import Any
 import numpy as np
 
 from simdfl.errors import UserError
+from simdfl.inputs.named_files import named_file
 from simdfl.learning.data import Dataset
 from simdfl.learning.own_arrays import from_parts
 from simdfl.learning.splitting import WHERE
-from simdfl.named_files import named_file
 from simdfl.notices import notify
 from simdfl.tabular import decode
 

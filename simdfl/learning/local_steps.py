@@ -21,7 +21,7 @@ import optax
 from jax import Array
 
 from simdfl.learning.optimisers import Optimiser, fraction
-from simdfl.registry import bind, check_made, find
+from simdfl.plugins.registry import bind, check_made, find
 
 
 @dataclass(frozen=True)

@@ -17,7 +17,7 @@ import optax
 from jax import Array
 
 from simdfl.errors import wrong_return
-from simdfl.registry import bind_rest, find, is_own
+from simdfl.plugins.registry import bind_rest, find, is_own
 
 Metrics = Callable[[np.ndarray, np.ndarray], dict[str, float]]
 

@@ -25,7 +25,7 @@ from simdfl.learning.modules.making import Shape, framework_of, makes_module, mo
 from simdfl.learning.pretrained.lora import pretrained
 from simdfl.learning.resnet import resnet18
 from simdfl.learning.transformer import transformer
-from simdfl.registry import bind, check_made, find
+from simdfl.plugins.registry import bind, check_made, find
 
 ACTIVATIONS: dict[str, Callable[[Array], Array]] = {
     "relu": jax.nn.relu,

@@ -19,8 +19,8 @@ import optax
 from simdfl.crypto.encoding import canonical_float32
 from simdfl.errors import UserError
 from simdfl.learning.schedules import Schedule, make_schedule
-from simdfl.own_code import explain
-from simdfl.registry import bind, check_made, find, is_own
+from simdfl.plugins.own_code import explain
+from simdfl.plugins.registry import bind, check_made, find, is_own
 
 OptState = Any  # a tree of arrays, as optax makes it
 STATE_MAGIC = b"simdfl.opt.v1"

@@ -11,7 +11,7 @@ from importlib.util import find_spec
 from pathlib import Path
 from typing import Any
 
-from simdfl.references import NAMELESS
+from simdfl.plugins.references import NAMELESS
 
 OWN_NAME = re.compile(r"([\w.]+):([A-Za-z]\w*)")
 """What an auditor can provide: a public name at the top of a module."""

@@ -24,7 +24,7 @@ from simdfl.learning.labels import listed, natural_key
 from simdfl.learning.leaf import read_json
 from simdfl.learning.partition import partition_dirichlet, partition_iid
 from simdfl.notices import notify
-from simdfl.registry import bind, find, parameters_of
+from simdfl.plugins.registry import bind, find, parameters_of
 
 WHERE = "learning.partition"
 Partition = list[np.ndarray]

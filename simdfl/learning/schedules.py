@@ -9,7 +9,7 @@ from typing import Any
 import optax
 
 from simdfl.errors import UserError
-from simdfl.registry import bind, check_made, find
+from simdfl.plugins.registry import bind, check_made, find
 
 Schedule = Callable[[Any], Any]
 """From a step, 0, 1, …, to the learning rate."""

@@ -12,9 +12,9 @@ from typing import Any, Literal
 import numpy as np
 
 from simdfl.errors import UserError
+from simdfl.inputs.named_files import named_file
 from simdfl.learning.data import Dataset
 from simdfl.learning.splitting import WHERE, sort_splits
-from simdfl.named_files import named_file
 
 Scale = Literal["standard", "min_max", "none"]
 Column = str | int

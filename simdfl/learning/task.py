@@ -11,6 +11,7 @@ from typing import Any
 import numpy as np
 
 from simdfl.errors import UserError
+from simdfl.inputs.named_files import NamedFile, data_folder, named_file
 from simdfl.learning.data import Dataset
 from simdfl.learning.losses import LOSSES, make_loss, multi_label_metrics, on_classes
 from simdfl.learning.model import Model
@@ -18,7 +19,6 @@ from simdfl.learning.models import make_model
 from simdfl.learning.partitioners import Partition
 from simdfl.learning.peer_data import load_data
 from simdfl.learning.pretrained.checkpoints import read_tensors
-from simdfl.named_files import NamedFile, data_folder, named_file
 from simdfl.rng import Rng
 
 WEIGHTS_KEY = "learning.initial_weights"

@@ -15,9 +15,9 @@ from typing import Literal, Protocol
 import numpy as np
 
 from simdfl.errors import UserError
+from simdfl.inputs.named_files import named_file
 from simdfl.learning.data import Dataset, choose
 from simdfl.learning.files import Checking, PublishedFile, name_data, obtain
-from simdfl.named_files import named_file
 
 WHERE = "learning.dataset.params"
 BYTES = 256

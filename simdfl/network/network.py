@@ -14,10 +14,10 @@ from simdfl.kernel import Environment, Inbox
 from simdfl.network.clock import duration_ns, to_seconds
 from simdfl.network.conditions import Conditions
 from simdfl.network.event import EventTransport
+from simdfl.network.flow.offers import Offers, Waits
 from simdfl.network.gossip import Gossip
 from simdfl.network.links import Links
 from simdfl.network.message import SIGNATURE_BYTES, Message, Traffic
-from simdfl.network.offers import Offers, Waits
 from simdfl.network.tcp import SHORT_BYTES
 from simdfl.network.transport import NOTICED_S, Transport
 from simdfl.rng import Rng
@@ -295,6 +295,6 @@ def _kind_of(fidelity: str) -> type[Transport]:
     """Return what moves copies; numba, which takes half a second, is imported only where it is asked for."""
     if fidelity == "event":
         return EventTransport
-    from simdfl.network.compiled_transport import CompiledTransport
+    from simdfl.network.compiled.transport import CompiledTransport
 
     return CompiledTransport

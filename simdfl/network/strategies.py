@@ -9,7 +9,7 @@ from simdfl.errors import UserError
 from simdfl.network.epidemics import AnnouncePull, Push
 from simdfl.network.gossip import Gossip
 from simdfl.network.gossipsub import Gossipsub
-from simdfl.registry import check_made, find
+from simdfl.plugins.registry import check_made, find
 
 FLOOD = "flood"
 STRATEGIES: dict[str, Callable[..., Gossip | None]] = {

@@ -16,9 +16,9 @@ from simpy.events import Event
 
 from simdfl.chain.block import Block
 from simdfl.learning.poison import Poison
-from simdfl.memo import Memo
 from simdfl.peers.powers import Powers
 from simdfl.rng import Rng
+from simdfl.support.memo import Memo
 
 
 class GradientSource(Protocol):

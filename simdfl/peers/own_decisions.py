@@ -14,9 +14,9 @@ from typing import Any
 import numpy as np
 
 from simdfl.errors import has_shape, wrong_return
-from simdfl.own_code import PACKAGES
 from simdfl.peers.behaviour import Behaviour, Byzantine
-from simdfl.registry import in_words
+from simdfl.plugins.own_code import PACKAGES
+from simdfl.plugins.registry import in_words
 
 ALSO: dict[Any, tuple[type, ...]] = {
     bool: (int, np.bool_),

@@ -18,10 +18,10 @@ from simdfl.kernel import Actor, Environment
 from simdfl.kernel.actor import Life
 from simdfl.learning.devices import DeviceProfile
 from simdfl.learning.gradients import GradientEngine
-from simdfl.memo import Memo
 from simdfl.network import Message, Network, Traffic
 from simdfl.peers.behaviour import Behaviour, Turn
 from simdfl.peers.powers import Powers
+from simdfl.support.memo import Memo
 
 Watch = Callable[[int, str, str, float, float], None]
 """Called as ``watch(peer, track, name, begin_s, end_s)`` about phases and work of a peer."""

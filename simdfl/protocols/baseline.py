@@ -11,12 +11,12 @@ from simdfl.aggregation import Rule, RuleSession, needs_root
 from simdfl.kernel.actor import Life
 from simdfl.learning.poison import Poison
 from simdfl.learning.sampling import batch_seed
-from simdfl.memo import Memo
 from simdfl.peers.behaviour import Turn
 from simdfl.peers.peer import Peer, Seat
 from simdfl.protocols.events import StepFinished
 from simdfl.protocols.training import ModelState, Training
 from simdfl.rng import Rng
+from simdfl.support.memo import Memo
 from simdfl.trace import Tracer
 
 

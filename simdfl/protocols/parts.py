@@ -18,8 +18,8 @@ from simdfl.crypto.encoding import canonical_float32
 from simdfl.crypto.hashing import digest, sha256, xof
 from simdfl.learning.compression import bounded
 from simdfl.learning.sizes import SizeModel
-from simdfl.memo import Memo, Shared
-from simdfl.store import NOTHING, Nothing
+from simdfl.support.memo import Memo, Shared
+from simdfl.support.store import NOTHING, Nothing
 
 FIXED_POINT_BITS = 40
 """Projections and norms are whole numbers in units of 2^-40."""

@@ -25,7 +25,7 @@ from simdfl.learning.poison import Poison, Records
 from simdfl.learning.sampling import BatchSeed, batch_indices, batch_seed, stretch_seed
 from simdfl.learning.sizes import SizeModel
 from simdfl.learning.states import shared_states
-from simdfl.memo import Memo
+from simdfl.support.memo import Memo
 
 SHOWN_PLACES = 3
 """Of a round in stretches: where the drawn one begins and ends, and where the round ends."""

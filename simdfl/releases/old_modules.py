@@ -11,7 +11,15 @@ from types import CodeType, ModuleType
 from typing import Any
 
 from simdfl.notices import brief_warnings
-from simdfl.releases.old_names import ATTRIBUTES, COMMANDS, MODULES, PACKAGES, REPLACED_MODULES, warn_once
+from simdfl.releases.old_names import (
+    ATTRIBUTES,
+    COMMANDS,
+    MODULES,
+    PACKAGES,
+    REPLACED_MODULES,
+    SPLIT_MODULES,
+    warn_once,
+)
 
 
 def successor_of(name: str) -> str | None:
@@ -42,8 +50,11 @@ def moved_from(module: str) -> Callable[[str], Any]:
     """Return the ``__getattr__`` of a module from which names have moved."""
 
     def find(name: str) -> Any:
-        home = ATTRIBUTES[module].get(name)
-        if home is None:
+        home = ATTRIBUTES.get(module, {}).get(name)
+        # `from package import module` asks for the attribute before it imports the module.
+        if module in SPLIT_MODULES and not name.startswith("__") and find_spec(f"{module}.{name}") is None:
+            home = SPLIT_MODULES[module]
+        if home is None or not hasattr(import_module(home), name):
             raise AttributeError(f"module {module!r} has no attribute {name!r}")
         warn_once(f"{module}.{name} is now {home}.{name}")
         return getattr(import_module(home), name)

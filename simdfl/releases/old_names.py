@@ -58,12 +58,48 @@ PACKAGES = {
 """Packages that have moved with the modules in them."""
 
 MODULES = {
+    "simdfl.accelerators": "simdfl.support.accelerators",
+    "simdfl.budget": "simdfl.support.watchdog",
+    "simdfl.canonical": "simdfl.support.canonical",
     "simdfl.chain.fees": "simdfl.chain.execution",
+    "simdfl.decoding": "simdfl.support.decoding",
+    "simdfl.doctor": "simdfl.commands.doctor",
+    "simdfl.folders": "simdfl.support.folders",
+    "simdfl.interrupts": "simdfl.support.interrupts",
+    "simdfl.machine": "simdfl.support.machine",
+    "simdfl.memo": "simdfl.support.memo",
+    "simdfl.named_files": "simdfl.inputs.named_files",
+    "simdfl.network.compiled_code": "simdfl.network.compiled.code",
+    "simdfl.network.compiled_kept": "simdfl.network.compiled.kept",
+    "simdfl.network.compiled_lines": "simdfl.network.compiled.lines",
+    "simdfl.network.compiled_links": "simdfl.network.compiled.links",
+    "simdfl.network.compiled_queue": "simdfl.network.compiled.queue",
+    "simdfl.network.compiled_rows": "simdfl.network.compiled.rows",
+    "simdfl.network.compiled_sort": "simdfl.network.compiled.sort",
+    "simdfl.network.compiled_state": "simdfl.network.compiled.state",
+    "simdfl.network.compiled_transport": "simdfl.network.compiled.transport",
     "simdfl.network.gossipsub_parameters": "simdfl.network.gossipsub",
     "simdfl.network.gossipsub_warm_up": "simdfl.network.gossipsub",
+    "simdfl.network.offers": "simdfl.network.flow.offers",
+    "simdfl.own_code": "simdfl.plugins.own_code",
     "simdfl.protocols.arithmetic": "simdfl.protocols.verified.arithmetic",
+    "simdfl.protocols.btard_broadcast": "simdfl.protocols.btard.broadcast",
     "simdfl.protocols.contributions": "simdfl.protocols.verified.contributions",
+    "simdfl.protocols.verified.checks": "simdfl.protocols.verified.disputes.checks",
+    "simdfl.protocols.verified.court": "simdfl.protocols.verified.disputes.court",
+    "simdfl.protocols.verified.evidence": "simdfl.protocols.verified.disputes.evidence",
+    "simdfl.protocols.verified.false_dealings": "simdfl.protocols.verified.beacon.false_dealings",
+    "simdfl.protocols.verified.foresight": "simdfl.protocols.verified.beacon.foresight",
+    "simdfl.protocols.verified.opening": "simdfl.protocols.verified.beacon.opening",
+    "simdfl.protocols.verified.pauses": "simdfl.network.flow.pacing",
+    "simdfl.protocols.verified.preparation": "simdfl.protocols.verified.beacon.preparation",
+    "simdfl.protocols.verified.recovery": "simdfl.protocols.verified.beacon.recovery",
+    "simdfl.protocols.verified.stretches": "simdfl.protocols.verified.disputes.stretches",
+    "simdfl.protocols.verified.trusted_dealer": "simdfl.protocols.verified.beacon.trusted_dealer",
+    "simdfl.quantities": "simdfl.inputs.quantities",
     "simdfl.records.reading": "simdfl.api",
+    "simdfl.references": "simdfl.plugins.references",
+    "simdfl.registry": "simdfl.plugins.registry",
     "simdfl.report.cost_figures": "simdfl.results.report.run_pictures",
     "simdfl.report.facts": "simdfl.results.sheets",
     "simdfl.report.learning_figures": "simdfl.results.report.run_pictures",
@@ -73,11 +109,21 @@ MODULES = {
     "simdfl.report.topology_figure": "simdfl.results.report.run_pictures",
     "simdfl.scenario.adversary": "simdfl.scenario.sections",
     "simdfl.scenario.membership": "simdfl.scenario.sections",
+    "simdfl.spelling": "simdfl.plugins.spelling",
+    "simdfl.store": "simdfl.support.store",
+    "simdfl.typed_values": "simdfl.inputs.typed_values",
     "simdfl.world.accounts": "simdfl.simulation.tables",
     "simdfl.world.costs": "simdfl.simulation.tables",
     "simdfl.world.progress": "simdfl.execution.checkpoints",
 }
 """Single modules that have moved. The old path gives the same module object as the new one."""
+
+SPLIT_MODULES = {
+    "simdfl.network.compiled": "simdfl.network.compiled.loop",
+    "simdfl.protocols.btard": "simdfl.protocols.btard.algorithm",
+    "simdfl.protocols.verified.beacon": "simdfl.protocols.verified.beacon.state",
+}
+"""Modules that have become packages, with the module in each that has their names."""
 
 REPLACED_MODULES = {"simdfl.records.columns_page": "simdfl list columns"}
 """Modules that are gone, with the command that does what they did."""

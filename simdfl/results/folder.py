@@ -20,8 +20,7 @@ import pyarrow as pa
 from pyarrow import parquet
 
 from simdfl.errors import WrongPlace
-from simdfl.folders import locked
-from simdfl.named_files import copy_files, map_texts, withheld
+from simdfl.inputs.named_files import copy_files, map_texts, withheld
 from simdfl.results.graph_copy import with_graph_as_file
 from simdfl.results.perfetto import write_timeline
 from simdfl.results.publication import write_publication
@@ -29,6 +28,7 @@ from simdfl.results.summary import summary_text
 from simdfl.results.tables import PROVENANCE, RunTables
 from simdfl.scenario import Loaded, Scenario
 from simdfl.scenario.load import published
+from simdfl.support.folders import locked
 
 if TYPE_CHECKING:
     from simdfl.simulation.result import RunResult

@@ -6,8 +6,8 @@ import hashlib
 import json
 from pathlib import Path
 
-from simdfl.named_files import Found, NamedFile, files_in, renamed
-from simdfl.references import Reference
+from simdfl.inputs.named_files import Found, NamedFile, files_in, renamed
+from simdfl.plugins.references import Reference
 from simdfl.scenario import Scenario
 from simdfl.scenario.counts import graph_options
 

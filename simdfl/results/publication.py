@@ -10,13 +10,13 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from simdfl.canonical import canonical_json
 from simdfl.chain.block import Block
 from simdfl.chain.transaction import Receipt
 from simdfl.crypto.encoding import Writer, canonical_float32
+from simdfl.support.canonical import canonical_json
 
 if TYPE_CHECKING:
-    from simdfl.protocols.verified.beacon import ShownSecret
+    from simdfl.protocols.verified.beacon.state import ShownSecret
     from simdfl.simulation.result import RunResult
 
 

@@ -10,11 +10,11 @@ from typing import TYPE_CHECKING, Any
 import pandas as pd
 
 from simdfl.errors import UserError, unknown_name
-from simdfl.folders import write_whole
 from simdfl.results.by_name import TablesByName
 from simdfl.results.summary import print_summary, screen_text, summary_html
 from simdfl.results.tables import RunTables, collect, main_run
 from simdfl.scenario import Loaded, scenario_digest
+from simdfl.support.folders import write_whole
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes

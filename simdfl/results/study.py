@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING, Any
 import pandas as pd
 
 from simdfl.errors import UserError, unknown_name
-from simdfl.folders import write_whole
 from simdfl.results.by_name import TablesByName
 from simdfl.results.cells import independent
 from simdfl.results.estimates import as_shown, counted, estimates, has_values, other_keys, worst_of
@@ -24,6 +23,7 @@ from simdfl.results.sweep_sheets import RESULTS, print_study, sheet_of, study_ht
 from simdfl.results.sweep_tables import WHOLE_NUMBERS, points_frame, with_whole_numbers
 from simdfl.results.tables import SweepTables
 from simdfl.scenario.points import MAIN
+from simdfl.support.folders import write_whole
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes

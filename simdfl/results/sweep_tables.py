@@ -13,7 +13,6 @@ import pandas as pd
 
 from simdfl import __version__
 from simdfl.errors import cannot_write
-from simdfl.folders import write_whole
 from simdfl.releases.old_names import COLUMNS
 from simdfl.results.columns import FIGURES, OUTCOME_COLUMNS, OVERHEAD_COLUMNS, SWEEP_COLUMNS, TABLES
 from simdfl.results.figures import overhead
@@ -25,6 +24,7 @@ from simdfl.results.tables import SweepTables
 from simdfl.scenario import Scenario
 from simdfl.scenario.inert import inert_notices
 from simdfl.scenario.points import MAIN, Plan, PlannedRun
+from simdfl.support.folders import write_whole
 
 if TYPE_CHECKING:
     from simdfl.simulation.result import Row

@@ -24,7 +24,7 @@ from pyarrow import parquet
 
 from simdfl import __version__
 from simdfl.errors import SimdflError, UserError, on_one_line, printable
-from simdfl.registry import load_named
+from simdfl.plugins.registry import load_named
 from simdfl.releases.revisions import revision_of
 from simdfl.results.arrays import make_array
 from simdfl.results.columns import RUN_COLUMNS, TABLES

@@ -9,9 +9,9 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from simdfl.errors import UserError
-from simdfl.named_files import NamedFile, named_file
-from simdfl.references import Reference
-from simdfl.registry import bind_rest, find, is_own, parameters_of, read_parameters
+from simdfl.inputs.named_files import NamedFile, named_file
+from simdfl.plugins.references import Reference
+from simdfl.plugins.registry import bind_rest, find, is_own, parameters_of, read_parameters
 from simdfl.scenario.locate import Tree
 
 if TYPE_CHECKING:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from simdfl.named_files import NamedFile
+from simdfl.inputs.named_files import NamedFile
 
 
 def _with_file(section: Any, name: str) -> Any:

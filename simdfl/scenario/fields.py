@@ -26,7 +26,7 @@ from pydantic import (
 )
 from pydantic_core import PydanticCustomError
 
-from simdfl.references import Reference
+from simdfl.plugins.references import Reference
 
 Path = tuple[str | int, ...]
 
@@ -165,7 +165,7 @@ Radius = Annotated[
 ]
 Label = Annotated[str, StringConstraints(pattern=r"^[A-Za-z0-9][A-Za-z0-9._-]*$", max_length=100)]
 Registered = Annotated[str, StringConstraints(min_length=1), WrapValidator(_keep_reference)]
-"""A registered name, ``module:Name``, or from Python the object itself; see :mod:`simdfl.registry`."""
+"""A registered name, ``module:Name``, or from Python the object itself; see :mod:`simdfl.plugins.registry`."""
 Latencies = Annotated[
     Any,
     AfterValidator(_check_latencies),

@@ -1,4 +1,4 @@
-"""Which values of a scenario name files, and where these are looked for (see :mod:`simdfl.named_files`).
+"""Which values of a scenario name files, and where these are looked for (see :mod:`simdfl.inputs.named_files`).
 
 A name in a scenario or sweep file is looked for beside that file, then in the working folder. A name from the
 command line or from Python is looked for in the working folder, then beside the scenario. Training data may also
@@ -11,8 +11,8 @@ import re
 from pathlib import Path as FilePath
 from typing import Any
 
-from simdfl.named_files import NamedFile, data_folder, files_in, look_for, look_for_folder, renamed
-from simdfl.references import Reference
+from simdfl.inputs.named_files import NamedFile, data_folder, files_in, look_for, look_for_folder, renamed
+from simdfl.plugins.references import Reference
 from simdfl.scenario.fields import Path
 from simdfl.scenario.locate import Origin, Tree
 
@@ -38,7 +38,7 @@ ENDINGS = {
 
 
 def find_files(tree: Tree) -> None:
-    """Put a :class:`~simdfl.named_files.NamedFile` in place of every text that names a file, baselines too."""
+    """Put a `NamedFile` in place of every text that names a file, baselines too."""
     _visit(tree, tree.value, (), files_in(tree.value))
 
 

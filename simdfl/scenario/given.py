@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from simdfl.errors import UserError
-from simdfl.references import name_objects
+from simdfl.plugins.references import name_objects
 from simdfl.scenario.load import Loaded, find_file, finish, read_text
 from simdfl.scenario.locate import Origin, Tree, read_tree
 from simdfl.scenario.overrides import AFTER_ALL_LINES, apply, flatten, option
@@ -29,7 +29,7 @@ def load_given(
         The name of a shipped scenario, a file, or what stands in one.
     changes : mapping
         Values by key path, such as ``{"chain.block_time_s": 6}``; the baselines inherit them. Where a scenario
-        has a name, the object itself may stand, see :func:`~simdfl.references.name_objects`.
+        has a name, the object itself may stand, see :func:`~simdfl.plugins.references.name_objects`.
     seed : int, optional
     baselines : collection of str, optional
         Which baselines to load; all unless given.

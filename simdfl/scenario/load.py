@@ -10,9 +10,9 @@ from typing import Any
 
 from pydantic import ValidationError
 
-from simdfl.decoding import decode
 from simdfl.errors import UserError, nearest
-from simdfl.named_files import as_published, as_written, map_texts
+from simdfl.inputs.named_files import as_published, as_written, map_texts
+from simdfl.plugins.spelling import match
 from simdfl.scenario.counts import with_own_peers
 from simdfl.scenario.files import find_files
 from simdfl.scenario.locate import Tree, read_tree
@@ -22,7 +22,7 @@ from simdfl.scenario.sentences import to_user_error
 from simdfl.scenario.translation import translate
 from simdfl.scenario.typed import tidy_or_refuse
 from simdfl.scenario.yaml_text import dump
-from simdfl.spelling import match
+from simdfl.support.decoding import decode
 
 MAX_BYTES = 1_000_000
 SHIPPED = Path(__file__).parents[2] / "scenarios"

@@ -12,7 +12,7 @@ import yaml
 from yaml.reader import ReaderError
 
 from simdfl.errors import UserError
-from simdfl.quantities import ambiguity
+from simdfl.inputs.quantities import ambiguity
 from simdfl.scenario.fields import Path
 from simdfl.scenario.yaml_text import NotInDialectError, compose, scalar_value
 

@@ -12,8 +12,8 @@ from pathlib import Path
 from typing import Any
 
 from simdfl.errors import UserError, nearest
-from simdfl.named_files import NamedFile, as_written, map_texts
-from simdfl.references import references_in
+from simdfl.inputs.named_files import NamedFile, as_written, map_texts
+from simdfl.plugins.references import references_in
 from simdfl.releases.revisions import FIRST
 from simdfl.scenario.content import content_of
 from simdfl.scenario.load import SHIPPED, Loaded, find_file, finish, read_text

@@ -12,8 +12,8 @@ from pydantic import Field, model_validator
 from pydantic.json_schema import GenerateJsonSchema
 
 from simdfl.limits import COMPLETE_PEERS, COUNTS
+from simdfl.plugins.references import references_in
 from simdfl.protocols import CHECKED_PROTOCOLS, PROTOCOLS
-from simdfl.references import references_in
 from simdfl.scenario.content import content_of
 from simdfl.scenario.editors import narrowed, widened
 from simdfl.scenario.fields import Label, Path, Section, Whole, first_repeated, mistake

@@ -12,11 +12,11 @@ from pydantic import ValidationError
 from pydantic_core import ErrorDetails
 
 from simdfl.errors import UserError, nearest
+from simdfl.plugins.spelling import match
 from simdfl.scenario.fields import MISTAKE, Path
 from simdfl.scenario.locate import Tree
 from simdfl.scenario.schema import json_schema
 from simdfl.scenario.yaml_text import dump
-from simdfl.spelling import match
 
 LONGEST_REPR = 60
 # What a schema says beside a reference or a choice, not inside it.

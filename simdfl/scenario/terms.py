@@ -7,9 +7,9 @@ from typing import Any
 
 from contracts_model import Terms, Withheld
 from contracts_model.terms import most_liars
-from simdfl.canonical import canonical_json
 from simdfl.crypto.hashing import digest
 from simdfl.errors import UserError
+from simdfl.support.canonical import canonical_json
 
 WITHHELD = {
     "commit_reveal": Withheld.SKIP,

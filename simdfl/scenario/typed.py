@@ -3,7 +3,7 @@
 This step runs before validation, and is led by the JSON Schema and the catalogue of names. It respells keys and
 names, reads units, and writes out short forms such as ``topology: ring``. It rewrites only what validation would
 refuse, and leaves to validation what it does not know. Parameters of the user's own code are read when that code
-is called, see :func:`simdfl.registry.read_parameters`.
+is called, see :func:`simdfl.plugins.registry.read_parameters`.
 """
 
 from __future__ import annotations
@@ -14,15 +14,15 @@ from functools import lru_cache
 from typing import Any
 
 from simdfl.errors import UserError
-from simdfl.quantities import QuantityError
-from simdfl.references import Reference
+from simdfl.inputs.quantities import QuantityError
+from simdfl.inputs.typed_values import NOTHING, check_share, read_typed
+from simdfl.plugins.references import Reference
+from simdfl.plugins.spelling import match
 from simdfl.scenario.catalogue import names_at
 from simdfl.scenario.editors import SHORT_KEYS
 from simdfl.scenario.fields import Path
 from simdfl.scenario.locate import Tree
 from simdfl.scenario.sentences import Schema, schema_at
-from simdfl.spelling import match
-from simdfl.typed_values import NOTHING, check_share, read_typed
 
 NAME_KEYS = ("name", "becomes")
 """The key beside ``params`` that says whose they are."""

@@ -14,7 +14,7 @@ from typing import Any
 import yaml
 from yaml.events import NodeEvent
 
-from simdfl.quantities import Thousandths
+from simdfl.inputs.quantities import Thousandths
 
 MAX_DEPTH = 32
 MAX_INTEGER = 2**256

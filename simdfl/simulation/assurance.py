@@ -14,7 +14,7 @@ from simdfl.protocols.verified.arithmetic import (
     device_errors,
     honest_deviations,
 )
-from simdfl.protocols.verified.checks import ACCUSATION_MARGIN
+from simdfl.protocols.verified.disputes.checks import ACCUSATION_MARGIN
 from simdfl.rng import Rng
 from simdfl.scenario import Scenario
 from simdfl.simulation.result import Row

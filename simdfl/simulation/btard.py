@@ -8,15 +8,15 @@ from simdfl.aggregation.clipping import MOST_ITERATIONS, TOLERANCE
 from simdfl.crypto.hashing import digest
 from simdfl.errors import UserError
 from simdfl.peers.peer import Messenger, Seat
-from simdfl.protocols.btard import BtardPeer
-from simdfl.protocols.btard_broadcast import BtardJob
+from simdfl.protocols.btard.algorithm import BtardPeer
+from simdfl.protocols.btard.broadcast import BtardJob
 from simdfl.protocols.parts import ClipSettings, PartMath
 from simdfl.rng import Rng
 from simdfl.scenario import Scenario
 from simdfl.scenario.terms import deadlines
 from simdfl.simulation.meddling import let_relays_meddle
 from simdfl.simulation.world import World
-from simdfl.store import Nothing
+from simdfl.support.store import Nothing
 
 FEWEST_PEERS = 4
 """With fewer the run is given up."""

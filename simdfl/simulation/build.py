@@ -12,6 +12,7 @@ from simdfl.chain.account import Owner
 from simdfl.crypto.beacon import BeaconScheme, make_beacon
 from simdfl.crypto.signatures import Keypair
 from simdfl.errors import UserError, unknown_name
+from simdfl.inputs.named_files import remarks
 from simdfl.kernel import Environment
 from simdfl.learning import backend, repeats
 from simdfl.learning.compression import make_packing
@@ -26,20 +27,19 @@ from simdfl.learning.sizes import SizeModel
 from simdfl.learning.states import own_rows, shared_states
 from simdfl.learning.task import first_weights, load_task
 from simdfl.limits import check_memory
-from simdfl.named_files import remarks
 from simdfl.network import Network
 from simdfl.network.strategies import make_gossip
 from simdfl.notices import collecting
-from simdfl.own_code import in_the_users_terms
 from simdfl.peers.peer import Messenger, Seat
+from simdfl.plugins.own_code import in_the_users_terms
 from simdfl.protocols import CHECKED_PROTOCOLS, GOSSIP_PROTOCOLS, PROTOCOLS
 from simdfl.protocols.all_reduce import AllReducePeer
 from simdfl.protocols.baseline import BaselineJob
 from simdfl.protocols.parameter_server import ParameterServer, ServerPeer
 from simdfl.protocols.training import Training
 from simdfl.protocols.verified import Job, VerifiedPeer
+from simdfl.protocols.verified.beacon.trusted_dealer import TrustedDealer
 from simdfl.protocols.verified.contributions import ContributionGame
-from simdfl.protocols.verified.trusted_dealer import TrustedDealer
 from simdfl.rng import Rng
 from simdfl.scenario import Scenario
 from simdfl.scenario.declared import learning_rate
@@ -81,7 +81,7 @@ from simdfl.simulation.timeline import watch_run
 from simdfl.simulation.turns import Turns, make_changes
 from simdfl.simulation.unused import foreseen
 from simdfl.simulation.world import World
-from simdfl.store import NOTHING, Nothing
+from simdfl.support.store import NOTHING, Nothing
 
 VALIDATE_S = 1e-4
 """Time to check a message before relaying it."""
@@ -102,7 +102,7 @@ def build(scenario: Scenario, progress: Progress | None = None, store: Nothing =
     progress : callable, optional
         See :class:`~simdfl.simulation.observer.Observer`.
     store : Store, optional
-        Where expensive results are kept and read back, see :mod:`simdfl.store`.
+        Where expensive results are kept and read back, see :mod:`simdfl.support.store`.
 
     Raises
     ------

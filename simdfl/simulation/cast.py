@@ -14,8 +14,8 @@ from simdfl.learning.data import Dataset
 from simdfl.learning.poison import Poison, Records
 from simdfl.peers.behaviour import Behaviour, Coalition
 from simdfl.peers.own_decisions import check_decisions
+from simdfl.plugins.registry import is_own
 from simdfl.protocols.verified import MembershipPlan
-from simdfl.registry import is_own
 from simdfl.rng import Rng
 from simdfl.scenario import Scenario
 from simdfl.scenario.sections import PeerGroup

@@ -21,8 +21,8 @@ from simdfl.chain.profiles import CALL_BYTES, PROFILES, ChainProfile
 from simdfl.chain.sources import SOURCES, BlockSource
 from simdfl.crypto.beacon import BeaconScheme, RandomBeacon, make_beacon
 from simdfl.errors import UserError
+from simdfl.plugins.registry import bind, check_made, find, find_object
 from simdfl.protocols.verified.anchoring import anchor_gas_limit
-from simdfl.registry import bind, check_made, find, find_object
 from simdfl.rng import Rng
 from simdfl.scenario import Scenario
 from simdfl.scenario.sections import Chain, Demand

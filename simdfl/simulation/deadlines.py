@@ -21,15 +21,15 @@ from simdfl.chain.profiles import CALL_BYTES, ChainProfile
 from simdfl.crypto.beacon import make_beacon
 from simdfl.errors import UserError
 from simdfl.learning.devices import DEVICES, DeviceProfile
+from simdfl.network.flow.pacing import ANSWERING_SLOWDOWN
+from simdfl.plugins.registry import find_object
 from simdfl.protocols import GOSSIP_PROTOCOLS
 from simdfl.protocols.training import SHOWN_PLACES
-from simdfl.protocols.verified.checks import JUDGES_PATIENCE
-from simdfl.protocols.verified.court import MOST_VOTE_GAS, VOTES_A_CASE, between_votes_s
+from simdfl.protocols.verified.beacon.preparation import proof_turn_s
+from simdfl.protocols.verified.disputes.checks import JUDGES_PATIENCE
+from simdfl.protocols.verified.disputes.court import MOST_VOTE_GAS, VOTES_A_CASE, between_votes_s
 from simdfl.protocols.verified.durations import Durations
-from simdfl.protocols.verified.pauses import ANSWERING_SLOWDOWN
 from simdfl.protocols.verified.peer import SPARE_BLOCKS, TURN_BLOCKS, WAITING_SHARE
-from simdfl.protocols.verified.preparation import proof_turn_s
-from simdfl.registry import find_object
 from simdfl.scenario import Scenario
 from simdfl.scenario.terms import USUAL_S, WINDOW_STEPS, assumed_liars
 from simdfl.simulation.chains import (

@@ -12,8 +12,8 @@ from contextlib import suppress
 from adversaries import ADVERSARIES, FAULTS
 from simdfl.errors import UserError
 from simdfl.peers.behaviour import Behaviour, Byzantine
+from simdfl.plugins.registry import find
 from simdfl.protocols import PROTOCOLS
-from simdfl.registry import find
 from simdfl.scenario import Scenario
 from simdfl.scenario.sections import Protocol
 

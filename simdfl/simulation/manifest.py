@@ -14,9 +14,9 @@ from simdfl.learning.lanes import environment
 from simdfl.learning.modules.model import ModuleModel
 from simdfl.learning.own_sources import code_hashes
 from simdfl.learning.peer_data import as_index_lists
+from simdfl.plugins.registry import is_own
 from simdfl.protocols.training import Training
 from simdfl.protocols.verified.contributions import Valuation
-from simdfl.registry import is_own
 from simdfl.releases.revisions import RULES
 from simdfl.scenario import Scenario
 from simdfl.scenario.declared import declare

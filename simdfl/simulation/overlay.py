@@ -12,8 +12,8 @@ import topologies
 from simdfl.errors import UserError
 from simdfl.network.routes import BANDWIDTH, LATENCY, Routes
 from simdfl.notices import notify
+from simdfl.plugins.registry import bind_rest, find
 from simdfl.protocols import GOSSIP_PROTOCOLS
-from simdfl.registry import bind_rest, find
 from simdfl.rng import Rng
 from simdfl.scenario import Scenario
 from simdfl.scenario.counts import graph_options

@@ -11,12 +11,12 @@ from typing import Any
 import numpy as np
 
 from simdfl.errors import UserError, unknown_name
+from simdfl.inputs.named_files import NamedFile, named_file
 from simdfl.learning.devices import DEVICES, DeviceProfile
-from simdfl.named_files import NamedFile, named_file
 from simdfl.network.device_tables import Device, by_peer, merged
 from simdfl.network.latency_tables import from_array, one_way, read_latencies, site_named
 from simdfl.notices import notify
-from simdfl.registry import find, find_object, is_own
+from simdfl.plugins.registry import find, find_object, is_own
 from simdfl.scenario import Scenario
 from simdfl.scenario.counts import devices_in
 from simdfl.scenario.sections import Network as NetworkSection

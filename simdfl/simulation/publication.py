@@ -12,7 +12,7 @@ from contracts_model.merkle import merkle_path
 from simdfl.crypto.encoding import canonical_float32
 from simdfl.protocols.training import ModelState, Training
 from simdfl.protocols.verified import VerifiedPeer
-from simdfl.protocols.verified.beacon import ShownSecret
+from simdfl.protocols.verified.beacon.state import ShownSecret
 from simdfl.protocols.verified.job import Gradient, Job, LeftOut, StepRecord
 from simdfl.simulation.spool import Spool
 

@@ -53,7 +53,7 @@ class RunResult:
     publication: Publication | None = None
     partition: list[Row] = field(default_factory=list, kw_only=True)
     sources: dict[str, str] = field(default_factory=dict)
-    """See :func:`~simdfl.own_code.loaded_sources`."""
+    """See :func:`~simdfl.plugins.own_code.loaded_sources`."""
 
     @property
     def completed(self) -> bool:

@@ -11,7 +11,7 @@ from multiprocessing import reduction
 from typing import IO, Any, TypeVar, overload
 
 from simdfl.errors import UserError
-from simdfl.folders import cache_folder
+from simdfl.support.folders import cache_folder
 
 T = TypeVar("T")
 MEMORY_BYTES = 2**24

@@ -15,7 +15,7 @@ from simdfl.chain.sources import SharedSequencer
 from simdfl.learning.backend import device_name
 from simdfl.learning.peer_data import count_classes
 from simdfl.network import Traffic
-from simdfl.own_code import loaded_sources
+from simdfl.plugins.own_code import loaded_sources
 from simdfl.protocols import GOSSIP_PROTOCOLS
 from simdfl.scenario.terms import deadlines
 from simdfl.simulation.assurance import assurance_rows

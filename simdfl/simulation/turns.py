@@ -14,7 +14,7 @@ from adversaries.faults import Crash, Fault
 from simdfl.errors import UserError
 from simdfl.peers.behaviour import Behaviour, Byzantine, Coalition
 from simdfl.peers.own_decisions import check_decisions
-from simdfl.registry import find, is_own
+from simdfl.plugins.registry import find, is_own
 from simdfl.scenario import Scenario
 from simdfl.scenario.sections import PeerTurn
 from simdfl.simulation.cast import attack_goal

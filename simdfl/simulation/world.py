@@ -20,8 +20,8 @@ from simdfl.learning.gradients import TrainingDivergedError
 from simdfl.network import Network
 from simdfl.network.device_tables import Device
 from simdfl.notices import collecting
-from simdfl.own_code import in_the_users_terms
 from simdfl.peers.peer import Peer
+from simdfl.plugins.own_code import in_the_users_terms
 from simdfl.protocols.training import Training
 from simdfl.protocols.verified.job import Job
 from simdfl.scenario import Scenario

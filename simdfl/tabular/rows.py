@@ -15,8 +15,8 @@ from collections.abc import Callable, Iterator
 from itertools import islice
 from typing import Any
 
-from simdfl import decoding
 from simdfl.errors import UserError
+from simdfl.support import decoding
 
 SEPARATORS = ("\t", ";", "|", ",", " ")
 """In the order in which they are preferred; the blank stands for any run of white space."""

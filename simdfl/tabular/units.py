@@ -8,7 +8,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from functools import lru_cache
 
-from simdfl.quantities import read_number
+from simdfl.inputs.quantities import read_number
 from simdfl.tabular.table import key_of
 
 SECONDS, BITS_PER_SECOND = "time_s", "rate_bps"

@@ -8,11 +8,11 @@ from types import SimpleNamespace
 
 import pytest
 
-from simdfl import accelerators
 from simdfl.execution import jobs, workers
 from simdfl.execution.workers import default_count, worker_environment
 from simdfl.learning import backend
 from simdfl.learning.lanes import environment
+from simdfl.support import accelerators
 from tests.support.small_runs import build_small
 
 CORES = 16

@@ -8,7 +8,7 @@ import jax
 import numpy as np
 import pytest
 
-from simdfl import doctor
+from simdfl.commands import doctor
 from simdfl.errors import UserError
 from simdfl.learning import kernels, repeats
 from simdfl.learning.gradients import GradientEngine

@@ -18,10 +18,10 @@ from simdfl.auditing.certificate import as_file, certify, read_certificate, read
 from simdfl.auditing.findings import Unusable
 from simdfl.auditing.inspection import Outcome, Request, inspect
 from simdfl.auditing.report import CANNOT_BE_PREVENTED, LIMITS, as_record, as_text, premises
-from simdfl.canonical import canonical_json
 from simdfl.cli import main
 from simdfl.crypto.hashing import digest
 from simdfl.crypto.signatures import Keypair
+from simdfl.support.canonical import canonical_json
 from tests.support.audited_run import Forger, audit, publish, run_once
 
 

@@ -22,7 +22,7 @@ from simdfl.crypto.encoding import canonical_float32
 from simdfl.crypto.hashing import digest
 from simdfl.errors import UserError
 from simdfl.peers.behaviour import Behaviour, Byzantine, Turn
-from simdfl.protocols.verified.checks import Checks
+from simdfl.protocols.verified.disputes.checks import Checks
 from simdfl.protocols.verified.job import Job
 from simdfl.results.publication import write_records
 from simdfl.scenario import schema

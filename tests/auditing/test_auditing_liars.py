@@ -26,7 +26,7 @@ from simdfl.crypto.hashing import digest
 from simdfl.network.tcp import SHORT_BYTES
 from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.peers.powers import Powers
-from simdfl.protocols.verified.beacon import ShownSecret
+from simdfl.protocols.verified.beacon.state import ShownSecret
 from simdfl.protocols.verified.job import Gradient, LeftOut
 from simdfl.results.publication import write_records
 from tests.support.audited_run import (

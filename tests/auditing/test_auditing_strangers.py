@@ -27,8 +27,8 @@ from simdfl.crypto.signatures import Keypair
 from simdfl.peers.behaviour import Behaviour, Byzantine
 from simdfl.peers.powers import Powers
 from simdfl.protocols.verified.algorithm import VerifiedPeer
-from simdfl.protocols.verified.beacon import Beacon, DealtEpoch
-from simdfl.protocols.verified.preparation import Preparation
+from simdfl.protocols.verified.beacon.preparation import Preparation
+from simdfl.protocols.verified.beacon.state import Beacon, DealtEpoch
 from simdfl.results.publication import write_lines
 from simdfl.simulation import World
 from tests.support.audited_run import (

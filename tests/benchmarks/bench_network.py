@@ -39,7 +39,8 @@ import numpy as np
 import simpy
 
 from simdfl.kernel import Environment, Inbox
-from simdfl.network import Conditions, Message, Network, Traffic, compiled_transport
+from simdfl.network import Conditions, Message, Network, Traffic
+from simdfl.network.compiled import transport as compiled_transport
 from simdfl.rng import Rng
 
 PAYLOAD_BYTES = 1000

@@ -104,7 +104,7 @@ def test_workers_have_the_environment_of_now_and_a_gpu_each(monkeypatch: pytest.
         work, {"0": 0}, title="jobs", workers=1
     )  # from here on a server runs, with the environment of before
     monkeypatch.setenv("CUDA_VISIBLE_DEVICES", "4,7")
-    monkeypatch.setattr("simdfl.accelerators.may_use_gpus", lambda: True)
+    monkeypatch.setattr("simdfl.support.accelerators.may_use_gpus", lambda: True)
     monkeypatch.setenv("NOW", "yes")
     found = run_jobs(work, {str(job): job for job in range(6)}, title="jobs", workers=2)
     assert {result["gpu"] for result in found.values()} == {"4", "7"}

@@ -15,9 +15,9 @@ import platform
 from importlib.metadata import version
 from pathlib import Path
 
-from simdfl.folders import processor_kind
 from simdfl.scenario import load
 from simdfl.simulation import build
+from simdfl.support.folders import processor_kind
 
 FILE = Path(__file__).with_name("recorded.json")
 SCENARIOS = Path(__file__).parents[2] / "scenarios"

@@ -16,7 +16,7 @@ from typing import Any
 
 import pytest
 
-from simdfl.folders import write_whole
+from simdfl.support.folders import write_whole
 
 try:
     import vyper

@@ -11,7 +11,7 @@ from typing import Any
 
 from simdfl.network import Message
 from simdfl.peers.powers import Powers
-from simdfl.protocols.verified.evidence import EVIDENCE
+from simdfl.protocols.verified.disputes.evidence import EVIDENCE
 from tests.freeplay.campaign import Player
 from tests.freeplay.tape import Row
 from tests.support.attackers import ask, refuse_requests

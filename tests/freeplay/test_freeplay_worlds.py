@@ -13,7 +13,7 @@ from simdfl.aggregation.same_bits import clip_to_same_bits
 from simdfl.auditing import learning
 from simdfl.auditing.inspection import Outcome
 from simdfl.protocols.verified import job
-from simdfl.protocols.verified.checks import Checks
+from simdfl.protocols.verified.disputes.checks import Checks
 from simdfl.protocols.verified.exchange import Exchange
 from tests.freeplay import folders as folder_stage
 from tests.freeplay import worlds

@@ -18,7 +18,9 @@ from typing import Any
 
 import atheris
 
-with atheris.instrument_imports(include=["simdfl.auditing", "simdfl.canonical", "simdfl.crypto.encoding"]):
+with atheris.instrument_imports(
+    include=["simdfl.auditing", "simdfl.support.canonical", "simdfl.crypto.encoding"]
+):
     from simdfl.auditing.certificate import read_certificate
     from simdfl.auditing.findings import Unusable
     from simdfl.auditing.published import open_published

@@ -13,9 +13,9 @@ import numpy as np
 import pytest
 from accelerated import CASES, gradient_digest, make_engine
 
-from simdfl.accelerators import has_one_owner
 from simdfl.learning.sampling import batch_seed
 from simdfl.rng import Rng
+from simdfl.support.accelerators import has_one_owner
 
 ROOT = Path(__file__).parents[2]
 PRECISIONS = ("float32", "bfloat16")

@@ -17,28 +17,15 @@ ROOT = Path(__file__).resolve().parents[2]
 PACKAGES = ("simdfl", "topologies", "adversaries", "contracts_model")
 LAYERS = (
     {
-        "registry",
-        "references",
+        "plugins",
+        "support",
+        "inputs",
         "releases",
-        "own_code",
         "errors",
-        "budget",
-        "interrupts",
         "units",
-        "canonical",
-        "folders",
-        "named_files",
         "notices",
-        "quantities",
-        "spelling",
-        "typed_values",
-        "decoding",
         "limits",
-        "machine",
-        "accelerators",
         "tabular",
-        "memo",
-        "store",
         "trace",
         "rng",
     },
@@ -49,8 +36,8 @@ LAYERS = (
     {"simulation", "auditing"},
     {"results"},
     {"execution"},
-    {"studies", "testing", "api", "lab", "names", "catalogue", "doctor"},
-    {"cli"},
+    {"studies", "testing", "api", "lab", "names", "catalogue"},
+    {"commands", "cli"},
     {"run", "__main__"},
 )
 """Parts of simdfl from below; each may import from its own layer and all below it."""
@@ -63,7 +50,7 @@ ALLOWED = {
     "contracts_model": set[str](),
     "topologies": {
         *("numpy", "scipy", "networkx"),
-        *("simdfl.errors", "simdfl.named_files", "simdfl.tabular"),  # to read users' files
+        *("simdfl.errors", "simdfl.inputs.named_files", "simdfl.tabular"),  # to read users' files
     },
     # Poison and rules know no peers: an attacker who knows the defence computes with it.
     "adversaries": {
@@ -74,7 +61,7 @@ ALLOWED = {
             "simdfl.learning.poison",
             "simdfl.aggregation",
         ),
-        *("simdfl.registry", "simdfl.rng"),
+        *("simdfl.plugins.registry", "simdfl.rng"),
         *("numpy", "jax"),
     },
 }

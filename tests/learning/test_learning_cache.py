@@ -53,7 +53,7 @@ def test_the_second_process_finds_what_the_first_compiled(tmp_path):
 
 @pytest.mark.parametrize("blocked", ["off", "file", "own"])
 def test_where_there_is_no_folder_there_is_no_cache(monkeypatch, tmp_path, blocked):
-    from simdfl.folders import use_compilation_cache
+    from simdfl.support.folders import use_compilation_cache
 
     (tmp_path / "file").write_bytes(b"")
     monkeypatch.setenv("SIMDFL_CACHE", str(tmp_path / ("none" if blocked == "off" else "file")))

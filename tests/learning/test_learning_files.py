@@ -16,11 +16,11 @@ import pytest
 from data_files import cifar, cifar_batches, digits, idx, write_cifar, write_idx
 
 from simdfl.errors import UserError
-from simdfl.folders import cache_folder
 from simdfl.learning.datasets import load_dataset
 from simdfl.learning.files import PublishedFile, data_folder, obtain
 from simdfl.learning.images import read_cifar, read_idx
 from simdfl.rng import Rng
+from simdfl.support.folders import cache_folder
 
 OWN = {"checksum": "none"}
 CONTENT = b"what was published"

@@ -19,7 +19,7 @@ from simdfl.learning.local_steps import LocalSteps, sgd
 from simdfl.learning.models import make_model
 from simdfl.learning.optimisers import Optimiser
 from simdfl.learning.sampling import dropout_keys
-from simdfl.references import Reference
+from simdfl.plugins.references import Reference
 from simdfl.rng import Rng
 from tests.support.own_modules import Equinox, Linen, Nnx, infer
 

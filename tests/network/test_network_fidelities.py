@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 
 from simdfl.kernel import Environment, Inbox
 from simdfl.network import Conditions, Message, Network, Traffic
-from simdfl.network.compiled_code import forget_old_code
+from simdfl.network.compiled.code import forget_old_code
 from simdfl.network.message import HEADER_BYTES
 from simdfl.network.schedule import Schedule, Spell
 from simdfl.rng import Rng

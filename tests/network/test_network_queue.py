@@ -10,10 +10,10 @@ from hypothesis import strategies as st
 
 from simdfl.kernel import Environment, Inbox
 from simdfl.network import Conditions, Message, Network, Traffic
-from simdfl.network import compiled_queue as queue
 from simdfl.network.clock import NEVER_NS
-from simdfl.network.compiled_code import entry_point
-from simdfl.network.compiled_state import START, make_room, make_state
+from simdfl.network.compiled import queue
+from simdfl.network.compiled.code import entry_point
+from simdfl.network.compiled.state import START, make_room, make_state
 from simdfl.network.links import Links
 from simdfl.rng import Rng
 

@@ -13,14 +13,14 @@ import pytest
 
 from simdfl.errors import UserError
 from simdfl.learning.data import Dataset
-from simdfl.references import Reference, name_objects
+from simdfl.plugins.references import Reference, name_objects
 from simdfl.scenario import Scenario, scenario_digest, show
 
 NOTEBOOK = """
 import pickle, sys
 import numpy as np
 from simdfl.peers.behaviour import Byzantine
-from simdfl.references import name_objects
+from simdfl.plugins.references import name_objects
 from simdfl.scenario import Scenario, scenario_digest
 
 strength = 2.0

@@ -9,11 +9,11 @@ from pathlib import Path
 
 import pytest
 
-from simdfl import own_code
 from simdfl.errors import UserError
-from simdfl.own_code import are_current, explain, in_the_users_terms, loaded_sources
 from simdfl.peers.behaviour import Behaviour, Byzantine
-from simdfl.registry import find
+from simdfl.plugins import own_code
+from simdfl.plugins.own_code import are_current, explain, in_the_users_terms, loaded_sources
+from simdfl.plugins.registry import find
 
 Write = Callable[[str, str], None]
 

@@ -13,7 +13,7 @@ import simdfl
 from simdfl.auditing.report import LIMITS
 from simdfl.cli import make_parser
 from simdfl.names import KINDS
-from simdfl.registry import parameters_of
+from simdfl.plugins.registry import parameters_of
 from simdfl.results.columns import RUN_COLUMNS, TABLES
 from simdfl.scenario import Scenario, json_schema
 from simdfl.scenario.sweep import sweep_schema_text

@@ -1,10 +1,12 @@
 """No name that a release offered has vanished: it is offered today, or has its row among the old names."""
 
+from importlib import import_module
 from importlib.util import find_spec
 from pathlib import Path
 
 import pytest
 
+import simdfl
 from simdfl.releases import old_names
 from tests.releases.offered import offered
 
@@ -40,3 +42,18 @@ def test_every_name_of_a_release_is_still_there(release):
     then = set((HERE / release / "names.txt").read_text().splitlines())
     assert len(then) > 400
     assert sorted(line for line in then - offered() - set(translated()) if not is_kept(line)) == []
+
+
+@pytest.mark.filterwarnings("ignore::simdfl.releases.old_names.OldNameWarning")
+@pytest.mark.parametrize(
+    ("old", "name"),
+    [("simdfl.protocols.verified.beacon", "Beacon"), ("simdfl.protocols.btard", "BtardPeer")],
+)
+def test_a_module_that_became_a_package_keeps_its_names(old, name):
+    assert getattr(import_module(old), name) is getattr(import_module(old_names.SPLIT_MODULES[old]), name)
+    assert not hasattr(import_module(old), "Nothing")
+
+
+@pytest.mark.filterwarnings("ignore::simdfl.releases.old_names.OldNameWarning")
+def test_a_moved_module_is_still_an_attribute_of_the_package():
+    assert simdfl.__getattr__("registry") is import_module("simdfl.plugins.registry")

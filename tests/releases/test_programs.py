@@ -10,7 +10,7 @@ import pytest
 import simdfl
 from simdfl.cli import main
 from simdfl.peers.behaviour import Byzantine
-from simdfl.registry import find
+from simdfl.plugins.registry import find
 from simdfl.releases import old_names
 from simdfl.releases.old_flags import current_words
 from simdfl.releases.old_names import OldNameWarning

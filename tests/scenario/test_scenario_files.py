@@ -5,10 +5,10 @@ from pathlib import Path
 
 import pytest
 
-from simdfl import named_files
 from simdfl.errors import UserError
-from simdfl.named_files import NamedFile, copy_files, named_file, remarks, with_copies
-from simdfl.registry import bind
+from simdfl.inputs import named_files
+from simdfl.inputs.named_files import NamedFile, copy_files, named_file, remarks, with_copies
+from simdfl.plugins.registry import bind
 from simdfl.scenario import load, show
 from simdfl.scenario.given import load_given
 from simdfl.scenario.load import published

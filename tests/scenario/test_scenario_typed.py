@@ -12,14 +12,14 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from simdfl.cli import main
-from simdfl.decoding import decode
 from simdfl.errors import UserError, nearest
-from simdfl.quantities import QuantityError, read_number
-from simdfl.registry import bind
+from simdfl.inputs.quantities import QuantityError, read_number
+from simdfl.plugins.registry import bind
+from simdfl.plugins.spelling import SYNONYMS, match
 from simdfl.scenario import load, loads, schema_text, show
 from simdfl.scenario.catalogue import CATALOGUE_FILE, KINDS_AT, names_at
 from simdfl.scenario.given import load_given, plan_given
-from simdfl.spelling import SYNONYMS, match
+from simdfl.support.decoding import decode
 
 SEEDED = settings(deadline=None, max_examples=150, derandomize=True)
 BASE = "name: x\nadversaries: [{name: sign_flip, count: 2, params: {scale: 3}}]\n"

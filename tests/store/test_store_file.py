@@ -10,7 +10,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from simdfl.errors import UserError
-from simdfl.store import HEADER_BYTES, Store
+from simdfl.support.store import HEADER_BYTES, Store
 
 OURS, THEIRS = b"o" * 32, b"t" * 32
 MOST = 10_000

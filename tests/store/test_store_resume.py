@@ -18,7 +18,7 @@ from simdfl.execution.checkpoints import Checkpoints, run_context
 from simdfl.learning.lanes import Lanes
 from simdfl.scenario import Scenario, loads
 from simdfl.simulation import RunResult, build
-from simdfl.store import NOTHING, Nothing
+from simdfl.support.store import NOTHING, Nothing
 
 ROOT = Path(__file__).resolve().parents[2]
 TEXT = """

@@ -20,7 +20,6 @@ from simdfl.auditing.inspection import Outcome, Request, inspect
 from simdfl.auditing.learning import set_up
 from simdfl.auditing.published import open_published
 from simdfl.auditing.reading import read_lines
-from simdfl.budget import GIGABYTE
 from simdfl.crypto.encoding import Writer
 from simdfl.crypto.hashing import digest
 from simdfl.crypto.signatures import Keypair
@@ -29,6 +28,7 @@ from simdfl.rng import Rng
 from simdfl.scenario import loads
 from simdfl.scenario.terms import USUAL_S
 from simdfl.simulation import RunResult, World, build
+from simdfl.support.watchdog import GIGABYTE
 
 COMMIT_S = USUAL_S["commit_s"]
 """The usual deadline for commitments: a peer that is away for longer misses it."""

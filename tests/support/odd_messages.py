@@ -12,9 +12,9 @@ import numpy as np
 from simdfl.learning.partition import BatchOpening
 from simdfl.network import Message, Traffic
 from simdfl.protocols.training import ModelState
-from simdfl.protocols.verified.beacon import DealtEpoch, ShownSecret
+from simdfl.protocols.verified.beacon.state import DealtEpoch, ShownSecret
+from simdfl.protocols.verified.disputes.stretches import Place, Stretch
 from simdfl.protocols.verified.job import Gradient, LeftOut
-from simdfl.protocols.verified.stretches import Place, Stretch
 
 NUMBERS = (0, 1, 3, 9, 10, 99, -1, 1 << 32, (1 << 60) + 1, (1 << 64) - 1, 10**5000)
 ODD = (None, True, 0.5, float("nan"), "", "LOT", "\ud800", b"", b"junk", bytes(32), (), (b"",), [[[]]], {}, print)

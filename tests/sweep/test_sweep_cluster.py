@@ -16,7 +16,7 @@ import simdfl
 from simdfl.errors import UserError
 from simdfl.execution import cluster
 from simdfl.execution.shipping import Installed, gather
-from simdfl.own_code import import_named, loaded_sources
+from simdfl.plugins.own_code import import_named, loaded_sources
 
 MODEL = """
 from simdfl.learning.models import mlp

@@ -12,7 +12,7 @@ import pytest
 from sweeping import BASE
 
 from simdfl.execution.sweep import Done, run_sweep
-from simdfl.own_code import import_named, look_in_working_folder
+from simdfl.plugins.own_code import import_named, look_in_working_folder
 from simdfl.scenario.points import load_plan
 
 SWEEP = f"""name: own

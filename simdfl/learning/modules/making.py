@@ -16,8 +16,8 @@ from simdfl.learning.model import Model
 from simdfl.learning.modules.adapter import Adapter
 from simdfl.learning.modules.flops import count_flops
 from simdfl.learning.modules.model import ModuleModel
-from simdfl.own_code import explain
-from simdfl.registry import bind, parameters_of
+from simdfl.plugins.own_code import explain
+from simdfl.plugins.registry import bind, parameters_of
 
 NNX, LINEN, EQUINOX = "flax.nnx", "flax.linen", "equinox"
 BATCH = 2

@@ -9,10 +9,10 @@ from pathlib import Path
 import numpy as np
 
 from simdfl.errors import UserError
+from simdfl.inputs.named_files import named_file
 from simdfl.learning.data import Dataset
 from simdfl.learning.pretrained.hub import TOKENIZER, Repository, hashes_of, library, read_json
 from simdfl.learning.texts import WHERE, Text, split_windows
-from simdfl.named_files import named_file
 from simdfl.notices import notify
 from simdfl.tabular import decode
 

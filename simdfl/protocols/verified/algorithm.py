@@ -17,14 +17,14 @@ This file says what happens in a step. These modules say how:
 * :mod:`~simdfl.protocols.verified.choice`: which gradient a peer commits to.
 * :mod:`~simdfl.protocols.verified.exchange`: gradient dissemination.
 * :mod:`~simdfl.protocols.verified.requests`: requests and responses for missing data.
-* :mod:`~simdfl.protocols.verified.pauses`: rate limits of responses on the uplink.
-* :mod:`~simdfl.protocols.verified.beacon`: a peer's beacon secrets, and the dealings of others.
-* :mod:`~simdfl.protocols.verified.preparation`: PVSS dealing and verification, one epoch ahead.
-* :mod:`~simdfl.protocols.verified.opening`: revealing secrets.
-* :mod:`~simdfl.protocols.verified.recovery`: reconstructing withheld secrets.
-* :mod:`~simdfl.protocols.verified.checks`: recomputation by validators and voters.
-* :mod:`~simdfl.protocols.verified.evidence`: what a challenged peer must disclose to them.
-* :mod:`~simdfl.protocols.verified.court`: challenges and votes in disputes.
+* :mod:`~simdfl.network.flow.pacing`: rate limits of responses on the uplink.
+* :mod:`~simdfl.protocols.verified.beacon.state`: a peer's beacon secrets, and the dealings of others.
+* :mod:`~simdfl.protocols.verified.beacon.preparation`: PVSS dealing and verification, one epoch ahead.
+* :mod:`~simdfl.protocols.verified.beacon.opening`: revealing secrets.
+* :mod:`~simdfl.protocols.verified.beacon.recovery`: reconstructing withheld secrets.
+* :mod:`~simdfl.protocols.verified.disputes.checks`: recomputation by validators and voters.
+* :mod:`~simdfl.protocols.verified.disputes.evidence`: what a challenged peer must disclose to them.
+* :mod:`~simdfl.protocols.verified.disputes.court`: challenges and votes in disputes.
 * :mod:`~simdfl.protocols.verified.membership`: joining, state sync, leaving and rejoining.
 * :mod:`~simdfl.protocols.verified.anchoring`: checkpoints of the peers' sidechain on a base chain.
 
@@ -57,20 +57,20 @@ from simdfl.peers.behaviour import Behaviour
 from simdfl.peers.peer import Seat
 from simdfl.protocols.events import PeerLeft, StepFinished
 from simdfl.protocols.verified.anchoring import Anchoring
-from simdfl.protocols.verified.beacon import Beacon, DealtEpoch
-from simdfl.protocols.verified.checks import Checks
+from simdfl.protocols.verified.beacon.foresight import Foresight
+from simdfl.protocols.verified.beacon.opening import Opening
+from simdfl.protocols.verified.beacon.preparation import Preparation
+from simdfl.protocols.verified.beacon.recovery import Recovery
+from simdfl.protocols.verified.beacon.state import Beacon, DealtEpoch
 from simdfl.protocols.verified.choice import Choice
-from simdfl.protocols.verified.court import Court
-from simdfl.protocols.verified.evidence import Evidence, evidence_bytes
+from simdfl.protocols.verified.disputes.checks import Checks
+from simdfl.protocols.verified.disputes.court import Court
+from simdfl.protocols.verified.disputes.evidence import Evidence, evidence_bytes
 from simdfl.protocols.verified.exchange import Exchange
-from simdfl.protocols.verified.foresight import Foresight
 from simdfl.protocols.verified.job import Job, StepRecord
 from simdfl.protocols.verified.membership import Membership
-from simdfl.protocols.verified.opening import Opening
 from simdfl.protocols.verified.payout import Payout
 from simdfl.protocols.verified.peer import Member, Removed
-from simdfl.protocols.verified.preparation import Preparation
-from simdfl.protocols.verified.recovery import Recovery
 from simdfl.protocols.verified.requests import Requests
 
 

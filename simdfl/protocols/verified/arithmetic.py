@@ -21,8 +21,8 @@ from typing import Protocol
 import numpy as np
 
 from simdfl.learning.compression import LARGEST_HALF
-from simdfl.memo import Memo
 from simdfl.rng import Rng
+from simdfl.support.memo import Memo
 
 TAIL = 0.5
 """Standard deviation of the logarithm of a device's error over batches."""

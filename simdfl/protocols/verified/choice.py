@@ -13,11 +13,11 @@ from contracts_model.formats import remainder_hash
 from simdfl.errors import UserError
 from simdfl.learning.compression import bounded
 from simdfl.peers.behaviour import Turn
-from simdfl.protocols.verified.beacon import Beacon
-from simdfl.protocols.verified.evidence import showing_all_s
+from simdfl.protocols.verified.beacon.state import Beacon
+from simdfl.protocols.verified.disputes.evidence import showing_all_s
+from simdfl.protocols.verified.disputes.stretches import Place
 from simdfl.protocols.verified.job import Gradient, LeftOut, StepRecord
 from simdfl.protocols.verified.peer import Member
-from simdfl.protocols.verified.stretches import Place
 
 
 class Choice:

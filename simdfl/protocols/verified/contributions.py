@@ -18,8 +18,8 @@ from simdfl.crypto.encoding import canonical_float32
 from simdfl.crypto.hashing import digest, sha256
 from simdfl.learning.model import FORWARD_BACKWARD
 from simdfl.learning.shapley import Coalition, draw_orders, sampled_values
-from simdfl.memo import Memo
 from simdfl.protocols.training import ModelState, Training
+from simdfl.support.memo import Memo
 
 FIXED_ONE = float(1 << 40)
 WORST = -1e6

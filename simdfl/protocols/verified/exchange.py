@@ -16,9 +16,9 @@ from simpy.events import Event
 
 from simdfl.kernel.actor import Life
 from simdfl.network import Message, Traffic
+from simdfl.network.flow.pacing import ANSWERING_SLOWDOWN
 from simdfl.protocols.parts import own_first
 from simdfl.protocols.verified.job import Gradient, StepRecord
-from simdfl.protocols.verified.pauses import ANSWERING_SLOWDOWN
 from simdfl.protocols.verified.peer import Member
 from simdfl.protocols.verified.requests import Requests
 

@@ -18,14 +18,14 @@ from simdfl.crypto.hashing import digest
 from simdfl.learning.gradients import REMEMBERED_STEPS
 from simdfl.learning.poison import Poison
 from simdfl.learning.sampling import batch_seed
-from simdfl.memo import Memo
 from simdfl.peers.peer import Messenger
 from simdfl.protocols.training import ModelState, Training
 from simdfl.protocols.verified.arithmetic import Arithmetic, Exact
 from simdfl.protocols.verified.contributions import ContributionGame
-from simdfl.protocols.verified.stretches import Place, walk
+from simdfl.protocols.verified.disputes.stretches import Place, walk
 from simdfl.rng import Rng
-from simdfl.store import NOTHING, Nothing
+from simdfl.support.memo import Memo
+from simdfl.support.store import NOTHING, Nothing
 from simdfl.trace import Tracer
 
 

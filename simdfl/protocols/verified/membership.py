@@ -12,10 +12,10 @@ from functools import partial
 from contracts_model import Phase
 from simdfl.kernel.actor import Life
 from simdfl.network import Message, Traffic
+from simdfl.network.flow.pacing import ANSWERING_SLOWDOWN
 from simdfl.protocols.training import ModelState
-from simdfl.protocols.verified.beacon import Beacon
+from simdfl.protocols.verified.beacon.state import Beacon
 from simdfl.protocols.verified.job import MembershipPlan, StepRecord
-from simdfl.protocols.verified.pauses import ANSWERING_SLOWDOWN
 from simdfl.protocols.verified.peer import Member, Removed
 from simdfl.protocols.verified.requests import Requests
 

@@ -23,9 +23,9 @@ from simdfl.network import Message
 from simdfl.peers.behaviour import ForesightSource, Turn
 from simdfl.peers.peer import Peer, Seat
 from simdfl.protocols.training import ModelState
+from simdfl.protocols.verified.disputes.stretches import Place
 from simdfl.protocols.verified.durations import Durations
 from simdfl.protocols.verified.job import Gradient, Job, LeftOut, StepRecord
-from simdfl.protocols.verified.stretches import Place
 
 TURN_BLOCKS = 3
 """Length in blocks of one back-off slot, after which the next peers submit a transaction that is still

@@ -20,7 +20,7 @@ import numpy as np
 
 from simdfl.crypto.hashing import sha256
 from simdfl.network import Message, Traffic
-from simdfl.protocols.verified.pauses import ANSWERING_SLOWDOWN, Pauses, Queue
+from simdfl.network.flow.pacing import ANSWERING_SLOWDOWN, Pauses, Queue
 from simdfl.protocols.verified.peer import Member
 
 REQUEST_BYTES = NUMBER_BYTES = 8

@@ -10,9 +10,9 @@ from markupsafe import Markup
 
 from simdfl import __version__
 from simdfl.errors import UserError, WrongPlace, unknown_name
-from simdfl.folders import write_whole
 from simdfl.results.replay.source import Recorded
 from simdfl.results.tables import RunTables, read_folder, reading
+from simdfl.support.folders import write_whole
 
 PAGE = Path(__file__).parent / "page"
 TEMPLATE = "page.html.j2"

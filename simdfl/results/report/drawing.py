@@ -23,9 +23,9 @@ from matplotlib.axis import Axis
 from matplotlib.figure import Figure
 from matplotlib.ticker import LogFormatter
 
-from simdfl.folders import write_whole
 from simdfl.results.replay.words import RAISED
 from simdfl.results.spreadsheets import csv_bytes
+from simdfl.support.folders import write_whole
 
 MOST_SVG_BYTES = 400_000
 """Above that a figure is embedded as PNG, so that the page stays small."""

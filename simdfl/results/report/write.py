@@ -6,7 +6,6 @@ import os
 from pathlib import Path
 
 from simdfl.errors import UserError, WrongPlace
-from simdfl.folders import write_whole
 from simdfl.results.findings import findings
 from simdfl.results.html import render
 from simdfl.results.notices import sweep_notes
@@ -17,6 +16,7 @@ from simdfl.results.sentences import headline, sentences
 from simdfl.results.sheets import all_sheets, tiles
 from simdfl.results.sweep_sheets import report_sheets
 from simdfl.results.tables import RunTables, SweepTables, read_folder, reading
+from simdfl.support.folders import write_whole
 
 TEMPLATE = "report.html.j2"
 

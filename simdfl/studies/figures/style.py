@@ -14,8 +14,8 @@ import seaborn as sns
 from matplotlib.figure import Figure
 
 from simdfl.errors import UserError, WrongPlace
-from simdfl.folders import write_whole
 from simdfl.results.spreadsheets import csv_bytes
+from simdfl.support.folders import write_whole
 
 DPI = 150
 SHADES = ("#08306b", "#c2570c", "#3f8f6b", "#8a6bbe", "#7f7f7f")

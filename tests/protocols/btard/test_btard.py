@@ -18,7 +18,7 @@ from simdfl.learning.sampling import batch_seed
 from simdfl.network import Message
 from simdfl.peers.behaviour import Byzantine
 from simdfl.peers.powers import Powers
-from simdfl.protocols.btard import BtardPeer, choose_targets, toss_result
+from simdfl.protocols.btard.algorithm import BtardPeer, choose_targets, toss_result
 from simdfl.protocols.events import PeerRemoved
 from simdfl.protocols.parts import Report, commit_gradient
 from simdfl.simulation import RunResult, World

@@ -17,7 +17,7 @@ from simdfl.chain.forks import Header
 from simdfl.network import Message, Traffic
 from simdfl.peers.behaviour import Byzantine, Dealer, Turn
 from simdfl.peers.powers import Powers
-from simdfl.protocols.verified.preparation import Preparation
+from simdfl.protocols.verified.beacon.preparation import Preparation
 from simdfl.scenario import load
 from simdfl.simulation import World, build
 from tests.support.interference import stay_offline_at

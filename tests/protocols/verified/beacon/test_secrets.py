@@ -18,7 +18,7 @@ from simdfl.learning.devices import DEVICES
 from simdfl.network import Message
 from simdfl.peers.behaviour import Byzantine, Dealer, Turn
 from simdfl.peers.powers import Powers
-from simdfl.protocols.verified.beacon import DealtEpoch
+from simdfl.protocols.verified.beacon.state import DealtEpoch
 from simdfl.simulation import World
 from tests.support.attackers import Silent, ask
 from tests.support.interference import stay_offline_at

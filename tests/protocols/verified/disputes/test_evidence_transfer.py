@@ -13,9 +13,9 @@ from contracts_model.terms import Finding, Phase
 from simdfl.errors import UserError
 from simdfl.kernel import Environment
 from simdfl.network import Message, Traffic
+from simdfl.network.flow.pacing import Pauses, Queue
 from simdfl.peers.behaviour import Byzantine, Turn
-from simdfl.protocols.verified.evidence import EVIDENCE, longest_bytes, showing_all_s
-from simdfl.protocols.verified.pauses import Pauses, Queue
+from simdfl.protocols.verified.disputes.evidence import EVIDENCE, longest_bytes, showing_all_s
 from simdfl.protocols.verified.peer import SeenPhase
 from simdfl.protocols.verified.requests import Requests
 from tests.support.attackers import ask

@@ -21,14 +21,14 @@ from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.peers.powers import Powers
 from simdfl.protocols.training import ModelState
 from simdfl.protocols.verified.arithmetic import SAFETY, Tolerant, is_within, tolerance
-from simdfl.protocols.verified.job import Gradient, StepRecord
-from simdfl.protocols.verified.stretches import (
+from simdfl.protocols.verified.disputes.stretches import (
     Place,
     Stretch,
     drawn_stretch,
     is_same_stretch,
     make_stretch,
 )
+from simdfl.protocols.verified.job import Gradient, StepRecord
 from simdfl.rng import Rng
 from simdfl.simulation import World
 from tests.support.small_runs import (

@@ -11,7 +11,7 @@ from contracts_model.court import Kind
 from contracts_model.terms import Finding, most_liars
 from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.peers.powers import Powers
-from simdfl.protocols.verified.court import MOST_VOTE_GAS
+from simdfl.protocols.verified.disputes.court import MOST_VOTE_GAS
 from tests.support.small_runs import events, fees_wei, liars_of, playing, usual_world
 
 STEP, HELD_BLOCKS = 2, 8

@@ -19,7 +19,7 @@ from simdfl.network import Message
 from simdfl.network.data import as_data
 from simdfl.peers.behaviour import Byzantine
 from simdfl.peers.powers import Powers
-from simdfl.protocols.verified.beacon import DealtEpoch
+from simdfl.protocols.verified.beacon.state import DealtEpoch
 from simdfl.protocols.verified.job import Gradient
 from simdfl.simulation import RunResult, World
 from tests.protocols.verified.steps.test_local_steps import ROUNDS, TOLERANT, by_stretches

@@ -19,7 +19,7 @@ from simdfl.network import Message, Traffic
 from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.peers.powers import Powers
 from simdfl.protocols.training import ModelState
-from simdfl.protocols.verified.beacon import DealtEpoch
+from simdfl.protocols.verified.beacon.state import DealtEpoch
 from simdfl.protocols.verified.job import Gradient
 from simdfl.protocols.verified.requests import Requests
 from simdfl.scenario import load

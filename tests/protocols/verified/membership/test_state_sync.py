@@ -10,7 +10,7 @@ from contracts_model import Event
 from contracts_model.formats import read_mask
 from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.peers.powers import Powers
-from simdfl.protocols.verified.evidence import longest_bytes
+from simdfl.protocols.verified.disputes.evidence import longest_bytes
 from simdfl.scenario import load, loads
 from simdfl.simulation import build
 from tests.support.attackers import ask, refuse_requests

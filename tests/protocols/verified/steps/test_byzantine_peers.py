@@ -15,7 +15,7 @@ from simdfl.network import Message, Traffic
 from simdfl.peers.behaviour import Behaviour, Byzantine, Turn
 from simdfl.peers.powers import Powers
 from simdfl.protocols.training import SHOWN_PLACES
-from simdfl.protocols.verified.evidence import Evidence
+from simdfl.protocols.verified.disputes.evidence import Evidence
 from simdfl.protocols.verified.job import Gradient
 from tests.support.small_runs import (
     SOON,

@@ -18,7 +18,7 @@ from simdfl.chain.profiles import PROFILES
 from simdfl.errors import UserError
 from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.peers.powers import Powers
-from simdfl.protocols.verified.beacon import DealtEpoch
+from simdfl.protocols.verified.beacon.state import DealtEpoch
 from simdfl.results.publication import write_publication
 from simdfl.scenario import load, loads
 from simdfl.scenario.terms import USUAL_S, deadlines

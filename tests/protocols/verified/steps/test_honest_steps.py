@@ -12,7 +12,7 @@ import pytest
 from contracts_model import Phase
 from simdfl.chain.block import event_json
 from simdfl.crypto.hashing import sha256
-from simdfl.protocols.verified.beacon import DealtEpoch
+from simdfl.protocols.verified.beacon.state import DealtEpoch
 from simdfl.simulation import RunResult, World
 from tests.support.small_runs import attack, events, removed, run_small, weights_agree
 

@@ -13,10 +13,10 @@ from simdfl.errors import UserError
 from simdfl.learning.sampling import batch_indices, batch_seed
 from simdfl.network import Message, Traffic
 from simdfl.peers.behaviour import Byzantine
-from simdfl.protocols.verified.evidence import Evidence
+from simdfl.protocols.verified.disputes.evidence import Evidence
+from simdfl.protocols.verified.disputes.stretches import Place, drawn_stretch, walk
 from simdfl.protocols.verified.job import Gradient, LeftOut, StepRecord
 from simdfl.protocols.verified.peer import SeenPhase
-from simdfl.protocols.verified.stretches import Place, drawn_stretch, walk
 from tests.support.small_runs import SOON, attack, build_small, events, playing, removed, run_small, weights_agree
 
 ROUNDS = (

@@ -20,7 +20,7 @@ from simdfl.aggregation.same_bits import clip_to_same_bits
 from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.peers.powers import Powers
 from simdfl.protocols.verified import job
-from simdfl.protocols.verified.checks import Checks
+from simdfl.protocols.verified.disputes.checks import Checks
 from simdfl.protocols.verified.exchange import Exchange
 from tests.protocols.verified.steps import test_byzantine_peers
 from tests.support.small_runs import SOON, events, playing, removed, run_small

@@ -16,10 +16,10 @@ import pytest
 from simdfl.crypto.beacon import BeaconScheme
 from simdfl.crypto.signatures import Keypair, recover
 from simdfl.learning.poison import Relabel
-from simdfl.memo import Memo
 from simdfl.network import Traffic
 from simdfl.protocols.verified.job import Job, StepRecord
-from simdfl.store import Nothing
+from simdfl.support.memo import Memo
+from simdfl.support.store import Nothing
 from tests.support.small_runs import DEVICES_DIFFER, SOON, STRETCHES, attack, build_small, run_small
 
 SPARSE = "learning.compression={name: top_k, params: {chunk: 64, keep: 8}, error_feedback: 0.9}"

@@ -1,0 +1,1 @@
+"""The commands of ``simdfl``; :mod:`simdfl.cli` dispatches to them."""

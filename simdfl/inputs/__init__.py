@@ -1,0 +1,1 @@
+"""What users write into a scenario: files by name, and values with units."""

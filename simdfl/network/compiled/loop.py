@@ -1,0 +1,135 @@
+"""The fidelity ``kernel``, compiled part: the loop over what happens next.
+
+Plain functions on arrays of whole numbers, compiled by numba to machine code that is cached on disk. The
+arithmetic is that of :mod:`simdfl.network.event`, statement by statement. Copies that nothing but jitter delays
+leave by a shorter way, which ends with the same numbers.
+
+The loop stops where Python has something to do: a message wakes or calls an actor, a relay wants to be asked, an
+array is full.
+"""
+
+from __future__ import annotations
+
+import numpy as np
+
+from simdfl.network.clock import NEVER_NS
+from simdfl.network.compiled.code import entry_point, machine_code
+from simdfl.network.compiled.kept import is_awaited, keep, release
+from simdfl.network.compiled.lines import arrive, begin, end
+from simdfl.network.compiled.links import depart, ends_of, fan_out, has_room, push, share
+from simdfl.network.compiled.queue import head_time, settle, take
+from simdfl.network.compiled.rows import (
+    ARRIVE,
+    ASKS,
+    BEGUN,
+    COMPLETE,
+    DELIVERED,
+    DONE,
+    END_LINK,
+    FIRST_LINK,
+    FLOW,
+    FULL,
+    IS_CHECKED,
+    IS_DOWN,
+    LINK_MASK,
+    LINK_SHIFT,
+    LONGEST_QUEUE,
+    LOSSY,
+    MAY_REFUSE,
+    MESSAGE_MASK,
+    MESSAGE_SHIFT,
+    N_KEPT,
+    NO_INBOX,
+    RELAY,
+    SIZE,
+    SPAN,
+    SPLIT,
+    STOP_LINK,
+    STOP_MESSAGE,
+    STOP_TIME,
+    TARGET,
+    UP_SHORT,
+    VALIDATE,
+)
+from simdfl.network.tcp import SHORT_BYTES
+
+
+@machine_code
+def complete(s, time, link, message):  # type: ignore[no-untyped-def]
+    """Deliver; return whether Python has to do it, or to keep it for a peer that is offline."""
+    target = np.int64(s.ends[link, TARGET])
+    if s.hosts[target, IS_DOWN]:
+        return True
+    done = 1
+    if s.messages[message, VALIDATE] >= 0:
+        push(s, time + s.messages[message, VALIDATE], RELAY, link, message)
+        done = 0
+    awaited = is_awaited(s, target, message)
+    if not awaited and s.hosts[target, N_KEPT] != NO_INBOX:
+        keep(s, target, message)
+        done -= 1
+    release(s, message, done)
+    return awaited
+
+
+@machine_code
+def relay(s, time, link, message):  # type: ignore[no-untyped-def]
+    """Pass a broadcast on to all neighbours but the one it came from."""
+    source, host = ends_of(s, link)
+    if s.hosts[host, IS_DOWN] or s.hosts[host, UP_SHORT] - time > s.hosts[host, LONGEST_QUEUE]:
+        return
+    if s.messages[message, SIZE] <= SHORT_BYTES and not (s.numbers[LOSSY] or s.numbers[SPLIT]):
+        fan_out(s, time, host, source, message)
+        return
+    onward = range(s.hosts[host, FIRST_LINK], s.hosts[host, END_LINK])
+    for other in onward:
+        if s.ends[other, TARGET] != source:
+            share(s, time, other, message)
+    for other in onward:
+        if s.ends[other, TARGET] != source:
+            depart(s, time, other, message)
+
+
+@entry_point
+def advance(s, limit, spare):  # type: ignore[no-untyped-def]
+    """Let things happen before `limit`; return why the loop stopped.
+
+    Every event adds at most `spare` entries to the queue. A message whose relay Python has to ask is released by
+    Python, when it is done with it.
+    """
+    while True:
+        if not has_room(s, spare):
+            return FULL
+        time = head_time(s)
+        if time >= limit:
+            if time < NEVER_NS:
+                return DONE
+            if not settle(s):
+                return FULL
+            time = head_time(s)
+            if time >= limit:
+                return DONE
+        packed = take(s, time)
+        what, link = packed & 3, (packed >> LINK_SHIFT) & LINK_MASK
+        message = (packed >> MESSAGE_SHIFT) & MESSAGE_MASK
+        stop = DONE
+        if what == ARRIVE:
+            arrive(s, time, link, message)
+        elif what == COMPLETE:
+            if complete(s, time, link, message):
+                stop = DELIVERED
+        elif what == FLOW:
+            if s.flows[link, SPAN] != BEGUN:
+                begin(s, time, link)
+            else:
+                link, message, is_first = end(s, link)
+                if is_first and complete(s, time, link, message):
+                    stop = DELIVERED
+        elif s.hosts[s.ends[link, TARGET], MAY_REFUSE] or s.messages[message, IS_CHECKED]:
+            stop = ASKS
+        else:
+            relay(s, time, link, message)
+            release(s, message, 1)
+        if stop != DONE:
+            s.numbers[STOP_TIME], s.numbers[STOP_LINK], s.numbers[STOP_MESSAGE] = time, link, message
+            return stop

@@ -1,0 +1,1 @@
+"""How a name, a ``module:Name`` or a Python object in a scenario becomes code with its parameters bound."""

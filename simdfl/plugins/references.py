@@ -1,0 +1,200 @@
+"""Python objects in a scenario: each is a name that also holds what it stands for."""
+
+from __future__ import annotations
+
+import hashlib
+import os
+import pickle
+import re
+from collections.abc import Iterator, Mapping, Set
+from functools import cached_property
+from numbers import Integral
+from typing import Any
+
+from simdfl.errors import UserError
+from simdfl.plugins.own_code import own_modules
+
+NAMELESS = "object"
+"""Stands before the type of an object that no module names."""
+SECTIONS = dict.fromkeys(
+    (
+        "dataset",
+        "model",
+        "loss",
+        "optimiser",
+        "schedule",
+        "rule",
+        "then",
+        "topology",
+        "gossip",
+        "source",
+        "partition",
+    ),
+    "name",
+) | {"chain": "profile"}
+"""Sections of a scenario that an object may stand for, and the key that then names it."""
+VARYING = ("grid", "zip")
+"""Keys of a sweep under which each list holds alternatives."""
+CLASS_TRACKER = re.compile(rb"\x8c\x20[0-9a-f]{32}(?=\x94Nt\x94R)")
+"""What cloudpickle gives every class of this process at random."""
+
+
+class Reference(str):
+    """A name in a scenario that also holds the Python object it stands for.
+
+    It is a text like other names; pickling it takes the object along, so that worker processes have it. An
+    object of a module is called ``module:Name``, as it would be in a file, anything else by its type and content.
+    """
+
+    digest: str
+    """SHA-256 in hex of the object with all user code that it refers to."""
+    _payload: bytes
+
+    def __new__(cls, target: Any) -> Reference:
+        """Name an object.
+
+        Raises
+        ------
+        UserError
+            If it cannot be sent to other processes.
+        """
+        payload = _pickled(target)
+        digest = hashlib.sha256(CLASS_TRACKER.sub(b"", payload)).hexdigest()
+        name = getattr(target, "__qualname__", None)
+        text = f"{target.__module__}:{name}" if name else f"{NAMELESS}:{type(target).__name__}-{digest[:8]}"
+        reference = _restore(text, digest, payload)
+        reference.target = target
+        return reference
+
+    @cached_property
+    def target(self) -> Any:
+        """The object."""
+        return pickle.loads(self._payload)
+
+    def __reduce__(self) -> Any:
+        """Take the object along."""
+        return _restore, (str(self), self.digest, self._payload)
+
+    def __deepcopy__(self, memo: Any) -> Reference:
+        """Return itself: a run does not change what it names."""
+        return self
+
+
+def _restore(text: str, digest: str, payload: bytes) -> Reference:
+    reference = str.__new__(Reference, text)
+    reference.digest = digest
+    reference._payload = payload
+    return reference
+
+
+def _pickled(target: Any) -> bytes:
+    """Return an object's bytes, with all of the user's code that it needs as this process has it."""
+    import cloudpickle
+
+    modules = [
+        module for module in own_modules() if module.__name__ not in cloudpickle.list_registry_pickle_by_value()
+    ]
+    try:
+        for module in modules:
+            cloudpickle.register_pickle_by_value(module)
+        return bytes(cloudpickle.dumps(target))
+    except Exception as error:  # whatever the object's own parts do
+        raise UserError(
+            f"{getattr(target, '__qualname__', type(target).__name__)} cannot be sent to other processes "
+            f"({type(error).__name__}: {error}); keep open files, locks and the like out of it"
+        ) from error
+    finally:
+        for module in modules:
+            cloudpickle.unregister_pickle_by_value(module)
+
+
+def plain(value: Any) -> Any:
+    """Return a NumPy number or array as Python's own numbers; anything else as it is.
+
+    >>> import numpy as np
+    >>> plain(np.int64(3)), plain(np.array([0.5, 1.0]))
+    (3, [0.5, 1.0])
+    """
+    return value.tolist() if type(value).__module__ == "numpy" and hasattr(value, "tolist") else value
+
+
+def name_objects(value: Any, key: str = "") -> Any:
+    """Return settings with names in place of Python objects, as a scenario takes them.
+
+    Parameters
+    ----------
+    value : object
+        Settings by key or dotted key path, nested as you like. Classes, functions, networkx graphs, chain
+        profiles, and data sets (arrays, tables, or lists of these) may stand where a scenario has a name,
+        or in place of the section that has it. NumPy's numbers become Python's.
+    key : str
+        Under which `value` stands.
+
+    >>> name_objects({"learning.model": dict, "peers.count": 8})
+    {'learning.model': {'name': 'builtins:dict'}, 'peers.count': 8}
+    """
+    section = key.rpartition(".")[2]
+    if section in ("partition", "lists") and _is_index_lists(value):
+        parts = [value[peer] for peer in sorted(value)] if isinstance(value, Mapping) else value
+        return [[plain(index) for index in (sorted(part) if isinstance(part, Set) else part)] for part in parts]
+    if not _is_data(value, section):
+        if isinstance(value, Mapping):
+            name = _name_options if key in VARYING else name_objects
+            return {inner: name(item, str(inner)) for inner, item in value.items()}
+        if isinstance(value, (list, tuple)) and not _is_record_of_functions(value):
+            return [name_objects(item, key) for item in value]
+        value = str(value) if isinstance(value, os.PathLike) else plain(value)
+        if value is None or isinstance(value, (bool, int, float, str, list)):
+            return value
+    reference = Reference(value)
+    return {SECTIONS[section]: reference} if section in SECTIONS else reference
+
+
+def _name_options(values: Any, key: str) -> Any:
+    """Return the values that a sweep tries for a key; a list of these is never one data set."""
+    if isinstance(values, (list, tuple)):
+        return [name_objects(value, key) for value in values]
+    return name_objects(values)
+
+
+def _is_record_of_functions(value: Any) -> bool:
+    """Return whether a tuple is one object, as a transformation of optax is."""
+    return hasattr(value, "_fields") and all(map(callable, value))
+
+
+def _is_array(value: Any) -> bool:
+    """Return whether a value is an array or a table, of whatever library."""
+    return not isinstance(value, type) and bool(getattr(value, "ndim", 0) or hasattr(value, "to_pandas"))
+
+
+def _is_data(value: Any, section: str) -> bool:
+    """Return whether a tuple, list or mapping is a data set, which stays one object."""
+    if isinstance(value, tuple) and len(value) > 0 and all(map(_is_array, value)):
+        return True
+    if section not in ("dataset", "name") or not isinstance(value, (Mapping, list, tuple)) or not value:
+        return False
+    if isinstance(value, Mapping) and (section, "name" in value) == ("dataset", True):
+        return False
+    parts = value.values() if isinstance(value, Mapping) else value
+    return all(_is_array(part) or isinstance(part, (list, tuple)) for part in parts)
+
+
+def _is_index_lists(value: Any) -> bool:
+    """Return whether a value is a collection of indices for each peer: a list, or a mapping by their numbers."""
+    if isinstance(value, Mapping) and all(isinstance(peer, Integral) for peer in value):
+        value = list(value.values())
+    if not isinstance(value, (list, tuple)) or not value:
+        return False
+    return all(_is_array(part) or isinstance(part, (list, tuple, range, Set)) for part in value)
+
+
+def references_in(value: Any) -> Iterator[Reference]:
+    """Yield all references in plain data, in order."""
+    if isinstance(value, Reference):
+        yield value
+    elif isinstance(value, Mapping):
+        for item in value.values():
+            yield from references_in(item)
+    elif isinstance(value, (list, tuple)):
+        for item in value:
+            yield from references_in(item)

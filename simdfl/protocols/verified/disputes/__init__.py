@@ -1,0 +1,1 @@
+"""Verification and disputes: recomputation, the evidence that it needs, challenges and votes."""

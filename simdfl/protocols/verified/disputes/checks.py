@@ -1,0 +1,211 @@
+"""Verification by recomputation: validators and voters compare a committed gradient with the correct one.
+
+With bitwise reproducible arithmetic the commitments must be equal. Otherwise the gradients must agree within a
+tolerance, and nobody is slashed for a deviation between the margins of acquittal and conviction.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from contracts_model import Finding
+from contracts_model.draw import is_canary, lot_output
+from simdfl.kernel.actor import Life
+from simdfl.learning.sampling import batch_seed
+from simdfl.peers.behaviour import Turn
+from simdfl.protocols.training import SHOWN_PLACES
+from simdfl.protocols.verified.arithmetic import VISIBLE, is_within, tolerance
+from simdfl.protocols.verified.disputes.evidence import Evidence
+from simdfl.protocols.verified.disputes.stretches import Stretch, is_same_stretch, make_stretch
+from simdfl.protocols.verified.job import StepRecord
+from simdfl.protocols.verified.membership import Membership
+from simdfl.protocols.verified.peer import Member
+
+ACCUSATION_MARGIN, CONVICTION_MARGIN, ACQUITTAL_MARGIN = 2.0, 1.0, 0.5
+"""In tolerances: a validator challenges beyond the first; a voter convicts beyond the second, and acquits within
+the third.
+
+The gaps protect the few honest devices that deviate by more than the tolerance. A canary is always challenged, so
+voters compare it with the recomputed canary at the validator's wider margin.
+"""
+SHOWING_BLOCKS = 4.0
+"""Minimum time, in blocks, that a validator waits for evidence."""
+JUDGES_PATIENCE = 0.5
+"""Fraction of a voting period that voters wait for evidence before they vote ``NOT_SHOWN``."""
+
+
+class Checks:
+    """One peer's verification of others, as validator or voter.
+
+    Parameters
+    ----------
+    peer : Member
+        The local peer.
+    evidence : Evidence
+        Fetches evidence from the peer under check.
+    membership : Membership
+        Fetches the weights of steps that this peer missed.
+    """
+
+    def __init__(self, peer: Member, evidence: Evidence, membership: Membership) -> None:
+        self._peer, self._evidence, self._membership = peer, evidence, membership
+
+    # ---- validation
+
+    def validate(self, record: StepRecord) -> Life:
+        """Recompute the sampled peer's gradient of the previous step; return the attestation, or None."""
+        peer, turn, suspect = self._peer, self._peer.turn(record), record.suspect
+        if suspect is None or peer.newest_step > record.step:
+            return None
+        while (checked := (yield from self.record_of(record.step - 1))) is None:
+            if record.step + 1 in peer.history.dealers or peer.over.triggered:
+                return None  # the weights did not arrive in time
+            yield peer.env.sleep(peer.chain.block_time_s)
+        until_s = self._waits_until_s()
+        found = yield from self._examine(checked, suspect, until_s, ACCUSATION_MARGIN, ACCUSATION_MARGIN)
+        peer.validations += 1
+        if peer.job.arithmetic.shows and found != Finding.NOT_SHOWN:
+            peer.job.checks.append((checked.step, peer.index, suspect, found != Finding.GUILTY))
+        return self._say(turn, suspect, found)
+
+    def _waits_until_s(self) -> float:
+        """Return until when a validator waits for evidence: as late as leaves time to verify it.
+
+        The sampled peer's uplink may be saturated by requests of others.
+        """
+        peer = self._peer
+        looking_s = peer.gradient_s(peer.job.training.engine) + peer.durations.binding_s(SHOWN_PLACES)
+        return max(peer.env.now + SHOWING_BLOCKS * peer.chain.block_time_s, peer.latest_s() - looking_s)
+
+    def _say(self, turn: Turn, suspect: int, found: Finding) -> Finding | None:
+        """Return the attestation that the behaviour posts, given the true finding."""
+        behaviour = self._peer.behaviour
+        if found == Finding.NOT_SHOWN or behaviour.claims_unshown(turn, suspect):
+            return Finding.NOT_SHOWN if self._peer.job.terms.shows else Finding.GUILTY
+        is_right = behaviour.attests(turn, suspect, found == Finding.NOT_GUILTY)
+        return None if is_right is None else Finding.NOT_GUILTY if is_right else Finding.GUILTY
+
+    def record_of(self, step: int) -> Life:
+        """Return the record of a step under check, or None if its weights are unavailable.
+
+        A peer that missed the step fetches the weights from others.
+        """
+        if step in self._peer.records:
+            return self._peer.records[step]
+        state, history = (yield from self._membership.fetch(step)), self._peer.history
+        if state is None:
+            return None
+        return StepRecord(step, state, history.randomness[step], history.at_work[step])
+
+    def _examine(self, record: StepRecord, suspect: int, until_s: float, wide: float, narrow: float) -> Life:
+        """Return the finding on the gradient that `suspect` committed to in a step.
+
+        With tolerant arithmetic it is ``GUILTY`` beyond `wide` tolerances, ``NOT_GUILTY`` within `narrow`
+        tolerances, and ``NEITHER`` in between.
+        """
+        step = record.step
+        if not self._peer.has_data(suspect):
+            return Finding.GUILTY
+        self._evidence.request(step, suspect, "LEFT OUT")  # prefetch: needed only after the recomputation
+        if not (yield from self._evidence.get(step, suspect, until_s, "GRADIENT", "BATCH")):
+            return Finding.NOT_SHOWN
+        self._evidence.request(step, suspect, "STRETCH")  # downloads during the recomputation
+        yield from self.compute_again()
+        if not (yield from self._evidence.get(step, suspect, until_s, "STRETCH", "LEFT OUT")):
+            return Finding.NOT_SHOWN
+        if self._is_right(record, suspect, narrow):
+            return Finding.NOT_GUILTY
+        return Finding.NEITHER if self._is_right(record, suspect, wide) else Finding.GUILTY
+
+    def compute_again(self) -> Life:
+        """Spend the time to recompute a gradient, or the sampled segment of a round."""
+        peer, job = self._peer, self._peer.job
+        work_s = peer.gradient_s(job.training.engine) / (job.training.stretches if job.shows_rounds else 1)
+        yield peer.spend("validation", work_s + peer.durations.binding_s(SHOWN_PLACES))
+        peer.gradients_computed += 1
+
+    def _is_right(self, record: StepRecord, suspect: int, margin: float, lot: int | None = None) -> bool:
+        """Return whether `suspect` sent the correct gradient, within `margin` tolerances if any apply.
+
+        With a `lot`, the correct gradient is the canary of that seed. All evidence must have arrived.
+        """
+        peer, job, slot = self._peer, self._peer.job, (record.step, suspect)
+        before = self._evidence.left_out_before(*slot)
+        if job.shows_rounds:
+            shown = self._evidence.shown(*slot, "STRETCH")
+            owed, _ = job.pack(shown.last.moved, before)
+            was_sent = self._evidence.shown(*slot, "GRADIENT").parts[: len(owed.parts)] == owed.parts
+            return was_sent and self._is_close(record, suspect, shown, margin, lot)
+        owed, _ = job.owed(record, suspect, peer.index, before, lot)
+        if job.arithmetic.shows:
+            sent = job.values(self._evidence.shown(*slot, "GRADIENT"))
+            return is_within(margin * tolerance(job.arithmetic, job.values(owed)), sent, job.values(owed))
+        return owed.root(job.terms.run, *slot) == peer.history.roots[record.step][suspect]
+
+    def _is_close(self, record: StepRecord, suspect: int, shown: Stretch, margin: float, lot: int | None) -> bool:
+        """Return whether the recomputed segment leads from its disclosed start to its disclosed end.
+
+        With a `lot`, the segment is that of the canary.
+        """
+        job, me, number = self._peer.job, self._peer.index, self._evidence.drawn_stretch_of(record.step, suspect)
+        seed = batch_seed(record.randomness, record.step, suspect, lot)
+        steps = make_stretch(job.training, job.arithmetic, record.state, seed, me, number, shown.start)
+        return is_same_stretch(job.arithmetic, shown.start, shown.end, steps, margin)
+
+    # ---- voting
+
+    def judge_gradient(self, case: dict[str, Any], wait_s: float) -> Life:
+        """Return a voter's finding on a challenged gradient, or None if the weights are unavailable.
+
+        A canary, or a deviation that honest devices can produce, convicts neither the contributor nor a sampled
+        validator. A challenger that was not sampled is slashed unless the gradient is invalid. This deters
+        griefing by free challenges, each of which makes all peers recompute.
+        """
+        record, suspect = (yield from self.record_of(case["step"])), case["suspect"]
+        if record is None:
+            return None
+        until_s = self._peer.env.now + wait_s  # evidence is requested only now, so the full wait applies
+        finding = yield from self._examine(record, suspect, until_s, CONVICTION_MARGIN, ACQUITTAL_MARGIN)
+        if finding == Finding.GUILTY:
+            finding = yield from self.judge_error(record, suspect, until_s)
+        return Finding.NOT_GUILTY if finding == Finding.NEITHER and not case["was_drawn"] else finding
+
+    def judge_error(self, record: StepRecord, suspect: int, until_s: float) -> Life:
+        """Return the finding on a mismatching gradient, which is excused if it is a canary.
+
+        The result is ``GUILTY``, ``NEITHER`` for a canary, or ``NOT_SHOWN`` if evidence is unavailable.
+        """
+        terms = self._peer.job.terms
+        if not terms.canary_permille or lot_output(record.step) > terms.steps:
+            return Finding.GUILTY
+        if self._peer.newest_step < lot_output(record.step):
+            yield from self._peer.happens("StepOpened", lot_output(record.step))
+        if not self._peer.has_lot(suspect, record.step):
+            return Finding.GUILTY
+        lot = yield from self._lot_of(record.step, suspect, until_s)
+        if lot is None:
+            return Finding.NOT_SHOWN
+        if not is_canary(terms.run, record.randomness, record.step, lot, terms.canary_permille):
+            return Finding.GUILTY
+        for needed in (("GRADIENT", "BATCH", "LEFT OUT"), ("STRETCH",)):  # a segment needs the gradient
+            if not (yield from self._evidence.get(record.step, suspect, until_s, *needed)):
+                return Finding.NOT_SHOWN
+        was_planted = self._is_right(record, suspect, ACCUSATION_MARGIN, lot)
+        return Finding.NEITHER if was_planted else Finding.GUILTY
+
+    def is_visible(self, record: StepRecord, canary: int, margin: float = VISIBLE) -> bool:
+        """Return whether a canary's error exceeds `margin` tolerances; all evidence must have arrived.
+
+        It may not: in a converged model every batch gives a zero gradient.
+        """
+        return not self._is_right(record, canary, margin)
+
+    def _lot_of(self, step: int, canary: int, until_s: float) -> Life:
+        """Return a peer's canary seed, which is revealed two outputs later; None if it is unavailable.
+
+        A peer that was suspended or had left by then has revealed nothing on chain, and must disclose the seed.
+        """
+        lot = self._peer.history.secrets[lot_output(step)].get(canary)
+        if lot is None and (yield from self._evidence.get(step, canary, until_s, "LOT")):
+            lot = self._evidence.shown(step, canary, "LOT").secret
+        return lot

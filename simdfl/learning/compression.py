@@ -19,6 +19,8 @@ import numpy as np
 
 from simdfl.crypto.encoding import canonical_float32
 from simdfl.errors import UserError
+from simdfl.learning import host_math
+from simdfl.learning.streams import not_portable
 from simdfl.plugins.registry import bind, check_made, find
 
 CHUNK = 4096
@@ -114,7 +116,9 @@ class Int8(Compression):
         rows = in_chunks(values, self.chunk)
         scales = np.abs(rows).max(axis=1) / np.float32(127)
         levels = np.rint(rows / np.where(scales > 0, scales, np.float32(1))[:, None])
-        return scales.astype("<f4").tobytes() + levels.astype(np.int8).reshape(-1)[: len(values)].tobytes()
+        # With a subnormal scale a level can exceed 127. Integers then wrap; a float's conversion is undefined.
+        levels = levels.astype(np.int16).astype(np.int8)
+        return scales.astype("<f4").tobytes() + levels.reshape(-1)[: len(values)].tobytes()
 
     def unpack(self, content: bytes, size: int) -> np.ndarray:
         """Return every level times its scale."""
@@ -225,11 +229,14 @@ class Packing:
         Factor on what was left out, when it is added to the next update; 0 forgets it.
     size : int
         Entries d of an update.
+    is_portable : bool
+        Whether norms are summed in a specified order, so that residuals have the same bits on every machine.
     """
 
     compression: Compression
     feedback: float
     size: int
+    is_portable: bool = False
 
     @cached_property
     def remainder(self) -> Int8:
@@ -245,7 +252,8 @@ class Packing:
         total = bounded(update)
         if left_out:
             before = np.float32(self.feedback) * self.unpack_remainder(left_out)
-            longest, length = length_of(total) / np.float32(1.0 - self.feedback), length_of(before)
+            own, length = (length_of(values, self.is_portable) for values in (total, before))
+            longest = own / np.float32(1.0 - self.feedback)
             total = total + (before if length <= longest else before * (longest / length))
         content = self.compression.pack(total)
         if not self.feedback:
@@ -283,7 +291,7 @@ class Packing:
         return self.compression.unpack(self.compression.pack(bounded(total)), len(total))
 
 
-def make_packing(section: Any, size: int) -> Packing:
+def make_packing(section: Any, size: int, is_portable: bool = False) -> Packing:
     """Return how updates of `size` entries travel, from the settings ``learning.compression``."""
     kind: Any = find("learning.compression.name", section.name, COMPRESSIONS, Compression)
     compression = bind("learning.compression.params", kind, section.params)
@@ -292,7 +300,9 @@ def make_packing(section: Any, size: int) -> Packing:
         raise UserError(
             "learning.compression.error_feedback: nothing is left out without a compression; remove it"
         )
-    return Packing(compression, section.feedback, size)
+    if is_portable and type(compression) not in (Whole, Float16, Int8, TopK):
+        raise not_portable(f"the compression {section.name}", "choose none, float16, int8 or top_k")
+    return Packing(compression, section.feedback, size, is_portable)
 
 
 # ---- arrays
@@ -334,8 +344,10 @@ def largest(sizes: np.ndarray, keep: int) -> np.ndarray:
     return np.nonzero(chosen)[1].reshape(len(sizes), keep)
 
 
-def length_of(values: np.ndarray) -> np.float32:
-    """Return the Euclidean length, so rounded that the order of additions does not show."""
+def length_of(values: np.ndarray, is_portable: bool = False) -> np.float32:
+    """Return the Euclidean norm; unless it is portable, the order of additions can show, though very rarely."""
+    if is_portable:
+        return np.float32(host_math.norm(values))
     return np.float32(np.sqrt(np.sum(np.square(values, dtype=np.float64))))
 
 

@@ -18,6 +18,8 @@ import numpy as np
 from contracts_model.merkle import merkle_root
 from simdfl.crypto.encoding import canonical_float32
 from simdfl.errors import UserError
+from simdfl.learning import host_math
+from simdfl.learning.streams import is_portable
 
 DIGITS_PIXEL_MAX = 16.0
 
@@ -203,7 +205,8 @@ def make_synthetic(
             f"got {n_train}, {n_test}, {dim}, {n_classes}"
         )
     centres = rng.standard_normal((n_classes, dim))
-    centres *= separation / np.linalg.norm(centres, axis=1, keepdims=True)
+    lengths = host_math.norm(centres) if is_portable(rng) else np.linalg.norm(centres, axis=1)
+    centres *= separation / lengths[:, None]
     y = rng.integers(0, n_classes, n_train + n_test).astype(np.int32)
     x = (centres[y] + rng.standard_normal((len(y), dim))).astype(np.float32)
     return Dataset("synthetic", x[:n_train], y[:n_train], x[n_train:], y[n_train:], n_classes)

@@ -17,8 +17,10 @@ import numpy as np
 import pandas as pd
 
 from simdfl.errors import UserError
+from simdfl.learning.host_math import mean_and_deviation
 from simdfl.learning.labels import listed
 from simdfl.learning.splitting import WHERE
+from simdfl.learning.streams import not_portable
 from simdfl.notices import notify
 
 Place = Callable[[int], str]
@@ -32,11 +34,18 @@ ROW_NUMBERS = {"", "id", "index", "unnamed: 0", "__index_level_0__"}
 MISSING = {"", "?", "na", "n/a", "nan", "null"}
 LARGEST = float(np.finfo(np.float32).max)
 PIXEL_MAX = 255.0
+LOSSY_FORMATS = ("JPEG", "MPO", "WEBP")
+"""Image formats whose pixels can depend on the decoder."""
 OTHER_CURES = "or list the column in params.categorical or params.ignore"
 
 
 def make_features(
-    frame: pd.DataFrame, is_train: np.ndarray, scale: str, chosen: Collection[str], place: Place
+    frame: pd.DataFrame,
+    is_train: np.ndarray,
+    scale: str,
+    chosen: Collection[str],
+    place: Place,
+    is_portable: bool = False,
 ) -> np.ndarray:
     """Return the records (n, d) float32, or (n, *shape) of a single column of images or arrays.
 
@@ -50,6 +59,8 @@ def make_features(
     chosen : collection of str
         Columns that the user has listed; these are not left out on suspicion.
     place : callable
+    is_portable : bool
+        Whether the records must have the same bits on every machine.
 
     Raises
     ------
@@ -62,9 +73,9 @@ def make_features(
         if images and name not in images and name not in chosen:
             left_out["stand beside images"].append(name)
         elif _is_array(_first(column)):
-            blocks.append(stack(column, place))
+            blocks.append(stack(column, place, is_portable))
         else:
-            numbers = as_numbers(column, place)
+            numbers = as_numbers(column, place, is_portable)
             values = as_texts(column) if numbers is None else numbers
             reason = _useless(str(name), values[is_train], name in chosen)
             if reason:
@@ -77,7 +88,7 @@ def make_features(
                     notify(f"{WHERE}: the texts in {name!r}, such as {str(categories[0])!r:.40}, are categories.")
             else:
                 filled += [name] * bool(np.isnan(numbers).any())
-                blocks.append(_scaled(numbers, is_train, scale)[:, None])
+                blocks.append(_scaled(numbers, is_train, scale, is_portable)[:, None])
     for reason, names in left_out.items():
         notify(f"{WHERE}: columns that {reason} are left out: {listed(names)}.")
     if filled:
@@ -105,7 +116,7 @@ def note_near_misses(name: object, values: Iterable[str]) -> None:
             return
 
 
-def as_numbers(column: pd.Series, place: Place) -> np.ndarray | None:
+def as_numbers(column: pd.Series, place: Place, is_portable: bool = False) -> np.ndarray | None:
     """Return a column as float64 (n,) with NaN where a value is missing, or None if it holds categories.
 
     Raises
@@ -116,7 +127,9 @@ def as_numbers(column: pd.Series, place: Place) -> np.ndarray | None:
     if isinstance(column.dtype, pd.CategoricalDtype):
         return None
     if column.dtype.kind in "mM":
-        numbers = (column - column.min()).dt.total_seconds().to_numpy(float, na_value=np.nan)
+        since = column - column.min()
+        seconds = since / np.timedelta64(1, "s") if is_portable else since.dt.total_seconds()
+        numbers = seconds.to_numpy(float, na_value=np.nan)
     elif column.dtype.kind in "biuf":
         numbers = column.to_numpy(float, na_value=np.nan)
     else:
@@ -126,6 +139,10 @@ def as_numbers(column: pd.Series, place: Place) -> np.ndarray | None:
         if np.count_nonzero(~np.isnan(numbers)) <= is_word.sum():
             return None
         _refuse(is_word, column, place, f"among numbers; correct it, {OTHER_CURES}")
+        if is_portable:  # Python's parser rounds correctly, that of pandas does not
+            numbers = np.array(
+                [float(text) if known else np.nan for text, known in zip(texts, ~np.isnan(numbers))]
+            )
     _refuse(abs(numbers) > LARGEST, column, place, "which is too large; correct it, or empty the cell")
     return numbers
 
@@ -149,11 +166,12 @@ def _useless(name: str, trained: np.ndarray, is_chosen: bool) -> str:
     return "number the rows" if name.lower() in ROW_NUMBERS and different == len(trained) else ""
 
 
-def _scaled(numbers: np.ndarray, is_train: np.ndarray, scale: str) -> np.ndarray:
+def _scaled(numbers: np.ndarray, is_train: np.ndarray, scale: str, is_portable: bool) -> np.ndarray:
     known = numbers[is_train & ~np.isnan(numbers)]
-    numbers = np.where(np.isnan(numbers), known.mean(), numbers)
+    mean, deviation = mean_and_deviation(known) if is_portable else (known.mean(), known.std())
+    numbers = np.where(np.isnan(numbers), mean, numbers)
     shift, unit = {
-        "standard": (known.mean(), known.std()),
+        "standard": (mean, deviation),
         "min_max": (known.min(), np.ptp(known)),
         "none": (0.0, 1.0),
     }[scale]
@@ -178,13 +196,13 @@ def holds_arrays(column: pd.Series) -> bool:
     return _is_array(_first(column))
 
 
-def stack(column: pd.Series, place: Place) -> np.ndarray:
+def stack(column: pd.Series, place: Place, is_portable: bool = False) -> np.ndarray:
     """Return a column of arrays or images as one array (n, *shape)."""
     arrays: list[np.ndarray] = []
     for row, value in enumerate(column):
         try:
             with np.errstate(over="ignore"):
-                array = _pixels(value) if _is_image(value) else np.array(_nested(value), dtype=np.float32)
+                array = _pixels(value, is_portable) if _is_image(value) else np.array(_nested(value), np.float32)
         except (OSError, TypeError, ValueError):
             array = np.array(np.nan)
         if not (array.size and np.isfinite(array).all()) or (arrays and array.shape != arrays[0].shape):
@@ -202,12 +220,14 @@ def _nested(value: Any) -> Any:
     return [_nested(item) for item in value] if getattr(value, "dtype", None) == np.dtype(object) else value
 
 
-def _pixels(image: Any) -> np.ndarray:
+def _pixels(image: Any, is_portable: bool) -> np.ndarray:
     """Return an image as (height, width, channels) in [0, 1]."""
     if isinstance(image, dict):
         from PIL import Image
 
         # Never by its path, and in formats that start no other program: a stranger may have made the table.
         image = Image.open(io.BytesIO(image["bytes"]), formats=("PNG", "JPEG", "BMP", "GIF", "WEBP"))
+    if is_portable and image.format in LOSSY_FORMATS:
+        raise not_portable(f"{image.format} images, whose decoders differ,", "convert them to PNG or to arrays")
     image = image.convert("L" if image.mode in ("1", "L", "LA") else "RGB")
     return np.atleast_3d(np.asarray(image, dtype=np.float32) / np.float32(PIXEL_MAX))

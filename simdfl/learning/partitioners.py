@@ -46,7 +46,8 @@ def few_classes(labels: np.ndarray, n_peers: int, rng: np.random.Generator, *, p
         raise UserError(f"{WHERE}.params.per_peer: must be 1 to the {len(classes)} classes, got {per_peer}")
     held, chosen = np.zeros(len(classes), dtype=int), []
     for _ in range(n_peers):  # the classes that the fewest have so far, while they have records to give
-        mine = np.argsort(np.where(held < sizes, held + rng.random(len(classes)), np.inf))[:per_peer]
+        ranks = np.where(held < sizes, held + rng.random(len(classes)), np.inf)
+        mine = np.argsort(ranks, kind="stable")[:per_peer]
         held[mine] += 1
         chosen.append(mine)
     if (held > sizes).any():

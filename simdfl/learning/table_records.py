@@ -22,6 +22,7 @@ from simdfl.learning.features import (
 from simdfl.learning.frames import Roles, Source
 from simdfl.learning.labels import Labels, listed, natural_key, read_labels
 from simdfl.learning.splitting import WHERE, hold_out, note_own_test, split
+from simdfl.learning.streams import is_portable
 from simdfl.notices import notify
 
 
@@ -58,7 +59,7 @@ def make_dataset(
             raise UserError(f"{WHERE}: no {what} row has a label in {listed(roles.label)}; choose another column")
 
     frame = frame.astype(dict.fromkeys(set(roles.categorical) & set(frame), "category"))
-    labels = _labels(frame, roles.label, classes, place)
+    labels = _labels(frame, roles.label, classes, place, is_portable(rng))
     note_near_misses(roles.label[0], labels.names)
     users, names = part if len(trained) > 1 else None, list(by_user)
     if roles.user:
@@ -67,7 +68,8 @@ def make_dataset(
         note_own_test(test_fraction)
     else:
         is_test = hold_out(rng, labels, users, test_fraction)
-    x = make_features(frame[features], ~is_test, scale, {*roles.features, *roles.categorical}, place)
+    chosen = {*roles.features, *roles.categorical}
+    x = make_features(frame[features], ~is_test, scale, chosen, place, is_portable(rng))
     trained_rows = has_label.copy()
     trained_rows[has_label] = ~is_test
     n_rows = sum(len(one.frame) for one in trained)
@@ -97,12 +99,12 @@ def _has_label(frame: pd.DataFrame, label: list[str], sources: Sequence[Source])
     return np.asarray(~lacks)
 
 
-def _labels(frame: pd.DataFrame, label: list[str], classes: bool, place: Place) -> Labels:
+def _labels(frame: pd.DataFrame, label: list[str], classes: bool, place: Place, portable: bool) -> Labels:
     what, column = f"{WHERE}: the column {listed(label)}", frame[label[0]]
     if holds_arrays(column):
-        return read_labels(stack(column, place), what, classes)
+        return read_labels(stack(column, place, portable), what, classes)
     if not classes or len(label) > 1:
-        numbers = [as_numbers(frame[name], place) for name in label]
+        numbers = [as_numbers(frame[name], place, portable) for name in label]
         y = np.stack([as_texts(frame[name]) if one is None else one for name, one in zip(label, numbers)], axis=1)
         return read_labels(y[:, 0] if len(label) == 1 else y, what, classes)
     if isinstance(column.dtype, pd.CategoricalDtype):  # the order of its categories numbers the classes

@@ -18,6 +18,7 @@ from simdfl.errors import UserError
 from simdfl.inputs.named_files import named_file
 from simdfl.learning.data import Dataset, choose
 from simdfl.learning.files import Checking, PublishedFile, name_data, obtain
+from simdfl.learning.streams import is_portable, not_portable
 
 WHERE = "learning.dataset.params"
 BYTES = 256
@@ -243,5 +244,7 @@ def load_python_reference(
     """
     from pydoc_data.topics import topics
 
+    if is_portable(rng):
+        raise not_portable("the data set python_reference, which changes with Python,", "give a text file")
     raw = "\n".join(topics[name] for name in sorted(topics)).encode()
     return _as_dataset("python_reference", raw, rng, tokens, context, stride, test_fraction, n_train, n_test)

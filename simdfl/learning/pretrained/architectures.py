@@ -21,6 +21,7 @@ import numpy as np
 from jax import Array
 
 from simdfl.errors import UserError
+from simdfl.learning import host_math
 
 ACTIVATIONS: dict[str, Callable[[Array], Array]] = {
     "gelu_new": jax.nn.gelu,
@@ -77,7 +78,11 @@ class Projection:
 
 @dataclass(frozen=True)
 class Architecture:
-    """All that the decoder needs beside the weights; ``frequencies`` are those of rotary positions, if any."""
+    """All that the decoder needs beside the weights.
+
+    ``frequencies`` are those of rotary positions, if any; ``portable_frequencies`` are computed without the C
+    library.
+    """
 
     family: Family
     vocabulary: int
@@ -91,6 +96,7 @@ class Architecture:
     is_tied: bool
     projections: tuple[Projection, ...]
     frequencies: tuple[float, ...] = ()
+    portable_frequencies: tuple[float, ...] = ()
 
     def shapes(self) -> dict[str, tuple[int, ...]]:
         """Return the shape of every tensor as it is stored, by its name without the trunk."""
@@ -227,16 +233,18 @@ def _llama(options: _Options) -> Architecture:
             Projection("mlp.down_proj", inner, width, mlp_bias),
         ),
         frequencies=tuple(_frequencies(options, head_width).tolist()),
+        portable_frequencies=tuple(_frequencies(options, head_width, is_portable=True).tolist()),
     )
 
 
-def _frequencies(options: _Options, head_width: int) -> np.ndarray:
+def _frequencies(options: _Options, head_width: int, is_portable: bool = False) -> np.ndarray:
     """Return the angles (head_width / 2,) by which rotary embeddings turn from one position to the next."""
     rope = options.inner("rope_scaling", "rope_parameters")  # the names of transformers 4 and 5
     for holder in (options, rope):
         holder.one_of("partial_rotary_factor", None, 1)
     theta = rope.number("rope_theta", options.number("rope_theta", 10_000.0))
-    frequencies = float(theta) ** (-np.arange(0, head_width, 2) / head_width)
+    powers = -np.arange(0, head_width, 2) / head_width
+    frequencies = host_math.exp(powers * host_math.log(theta)) if is_portable else float(theta) ** powers
     kinds = (None, "default", "linear", "llama3")
     kind = rope.one_of("rope_type", *kinds) or rope.one_of("type", *kinds)
     if kind in (None, "default"):
@@ -246,5 +254,9 @@ def _frequencies(options: _Options, head_width: int) -> np.ndarray:
         return slowed
     # Llama 3 slows only the frequencies that made few turns within the context of pretraining.
     turns = rope.number("original_max_position_embeddings") * frequencies / (2 * math.pi)
-    kept = np.interp(turns, [rope.number("low_freq_factor"), rope.number("high_freq_factor")], [0.0, 1.0])
+    low, high = rope.number("low_freq_factor"), rope.number("high_freq_factor")
+    if is_portable:  # a compiler may have fused the product and the sum in np.interp
+        kept = np.clip((turns - low) / (high - low), 0.0, 1.0) if high > low else (turns >= high) * 1.0
+    else:
+        kept = np.interp(turns, [low, high], [0.0, 1.0])
     return np.asarray(kept * frequencies + (1 - kept) * slowed)

@@ -11,6 +11,7 @@ import jax.numpy as jnp
 import numpy as np
 from jax import Array
 
+from simdfl.learning.host_math import cos_and_sin
 from simdfl.learning.pretrained.architectures import ACTIVATIONS, GPT2, Architecture
 
 
@@ -27,12 +28,15 @@ class Decoder:
         By the name of a projection, A : (rank, in) and B : (out, rank).
     scale : float
         Factor on the adapters' outputs.
+    is_portable : bool
+        Whether the tables of rotary positions are computed without the C library.
     """
 
     architecture: Architecture
     weights: Mapping[str, Array]
     adapters: Mapping[str, tuple[Array, Array]]
     scale: float
+    is_portable: bool = False
 
     def hidden(self, tokens: Array) -> Array:
         """Map tokens (batch, length) to the last hidden states (batch, length, width)."""
@@ -98,7 +102,10 @@ class Decoder:
 
     def _rotate(self, x: Array) -> Array:
         """Apply rotary position embeddings to x : (batch, length, heads, head_width)."""
-        angles = np.outer(np.arange(x.shape[1]), self.architecture.frequencies)[:, None]
-        cos, sin = np.cos(angles).astype(np.float32), np.sin(angles).astype(np.float32)
+        base = self.architecture
+        frequencies = base.portable_frequencies if self.is_portable else base.frequencies
+        angles = np.outer(np.arange(x.shape[1]), frequencies)[:, None]
+        tables = cos_and_sin(angles) if self.is_portable else (np.cos(angles), np.sin(angles))
+        cos, sin = (table.astype(np.float32) for table in tables)
         first, second = jnp.split(x, 2, axis=-1)
         return jnp.concatenate([first * cos - second * sin, second * cos + first * sin], axis=-1)

@@ -18,9 +18,9 @@ from simdfl.errors import UserError
 from simdfl.learning.data import Dataset
 from simdfl.learning.gradients import for_inference
 from simdfl.learning.model import Model
+from simdfl.learning.streams import learning_rng
 from simdfl.learning.task import load_task
 from simdfl.notices import collecting
-from simdfl.rng import Rng
 from simdfl.scenario import Scenario, load
 from simdfl.scenario.declared import declare
 
@@ -66,7 +66,7 @@ def open_trained(folder: Path, provided: Provided) -> Trained:
         declared = {"configuration": declare(settings)}
         section = with_provided(settings.learning, folder, provided, hashes=None)
         with collecting():  # the run has told its user
-            data, _, model = load_task(section, settings.peers.count, Rng(settings.seed))
+            data, _, model = load_task(section, settings.peers.count, learning_rng(settings))
     else:
         raise UserError(f"{folder}: holds no run; give a folder that 'simdfl run' has written")
     return Trained(settings, declared, data, model, read_weights(folder, "model.npy", model.n_parameters))
@@ -75,5 +75,5 @@ def open_trained(folder: Path, provided: Provided) -> Trained:
 def own_tree(scenario: Scenario, weights: np.ndarray) -> Any:
     """Return weights (d,) of the user's own scenario in the form in which its model's user knows them."""
     with collecting():
-        data, _, model = load_task(scenario.learning, scenario.peers.count, Rng(scenario.seed))
+        data, _, model = load_task(scenario.learning, scenario.peers.count, learning_rng(scenario))
     return for_inference(model, weights, data).as_tree(weights)

@@ -1,0 +1,102 @@
+"""Install other machines beside this one: an emulated arm64, and the oldest and the newest jax that are allowed.
+
+    python -m tests.machines.install [arm64] [oldest] [newest]
+
+Everything comes from the package sources that apt and pip are configured with, and goes into `build/machines`, or
+where SIMDFL_MACHINES says. It needs no root and changes nothing else. Each machine takes about 1 GB.
+"""
+
+import os
+import re
+import shutil
+import subprocess
+import sys
+import tomllib
+from pathlib import Path
+
+ROOT = Path(__file__).parents[2]
+PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
+LIBRARIES = [*PROJECT["dependencies"]]
+MACHINES = ("arm64", "oldest", "newest")
+# With the oldest jax go the oldest of the other libraries that compute.
+NUMERICAL = ("jax", "jaxlib", "numpy", "scipy", "optax", "numba", "scikit-learn")
+WHEELS = ["manylinux2014_aarch64", *(f"manylinux_2_{minor}_aarch64" for minor in (24, 26, 27, 28))]
+
+
+class Missing(Exception):
+    """Says in one sentence what this machine lacks."""
+
+
+def call(*command, cwd=None):
+    if not shutil.which(command[0]):
+        raise Missing(f"{command[0]} is not installed: the arm64 machine is made of Debian's packages")
+    done = subprocess.run([*map(str, command)], cwd=cwd, capture_output=True, text=True)
+    if done.returncode:
+        reason = (done.stderr.strip().splitlines() or [f"status {done.returncode}"])[-1]
+        raise Missing(f"the package sources do not have what is needed ({reason})")
+    return done.stdout
+
+
+def pip(target, *arguments):
+    options = ["--quiet", "--no-compile", "--upgrade", "--only-binary", ":all:", "--target", target]
+    call(sys.executable, "-m", "pip", "install", *options, *arguments)
+
+
+def oldest(requirement):
+    """Turn `jax>=0.8` into `jax==0.8`."""
+    name, version = re.match(r"([\w-]+)>=([\d.]+)", requirement).groups()
+    return f"{name}=={version}" if name in NUMERICAL else requirement
+
+
+def install_arm64(folder):
+    """Unpack qemu, Debian's Python for arm64 with its libraries, and the aarch64 wheels."""
+    for name in ("lists/partial", "debs"):
+        (folder / name).mkdir(parents=True, exist_ok=True)
+    (folder / "status").touch()
+    here = call("dpkg", "--print-architecture").strip()
+    settings = {"Dir::State::Lists": folder / "lists", "Dir::State::status": folder / "status"}
+    settings |= {"Dir::Cache": folder, "APT::Architectures": f"{here},arm64", "Acquire::Languages": "none"}
+    apt = [f"-o{key}={value}" for key, value in settings.items()]
+    subprocess.run(["apt-get", *apt, "update"], capture_output=True)  # sources that are not needed may fail
+    version = re.search(r"Version: (3\.\d+)", call("apt-cache", *apt, "show", "python3:arm64"))[1]
+    wanted = [f"python{version}-minimal:arm64", f"libpython{version}-stdlib:arm64", "libstdc++6:arm64"]
+    only_needed = [f"--no-{kind}" for kind in ("recommends", "suggests", "conflicts", "breaks", "replaces")]
+    needed = call("apt-cache", *apt, "depends", "--recurse", "--no-enhances", *only_needed, *wanted)
+    packages = {*wanted, *re.findall(r"^(?:lib|zlib)\S+:arm64$", needed, re.MULTILINE)}
+    # Since Debian 13 the static build is in qemu-user itself.
+    call("apt-get", *apt, "download", *sorted(packages), "qemu-user", "qemu-user-static", cwd=folder / "debs")
+    for package in sorted((folder / "debs").glob("*.deb")):
+        call("dpkg", "-x", package, folder / ("qemu" if package.name.startswith("qemu") else "root"))
+    shutil.rmtree(folder / "debs")
+    platforms = [f"--platform={name}" for name in WHEELS]
+    pip(folder / "site", "--python-version", version, *platforms, *LIBRARIES)
+    (folder / "python").symlink_to(f"root/usr/bin/python{version}")
+
+
+def machine(name):
+    """Return the command that starts Python on this machine, and its variables; install it on first use."""
+    folder = Path(os.environ.get("SIMDFL_MACHINES", ROOT / "build" / "machines")).resolve() / name
+    if not (folder / "installed").exists():
+        shutil.rmtree(folder, ignore_errors=True)
+        folder.mkdir(parents=True)
+        if name == "arm64":
+            install_arm64(folder)
+        else:
+            pip(folder / "site", *(map(oldest, LIBRARIES) if name == "oldest" else LIBRARIES))
+        (folder / "installed").touch()
+    python = [sys.executable]
+    if name == "arm64":
+        qemu = folder / "qemu/usr/bin/qemu-aarch64-static"
+        python = [str(qemu), "-L", str(folder / "root"), str((folder / "python").resolve())]
+    # -S keeps the libraries of this machine out.
+    return [*python, "-S"], {"PYTHONPATH": f"{ROOT}{os.pathsep}{folder / 'site'}"}
+
+
+if __name__ == "__main__":
+    for chosen in sys.argv[1:] or MACHINES:
+        if chosen not in MACHINES:
+            sys.exit(f"{chosen!r} is no machine: choose from {', '.join(MACHINES)}")
+        try:
+            print(chosen, "runs as:", *machine(chosen)[0])
+        except Missing as lack:
+            sys.exit(f"{chosen}: {lack}")

@@ -39,6 +39,7 @@ from simdfl.chain.forks import Header
 from simdfl.chain.profiles import ChainProfile
 from simdfl.chain.sources import Found, Slots
 from simdfl.chain.transaction import Transaction
+from simdfl.chain.view import SharedView
 from simdfl.crypto.hashing import sha256
 from simdfl.crypto.signatures import Keypair, recover
 from simdfl.errors import UserError
@@ -609,7 +610,9 @@ class ChannelClient(ChainClient):
             self._chain.env.at(self._chain.env.now + OLD_BLOCKS_SHARE * sending_s, self._give_next)
 
 
-def make_client(peer: int, keypair: Keypair, chain: Blockchain, network: Network, inbox: Inbox) -> ChainClient:
+def make_client(
+    peer: int, keypair: Keypair, chain: Blockchain, network: Network, inbox: Inbox, view: SharedView | None = None
+) -> ChainClient:
     """Return a peer's access to a chain or channel."""
     kind = ChannelClient if isinstance(chain, PeerChannel) else ChainClient
-    return kind(peer, keypair, chain, network, inbox)
+    return kind(peer, keypair, chain, network, inbox, view)

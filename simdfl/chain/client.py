@@ -12,7 +12,9 @@ from simdfl.chain.account import Account
 from simdfl.chain.bidding import ORDINARY_GAS
 from simdfl.chain.block import WAKING_EVENTS, Block
 from simdfl.chain.blockchain import Blockchain, sync_digest
+from simdfl.chain.profiles import ChainProfile
 from simdfl.chain.transaction import Transaction
+from simdfl.chain.view import SharedView
 from simdfl.crypto.signatures import Keypair
 from simdfl.errors import UserError
 from simdfl.kernel import Inbox
@@ -34,7 +36,7 @@ NAMED_GAS_LIMIT = 25_000
 
 
 class ChainClient(Account):
-    """One peer's client.
+    """One peer's client: the simulator's adapter of the port :class:`~simdfl.peers.ports.Chain`.
 
     Parameters
     ----------
@@ -48,6 +50,8 @@ class ChainClient(Account):
         Carries them.
     inbox : Inbox
         Receives events as ``<chain>:<name>``.
+    view : SharedView, optional
+        What the peer knows of the chain; by default the index and storage that all peers share.
     """
 
     def __init__(
@@ -57,11 +61,15 @@ class ChainClient(Account):
         chain: Blockchain,
         network: Network,
         inbox: Inbox,
+        view: SharedView | None = None,
     ) -> None:
         super().__init__(keypair, chain)
         self.peer = peer
-        self.history = chain.history
+        self._view = view or SharedView(chain)
+        self.history, self.storage = self._view.history, self._view.storage
         self.head = 0
+        self.on_head: Callable[[int], object] = lambda head: None
+        """Called with a block's number after its events have reached the inbox."""
         self._early: dict[int, Block] = {}
         self._fetched = 0
         self.opened_in: dict[int, Block] = {}
@@ -91,6 +99,33 @@ class ChainClient(Account):
     def blockchain(self) -> Blockchain:
         """The chain itself: its mempool, blocks and storage are public."""
         return self._chain
+
+    @property
+    def profile(self) -> ChainProfile:
+        """The chain's public parameters."""
+        return self._chain.profile
+
+    @property
+    def stopped_s(self) -> float:
+        """Total time for which the chain's clock has stalled."""
+        return self._chain.stopped_s
+
+    @property
+    def busy_until_s(self) -> float:
+        """When all own transactions so far will have been sent."""
+        return self._chain.busy_until_s(self.peer)
+
+    def on_block(self, handler: Callable[[Block], None]) -> None:
+        """Call ``handler(block)`` as soon as ``history`` and ``storage`` include a block."""
+        self._view.handlers.append(handler)
+
+    def calldata(self, contract: str, function: str, *args: Any) -> bytes:
+        """Return the ABI encoding of a call."""
+        return self._chain.job.calldata(Call(self.keypair.address, contract, function, args))
+
+    def arguments(self, contract: str, calldata: bytes) -> tuple[Any, ...]:
+        """Return the arguments that `calldata` encodes."""
+        return self._chain.job.decode_call(b"", contract, calldata).args
 
     @property
     def block_time_s(self) -> float:
@@ -261,11 +296,13 @@ class ChainClient(Account):
 
     def _act_on(self, block: Block) -> None:
         """Take the events of a block."""
+        self._view.reach(block)
         self.head = block.number
         for event in block.waking_events:
             if event.name == "StepOpened":
                 self.opened_in[event.fields["step"]] = block
             self._take(event)
+        self.on_head(block.number)
 
     def _take(self, event: Event) -> None:
         fields = WAKING_EVENTS.get(event.name)

@@ -1,14 +1,14 @@
 """An index of the chain's events, for the peers that act on them.
 
-It is shared by all peers, since all see the same chain, only at different times. A peer looks up an entry only
-after receiving the block that completes it. One thing is idealised: a message may arrive before that block, and a
-real peer would have to buffer it, whereas here it is checked against the chain at once.
+By default it is shared by all peers, since all see the same chain, only at different times. So a message that
+arrives before the block that it refers to is checked at once. With :class:`~simdfl.chain.view.LocalView` each
+peer has an index of its own, and buffers such a message.
 """
 
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from typing import Any
+from typing import Any, NamedTuple
 
 from contracts_model import Event
 from contracts_model.court import Kind
@@ -16,6 +16,14 @@ from contracts_model.draw import Draw, read_draws
 from contracts_model.formats import read_mask
 from contracts_model.terms import Finding
 from simdfl.chain.transaction import Receipt
+
+
+class SeenPhase(NamedTuple):
+    """The ledger's phase as of some block; the deadline is a block timestamp."""
+
+    phase: int
+    round: int
+    deadline_s: float
 
 
 class ChainHistory:

@@ -3,23 +3,27 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
+from functools import cached_property
 from typing import Any
 
 import numpy as np
 from simpy.events import Process
 
 from contracts_model.formats import message_digest
+from simdfl.chain.channel import make_client
 from simdfl.chain.client import ChainClient
 from simdfl.crypto.hashing import sha256
 from simdfl.crypto.signatures import Keypair, recover
-from simdfl.kernel import Actor, Environment
+from simdfl.kernel import Actor, Environment, Inbox
 from simdfl.kernel.actor import Life
 from simdfl.learning.devices import DeviceProfile
 from simdfl.learning.gradients import GradientEngine
 from simdfl.network import Message, Network, Traffic
+from simdfl.peers.adapters import SeededSecrets, SimulatedTransport
 from simdfl.peers.behaviour import Behaviour, Turn
+from simdfl.peers.ports import Chain, Secrets, Transport
 from simdfl.peers.powers import Powers
 from simdfl.support.memo import Memo
 
@@ -49,6 +53,10 @@ class Seat:
         Factor on its gradient time.
     network : Network
         Carries its messages.
+    transport, secrets : Transport, Secrets, optional
+        Adapters of these ports (:mod:`simdfl.peers.ports`), in place of the simulator's.
+    connect : callable, optional
+        ``connect(chain, inbox)`` returns its client of a chain, in place of the simulator's.
     """
 
     env: Environment
@@ -58,6 +66,9 @@ class Seat:
     device: DeviceProfile
     slowness: float
     network: Network
+    transport: Transport | None = None
+    secrets: Secrets | None = None
+    connect: Callable[[Any, Inbox], Chain] | None = None
 
 
 class Peer(Actor):
@@ -80,6 +91,8 @@ class Peer(Actor):
         self.device = seat.device
         self.slowness = seat.slowness
         self.network = seat.network
+        self.transport: Transport = seat.transport or SimulatedTransport(seat.network, seat.index)
+        self._seat = seat
         self.spent_s: dict[str, float] = defaultdict(float)
         self.gradients_computed = 0
         self.validations = 0
@@ -87,8 +100,23 @@ class Peer(Actor):
         """When it goes offline for good; the run does not wait for it after that."""
         self.watch: Watch | None = None
         self.watch_gradient: WatchGradient | None = None
-        seat.network.attach(seat.index, self.inbox)
+        self.transport.attach(self.inbox)
         self.inbox.reserve("JUNK")
+
+    def client_of(self, chain: Any) -> Chain:
+        """Return this peer's port to a chain, whose events then arrive in its inbox."""
+        if self._seat.connect is not None:
+            return self._seat.connect(chain, self.inbox)
+        return make_client(self.index, self.keypair, chain, self.network, self.inbox)
+
+    def secrets_in(self, job: Any) -> Secrets:
+        """Return this peer's secrets: those of its seat, or its own streams of the job's ``rng``."""
+        return self._seat.secrets or SeededSecrets(job.rng, self.index)
+
+    @cached_property
+    def contracts(self) -> Mapping[str, Any]:
+        """The simulated chain's contracts, for observers and attacks; protocols read ``chain.storage``."""
+        return self.chain.blockchain.job.contracts
 
     def run(self) -> Life:
         """Live; overridden by each protocol."""
@@ -143,8 +171,8 @@ class Peer(Actor):
         size_bytes = self.behaviour.junk_bytes(turn)
         if size_bytes > 0:
             junk = Message("JUNK", turn.step, self.index, None, size_bytes, Traffic.CONTROL)
-            for neighbour in self.network.neighbours(self.index):
-                self.network.send(junk, neighbour)
+            for neighbour in self.transport.neighbours():
+                self.transport.send(junk, neighbour)
         delay_s = self.behaviour.delay_s(turn)
         if delay_s > 0:
             yield self.env.sleep(delay_s)

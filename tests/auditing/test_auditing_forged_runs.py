@@ -141,14 +141,13 @@ def test_some_wrong_gradients_in_every_step(tmp_path: Path) -> None:
 def test_false_payouts(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     """The peers sign an anchor that pays other amounts than the channel's contracts."""
     world = build_run("protocol.anchoring.policy=epoch")
-    assert world.job is not None
-    right = world.job.settlement
+    right = world.chain.job.settlement
 
     def settlement(time_s: int) -> tuple[int, ...]:
         amounts = right(time_s)
         return amounts and (amounts[0] + amounts[1], 0, *amounts[2:])
 
-    object.__setattr__(world.job, "settlement", settlement)
+    world.chain.job.settlement = settlement
     outcome = audit(publish(tmp_path / "run", world.run()))
     assert found(outcome) == ["anchor_payouts"]
 

@@ -11,6 +11,7 @@ from typing import Any
 
 from simdfl.network import Message, Network
 from simdfl.peers import Behaviour
+from simdfl.peers.adapters import SimulatedTransport
 from simdfl.peers.peer import Seat
 from simdfl.protocols.verified import VerifiedPeer
 from simdfl.simulation import World
@@ -80,6 +81,7 @@ def add_twin(world: World, index: int) -> None:
     )
     second = VerifiedPeer(seat, world.chain, first.job)
     first.network = HalfNetwork(world.network, halves[0])  # type: ignore[assignment]
+    first.transport = SimulatedTransport(first.network, index)
     world.network.transport.inboxes[index] = TwoInboxes(  # type: ignore[call-overload]
         [(halves[0], first.inbox), (halves[1], second.inbox)]
     )

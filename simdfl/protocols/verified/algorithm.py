@@ -50,7 +50,6 @@ from __future__ import annotations
 
 from functools import partial
 
-from simdfl.chain.blockchain import Blockchain
 from simdfl.errors import ProtocolAborted
 from simdfl.kernel.actor import Life
 from simdfl.peers.behaviour import Behaviour
@@ -80,16 +79,16 @@ class VerifiedPeer(Member):
     Parameters
     ----------
     seat : Seat
-        The peer's index, device and network endpoint.
-    chain : Blockchain
+        The peer's index, device and ports (:mod:`simdfl.peers.ports`).
+    chain : object
         The chain that runs the contracts.
     job : Job
         State shared by all peers.
-    base : Blockchain, optional
+    base : object, optional
         The chain that holds stakes and checkpoints, if the contracts run on the peers' sidechain.
     """
 
-    def __init__(self, seat: Seat, chain: Blockchain, job: Job, base: Blockchain | None = None) -> None:
+    def __init__(self, seat: Seat, chain: object, job: Job, base: object = None) -> None:
         super().__init__(seat, chain, job)
         self.inbox.is_selective = True  # Byzantine peers may send before this peer has started
         requests = Requests(self)

@@ -13,15 +13,12 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
-from typing import Any
 
 from contracts_model.anchor import SLOWEST_CLOCK, anchor_body
 from contracts_model.formats import mask_words
-from contracts_model.storage import mask_of, members
+from contracts_model.storage import mask_of
 from contracts_model.terms import Phase
 from simdfl.chain.block import Block
-from simdfl.chain.blockchain import Blockchain
-from simdfl.chain.channel import make_client
 from simdfl.crypto.hashing import sha256
 from simdfl.kernel.actor import Life
 from simdfl.network import Message, Traffic
@@ -46,11 +43,11 @@ class Anchoring:
     ----------
     peer : Member
         The local peer.
-    base : Blockchain
-        Where the anchor contract is deployed.
+    base : object
+        The chain on which the anchor contract is deployed.
     """
 
-    def __init__(self, peer: Member, base: Blockchain) -> None:
+    def __init__(self, peer: Member, base: object) -> None:
         self._peer = peer
         self._contents: dict[int, Content] = {}
         """The anchor to sign, by block number."""
@@ -58,10 +55,10 @@ class Anchoring:
         """Number of the block that the final anchor refers to."""
         self._passed_on: dict[int, int] = {}
         """By signer, the newest epoch whose signature this peer has relayed."""
-        peer.chain.blockchain.on_block.append(self._note)
-        peer.network.check_broadcasts(peer.index, "ANCHOR", self._let_pass)
+        peer.chain.on_block(self._note)
+        peer.transport.relay_if("ANCHOR", self._let_pass)
         peer.inbox.admit("ANCHOR", self._is_signed)
-        self.base = make_client(peer.index, peer.keypair, base, peer.network, peer.inbox)
+        self.base = peer.client_of(base)
 
     def _is_signed(self, epoch: int, signer: int, message: Message) -> bool:
         """Return whether a message is an authentic signature of an anchor, for an epoch of this job."""
@@ -105,8 +102,8 @@ class Anchoring:
         is submitted to produce one.
         """
         peer = self._peer
-        ends_s = peer.contracts["ledger"].clock.deadline_s + peer.job.terms.court_s + peer.tick_s
-        while not 0 < self._last <= peer.chain.head and peer.env.now <= self._contract.until_s:
+        ends_s = peer.chain.storage.phase().deadline_s + peer.job.terms.court_s + peer.tick_s
+        while not 0 < self._last <= peer.chain.head and peer.env.now <= self.base.storage.anchor_due_s():
             if not self._last and peer.env.now > peer.chain.when_s(ends_s):
                 peer.chain.insist("ledger", "close_books")
                 ends_s += peer.job.terms.vote_s
@@ -117,17 +114,17 @@ class Anchoring:
 
         The margin allows for a late anchor in a block that is not final yet, and for whole-second timestamps.
         """
-        env, contract = self._peer.env, self._contract
-        while not contract.is_settled and env.now < (over_s := contract.until_s + self.base.answer_s + TICK_S):
+        env, storage, answer_s = self._peer.env, self.base.storage, self.base.answer_s
+        while not storage.is_settled() and env.now < (over_s := storage.anchor_due_s() + answer_s + TICK_S):
             yield env.sleep(over_s + TICK_S - env.now)
 
     def _until_over(self) -> Life:
         """Wait for the end of the job, or for the anchor deadline if too many peers are gone for good."""
-        peer, contract = self._peer, self._contract
-        left_s = float(contract.window_s)
+        peer, storage = self._peer, self.base.storage
+        left_s = float(storage.anchor_window_s())
         while not peer.over.triggered and left_s > 0.0:
             yield peer.over | peer.env.sleep(left_s)
-            left_s = contract.until_s + self.base.answer_s - peer.env.now
+            left_s = storage.anchor_due_s() + self.base.answer_s - peer.env.now
 
     def _insist(self, epoch: int, content: Content) -> Life:
         """Sign an anchor again until it or a later one is posted, or the deadline has passed.
@@ -136,18 +133,13 @@ class Anchoring:
         transactions cost fees, up to the length of an epoch that uses every deadline. Gossip loses signatures
         during link outages, so retries are sent directly to all peers.
         """
-        peer, contract, pause_s = self._peer, self._contract, 3.0 * self.base.inclusion_s
-        send: Callable[[Message], None] = peer.network.broadcast
-        while contract.epochs <= epoch and peer.env.now <= contract.until_s:
+        peer, storage, pause_s = self._peer, self.base.storage, 3.0 * self.base.inclusion_s
+        send: Callable[[Message], None] = peer.transport.broadcast
+        while storage.anchored_epochs() <= epoch and peer.env.now <= storage.anchor_due_s():
             yield from self._anchor(epoch, content, send)
-            send = partial(peer.network.send_each, targets=range(peer.job.terms.n_peers))
-            yield peer.env.sleep(min(pause_s, 1.0 + max(0.0, contract.until_s - peer.env.now)))
-            pause_s = min(2.0 * pause_s, contract.window_s / SLOWEST_CLOCK)
-
-    @property
-    def _contract(self) -> Any:
-        """The anchor contract, for reading its public storage."""
-        return self.base.blockchain.job.contracts["anchor"]
+            send = partial(peer.transport.send_each, targets=range(peer.job.terms.n_peers))
+            yield peer.env.sleep(min(pause_s, 1.0 + max(0.0, storage.anchor_due_s() - peer.env.now)))
+            pause_s = min(2.0 * pause_s, storage.anchor_window_s() / SLOWEST_CLOCK)
 
     def _anchor_epoch(self, epoch: int, step: int) -> Life:
         """Anchor the block that opens `step`, the first step after an epoch."""
@@ -155,21 +147,21 @@ class Anchoring:
             yield from self._insist(epoch, self._contents[self._peer.chain.opened_in[step].number])
 
     def _note(self, block: Block) -> None:
-        """Record the anchor for a block that was just executed, if that block is to be anchored."""
-        peer, clock = self._peer, self._peer.contracts["ledger"].clock
+        """Record the anchor for the newest block of this peer's view, if that block is to be anchored."""
+        peer, storage = self._peer, self._peer.chain.storage
         if self._last or not block.receipts:  # empty blocks are not delivered to peers
             return
-        if clock.phase < Phase.DONE:
+        if storage.phase().phase < Phase.DONE:
             opened = [event.fields["step"] for event in block.waking_events if event.name == "StepOpened"]
             if any(step % peer.job.terms.epoch_outputs == 0 for step in opened):
                 self._contents[block.number] = self._content(block, ())
-        elif amounts := peer.job.settlement(block.timestamp_s):
+        elif amounts := storage.settlement(block.timestamp_s):
             self._last = block.number
             self._contents[block.number] = self._content(block, amounts)
 
     def _content(self, block: Block, amounts: tuple[int, ...]) -> Content:
         """Return the anchor for the newest block."""
-        deciders, banned = self._peer.contracts["ledger"].deciders(), self._peer.history.banned
+        deciders, banned = self._peer.chain.storage.deciders(), self._peer.history.banned
         return block.hash, mask_words(deciders), mask_words(mask_of(banned)), list(amounts)
 
     def _anchor(self, epoch: int, content: Content, send: Callable[[Message], None]) -> Life:
@@ -194,7 +186,7 @@ class Anchoring:
         The majority is over the roster of the previous anchor, the only one that the contract knows.
         """
         peer = self._peer
-        roster = set(members(self._contract.roster.mask()))
+        roster = self.base.storage.anchor_signers()
         need = len(roster) // 2 + 1
         deadline_s = peer.env.now + peer.job.terms.commit_s
         count = need

@@ -127,7 +127,7 @@ class Exchange:
         peer.show_gradient(record.step, peer.job.values(gradient))
         message = Message(TOPIC, record.step, peer.index, gradient, self._size_bytes, Traffic.GRADIENT)
         if peer.index not in record.at_work:  # it is on probation
-            peer.network.send(message, peer.index)
+            peer.transport.send(message, peer.index)
             return
         awaited = {*peer.history.dealers[record.step + 1], peer.index}
         receivers = [
@@ -135,10 +135,10 @@ class Exchange:
             for other in own_first(sorted(awaited | peer.history.followers), peer.index)
             if other == peer.index or peer.behaviour.sends_part(turn, other)
         ]
-        peer.network.send_each(message, [other for other in receivers if other in awaited])
+        peer.transport.send_each(message, [other for other in receivers if other in awaited])
         for other in receivers:
             if other not in awaited:  # it may reject the message after the header
-                peer.network.send(message, other)
+                peer.transport.send(message, other)
 
     @cached_property
     def _size_bytes(self) -> int:

@@ -81,9 +81,8 @@ class Membership:
         # Retry: a challenge that front-runs the transaction makes it revert.
         while not (begun.triggered or peer.over.triggered):
             if not peer.history.is_party(peer.index):
-                held_wei = peer.contracts["treasury"].deposits[peer.index]
-                missing_wei = max(0, peer.job.terms.deposit_wei - held_wei)
-                if missing_wei > peer.chain.blockchain.job.wallets.of(peer.keypair.address):
+                missing_wei = max(0, peer.job.terms.deposit_wei - peer.chain.storage.deposit_wei(peer.index))
+                if missing_wei > peer.chain.storage.balance_wei(peer.keypair.address):
                     return False  # on the sidechain a peer has no funds beyond its stake
                 peer.chain.insist("registry", "rejoin", value_wei=missing_wei)
             yield begun | peer.over | peer.env.sleep(peer.job.terms.vote_s)
@@ -98,12 +97,12 @@ class Membership:
         All peers must wait equally long, or the early ones would make the others late by the contract's pace
         rule. So nobody waits for a peer whose probation began during this step.
         """
-        peer, history, probes = self._peer, self._peer.history, self._peer.contracts["registry"].probes
+        peer, history, probes = self._peer, self._peer.history, self._peer.chain.storage.probes
         if not self._awaits_newcomers(step):
             return
 
         def is_awaited(other: int) -> bool:
-            is_new = history.on_probation_from[other] <= step and probes[other] < peer.job.terms.probation_steps
+            is_new = history.on_probation_from[other] <= step and probes(other) < peer.job.terms.probation_steps
             return is_new and other not in history.roots[step]
 
         until_s = (peer.env.now + peer.latest_s()) / 2.0
@@ -148,7 +147,7 @@ class Membership:
 
         Nobody waits for a suspended peer and the adversary can stall its sync, so no deadline is sure to suffice.
         """
-        peer, rested = self._peer, self._peer.contracts["registry"].rested
+        peer = self._peer
 
         def call_if_behind(step: int) -> None:
             is_validator = any(draw.validator == peer.index for draw in peer.history.draws[step])
@@ -159,7 +158,7 @@ class Membership:
 
         step = max(peer.newest_step, 0)
         while (yield from peer.happens("StepOpened", step)):
-            if peer.index in rested[step]:
+            if peer.chain.storage.has_rested(peer.index, step):
                 at_s = max(peer.env.now, (peer.env.now + peer.latest_s()) / 2.0)  # early, as it may be censored
                 peer.env.at(at_s, partial(call_if_behind, step))
             step = max(step + 1, peer.newest_step)
@@ -283,13 +282,13 @@ class Membership:
             self._plan = MembershipPlan()
             peer.chain.submit("registry", "leave")
         if peer.behaviour.goes_down(peer.turn(record)):
-            peer.network.set_down(peer.index, True)
+            peer.transport.set_offline(True)
             down_s = peer.behaviour.down_s()
             if down_s is None:
                 peer.has_crashed = True
                 raise Removed("crashed")
             yield peer.env.sleep(down_s)
-            peer.network.set_down(peer.index, False)
+            peer.transport.set_offline(False)
 
     def _last_step(self) -> int:
         """Return the step in which a peer that has left may stop.
@@ -322,6 +321,6 @@ class Membership:
                 peer.chain.insist("ledger", "withdraw")
             yield peer.env.sleep(peer.chain.inclusion_s + peer.chain.answer_s)
             until_s = peer.env.now + terms.vote_s  # the transaction may be censored; an offline peer always waits
-            while peer.network.is_down(peer.index) or (peer.chain.has_waiting_calls() and peer.env.now < until_s):
+            while peer.transport.is_offline or (peer.chain.has_waiting_calls() and peer.env.now < until_s):
                 yield peer.env.sleep(peer.chain.answer_s)
-            is_done = is_done or not peer.contracts["treasury"].deposits[peer.index]
+            is_done = is_done or not peer.chain.storage.deposit_wei(peer.index)

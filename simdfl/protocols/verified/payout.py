@@ -50,6 +50,6 @@ class Payout:
         if agreed.messages[0].fields["digest"] != body:
             return
         yield peer.env.sleep(peer.turns_before("pay", round_) * peer.turn_s)
-        if not peer.contracts["rewards"].paid[round_]:
+        if not peer.chain.storage.is_paid(round_):
             gas_limit = peer.chain.gas_limit(len(amounts))
             peer.chain.submit("rewards", "pay", round_, amounts, gas_limit=gas_limit)

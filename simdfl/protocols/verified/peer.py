@@ -2,18 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Sequence
 from math import ceil
-from typing import Any, NamedTuple
+from typing import Any
 
 import numpy as np
 from simpy.events import Event
 
-from contracts_model import Call, Phase
+from contracts_model import Phase
 from contracts_model.draw import lot_output
-from simdfl.chain.blockchain import Blockchain
-from simdfl.chain.channel import make_client
-from simdfl.chain.client import ChainClient
+from simdfl.chain.history import SeenPhase
 from simdfl.crypto.hashing import digest
 from simdfl.errors import ProtocolAborted
 from simdfl.kernel.actor import Life
@@ -22,6 +20,7 @@ from simdfl.learning.sampling import batch_seed
 from simdfl.network import Message
 from simdfl.peers.behaviour import ForesightSource, Turn
 from simdfl.peers.peer import Peer, Seat
+from simdfl.peers.ports import Chain
 from simdfl.protocols.training import ModelState
 from simdfl.protocols.verified.disputes.stretches import Place
 from simdfl.protocols.verified.durations import Durations
@@ -51,32 +50,24 @@ class Removed(Exception):
     """A peer is no longer in the active set."""
 
 
-class SeenPhase(NamedTuple):
-    """The ledger's phase according to the newest block that a peer has received."""
-
-    phase: int
-    round: int
-    deadline_s: float
-
-
 class Member(Peer):
     """A peer of a verified job: its records, its view of the chain, and how it waits for it.
 
     Parameters
     ----------
     seat : Seat
-        The peer's index, device and network endpoint.
-    chain : Blockchain
-        The chain that runs the contracts.
+        The peer's index, device and ports.
+    chain : object
+        The chain that runs the contracts. The peer sees it only through the port that its seat connects.
     job : Job
         State shared by all peers.
     """
 
-    chain: ChainClient
+    chain: Chain  # type: ignore[assignment]
 
-    def __init__(self, seat: Seat, chain: Blockchain, job: Job) -> None:
+    def __init__(self, seat: Seat, chain: object, job: Job) -> None:
         super().__init__(seat)
-        self.job = job
+        self.job, self.secrets = job, self.secrets_in(job)
         self.durations = Durations(self.device, job.training, job.shows_rounds)
         self.state: ModelState = job.training.genesis
         self.has_crashed = False
@@ -111,10 +102,10 @@ class Member(Peer):
         self.inbox.on_taken = self._note_taken
         terms = job.terms
         shortest_s = min(terms.deal_s, terms.commit_s, terms.reveal_s, terms.recover_s, terms.vote_s)
-        self.network.limit_queue(self.index, QUEUE_SHARE * shortest_s)
+        self.transport.limit_relaying(QUEUE_SHARE * shortest_s)
         self.inbox.listen("chain:Phase", self._on_phase)
-        self.history = chain.history
-        self.chain = make_client(seat.index, seat.keypair, chain, seat.network, self.inbox)
+        self.chain = self.client_of(chain)
+        self.history = self.chain.history
 
     def oldest_kept(self, step: int) -> int:
         """Return the oldest step that all peers store during `step`; a suspended peer may still be at it."""
@@ -149,10 +140,10 @@ class Member(Peer):
         """
         slot = message.topic, message.step, self.index
         if self.inbox.expects(*slot, message.payload_bytes) and self.inbox.admits(*slot, message):
-            self.network.broadcast(message)
+            self.transport.broadcast(message)
         else:
-            for neighbour in self.network.neighbours(self.index):
-                self.network.send(message, neighbour)
+            for neighbour in self.transport.neighbours():
+                self.transport.send(message, neighbour)
 
     def arrived_gradients(self, step: int, makers: Sequence[int]) -> list[Gradient]:
         """Return the gradients of these contributors, which must have arrived."""
@@ -189,11 +180,11 @@ class Member(Peer):
 
     def sending_s(self, size_bytes: int) -> float:
         """Return the transmission time of `size_bytes` on this peer's uplink."""
-        return 8.0 * size_bytes / float(self.network.conditions.up_bps[self.index])
+        return 8.0 * size_bytes / self.transport.up_bps
 
     def receiving_s(self, size_bytes: int) -> float:
         """Return the transmission time of `size_bytes` on this peer's downlink."""
-        return 8.0 * size_bytes / float(self.network.conditions.down_bps[self.index])
+        return 8.0 * size_bytes / self.transport.down_bps
 
     @property
     def free_at_s(self) -> float:
@@ -216,12 +207,7 @@ class Member(Peer):
     @property
     def liars(self) -> int:
         """The contracts' current bound b on the number of Byzantine peers."""
-        return int(self.contracts["ledger"].clock.liars)
-
-    @property
-    def contracts(self) -> Mapping[str, Any]:
-        """The contracts, for reading their public storage."""
-        return self.chain.blockchain.job.contracts
+        return self.chain.storage.liars()
 
     def _on_phase(self, slot: int, source: int, event: Any) -> None:
         """Record phase and deadline, and schedule a timeout transaction in case the phase overruns."""
@@ -250,8 +236,7 @@ class Member(Peer):
                 self.env.at(self.env.now + self.job.terms.vote_s, call)  # retry in case every transaction failed
 
         def is_present() -> bool:
-            clock = self.contracts["ledger"].clock
-            return not self.over.triggered and (clock.phase, clock.round, float(clock.deadline_s)) == seen
+            return not self.over.triggered and self.chain.storage.phase() == seen
 
         self.env.at(max(seen.deadline_s, self.env.now), wait)
 
@@ -286,7 +271,7 @@ class Member(Peer):
 
         The order depends on `occasion`: observing one tells nothing about another.
         """
-        order = self.job.rng.stream("order", self.index, *occasion).permutation(sorted(others)).tolist()
+        order = self.secrets.stream("order", *occasion).permutation(sorted(others)).tolist()
         return [other for other in order if other != self.index]
 
     def call_for_all(
@@ -300,13 +285,12 @@ class Member(Peer):
         On the sidechain such a bulk transaction is slow to relay and blocks its sender's later ones. There the
         back-off slots are longer, and a peer submits only when its earlier transactions have left.
         """
-        chain = self.chain.blockchain
-        size_bytes = len(chain.job.calldata(Call(self.keypair.address, "beacon", function, args)))
-        sending_s = chain.profile.sending_s(size_bytes)
+        chain = self.chain
+        sending_s = chain.profile.sending_s(len(chain.calldata("beacon", function, *args)))
         begins_s = number // max(1, chain.profile.gas_limit // gas_limit) * self.chain.block_time_s
         yield self.env.sleep(begins_s + self.turns_before(function, number) * (self.turn_s + sending_s))
-        while self.env.now < chain.busy_until_s(self.index):
-            yield self.env.until_time(chain.busy_until_s(self.index))
+        while self.env.now < chain.busy_until_s:
+            yield self.env.until_time(chain.busy_until_s)
         if is_needed() and not self.over.triggered:
             self.chain.submit("beacon", function, *args, gas_limit=gas_limit, is_needed=is_needed)
 
@@ -343,7 +327,7 @@ class Member(Peer):
         Blocks above the gas target raise the base fee, so the peers themselves would compound a price that an
         attacker has pushed up.
         """
-        profile, opened = self.chain.blockchain.profile, self.chain.opened_in.get(step)
+        profile, opened = self.chain.profile, self.chain.opened_in.get(step)
         if opened is None or not profile.base_fee_wei:
             return
         full = len(self.history.seated) * STEP_GAS / profile.gas_limit

@@ -64,7 +64,7 @@ class Requests:
         """The responses that each requester may have deferred."""
         self._resumes_s: dict[tuple[int, str], float] = defaultdict(float)
         """By requester and topic, the earliest time at which the next deferred response resumes."""
-        peer.network.resumes_at_s[peer.index] = self._resume
+        peer.transport.on_resume(self._resume)
 
     def ask(self, whom: int, topic: str, answer: str, step: int, what: int | str | None = None) -> None:
         """Send a request whose response arrives on the topic `answer`.
@@ -77,7 +77,7 @@ class Requests:
         request = peer.job.messenger.make(peer, topic, step, what, REQUEST_BYTES, body, Traffic.CONTROL)
         slot = whom, answer, step, what if type(what) is int else whom
         peer.inbox.asked[slot] = peer.inbox.taken[slot] + 1  # a new request supersedes unanswered ones
-        peer.network.send(request, whom)
+        peer.transport.send(request, whom)
 
     def serve(self, topic: str, handler: Callable[[int, int, Message], None]) -> None:
         """Pass the authentic requests of a topic to ``handler(step, asker, request)``, once each."""
@@ -159,7 +159,7 @@ class Requests:
     @cached_property
     def _chance(self) -> np.random.Generator:
         """A random stream that no other peer knows."""
-        return self._peer.job.rng.stream("askers", self._peer.index)
+        return self._peer.secrets.stream("askers")
 
     def _send_next(self, queue: Queue) -> None:
         """Send one response that its requester still accepts, and schedule the next."""
@@ -170,7 +170,7 @@ class Requests:
             name = next(iter(waiting[asker]))
             message = waiting[asker][name]
             self._take_out(asker, name)
-            if peer.network.send(message, asker, source=peer.index):
+            if peer.transport.send(message, asker):
                 self._offered.add((asker, name))
                 turns[asker] += 1.0
                 self._last_s[asker, queue] = peer.env.now

@@ -98,7 +98,7 @@ class Preparation:
         keys, outputs = beacon.keys(receivers), job.terms.outputs_of(epoch)
         places = {output: beacon.place(output, peer.index, receivers) for output in outputs}
         contexts = {output: context for output, (context, coordinate) in places.items() if not coordinate}
-        seeds = [job.rng.key("dealing", peer.index, output) for output in contexts]
+        seeds = [peer.secrets.key("dealing", output) for output in contexts]
         dealings = job.scheme.deal_all(list(contexts.values()), keys, threshold, seeds)
         fresh = zip(seeds, dealings, strict=True)
         transcripts: list[bytes] = []
@@ -129,7 +129,7 @@ class Preparation:
         would fill blocks and start a bidding war, which the adversary could exploit to multiply everybody's fees.
         """
         peer, receivers = self._peer, self._peer.history.receivers[epoch]
-        turn_s = proof_turn_s(peer.chain.blockchain.profile, self._proof_gas(epoch, dealt.transcripts[0]))
+        turn_s = proof_turn_s(peer.chain.profile, self._proof_gas(epoch, dealt.transcripts[0]))
         too_late, turn = peer.inbox.collect("chain:EpochOpened", epoch + 1, 1), -1
         for position, output in enumerate(dealt.outputs):
             turn = max(turn + 1, ceil((peer.env.now - peer.chain.block_time_s) / turn_s))  # a block late will do
@@ -164,11 +164,11 @@ class Preparation:
         """
         peer, job, beacon = self._peer, self._peer.job, self._beacon
         closed_s, posted, asked = self._closes_s(epoch), peer.history.dealing_roots[epoch], set[int]()
-        times_s, stopped_s = [(peer.env.now + closed_s) / 2, closed_s], peer.chain.blockchain.stopped_s
+        times_s, stopped_s = [(peer.env.now + closed_s) / 2, closed_s], peer.chain.stopped_s
         is_in_time, have_asked_s = peer.env.now <= closed_s, min(times_s[0] + peer.chain.pause_s, closed_s)
         while times_s:
             got = yield peer.inbox.collect("DEALING", epoch, receivers, times_s.pop(0))
-            until_s = closed_s + (peer.chain.blockchain.stopped_s - stopped_s)
+            until_s = closed_s + (peer.chain.stopped_s - stopped_s)
             # A Byzantine dealer may have sent its dealings to too few peers for reconstruction.
             for dealer in peer.shuffled(posted.keys() - asked, "ask for dealings", epoch, len(times_s)):
                 peer.also(beacon.get(epoch, dealer, until_s + job.terms.deal_s))
@@ -256,7 +256,7 @@ class Preparation:
         output, proof = dealt.outputs[position], dealt.proof(position)
 
         def is_needed() -> bool:
-            return output + 1 >= peer.contracts["beacon"].next and dealer not in peer.history.banned
+            return output + 1 >= peer.chain.storage.next_output() and dealer not in peer.history.banned
 
         gas_limit = self._proof_gas(epoch, proof[0])
         peer.also(peer.call_for_all(number, is_needed, gas_limit, "dispute", output, dealer, *proof))

@@ -11,6 +11,8 @@ shares of other dealers, and decrypting it would leak their secrets.
 
 from __future__ import annotations
 
+from functools import partial
+
 from contracts_model.formats import read_mask
 from simdfl.chain.prices import ProofPrices
 from simdfl.crypto.beacon import BeaconScheme
@@ -69,12 +71,7 @@ class Recovery:
     def _recover(self, number: int, output: int, dealer: int) -> Life:
         """Decrypt and send the own share of a secret; with a threshold of shares, submit the recovery."""
         peer, job, beacon = self._peer, self._peer.job, self._beacon
-        contract = peer.contracts["beacon"]
-
-        def is_kept() -> bool:
-            """Return whether the contract still awaits this secret."""
-            return contract.next == output + 1 and dealer in contract.awaited
-
+        is_kept = partial(peer.chain.storage.awaits_secret, output, dealer)
         epoch, position = divmod(output, job.terms.epoch_outputs)
         receivers = peer.history.receivers[epoch]
         if peer.index not in receivers or peer.index == dealer or not is_kept():
@@ -86,12 +83,12 @@ class Recovery:
         assert isinstance(job.scheme, BeaconScheme)
         _, keys, threshold, transcript = setting
         slot, place = output * job.terms.n_peers + dealer, receivers.index(peer.index) + 1
-        seed = job.rng.key("share", peer.index, output, dealer)
+        seed = peer.secrets.key("share", output, dealer)
         right = job.scheme.decrypt_share(*setting, place, beacon.secret_key, seed)
         share = peer.behaviour.opened_share(output, dealer, right)
         if share is not None and HEADER_BYTES + len(share) <= SHORT_BYTES:  # all would reject a larger one
             message = Message("SHARE", slot, peer.index, share, len(share), Traffic.BEACON)
-            peer.network.send_each(message, receivers)  # directly: Byzantine peers would not relay it
+            peer.transport.send_each(message, receivers)  # directly: Byzantine peers would not relay it
         got = yield peer.inbox.collect("SHARE", slot, threshold)
         yield peer.spend("beacon", job.scheme.recover_exponentiations(threshold) * peer.device.group_exp_s)
         if is_kept():

@@ -14,7 +14,6 @@ from functools import cached_property
 from contracts_model.draw import lot_output
 from contracts_model.formats import dealing_context, dealing_leaf
 from contracts_model.merkle import merkle_paths, merkle_root
-from contracts_model.storage import mask_of
 from simdfl.crypto.hashing import sha256
 from simdfl.errors import CryptoError
 from simdfl.kernel.actor import Life
@@ -88,22 +87,20 @@ class Beacon:
 
     def __init__(self, peer: Member, requests: Requests) -> None:
         self.peer, self._requests = peer, requests
-        job = peer.job
-        self.secret_key, self.public_key = job.scheme.make_key(job.rng.key("beacon-key", peer.index))
+        self.secret_key, self.public_key = peer.job.scheme.make_key(peer.secrets.key("beacon-key"))
         self.secrets: dict[int, int] = {}
         """This peer's secrets, by output."""
         self.dealt: dict[int, DealtEpoch] = {}
         """Its published dealings, by epoch."""
         self._passed_on: dict[int, int] = {}
         """By dealer, the newest epoch whose dealings this peer has relayed."""
-        peer.network.check_broadcasts(peer.index, "DEALING", self._let_pass)
+        peer.transport.relay_if("DEALING", self._let_pass)
         peer.inbox.admit("DEALING", self._is_posted, self._is_expected)
         requests.pass_on("DEALING?", "DEALING")
         requests.may_wait["DEALING"] = lambda dealing, _: (
             dealing.sender in peer.inbox.peek("DEALING", dealing.step)
         )
-        peer.network.read_in_turn(  # requests go to all peers at once, so responses are rate-limited
-            peer.index,
+        peer.transport.read_in_turn(  # requests go to all peers at once, so responses are rate-limited
             "DEALING",
             waits=lambda dealing, source: source != dealing.sender,
             turn_s=lambda dealing: ANSWERING_SLOWDOWN * peer.receiving_s(dealing.size_bytes),
@@ -113,7 +110,7 @@ class Beacon:
         """Return a proof of possession of the secret key, bound to this deployment and account."""
         job, peer = self.peer.job, self.peer
         context = job.terms.run + peer.keypair.address
-        return job.scheme.prove_possession(context, self.secret_key, job.rng.key("possession", peer.index))
+        return job.scheme.prove_possession(context, self.secret_key, peer.secrets.key("possession"))
 
     # ---- which dealing serves an output
 
@@ -130,8 +127,8 @@ class Beacon:
 
     def keys(self, receivers: Sequence[int]) -> list[bytes]:
         """Return these peers' registered keys, against which the contract verifies dealings too."""
-        registry = self.peer.contracts["registry"]
-        return self.peer.job.computed.get(("keys", *receivers), lambda: registry.keys_of(mask_of(receivers)))
+        storage = self.peer.chain.storage
+        return self.peer.job.computed.get(("keys", *receivers), lambda: storage.beacon_keys(receivers))
 
     def setting(self, output: int, dealer: int) -> tuple[bytes, list[bytes], int, bytes] | None:
         """Return context, keys, threshold and transcript of the dealing that serves an output, if it is here."""
@@ -171,8 +168,7 @@ class Beacon:
             return None
 
         def read() -> DealtEpoch:
-            calls = [self.peer.chain.blockchain.job.decode_call(b"", "beacon", proof) for proof in proofs]
-            _, transcripts, commitments, _ = zip(*(call.args for call in calls))
+            _, transcripts, commitments, _ = zip(*(self.peer.chain.arguments("beacon", each) for each in proofs))
             return DealtEpoch(job.terms.run, dealer, outputs, transcripts, commitments)
 
         return job.computed.get((dealer, *proofs), read)
@@ -260,8 +256,8 @@ class Beacon:
         """Return whether this is the secret that a peer has dealt for an output."""
         if type(shown) is not ShownSecret:
             return False
-        deployed, proof = self.peer.chain.blockchain.job, (shown.transcript_digest, shown.commitment, shown.path)
-        return bool(self.peer.contracts["beacon"].has_dealt(deployed.host, output, dealer, shown.secret, *proof))
+        proof = shown.transcript_digest, shown.commitment, shown.path
+        return self.peer.chain.storage.has_dealt(output, dealer, shown.secret, *proof)
 
     def forget(self) -> None:
         """Drop the dealings of past epochs, except canary seeds that may still be requested."""

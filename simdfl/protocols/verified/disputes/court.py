@@ -89,7 +89,7 @@ class Court:
         peer, block_s = self._peer, self._peer.chain.block_time_s
         if peer.history.cases_against(peer.index) < 2:
             return
-        spare_s = dear_blocks(peer.chain.blockchain.profile) * block_s
+        spare_s = dear_blocks(peer.chain.profile) * block_s
         until_s = min(peer.env.now + showing_all_s(peer), peer.latest_s() - spare_s)
         while peer.env.now + block_s <= until_s and peer.history.cases_against(peer.index) > 1:
             yield peer.env.sleep(block_s)
@@ -102,9 +102,9 @@ class Court:
         """
         peer, number, has_told = self._peer, case["case"], False
         judge = self._checks.judge_gradient if case["kind"] == Kind.GRADIENT else self._judge_validator
-        wait_s, blockchain = JUDGES_PATIENCE * peer.job.terms.vote_s, peer.chain.blockchain
+        wait_s = JUDGES_PATIENCE * peer.job.terms.vote_s
         while number in peer.history.open_cases:
-            again_s, stopped_s = peer.env.now + wait_s, blockchain.stopped_s
+            again_s, stopped_s = peer.env.now + wait_s, peer.chain.stopped_s
             peer.judging.append(case["step"])
             found = yield from judge(case, wait_s)
             peer.judging.remove(case["step"])
@@ -116,7 +116,7 @@ class Court:
                 self._submit(number, found)
                 has_told = True
             yield peer.env.sleep(max(0.0, again_s - peer.env.now))
-            wait_s += max(0.0, wait_s - (blockchain.stopped_s - stopped_s))
+            wait_s += max(0.0, wait_s - (peer.chain.stopped_s - stopped_s))
 
     def _submit(self, number: int, vote: Finding | None) -> None:
         """Submit a vote, rate-limited so that voters do not fill blocks and bid against each other.
@@ -129,7 +129,7 @@ class Court:
             return
         is_queued = number in self._votes
         self._votes[number] = vote
-        now_s, gap_s = peer.env.now, between_votes_s(peer.chain.blockchain.profile, terms.n_peers)
+        now_s, gap_s = peer.env.now, between_votes_s(peer.chain.profile, terms.n_peers)
         if vote == Finding.GUILTY:
             self._send(number)
         elif not is_queued:
@@ -184,8 +184,7 @@ class Court:
         if peer.newest_step < lots_open:
             yield from peer.happens("StepOpened", lots_open)
         yield from peer.chain.sleep(peer.tick_s + peer.turns_before("close", number) * peer.turn_s)
-        cases = peer.contracts["court"].cases
-        while (held := cases[number]) is not None and held.deadline_s == hearing["deadline"]:
+        while peer.chain.storage.hearing_ends_s(number) == hearing["deadline"]:
             peer.chain.insist("court", "close", number)
             yield peer.env.sleep(peer.job.terms.vote_s)  # retry in case every transaction failed
 
@@ -196,7 +195,7 @@ class Court:
         peer, step = self._peer, unchecked["step"]
         yield peer.env.sleep(peer.turns_before("check", step) * peer.turn_s)
         for suspect in read_mask(unchecked["suspects"]):
-            is_heard = peer.contracts["court"].about[int(Kind.GRADIENT), step, suspect]
+            is_heard = peer.chain.storage.is_disputed(step, suspect)
             if not is_heard and not peer.history.banned & {suspect, peer.index}:
                 peer.chain.submit("court", "check", step, suspect)
 
@@ -225,7 +224,7 @@ class Court:
         peer = self._peer
 
         def is_busy() -> bool:
-            return peer.contracts["court"].accuses[peer.index] or peer.chain.has_waiting_calls("accuse")
+            return peer.chain.storage.is_accusing(peer.index) or peer.chain.has_waiting_calls("accuse")
 
         while is_busy() and peer.newest_step < step + peer.job.terms.window:
             yield peer.env.sleep(peer.turn_s)  # a dispute can outlast the last step

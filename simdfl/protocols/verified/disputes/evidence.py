@@ -67,9 +67,8 @@ def longest_bytes(training: Training, what: str) -> int:
 
 def showing_all_s(peer: Member) -> float:
     """Return the time to disclose one dispute's evidence to all voters, over the slowest link."""
-    job, n = peer.job, peer.job.terms.n_peers
-    size_bytes = n * job.training.shown_bytes(job.arithmetic.shows)
-    return SHOWING_SLOWDOWN * 8.0 * size_bytes / peer.network.conditions.narrowest_bps(n)
+    size_bytes = peer.job.terms.n_peers * peer.job.training.shown_bytes(peer.job.arithmetic.shows)
+    return SHOWING_SLOWDOWN * 8.0 * size_bytes / peer.transport.slowest_bps
 
 
 class Evidence:
@@ -93,7 +92,7 @@ class Evidence:
         self._take("LEFT OUT", self._is_left_out)
         self._take("STRETCH", self._is_stretch)
         for topic in EVIDENCE.values():
-            peer.network.read_in_turn(peer.index, topic, self._is_for_a_case, self._turn_s)
+            peer.transport.read_in_turn(topic, self._is_for_a_case, self._turn_s)
             requests.may_wait[topic] = self._may_see
 
     # ---- requesting

@@ -456,7 +456,7 @@ class Stayer(Byzantine):
 def sign_at_last(peer: Any, epoch: int, content: Any) -> Any:
     """Sign only the first anchor, and post it just before the base chain gives up."""
     if epoch == 0:
-        yield peer.env.sleep(peer.anchoring._contract.until_s - 20 - peer.env.now)
+        yield peer.env.sleep(peer.anchoring.base.storage.anchor_due_s() - 20 - peer.env.now)
         peer.turns_before = lambda *task: 0
         yield from peer.anchoring._anchor(epoch, content, peer.network.broadcast)
 

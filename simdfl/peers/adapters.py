@@ -1,0 +1,89 @@
+"""The simulator's adapters of the ports in :mod:`simdfl.peers.ports`.
+
+Its clock is :class:`~simdfl.kernel.Environment`, and its chain :class:`~simdfl.chain.client.ChainClient`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+
+import numpy as np
+
+from simdfl.kernel import Inbox
+from simdfl.network import Message, Network
+from simdfl.rng import Rng
+
+
+class SimulatedTransport:
+    """One peer's :class:`~simdfl.peers.ports.Transport`, which documents the methods, on a simulated network.
+
+    The receiver's admission control is consulted when a bulk message is sent, so a rejected one costs nothing.
+    """
+
+    # ruff: noqa: D102
+
+    def __init__(self, network: Network, index: int) -> None:
+        self._network, self._index = network, index
+
+    @property
+    def up_bps(self) -> float:
+        return float(self._network.conditions.up_bps[self._index])
+
+    @property
+    def down_bps(self) -> float:
+        return float(self._network.conditions.down_bps[self._index])
+
+    @property
+    def slowest_bps(self) -> float:
+        return self._network.conditions.narrowest_bps(self._network.n_peers)
+
+    @property
+    def is_offline(self) -> bool:
+        return self._network.is_down(self._index)
+
+    def set_offline(self, is_offline: bool) -> None:
+        self._network.set_down(self._index, is_offline)
+
+    def attach(self, inbox: Inbox) -> None:
+        self._network.attach(self._index, inbox)
+
+    def neighbours(self) -> list[int]:
+        return self._network.neighbours(self._index)
+
+    def send(self, message: Message, target: int) -> bool:
+        return self._network.send(message, target, self._index)
+
+    def send_each(self, message: Message, targets: Sequence[int]) -> None:
+        self._network.send_each(message, targets)
+
+    def broadcast(self, message: Message) -> None:
+        self._network.broadcast(message)
+
+    def relay_if(self, topic: str, passes_on: Callable[[Message], bool]) -> None:
+        self._network.check_broadcasts(self._index, topic, passes_on)
+
+    def limit_relaying(self, backlog_s: float) -> None:
+        self._network.limit_queue(self._index, backlog_s)
+
+    def read_in_turn(
+        self, topic: str, waits: Callable[[Message, int], bool], turn_s: Callable[[Message], float]
+    ) -> None:
+        self._network.read_in_turn(self._index, topic, waits, turn_s)
+
+    def on_resume(self, resumes_at_s: Callable[[Message, int], float]) -> None:
+        self._network.resumes_at_s[self._index] = resumes_at_s
+
+
+@dataclass(frozen=True)
+class SeededSecrets:
+    """One peer's :class:`~simdfl.peers.ports.Secrets`: the streams of the run's seed that carry its index."""
+
+    _rng: Rng
+    _index: int
+
+    def key(self, name: str, *parts: str | int) -> bytes:
+        return self._rng.key(name, self._index, *parts)
+
+    def stream(self, name: str, *parts: str | int) -> np.random.Generator:
+        return self._rng.stream(name, self._index, *parts)

@@ -17,13 +17,11 @@ from simdfl.learning.losses import LOSSES
 from simdfl.learning.partitioners import PARTITIONS
 from simdfl.names import KINDS
 from simdfl.plugins.registry import parameters_of
-from simdfl.protocols import PROTOCOLS
 from simdfl.scenario.catalogue import CATALOGUE_FILE, KINDS_AT
 from simdfl.scenario.schema import SCHEMA_FILE, schema_text
 from simdfl.simulation.conditions import UNLIMITED
 
 REGISTRIES: Mapping[str, Mapping[str, Any]] = {
-    "protocols": dict.fromkeys(PROTOCOLS),
     "departures": {"leave": None},
     "latencies": dict.fromkeys(topologies.LATENCIES),
     "shares": dict.fromkeys(topologies.SHARES),

@@ -35,6 +35,7 @@ from simdfl.results.plain_text import INDENT, beside, entries, section_lines, se
 from simdfl.scenario.load import SHIPPED
 from simdfl.scenario.schema import json_schema
 from simdfl.scenario.sentences import allowed, default_at, schema_at
+from simdfl.simulation.setups.registry import SETUPS
 
 
 def _described(folder: Path) -> dict[str, str]:
@@ -46,6 +47,7 @@ def _described(folder: Path) -> dict[str, str]:
 KINDS: Mapping[str, Mapping[str, Any]] = {
     "scenarios": _described(SHIPPED),
     "sweeps": _described(SHIPPED / "sweeps"),
+    "protocols": SETUPS,
     "attacks": ADVERSARIES,
     "faults": FAULTS,
     "rules": {**RULES, **PRE_AGGREGATORS},

@@ -18,6 +18,7 @@ NAMELESS = "object"
 """Stands before the type of an object that no module names."""
 SECTIONS = dict.fromkeys(
     (
+        "protocol",
         "dataset",
         "model",
         "loss",

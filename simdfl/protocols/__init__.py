@@ -1,7 +1,8 @@
-"""Training protocols by name; each reads like its paper's algorithm."""
+"""Training protocols; each reads like its paper's algorithm. ``node`` is the base of a user's own."""
 
-GOSSIP_PROTOCOLS = ("gossip_sgd", "async_gossip")
-"""Protocols in which every peer has a model of its own."""
-PROTOCOLS = ("verified", "btard", "all_reduce", "parameter_server", *GOSSIP_PROTOCOLS)
-CHECKED_PROTOCOLS = ("verified", "btard")
-"""In these a validator repeats what another peer has computed."""
+from simdfl.plugins.protocols import SHIPPED, shipped_with
+
+PROTOCOLS = tuple(SHIPPED)
+"""Names of the shipped protocols. Code that treats them differently asks their traits instead."""
+GOSSIP_PROTOCOLS = shipped_with("has_own_models")
+CHECKED_PROTOCOLS = shipped_with("is_checked")

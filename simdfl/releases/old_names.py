@@ -109,6 +109,8 @@ MODULES = {
     "simdfl.report.topology_figure": "simdfl.results.report.run_pictures",
     "simdfl.scenario.adversary": "simdfl.scenario.sections",
     "simdfl.scenario.membership": "simdfl.scenario.sections",
+    "simdfl.simulation.btard": "simdfl.simulation.setups.btard",
+    "simdfl.simulation.gossip": "simdfl.simulation.setups.gossip",
     "simdfl.spelling": "simdfl.plugins.spelling",
     "simdfl.store": "simdfl.support.store",
     "simdfl.typed_values": "simdfl.inputs.typed_values",

@@ -1,7 +1,8 @@
 """Which keys of a scenario have no effect under which conditions: a run that sets one says so in a notice.
 
 ``tests/scenario/test_scenario_every_key.py`` changes every key of the schema in every protocol, and holds this
-table against the results. A new key that some protocol or setting ignores needs a line here.
+table against the results. A new key that some setting leaves without effect needs a line here; one that only some
+protocols use stands in their traits (:mod:`simdfl.plugins.protocols`).
 """
 
 from __future__ import annotations
@@ -12,42 +13,17 @@ from typing import Any
 
 from pydantic import BaseModel
 
-from simdfl.protocols import CHECKED_PROTOCOLS, GOSSIP_PROTOCOLS, PROTOCOLS
+from simdfl.plugins.protocols import OPTIONAL_KEYS, SHIPPED, Traits, traits_if_valid
 from simdfl.scenario.catalogue import names_at
 from simdfl.scenario.declared import OUTSIDE
 from simdfl.scenario.schema import Scenario
 from simdfl.scenario.sections import Learning
 from simdfl.scenario.terms import USUAL_S
 
-VERIFIED = ("verified",)
-UNCHECKED = tuple(name for name in PROTOCOLS if name not in CHECKED_PROTOCOLS)
 USED_BY = {
-    "protocol.validators": CHECKED_PROTOCOLS,
-    "protocol.clip_radius": CHECKED_PROTOCOLS,
-    "protocol.max_deviation": ("btard",),
-    "protocol.participation": ("parameter_server",),
-    "protocol.rule": UNCHECKED,
-    "protocol.gossip": ("gossip_sgd",),
-    "protocol.anchoring": VERIFIED,
-    "protocol.canary_permille": VERIFIED,
-    "protocol.arithmetic": VERIFIED,
-    "protocol.arithmetic.name": ("verified", "all_reduce", "parameter_server"),  # whose optimiser depends on it
-    "membership": VERIFIED,
-    "topology": (*CHECKED_PROTOCOLS, *GOSSIP_PROTOCOLS),
-    "network.gossip": CHECKED_PROTOCOLS,
-    "learning.worker_momentum": UNCHECKED,
-    "learning.local_steps.stretches": VERIFIED,
-    "learning.compression.error_feedback": tuple(name for name in PROTOCOLS if name not in GOSSIP_PROTOCOLS),
-    "learning.bind_code": VERIFIED,
-    "beacon": VERIFIED,
-    "chain": VERIFIED,
-    "contracts": VERIFIED,
-    "contracts.commit_s": CHECKED_PROTOCOLS,
-    "contracts.reveal_s": tuple(name for name in PROTOCOLS if name != "async_gossip"),
-    "contracts.vote_s": CHECKED_PROTOCOLS,
-    "contracts.short_deadlines": PROTOCOLS,
+    key: tuple(name for name, traits in SHIPPED.items() if key in traits.keys) for key in sorted(OPTIONAL_KEYS)
 }
-"""The protocols that use a key and all below it, where not all do; the longest entry counts."""
+"""The shipped protocols that use a key and all below it, where not all do; the longest entry counts."""
 
 
 @dataclass(frozen=True)
@@ -86,21 +62,24 @@ def _has_own_graph(scenario: Scenario) -> bool:
 
 def _has_unlimited_host(scenario: Scenario) -> bool:
     """Return whether the link of the server, or of the chain's entry, follows ``network.bandwidth``."""
-    return scenario.network.bandwidth == "unlimited" and scenario.protocol.name in (
-        "verified",
-        "parameter_server",
-    )
+    traits = _traits(scenario)
+    return scenario.network.bandwidth == "unlimited" and (traits.has_server or traits.uses("chain"))
+
+
+def _traits(scenario: Scenario) -> Traits:
+    """Return the traits of a scenario's protocol; one that does not exist is taken to use every key."""
+    return traits_if_valid(scenario.protocol.name) or Traits(keys=OPTIONAL_KEYS)
 
 
 CONDITIONS = (
     Condition(
         "network.latency network.latency_kind network.latency_ms network.jitter network.jitter_tail",
-        lambda s: s.protocol.name == "parameter_server",
+        lambda s: _traits(s).has_server,
         "on messages to and from the server (see network.server)",
     ),
     Condition(
         "learning.privacy.data",
-        lambda s: s.protocol.name in UNCHECKED and s.learning.chosen_partition,
+        lambda s: not _traits(s).is_checked and s.learning.chosen_partition,
         "beside a partition where nobody recomputes gradients",
     ),
     Condition(
@@ -168,15 +147,14 @@ def changed_keys(section: BaseModel, other: Any = None, path: str = "") -> Itera
 
 def inert_keys(scenario: Scenario) -> Iterator[tuple[str, str]]:
     """Yield each key that is set and has no effect, with the words that say why."""
-    protocol = scenario.protocol.name
+    protocol, traits = scenario.protocol.name, _traits(scenario)
     for key in changed_keys(scenario):
         if key.startswith("topology.") and _has_own_graph(scenario):
             continue  # it names and counts the peers, and its links can have values: the overlay has the notices
-        entries = [entry for entry in USED_BY if f"{key}.".startswith(f"{entry}.")]
-        if entries and protocol in PROTOCOLS and protocol not in USED_BY[max(entries, key=len)]:
+        if not traits.uses(key):
             yield key, f"in the protocol {protocol!r}"
         elif found := next((c for c in CONDITIONS if key in c.keys.split() and c.holds(scenario)), None):
-            is_declared = protocol == "verified" and key.partition(".")[0] not in OUTSIDE
+            is_declared = traits.has_stakes and key.partition(".")[0] not in OUTSIDE
             yield key, found.words + ", though the job's random draws may follow from it" * is_declared
 
 

@@ -12,8 +12,8 @@ from pydantic import Field, model_validator
 from pydantic.json_schema import GenerateJsonSchema
 
 from simdfl.limits import COMPLETE_PEERS, COUNTS
+from simdfl.plugins.protocols import known_traits
 from simdfl.plugins.references import references_in
-from simdfl.protocols import CHECKED_PROTOCOLS, PROTOCOLS
 from simdfl.scenario.content import content_of
 from simdfl.scenario.editors import narrowed, widened
 from simdfl.scenario.fields import Label, Path, Section, Whole, first_repeated, mistake
@@ -80,8 +80,7 @@ class Scenario(Section):
     @property
     def validators(self) -> int:
         """Return the number of validators in a step (m); a protocol without verification has none."""
-        name = self.protocol.name
-        return 0 if name in PROTOCOLS and name not in CHECKED_PROTOCOLS else self.protocol.validators
+        return self.protocol.validators if known_traits(self.protocol.name).is_checked else 0
 
     @model_validator(mode="after")
     def _check(self) -> Scenario:

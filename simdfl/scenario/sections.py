@@ -112,7 +112,10 @@ class Gossip(Section):
 class Protocol(Section):
     """The training protocol and the parameters of its verification."""
 
-    name: Registered = Field(default="verified", description="Training protocol.")
+    name: Registered = Field(
+        default="verified", description="Training protocol: a registered name, or your own as module:Name."
+    )
+    params: Params = Field(default_factory=dict, description="Parameters of a protocol of your own, by name.")
     steps: Count = Field(default=100, description="Training steps.")
     validators: Whole = Field(
         default=2, description="Validators sampled per step (m); each recomputes one gradient."

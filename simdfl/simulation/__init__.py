@@ -8,7 +8,7 @@
 ``membership``                         ``cast``: who joins late or leaves
 ``topology``, ``network``              ``conditions``: the overlay, latency, bandwidth, loss, schedule
 ``learning``                           ``build``: data, model and optimiser
-``protocol``                           ``build``, ``gossip``; ``assurance``: arithmetic and its tolerance
+``protocol``                           ``setups``: one for each protocol; ``assurance``: arithmetic
 ``chain``                              ``chains``, ``deadlines``
 ``beacon``, ``contracts``              ``manifest``: terms, deposit, deployment; ``deadlines``: do they leave time
 ``output``                             ``timeline``, ``publication``

@@ -6,12 +6,7 @@ from typing import Any
 
 import numpy as np
 
-from contracts_model import Withheld
-from simdfl.aggregation import GOSSIP_RULES, make_rule
-from simdfl.chain.account import Owner
-from simdfl.crypto.beacon import BeaconScheme, make_beacon
 from simdfl.crypto.signatures import Keypair
-from simdfl.errors import UserError, unknown_name
 from simdfl.inputs.named_files import remarks
 from simdfl.kernel import Environment
 from simdfl.learning import backend, repeats
@@ -30,32 +25,20 @@ from simdfl.limits import check_memory
 from simdfl.network import Network
 from simdfl.network.strategies import make_gossip
 from simdfl.notices import collecting
-from simdfl.peers.peer import Messenger, Seat
+from simdfl.peers.peer import Seat
 from simdfl.plugins.own_code import in_the_users_terms
-from simdfl.protocols import CHECKED_PROTOCOLS, GOSSIP_PROTOCOLS, PROTOCOLS
-from simdfl.protocols.all_reduce import AllReducePeer
-from simdfl.protocols.baseline import BaselineJob
-from simdfl.protocols.parameter_server import ParameterServer, ServerPeer
+from simdfl.plugins.protocols import traits_of
 from simdfl.protocols.training import Training
-from simdfl.protocols.verified import Job, VerifiedPeer
-from simdfl.protocols.verified.beacon.trusted_dealer import TrustedDealer
-from simdfl.protocols.verified.contributions import ContributionGame
 from simdfl.rng import Rng
 from simdfl.scenario import Scenario
 from simdfl.scenario.declared import learning_rate
-from simdfl.scenario.terms import deadlines
-from simdfl.simulation.assurance import make_arithmetic
-from simdfl.simulation.btard import add_btard
 from simdfl.simulation.cast import (
     attack_goal,
     draw_byzantine,
-    draw_plans,
-    latecomers,
     make_behaviours,
     make_coalition,
     private_poisons,
 )
-from simdfl.simulation.chains import chain_profile, fund_rewards, make_chains
 from simdfl.simulation.conditions import (
     change_conditions,
     draw_conditions,
@@ -63,19 +46,12 @@ from simdfl.simulation.conditions import (
     narrow_links,
 )
 from simdfl.simulation.deadlines import device, set_deadlines
-from simdfl.simulation.gossip import add_gossip
 from simdfl.simulation.gossip_observer import GossipObserver
-from simdfl.simulation.manifest import (
-    deploy,
-    make_manifest,
-    make_valuation,
-)
-from simdfl.simulation.meddling import let_peers_meddle
 from simdfl.simulation.naming import name_peers, with_users_at_their_peers
 from simdfl.simulation.observer import Observer, Progress
 from simdfl.simulation.overlay import draw_overlay, make_routes
 from simdfl.simulation.placement import device_profiles, read_devices_of, schedule_outages, with_given
-from simdfl.simulation.publication import Publication
+from simdfl.simulation.setups.registry import make_setup
 from simdfl.simulation.tables import collect_result
 from simdfl.simulation.timeline import watch_run
 from simdfl.simulation.turns import Turns, make_changes
@@ -114,8 +90,7 @@ def build(scenario: Scenario, progress: Progress | None = None, store: Nothing =
 
 
 def _assemble(scenario: Scenario, progress: Progress | None, store: Nothing, notices: list[str]) -> World:
-    if scenario.protocol.name not in PROTOCOLS:
-        raise unknown_name("protocol.name", scenario.protocol.name, PROTOCOLS)
+    setup = make_setup(scenario.protocol.name, scenario.protocol.params)
     rng = Rng(scenario.seed)
     n = scenario.peers.count
     training, about_training = _make_training(scenario, rng)
@@ -157,15 +132,8 @@ def _assemble(scenario: Scenario, progress: Progress | None, store: Nothing, not
     seats = [Seat(env, i, keypairs[i], behaviours[i], profiles[i], float(slowness[i]), network) for i in range(n)]
     world = World(scenario, env, network, training, [], honest, observer, collect_result, notices)
     world.devices, world.slowest = devices, _slowest(world, seats)
-    world.scenario = set_deadlines(world)
-    if scenario.protocol.name == "verified":
-        _add_verified(world, rng, seats, store)
-    elif scenario.protocol.name == "btard":
-        add_btard(world, rng, seats, store)
-    elif scenario.protocol.name in GOSSIP_PROTOCOLS:
-        add_gossip(world, rng, seats)
-    else:
-        _add_baseline(world, rng, seats)
+    world.scenario = set_deadlines(world, setup.needs(world))
+    setup.add_peers(world, rng, seats, store)
     schedule_outages(world)
     training.engine.store = store  # only now: a manifest must tell what this machine computes
     if scenario.output.perfetto:
@@ -184,7 +152,7 @@ def _assemble(scenario: Scenario, progress: Progress | None, store: Nothing, not
 def _make_observer(
     scenario: Scenario, training: Training, honest: frozenset[int], progress: Progress | None, rng: Rng
 ) -> Observer:
-    has_own_models = scenario.protocol.name in GOSSIP_PROTOCOLS
+    has_own_models = traits_of(scenario.protocol.name).has_own_models
     observer = (GossipObserver if has_own_models else Observer)(
         training,
         honest,
@@ -203,7 +171,8 @@ def _make_training(scenario: Scenario, rng: Rng) -> tuple[Training, list[str]]:
     section = scenario.learning
     dataset, partition, model = load_task(section, scenario.peers.count, rng)
     check_memory(model.n_parameters, scenario.peers.count)
-    own_states = scenario.protocol.name in GOSSIP_PROTOCOLS
+    traits = traits_of(scenario.protocol.name)
+    own_states = traits.has_own_models
     states = own_rows(scenario.peers.count) if own_states else shared_states(model.n_parameters)
     sizes = _make_sizes(scenario, model)
     engine = GradientEngine(
@@ -225,9 +194,9 @@ def _make_training(scenario: Scenario, rng: Rng) -> tuple[Training, list[str]]:
     if engine.local_steps is not None:
         check_steps(engine.local_steps.optimiser, len(params), "learning.local_steps.optimiser")
     shards = Shards(dataset, partition) if partition and section.privacy.data == "private" else None
-    momentum = 0.0 if scenario.protocol.name in CHECKED_PROTOCOLS else section.worker_momentum
+    momentum = 0.0 if traits.is_checked else section.worker_momentum
     notices = list(filter(None, [backend.unused_accelerator(), notice]))
-    if scenario.protocol.name in CHECKED_PROTOCOLS and not engine.keep_first_bits(params):
+    if traits.is_checked and not engine.keep_first_bits(params):
         notices.append(repeats.NOTICE)
     if engine.sizes.is_profile:
         notices.append(PROFILE_NOTICE.format(nominal=engine.sizes.nominal, real=engine.sizes.real))
@@ -237,9 +206,9 @@ def _make_training(scenario: Scenario, rng: Rng) -> tuple[Training, list[str]]:
 
 def _make_local_steps(scenario: Scenario) -> LocalSteps | None:
     protocol, section = scenario.protocol, scenario.learning.local_steps
-    by_stretches = protocol.name == "verified" and protocol.arithmetic.name == "tolerant"
-    keeps_moments = protocol.name not in CHECKED_PROTOCOLS
-    return make_local_steps(section, keeps_moments=keeps_moments, by_stretches=by_stretches)
+    traits = traits_of(protocol.name)
+    by_stretches = traits.uses("learning.local_steps.stretches") and protocol.arithmetic.name == "tolerant"
+    return make_local_steps(section, keeps_moments=not traits.is_checked, by_stretches=by_stretches)
 
 
 def _make_sizes(scenario: Scenario, model: Model) -> SizeModel | None:
@@ -268,84 +237,3 @@ def _slowest(world: World, seats: list[Seat]) -> float:
     engine, usual = world.training.engine, device(world)
     work = engine.sizes.gradient_flops, engine.model.precision
     return max(seat.slowness * (seat.device.gradient_s(*work) / usual.gradient_s(*work)) for seat in seats)
-
-
-def _add_verified(world: World, rng: Rng, seats: list[Seat], store: Nothing) -> None:
-    """Add contracts, chain and verifying peers; aggregates and sharings of an earlier process are read back."""
-    scenario = world.scenario
-    scheme = make_beacon(scenario.beacon.scheme, scenario.beacon.group)
-    if isinstance(scheme, BeaconScheme):
-        scheme.store = store
-    world.manifest = make_manifest(scenario, world.training)
-    bits = world.manifest["arithmetic"]["bits"].encode()
-    if store.get("bits", [], lambda: bits) != bits:  # in an audit, honest gradients would seem wrong
-        raise UserError("the run was begun where gradients have other bits; run without --resume to start again")
-    owner = Keypair.from_seed(rng.key("owner"))
-    addresses = [seat.keypair.address for seat in seats]
-    profile = chain_profile(scenario)
-    behaviours = [seat.behaviour for seat in seats]
-    plans = draw_plans(scenario, world.honest, behaviours, rng)
-    contracts = deploy(scenario, world, scheme, owner, addresses, latecomers(plans))
-    chains = world.chains = make_chains(scenario, world, contracts, profile, scheme)
-    valuation = make_valuation(scenario)
-    job = world.job = Job(
-        contracts.terms,
-        world.training,
-        scenario.protocol.clip_radius,
-        scheme,
-        Messenger(contracts.terms.run, addresses),
-        rng,
-        world.observer,
-        make_arithmetic(scenario, rng),
-        plans=plans,
-        settlement=contracts.settlement,
-        game=None if valuation is None else ContributionGame(world.training, valuation),
-        store=store,
-    )
-    world.others = list(chains.all)
-    peers = [VerifiedPeer(seat, chains.main, job, chains.base) for seat in seats]
-    world.peers.extend(peers)
-    if scenario.output.audit:
-        _publish(world, peers)
-    let_peers_meddle(world)
-    owners = [Owner(owner, chain) for chain in chains.all]
-    for chain, payer in zip(chains.all, owners):
-        fund_rewards(chain, payer)
-    if contracts.terms.withheld == Withheld.TRUSTED:
-        TrustedDealer(chains.main, owners[0], rng)
-
-
-def _publish(world: World, peers: list[VerifiedPeer]) -> None:
-    """Keep what the first honest peer to finish a step has got in it."""
-    publication = world.publication = Publication()
-    world.observer.publish = lambda step, peer, state: publication.note(peers, peer, step, state)
-
-
-def _add_baseline(world: World, rng: Rng, seats: list[Seat]) -> None:
-    """Add the peers of an unverified protocol."""
-    scenario = world.scenario
-    section = scenario.protocol.rule
-    if section.name in GOSSIP_RULES:
-        raise UserError(
-            f"protocol.rule.name: {section.name!r} is a gossip rule and {scenario.protocol.name!r} has no "
-            f"neighbourhoods; use a rule such as centered_clip, or one of {', '.join(GOSSIP_PROTOCOLS)}"
-        )
-    n, b = scenario.peers.count, scenario.byzantine_count
-    is_sampled = scenario.protocol.name == "parameter_server" and scenario.protocol.participation < 1
-    n_sampled = max(1, round(scenario.protocol.participation * n)) if is_sampled else None
-    rule = make_rule(section.name, section.params, n_sampled or n, b, section.then, "protocol.rule")
-    job = BaselineJob(
-        world.training,
-        rule,
-        scenario.protocol.steps,
-        scenario.peers.count,
-        float(deadlines(scenario)["reveal_s"]),
-        rng,
-        world.observer,
-        n_sampled,
-    )
-    kind: Any = AllReducePeer if scenario.protocol.name == "all_reduce" else ServerPeer
-    world.peers.extend(kind(seat, job) for seat in seats)
-    if kind is ServerPeer:
-        computing_s = max(peer.gradient_s(world.training.engine) for peer in world.peers)
-        world.others = [ParameterServer(world.env, world.network, job, device(world), computing_s)]

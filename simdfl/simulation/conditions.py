@@ -16,6 +16,7 @@ from simdfl.network.routes import Routes
 from simdfl.network.schedule import Schedule, Spell
 from simdfl.notices import notify
 from simdfl.peers.behaviour import Behaviour
+from simdfl.plugins.protocols import traits_of
 from simdfl.rng import Rng
 from simdfl.scenario import Scenario
 from simdfl.scenario.sections import Network as NetworkSection
@@ -133,7 +134,7 @@ def infrastructure_line(scenario: Scenario) -> tuple[float, float, float]:
     if server is None:
         bps = np.inf if section.bandwidth == UNLIMITED else HOST_BPS
         return HOST_LATENCY_S, bps, bps
-    if scenario.protocol.name != "parameter_server":
+    if not traits_of(scenario.protocol.name).has_server:
         raise UserError(
             f"network.server: {scenario.protocol.name!r} has no server; remove it or use parameter_server"
         )

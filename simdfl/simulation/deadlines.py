@@ -23,7 +23,6 @@ from simdfl.errors import UserError
 from simdfl.learning.devices import DEVICES, DeviceProfile
 from simdfl.network.flow.pacing import ANSWERING_SLOWDOWN
 from simdfl.plugins.registry import find_object
-from simdfl.protocols import GOSSIP_PROTOCOLS
 from simdfl.protocols.training import SHOWN_PLACES
 from simdfl.protocols.verified.beacon.preparation import proof_turn_s
 from simdfl.protocols.verified.disputes.checks import JUDGES_PATIENCE
@@ -42,7 +41,6 @@ from simdfl.simulation.chains import (
     sharing_gas,
     sharing_threshold,
 )
-from simdfl.simulation.conditions import infrastructure_line
 from simdfl.simulation.manifest import make_valuation
 from simdfl.simulation.world import World
 
@@ -89,11 +87,12 @@ class Need(NamedTuple):
         return self.within_spare(more_s, why)._replace(ample_s=self.ample_s + more_s) if more_s else self
 
 
-def set_deadlines(world: World) -> Scenario:
+def set_deadlines(world: World, needs: dict[str, Need] | None = None) -> Scenario:
     """Return a run's scenario with deadlines in place of those that the user has left out.
 
     Usual ones stay out, so that a job has the same name, and runs in the same way, whoever has chosen them.
     The run gets a notice if the user has set some that are shorter than simdfl would make them.
+    `needs` are by the key of a deadline, and default to those of the verified protocol.
 
     Raises
     ------
@@ -103,7 +102,7 @@ def set_deadlines(world: World) -> Scenario:
     scenario = world.scenario
     chosen: dict[str, object] = {}
     refused, tight = [], []
-    for name, need in needs_of(world).items():
+    for name, need in (needs_of(world) if needs is None else needs).items():
         seconds, usual_s, least_s = getattr(scenario.contracts, name), USUAL_S[name], round(need.least_s)
         if seconds is None:
             seconds = math.ceil(max(need.ample_s, min(usual_s, need.worth_s)))
@@ -112,7 +111,7 @@ def set_deadlines(world: World) -> Scenario:
             seconds = least_s
         elif seconds < least_s:
             refused.append(f"contracts.{name}: {seconds} s is too short {need.what}; use at least {least_s}")
-        elif seconds < need.ample_s and scenario.protocol.name == "verified":
+        elif seconds < need.ample_s and world.traits.has_stakes:
             tight.append(f"contracts.{name} is {seconds} s, and should be {math.ceil(need.ample_s)} s or more")
         chosen[name] = None if seconds == usual_s else seconds
     if refused:
@@ -127,13 +126,7 @@ def set_deadlines(world: World) -> Scenario:
 
 
 def needs_of(world: World) -> dict[str, Need]:
-    """Return what each phase of a run needs, by the key of its deadline."""
-    protocol = world.scenario.protocol.name
-    if protocol != "verified":
-        return dict.fromkeys(
-            ("commit_s", "reveal_s", "vote_s") if protocol == "btard" else ("reveal_s",),
-            need_without_chain(world),
-        )
+    """Return what each phase of the verified protocol needs, by the key of its deadline."""
     chain = chain_profile(world.scenario)
     main = main_profile(world, chain)
     needs = {
@@ -340,20 +333,12 @@ def valuing_s(world: World, chain: ChainProfile) -> float:
     return work_s
 
 
-def need_without_chain(world: World) -> Need:
-    """Return the need of protocols without a chain: what comes late is left out without a word."""
-    n, training, name = world.scenario.peers.count, world.training, world.scenario.protocol.name
-    size_bytes, copies = training.message_bytes(), 1
-    if name == "all_reduce":
-        size_bytes, copies = max(training.message_bytes(parts=n), training.sum_bytes(n, parts=n)), n - 1
-    elif name == "btard":
-        copies = 2
-    elif name in GOSSIP_PROTOCOLS:
-        copies = world.network.most_neighbours
-    seconds = copies * sending_s(world, size_bytes)
-    if name == "parameter_server":
-        _, _, server_bps = infrastructure_line(world.scenario)
-        seconds = max(seconds, busy(world) * n * 8.0 * size_bytes / server_bps)
+def need_without_chain(
+    world: World, size_bytes: int | None = None, copies: int = 1, least_s: float = 0.0
+) -> Need:
+    """Return the need of a wait for `copies` messages, gradients by default; what comes late is left out."""
+    size_bytes = world.training.message_bytes() if size_bytes is None else size_bytes
+    seconds = max(copies * sending_s(world, size_bytes), least_s)
     what = f"to send {copies * size_bytes / 1e6:,.1f} MB over the slowest link ({seconds:.0f} s)"
     return Need(what, seconds, 2 * (seconds + computing_s(world)))  # some compute for longer than others
 

@@ -1,7 +1,7 @@
 """Which settings and attacks have an effect in which protocol: one without any would look like a result.
 
-An attack concerns the protocols that ask for the decisions by which it lies. What each of them asks for stands in
-one table, which a test holds against what running protocols do ask for.
+An attack concerns the protocols that ask for the decisions by which it lies. Each protocol declares these in its
+traits, which a test holds against what it does ask for in a run.
 """
 
 from __future__ import annotations
@@ -12,52 +12,28 @@ from contextlib import suppress
 from adversaries import ADVERSARIES, FAULTS
 from simdfl.errors import UserError
 from simdfl.peers.behaviour import Behaviour, Byzantine
+from simdfl.plugins.protocols import SHIPPED, Traits, shipped_with, traits_if_valid, traits_of
 from simdfl.plugins.registry import find
-from simdfl.protocols import PROTOCOLS
 from simdfl.scenario import Scenario
 from simdfl.scenario.sections import Protocol
 
-VERIFIED, BTARD = frozenset({"verified"}), frozenset({"btard"})
-CHECKED = VERIFIED | BTARD
-PARTS = BTARD | {"all_reduce"}
-GOSSIP = frozenset({"gossip_sgd", "async_gossip"})
-EVERYWHERE = frozenset(PROTOCOLS)
-
-CONTRACTS_ASK = (
-    *("plants", "shows", "claims_unshown", "returns", "evades", "joins_in", "values_contributions"),
-    *("includes", "front_runs", "puts_last", "shows_block", "sends_vote", "shows_certificate", "anchors"),
-    *("deals_late", "transcript", "disputes", "opened_share"),
-)
-"""Decisions about stakes, seats, blocks and sharings, which exist on a chain alone."""
-
-AGGREGATORS_ASK = ("other_gradient", "aggregate_for", "report", "sends_report", "complains", "opens_parts")
-"""Decisions about parts, and about what peers report of them."""
-
+CHECKED = frozenset(shipped_with("is_checked"))
 ASKED_BY: Mapping[str, frozenset[str]] = {
-    **dict.fromkeys(("gradient", "craft", "slowness", "delay_s", "junk_bytes", "link_factor"), EVERYWHERE),
-    **dict.fromkeys(("acts_freely", "has_crashed", "goes_down", "goal"), EVERYWHERE),
-    "vector_for": GOSSIP,
-    "sends_part": CHECKED | PARTS | GOSSIP,
-    **dict.fromkeys(("aggregate", "sends_aggregate"), PARTS),
-    **dict.fromkeys(AGGREGATORS_ASK, BTARD),
-    **dict.fromkeys(CONTRACTS_ASK, VERIFIED),
-    "sends_finite": EVERYWHERE,
+    decision: frozenset(name for name, traits in SHIPPED.items() if decision in traits.decisions)
+    for decision in sorted(frozenset().union(*(traits.decisions for traits in SHIPPED.values())))
 }
-"""Which protocols ask for a decision; those that are not named are asked for where gradients are checked.
+"""The shipped protocols that ask for a decision."""
 
-A crash and a message that is said to be missing have two names each, of which a protocol asks for one.
-"""
-
-ONLY = dict.fromkeys(("false_remainder", "early_decryption", "reentry", "block_spam"), VERIFIED)
-"""The protocols that an attack is about, where its decisions alone do not tell."""
+ABOUT_STAKES = ("false_remainder", "early_decryption", "reentry", "block_spam")
+"""Attacks that need simdfl's contracts, although their decisions alone do not tell."""
 
 COVER = frozenset({"report", "opens_parts", "votes", "goal", "deals_late", "down_s", "sends_finite"})
 """What hides or measures a lie told elsewhere; alone it can be one."""
 
 IGNORED = frozenset(dir(object)) | {"gradient", "is_attacking", "coalition", "MARGIN", "parts"}
 
-USED_BY = {"rule": EVERYWHERE - CHECKED, "gossip": GOSSIP, "max_deviation": BTARD}
-"""Keys of the section ``protocol`` that are refused if none of these protocols runs.
+REFUSED = ("rule", "gossip", "max_deviation")
+"""Keys of the section ``protocol`` that are refused if no protocol that runs can use them.
 
 All other keys without effect get a notice, see :mod:`simdfl.scenario.inert`.
 """
@@ -74,8 +50,28 @@ def changes(attack: type[Behaviour], base: type[Behaviour]) -> frozenset[str]:
     return frozenset(n for n in names if getattr(attack, n) is not getattr(base, n)) | crafted
 
 
-def concerns(name: str) -> tuple[str, ...]:
-    """Return the protocols in which an attack or a fault has any effect, in their order.
+def affects(name: str, traits: Traits) -> bool:
+    """Return whether an attack or a fault has any effect in a protocol.
+
+    Raises
+    ------
+    UserError
+        If there is no such attack.
+    """
+    if name == "combine":
+        return True
+    if name in FAULTS:
+        decisions = changes(FAULTS[name], Behaviour)
+    else:
+        attack = find("attack", name, ADVERSARIES, Byzantine)
+        decisions = changes(attack, Byzantine) if isinstance(attack, type) else frozenset({"gradient"})
+    # A Byzantine peer that changes nothing covers for its accomplices, as all do.
+    lies = decisions - COVER or decisions or {"attests"}
+    return lies <= traits.decisions and (traits.has_stakes or name not in ABOUT_STAKES)
+
+
+def concerns(name: str, protocols: Iterable[str] = SHIPPED) -> tuple[str, ...]:
+    """Return those of the protocols in which an attack or a fault has any effect, in their order.
 
     >>> concerns("withhold_reveal"), concerns("dissensus")
     (('verified', 'btard'), ('gossip_sgd', 'async_gossip'))
@@ -85,35 +81,31 @@ def concerns(name: str) -> tuple[str, ...]:
     UserError
         If there is no such attack.
     """
-    if name == "combine":
-        return PROTOCOLS
-    if name in FAULTS:
-        decisions = changes(FAULTS[name], Behaviour)
-    else:
-        attack = find("attack", name, ADVERSARIES, Byzantine)
-        decisions = changes(attack, Byzantine) if isinstance(attack, type) else frozenset({"gradient"})
-    # A liar that changes nothing covers its accomplices, as all do.
-    lies = decisions - COVER or decisions or {"attests"}
-    asking = EVERYWHERE.intersection(*(ASKED_BY.get(lie, CHECKED) for lie in lies))
-    return tuple(protocol for protocol in PROTOCOLS if protocol in asking & ONLY.get(name, EVERYWHERE))
+    return tuple(protocol for protocol in protocols if affects(name, traits_of(protocol)))
 
 
-def without_effect(scenario: Scenario) -> Iterator[tuple[str, frozenset[str]]]:
-    """Yield a sentence for each setting that the scenario's protocol ignores, with the protocols that use it."""
+def without_effect(scenario: Scenario, others: Iterable[str] = ()) -> Iterator[tuple[str, frozenset[str]]]:
+    """Yield a sentence for each setting that the scenario's protocol ignores, with the protocols that use it.
+
+    These are sought among the shipped ones and `others`.
+    """
     section, usual = scenario.protocol, Protocol()
-    users = {
-        f"protocol.{key}": protocols
-        for key, protocols in USED_BY.items()
-        if getattr(section, key) != getattr(usual, key)
-    }
-    if scenario.membership:
-        users["membership"] = VERIFIED
+    known = {name: traits for name in (*SHIPPED, *others, section.name) if (traits := traits_if_valid(name))}
+    keys = [f"protocol.{key}" for key in REFUSED if getattr(section, key) != getattr(usual, key)]
+    keys += ["membership"] * bool(scenario.membership)
+    users = {key: frozenset(name for name, traits in known.items() if _takes(key, traits)) for key in keys}
     for index, group in enumerate(scenario.adversaries):
         with suppress(UserError):  # whoever puts the run together says what is wrong with an attack
-            users[f"adversaries.{index} ({group.name})"] = frozenset(concerns(group.name))
+            affected = (name for name, traits in known.items() if affects(group.name, traits))
+            users[f"adversaries.{index} ({group.name})"] = frozenset(affected)
     for key, protocols in users.items():
-        if section.name in EVERYWHERE - protocols:
+        if section.name in known.keys() - protocols:
             yield f"{key} has no effect in the protocol {section.name!r}", protocols
+
+
+def _takes(key: str, traits: Traits) -> bool:
+    """Return whether a key is accepted; any protocol that gossips models takes all of ``protocol.gossip``."""
+    return traits.uses(key) or (key == "protocol.gossip" and traits.sends == "models")
 
 
 def too_late(scenario: Scenario) -> Iterator[str]:
@@ -137,7 +129,7 @@ def check_effects(scenarios: Iterable[Scenario]) -> None:
     scenarios = list(scenarios)
     running = {scenario.protocol.name for scenario in scenarios}
     for scenario in scenarios:
-        for sentence, protocols in without_effect(scenario):
+        for sentence, protocols in without_effect(scenario, running):
             if not running & protocols:
-                known = " or ".join(name for name in PROTOCOLS if name in protocols)
+                known = " or ".join(name for name in SHIPPED if name in protocols)
                 raise UserError(f"{sentence}; leave it out, or use {known}")

@@ -12,8 +12,8 @@ import topologies
 from simdfl.errors import UserError
 from simdfl.network.routes import BANDWIDTH, LATENCY, Routes
 from simdfl.notices import notify
+from simdfl.plugins.protocols import shipped_with, traits_of
 from simdfl.plugins.registry import bind_rest, find
-from simdfl.protocols import GOSSIP_PROTOCOLS
 from simdfl.rng import Rng
 from simdfl.scenario import Scenario
 from simdfl.scenario.counts import graph_options
@@ -21,8 +21,6 @@ from topologies.measures import is_honest_connected
 from topologies.overlays import cut_off, listed, names_of, one_way_links
 
 OVERLAY_DRAWS = 50
-DIRECT = ("parameter_server", "all_reduce")
-"""Protocols in which no peer relays for another, so that Byzantine peers cannot cut the overlay."""
 
 
 def draw_overlay(scenario: Scenario, byzantine: frozenset[int], rng: Rng) -> nx.Graph:
@@ -44,7 +42,7 @@ def draw_overlay(scenario: Scenario, byzantine: frozenset[int], rng: Rng) -> nx.
             return _told(overlay, scenario)
         first = overlay if first is None else first
     assert first is not None
-    if scenario.protocol.name in DIRECT:
+    if not traits_of(scenario.protocol.name).uses("topology"):  # nobody relays, so nobody can cut the overlay
         return _told(first, scenario)
     raise _cut(first, scenario, byzantine, is_fixed or nx.utils.edges_equal(first.edges, overlay.edges))
 
@@ -91,13 +89,14 @@ def _told(overlay: nx.Graph, scenario: Scenario) -> nx.Graph:
     for note in overlay.graph.get("notes", ()):
         notify(note)
     one_way, protocol = one_way_links(overlay), scenario.protocol.name
+    traits = traits_of(protocol)
     is_own, has_values = "notes" in overlay.graph, any(values for _, _, values in overlay.edges(data=True))
-    if is_own and protocol in DIRECT and not has_values:
+    if is_own and not traits.uses("topology") and not has_values:
         notify(f"topology: the graph's links have no effect in {protocol!r}, where no peer relays for another.")
-    if one_way and protocol not in GOSSIP_PROTOCOLS:
+    if one_way and not traits.follows_directions:
         notify(
             f"topology: {one_way} links lead one way only, and {protocol!r} takes them as undirected; only "
-            f"{' and '.join(GOSSIP_PROTOCOLS)} follow directions."
+            f"{' and '.join(shipped_with('follows_directions'))} follow directions."
         )
     elif one_way:
         arcs = overlay.graph["arcs"]
@@ -115,10 +114,10 @@ def _told(overlay: nx.Graph, scenario: Scenario) -> nx.Graph:
 def make_routes(scenario: Scenario, overlay: nx.Graph) -> Routes | None:
     """Return the latencies and bandwidths of the overlay's links; None if it has none, or they have no effect."""
     kinds = {kind for _, _, values in overlay.edges(data=True) for kind in values}
-    if kinds and scenario.protocol.name == "parameter_server":
+    if kinds and traits_of(scenario.protocol.name).has_server:
         notify(
-            "topology: latencies and bandwidths of links have no effect in 'parameter_server', whose peers talk "
-            "to the server only."
+            f"topology: latencies and bandwidths of links have no effect in {scenario.protocol.name!r}, whose "
+            "peers talk to the server only."
         )
         return None
     if LATENCY in kinds and scenario.network.latency_ms is not None:

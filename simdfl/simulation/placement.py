@@ -192,7 +192,7 @@ def schedule_outages(world: World) -> None:
                 world.peers[peer].gone_s = begin_s
                 continue
             env.at(end_s, partial(network.set_down, peer, False))
-            if world.scenario.protocol.name == "parameter_server":  # a client fetches the models it has missed
+            if world.traits.has_server:  # a client fetches the models it has missed
                 network.transport.lasts_s = math.inf
 
 

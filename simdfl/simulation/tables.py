@@ -16,7 +16,6 @@ from simdfl.learning.backend import device_name
 from simdfl.learning.peer_data import count_classes
 from simdfl.network import Traffic
 from simdfl.plugins.own_code import loaded_sources
-from simdfl.protocols import GOSSIP_PROTOCOLS
 from simdfl.scenario.terms import deadlines
 from simdfl.simulation.assurance import assurance_rows
 from simdfl.simulation.cast import roles
@@ -56,7 +55,7 @@ def collect_result(world: World, outcome: str) -> RunResult:
     steps = observer.step_rows()
     return RunResult(
         name=scenario.name,
-        protocol=scenario.protocol.name,
+        protocol=str(scenario.protocol.name),
         outcome=outcome,
         trace_digest=observer.recorder.digest(),
         trace_events=observer.recorder.count,
@@ -126,7 +125,7 @@ def _name(world: World, peer: int) -> str:
 
 
 def _standing(world: World, index: int) -> Row:
-    if world.chains is None:
+    if world.chains is None or world.job is None:
         removed = {row["peer"]: row["kind"] for row in world.observer.removals}
         return {"standing": removed.get(index, "active"), "deposit_wei": "0", "balance_wei": "0"}
     job: Any = world.chains.main.job
@@ -169,7 +168,7 @@ def keep_accounts(chain: Blockchain) -> Accounts:
 
 def account_rows(world: World) -> list[Row]:
     """Return one row per peer and place: the chain where money is, and the peers' channel where there is one."""
-    if world.chains is None:
+    if world.chains is None or world.job is None:
         return []
     names, rows = roles(world.scenario), []
     for chain in world.chains.all:
@@ -203,7 +202,7 @@ def traffic_rows(world: World) -> list[Row]:
 def topology_rows(world: World) -> list[Row]:
     """Return one row per overlay link."""
     overlay, conditions = world.network.overlay, world.network.conditions
-    arcs = overlay.graph.get("arcs", overlay) if world.scenario.protocol.name in GOSSIP_PROTOCOLS else overlay
+    arcs = overlay.graph.get("arcs", overlay) if world.traits.follows_directions else overlay
     rows = []
     for a, b in sorted((min(link), max(link)) for link in overlay.edges):
         is_out, is_in = arcs.has_edge(a, b), arcs.has_edge(b, a)

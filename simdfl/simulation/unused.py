@@ -4,15 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import suppress
-from typing import Any
 
 from simdfl.errors import UserError
-from simdfl.protocols import PROTOCOLS
+from simdfl.plugins.protocols import traits_of
 from simdfl.scenario import Scenario
 from simdfl.scenario.inert import inert_keys, inert_notices
-from simdfl.scenario.sections import Protocol
 from simdfl.scenario.terms import USUAL_S
-from simdfl.simulation.effects import concerns, too_late
+from simdfl.simulation.effects import affects, too_late
 from simdfl.simulation.result import RunResult
 
 
@@ -24,7 +22,7 @@ def foreseen(scenario: Scenario) -> list[str]:
 
 def _idle_splits(scenario: Scenario) -> Iterator[str]:
     for index, spell in enumerate(scenario.network.schedule):
-        if spell.split and scenario.protocol.name == "parameter_server":
+        if spell.split and traits_of(scenario.protocol.name).has_server:
             yield f"network.schedule.{index}.split has no effect: every group still reaches the server."
 
 
@@ -38,7 +36,7 @@ def _idle_behaviours(scenario: Scenario) -> Iterator[str]:
     protocol = scenario.protocol.name
     for key, name in named:
         with suppress(UserError):  # whoever puts the run together says what is wrong with it
-            if protocol in PROTOCOLS and protocol not in concerns(name):
+            if not affects(name, traits_of(protocol)):
                 yield f"{key} ({name}) has no effect in the protocol {protocol!r}."
 
 
@@ -51,7 +49,7 @@ def _after_end(scenario: Scenario) -> Iterator[str]:
                 yield f"{section}.{index}.{key} has no effect: the last step is {steps - 1}."
 
 
-def unreached(scenario: Scenario, result: RunResult, peers: list[Any]) -> Iterator[str]:
+def unreached(scenario: Scenario, result: RunResult) -> Iterator[str]:
     """Yield a sentence for each time or threshold that is set, and that the run has not reached.
 
     Parameters
@@ -59,18 +57,16 @@ def unreached(scenario: Scenario, result: RunResult, peers: list[Any]) -> Iterat
     scenario : Scenario
         As the user gave it, without the deadlines that were chosen for it.
     result : RunResult
-    peers : list
-        The run's peers.
     """
-    protocol, inert = scenario.protocol, dict(inert_keys(scenario))
+    traits, inert = traits_of(scenario.protocol.name), dict(inert_keys(scenario))
     for key, events in (("network.schedule", scenario.network.schedule), ("chain.reorgs", scenario.chain.reorgs)):
         for index, event in enumerate(events if key not in inert else ()):
             if event.at_s > result.simulated_s:  # type: ignore[attr-defined]
                 yield f"{key}.{index} has no effect: the run ended after {result.simulated_s:.3g} s."
-    if not result.completed or protocol.name == "verified":  # whose deadlines are terms of its contracts
+    if not result.completed or traits.has_stakes:  # whose deadlines are terms of its contracts
         return
     last_s = max((row["finished_s"] for row in result.steps), default=0.0)
-    if protocol.name == "async_gossip" and last_s < min((row["latency_s"] for row in result.topology), default=0):
+    if not traits.is_synchronous and last_s < min((row["latency_s"] for row in result.topology), default=0):
         yield (
             f"All steps ended within {last_s:.3g} s, before any model could arrive, so topology, network and "
             "adversaries have no effect on what peers learn; set learning.nominal_parameters, or more steps."
@@ -82,8 +78,3 @@ def unreached(scenario: Scenario, result: RunResult, peers: list[Any]) -> Iterat
         # Some waits last half of a deadline.
         if seconds is not None and key not in inert and 2 * longest_s < min(seconds, usual_s):
             yield f"{key} has no effect in this run: no step took longer than {longest_s:.3g} s."
-    usual = Protocol().max_deviation
-    if protocol.name == "btard" and protocol.max_deviation != usual:
-        farthest = peers[0].job.math.farthest
-        if farthest <= min(usual, protocol.max_deviation):
-            yield f"protocol.max_deviation has no effect in this run: no distance was above {farthest:.3g}."

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import gc
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -22,6 +22,7 @@ from simdfl.network.device_tables import Device
 from simdfl.notices import collecting
 from simdfl.peers.peer import Peer
 from simdfl.plugins.own_code import in_the_users_terms
+from simdfl.plugins.protocols import traits_of
 from simdfl.protocols.training import Training
 from simdfl.protocols.verified.job import Job
 from simdfl.scenario import Scenario
@@ -82,8 +83,11 @@ class World:
     publication: Publication | None = None
     devices: Mapping[int, Device] = field(default_factory=dict)
     """What ``peers.table`` says, by peer."""
+    late_notices: list[Callable[[], Iterable[str]]] = field(default_factory=list)
+    """Called after a completed run; each gives notices about settings that the protocol has not used."""
 
     def __post_init__(self) -> None:
+        self.traits = traits_of(self.scenario.protocol.name)
         self._given = self.scenario  # which later gets the deadlines that were chosen for it
 
     @property
@@ -115,7 +119,9 @@ class World:
         finally:
             gc.set_threshold(*thresholds)
         result = self.collect(self, outcome)
-        result.summary["notices"] += unreached(self._given, result, self.peers)
+        result.summary["notices"] += unreached(self._given, result)
+        if result.completed:
+            result.summary["notices"] += [notice for tell in self.late_notices for notice in tell()]
         return result
 
     def _lacks_anchor(self) -> bool:
@@ -127,7 +133,7 @@ class World:
 
     def _is_done(self) -> bool:
         """Return whether the contracts say that the job is done or, without them, whether all steps are made."""
-        if self.chain is None:
+        if self.chain is None or self.job is None:
             return len(self.observer.steps) >= self.scenario.protocol.steps
         ledger: Any = self.chain.job.contracts["ledger"]
         return bool(ledger.clock.phase == Phase.DONE)

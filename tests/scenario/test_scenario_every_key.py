@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import json
 import re
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cache
 from typing import Any
 
@@ -23,6 +23,7 @@ from simdfl.scenario.catalogue import names_at
 from simdfl.scenario.given import load_given
 from simdfl.scenario.sentences import schema_at
 from simdfl.simulation import build, manifest
+from simdfl.simulation.setups.baseline import AllReduce
 
 BASE = {
     "protocol": {"steps": 3},
@@ -68,6 +69,14 @@ def own_loss(outputs, targets, scale=1.0):
     return (scale + targets.ndim) * (outputs**2).sum(axis=-1)
 
 
+class Slowed(AllReduce):
+    def __init__(self, factor: float = 1.0):
+        self.factor = factor
+
+    def add_peers(self, world, rng, seats, store):
+        super().add_peers(world, rng, [replace(seat, slowness=self.factor) for seat in seats], store)
+
+
 def group(section, name, param, value):
     one = {section: [{"name": name, "count": 1, "params": {param: value / 2}}]} | NO_CHECKS
     return {
@@ -94,6 +103,7 @@ FORKS = {"chain.source": "poisson", "chain.reorgs": [{"at_s": 5, "depth": 1}], "
 OWN_LOSS = {"learning.loss.name": f"{__name__}:own_loss"}
 SILENT = {"faults": [{"name": "crash", "count": 1, "start_step": 1}]}
 TRIALS = {
+    "protocol.params": Trial({"factor": 2}, {"protocol.name": f"{__name__}:Slowed"}, PROTOCOLS[2:3]),
     "protocol.validators": Trial(1),
     "protocol.clip_radius": Trial(100),
     "protocol.max_deviation": [Trial(20.0), Trial(1e-3)],

@@ -22,7 +22,7 @@ from simdfl.protocols.btard.algorithm import BtardPeer, choose_targets, toss_res
 from simdfl.protocols.events import PeerRemoved
 from simdfl.protocols.parts import Report, commit_gradient
 from simdfl.simulation import RunResult, World
-from simdfl.simulation.btard import FEWEST_PEERS
+from simdfl.simulation.setups.btard import FEWEST_PEERS
 from tests.support.small_runs import COMMIT_S, attack, build_small, liars_of, reasons, removed, run_small
 
 SMALL = (

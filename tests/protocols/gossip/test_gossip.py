@@ -17,7 +17,7 @@ from simdfl.errors import UserError
 from simdfl.protocols.events import StepFinished
 from simdfl.rng import Rng
 from simdfl.simulation import RunResult, World
-from simdfl.simulation.gossip import REMEMBERING
+from simdfl.simulation.setups.gossip import REMEMBERING
 from tests.support.gossip_runs import (
     build_gossip,
     digest,

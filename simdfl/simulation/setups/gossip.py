@@ -1,4 +1,4 @@
-"""From a scenario to the peers of a gossip protocol: mixing matrix, a rule for each, and what cannot work."""
+"""The setups of the gossip protocols: mixing matrix, a rule for each peer, and what cannot work."""
 
 from __future__ import annotations
 
@@ -9,21 +9,44 @@ from simdfl.aggregation.gossip import is_own_gossip_rule
 from simdfl.errors import UserError
 from simdfl.learning.lazy_steps import StepEngine
 from simdfl.peers.peer import Seat
+from simdfl.plugins.protocols import SHIPPED
 from simdfl.protocols.async_gossip import AsyncGossipPeer
 from simdfl.protocols.gossip import GossipJob, RowBuffer
 from simdfl.protocols.gossip_sgd import GossipSgdPeer
 from simdfl.protocols.partners import Partners, make_partners
 from simdfl.rng import Rng
-from simdfl.scenario import Scenario
 from simdfl.scenario.sections import RuleConfig
 from simdfl.scenario.terms import deadlines
+from simdfl.simulation.deadlines import Need, need_without_chain
 from simdfl.simulation.gossip_observer import GossipObserver
+from simdfl.simulation.setups.base import Setup
 from simdfl.simulation.world import World
+from simdfl.support.store import Nothing
 
 ALONE = ("mean", "mixing", "self_centred_clip")
 """Rules that judge a model by itself."""
 REMEMBERING = {"fools_gold", "afa", "clipped_clustering"}
 """Rules that keep a memory of rows, which a neighbourhood with absent members cannot number."""
+
+
+class GossipSgd(Setup):
+    """D-PSGD: every peer has its own model, and mixes it with its neighbours' by `protocol.rule`."""
+
+    traits = SHIPPED["gossip_sgd"]
+
+    def needs(self, world: World) -> dict[str, Need]:
+        """Return the time to send a model to every neighbour."""
+        return {"reveal_s": need_without_chain(world, copies=world.network.most_neighbours)}
+
+    def add_peers(self, world: World, rng: Rng, seats: list[Seat], store: Nothing) -> None:
+        """Add the peers."""
+        add_gossip(world, rng, seats)
+
+
+class AsyncGossip(GossipSgd):
+    """GoSGD: every peer trains at its own pace, and pushes its model to one random neighbour after each step."""
+
+    traits = SHIPPED["async_gossip"]
 
 
 def add_gossip(world: World, rng: Rng, seats: list[Seat]) -> None:
@@ -36,7 +59,6 @@ def add_gossip(world: World, rng: Rng, seats: list[Seat]) -> None:
     """
     scenario, training = world.scenario, world.training
     gossip = scenario.protocol.gossip
-    is_asynchronous = scenario.protocol.name == "async_gossip"
     partners = make_partners(gossip.partners, world.network.overlay)
     _check_partners(world, gossip.partners)
     job = GossipJob(
@@ -52,7 +74,7 @@ def add_gossip(world: World, rng: Rng, seats: list[Seat]) -> None:
         world.observer,
         RowBuffer(training.n_parameters),
     )
-    kind: Any = AsyncGossipPeer if is_asynchronous else GossipSgdPeer
+    kind: Any = GossipSgdPeer if world.traits.is_synchronous else AsyncGossipPeer
     world.peers.extend(kind(seat, job) for seat in seats)
     if isinstance(world.observer, GossipObserver):
         world.observer.has_crashed = lambda peer, step: job.peers[peer].has_crashed(step)
@@ -63,7 +85,7 @@ def _check_partners(world: World, partners: str) -> None:
     protocol = world.scenario.protocol
     if partners == "all":
         return
-    if protocol.name == "async_gossip":
+    if not world.traits.is_synchronous:
         raise UserError(f"protocol.gossip.partners: async_gossip draws its own, got {partners}; remove it")
     if protocol.rule.name not in ALONE and not is_own_gossip_rule(protocol.rule.name):
         raise UserError(
@@ -76,7 +98,7 @@ def make_rules(world: World, partners: Partners) -> list[GossipRule]:
     """Return one rule for each peer; f defaults to the most Byzantine neighbours that an honest peer has."""
     config = world.scenario.protocol.rule
     name = "mixing" if config.name == "mean" else config.name
-    _check_rule(world.scenario, config)
+    _check_rule(config, world.traits.is_synchronous)
     network = world.network
     heard = network.overlay.graph.get("arcs", network.overlay).to_directed(as_view=True)
     around = [list(heard.predecessors(peer)) for peer in range(network.n_peers)]
@@ -88,9 +110,9 @@ def make_rules(world: World, partners: Partners) -> list[GossipRule]:
     ]
 
 
-def _check_rule(scenario: Scenario, config: RuleConfig) -> None:
+def _check_rule(config: RuleConfig, is_synchronous: bool) -> None:
     takes_single_models = config.name in {"mean", *GOSSIP_RULES} or is_own_gossip_rule(config.name)
-    if scenario.protocol.name == "async_gossip" and not takes_single_models:
+    if not is_synchronous and not takes_single_models:
         raise UserError(
             f"protocol.rule.name: {config.name!r} needs a whole neighbourhood, but in async_gossip models arrive "
             f"one by one; use gossip_sgd, a GossipRule of your own, or one of {', '.join(GOSSIP_RULES)}"

@@ -1,20 +1,25 @@
-"""From a scenario to the peers of BTARD, and what cannot work with it."""
+"""The setup of BTARD, and what cannot work with it."""
 
 from __future__ import annotations
 
 import math
+from collections.abc import Iterator
 
 from simdfl.aggregation.clipping import MOST_ITERATIONS, TOLERANCE
 from simdfl.crypto.hashing import digest
 from simdfl.errors import UserError
 from simdfl.peers.peer import Messenger, Seat
+from simdfl.plugins.protocols import SHIPPED
 from simdfl.protocols.btard.algorithm import BtardPeer
 from simdfl.protocols.btard.broadcast import BtardJob
 from simdfl.protocols.parts import ClipSettings, PartMath
 from simdfl.rng import Rng
 from simdfl.scenario import Scenario
+from simdfl.scenario.sections import Protocol
 from simdfl.scenario.terms import deadlines
+from simdfl.simulation.deadlines import Need, need_without_chain
 from simdfl.simulation.meddling import let_relays_meddle
+from simdfl.simulation.setups.base import Setup
 from simdfl.simulation.world import World
 from simdfl.support.store import Nothing
 
@@ -22,6 +27,25 @@ FEWEST_PEERS = 4
 """With fewer the run is given up."""
 PROJECTIONS = 1
 """Random projections of a part in the check of sums (K)."""
+
+
+class Btard(Setup):
+    """Byzantine-tolerant all-reduce: CenteredClip by partition, with validators and without a chain.
+
+    References
+    ----------
+    Gorbunov, Borzunov, Diskin, Ryabinin, "Secure distributed training at scale", ICML 2022.
+    """
+
+    traits = SHIPPED["btard"]
+
+    def needs(self, world: World) -> dict[str, Need]:
+        """Return, for each wait, the time to send the partitions of a gradient and of an aggregate."""
+        return dict.fromkeys(("commit_s", "reveal_s", "vote_s"), need_without_chain(world, copies=2))
+
+    def add_peers(self, world: World, rng: Rng, seats: list[Seat], store: Nothing) -> None:
+        """Add the peers."""
+        add_btard(world, rng, seats, store)
 
 
 def add_btard(world: World, rng: Rng, seats: list[Seat], store: Nothing) -> None:
@@ -63,6 +87,13 @@ def add_btard(world: World, rng: Rng, seats: list[Seat], store: Nothing) -> None
     )
     world.peers.extend(BtardPeer(seat, job) for seat in seats)
     let_relays_meddle(world)
+    world.late_notices.append(lambda: _unreached_deviation(p.max_deviation, parts.farthest))
+
+
+def _unreached_deviation(most: float, farthest: float) -> Iterator[str]:
+    usual = Protocol().max_deviation
+    if most != usual and farthest <= min(usual, most):
+        yield f"protocol.max_deviation has no effect in this run: no distance was above {farthest:.3g}."
 
 
 def check_btard(scenario: Scenario) -> None:

@@ -1,0 +1,266 @@
+"""What a protocol declares of itself, and the declarations of the shipped ones.
+
+Outside a protocol's own code, nothing branches on its name: validation, notices, tables, reports and the replay
+ask its :class:`Traits`. They stand here, and not beside the protocols' setups
+(:mod:`simdfl.simulation.setups`), so that loading a scenario or a result imports no JAX.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from typing import Any, Literal, get_args
+
+from simdfl.errors import UserError
+from simdfl.plugins.registry import find, is_own
+
+Pattern = Literal["all", "server", "neighbours"]
+Payload = Literal["gradients", "parts", "models", "messages"]
+
+# ---- decisions of a Behaviour, grouped by the mechanism that asks for them
+
+OF_ANY_PEER = frozenset(
+    [
+        "gradient",
+        "craft",
+        "sends_finite",
+        "goal",
+        "slowness",
+        "delay_s",
+        "junk_bytes",
+        "link_factor",
+        "acts_freely",
+        "has_crashed",
+        "goes_down",
+    ]
+)
+"""A crash has two names, of which a protocol asks for one."""
+OF_NEIGHBOURS = frozenset({"vector_for", "sends_part"})
+OF_AGGREGATORS = frozenset({"sends_part", "aggregate", "sends_aggregate"})
+OF_REPORTS = frozenset(["other_gradient", "aggregate_for", "report", "sends_report", "complains", "opens_parts"])
+OF_CHECKS = frozenset(
+    [
+        "sends_part",
+        "sent_gradient",
+        "leaves_out",
+        "names_missing",
+        "eliminates",
+        "accuses",
+        "attests",
+        "votes",
+        "relays",
+        "down_s",
+        "reveals",
+        "holds_back",
+        "opens",
+        "learns_secrets",
+        "learns_key",
+        "shared_notes",
+        "accomplices",
+    ]
+)
+"""A message that is said to be missing has two names, of which a protocol asks for one."""
+OF_PROPOSERS = frozenset({"includes", "front_runs", "puts_last"})
+OF_STAKES = frozenset(
+    [
+        "plants",
+        "shows",
+        "claims_unshown",
+        "returns",
+        "evades",
+        "joins_in",
+        "values_contributions",
+        "shows_block",
+        "sends_vote",
+        "shows_certificate",
+        "anchors",
+        "deals_late",
+        "transcript",
+        "disputes",
+        "opened_share",
+    ]
+)
+
+
+@dataclass(frozen=True, kw_only=True)
+class Traits:
+    """What the simulator, and a reader of its results, must know of a protocol.
+
+    Parameters
+    ----------
+    pattern : {"all", "server", "neighbours"}
+        To whom a peer sends. Only ``neighbours`` follows the directions of a directed topology.
+    sends : {"gradients", "parts", "models", "messages"}
+        What travels: whole gradients, partitions of them, weights, or anything else.
+    has_own_models : bool
+        Whether every peer has weights of its own, so that accuracy is a mean over peers.
+    is_checked : bool
+        Whether validators recompute what other peers have sent.
+    has_stakes : bool
+        Whether it runs simdfl's contracts, with deposits, a beacon and disputes, and so can be audited.
+    is_synchronous : bool
+        Whether peers wait for each other.
+    twin : str
+        The protocol that does the same without verification, against which overhead is measured; empty for none.
+    keys : frozenset of str
+        The scenario keys that it uses, of those that not every protocol does (:data:`OPTIONAL_KEYS`). An entry
+        covers the keys below it that have no entry of their own.
+    decisions : frozenset of str
+        The methods of :class:`~simdfl.peers.behaviour.Behaviour` that it calls: an attack that overrides another
+        one has no effect.
+    peer_steps_per_s : float
+        Simulation speed on one core with a small model, as ``bench_training.py`` measures it; for forecasts.
+    """
+
+    pattern: Pattern = "neighbours"
+    sends: Payload = "messages"
+    has_own_models: bool = False
+    is_checked: bool = False
+    has_stakes: bool = False
+    is_synchronous: bool = True
+    twin: str = ""
+    keys: frozenset[str] = frozenset()
+    decisions: frozenset[str] = OF_ANY_PEER
+    peer_steps_per_s: float = 1000.0
+
+    def __post_init__(self) -> None:
+        for name, allowed in (("pattern", get_args(Pattern)), ("sends", get_args(Payload))):
+            if getattr(self, name) not in allowed:
+                raise UserError(
+                    f"protocol.name: its {name} is {getattr(self, name)!r}; use one of {', '.join(allowed)}"
+                )
+
+    @property
+    def has_server(self) -> bool:
+        """Whether peers talk to a server only."""
+        return self.pattern == "server"
+
+    @property
+    def follows_directions(self) -> bool:
+        """Whether messages travel along the arcs of a directed topology."""
+        return self.pattern == "neighbours"
+
+    def uses(self, key: str) -> bool:
+        """Return whether a scenario key can have an effect.
+
+        >>> SHIPPED["btard"].uses("contracts.vote_s"), SHIPPED["btard"].uses("contracts.deposit_wei")
+        (True, False)
+        """
+        entries = [entry for entry in OPTIONAL_KEYS if f"{key}.".startswith(f"{entry}.")]
+        return not entries or max(entries, key=len) in self.keys
+
+    def to_store(self) -> dict[str, Any]:
+        """Return what a run folder keeps of an own protocol, so that it opens without that protocol's code."""
+        return {name: getattr(self, name) for name in _STORED}
+
+
+_STORED = ("pattern", "sends", "has_own_models", "is_checked", "twin")
+
+# ---- the shipped protocols
+
+WAITING_KEYS = frozenset({"contracts.reveal_s", "contracts.short_deadlines"})
+UNCHECKED_KEYS = WAITING_KEYS | {"protocol.rule", "learning.worker_momentum"}
+_CHECKED_KEYS = WAITING_KEYS | {
+    *("protocol.validators", "protocol.clip_radius", "contracts.commit_s", "contracts.vote_s"),
+    *("topology", "network.gossip", "learning.compression.error_feedback"),
+}
+# The optimiser of a shared model depends on the arithmetic.
+_BASELINE_KEYS = UNCHECKED_KEYS | {"protocol.arithmetic.name", "learning.compression.error_feedback"}
+_GOSSIP = Traits(
+    sends="models",
+    has_own_models=True,
+    keys=UNCHECKED_KEYS | {"topology", "protocol.gossip"},
+    decisions=OF_ANY_PEER | OF_NEIGHBOURS,
+)
+
+SHIPPED: Mapping[str, Traits] = {
+    "verified": Traits(
+        pattern="all",
+        sends="gradients",
+        is_checked=True,
+        has_stakes=True,
+        twin="all_reduce",
+        keys=_CHECKED_KEYS
+        | {"protocol.anchoring", "protocol.canary_permille", "protocol.arithmetic", "protocol.arithmetic.name"}
+        | {"membership", "learning.local_steps.stretches", "learning.bind_code", "beacon", "chain", "contracts"},
+        decisions=OF_ANY_PEER | OF_CHECKS | OF_PROPOSERS | OF_STAKES,
+        peer_steps_per_s=250.0,
+    ),
+    "btard": Traits(
+        pattern="all",
+        sends="parts",
+        is_checked=True,
+        keys=_CHECKED_KEYS | {"protocol.max_deviation"},
+        decisions=OF_ANY_PEER | OF_CHECKS | OF_AGGREGATORS | OF_REPORTS,
+        peer_steps_per_s=40.0,
+    ),
+    "all_reduce": Traits(
+        pattern="all", sends="parts", keys=_BASELINE_KEYS, decisions=OF_ANY_PEER | OF_AGGREGATORS
+    ),
+    "parameter_server": Traits(
+        pattern="server", sends="gradients", keys=_BASELINE_KEYS | {"protocol.participation"}
+    ),
+    "gossip_sgd": _GOSSIP,
+    "async_gossip": replace(
+        _GOSSIP, is_synchronous=False, keys=_GOSSIP.keys - {"protocol.gossip", "contracts.reveal_s"}
+    ),
+}
+
+OPTIONAL_KEYS = frozenset().union(*(traits.keys for traits in SHIPPED.values()))
+"""The scenario keys that a protocol must list in order to use them."""
+
+
+def shipped_with(trait: str) -> tuple[str, ...]:
+    """Return the names of the shipped protocols that have a trait.
+
+    >>> shipped_with("is_checked")
+    ('verified', 'btard')
+    """
+    return tuple(name for name, traits in SHIPPED.items() if getattr(traits, trait))
+
+
+# ---- from a name to its traits
+
+
+def traits_of(name: str) -> Traits:
+    """Return the traits of a protocol; the module of an own one is imported.
+
+    Raises
+    ------
+    UserError
+        If the name is unknown, or stands for something that is no protocol.
+    """
+    found = find("protocol.name", name, SHIPPED, ready=object)
+    traits = getattr(found, "traits", None) if is_own(name) else found
+    if not isinstance(traits, Traits):
+        raise UserError(
+            f"protocol.name: {name} is no protocol; write a subclass of simdfl.protocols.node.Node with a "
+            "generator run"
+        )
+    return traits
+
+
+def traits_if_valid(name: str) -> Traits | None:
+    """Return the traits of a protocol, or None if there are none: building the run will say why."""
+    with suppress(UserError):
+        return traits_of(name)
+    return None
+
+
+def known_traits(name: str, stored: Any = None) -> Traits:
+    """Return the traits of a protocol without importing anything.
+
+    Of an own protocol only what a run has `stored` (:meth:`Traits.to_store`) is known; the rest are defaults.
+
+    >>> known_traits("mine:PushSum", {"has_own_models": True, "sends": 5}).has_own_models
+    True
+    """
+    if name in SHIPPED:
+        return SHIPPED[name]
+    traits = Traits()
+    for key in _STORED if isinstance(stored, Mapping) else ():
+        if type(stored.get(key)) is type(getattr(traits, key)):
+            with suppress(UserError):  # a value of a later release
+                traits = replace(traits, **{key: stored[key]})
+    return traits

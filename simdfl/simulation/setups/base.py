@@ -1,0 +1,48 @@
+"""The interface between the simulator and a protocol."""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from typing import ClassVar
+
+from simdfl.peers.peer import Seat
+from simdfl.plugins.protocols import Traits
+from simdfl.rng import Rng
+from simdfl.simulation.deadlines import Need, need_without_chain
+from simdfl.simulation.world import World
+from simdfl.support.store import Nothing
+
+
+class Setup(ABC):
+    """Adds a protocol to a run whose data, model, network, adversaries and faults exist already.
+
+    The arguments of ``__init__`` are the protocol's parameters (``protocol.params``). A protocol whose peers all
+    run one generator needs no setup of its own: see :class:`~simdfl.protocols.node.Node`.
+    """
+
+    traits: ClassVar[Traits]
+
+    def needs(self, world: World) -> dict[str, Need]:
+        """Return how long each wait must be at least, by its key in the section ``contracts``."""
+        return {"reveal_s": need_without_chain(world)}
+
+    @abstractmethod
+    def add_peers(self, world: World, rng: Rng, seats: list[Seat], store: Nothing) -> None:
+        """Append a peer for each seat to ``world.peers``, and further actors to ``world.others``.
+
+        Parameters
+        ----------
+        world : World
+            Its scenario has the deadlines that follow from :meth:`needs`.
+        rng : Rng
+            Root of the run's random streams.
+        seats : list of Seat
+            By peer: identity, behaviour, device and network access.
+        store : Store
+            Keeps expensive results for a run that is resumed.
+
+        Raises
+        ------
+        UserError
+            If the scenario asks for something that the protocol cannot do.
+        """

@@ -1,0 +1,70 @@
+"""The setups of the unverified protocols that share one model: all-reduce and the parameter server."""
+
+from __future__ import annotations
+
+from simdfl.aggregation import GOSSIP_RULES, make_rule
+from simdfl.errors import UserError
+from simdfl.peers.peer import Seat
+from simdfl.plugins.protocols import SHIPPED, shipped_with
+from simdfl.protocols.all_reduce import AllReducePeer
+from simdfl.protocols.baseline import BaselineJob
+from simdfl.protocols.parameter_server import ParameterServer, ServerPeer
+from simdfl.rng import Rng
+from simdfl.scenario.terms import deadlines
+from simdfl.simulation.conditions import infrastructure_line
+from simdfl.simulation.deadlines import Need, busy, device, need_without_chain
+from simdfl.simulation.setups.base import Setup
+from simdfl.simulation.world import World
+from simdfl.support.store import Nothing
+
+
+class AllReduce(Setup):
+    """Butterfly all-reduce without verification: each peer aggregates one partition, by `protocol.rule`."""
+
+    traits = SHIPPED["all_reduce"]
+
+    def needs(self, world: World) -> dict[str, Need]:
+        """Return the time to send a partition to every other peer."""
+        n, training = world.scenario.peers.count, world.training
+        size_bytes = max(training.message_bytes(parts=n), training.sum_bytes(n, parts=n))
+        return {"reveal_s": need_without_chain(world, size_bytes, n - 1)}
+
+    def add_peers(self, world: World, rng: Rng, seats: list[Seat], store: Nothing) -> None:
+        """Add the peers."""
+        job = _make_job(world, rng)
+        world.peers.extend(AllReducePeer(seat, job) for seat in seats)
+
+
+class ParameterServerSetup(Setup):
+    """A trusted server aggregates by `protocol.rule`; `protocol.participation` samples its clients."""
+
+    traits = SHIPPED["parameter_server"]
+
+    def needs(self, world: World) -> dict[str, Need]:
+        """Return the time for one upload, or for all of them on the server's link."""
+        _, _, server_bps = infrastructure_line(world.scenario)
+        all_s = busy(world) * world.scenario.peers.count * 8.0 * world.training.message_bytes() / server_bps
+        return {"reveal_s": need_without_chain(world, least_s=all_s)}
+
+    def add_peers(self, world: World, rng: Rng, seats: list[Seat], store: Nothing) -> None:
+        """Add the clients and the server."""
+        share = world.scenario.protocol.participation
+        job = _make_job(world, rng, max(1, round(share * len(seats))) if share < 1 else None)
+        world.peers.extend(ServerPeer(seat, job) for seat in seats)
+        computing_s = max(peer.gradient_s(world.training.engine) for peer in world.peers)
+        world.others = [ParameterServer(world.env, world.network, job, device(world), computing_s)]
+
+
+def _make_job(world: World, rng: Rng, n_sampled: int | None = None) -> BaselineJob:
+    scenario = world.scenario
+    section, n = scenario.protocol.rule, scenario.peers.count
+    if section.name in GOSSIP_RULES:
+        raise UserError(
+            f"protocol.rule.name: {section.name!r} is a gossip rule and {scenario.protocol.name!r} has no "
+            "neighbourhoods; use a rule such as centered_clip, or one of "
+            + ", ".join(shipped_with("has_own_models"))
+        )
+    b = scenario.byzantine_count
+    rule = make_rule(section.name, section.params, n_sampled or n, b, section.then, "protocol.rule")
+    wait_s = float(deadlines(scenario)["reveal_s"])
+    return BaselineJob(world.training, rule, scenario.protocol.steps, n, wait_s, rng, world.observer, n_sampled)

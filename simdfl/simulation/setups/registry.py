@@ -1,0 +1,58 @@
+"""From ``protocol.name`` and ``protocol.params`` to a setup."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from copy import deepcopy
+from typing import Any
+
+from simdfl.errors import UserError
+from simdfl.plugins.protocols import traits_of
+from simdfl.plugins.registry import bind, check_methods, find, is_own
+from simdfl.simulation.setups.base import Setup
+from simdfl.simulation.setups.baseline import AllReduce, ParameterServerSetup
+from simdfl.simulation.setups.btard import Btard
+from simdfl.simulation.setups.gossip import AsyncGossip, GossipSgd
+from simdfl.simulation.setups.verified.setup import Verified
+
+SETUPS: Mapping[str, type[Setup]] = {
+    "verified": Verified,
+    "btard": Btard,
+    "all_reduce": AllReduce,
+    "parameter_server": ParameterServerSetup,
+    "gossip_sgd": GossipSgd,
+    "async_gossip": AsyncGossip,
+}
+
+
+def make_setup(name: str, params: Mapping[str, Any]) -> Setup:
+    """Return the setup of a protocol.
+
+    Parameters
+    ----------
+    name : str
+        A name in ``SETUPS``; or one's own :class:`~simdfl.protocols.node.Node` or :class:`Setup`, a class or an
+        object, as ``module:Name`` or as a :class:`~simdfl.plugins.references.Reference`.
+    params : mapping
+        Arguments of the class.
+
+    Raises
+    ------
+    UserError
+        If the name stands for no protocol, or a parameter is refused.
+    """
+    traits_of(name)
+    found: Any = find("protocol.name", name, SETUPS, ready=object)
+    kind = found if isinstance(found, type) else type(found)
+    if not issubclass(kind, Setup):
+        raise UserError(f"protocol.name: {name} must be a subclass of simdfl.protocols.node.Node, or of Setup")
+    if is_own(name) and kind not in SETUPS.values():
+        check_methods("protocol.name", kind, Setup)
+    if found is not kind and params:
+        raise UserError(f"protocol.params: {name} is an object and takes none; give its class, or remove them")
+
+    def make() -> Any:
+        return bind("protocol.params", kind, params) if found is kind else deepcopy(found)
+
+    setup: Setup = make()
+    return setup

@@ -1,0 +1,1 @@
+"""The setup of the verified protocol; ``setup`` puts its parts together."""

@@ -1,0 +1,97 @@
+"""The verified protocol in a run: manifest, contracts, chains and peers."""
+
+from __future__ import annotations
+
+from contracts_model import Withheld
+from simdfl.chain.account import Owner
+from simdfl.crypto.beacon import BeaconScheme, make_beacon
+from simdfl.crypto.signatures import Keypair
+from simdfl.errors import UserError
+from simdfl.peers.peer import Messenger, Seat
+from simdfl.plugins.protocols import SHIPPED
+from simdfl.protocols.verified import Job, VerifiedPeer
+from simdfl.protocols.verified.beacon.trusted_dealer import TrustedDealer
+from simdfl.protocols.verified.contributions import ContributionGame
+from simdfl.rng import Rng
+from simdfl.simulation.assurance import make_arithmetic
+from simdfl.simulation.cast import (
+    draw_plans,
+    latecomers,
+)
+from simdfl.simulation.chains import chain_profile, fund_rewards, make_chains
+from simdfl.simulation.deadlines import Need, needs_of
+from simdfl.simulation.manifest import (
+    deploy,
+    make_manifest,
+    make_valuation,
+)
+from simdfl.simulation.meddling import let_peers_meddle
+from simdfl.simulation.publication import Publication
+from simdfl.simulation.setups.base import Setup
+from simdfl.simulation.world import World
+from simdfl.support.store import Nothing
+
+
+class Verified(Setup):
+    """Peers commit to gradients on a chain, sampled validators recompute them, and a wrong one is slashed.
+
+    A PVSS beacon samples the validators, and every peer aggregates by CenteredClip. A run can be audited.
+    """
+
+    traits = SHIPPED["verified"]
+
+    def needs(self, world: World) -> dict[str, Need]:
+        """Return what each phase and a dispute need."""
+        return needs_of(world)
+
+    def add_peers(self, world: World, rng: Rng, seats: list[Seat], store: Nothing) -> None:
+        """Add contracts, chain and peers; aggregates and sharings of an earlier process are read back."""
+        scenario = world.scenario
+        scheme = make_beacon(scenario.beacon.scheme, scenario.beacon.group)
+        if isinstance(scheme, BeaconScheme):
+            scheme.store = store
+        world.manifest = make_manifest(scenario, world.training)
+        bits = world.manifest["arithmetic"]["bits"].encode()
+        if store.get("bits", [], lambda: bits) != bits:  # in an audit, honest gradients would seem wrong
+            raise UserError(
+                "the run was begun where gradients have other bits; run without --resume to start again"
+            )
+        owner = Keypair.from_seed(rng.key("owner"))
+        addresses = [seat.keypair.address for seat in seats]
+        profile = chain_profile(scenario)
+        behaviours = [seat.behaviour for seat in seats]
+        plans = draw_plans(scenario, world.honest, behaviours, rng)
+        contracts = deploy(scenario, world, scheme, owner, addresses, latecomers(plans))
+        chains = world.chains = make_chains(scenario, world, contracts, profile, scheme)
+        valuation = make_valuation(scenario)
+        job = world.job = Job(
+            contracts.terms,
+            world.training,
+            scenario.protocol.clip_radius,
+            scheme,
+            Messenger(contracts.terms.run, addresses),
+            rng,
+            world.observer,
+            make_arithmetic(scenario, rng),
+            plans=plans,
+            settlement=contracts.settlement,
+            game=None if valuation is None else ContributionGame(world.training, valuation),
+            store=store,
+        )
+        world.others = list(chains.all)
+        peers = [VerifiedPeer(seat, chains.main, job, chains.base) for seat in seats]
+        world.peers.extend(peers)
+        if scenario.output.audit:
+            _publish(world, peers)
+        let_peers_meddle(world)
+        owners = [Owner(owner, chain) for chain in chains.all]
+        for chain, payer in zip(chains.all, owners):
+            fund_rewards(chain, payer)
+        if contracts.terms.withheld == Withheld.TRUSTED:
+            TrustedDealer(chains.main, owners[0], rng)
+
+
+def _publish(world: World, peers: list[VerifiedPeer]) -> None:
+    """Keep what the first honest peer to finish a step has got in it."""
+    publication = world.publication = Publication()
+    world.observer.publish = lambda step, peer, state: publication.note(peers, peer, step, state)

@@ -16,6 +16,7 @@ from typing import Any
 
 import yaml
 
+import simdfl.parameters
 import topologies
 from adversaries import ADVERSARIES, FAULTS
 from contracts_model.beacon import Beacon
@@ -38,6 +39,7 @@ from simdfl.learning.optimisers import OPTIMISERS
 from simdfl.learning.partitioners import PARTITIONS
 from simdfl.learning.schedules import SCHEDULES
 from simdfl.names import documentation, keys, offered
+from simdfl.network.flow import shares
 from simdfl.network.strategies import STRATEGIES
 from simdfl.results import columns
 from simdfl.scenario.schema import json_schema
@@ -107,6 +109,8 @@ def profiles(registry: Mapping[str, Any]) -> Iterator[str]:
 def _short(value: Any) -> str:
     if value is None or value == ():
         return "–"
+    if isinstance(value, dict):
+        return ", ".join(f"{key}: {_short(item)}" for key, item in value.items())
     if is_dataclass(value):
         return type(value).__name__
     return f"{value:,}" if isinstance(value, int) else f"{value:g}" if isinstance(value, float) else str(value)
@@ -150,6 +154,19 @@ def _events(contract: type) -> dict[str, list[str]]:
     calls = [node for node in ast.walk(ast.parse(inspect.getsource(contract))) if isinstance(node, ast.Call)]
     logs = [call for call in calls if ast.unparse(call.func) == "self.log"]
     return {ast.literal_eval(call.args[1]): [str(field.arg) for field in call.keywords] for call in logs}
+
+
+def parameters() -> Iterator[str]:
+    """Yield a table for each section of the modules that hold the protocol's parameters."""
+    for module in (simdfl.parameters, shares):
+        for section in inspect.getsource(module).split("\n# ---- ")[1:]:
+            title, _, code = section.partition("\n")
+            yield f"## {title}\n\n| name | value | meaning |\n| --- | --- | --- |"
+            statements: list[Any] = ast.parse(code).body
+            for assignment, text in zip(statements[::2], statements[1::2], strict=True):
+                name = assignment.targets[0].id
+                yield f"| `{name}` | {_short(getattr(module, name))} | {' '.join(text.value.value.split())} |"
+            yield ""
 
 
 def run_columns() -> Iterator[str]:
@@ -199,6 +216,7 @@ PARTS: dict[str, Callable[[], Iterator[str]]] = {
     "sharings": partial(entries, SHARINGS),
     "groups": partial(entries, GROUPS),
     "contracts": contracts,
+    "parameters": parameters,
     "scenario keys": scenario_keys,
     "run columns": run_columns,
     "sweep columns": sweep_columns,

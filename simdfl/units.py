@@ -8,6 +8,10 @@ from __future__ import annotations
 
 GWEI = 10**9
 ETHER = 10**18
+HASH_BYTES = 32
+"""SHA-256."""
+SIGNATURE_BYTES = 65
+"""A recoverable ECDSA signature on secp256k1."""
 
 
 def format_bytes(size_bytes: float) -> str:

@@ -19,10 +19,10 @@ from simdfl.auditing.judging import LIES, Is, Slot
 from simdfl.auditing.learning import Learning, State
 from simdfl.auditing.published import Published
 from simdfl.auditing.reading import open_file, size_of
+from simdfl.units import HASH_BYTES
 
 HEAD_BYTES = 12
 """Step and maker before each record."""
-HASH_BYTES = 32
 
 
 def hashes(data: bytes) -> list[bytes]:

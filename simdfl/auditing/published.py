@@ -21,10 +21,10 @@ from simdfl.errors import CryptoError, UserError
 from simdfl.releases.revisions import AUDITED_RULES, COMMITS
 from simdfl.scenario.declared import complete
 from simdfl.scenario.terms import make_terms, name_run
+from simdfl.units import SIGNATURE_BYTES
 
 FILES = {"chain": "chain.jsonl.gz", "base": "base_chain.jsonl.gz"}
 MOST_HEADER_NUMBERS = 16
-SIGNATURE_BYTES = 65
 OWN_NAME = r"[\w.]+:[\w.<>-]+"
 """A name of the form ``module:Name``. Any other text could be a stranger's claim."""
 FIRST_FORMAT = (

@@ -12,30 +12,12 @@ from contracts_model.registry import SECRET_SHARE
 from simdfl.chain.blockchain import Blockchain
 from simdfl.chain.profiles import ChainProfile
 from simdfl.chain.transaction import Receipt, Transaction, tip_paid_wei
+from simdfl.parameters import DEAR_BLOCKS, MOST_BLOCKS, ORDINARY_GAS, OTHERS_SHARE, PATIENT_BLOCKS, USUAL_DEPTH
 
 COMMON_CALLS = ("prove", "vote")
 """Functions that all peers call often, and that can wait. The contracts limit how often an attacker's calls
 succeed.
 """
-OTHERS_SHARE = 1 / 3
-"""Peers queue behind each other's common calls without bumping while other traffic uses at most this share of a
-block.
-"""
-PATIENT_BLOCKS = 3
-"""Total number of blocks for which a transaction waits behind others' common calls without bumping."""
-MOST_BLOCKS = 3
-"""Cap on catch-up fee bumps. After a full block, a pending transaction multiplies its priority fee by 4 for each
-block that it has waited, up to 4³ = 64. Without the cap, an attacker could censor it for free and then trigger a
-huge bid with one full block.
-"""
-ORDINARY_GAS = 100_000
-"""Typical gas of a transaction that does not end a phase."""
-DEAR_BLOCKS = 17
-"""Spare blocks in each half of a deadline whose miss costs money or work, or aborts the job. With three more for
-the transactions, such a deadline has forty blocks, which are too expensive to stuff.
-"""
-USUAL_DEPTH = 4
-"""Maximum fork depth for which these spare blocks suffice."""
 
 
 def dear_blocks(chain: ChainProfile) -> int:

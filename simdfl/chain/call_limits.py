@@ -20,15 +20,13 @@ from simdfl.chain.mempool import MOST_WAITING
 from simdfl.chain.profiles import ChainProfile
 from simdfl.kernel import Environment
 from simdfl.network import Message, Network
-from simdfl.network.message import SIGNATURE_BYTES
+from simdfl.network.flow.bucket import Buckets
 from simdfl.network.tcp import SHORT_BYTES
+from simdfl.parameters import KEPT_S, LONGEST_CALL_BYTES
+from simdfl.units import SIGNATURE_BYTES
 
-KEPT_S = 1.0
-"""Time for which unused rate can be saved up."""
 SHORTEST_CALL_BYTES = 32 + SIGNATURE_BYTES
 """Lower bound on a transaction's size: signature, sender, nonce, gas limit and function."""
-LONGEST_CALL_BYTES = 1 << 16
-"""Larger transactions are not relayed. The recovery of a secret is smaller in every job that can start."""
 
 
 class CallLimits:
@@ -49,16 +47,20 @@ class CallLimits:
     def __init__(self, env: Environment, network: Network, profile: ChainProfile, gossip_s: float) -> None:
         self._env, self._network, self._gossip_s = env, network, gossip_s
         self._sending_s = profile.sending_s
-        self.made_s: dict[int, float] = defaultdict(float)
-        """By sender, until when its new transactions use up its rate."""
+        self._made = Buckets()
+        """By sender, for its new transactions."""
         self._late: dict[int, deque[tuple[Message, Callable[[], bool]]]] = defaultdict(deque)
         """By sender, its late or repeated transactions, each with a callback that sends it and tells whether it
         did.
         """
-        self._passed_s: dict[tuple[int, int, int], float] = defaultdict(float)
-        """By relay, sender and size class, until when the relayed transactions use up the rate."""
+        self._passed = Buckets()
+        """By relay, sender and size class, for relayed transactions."""
         self._let_in_s: dict[bytes, float] = {}
         """By sender, until when its included transactions use up the rate."""
+
+    def busy_until_s(self, sender: int) -> float:
+        """Return until when a sender's new transactions use up its rate."""
+        return self._made.used_until_s.get(sender, 0.0)
 
     def send_new(self, message: Message, send: Callable[[], bool]) -> None:
         """Send a new transaction as soon as the sender's rate allows, so that relays accept it."""
@@ -70,8 +72,7 @@ class CallLimits:
                 send()
 
         if message.size_bytes <= LONGEST_CALL_BYTES:
-            begins_s = max(self._env.now - KEPT_S, self.made_s[message.sender])
-            ends_s = self.made_s[message.sender] = begins_s + self._sending_s(message.size_bytes)
+            ends_s = self._made.charge(message.sender, self._env.now, self._sending_s(message.size_bytes), KEPT_S)
             self._env.at(max(self._env.now, ends_s), send_if_online)
 
     def send_late(self, message: Message, send: Callable[[], bool]) -> None:
@@ -108,15 +109,16 @@ class CallLimits:
         """
         if message.size_bytes > LONGEST_CALL_BYTES:
             return False
-        now_s, ends_s = self._env.now, {}
-        for longest in (SHORT_BYTES, LONGEST_CALL_BYTES):
-            if message.size_bytes <= longest:
-                limit = relay, message.sender, longest
-                burst_s = self._sending_s(longest) + KEPT_S + self._gossip_s
-                ends_s[limit] = max(now_s - burst_s, self._passed_s[limit]) + self._sending_s(message.size_bytes)
-        if max(ends_s.values()) > now_s:
+        now_s, cost_s = self._env.now, self._sending_s(message.size_bytes)
+        bursts_s = {
+            (relay, message.sender, longest): self._sending_s(longest) + KEPT_S + self._gossip_s
+            for longest in (SHORT_BYTES, LONGEST_CALL_BYTES)
+            if message.size_bytes <= longest
+        }
+        if any(self._passed.due_s(key, now_s, cost_s, burst_s) > now_s for key, burst_s in bursts_s.items()):
             return False
-        self._passed_s.update(ends_s)
+        for key, burst_s in bursts_s.items():
+            self._passed.charge(key, now_s, cost_s, burst_s)
         return True
 
     def let_in(self, sender: bytes) -> bool:

@@ -46,20 +46,13 @@ from simdfl.errors import UserError
 from simdfl.kernel import Inbox
 from simdfl.kernel.actor import Life
 from simdfl.network import Message, Network, Traffic
-from simdfl.network.message import SIGNATURE_BYTES
+from simdfl.network.flow.shares import BLOCKS_SHARE, CALLS_SHARE, OLD_BLOCKS_SHARE
 from simdfl.network.transport import LASTS_S
+from simdfl.parameters import CLOCK_RUNS_S, SETTLE_S
+from simdfl.units import HASH_BYTES, SIGNATURE_BYTES
 
-HASH_BYTES = 32
-SETTLE_S = 3.0
-"""Typical upper bound on a transaction's way through gossip, block, votes and certificate."""
-USUAL_S = 1.0
-"""Time after a block for which the clock runs even if few peers have its certificate."""
-CALLS_SHARE = 6
-"""The transactions of all Byzantine peers take at most 1 / CALLS_SHARE of a link."""
-BLOCKS_SHARE = 3
-"""New blocks and their certificates may take 1 / BLOCKS_SHARE of the slowest link."""
-OLD_BLOCKS_SHARE = 18
-"""Serving missed blocks takes at most 1 / OLD_BLOCKS_SHARE of a peer's uplink."""
+USUAL_S = CLOCK_RUNS_S
+"""Its name in earlier releases."""
 
 
 def vote_digest(run: bytes, number: int, block: bytes) -> bytes:
@@ -177,7 +170,7 @@ class PeerChannel(Blockchain):
 
     def busy_until_s(self, peer: int) -> float:
         """Return when all of a peer's transactions so far have been sent."""
-        return self.limits.made_s[peer]
+        return self.limits.busy_until_s(peer)
 
     def _gossip_call(self, message: Message) -> bool:
         self._heard.setdefault(message.content.signature, set())
@@ -292,7 +285,7 @@ class PeerChannel(Blockchain):
         number = 0
         while True:
             number, began_s = number + 1, self.env.now - self.stopped_s
-            follows_block = bool(self._times_s) and self.env.now < self._times_s[-1] + USUAL_S
+            follows_block = bool(self._times_s) and self.env.now < self._times_s[-1] + CLOCK_RUNS_S
             yield self.env.until_time(number * self.profile.block_time_s)
             is_missed = self._turn is not None and not follows_block
             if is_missed and any(map(self._is_overdue, self.mempool.pending())):
@@ -396,7 +389,7 @@ class PeerChannel(Blockchain):
             self._heard.pop(receipt.signature, None)
         self._rounds.pop(block.number - 2, None)
         self._rounds[block.number] = _Round(block, self.env.now, self._quorum, votes={self._leader: set()})
-        self._run_clock(self.env.now + USUAL_S)
+        self._run_clock(self.env.now + CLOCK_RUNS_S)
         self._gossip(block, self._leader)
 
     def _gossip(self, block: Block, leader: int) -> None:
@@ -455,8 +448,8 @@ class PeerChannel(Blockchain):
 
     def passing_s(self, block: Block) -> float:
         """Return when a peer relays a block or certificate that it just got: after gossip has had its time."""
-        is_new = self.env.now < self._times_s[block.number - 1] + USUAL_S
-        return float(self.env.now + USUAL_S * is_new)
+        is_new = self.env.now < self._times_s[block.number - 1] + CLOCK_RUNS_S
+        return float(self.env.now + CLOCK_RUNS_S * is_new)
 
     def _is_certified(self, number: int) -> bool:
         current = self._rounds.get(number)

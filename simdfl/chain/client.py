@@ -9,7 +9,6 @@ from contracts_model import Call, Event
 from contracts_model.abi import AbiError
 from simdfl.chain import mempool
 from simdfl.chain.account import Account
-from simdfl.chain.bidding import ORDINARY_GAS
 from simdfl.chain.block import WAKING_EVENTS, Block
 from simdfl.chain.blockchain import Blockchain, sync_digest
 from simdfl.chain.profiles import ChainProfile
@@ -20,19 +19,15 @@ from simdfl.errors import UserError
 from simdfl.kernel import Inbox
 from simdfl.kernel.actor import Life
 from simdfl.network import Message, Network, Traffic
-
-DEFAULT_GAS_LIMIT = 1_500_000
-BUMP_BLOCKS = 1
-"""Blocks after which a pending transaction is considered for a fee bump."""
-SOON = 0.1
-"""Fraction of the block time after which a peer inspects a new block."""
-PEER_GAS_LIMIT = 10_000
-VALIDATOR_GAS_LIMIT = 25_000
-"""Together these cover every ordinary transaction, including one that ends a phase: it may have to suspend every
-peer, and to store the validator sample.
-"""
-NAMED_GAS_LIMIT = 25_000
-"""Gas per peer that a transaction names: the contract counts a missing gradient for it, or pays it."""
+from simdfl.parameters import (
+    BUMP_BLOCKS,
+    DEFAULT_GAS_LIMIT,
+    NAMED_GAS_LIMIT,
+    ORDINARY_GAS,
+    PEER_GAS_LIMIT,
+    SOON,
+    VALIDATOR_GAS_LIMIT,
+)
 
 
 class ChainClient(Account):

@@ -15,8 +15,8 @@ from math import inf
 from contracts_model.gas import TX_GAS_CAP
 from simdfl.chain.demand import DemandProfile
 from simdfl.chain.sources import BlockSource, Rollup, Slots
+from simdfl.units import GWEI
 
-GWEI = 10**9
 ELASTICITY = 2
 MAX_CHANGE_DENOMINATOR = 8
 """Ethereum's parameters of EIP-1559."""

@@ -8,8 +8,8 @@ from functools import cached_property, lru_cache
 from contracts_model import Call, Event
 from simdfl.crypto.encoding import Writer
 from simdfl.crypto.hashing import digest
+from simdfl.units import SIGNATURE_BYTES
 
-SIGNATURE_BYTES = 65
 TIMES = 4
 """Factor on the priority fee per block waited. It is large because usual priority fees are tiny, and some
 deadlines leave only ten blocks.

@@ -17,9 +17,9 @@ import coincurve
 
 from simdfl.crypto.hashing import keccak256, xof
 from simdfl.support.memo import Memo
+from simdfl.units import SIGNATURE_BYTES
 
 ORDER = 0xFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFEBAAEDCE6AF48A03BBFD25E8CD0364141
-SIGNATURE_BYTES = 65
 ADDRESS_BYTES = 20
 _DIGEST_BYTES = 32
 _signers = Memo(1 << 14)

@@ -23,9 +23,9 @@ from contracts_model.merkle import merkle_paths, merkle_root, verify_path
 from simdfl.errors import UserError
 from simdfl.learning.data import Dataset, record_leaf
 from simdfl.notices import notify
+from simdfl.units import HASH_BYTES
 
 DRAWS = 100
-HASH_BYTES = 32
 
 
 def partition_iid(labels: np.ndarray, n_peers: int, rng: np.random.Generator) -> list[np.ndarray]:

@@ -27,9 +27,9 @@ import numpy as np
 
 from simdfl.crypto.hashing import digest, xof
 from simdfl.errors import UserError
+from simdfl.units import HASH_BYTES
 
 INDEX_BYTES = 8
-HASH_BYTES = 32
 RECORDS_A_SLIP = 32
 """One of so many records is left out where an error is planted."""
 MAX_POPULATION = 2**32

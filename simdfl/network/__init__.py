@@ -4,7 +4,7 @@ Actors see :class:`~simdfl.network.network.Network` (``broadcast``, ``send``) an
 travel is the business of a :class:`~simdfl.network.transport.Transport`.
 
 ``conditions`` holds what a scenario says of the links, and ``links`` the same in whole numbers. ``event`` moves
-every message by them: delays, shared lines, lost packets. The modules ``compiled…`` do the same, faster.
+every message by them: delays, shared lines, lost packets. The package ``compiled`` does the same, faster.
 """
 
 from simdfl.network.conditions import Conditions

@@ -17,6 +17,8 @@ from typing import Any, NamedTuple
 
 from simdfl.kernel import Environment
 from simdfl.network.clock import NEVER_NS, last_ns, to_seconds
+from simdfl.network.flow.bucket import Buckets
+from simdfl.network.flow.shares import TALK_SHARE
 from simdfl.network.links import transmission_ns
 from simdfl.network.message import HEADER_BYTES, Message, Traffic
 from simdfl.network.transport import LASTS_S, Transport
@@ -28,8 +30,6 @@ Validity = Callable[[int, Message], bool]
 gossipsub; one that a peer merely does not pass on (``Network.check_broadcasts``) costs nothing."""
 ID_BYTES = 20
 """Length of a message's name in an announcement (libp2p's default names are about as long)."""
-TALK_SHARE = 4
-"""Where a peer limits its queue, its small frames to all neighbours take at most 1 / TALK_SHARE of its uplink."""
 
 
 class Offer(NamedTuple):
@@ -75,7 +75,7 @@ class Gossip(ABC):
         self._active_until_s = 0.0
         self._stopped = set(range(len(neighbours)))
         """Whose hearts do not beat."""
-        self._told_s: dict[tuple[int, int], float] = {}
+        self._told = Buckets(empty_at_s=-inf)
         """By peer and neighbour, until when the small frames so far use up the neighbour's part of the line."""
         transport.on_frame = self._receive_from_neighbour
 
@@ -161,11 +161,8 @@ class Gossip(ABC):
         if kept_ns == NEVER_NS:
             return True
         own_s = to_seconds(transmission_ns(size_bytes, self.transport.links.up_ps[peer]))
-        begins_s = max(now_s - to_seconds(kept_ns), self._told_s.get((peer, neighbour), -inf))
-        ends_s = begins_s + TALK_SHARE * len(self.neighbours[peer]) * own_s
-        if ends_s <= now_s:
-            self._told_s[peer, neighbour] = ends_s
-        return ends_s <= now_s
+        cost_s = TALK_SHARE * len(self.neighbours[peer]) * own_s
+        return self._told.take((peer, neighbour), now_s, cost_s, to_seconds(kept_ns))
 
     def _send(self, kind: str, peer: int, target: int, content: Any, size: int, traffic: Traffic) -> None:
         self.sent[kind] += 1

@@ -17,10 +17,11 @@ from simdfl.network.event import EventTransport
 from simdfl.network.flow.offers import Offers, Waits
 from simdfl.network.gossip import Gossip
 from simdfl.network.links import Links
-from simdfl.network.message import SIGNATURE_BYTES, Message, Traffic
+from simdfl.network.message import Message, Traffic
 from simdfl.network.tcp import SHORT_BYTES
 from simdfl.network.transport import NOTICED_S, Transport
 from simdfl.rng import Rng
+from simdfl.units import SIGNATURE_BYTES
 
 LARGEST_BYTES = 1 << 48
 """Of a message; larger ones would not end."""

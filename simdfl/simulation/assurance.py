@@ -6,6 +6,7 @@ Tolerance, probability of detection, and the deposit that follows from it.
 from __future__ import annotations
 
 from contracts_model.incentives import breakeven_gain, finding_probability
+from simdfl.parameters import ACCUSATION_MARGIN
 from simdfl.protocols.verified.arithmetic import (
     Arithmetic,
     Exact,
@@ -14,7 +15,6 @@ from simdfl.protocols.verified.arithmetic import (
     device_errors,
     honest_deviations,
 )
-from simdfl.protocols.verified.disputes.checks import ACCUSATION_MARGIN
 from simdfl.rng import Rng
 from simdfl.scenario import Scenario
 from simdfl.simulation.result import Row

@@ -13,7 +13,6 @@ from simdfl.chain.account import Owner
 from simdfl.chain.bidding import dear_blocks
 from simdfl.chain.blockchain import Blockchain
 from simdfl.chain.channel import PeerChannel, channel_profile
-from simdfl.chain.client import VALIDATOR_GAS_LIMIT
 from simdfl.chain.demand import DemandProfile
 from simdfl.chain.host import ChainHost
 from simdfl.chain.prices import PEERS_A_VALIDATOR, ProofPrices
@@ -21,6 +20,7 @@ from simdfl.chain.profiles import CALL_BYTES, PROFILES, ChainProfile
 from simdfl.chain.sources import SOURCES, BlockSource
 from simdfl.crypto.beacon import BeaconScheme, RandomBeacon, make_beacon
 from simdfl.errors import UserError
+from simdfl.parameters import VALIDATOR_GAS_LIMIT
 from simdfl.plugins.registry import bind, check_made, find, find_object
 from simdfl.protocols.verified.anchoring import anchor_gas_limit
 from simdfl.rng import Rng

@@ -16,19 +16,31 @@ import statistics
 from typing import NamedTuple
 
 from simdfl.chain.bidding import dear_blocks
-from simdfl.chain.client import BUMP_BLOCKS
 from simdfl.chain.profiles import CALL_BYTES, ChainProfile
 from simdfl.crypto.beacon import make_beacon
 from simdfl.errors import UserError
 from simdfl.learning.devices import DEVICES, DeviceProfile
-from simdfl.network.flow.pacing import ANSWERING_SLOWDOWN
+from simdfl.network.flow.shares import ANSWERING_SLOWDOWN, BUSY
+from simdfl.parameters import (
+    BID_BLOCKS,
+    BLOCKS_PER_STEP,
+    CALL_BLOCKS,
+    CROWDING,
+    JUDGES_PATIENCE,
+    LATE_LOCK_S,
+    MOST_ASKED,
+    MOST_VOTE_GAS,
+    SPARE_BLOCKS,
+    SPARE_S,
+    TURN_BLOCKS,
+    VOTES_A_CASE,
+    WAITING_SHARE,
+)
 from simdfl.plugins.registry import find_object
 from simdfl.protocols.training import SHOWN_PLACES
 from simdfl.protocols.verified.beacon.preparation import proof_turn_s
-from simdfl.protocols.verified.disputes.checks import JUDGES_PATIENCE
-from simdfl.protocols.verified.disputes.court import MOST_VOTE_GAS, VOTES_A_CASE, between_votes_s
+from simdfl.protocols.verified.disputes.court import between_votes_s
 from simdfl.protocols.verified.durations import Durations
-from simdfl.protocols.verified.peer import SPARE_BLOCKS, TURN_BLOCKS, WAITING_SHARE
 from simdfl.scenario import Scenario
 from simdfl.scenario.terms import USUAL_S, WINDOW_STEPS, assumed_liars
 from simdfl.simulation.chains import (
@@ -44,24 +56,6 @@ from simdfl.simulation.chains import (
 from simdfl.simulation.manifest import make_valuation
 from simdfl.simulation.world import World
 
-CALL_BLOCKS = 3
-"""For calls in each half of a deadline: an honest peer may have to make two, one after the other."""
-SPARE_S = 1.0
-"""For messages in each half, and for whole seconds, if a block takes less."""
-BID_BLOCKS = 6 * BUMP_BLOCKS
-"""Until a peer offers 4,096 times the usual tip, where blocks may be full."""
-BUSY = {"step": 1.5, "epoch": 2.25}
-"""By anchoring policy, how many times longer a message takes than over a free line. Answers take a third of the
-line. In the peers' own channel, calls take another sixth and old blocks an eighteenth. New blocks are not
-counted, although they can take a third of the narrowest line that is allowed."""
-LATE_LOCK_S = {"step": 0.0, "epoch": 3.0}
-"""So late liars can let peers hear of a lock in their own channel: while its clock still runs, and until others
-have passed it on. The clock has whole seconds, too."""
-CROWDING = 3
-"""Getting what few peers have takes this many times as long when most others ask too, and liars for more."""
-MOST_ASKED = 10
-"""So many peers one may have to ask for a gradient, one after the other, until one has it and gives it."""
-BLOCKS_PER_STEP = 2
 OR_LENGTHEN = " (or set contracts.short_deadlines: lengthen)"
 
 

@@ -13,10 +13,11 @@ from contracts_model import Call
 from contracts_model.registry import SECRET_SHARE
 from simdfl.chain import bidding
 from simdfl.chain.account import Owner
-from simdfl.chain.bidding import ORDINARY_GAS, raise_bid
+from simdfl.chain.bidding import raise_bid
 from simdfl.chain.demand import Demand, DemandProfile
 from simdfl.chain.execution import next_base_fee_wei
 from simdfl.chain.sources import Poisson
+from simdfl.parameters import ORDINARY_GAS
 from simdfl.rng import Rng
 
 LIMIT = 60_000_000

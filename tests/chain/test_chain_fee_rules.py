@@ -10,7 +10,8 @@ from chain_stage import ChainStage
 
 from simdfl.chain.demand import DemandProfile
 from simdfl.chain.execution import next_base_fee_wei
-from simdfl.chain.profiles import GWEI, PROFILES
+from simdfl.chain.profiles import PROFILES
+from simdfl.units import GWEI
 
 RULE = {
     "elasticity_multiplier": "elasticity",

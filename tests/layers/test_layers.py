@@ -23,6 +23,7 @@ LAYERS = (
         "releases",
         "errors",
         "units",
+        "parameters",
         "notices",
         "limits",
         "tabular",

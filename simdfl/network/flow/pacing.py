@@ -10,15 +10,7 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from simdfl.kernel import Environment
-
-ANSWERING_SLOWDOWN = 3
-"""Responses with gradients, checkpoints and dealings get the uplink's rate divided by this."""
-SHOWING_SLOWDOWN = 2
-"""The divisor for evidence that is disclosed for the first time: it is lower, as there is no other source."""
-SLOWDOWN_WHILE_SHOWING = 10
-"""The divisor for all other responses while evidence is being disclosed."""
-AGAIN_WEIGHT = 0.25
-"""Joint weight of all retransmission queues; every other queue has weight 1."""
+from simdfl.network.flow.shares import AGAIN_WEIGHT, ANSWERING_SLOWDOWN, SHOWING_SLOWDOWN, SLOWDOWN_WHILE_SHOWING
 
 
 class Queue(NamedTuple):

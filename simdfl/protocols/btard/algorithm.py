@@ -39,7 +39,7 @@ from simdfl.learning.sampling import batch_seed
 from simdfl.network import Message, Traffic
 from simdfl.peers.behaviour import Turn
 from simdfl.peers.peer import Seat
-from simdfl.protocols.btard.broadcast import HASH_BYTES, BtardJob, Removed, Speaker
+from simdfl.protocols.btard.broadcast import BtardJob, Removed, Speaker
 from simdfl.protocols.events import PeerLeft, StepFinished
 from simdfl.protocols.parts import (
     Aggregate,
@@ -52,6 +52,7 @@ from simdfl.protocols.parts import (
     part_size,
 )
 from simdfl.protocols.training import ModelState
+from simdfl.units import HASH_BYTES
 
 Accusation = tuple[tuple[int, ...], tuple[int, ...], tuple[int, ...]]
 """Whose report on one's part is false (V1), whose gradient is wrong, whose aggregate is too far away (V3)."""

@@ -22,8 +22,8 @@ from simdfl.protocols.training import Training
 from simdfl.rng import Rng
 from simdfl.support.memo import Memo
 from simdfl.trace import Tracer
+from simdfl.units import HASH_BYTES
 
-HASH_BYTES = 32
 NUMBER_BYTES = 4
 LOOK_AGAIN_S = 0.5
 """How often a peer looks whether something late has arrived."""

@@ -22,11 +22,10 @@ from simdfl.chain.block import Block
 from simdfl.crypto.hashing import sha256
 from simdfl.kernel.actor import Life
 from simdfl.network import Message, Traffic
+from simdfl.parameters import TICK_S
 from simdfl.protocols.verified.peer import Member
 
 ANCHOR_BYTES = 96
-TICK_S = 1.0
-"""Resolution of block timestamps."""
 Content = tuple[bytes, list[int], list[int], list[int]]
 """Block hash, signers of the next anchor, banned peers, and payouts in wei."""
 

@@ -16,15 +16,14 @@ from simpy.events import Event
 
 from simdfl.kernel.actor import Life
 from simdfl.network import Message, Traffic
-from simdfl.network.flow.pacing import ANSWERING_SLOWDOWN
+from simdfl.network.flow.shares import ANSWERING_SLOWDOWN
+from simdfl.parameters import BACKLOG_SHARE, FIRST_REQUEST_PAUSES, STRAGGLER_FACTOR
 from simdfl.protocols.parts import own_first
 from simdfl.protocols.verified.job import Gradient, StepRecord
 from simdfl.protocols.verified.peer import Member
 from simdfl.protocols.verified.requests import Requests
 
 TOPIC = "GRADIENT"
-BACKLOG_SHARE = 1 / 8
-"""Downlink backlog, as a fraction of ``commit_s``, above which a lagging peer rejects future gradients."""
 
 
 @dataclass
@@ -154,7 +153,9 @@ class Exchange:
         peer, makers, liars = self._peer, record.contributors, self._peer.liars
         began_s, latest_s = peer.env.now, peer.latest_s() - peer.durations.hashing_s(len(makers))
         yield self._wait(record.step, min(2 * liars + 1, len(makers) - liars), latest_s)
-        asks_s = began_s + max(1.25 * (peer.env.now - began_s), 0.5 * peer.chain.pause_s)
+        asks_s = began_s + max(
+            STRAGGLER_FACTOR * (peer.env.now - began_s), FIRST_REQUEST_PAUSES * peer.chain.pause_s
+        )
         yield self._wait(record.step, makers, min(asks_s, latest_s))
         yield from self.fetch(record, makers, latest_s)
         missing = peer.missing_gradients(record.step, makers)

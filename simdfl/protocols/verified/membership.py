@@ -12,20 +12,13 @@ from functools import partial
 from contracts_model import Phase
 from simdfl.kernel.actor import Life
 from simdfl.network import Message, Traffic
-from simdfl.network.flow.pacing import ANSWERING_SLOWDOWN
+from simdfl.network.flow.shares import ANSWERING_SLOWDOWN
+from simdfl.parameters import FAR_BEHIND, PROMPT_ONCE_IN
 from simdfl.protocols.training import ModelState
 from simdfl.protocols.verified.beacon.state import Beacon
 from simdfl.protocols.verified.job import MembershipPlan, StepRecord
 from simdfl.protocols.verified.peer import Member, Removed
 from simdfl.protocols.verified.requests import Requests
-
-FAR_BEHIND = 2
-"""Lag in steps from which a peer syncs from a checkpoint, unless the missing gradients download faster."""
-PROMPT_ONCE_IN = 4
-"""Rate limit of checkpoint requests: a peer gets normal priority once per this number of service rounds.
-
-A round is the time to serve all peers. Repeated requests therefore occupy only a small share of the queue.
-"""
 
 
 class Membership:

@@ -18,6 +18,15 @@ from simdfl.kernel.actor import Life
 from simdfl.learning.poison import Poison
 from simdfl.learning.sampling import batch_seed
 from simdfl.network import Message
+from simdfl.parameters import (
+    JOB_SHARE,
+    PROOFS_SHARE,
+    QUEUE_SHARE,
+    STEP_GAS,
+    TURN_BLOCKS,
+    WAITING_SHARE,
+)
+from simdfl.parameters import SPARE_BLOCKS as SPARE_BLOCKS
 from simdfl.peers.behaviour import ForesightSource, Turn
 from simdfl.peers.peer import Peer, Seat
 from simdfl.peers.ports import Chain
@@ -25,25 +34,6 @@ from simdfl.protocols.training import ModelState
 from simdfl.protocols.verified.disputes.stretches import Place
 from simdfl.protocols.verified.durations import Durations
 from simdfl.protocols.verified.job import Gradient, Job, LeftOut, StepRecord
-
-TURN_BLOCKS = 3
-"""Length in blocks of one back-off slot, after which the next peers submit a transaction that is still
-missing."""
-SPARE_BLOCKS = 8
-"""The synchrony bound: the adversary may delay a transaction by this number of blocks. Each half of a default
-deadline allows for it, plus three blocks for the transactions. An adversary that proposes a quarter of all blocks
-gets all eleven once in four million times.
-"""
-WAITING_SHARE = 0.5
-"""Fraction of a phase that peers wait for others at most; the rest is reserved for their own transactions."""
-QUEUE_SHARE = 1 / 8
-"""Uplink backlog, as a fraction of the shortest deadline, above which a peer stops relaying."""
-STEP_GAS = 150_000
-"""Upper bound on the gas of a peer's two transactions in a step."""
-JOB_SHARE = 0.45
-"""Fraction of twice the gas target that a job may use: blocks above the target raise the base fee."""
-PROOFS_SHARE = 0.25
-"""The part of it that is reserved for proofs, where dealings are verified on chain."""
 
 
 class Removed(Exception):

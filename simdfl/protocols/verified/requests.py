@@ -20,7 +20,8 @@ import numpy as np
 
 from simdfl.crypto.hashing import sha256
 from simdfl.network import Message, Traffic
-from simdfl.network.flow.pacing import ANSWERING_SLOWDOWN, Pauses, Queue
+from simdfl.network.flow.pacing import Pauses, Queue
+from simdfl.network.flow.shares import ANSWERING_SLOWDOWN
 from simdfl.protocols.verified.peer import Member
 
 REQUEST_BYTES = NUMBER_BYTES = 8

@@ -12,10 +12,10 @@ from contracts_model.runtime import Event as Logged
 from simdfl.auditing.chain import Chain
 from simdfl.auditing.published import Published
 from simdfl.chain.block import Block as ChainBlock
+from simdfl.units import GWEI
 
 NOBODY = -1
 """Sender of calls that no member of the job made, such as its owner's."""
-GWEI = 10**9
 MASKS = {
     *("at_work", "receivers", "dealers", "contributors", "makers", "counted"),
     *("judges", "peers", "missing", "roster", "bans"),

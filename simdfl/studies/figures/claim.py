@@ -17,7 +17,7 @@ from matplotlib.axes import Axes
 from matplotlib.figure import Figure
 from rich.console import Console
 
-from simdfl.chain.profiles import GWEI, PROFILES
+from simdfl.chain.profiles import PROFILES
 from simdfl.errors import UserError
 from simdfl.execution.jobs import run_jobs
 from simdfl.execution.kept import Kept
@@ -30,7 +30,7 @@ from simdfl.scenario.sweep import load_sweep
 from simdfl.simulation.chains import chain_profile
 from simdfl.studies.figures.style import MARKERS, SHADES
 from simdfl.studies.published_rounds import read_rounds
-from simdfl.units import ETHER
+from simdfl.units import ETHER, GWEI
 
 TRIALS = 1
 SWEEPS = ("rounds", "blocks", "lines", "messages", "validators")

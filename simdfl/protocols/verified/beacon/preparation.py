@@ -18,9 +18,10 @@ from simdfl.chain.profiles import ChainProfile
 from simdfl.crypto.beacon import BeaconScheme
 from simdfl.kernel.actor import Life
 from simdfl.network import Message, Traffic
+from simdfl.parameters import PROOFS_SHARE
 from simdfl.protocols.verified.beacon.false_dealings import DealingView
 from simdfl.protocols.verified.beacon.state import Beacon, DealtEpoch
-from simdfl.protocols.verified.peer import PROOFS_SHARE, Member
+from simdfl.protocols.verified.peer import Member
 
 
 def proof_turn_s(chain: ChainProfile, gas: int) -> float:

@@ -18,7 +18,7 @@ from simdfl.crypto.hashing import sha256
 from simdfl.errors import CryptoError
 from simdfl.kernel.actor import Life
 from simdfl.network import Message
-from simdfl.network.flow.pacing import ANSWERING_SLOWDOWN
+from simdfl.network.flow.shares import ANSWERING_SLOWDOWN
 from simdfl.protocols.verified.peer import Member
 from simdfl.protocols.verified.requests import Requests
 

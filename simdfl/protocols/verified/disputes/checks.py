@@ -12,6 +12,13 @@ from contracts_model import Finding
 from contracts_model.draw import is_canary, lot_output
 from simdfl.kernel.actor import Life
 from simdfl.learning.sampling import batch_seed
+from simdfl.parameters import (
+    ACCUSATION_MARGIN,
+    ACQUITTAL_MARGIN,
+    CONVICTION_MARGIN,
+    SHOWING_BLOCKS,
+)
+from simdfl.parameters import JUDGES_PATIENCE as JUDGES_PATIENCE
 from simdfl.peers.behaviour import Turn
 from simdfl.protocols.training import SHOWN_PLACES
 from simdfl.protocols.verified.arithmetic import VISIBLE, is_within, tolerance
@@ -20,18 +27,6 @@ from simdfl.protocols.verified.disputes.stretches import Stretch, is_same_stretc
 from simdfl.protocols.verified.job import StepRecord
 from simdfl.protocols.verified.membership import Membership
 from simdfl.protocols.verified.peer import Member
-
-ACCUSATION_MARGIN, CONVICTION_MARGIN, ACQUITTAL_MARGIN = 2.0, 1.0, 0.5
-"""In tolerances: a validator challenges beyond the first; a voter convicts beyond the second, and acquits within
-the third.
-
-The gaps protect the few honest devices that deviate by more than the tolerance. A canary is always challenged, so
-voters compare it with the recomputed canary at the validator's wider margin.
-"""
-SHOWING_BLOCKS = 4.0
-"""Minimum time, in blocks, that a validator waits for evidence."""
-JUDGES_PATIENCE = 0.5
-"""Fraction of a voting period that voters wait for evidence before they vote ``NOT_SHOWN``."""
 
 
 class Checks:

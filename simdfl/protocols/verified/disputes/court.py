@@ -14,20 +14,12 @@ from contracts_model.terms import Finding
 from simdfl.chain.bidding import dear_blocks
 from simdfl.chain.profiles import ChainProfile
 from simdfl.kernel.actor import Life
+from simdfl.parameters import ACCUSATION_MARGIN, JUDGES_PATIENCE, MOST_VOTE_GAS, VOTES_A_CASE, VOTES_SHARE
 from simdfl.protocols.verified.arithmetic import VISIBLE
-from simdfl.protocols.verified.disputes.checks import ACCUSATION_MARGIN, JUDGES_PATIENCE, Checks
+from simdfl.protocols.verified.disputes.checks import Checks
 from simdfl.protocols.verified.disputes.evidence import EVIDENCE, Evidence, showing_all_s
 from simdfl.protocols.verified.job import StepRecord
 from simdfl.protocols.verified.peer import Member
-
-MOST_VOTE_GAS = 80_000
-"""Upper bound on the gas of a vote."""
-VOTES_SHARE = 0.25
-"""Fraction of a block's gas that all votes together may use. After a full block voters quadruple their priority
-fee, so block stuffing costs the attacker more than it costs them.
-"""
-VOTES_A_CASE = 2
-"""A voter may vote ``NOT_SHOWN`` first, and on the merits later."""
 
 
 def between_votes_s(chain: ChainProfile, n_peers: int) -> float:

@@ -20,7 +20,7 @@ from simdfl.kernel.actor import Life
 from simdfl.learning.partition import BatchOpening
 from simdfl.learning.sampling import batch_seed, stretch_seed
 from simdfl.network import Message, Traffic
-from simdfl.network.flow.pacing import SHOWING_SLOWDOWN
+from simdfl.network.flow.shares import SHOWING_SLOWDOWN
 from simdfl.protocols.training import Training
 from simdfl.protocols.verified.beacon.state import Beacon, ShownSecret
 from simdfl.protocols.verified.disputes.stretches import Stretch, drawn_stretch

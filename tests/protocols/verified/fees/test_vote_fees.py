@@ -9,9 +9,9 @@ import pytest
 from contracts_model import Phase
 from contracts_model.court import Kind
 from contracts_model.terms import Finding, most_liars
+from simdfl.parameters import MOST_VOTE_GAS
 from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.peers.powers import Powers
-from simdfl.protocols.verified.disputes.court import MOST_VOTE_GAS
 from tests.support.small_runs import events, fees_wei, liars_of, playing, usual_world
 
 STEP, HELD_BLOCKS = 2, 8

@@ -9,9 +9,9 @@ from typing import Any
 import pytest
 
 from contracts_model.formats import read_mask
+from simdfl.parameters import SPARE_BLOCKS
 from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.peers.powers import Powers
-from simdfl.protocols.verified.peer import SPARE_BLOCKS
 from tests.support.attackers import Mute, Silent, ask, refuse_requests
 from tests.support.interference import delay_calls, delay_some_calls, hold_up, stay_offline_at
 from tests.support.small_runs import events, playing, rested, usual_world

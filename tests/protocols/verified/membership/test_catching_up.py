@@ -12,9 +12,9 @@ import pytest
 
 from contracts_model import Phase
 from simdfl.errors import UserError
+from simdfl.parameters import JUDGES_PATIENCE
 from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.peers.powers import Powers
-from simdfl.protocols.verified.disputes.checks import JUDGES_PATIENCE
 from simdfl.scenario import load
 from simdfl.simulation import build
 from tests.support.attackers import ask, refuse_requests

@@ -13,14 +13,11 @@ import pytest
 from contracts_model import Call, Phase
 from contracts_model.court import Kind
 from simdfl.chain.block import Block
-from simdfl.chain.channel import (
-    SETTLE_S,
-    USUAL_S,
-    ChannelClient,
-)
+from simdfl.chain.channel import ChannelClient
 from simdfl.chain.transaction import Transaction
 from simdfl.errors import UserError
 from simdfl.network import Message
+from simdfl.parameters import CLOCK_RUNS_S, SETTLE_S
 from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.peers.powers import Powers
 from simdfl.simulation import World
@@ -451,7 +448,7 @@ def test_liars_cannot_slow_the_clock_so_much_that_the_base_chain_stops_waiting(l
     channel.on_block.append(lambda block: stops_s.append(channel.stopped_s))
     assert world.run().completed
     assert 2.0 < max(later - earlier for earlier, later in pairwise(stops_s)) < SETTLE_S + 1.0
-    assert stops_s[-1] < 4 * len(stops_s) * USUAL_S
+    assert stops_s[-1] < 4 * len(stops_s) * CLOCK_RUNS_S
     assert world.chains.base.job.anchor.is_settled
 
 

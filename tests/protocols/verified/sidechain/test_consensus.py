@@ -11,17 +11,14 @@ import pytest
 from contracts_model import Phase
 from contracts_model.formats import read_mask
 from simdfl.chain.block import Block
-from simdfl.chain.channel import (
-    BLOCK_HEADER_BYTES,
-    HASH_BYTES,
-    SETTLE_S,
-    SIGNATURE_BYTES,
-)
+from simdfl.chain.channel import BLOCK_HEADER_BYTES, SIGNATURE_BYTES
 from simdfl.errors import UserError
 from simdfl.network import Message
 from simdfl.network.strategies import STRATEGIES
+from simdfl.parameters import SETTLE_S
 from simdfl.peers.behaviour import Byzantine
 from simdfl.peers.powers import Powers
+from simdfl.units import HASH_BYTES
 from tests.protocols.verified.sidechain.channel_liars import PLAN, Secretive, agree, locks, until_own_turn
 from tests.support.interference import stay_offline_at
 from tests.support.small_runs import (

@@ -10,9 +10,9 @@ import pytest
 
 from contracts_model.anchor import anchor_window_s
 from simdfl.chain.block import Block
-from simdfl.chain.channel import SETTLE_S
 from simdfl.network import Message
 from simdfl.network.transport import Copy
+from simdfl.parameters import SETTLE_S
 from simdfl.peers.behaviour import Byzantine
 from simdfl.peers.powers import Powers
 from simdfl.simulation import World

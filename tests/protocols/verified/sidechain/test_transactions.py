@@ -13,7 +13,6 @@ import pytest
 
 from contracts_model import Call, Phase
 from simdfl.chain.block import Block
-from simdfl.chain.call_limits import KEPT_S, LONGEST_CALL_BYTES
 from simdfl.chain.client import ChainClient
 from simdfl.chain.mempool import MOST_WAITING
 from simdfl.chain.transaction import Transaction
@@ -21,6 +20,7 @@ from simdfl.errors import UserError
 from simdfl.learning.devices import DEVICES
 from simdfl.network import Message, Traffic
 from simdfl.network.message import HEADER_BYTES
+from simdfl.parameters import KEPT_S, LONGEST_CALL_BYTES
 from simdfl.peers.behaviour import Byzantine
 from simdfl.peers.powers import Powers
 from simdfl.protocols.verified.peer import Member

@@ -28,7 +28,7 @@ from simdfl.support.canonical import canonical_json
 
 FUNDS_WEI = 1 << 257
 """What every account has to begin with, more than any deposit: whether it could pay is the chain's business."""
-OTHER_JOB = "the first call is not signed for this job: it was changed, or manifest.json or deployment.json was"
+OTHER_JOB = "the first transaction is not signed for this job: it, manifest.json or deployment.json was changed"
 
 
 class Executed(NamedTuple):
@@ -89,7 +89,7 @@ class Chain:
                 self._findings.require(
                     "blocks",
                     not header.base_fee_wei,
-                    f"block {number} of the channel has a fee",
+                    f"block {number} of the sidechain has a fee",
                     code=Code.SIDECHAIN_FEE,
                 )
             self.time_s = header.time_s
@@ -110,7 +110,7 @@ class Chain:
         self._findings.require(
             "calls",
             sender in self.job.balances and is_next and fits,
-            f"{place}: a call is not signed for this manifest, or not in its turn, or too long",
+            f"{place}: a transaction has a wrong signature or nonce, or too little gas for its bytes",
             code=Code.INVALID_TRANSACTION,
         )
         self._nonces[sender] = signed.nonce + 1
@@ -120,7 +120,7 @@ class Chain:
         except AbiError:
             function = ""
         if not self._findings.require(
-            "calls", function, f"{place}: a call that no contract takes", code=Code.UNKNOWN_FUNCTION
+            "calls", function, f"{place}: a transaction calls no known function", code=Code.UNKNOWN_FUNCTION
         ):
             return Executed(sender, "", (), 0, 0, "", ())
         call = Call(sender, signed.contract, function, arguments, signed.value_wei)

@@ -141,7 +141,7 @@ def verify_certificate(arguments: Namespace) -> int:
     if not arguments.auditor:
         print("Anybody can sign one. Ask an auditor whom you trust for its address, and give that by --auditor.")
     print(*lies_of(statement), *quality_of(statement), *premises(statement), sep="\n")
-    print(f"Steps that were computed again: {statement['steps_checked']} of {statement['steps']}")
+    print(f"Recomputed steps: {statement['steps_checked']} of {statement['steps']}")
     compared = (
         "" if statement.get("head_compared") is True else ", which the auditor has not compared with the real one"
     )

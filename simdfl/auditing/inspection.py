@@ -35,10 +35,10 @@ OPTIMISER_FRAME_BYTES = 4096
 """An optimiser's state is at most three times the weights, and so many bytes."""
 MOST_UNUSED = 0.25
 """Of the gradients that were due: liars that keep some of them from counting choose among the examples."""
-CHOSEN_EXAMPLES = "whether chance chose the examples: over a quarter of the gradients that were due did not count"
+CHOSEN_EXAMPLES = "whether the samples were random: over a quarter of the gradients due were not included"
 OTHER_STORY = (
-    "whether the job went as this copy of the chain says: no more peers have signed it in the closing step than "
-    "there can be liars. Give the real chain's head by --head"
+    "whether the job went as this copy of the chain says: all peers that signed it in the closing step could be "
+    "Byzantine. Give the real chain's head by --head"
 )
 EXIT_STATUS = {"clean": 0, "violation": 1, "not derived": 2, "derived with lies": 3}
 """All verdicts. Only a clean run ends with 0: nobody can tell what a lie has taught a model."""
@@ -158,7 +158,7 @@ def _inspect(outcome: Outcome, progress: Progress) -> None:
     optimiser = read_bytes(request.folder, "optimiser.bin", limit)
     outcome.weights = state_digest(canonical_float32(weights), optimiser).hex()
     agreed = facts.steps[newest].agreed.hex() if newest >= 0 else published.manifest["genesis"]
-    otherwise = "model.npy and optimiser.bin do not hold the state that the last majority named"
+    otherwise = "model.npy and optimiser.bin do not hold the state that the last majority committed to"
     findings.require("final weights", outcome.weights == agreed, otherwise, code=Code.FINAL_WEIGHTS)
     _take_the_word_of_peers(published, facts, outcome)
     if not outcome.peers:
@@ -167,7 +167,7 @@ def _inspect(outcome: Outcome, progress: Progress) -> None:
         _train(published, facts, outcome, weights, progress)
     elif newest < 0:
         findings.leave_open(
-            "the first weights: no majority has named them. Level 1 computes them again",
+            "the initial weights: no majority has committed to them. Level 1 recomputes them",
             code=Code.UNCONFIRMED_INITIAL_WEIGHTS,
         )
     if len(facts.proven_liars) > terms.byzantine:
@@ -201,7 +201,7 @@ def _take_the_word_of_peers(published: Published, facts: Facts, outcome: Outcome
     undecided = {maker for _, maker in facts.unjudged} - listed
     if (undecided or facts.last_suspects - listed) and not (outcome.request.level or outcome.request.head):
         outcome.findings.leave_open(
-            "what the court really made of a case: anybody can leave calls out of a copy of the chain. "
+            "how a dispute really ended: anybody can drop transactions from a copy of the chain. "
             "Give the real chain's head by --head, or use level 1",
             code=Code.UNCONFIRMED_VERDICT,
         )
@@ -258,21 +258,21 @@ def _execute(published: Published, outcome: Outcome, progress: Progress) -> Fact
         )
     elif chain.time_s <= job.ledger.clock.deadline_s or job.is_judging():
         findings.leave_open(
-            "what the court finds in the last steps: this copy of the chain stops before that",
+            "how disputes about the last steps end: this copy of the chain stops before that",
             code=Code.OPEN_DISPUTES,
         )
     elif not (outcome.request.head or _has_honest_end(published.terms, facts)):
         findings.leave_open(
-            "whether the job really ended so early, or with so few peers: anybody can leave calls out of a copy "
-            "of its chain. Give the real chain's head by --head",
+            "whether the job really ended so early, or with so few peers: anybody can drop transactions from a "
+            "copy of its chain. Give the real chain's head by --head",
             code=Code.UNCONFIRMED_END,
         )
     elif not (outcome.request.head or _is_signed_by_many(published.terms, facts)):
         findings.leave_open(OTHER_STORY, code=Code.UNCONFIRMED_CHAIN)
     elif outcome.request.level < 2 and facts.newest_agreed >= 0 and not _is_named_by_many(published.terms, facts):
         findings.leave_open(
-            "whether an honest peer has named the weights: no more peers have than there can be liars. "
-            "Level 2 computes them again",
+            "whether an honest peer has committed to the weights: all that did could be Byzantine. "
+            "Level 2 recomputes them",
             code=Code.UNCONFIRMED_WEIGHTS,
         )
     if _has_other_data(published, facts):
@@ -376,33 +376,33 @@ def _check_anchors(base: Base, history: dict[bytes, Books], registered: set[int]
     for epoch, root, seated, banned, amounts in base.anchors:
         books = history.get(root, Books(0, 0, ()))
         findings.require(
-            "anchors", root in history, f"anchor {epoch} names no block of the channel", code=Code.ANCHOR_BLOCK
+            "anchors", root in history, f"anchor {epoch} names no block of the sidechain", code=Code.ANCHOR_BLOCK
         )
         known = (read_words(seated), read_words(banned)) == books[:2]
         findings.require(
-            "anchors", known, f"anchor {epoch} names other members than the channel", code=Code.ANCHOR_MEMBERS
+            "anchors", known, f"anchor {epoch} names other members than the sidechain", code=Code.ANCHOR_MEMBERS
         )
         right = not amounts or amounts == books.payouts
         findings.require(
             "anchors",
             right,
-            f"anchor {epoch} pays other amounts than the channel's contracts",
+            f"anchor {epoch} pays other amounts than the sidechain's contracts",
             code=Code.ANCHOR_PAYOUTS,
         )
     if base.last_block is None:
         findings.leave_open(
-            "how the channel ended: no anchor pays what it owes, so the peers alone vouch for it",
+            "how the sidechain ended: no anchor pays what it owes, so the peers alone vouch for it",
             code=Code.NO_FINAL_ANCHOR,
         )
     elif base.last_block in history and base.last_block != next(reversed(history)):
         findings.leave_open(
-            "the channel's blocks after its last anchor: the real head does not bind them",
+            "the sidechain's blocks after its last anchor: the real head does not bind them",
             code=Code.UNANCHORED_BLOCKS,
         )
     findings.require(
         "anchors",
         registered <= base.staked,
-        "some peers took part in the channel without a stake",
+        "some peers took part in the sidechain without a stake",
         code=Code.MISSING_STAKE,
     )
 
@@ -420,7 +420,7 @@ def _train(published: Published, facts: Facts, outcome: Outcome, weights: np.nda
         findings.leave_open(CHOSEN_EXAMPLES, code=Code.EXCLUDED_GRADIENTS)
     if settings.learning.privacy.data == "private":
         findings.leave_open(
-            "gradients and all that follows from them: the records are private", code=Code.PRIVATE_DATA
+            "gradients and all that follows from them: the samples are private", code=Code.PRIVATE_DATA
         )
         return
     learning = set_up(published, findings, request.provided)

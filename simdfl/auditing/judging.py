@@ -20,8 +20,8 @@ from simdfl.auditing.findings import Findings
 LUCK = 1e-6
 """Fair draws that miss more wrong gradients than this chance allows were not fair."""
 HALF = 0.5
-TOO_MANY_LIARS = "whether checks and verdicts were fair: more peers may have lied than the job withstands"
-UNPUBLISHED = "some updates: exceptions.bin lacks a gradient that counted, or its bytes do not fit its hash"
+TOO_MANY_LIARS = "whether checks and verdicts were fair: more peers may be Byzantine than the job tolerates"
+UNPUBLISHED = "some updates: exceptions.bin lacks an included gradient, or its bytes do not fit its commitment"
 HIDDEN_VERDICTS = "verdicts on gradients that are hidden"
 MOST_CATCHES = 3
 """So often a liar can be caught before an honest court has decided, if that need not wait for it."""
@@ -74,7 +74,7 @@ class Quality(NamedTuple):
 
 def name_fault(wrong: Collection[WrongGradient]) -> str:
     """Return what can be said of these gradients."""
-    return "wrong or hidden" if any(gradient.is_hidden for gradient in wrong) else "wrong"
+    return "invalid or hidden" if any(gradient.is_hidden for gradient in wrong) else "invalid"
 
 
 # ---- verdicts
@@ -121,11 +121,9 @@ def judge_cases(facts: Facts, known: Mapping[Slot, Is], findings: Findings) -> N
             findings.leave_open(HIDDEN_VERDICTS, code=Code.HIDDEN_VERDICT)
         else:
             # No peer is named: in a copy of the chain, a liar can have put its own case first.
-            banned = {Finding.GUILTY: "a suspect", Finding.NOT_GUILTY: "an accuser"}.get(Finding(found))
-            what = f"banned {banned}, which was right" if banned else "let a liar go"
-            findings.require(
-                "verdicts", is_right, f"the court {what} (case {number})", case.step, code=Code.WRONG_VERDICT
-            )
+            banned = {Finding.GUILTY: "challenged peer", Finding.NOT_GUILTY: "challenger"}.get(Finding(found))
+            what = f"slashed a {banned} that was right" if banned else "acquitted a Byzantine peer"
+            findings.require("verdicts", is_right, f"dispute {number} {what}", case.step, code=Code.WRONG_VERDICT)
 
 
 def judge_adjournments(facts: Facts, known: Mapping[Slot, Is], findings: Findings) -> None:
@@ -137,7 +135,7 @@ def judge_adjournments(facts: Facts, known: Mapping[Slot, Is], findings: Finding
         if slot is not None and known[slot] is Is.HIDDEN and has_open_lot:
             findings.leave_open(HIDDEN_VERDICTS, code=Code.HIDDEN_VERDICT)
         is_right = slot is None or known[slot] is Is.OWED or (known[slot] is Is.PLANTED and has_open_lot)
-        otherwise = f"the court took the seat of a suspect, which was right (case {number})"
+        otherwise = f"dispute {number} ejected a challenged peer that was right"
         findings.require("verdicts", not is_right, otherwise, case.step, code=Code.WRONG_EJECTION)
 
 
@@ -174,7 +172,7 @@ def judge_exceptions(
     fault, question = name_fault(wrong), "whether the data have made these weights"
     if effect >= HALF:
         findings.leave_open(
-            f"{question}, as {fault} gradients moved them by half of their way or more", code=Code.LARGE_EFFECT
+            f"{question}, as {fault} gradients moved them by half of the distance or more", code=Code.LARGE_EFFECT
         )
     chances = [(gradient, chance_to_meet(facts, gradient.step, liars)) for gradient in wrong]
     drawn = [(gradient, chance) for gradient, chance in chances if chance]
@@ -186,7 +184,7 @@ def judge_exceptions(
     mean = sum(chance for _, chance in drawn) / len(drawn)
     lucky = could_be_luck(len(drawn), caught, mean)
     accused = sum(facts.was_accused(gradient.step, gradient.maker) for gradient, _ in drawn)
-    otherwise = f"{caught} of {len(drawn)} {fault} gradients were caught: fair draws catch more"
+    otherwise = f"{caught} of {len(drawn)} {fault} gradients were caught: fair sampling catches more"
     had_slow_court = could_be_luck(len(drawn), accused, mean)
     makers = {gradient.maker for gradient in wrong}
     # A liar that sends its lies to few can let just those count that nobody checks.

@@ -9,34 +9,38 @@ from typing import Any
 
 from contracts_model.incentives import MINUTE_WEI, derive_deposit
 from simdfl import __version__
+from simdfl.auditing.codes import Code
 from simdfl.auditing.inspection import Outcome
 from simdfl.auditing.judging import UNPUBLISHED, name_fault
 from simdfl.crypto.beacon import COMMIT_SCHEMES
 from simdfl.units import format_wei
 
 REPORT_FORMAT = "simdfl.audit.v5"
-NOT_CHECKED = "Not checked: the summary, report and tables in the folder. Nobody has signed them."
-ONLY_LATER = "Level 0 checks no update and no gradient, not even those published as wrong; level 2 checks all."
+NOT_CHECKED = "Not checked: the folder's summary, report and tables, which are unsigned."
+LEVEL_0 = "no gradient or update was recomputed, so the weights could be invented; --level 2 recomputes them"
+"""Ends the first line of a report that derives a run at level 0."""
+ONLY_LATER = "Level 0 does not even check the gradients that are published as invalid."
 ONLY_A_COPY = "Compare the head with that of the real chain, or give that one with --head: this is only a copy."
 MAY_LACK_VERDICTS = " It can lack a verdict on the last steps."
-KNOWN_COIN = "Anybody who knew this coin in advance could have forged the steps that were not drawn."
-LIES_ARE_UNKNOWN = "No audit can tell what they have taught the model: a few small ones can decide its answers."
+KNOWN_COIN = "Anybody who knew this sampling seed in advance could have forged the other steps."
+LIES_ARE_UNKNOWN = "No audit can tell what they have taught the model: a few small ones can implant a backdoor."
 WHY_UNUSED = (
-    "The chain says that their contributors were late or removed, that too few peers had them, or that their "
-    "steps changed nothing."
+    "The chain says that their contributors were late or removed, that they had no availability quorum, or that "
+    "their updates were skipped."
 )
+PORTABLE_WOULD_HELP = "A run with protocol.arithmetic.name: portable can be audited on any machine."
 SHOWN = 10
 """Violations and steps with exceptions that the text lists; the JSON has more."""
-HIDDEN = "hidden: what would show whether it is wrong is not here"
+HIDDEN = "hidden: the evidence to judge it is not published"
 CANNOT_BE_PREVENTED = (
-    "If more peers lie than the job must withstand, everything can be wrong.",
-    "If a third of the peers put their parts of the secrets together, they may know random numbers early.",
-    "A lie stays in the weights, also if it is found out. Clipping limits it, but a back door needs little.",
-    "Liars can keep right gradients from counting. That is no lie, but so they choose among the examples.",
-    "A copy of a chain proves only that it fits together: compare its head with that of the real chain.",
+    "If more peers are Byzantine than the job tolerates, everything can be wrong.",
+    "If a third of the peers pool their secret shares, they may know beacon outputs early.",
+    "An invalid gradient stays in the weights, even if detected. It is clipped, but a backdoor needs little.",
+    "Byzantine peers can keep valid gradients from being included, and so choose among the samples.",
+    "A copy of a chain proves only that it is consistent: compare its head with that of the real chain.",
     "A copy does not show whether the real chain has the block times and fees that the run declares.",
-    "Data, first weights, settings and members were chosen before the run: only people can judge them.",
-    "Where training is unstable, rounding alone leads to other weights. A person with all keys can choose one.",
+    "Data, initial weights, settings and members were chosen before the run: only people can judge them.",
+    "Where training is unstable, rounding alone leads to other weights. A party with all keys can choose one.",
 )
 """Said in every certificate."""
 THIRD_PERCENT = 33
@@ -115,7 +119,7 @@ def percent(share: float) -> str:
 
 
 def meaning_of(record: Mapping[str, Any]) -> tuple[str, str]:
-    """Return what a derived run shows if no more than b peers lied, and if one person had all keys.
+    """Return what a derived run shows if at most b peers were Byzantine, and if one party held all keys.
 
     `record` is what :func:`as_record` returns, or what a stranger has signed. Whatever is no number there ends in
     an error.
@@ -125,20 +129,20 @@ def meaning_of(record: Mapping[str, Any]) -> tuple[str, str]:
         radius = record["clip_radius"]
         limit = "and nothing limits" if radius is None else f"but clipping (radius {radius:g}) limits"
         is_real = record["head_compared"] is True
-        sure = "honest peers had these weights" + ", and the contracts were run rightly" * is_real
+        sure = "honest peers held these weights" + ", and the contracts ran correctly" * is_real
         forged = "the chain was signed for these settings and names these weights, and no more"
-        return f"{sure}; the weights can hold lies, {limit} each of them", forged
+        return f"{sure}; invalid gradients can be included, {limit} each", forged
     if level == 2 or checked == steps:
-        lies = ", and from the wrong gradients" if record["exceptions"] else ""
+        lies = ", and from the invalid gradients" if record["exceptions"] else ""
         return (
-            f"the weights follow from the data, the settings and the random numbers{lies}",
-            "the same, but this person chose the data, the settings, the members and the random numbers. That is "
-            "enough for a back door",
+            f"the weights follow from the data, the settings and the beacon outputs{lies}",
+            "the same, but that party chose the data, the settings, the members and the beacon outputs. That is "
+            "enough for a backdoor",
         )
     most = 1 - 0.05 ** (1 / checked) if checked else 1.0
     return (
-        f"with 95 % confidence, at most {percent(most)} of all steps have changed the weights otherwise than "
-        "their gradients demand; these gradients can be wrong in any step that was not drawn",
+        f"with 95 % confidence, at most {percent(most)} of all updates do not follow from their included "
+        "gradients; these gradients can be invalid in any step that was not sampled",
         f"a single forged step can hold any weights, and passes with probability {1 - checked / steps:.2g}",
     )
 
@@ -146,37 +150,37 @@ def meaning_of(record: Mapping[str, Any]) -> tuple[str, str]:
 def premises(record: Mapping[str, Any]) -> list[str]:
     """Return what a derived run shows, in whole sentences.
 
-    Whoever was invited can be a liar: without work it can hold parts of the secrets, or sign the first anchor.
+    Any invited peer can be Byzantine: without working it can hold secret shares, or sign the first anchor.
     """
     honest, forged = meaning_of(record)
     liars, peers, invited = record["assumed_liars"], record["peers"], record["only_invited"]
-    condition = f"{liars:d} of {peers:d} peers lied"
+    condition = f"{liars:d} of {peers:d} peers were Byzantine"
     if invited:
-        condition = f"{liars:d} lied, of {peers:d} peers that took part and {invited:d} that were only invited"
+        condition = f"{liars:d} were Byzantine, of {peers:d} participants and {invited:d} only invited"
     return [
         f"If no more than {condition}: {honest}.",
-        f"If one person had all keys: {forged}.",
+        f"If one party held all keys: {forged}.",
     ]
 
 
 def lies_of(record: Mapping[str, Any]) -> list[str]:
-    """Return how many lies were found in which steps, and what they did, in sentences; none without lies."""
+    """Return how many invalid gradients were found, and their effect, in sentences; none if there were none."""
     checked, lies, effect = record["steps_checked"], record["exceptions"], record["effect_of_exceptions"]
     if not lies:
         return []
     moved = (
         "less than 0.1 %" if effect is not None and effect < 0.001 else percent(inf if effect is None else effect)
     )
-    moved = f"moved the weights by {moved} of the way that the training has moved them"
+    moved = f"moved the weights by {moved} of the distance travelled in training"
     are_shown = all(isinstance(lie, dict) and lie.get("is_hidden") is False for lie in lies)
-    found = f"{len(lies)} {'wrong' if are_shown else 'wrong or hidden'} gradient{'s' * (len(lies) > 1)}"
+    found = f"{len(lies)} {'invalid' if are_shown else 'invalid or hidden'} gradient{'s' * (len(lies) > 1)}"
     if not checked:
         more = " Level 2 looks for all of them." * (record["level"] < 2)
-        return [f"Lies: at least {found}.{more}", LIES_ARE_UNKNOWN]
+        return [f"Found: at least {found}.{more}", LIES_ARE_UNKNOWN]
     if checked < record["steps"]:
-        part = f"Those in the steps that were computed again ({checked} of {record['steps']}) {moved}."
-        return [f"Lies: at least {found}. {part} All others may have done much more.", LIES_ARE_UNKNOWN]
-    return [f"Lies: {found}. They {moved}.", LIES_ARE_UNKNOWN]
+        part = f"Those in the recomputed steps ({checked} of {record['steps']}) {moved}."
+        return [f"Found: at least {found}. {part} All others may have done much more.", LIES_ARE_UNKNOWN]
+    return [f"Found: {found}. They {moved}.", LIES_ARE_UNKNOWN]
 
 
 def quality_of(record: Mapping[str, Any]) -> list[str]:
@@ -185,9 +189,9 @@ def quality_of(record: Mapping[str, Any]) -> list[str]:
     if tested is None:
         return []
     honest = tested["right_without_lies"]
-    other = "" if honest is None else f"Trained without lies, it would get {percent(honest)}. "
+    other = "" if honest is None else f"Trained without the attack, it would get {percent(honest)}. "
     right = f"{percent(tested['right'])} of {tested['records']:,d} test samples"
-    return [f"The model gives right answers to {right}. {other}A back door would not show there."]
+    return [f"The model is correct on {right}. {other}A backdoor would not show there."]
 
 
 def _known_bans(outcome: Outcome) -> list[int] | None:
@@ -256,6 +260,8 @@ def as_text(outcome: Outcome) -> str:
     findings, wrong, record = outcome.findings, outcome.wrong, as_record(outcome)
     head = f"head{'' if outcome.has_given_head else ' of this copy'} {outcome.head or 'unknown'}"
     lines = [f"{outcome.verdict.upper()} at level {outcome.request.level}, chain {head}"]
+    if outcome.is_derived and outcome.request.level == 0:
+        lines[0] += f": {LEVEL_0}"
     violations = list(dict.fromkeys(findings.violations))[:SHOWN]
     lines += [f"Violation{_where(found.step)}: {found.what}" for found in violations]
     if findings.count > len(violations):
@@ -264,6 +270,8 @@ def as_text(outcome: Outcome) -> str:
         lines.append(ONLY_LATER)
     lines += [*lies_of(record), *quality_of(record), ""]
     lines += [f"Not derived: {reason}" for reason in findings.not_derived]
+    if _needs_portable(outcome):
+        lines.append(PORTABLE_WOULD_HELP)
     if outcome.run:
         lines += [f"Job      {outcome.run}", f"Weights  {outcome.weights or 'unknown'}"]
     if outcome.peers:
@@ -276,14 +284,14 @@ def as_text(outcome: Outcome) -> str:
     if outcome.unused:
         lines.append(f"Gradients that were due and not included: {outcome.unused:,}. {WHY_UNUSED}")
     if outcome.checked < outcome.steps and outcome.request.level == 1:
-        again = f"--coin {outcome.request.coin} draws the same ones"
-        lines.append(f"Steps that were drawn: {outcome.checked}; {again}. {KNOWN_COIN}")
+        again = f"--coin {outcome.request.coin} samples the same ones"
+        lines.append(f"Sampled steps: {outcome.checked}; {again}. {KNOWN_COIN}")
     if banned := _known_bans(outcome):
         lines.append(f"Banned peers, by index: {', '.join(map(str, banned))}")
     if outcome.is_derived and outcome.request.model is not None:
         lines.append("The exported model holds these weights. Its card was not checked.")
     if findings.derived:
-        lines.append(f"Checks that have found no fault: {findings.derived.total():,}; --json says which ones.")
+        lines.append(f"Checks passed: {findings.derived.total():,}; --json says which ones.")
     if wrong:
         more = " that this audit knows of (there can be more)" * (outcome.checked < outcome.steps)
         lines += ["", f"{name_fault(wrong).capitalize()} gradients{more}:", *_list_by_step(record["exceptions"])]
@@ -294,6 +302,12 @@ def as_text(outcome: Outcome) -> str:
     if outcome.is_derived and not outcome.request.head:
         lines.append(ONLY_A_COPY + MAY_LACK_VERDICTS * (outcome.request.level < 2))
     return "\n".join(lines) + "\n"
+
+
+def _needs_portable(outcome: Outcome) -> bool:
+    """Return whether the audit has stopped at bits that the ``portable`` arithmetic would have made equal."""
+    is_exact = outcome.settings is not None and outcome.settings.protocol.arithmetic.name == "exact"
+    return is_exact and Code.OTHER_ARITHMETIC in outcome.findings.not_derived_codes
 
 
 def _list_by_step(exceptions: list[dict[str, Any]]) -> list[str]:

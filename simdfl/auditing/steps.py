@@ -171,7 +171,8 @@ class Steps:
         for step in facts.applied:
             if time.monotonic() > until_s:
                 self._findings.leave_open(
-                    "what lies have cost: the time was over; allow more with --time", code=Code.TIMEOUT
+                    "the effect of invalid gradients: the time was over; allow more with --time",
+                    code=Code.TIMEOUT,
                 )
                 return None
             found, rows = facts.steps[step], []
@@ -205,7 +206,7 @@ class Steps:
         if not agreed:
             return True
         same = self._learning.digest(self._training.last) == agreed
-        otherwise = "the updates in aggregates.f32 do not lead to the weights that a majority named"
+        otherwise = "the updates in aggregates.f32 do not lead to the weights that a majority committed to"
         return self._findings.require("updates", same, otherwise, step, code=Code.WRONG_STATE)
 
     # ---- one step
@@ -247,9 +248,9 @@ class Steps:
         wrong, shown = {lie.maker for lie in lies}, sum(not lie.is_hidden for lie in lies)
         if 2 * len(wrong) >= len(makers) > 2 * shown:
             findings.leave_open(
-                "gradients: in one step, half of them or more are wrong or hidden", code=Code.HIDDEN_MAJORITY
+                "gradients: in one step, half of them or more are invalid or hidden", code=Code.HIDDEN_MAJORITY
             )
-        otherwise = f"{shown} of {len(makers)} gradients that counted are wrong"
+        otherwise = f"{shown} of {len(makers)} included gradients are invalid"
         findings.require(
             "gradients of a step", 2 * shown < len(makers), otherwise, step, code=Code.WRONG_MAJORITY
         )

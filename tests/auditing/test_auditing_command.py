@@ -31,8 +31,10 @@ def test_the_first_line_names_verdict_level_and_head(
     head = run_once().blocks[-1].hash.hex()
     assert main(["audit", str(run_folder), "--head", f"0x{head}"]) == 0
     said = capsys.readouterr().out
-    assert said.splitlines()[0] == f"CLEAN at level 0, chain head {head}"
-    assert "no gradient" in said.splitlines()[1]
+    verdict, _, unchecked = said.splitlines()[0].partition(": ")
+    assert verdict == f"CLEAN at level 0, chain head {head}"
+    assert "no gradient" in unchecked
+    assert "--level 2" in unchecked
     assert "Of this run: its secrets were not encrypted" in said
     assert main(["audit", str(run_folder)]) == 0
     assert "chain head of this copy" in capsys.readouterr().out.splitlines()[0]
@@ -121,7 +123,7 @@ def test_a_certificate_says_what_nobody_can_prevent(
     said = capsys.readouterr().out
     assert all(sentence in said for sentence in CANNOT_BE_PREVENTED)
     assert "Chain and weights of this folder are the certified ones." in said
-    assert "computed again: 0 of 6" in said
+    assert "Recomputed steps: 0 of 6" in said
     assert "has not compared" in said
     certified = said[said.index("Signed by") :]
     assert "Of this run: its secrets were not encrypted" in certified  # not only the auditor is told
@@ -260,7 +262,7 @@ def test_a_certificate_says_in_how_many_steps_lies_were_looked_for(
     certificate = certify(audit(publish(tmp_path / "run", result), 1, steps=2), Keypair.from_seed(b"auditor"))
     (tmp_path / "certificate.json").write_text(as_file(certificate))
     assert main(["verify-certificate", str(tmp_path / "certificate.json")]) == 3
-    assert "computed again (2 of " in capsys.readouterr().out
+    assert "recomputed steps (2 of " in capsys.readouterr().out
 
 
 def test_a_run_with_lies_is_certified_as_that(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:

@@ -69,7 +69,7 @@ def test_only_the_real_head_shows_that_the_contracts_were_run_rightly(run_folder
     without, with_head = (meaning_of({**record, "head_compared": is_real})[0] for is_real in (None, True))
     assert "contracts" in with_head
     assert "contracts" not in without
-    assert "honest peers had these weights" in with_head
+    assert "honest peers held these weights" in with_head
 
 
 class Huge(Byzantine):

@@ -77,9 +77,9 @@ def test_the_model_without_lies_is_the_one_that_honest_peers_train(compression: 
 def test_a_model_that_was_swapped_is_not_compared_with_one_without_lies(tmp_path: Path) -> None:
     """That read as if the lies had ruined it."""
     folder = publish(tmp_path / "run", build_run("adversaries=[{name: sign_flip, count: 1}]").run())
-    assert "without lies" in quality_of(as_record(audit(folder, 2)))[0]
+    assert "without the attack" in quality_of(as_record(audit(folder, 2)))[0]
     np.save(folder / "model.npy", np.zeros_like(np.load(folder / "model.npy")))
-    assert "without lies" not in quality_of(as_record(audit(folder, 2)))[0]
+    assert "without the attack" not in quality_of(as_record(audit(folder, 2)))[0]
 
 
 class Unheard(Byzantine):
@@ -168,7 +168,7 @@ def test_lies_can_also_make_a_model_seem_better(tmp_path: Path) -> None:
         for name, more in (("calm", ()), ("attacked", (liars,)))
     )
     assert attacked.tested.right > calm.tested.right + 0.02
-    assert f"without lies, it would get {percent(calm.tested.right)}" in as_text(attacked)
+    assert f"without the attack, it would get {percent(calm.tested.right)}" in as_text(attacked)
 
 
 class Leaked(Poison):

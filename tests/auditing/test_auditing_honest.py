@@ -147,7 +147,7 @@ def test_wrong_gradients_are_listed_and_what_they_did(tmp_path: Path) -> None:
     assert {wrong.maker for wrong in outcome.wrong} == liars
     assert 0 < outcome.effect < 0.5
     assert outcome.findings.derived["verdicts"] >= len(outcome.banned) > 0
-    told = f"{len(outcome.wrong)} wrong gradients. They moved the weights by {percent(outcome.effect)} "
+    told = f"{len(outcome.wrong)} invalid gradients. They moved the weights by {percent(outcome.effect)} "
     assert told in as_text(outcome).splitlines()[1]
 
 

@@ -283,7 +283,7 @@ def test_an_honest_peer_whose_remainder_somebody_deletes(tmp_path: Path) -> None
     write_records(folder / "remainders.bin", kept)
     outcome = audit(folder, 2)
     assert [(one.step, one.maker, one.is_hidden) for one in outcome.wrong] == [(2, 3, True)]
-    assert "1 wrong or hidden gradient." in as_text(outcome)
+    assert "1 invalid or hidden gradient." in as_text(outcome)
 
 
 @pytest.mark.parametrize("more", [(), REMAINDERS[:1]])

@@ -92,6 +92,7 @@ def test_another_machine_makes_the_same_draws_and_is_not_judged(
     outcome = audit(folder, 2)
     assert outcome.verdict == "not derived"
     assert left_open(outcome)[0] == "other_arithmetic"
+    assert "protocol.arithmetic.name: portable" in as_text(outcome)
 
 
 def test_the_same_peers_make_the_blocks_on_another_machine(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -460,6 +461,7 @@ def test_other_arithmetic_gives_other_bits(run_folder: Path, monkeypatch: pytest
     outcome = audit(run_folder, 1)
     assert outcome.verdict == "not derived"
     assert left_open(outcome)[0] == "other_arithmetic"
+    assert "protocol.arithmetic.name: portable" in as_text(outcome)
 
 
 def test_other_training_data_are_no_violation(run_folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -23,6 +23,7 @@ from simdfl.crypto.hashing import sha256
 from simdfl.kernel.actor import Life
 from simdfl.network import Message, Traffic
 from simdfl.parameters import TICK_S
+from simdfl.peers.fetch import backoff
 from simdfl.protocols.verified.peer import Member
 
 ANCHOR_BYTES = 96
@@ -132,13 +133,13 @@ class Anchoring:
         transactions cost fees, up to the length of an epoch that uses every deadline. Gossip loses signatures
         during link outages, so retries are sent directly to all peers.
         """
-        peer, storage, pause_s = self._peer, self.base.storage, 3.0 * self.base.inclusion_s
+        peer, storage = self._peer, self.base.storage
+        pauses = backoff(3.0 * self.base.inclusion_s, storage.anchor_window_s() / SLOWEST_CLOCK)
         send: Callable[[Message], None] = peer.transport.broadcast
         while storage.anchored_epochs() <= epoch and peer.env.now <= storage.anchor_due_s():
             yield from self._anchor(epoch, content, send)
             send = partial(peer.transport.send_each, targets=range(peer.job.terms.n_peers))
-            yield peer.env.sleep(min(pause_s, 1.0 + max(0.0, storage.anchor_due_s() - peer.env.now)))
-            pause_s = min(2.0 * pause_s, storage.anchor_window_s() / SLOWEST_CLOCK)
+            yield peer.env.sleep(min(next(pauses), 1.0 + max(0.0, storage.anchor_due_s() - peer.env.now)))
 
     def _anchor_epoch(self, epoch: int, step: int) -> Life:
         """Anchor the block that opens `step`, the first step after an epoch."""
@@ -170,14 +171,24 @@ class Anchoring:
         body = anchor_body(sha256, root, roster, bans, amounts)
         message = peer.job.messenger.make(peer, "ANCHOR", epoch, None, ANCHOR_BYTES, body, Traffic.CHAIN)
         send(message)
-        yield peer.env.sleep(peer.turns_before("anchor", epoch) * self.base.inclusion_s)
-        if epoch in self.base.history.anchors:
-            return
-        signed = yield from self._signatures(epoch, body)
-        if signed and epoch not in self.base.history.anchors:
+        signed: dict[int, Message] = {}
+
+        def collect() -> Life:
+            if epoch not in self.base.history.anchors:
+                signed.update((yield from self._signatures(epoch, body)))
+
+        def post() -> None:
             signers = sorted(signed)
             call = (epoch, root, roster, bans, amounts, signers, [signed[who].signature for who in signers])
             self.base.submit("anchor", "anchor", *call, gas_limit=anchor_gas_limit(peer.job.terms.n_peers))
+
+        yield from peer.share_duty(
+            ("anchor", epoch),
+            lambda: signed and epoch not in self.base.history.anchors,
+            post,
+            slot_s=self.base.inclusion_s,
+            prepare=collect(),
+        )
 
     def _signatures(self, epoch: int, body: bytes) -> Life:
         """Collect a majority of signatures on one anchor; return none on timeout.

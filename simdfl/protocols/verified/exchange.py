@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
-from functools import cached_property
+from functools import cached_property, partial
 from itertools import cycle, islice
 from math import inf
 
@@ -18,6 +18,7 @@ from simdfl.kernel.actor import Life
 from simdfl.network import Message, Traffic
 from simdfl.network.flow.shares import ANSWERING_SLOWDOWN
 from simdfl.parameters import BACKLOG_SHARE, FIRST_REQUEST_PAUSES, STRAGGLER_FACTOR
+from simdfl.peers.fetch import fetch
 from simdfl.protocols.parts import own_first
 from simdfl.protocols.verified.job import Gradient, StepRecord
 from simdfl.protocols.verified.peer import Member
@@ -174,24 +175,25 @@ class Exchange:
         A majority holds each included gradient and stores it for the dispute window, so asking peers one after
         the other suffices.
         """
-        peer, search = self._peer, Search()
-        while missing := peer.missing_gradients(record.step, makers):
-            if peer.over.triggered or not self._is_kept(record.step) or peer.env.now >= until_s:
-                return False
-            if peer.has_gradients_at_s > peer.env.now and not self._is_awaited(record.step):
-                again_s = peer.has_gradients_at_s  # they may be in transit
-            else:
-                again_s = peer.env.now + self._ask(record, missing, search)
-            yield peer.inbox.collect(TOPIC, record.step, missing, min(until_s, again_s))
-        return True
+        peer, step = self._peer, record.step
+        return fetch(
+            peer.env,
+            missing=partial(peer.missing_gradients, step, makers),
+            ask=partial(self._ask, record, Search()),
+            arrival=partial(peer.inbox.collect, TOPIC, step),
+            gives_up=lambda: peer.over.triggered or not self._is_kept(step),
+            until_s=until_s,
+        )
 
-    def _ask(self, record: StepRecord, missing: list[int], search: Search) -> float:
-        """Request each missing gradient from the next peers; return how long to wait for responses.
+    def _ask(self, record: StepRecord, search: Search, missing: Sequence[int]) -> float:
+        """Request each missing gradient from the next peers; return until when to wait for responses.
 
         Byzantine peers may not respond. Once the step is over, the fan-out doubles with each attempt while the
         downlink has room for all responses, up to b + 1 peers, of which one is honest.
         """
         peer, is_over = self._peer, self._peer.newest_step > record.step
+        if peer.has_gradients_at_s > peer.env.now and not self._is_awaited(record.step):
+            return peer.has_gradients_at_s  # they may be in transit
         for maker in missing:
             if (maker, is_over) not in search.orders:
                 search.orders[maker, is_over] = self._whom_to_ask(record, maker, is_over)
@@ -201,7 +203,7 @@ class Exchange:
         pause_s = max(peer.chain.pause_s, 2.0 * peer.sending_s(self._size_bytes), answers_s)
         if is_over and 2 * search.at_once * answers_s <= pause_s / ANSWERING_SLOWDOWN:
             search.at_once = min(2 * search.at_once, peer.liars + 1)
-        return pause_s
+        return peer.env.now + pause_s
 
     def _whom_to_ask(self, record: StepRecord, maker: int, is_over: bool) -> Iterator[int]:
         """Return the endless sequence of peers to ask for a gradient.

@@ -7,6 +7,7 @@ resistance).
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from functools import partial
 
 from contracts_model import Phase
@@ -14,6 +15,7 @@ from simdfl.kernel.actor import Life
 from simdfl.network import Message, Traffic
 from simdfl.network.flow.shares import ANSWERING_SLOWDOWN
 from simdfl.parameters import FAR_BEHIND, PROMPT_ONCE_IN
+from simdfl.peers.fetch import fetch
 from simdfl.protocols.training import ModelState
 from simdfl.protocols.verified.beacon.state import Beacon
 from simdfl.protocols.verified.job import MembershipPlan, StepRecord
@@ -209,21 +211,31 @@ class Membership:
 
         With `is_for_newest`, give up when the next step opens.
         """
-        peer, newest = self._peer, self._peer.newest_step
-        others = peer.shuffled(peer.history.seated, "ask for weights", step)
-        for other in sorted(others, key=self._tried.__contains__):
-            self._wanted.add(step)  # a voter still needs it after requesting a newer one
-            self._requests.ask(other, "STATE?", "STATE", step)
-            got = yield peer.inbox.collect("STATE", step, 1, peer.env.now + self._patience_s())
-            if not got.complete and peer.inbox.taken[other, "STATE", step, other]:  # in transit
-                yield peer.inbox.collect("STATE", step, 1, peer.free_at_s)
-            if (state := self._arrived(step)) is not None:
-                self._tried.clear()
-                return state
-            self._tried.add(other)
-            if is_for_newest and peer.newest_step > newest:
-                break
-        return None
+        peer, newest, asked = self._peer, self._peer.newest_step, list[int]()
+
+        def attempts() -> Iterator[float]:
+            others = peer.shuffled(peer.history.seated, "ask for weights", step)
+            for other in sorted(others, key=self._tried.__contains__):
+                asked.append(other)
+                self._wanted.add(step)  # a voter still needs it after requesting a newer one
+                self._requests.ask(other, "STATE?", "STATE", step)
+                yield peer.env.now + self._patience_s()
+                if peer.inbox.taken[other, "STATE", step, other]:  # in transit
+                    yield peer.free_at_s
+                self._tried.add(other)
+                if is_for_newest and peer.newest_step > newest:
+                    return
+
+        times_s = attempts()
+        has_arrived = yield from fetch(
+            peer.env,
+            missing=lambda: [] if asked and self._arrived(step) is not None else [step],
+            ask=lambda _: next(times_s, None),
+            arrival=lambda _, at_s: peer.inbox.collect("STATE", step, 1, at_s),
+        )
+        if has_arrived:
+            self._tried.clear()
+        return self._arrived(step) if has_arrived else None
 
     def _arrived(self, step: int) -> ModelState | None:
         """Return the confirmed checkpoint of a step, if it has arrived or was computed locally by now."""

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 from contracts_model.rewards import payout_digest
 from simdfl.crypto.hashing import sha256
 from simdfl.kernel.actor import Life
@@ -49,7 +51,7 @@ class Payout:
         agreed = yield peer.inbox.collect("chain:ContributionAgreed", round_, 1)
         if agreed.messages[0].fields["digest"] != body:
             return
-        yield peer.env.sleep(peer.turns_before("pay", round_) * peer.turn_s)
-        if not peer.chain.storage.is_paid(round_):
-            gas_limit = peer.chain.gas_limit(len(amounts))
-            peer.chain.submit("rewards", "pay", round_, amounts, gas_limit=gas_limit)
+        pay = partial(
+            peer.chain.submit, "rewards", "pay", round_, amounts, gas_limit=peer.chain.gas_limit(len(amounts))
+        )
+        yield from peer.share_duty(("pay", round_), lambda: not peer.chain.storage.is_paid(round_), pay)

@@ -264,6 +264,31 @@ class Member(Peer):
         order = self.secrets.stream("order", *occasion).permutation(sorted(others)).tolist()
         return [other for other in order if other != self.index]
 
+    def share_duty(
+        self,
+        task: tuple[str | int, ...],
+        is_needed: Callable[[], object],
+        send: Callable[[], object],
+        *,
+        after_s: float = 0.0,
+        slot_s: float | None = None,
+        prepare: Life | None = None,
+        is_timeout: bool = False,
+    ) -> Life:
+        """Send a transaction that any peer may send, if it is still needed in the own back-off slot for `task`.
+
+        The slots begin `after_s` from now and last `slot_s`, by default :attr:`turn_s`. `prepare` runs when the
+        own one has come. A timeout waits on the chain's clock, and is repeated in case every transaction failed.
+        """
+        wait_s = after_s + self.turns_before(*task) * (self.turn_s if slot_s is None else slot_s)
+        yield from self.chain.sleep(wait_s) if is_timeout else [self.env.sleep(wait_s)]
+        yield from prepare or ()
+        while is_needed():
+            send()
+            if not is_timeout:
+                return
+            yield self.env.sleep(self.job.terms.vote_s)
+
     def call_for_all(
         self, number: int, is_needed: Callable[[], bool], gas_limit: int, function: str, *args: Any
     ) -> Life:
@@ -276,13 +301,19 @@ class Member(Peer):
         back-off slots are longer, and a peer submits only when its earlier transactions have left.
         """
         chain = self.chain
-        sending_s = chain.profile.sending_s(len(chain.calldata("beacon", function, *args)))
-        begins_s = number // max(1, chain.profile.gas_limit // gas_limit) * self.chain.block_time_s
-        yield self.env.sleep(begins_s + self.turns_before(function, number) * (self.turn_s + sending_s))
-        while self.env.now < chain.busy_until_s:
-            yield self.env.until_time(chain.busy_until_s)
-        if is_needed() and not self.over.triggered:
-            self.chain.submit("beacon", function, *args, gas_limit=gas_limit, is_needed=is_needed)
+
+        def until_earlier_ones_have_left() -> Life:
+            while self.env.now < chain.busy_until_s:
+                yield self.env.until_time(chain.busy_until_s)
+
+        yield from self.share_duty(
+            (function, number),
+            lambda: is_needed() and not self.over.triggered,
+            lambda: chain.submit("beacon", function, *args, gas_limit=gas_limit, is_needed=is_needed),
+            after_s=number // max(1, chain.profile.gas_limit // gas_limit) * chain.block_time_s,
+            slot_s=self.turn_s + chain.profile.sending_s(len(chain.calldata("beacon", function, *args))),
+            prepare=until_earlier_ones_have_left(),
+        )
 
     def happens(self, event: str, slot: int, need: int | Collection[int] = 1) -> Life:
         """Wait for a contract event; return whether it came before the end of the job."""

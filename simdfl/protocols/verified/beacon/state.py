@@ -19,6 +19,7 @@ from simdfl.errors import CryptoError
 from simdfl.kernel.actor import Life
 from simdfl.network import Message
 from simdfl.network.flow.shares import ANSWERING_SLOWDOWN
+from simdfl.peers.fetch import backoff, fetch
 from simdfl.protocols.verified.peer import Member
 from simdfl.protocols.verified.requests import Requests
 
@@ -222,15 +223,23 @@ class Beacon:
         those that it asked, and those accept that have requested them too. This keeps them available if the only
         honest holder confirms them and then goes offline.
         """
-        peer, wait_s = self.peer, self.peer.chain.pause_s
+        peer, pauses = self.peer, backoff(self.peer.chain.pause_s)
         receivers = peer.history.receivers[epoch] if holder is None else [holder]
         others = [other for other in receivers if other != peer.index]
-        while self.dealt_by(dealer, epoch) is None and peer.env.now < until_s and not peer.over.triggered:
+
+        def missing() -> list[int]:
+            return [] if self.dealt_by(dealer, epoch) else [dealer]
+
+        def ask(_: object) -> float:
             for other in others:
                 self._requests.ask(other, "DEALING?", "DEALING", epoch, dealer)
-            again_s = min(until_s, peer.env.now + wait_s)
-            yield peer.inbox.collect("DEALING", epoch, {dealer}, again_s) | peer.over
-            wait_s *= 2.0
+            return peer.env.now + next(pauses)
+
+        def arrival(dealers: Sequence[int], at_s: float) -> object:
+            return peer.inbox.collect("DEALING", epoch, set(dealers), at_s) | peer.over
+
+        if missing():
+            yield from fetch(peer.env, missing, ask, arrival, lambda: peer.over.triggered, until_s)
             if message := peer.inbox.peek("DEALING", epoch).get(dealer):
                 for other in peer.shuffled(others, "offer dealings", epoch, dealer):
                     self._requests.answer(other, message)

@@ -175,21 +175,26 @@ class Court:
         lots_open = lot_output(case["step"])
         if peer.newest_step < lots_open:
             yield from peer.happens("StepOpened", lots_open)
-        yield from peer.chain.sleep(peer.tick_s + peer.turns_before("close", number) * peer.turn_s)
-        while peer.chain.storage.hearing_ends_s(number) == hearing["deadline"]:
-            peer.chain.insist("court", "close", number)
-            yield peer.env.sleep(peer.job.terms.vote_s)  # retry in case every transaction failed
+        yield from peer.share_duty(
+            ("close", number),
+            lambda: peer.chain.storage.hearing_ends_s(number) == hearing["deadline"],
+            lambda: peer.chain.insist("court", "close", number),
+            after_s=peer.tick_s,
+            is_timeout=True,
+        )
 
     # ---- challenges
 
     def _ask_for_checks(self, unchecked: dict[str, Any]) -> Life:
         """Open disputes on gradients whose validators did not attest, in back-off order."""
         peer, step = self._peer, unchecked["step"]
-        yield peer.env.sleep(peer.turns_before("check", step) * peer.turn_s)
-        for suspect in read_mask(unchecked["suspects"]):
-            is_heard = peer.chain.storage.is_disputed(step, suspect)
-            if not is_heard and not peer.history.banned & {suspect, peer.index}:
-                peer.chain.submit("court", "check", step, suspect)
+
+        def check_all() -> None:
+            for suspect in read_mask(unchecked["suspects"]):
+                if not peer.chain.storage.is_disputed(step, suspect) and suspect not in peer.history.banned:
+                    peer.chain.submit("court", "check", step, suspect)
+
+        yield from peer.share_duty(("check", step), lambda: peer.index not in peer.history.banned, check_all)
 
     def accuse_falsely(self, record: StepRecord) -> None:
         """Submit the behaviour's unfounded challenges."""

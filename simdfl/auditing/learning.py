@@ -32,9 +32,9 @@ from simdfl.learning.partitioners import Partition
 from simdfl.learning.pretrained.hub import MissingExtra
 from simdfl.learning.sampling import batch_seed
 from simdfl.learning.states import shared_states
+from simdfl.learning.streams import learning_rng
 from simdfl.learning.task import first_weights, load_task
 from simdfl.notices import collecting
-from simdfl.rng import Rng
 from simdfl.scenario.declared import learning_rate
 
 
@@ -145,7 +145,7 @@ def rebuild(
     hashes = manifest.get("code", None if by_name else {})
     with _setting_up():
         section = with_provided(settings.learning, published.folder, provided, hashes)
-        data, partition, model = load_task(section, published.terms.n_peers, Rng(settings.seed))
+        data, partition, model = load_task(section, published.terms.n_peers, learning_rng(settings))
     if model.base_hashes != manifest.get("base", {}):
         raise Unusable(
             "the pretrained model here has other files than the manifest binds; give the run's with --base",
@@ -174,7 +174,7 @@ def set_up(published: Published, findings: Findings, provided: Provided | None =
         If that is not possible here: other arithmetic, data that are not here, or settings that make no sense.
     """
     manifest, settings = published.manifest, published.settings
-    section, rng = settings.learning, Rng(settings.seed)
+    section, rng = settings.learning, learning_rng(settings)
     declared = manifest["arithmetic"]
     try:
         backend.start_as_declared(declared)
@@ -197,11 +197,15 @@ def set_up(published: Published, findings: Findings, provided: Provided | None =
     with _setting_up():
         is_tolerant, kind = settings.protocol.arithmetic.name == "tolerant", section.optimiser
         rate = learning_rate(settings)
-        optimiser = make_optimiser(kind.name, kind.params, rate, is_portable=is_tolerant)
-        local_steps = make_local_steps(section.local_steps, by_stretches=is_tolerant)
+        optimiser = make_optimiser(
+            kind.name, kind.params, rate, is_portable=is_tolerant, is_interpreted=model.is_portable
+        )
+        local_steps = make_local_steps(
+            section.local_steps, by_stretches=is_tolerant, is_interpreted=model.is_portable
+        )
         states = shared_states(model.n_parameters)
         engine = GradientEngine(model, data, section.batch_size, states=states, local_steps=local_steps)
-        packing = make_packing(section.compression, model.n_parameters)
+        packing = make_packing(section.compression, model.n_parameters, model.is_portable)
         params = first_weights(section, model, rng)
     initial = State(params, optimiser.init(params))
     learning = Learning(engine, packing, optimiser, initial, settings.protocol, partition)

@@ -18,11 +18,12 @@ With rounds of local steps (:mod:`~simdfl.learning.local_steps`) a value is what
 and stands wherever a gradient does.
 
 Bits depend on ``model.lanes``, `own_states`, `batch_size`, the device and the number of threads: these
-belong in the run's arithmetic class.
+belong in the run's arithmetic class. Those of a portable model depend on `batch_size` alone.
 """
 
 from __future__ import annotations
 
+import math
 from collections import OrderedDict
 from collections.abc import Sequence
 from itertools import count, islice
@@ -262,6 +263,10 @@ class GradientEngine:
 
     def _loss_on(self, params: np.ndarray, x: np.ndarray, y: np.ndarray) -> float:
         model = for_inference(self.model, params, self.dataset)
+        if model.is_portable:
+            pieces = in_pieces(x, y, model.scored_together)
+            losses = [len(piece[1]) * float(kernels.portable_loss(model, params, *piece)) for piece in pieces]
+            return math.fsum(losses) / len(y)
         size = model.scored_together if model.base_hashes else len(y)  # pieces change the last bits of a reward
         return _score(model, params, in_pieces(x, y, size))[1]
 
@@ -297,6 +302,16 @@ class GradientEngine:
         [(place, _)] = self._lanes.deal(slots)
         first, second = (np.asarray(self._lanes.launch(self.model, slots, place)[1]) for _ in range(2))
         return np.array_equal(first.view(np.uint32), second.view(np.uint32))
+
+    def require_portable_rules(self, params: np.ndarray) -> None:
+        """Try a portable model at weights (d,), so that a primitive without a rule is refused before the run."""
+        if self.model.is_portable:
+            slots = [self._new_slot(self.put(params), batch_seed(b"self-test", 0, 0), None, None)]
+            [(place, _)] = self._lanes.deal(slots)
+            self._lanes.launch(self.model, slots, place)
+            if self.model.takes_key:  # a module may compute otherwise in inference
+                batch = self.dataset.x_test[:1], self.dataset.y_test[:1]
+                kernels.portable_loss.trace(for_inference(self.model, params, self.dataset), params, *batch)
 
     def keep_first_bits(self, params: np.ndarray) -> bool:
         """From now on give every recomputation the first bits, see :mod:`~simdfl.learning.repeats`.

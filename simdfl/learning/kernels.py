@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import nullcontext
-from functools import partial, wraps
+from functools import partial, update_wrapper, wraps
 from typing import Any
 
 import jax
@@ -19,6 +19,8 @@ from jax import Array
 from simdfl.learning import losses
 from simdfl.learning.backend import full_precision
 from simdfl.learning.model import Model
+from simdfl.learning.portable import autodiff
+from simdfl.learning.portable.compiling import Program
 
 
 def kernel(function: Callable[..., Any]) -> Any:
@@ -32,6 +34,31 @@ def kernel(function: Callable[..., Any]) -> Any:
     return jax.jit(traced)
 
 
+class AuditedKernel:
+    """A :func:`kernel` whose results an audit reproduces; for a portable model it computes portably.
+
+    Its function is then given the interpreter as ``interpret``.
+    """
+
+    def __init__(self, function: Callable[..., Any]) -> None:
+        update_wrapper(self, function)
+        self._plain = kernel(function)
+
+        def interpreted(interpret: Any, model: Model, arrays: Any, more: dict[str, Any]) -> Any:
+            return function(model, *arrays, **more, interpret=interpret)
+
+        self.portable = Program(interpreted, freezes_first=True)
+
+    def __call__(self, model: Model, *arrays: Any, **more: Any) -> Any:
+        """Return the function's result in the model's arithmetic."""
+        if model.is_portable:
+            return self.portable(model, arrays, more)
+        return self._plain(model, *arrays, **more)
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._plain, name)
+
+
 def cross_entropy(model: Model, pieces: tuple[Array, ...], x: Array, y: Array) -> Array:
     """Return the mean negative log-likelihood of what should follow, of labels y : (batch,) in most models."""
     return losses.cross_entropy(model.apply_pieces(pieces, x), model.targets(x, y))
@@ -43,9 +70,15 @@ def training_loss(model: Model, pieces: tuple[Array, ...], x: Array, y: Array, k
     return model.objective.mean(model.apply_training(pieces, x, key), model.targets(x, y))
 
 
-@kernel
+@AuditedKernel
 def shared_gradients(
-    model: Model, params: Array, data: Array, indices: Array, labels: Array, keys: Array | None = None
+    model: Model,
+    params: Array,
+    data: Array,
+    indices: Array,
+    labels: Array,
+    keys: Array | None = None,
+    interpret: Any = None,
 ) -> tuple[Array, Array]:
     """Compute K gradients at one common state.
 
@@ -59,37 +92,58 @@ def shared_gradients(
     labels : (K, batch) int32, or (K, batch, …) float32
     keys : (K, 2) uint32, optional
         For a model that takes a key.
+    interpret : Interpreter, optional
+        See :class:`AuditedKernel`.
 
     Returns
     -------
     losses : (K,) float32
     gradients : (K, d) float32
     """
-    return _lanes(model, model.unflatten(params), None, data[indices], labels, keys)
+    return _lanes(model, model.unflatten(params), None, data[indices], labels, keys, interpret)
 
 
-@kernel
+@AuditedKernel
 def own_gradients(
-    model: Model, params: Array, data: Array, indices: Array, labels: Array, keys: Array | None = None
+    model: Model,
+    params: Array,
+    data: Array,
+    indices: Array,
+    labels: Array,
+    keys: Array | None = None,
+    interpret: Any = None,
 ) -> tuple[Array, Array]:
     """Compute K gradients, each at its own state, params : (K, d); the rest as above."""
-    return _lanes(model, jax.vmap(model.unflatten)(params), 0, data[indices], labels, keys)
+    return _lanes(model, jax.vmap(model.unflatten)(params), 0, data[indices], labels, keys, interpret)
 
 
-@kernel
+@AuditedKernel
 def given_gradients(
-    model: Model, params: tuple[Array, ...], x: Array, labels: Array, keys: Array | None = None
+    model: Model,
+    params: tuple[Array, ...],
+    x: Array,
+    labels: Array,
+    keys: Array | None = None,
+    interpret: Any = None,
 ) -> tuple[Array, Array]:
     """Compute K gradients, each at its own state and on records of its own, x : (K, batch, *shape)."""
     pieces = [model.unflatten(flat) for flat in params]
     stacked = tuple(jnp.stack(same) for same in zip(*pieces))
-    return _lanes(model, stacked, 0, x, labels, keys)
+    return _lanes(model, stacked, 0, x, labels, keys, interpret)
 
 
 def _lanes(
-    model: Model, pieces: tuple[Array, ...], axis: int | None, x: Array, y: Array, keys: Array | None
+    model: Model,
+    pieces: tuple[Array, ...],
+    axis: int | None,
+    x: Array,
+    y: Array,
+    keys: Array | None,
+    interpret: Any,
 ) -> tuple[Array, Array]:
     gradient: Any = jax.value_and_grad(partial(training_loss, model))
+    if interpret is not None:
+        gradient = interpret(autodiff.value_and_grad(partial(training_loss, model)))
     if len(y) == 1:  # no vmap: it makes convolutions slow on a CPU
         only = pieces if axis is None else tuple(piece[0] for piece in pieces)
         loss, parts = gradient(only, x[0], y[0], None if keys is None else keys[0])
@@ -110,6 +164,14 @@ def score(model: Model, params: Array, x: Array, y: Array) -> tuple[Array, Array
     return jnp.mean(right), model.objective.mean(logits, wanted)
 
 
+@partial(Program, freezes_first=True)
+def portable_loss(interpret: Any, model: Model, params: Array, x: Array, y: Array) -> Array:
+    """Return the mean loss of :func:`score` in portable arithmetic."""
+    return interpret(lambda flat, x, y: model.objective.mean(model.apply(flat, x), model.targets(x, y)))(
+        params, x, y
+    )
+
+
 @kernel
 def agreement(model: Model, params: Array, x: Array, y: Array) -> Array:
     """Return the share of records x : (n, *shape) for which params (d,) name the label y : (n,)."""
@@ -122,7 +184,8 @@ def predict(model: Model, params: Array, x: Array, position: Array | None = None
     return model.logits_at(params, x, position)
 
 
-@kernel
-def calibrate(model: Model, params: Array, x: Array) -> Model:
+@AuditedKernel
+def calibrate(model: Model, params: Array, x: Array, interpret: Any = None) -> Model:
     """Return the model with the running statistics that params (d,) give on x : (n, *shape)."""
-    return model.calibrated(model.unflatten(params), x)
+    calibrated: Callable[..., Model] = model.calibrated if interpret is None else interpret(model.calibrated)
+    return calibrated(model.unflatten(params), x)

@@ -26,11 +26,19 @@ from simdfl.learning import kernels
 from simdfl.learning.backend import optional_environment, xla_flags
 from simdfl.learning.data import Dataset
 from simdfl.learning.handles import Slot
-from simdfl.learning.local_steps import LocalSteps, begin_steps, make_step
+from simdfl.learning.local_steps import (
+    LocalSteps,
+    begin_portable_steps,
+    begin_steps,
+    make_portable_step,
+    make_step,
+)
 from simdfl.learning.model import Model
+from simdfl.learning.portable.compiling import portable
 from simdfl.learning.states import OwnStates, SharedStates, Vector
 
 COUNT_FLAG = "--xla_force_host_platform_device_count"
+_subtract_portably = portable(jnp.subtract)
 
 
 def arithmetic_flags() -> str:
@@ -177,7 +185,12 @@ class Lanes:
             lanes = np.arange(model.lanes * steps * self._batch_size, dtype=np.int32)
             indices = np.swapaxes(lanes.reshape(model.lanes, steps, -1), 0, 1)
         optimiser = local_steps.optimiser
-        params, states, total = begun.copy(), begin_steps(optimiser, begun), jnp.zeros(model.lanes)
+        begin, advance, subtract = (
+            (begin_portable_steps, make_portable_step, _subtract_portably)
+            if optimiser.is_interpreted
+            else (begin_steps, make_step, jnp.subtract)
+        )
+        params, states, total = begun.copy(), begin(optimiser, begun), jnp.zeros(model.lanes)
         for slot in slots:
             if slot.begun is not None:
                 states = jax.tree.map(partial(_put_lane, slot.lane), states, slot.begun)
@@ -185,12 +198,12 @@ class Lanes:
             losses, gradients = kernels.own_gradients(
                 model, params, data, indices[step], labels[step], keys[step]
             )
-            params, states = make_step(optimiser, params, states, gradients)
+            params, states = advance(optimiser, params, states, gradients)
             total += losses
         if local_steps.keeps_moments:
             for slot in slots:
                 slot.moments = jax.tree.map(itemgetter(slot.lane), states)
-        return total / steps, begun - params
+        return total / steps, subtract(begun, params)
 
     def _records(self, place: int) -> Array:
         if place not in self._data:

@@ -10,9 +10,10 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 import jax
-import jax.numpy as jnp
 import numpy as np
 from jax import Array
+
+from simdfl.learning.portable import functions
 
 KERNEL = 3
 POOL = 2
@@ -95,4 +96,4 @@ def pool(x: Array) -> Array:
     batch, height, width, channels = x.shape
     high, wide = height // POOL, width // POOL
     blocks = x[:, : high * POOL, : wide * POOL].reshape(batch, high, POOL, wide, POOL, channels)
-    return jnp.mean(blocks, axis=(2, 4))
+    return functions.mean(blocks, axis=(2, 4))

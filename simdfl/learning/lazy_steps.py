@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from functools import partial
+from operator import itemgetter
 from typing import Any
 
 import jax
@@ -16,6 +17,7 @@ import numpy as np
 
 from simdfl.learning.handles import GradientHandle
 from simdfl.learning.optimisers import Optimiser, OptState
+from simdfl.learning.portable.compiling import Program
 
 
 @dataclass(eq=False)
@@ -69,7 +71,8 @@ class StepEngine:
         filled = handles + handles[:1] * (self._lanes - len(handles))
         gradients = tuple(handle.gradient.value() for handle in filled)
         states, params = zip(*((handle.opt_state, handle.params) for handle in filled))
-        results = _steps(self._optimiser, gradients, states, params)
+        steps = _portable_steps if self._optimiser.is_interpreted else _steps
+        results = steps(self._optimiser, gradients, states, params)
         for handle, (change, opt_state) in zip(handles, results):
             handle.result = np.asarray(change), opt_state
 
@@ -79,3 +82,10 @@ def _steps(
     optimiser: Optimiser, gradients: tuple[jax.Array, ...], states: tuple[OptState, ...], params: tuple[Any, ...]
 ) -> list[tuple[Any, OptState]]:
     return [optimiser.change(*lane) for lane in zip(gradients, states, params)]
+
+
+@Program
+def _portable_steps(interpret: Any, optimiser: Optimiser, *lanes: tuple[Any, ...]) -> list[tuple[Any, OptState]]:
+    stacked = jax.tree.map(lambda *same: jax.numpy.stack(same), *zip(*lanes))
+    results = jax.vmap(interpret(optimiser.change))(*stacked)
+    return [jax.tree.map(itemgetter(lane), results) for lane in range(len(lanes[0]))]

@@ -14,6 +14,7 @@ from jax import Array
 from simdfl.errors import UserError
 from simdfl.learning.layers import POOL
 from simdfl.learning.model import Model, require_positive
+from simdfl.learning.portable import functions
 
 SIDE = 5
 """Pixels along a side of a convolution's kernel."""
@@ -74,8 +75,8 @@ class LeNet(Model):
             x = jax.lax.conv_general_dilated(
                 x, weight, (1, 1), "VALID", dimension_numbers=("NHWC", "HWIO", "NHWC")
             )
-            x = jax.nn.relu(_max_pool(x) + bias)  # both commute with the maximum, and have less to do
-        x = jax.nn.relu(x.reshape(len(x), -1) @ pieces[4] + pieces[5])
+            x = functions.relu(_max_pool(x) + bias)  # both commute with the maximum, and have less to do
+        x = functions.relu(x.reshape(len(x), -1) @ pieces[4] + pieces[5])
         return x @ pieces[6] + pieces[7]
 
 

@@ -21,6 +21,7 @@ import optax
 from jax import Array
 
 from simdfl.learning.optimisers import Optimiser, fraction
+from simdfl.learning.portable.compiling import Program
 from simdfl.plugins.registry import bind, check_made, find
 
 
@@ -120,11 +121,12 @@ LOCAL_OPTIMISERS: dict[str, Callable[..., optax.GradientTransformation]] = {
 
 
 def make_local_steps(
-    section: Any, *, keeps_moments: bool = False, by_stretches: bool = False
+    section: Any, *, keeps_moments: bool = False, by_stretches: bool = False, is_interpreted: bool = False
 ) -> LocalSteps | None:
     """Return what the settings ``learning.local_steps`` ask for; None is one gradient.
 
     Rounds go `by_stretches` where devices differ and somebody checks; ``keeps_moments`` is for where nobody does.
+    With `is_interpreted`, the optimiser computes in portable arithmetic.
     """
     if section is None:
         return None
@@ -132,7 +134,8 @@ def make_local_steps(
     factory: Any = find(f"{where}.name", chosen.name, LOCAL_OPTIMISERS)
     rule = bind(f"{where}.params", factory, chosen.params, {"learning_rate": chosen.learning_rate})
     check_made(where, chosen.name, rule, optax.GradientTransformation, "an optax transformation")
-    optimiser, stretches = Optimiser(str(chosen.name), rule), section.stretches if by_stretches else 1
+    optimiser = Optimiser(str(chosen.name), rule, is_interpreted=is_interpreted)
+    stretches = section.stretches if by_stretches else 1
     return LocalSteps(section.count // stretches, optimiser, keeps_moments, stretches)
 
 
@@ -145,9 +148,21 @@ def begin_steps(optimiser: Optimiser, params: Array) -> Any:
 @partial(jax.jit, static_argnames="optimiser", donate_argnames=("params", "states"))
 def make_step(optimiser: Optimiser, params: Array, states: Any, gradients: Array) -> tuple[Array, Any]:
     """Make one step in every lane; params, gradients : (K, d)."""
+    return jax.vmap(partial(_step, optimiser))(params, states, gradients)
 
-    def step(params: Array, state: Any, gradient: Array) -> tuple[Array, Any]:
-        change, state = optimiser.rule.update(gradient, state, params)
-        return params + change, state
 
-    return jax.vmap(step)(params, states, gradients)
+@Program
+def begin_portable_steps(interpret: Any, optimiser: Optimiser, params: Array) -> Any:
+    """Return what :func:`begin_steps` does, in portable arithmetic."""
+    return jax.vmap(interpret(optimiser.rule.init))(params)
+
+
+@Program
+def make_portable_step(interpret: Any, optimiser: Optimiser, *lanes: Any) -> tuple[Array, Any]:
+    """Return what :func:`make_step` does, in portable arithmetic."""
+    return jax.vmap(interpret(partial(_step, optimiser)))(*lanes)
+
+
+def _step(optimiser: Optimiser, params: Array, state: Any, gradient: Array) -> tuple[Array, Any]:
+    change, state = optimiser.rule.update(gradient, state, params)
+    return params + change, state

@@ -13,10 +13,10 @@ from typing import Any
 import jax
 import jax.numpy as jnp
 import numpy as np
-import optax
 from jax import Array
 
 from simdfl.errors import wrong_return
+from simdfl.learning.portable import functions
 from simdfl.plugins.registry import bind_rest, find, is_own
 
 Metrics = Callable[[np.ndarray, np.ndarray], dict[str, float]]
@@ -46,17 +46,17 @@ class Loss:
 
 def cross_entropy(logits: Array, labels: Array) -> Array:
     """Return the mean softmax cross-entropy, nats, of logits (…, classes) and integer labels (…)."""
-    return -jnp.mean(jnp.take_along_axis(jax.nn.log_softmax(logits), labels[..., None], axis=-1))
+    return functions.mean_cross_entropy(logits, labels)
 
 
 def squared_error(outputs: Array, targets: Array) -> Array:
     """Return the mean squared error of outputs (batch, k) and targets (batch, k) or (batch,)."""
-    return jnp.mean(jnp.square(outputs - targets.reshape(outputs.shape)))
+    return functions.mean(jnp.square(outputs - targets.reshape(outputs.shape)))
 
 
 def multi_label(logits: Array, targets: Array) -> Array:
     """Return the mean sigmoid cross-entropy, nats, of logits (batch, k) and targets of 0 and 1."""
-    return jnp.mean(optax.sigmoid_binary_cross_entropy(logits, targets.reshape(logits.shape)))
+    return functions.mean(functions.sigmoid_cross_entropy(logits, targets.reshape(logits.shape)))
 
 
 def regression_metrics(outputs: np.ndarray, targets: np.ndarray) -> dict[str, float]:
@@ -124,6 +124,6 @@ def make_loss(section: Any) -> Loss:
         value = function(outputs, targets[:, None] if is_column else targets)
         if not isinstance(value, jax.Array) or value.shape[:1] not in ((), outputs.shape[:1]):
             raise wrong_return(function, value, "a number, or one for each sample, computed with jax.numpy")
-        return jnp.mean(value)
+        return functions.mean(value)
 
     return Loss(mean, TASKS[section.task])

@@ -61,6 +61,9 @@ class Model(ABC):
         What the forward and backward pass compute in: ``float32`` or ``bfloat16``.
     objective : Loss
         What training minimises; a run sets it from ``learning.loss``.
+    is_portable : bool
+        Whether gradients are computed in :mod:`~simdfl.learning.portable` arithmetic; a run sets it from
+        ``protocol.arithmetic.name``.
     """
 
     name: str
@@ -69,6 +72,7 @@ class Model(ABC):
     lanes: int
     precision: str
     objective: Loss = field(default=LOSSES["cross_entropy"], kw_only=True, repr=False)
+    is_portable: bool = field(default=False, kw_only=True, repr=False)
 
     reads_text: ClassVar[bool] = False
 

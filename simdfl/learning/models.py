@@ -12,7 +12,6 @@ from dataclasses import dataclass, replace
 from itertools import pairwise
 from typing import Any
 
-import jax
 import jax.numpy as jnp
 import numpy as np
 from jax import Array
@@ -22,15 +21,16 @@ from simdfl.learning.layers import POOL, Conv, Dense, Layer, draw_he, pool
 from simdfl.learning.lenet import lenet
 from simdfl.learning.model import Model, require_positive
 from simdfl.learning.modules.making import Shape, framework_of, makes_module, module_model
+from simdfl.learning.portable import functions
 from simdfl.learning.pretrained.lora import pretrained
 from simdfl.learning.resnet import resnet18
 from simdfl.learning.transformer import transformer
 from simdfl.plugins.registry import bind, check_made, find
 
 ACTIVATIONS: dict[str, Callable[[Array], Array]] = {
-    "relu": jax.nn.relu,
+    "relu": functions.relu,
     "tanh": jnp.tanh,
-    "gelu": jax.nn.gelu,
+    "gelu": functions.gelu,
 }
 
 

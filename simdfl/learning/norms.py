@@ -6,6 +6,8 @@ import jax
 import jax.numpy as jnp
 from jax import Array
 
+from simdfl.learning.portable import functions
+
 EPSILON = 1e-5
 
 
@@ -18,9 +20,9 @@ def group_norm(x: Array, scale: Array, bias: Array, groups: int) -> Array:
     """
     batch, height, width, channels = x.shape
     grouped = x.astype(jnp.float32).reshape(batch, height * width, groups, channels // groups)
-    mean = jnp.mean(grouped, axis=(1, 3), keepdims=True)
+    mean = functions.mean(grouped, axis=(1, 3), keepdims=True)
     centred = grouped - mean
-    variance = jnp.mean(centred * centred, axis=(1, 3), keepdims=True)
+    variance = functions.mean(centred * centred, axis=(1, 3), keepdims=True)
     normal = (centred * jax.lax.rsqrt(variance + EPSILON)).reshape(x.shape)
     return normal.astype(x.dtype) * scale + bias
 
@@ -33,6 +35,6 @@ def layer_norm(x: Array, scale: Array, bias: Array) -> Array:
     Ba, Kiros, Hinton, "Layer normalization", arXiv:1607.06450, section 3.
     """
     wide = x.astype(jnp.float32)
-    centred = wide - jnp.mean(wide, axis=-1, keepdims=True)
-    variance = jnp.mean(centred * centred, axis=-1, keepdims=True)
+    centred = wide - functions.mean(wide, axis=-1, keepdims=True)
+    variance = functions.mean(centred * centred, axis=-1, keepdims=True)
     return (centred * jax.lax.rsqrt(variance + EPSILON)).astype(x.dtype) * scale + bias

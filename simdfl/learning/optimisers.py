@@ -18,6 +18,8 @@ import optax
 
 from simdfl.crypto.encoding import canonical_float32
 from simdfl.errors import UserError
+from simdfl.learning.portable import updates
+from simdfl.learning.portable.compiling import portable
 from simdfl.learning.schedules import Schedule, make_schedule
 from simdfl.plugins.own_code import explain
 from simdfl.plugins.registry import bind, check_made, find, is_own
@@ -26,6 +28,7 @@ OptState = Any  # a tree of arrays, as optax makes it
 STATE_MAGIC = b"simdfl.opt.v1"
 
 
+@jax.tree_util.register_static
 @dataclass(frozen=True)
 class Optimiser:
     """Update rule over flat float32 vectors.
@@ -36,21 +39,25 @@ class Optimiser:
     rule : optax.GradientTransformation
         With the learning rate in it.
     is_portable : bool
-        Whether steps have the same bits on devices that differ. Then every operation is rounded on its own: a
-        compiler fuses them in another way for each kind of processor.
+        For tolerant arithmetic: whether each operation of a step is compiled on its own, as a compiler fuses them
+        in another way for each kind of processor.
+    is_interpreted : bool
+        Whether steps are computed in :mod:`~simdfl.learning.portable` arithmetic.
     """
 
     name: str
     rule: optax.GradientTransformation
     is_portable: bool = False
+    is_interpreted: bool = False
 
     def init(self, params: np.ndarray) -> OptState:
         """Return the state before the first step, for parameters (d,)."""
-        return jax.jit(self.rule.init)(params)
+        return _begin_portably(self, params) if self.is_interpreted else jax.jit(self.rule.init)(params)
 
     def update(self, params: np.ndarray, state: OptState, gradient: np.ndarray) -> tuple[np.ndarray, OptState]:
         """Return parameters (d,) float32, read-only, and the state after one step along `gradient` (d,)."""
-        make_step = _make_step if self.is_portable else _make_compiled_step
+        make_step: Callable[..., Any] = _make_step if self.is_portable else _make_compiled_step
+        make_step = _make_portable_step if self.is_interpreted else make_step
         new_params, new_state = make_step(self, params, state, gradient)
         return np.asarray(new_params), new_state
 
@@ -65,11 +72,13 @@ class Optimiser:
 
 
 def _make_step(optimiser: Optimiser, params: Any, state: OptState, gradient: Any) -> tuple[Any, OptState]:
-    updates, state = optimiser.rule.update(gradient, state, params)
-    return optax.apply_updates(params, updates), state
+    change, state = optimiser.rule.update(gradient, state, params)
+    return optax.apply_updates(params, change), state
 
 
 _make_compiled_step = jax.jit(_make_step, static_argnames="optimiser")
+_make_portable_step = portable(_make_step)
+_begin_portably = portable(lambda optimiser, params: optimiser.rule.init(params))
 
 
 def encode_leaf(leaf: jax.Array) -> bytes:
@@ -85,7 +94,7 @@ def encode_leaf(leaf: jax.Array) -> bytes:
 @cache
 def sgd(learning_rate: Schedule) -> optax.GradientTransformation:
     """Return plain stochastic gradient descent."""
-    return optax.sgd(learning_rate)
+    return updates.sgd(learning_rate)
 
 
 @cache
@@ -97,8 +106,7 @@ def momentum(
     With `decay` (weight decay), ``g + decay x`` takes the place of g. Then the model forgets what no gradient
     speaks of any more, such as the back door of liars that are banned.
     """
-    rule = optax.sgd(learning_rate, momentum=fraction("beta", beta), nesterov=nesterov)
-    return optax.chain(optax.add_decayed_weights(fraction("decay", decay)), rule) if decay else rule
+    return updates.momentum(learning_rate, fraction("beta", beta), nesterov, fraction("decay", decay))
 
 
 @cache
@@ -116,7 +124,7 @@ def adam(
     """
     if not (eps == 0.0 or eps >= 1e-30):
         raise UserError(f"eps: must be 0 or at least 1e-30, got {eps}")
-    return optax.adam(learning_rate, b1=fraction("b1", b1), b2=fraction("b2", b2), eps=eps)
+    return updates.adam(learning_rate, fraction("b1", b1), fraction("b2", b2), eps)
 
 
 def fraction(name: str, value: float) -> float:
@@ -139,6 +147,7 @@ def make_optimiser(
     rate: float | Mapping[str, Any] = 0.1,
     where: str = "optimiser",
     is_portable: bool = False,
+    is_interpreted: bool = False,
 ) -> Optimiser:
     """Return an optimiser.
 
@@ -153,7 +162,7 @@ def make_optimiser(
         Learning rate or schedule, see :func:`~simdfl.learning.schedules.make_schedule`.
     where : str
         Key path for messages.
-    is_portable : bool
+    is_portable, is_interpreted : bool
         See :class:`Optimiser`.
 
     Raises
@@ -171,7 +180,7 @@ def make_optimiser(
             "correct these, or wrap it in a function that gives it learning_rate(0)"
         ) from error
     check_made(where, name, rule, optax.GradientTransformation, "an optax transformation")
-    return Optimiser(str(name), rule, is_portable)
+    return Optimiser(str(name), rule, is_portable, is_interpreted)
 
 
 def check_steps(optimiser: Optimiser, n_parameters: int, where: str) -> None:
@@ -180,7 +189,8 @@ def check_steps(optimiser: Optimiser, n_parameters: int, where: str) -> None:
     Raises
     ------
     UserError
-        With what optax says, for instance of a line search that needs the loss.
+        With what optax says, for instance of a line search that needs the loss; or with the primitive that
+        portable arithmetic lacks.
     """
     if not is_own(optimiser.name):
         return
@@ -193,3 +203,6 @@ def check_steps(optimiser: Optimiser, n_parameters: int, where: str) -> None:
             f"{where}.name: {optimiser.name} cannot step from a gradient and one flat vector of parameters "
             f"({reason}); use one that takes a schedule, and needs no loss, line search or tree of layers"
         ) from error
+    if optimiser.is_interpreted:
+        flat = np.zeros(n_parameters, np.float32)
+        _make_portable_step.trace(optimiser, flat, optimiser.init(flat), flat)

@@ -16,7 +16,6 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
 import jax
-import jax.numpy as jnp
 import numpy as np
 from jax import Array
 
@@ -24,6 +23,7 @@ from simdfl.errors import UserError
 from simdfl.learning.layers import KERNEL, draw_he
 from simdfl.learning.model import Model, require_positive
 from simdfl.learning.norms import group_norm
+from simdfl.learning.portable import functions
 
 BLOCKS = (2, 2, 2, 2)
 
@@ -77,10 +77,10 @@ class Block:
 
     def apply(self, pieces: Iterator[Array], x: Array, groups: int) -> Array:
         """Map x to the block's output, of the same shape but where the block says otherwise."""
-        inner = jax.nn.relu(self.first.apply(pieces, x, groups))
+        inner = functions.relu(self.first.apply(pieces, x, groups))
         inner = self.second.apply(pieces, inner, groups)
         around = x if self.shortcut is None else self.shortcut.apply(pieces, x, groups)
-        return jax.nn.relu(inner + around)
+        return functions.relu(inner + around)
 
 
 @dataclass(frozen=True)
@@ -137,10 +137,10 @@ class ResNet(Model):
     def forward(self, pieces: tuple[Array, ...], x: Array) -> Array:
         """Map x : (batch, height, width, channels) to logits (batch, n_classes)."""
         left = iter(pieces)
-        x = jax.nn.relu(self.stem.apply(left, x, self.groups))
+        x = functions.relu(self.stem.apply(left, x, self.groups))
         for block in self.blocks:
             x = block.apply(left, x, self.groups)
-        return jnp.mean(x, axis=(1, 2)) @ next(left) + next(left)
+        return functions.mean(x, axis=(1, 2)) @ next(left) + next(left)
 
 
 def resnet18(

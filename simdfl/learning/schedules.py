@@ -9,6 +9,7 @@ from typing import Any
 import optax
 
 from simdfl.errors import UserError
+from simdfl.learning.portable import updates
 from simdfl.plugins.registry import bind, check_made, find
 
 Schedule = Callable[[Any], Any]
@@ -33,7 +34,7 @@ def cosine(initial: float, steps: int, final: float = 0.0) -> Schedule:
     _require(initial > 0, "initial", initial, "positive")
     _require(steps >= 1, "steps", steps, "at least 1")
     _require(0 <= final <= initial, "final", final, "between 0 and the initial rate")
-    return optax.cosine_decay_schedule(initial, steps, alpha=final / initial)
+    return updates.cosine(initial, steps, final)
 
 
 @cache
@@ -42,7 +43,7 @@ def step(initial: float, every: int, factor: float = 0.1) -> Schedule:
     _require(initial > 0, "initial", initial, "positive")
     _require(every >= 1, "every", every, "at least 1")
     _require(0 < factor <= 1, "factor", factor, "above 0 and at most 1")
-    return optax.exponential_decay(initial, every, factor, staircase=True)
+    return updates.staircase(initial, every, factor)
 
 
 SCHEDULES: dict[str, Callable[..., Schedule]] = {"constant": constant, "cosine": cosine, "step": step}

@@ -19,6 +19,7 @@ from simdfl.learning.models import make_model
 from simdfl.learning.partitioners import Partition
 from simdfl.learning.peer_data import load_data
 from simdfl.learning.pretrained.checkpoints import read_tensors
+from simdfl.learning.streams import is_portable
 from simdfl.rng import Rng
 
 WEIGHTS_KEY = "learning.initial_weights"
@@ -44,7 +45,7 @@ def load_task(section: Any, n_peers: int, rng: Rng) -> tuple[Dataset, Partition 
     model = make_model(
         chosen.name, chosen.params, data.input_shape, data.n_classes, "learning.model", is_text=data.is_text
     )
-    model = replace(model, precision=section.precision)
+    model = replace(model, precision=section.precision, is_portable=is_portable(rng))
     if loss is not LOSSES["cross_entropy"]:  # else a user's own model keeps the loss that it came with
         model = replace(model, objective=loss)
     return data, partition, model

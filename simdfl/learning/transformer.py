@@ -27,6 +27,7 @@ from jax import Array
 from simdfl.errors import UserError
 from simdfl.learning.model import Model, as_tokens, next_tokens, require_positive
 from simdfl.learning.norms import layer_norm
+from simdfl.learning.portable import functions
 
 EXPANSION = 4
 SPREAD = 0.02
@@ -114,7 +115,7 @@ class Transformer(Model):
         query, key, value = (mixed[:, :, i] for i in range(3))
         scores = jnp.einsum("bqhd,bkhd->bhqk", query, key).astype(jnp.float32) / math.sqrt(width // self.heads)
         seen = jnp.tril(jnp.ones((length, length), dtype=bool))
-        weights = jax.nn.softmax(jnp.where(seen, scores, -jnp.inf)).astype(h.dtype)
+        weights = functions.softmax(jnp.where(seen, scores, -jnp.inf)).astype(h.dtype)
         out = jnp.einsum("bhqk,bkhd->bqhd", weights, value).reshape(batch, length, width)
         return out @ next(left) + next(left)
 
@@ -129,7 +130,7 @@ class Transformer(Model):
 
 def _expand(left: Iterator[Array], h: Array) -> Array:
     """Return the two dense layers with the next four pieces."""
-    h = jax.nn.gelu(h @ next(left) + next(left))
+    h = functions.gelu(h @ next(left) + next(left))
     return h @ next(left) + next(left)
 
 

@@ -89,7 +89,7 @@ CONDITIONS = (
     ),
     Condition(
         "protocol.arithmetic.device_classes protocol.arithmetic.relative_error",
-        lambda s: s.protocol.arithmetic.name == "exact",
+        lambda s: s.protocol.arithmetic.name != "tolerant",
         "unless protocol.arithmetic.name is tolerant",
     ),
     Condition(

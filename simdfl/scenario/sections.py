@@ -61,11 +61,12 @@ class RuleConfig(Section):
 
 
 class Arithmetic(Section):
-    """Exact: bitwise reproducible gradients. Tolerant: devices round differently, and a tolerance applies."""
+    """Exact: equal bits on equal machines. Portable: on all machines. Tolerant: devices round differently."""
 
-    name: Literal["exact", "tolerant"] = Field(
+    name: Literal["exact", "portable", "tolerant"] = Field(
         default="exact",
-        description="Whether gradients must match bit for bit (exact), or within a tolerance (tolerant).",
+        description="Whether gradients must match bit for bit, on machines of one kind (exact) or of any kind "
+        "(portable), or within a tolerance (tolerant).",
     )
     device_classes: int = Field(
         default=3,

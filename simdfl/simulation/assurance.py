@@ -24,7 +24,7 @@ from simdfl.simulation.world import World
 def make_arithmetic(scenario: Scenario, rng: Rng) -> Arithmetic:
     """Return the arithmetic class of a run; a tolerance is calibrated on honest pairs of devices."""
     section = scenario.protocol.arithmetic
-    if section.name == "exact":
+    if section.name != "tolerant":
         return Exact()
     errors = device_errors(section.device_classes, section.relative_error, rng)
     relative = calibrate(honest_deviations(errors, rng))

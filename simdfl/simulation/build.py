@@ -20,6 +20,7 @@ from simdfl.learning.partition import Shards
 from simdfl.learning.peer_data import split_data
 from simdfl.learning.sizes import SizeModel
 from simdfl.learning.states import own_rows, shared_states
+from simdfl.learning.streams import learning_rng
 from simdfl.learning.task import first_weights, load_task
 from simdfl.limits import check_memory
 from simdfl.network import Network
@@ -169,7 +170,7 @@ def _make_observer(
 def _make_training(scenario: Scenario, rng: Rng) -> tuple[Training, list[str]]:
     backend.start()
     section = scenario.learning
-    dataset, partition, model = load_task(section, scenario.peers.count, rng)
+    dataset, partition, model = load_task(section, scenario.peers.count, learning_rng(scenario))
     check_memory(model.n_parameters, scenario.peers.count)
     traits = traits_of(scenario.protocol.name)
     own_states = traits.has_own_models
@@ -188,11 +189,14 @@ def _make_training(scenario: Scenario, rng: Rng) -> tuple[Training, list[str]]:
     notice = engine.test_devices(rng.stream("self-test"))
     kind, rate = section.optimiser, learning_rate(scenario)
     devices_differ = scenario.protocol.arithmetic.name == "tolerant"
-    optimiser = make_optimiser(kind.name, kind.params, rate, "learning.optimiser", devices_differ)
-    params = first_weights(section, model, rng)
+    optimiser = make_optimiser(
+        kind.name, kind.params, rate, "learning.optimiser", devices_differ, model.is_portable
+    )
+    params = first_weights(section, model, learning_rng(scenario))
     check_steps(optimiser, len(params), "learning.optimiser")
     if engine.local_steps is not None:
         check_steps(engine.local_steps.optimiser, len(params), "learning.local_steps.optimiser")
+    engine.require_portable_rules(params)
     shards = Shards(dataset, partition) if partition and section.privacy.data == "private" else None
     momentum = 0.0 if traits.is_checked else section.worker_momentum
     notices = list(filter(None, [backend.unused_accelerator(), notice]))
@@ -200,7 +204,7 @@ def _make_training(scenario: Scenario, rng: Rng) -> tuple[Training, list[str]]:
         notices.append(repeats.NOTICE)
     if engine.sizes.is_profile:
         notices.append(PROFILE_NOTICE.format(nominal=engine.sizes.nominal, real=engine.sizes.real))
-    packing = make_packing(section.compression, len(params))
+    packing = make_packing(section.compression, len(params), model.is_portable)
     return Training(engine, optimiser, params, shards, packing, partition, momentum), notices
 
 
@@ -208,7 +212,12 @@ def _make_local_steps(scenario: Scenario) -> LocalSteps | None:
     protocol, section = scenario.protocol, scenario.learning.local_steps
     traits = traits_of(protocol.name)
     by_stretches = traits.uses("learning.local_steps.stretches") and protocol.arithmetic.name == "tolerant"
-    return make_local_steps(section, keeps_moments=not traits.is_checked, by_stretches=by_stretches)
+    return make_local_steps(
+        section,
+        keeps_moments=not traits.is_checked,
+        by_stretches=by_stretches,
+        is_interpreted=protocol.arithmetic.name == "portable",
+    )
 
 
 def _make_sizes(scenario: Scenario, model: Model) -> SizeModel | None:

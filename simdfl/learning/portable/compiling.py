@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import weakref
 from collections.abc import Callable, Sequence
-from functools import wraps
+from functools import update_wrapper
 from typing import Any
 
 import jax
@@ -42,7 +42,8 @@ class Program:
     def __init__(
         self, function: Callable[..., Any], form: Form | None = None, freezes_first: bool = False
     ) -> None:
-        @wraps(function)
+        update_wrapper(self, function)
+
         def traced(ops: Ops, prepared: dict[int, Rounded], arguments: tuple[Any, ...]) -> Any:
             leaves = jax.tree.leaves(arguments)
             return function(Interpreter(ops, [(leaves[at], known) for at, known in prepared.items()]), *arguments)
@@ -53,12 +54,15 @@ class Program:
         """Return the function's result."""
         return self._with_arguments(self._compiled, arguments, self._form)
 
-    def lower(self, *arguments: Any, platform: str | None = None, form: Form | None = None) -> Any:
-        """Return the program as JAX lowers it, for this process's platform or for ``cuda`` or ``tpu``."""
-        platforms = None if platform is None else (platform,)
+    def trace(self, *arguments: Any) -> None:
+        """Refuse what a call would refuse, without compiling."""
+        self._with_arguments(self._compiled.trace, arguments, self._form)
+
+    def lowered(self, *arguments: Any, platform: str, form: Form | None = None) -> Any:
+        """Return the program as JAX lowers it for a platform: ``cpu``, ``cuda`` or ``tpu``."""
 
         def lower(*given: Any) -> Any:
-            return self._compiled.trace(*given).lower(lowering_platforms=platforms)
+            return self._compiled.trace(*given).lower(lowering_platforms=(platform,))
 
         return self._with_arguments(lower, arguments, form or self._form)
 

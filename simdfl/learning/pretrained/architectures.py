@@ -13,23 +13,22 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from functools import partial
 from typing import Any
 
-import jax
 import numpy as np
 from jax import Array
 
 from simdfl.errors import UserError
 from simdfl.learning import host_math
+from simdfl.learning.portable import functions
 
 ACTIVATIONS: dict[str, Callable[[Array], Array]] = {
-    "gelu_new": jax.nn.gelu,
-    "gelu_pytorch_tanh": jax.nn.gelu,
-    "gelu": partial(jax.nn.gelu, approximate=False),
-    "relu": jax.nn.relu,
-    "silu": jax.nn.silu,
-    "swish": jax.nn.silu,
+    "gelu_new": functions.gelu,
+    "gelu_pytorch_tanh": functions.gelu,
+    "gelu": functions.exact_gelu,
+    "relu": functions.relu,
+    "silu": functions.silu,
+    "swish": functions.silu,
 }
 MOST_LAYERS = 1024
 MOST_HEAD_WIDTH = 4096

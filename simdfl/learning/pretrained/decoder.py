@@ -12,6 +12,7 @@ import numpy as np
 from jax import Array
 
 from simdfl.learning.host_math import cos_and_sin
+from simdfl.learning.portable import functions
 from simdfl.learning.pretrained.architectures import ACTIVATIONS, GPT2, Architecture
 
 
@@ -70,8 +71,8 @@ class Decoder:
     def _norm(self, name: str, h: Array) -> Array:
         """Return GPT-2's LayerNorm, or Llama's RMSNorm, which has neither centring nor a bias."""
         is_centred = self.architecture.family == GPT2
-        h = h - h.mean(axis=-1, keepdims=True) if is_centred else h
-        h = h * jax.lax.rsqrt(jnp.mean(h * h, axis=-1, keepdims=True) + self.architecture.epsilon)
+        h = h - functions.mean(h, axis=-1, keepdims=True) if is_centred else h
+        h = h * jax.lax.rsqrt(functions.mean(h * h, axis=-1, keepdims=True) + self.architecture.epsilon)
         h = h * self.weights[f"{name}.weight"]
         return h + self.weights[f"{name}.bias"] if is_centred else h
 
@@ -97,7 +98,7 @@ class Decoder:
             query, key = self._rotate(query), self._rotate(key)
         grouped = query.reshape(batch, length, key.shape[2], -1, width)
         scores = jnp.einsum("bqhgd,bkhd->bhgqk", grouped, key) / math.sqrt(width)
-        shares = jax.nn.softmax(jnp.where(jnp.tri(length, dtype=bool), scores, -jnp.inf))
+        shares = functions.softmax(jnp.where(jnp.tri(length, dtype=bool), scores, -jnp.inf))
         return jnp.einsum("bhgqk,bkhd->bqhgd", shares, value).reshape(batch, length, -1)
 
     def _rotate(self, x: Array) -> Array:

@@ -117,7 +117,7 @@ class Lora(Model):
         adapters = {
             name: (a, b) for (name, _), a, b in zip(self._adapters, pieces[::2], pieces[1::2], strict=True)
         }
-        return Decoder(self.architecture, self.weights, adapters, self.alpha / self.rank)
+        return Decoder(self.architecture, self.weights, adapters, self.alpha / self.rank, self.is_portable)
 
     def forward(self, pieces: tuple[Array, ...], x: Array) -> Array:
         """Map x : (batch, context) to logits (batch, context, vocabulary)."""

@@ -98,10 +98,10 @@ def _unreached_deviation(most: float, farthest: float) -> Iterator[str]:
 
 def check_btard(scenario: Scenario) -> None:
     """Refuse what BTARD cannot do: it repeats public gradients bit for bit, and nobody joins."""
-    if scenario.protocol.arithmetic.name != "exact":
+    if scenario.protocol.arithmetic.name == "tolerant":
         raise UserError(
             f"protocol.arithmetic.name: btard compares hashes, got {scenario.protocol.arithmetic.name!r}; "
-            "use exact, or the protocol verified"
+            "use exact or portable, or the protocol verified"
         )
     if scenario.learning.privacy.data != "public":
         raise UserError(

@@ -117,17 +117,23 @@ class BiasBeacon(SignFlip):
     The coalition waits until all other secrets are revealed, then computes who would validate whom. Where
     withheld secrets are skipped, it reveals the subset that suits it best: for free with ``randao``, and at the
     price of one stake per withheld secret with ``commit_reveal``. With PVSS withholding changes nothing, so it
-    reveals.
+    reveals, unless it is `stubborn`.
 
     Parameters
     ----------
     scale : float
         As for ``sign_flip``.
+    stubborn : bool
+        Whether a member that is about to be checked withholds its secret even if that cannot help.
 
     References
     ----------
     Gorbunov et al., ICML 2022, appendix (the coin toss that somebody leaves).
     """
+
+    def __init__(self, *, stubborn: bool = False, **base: Any) -> None:
+        super().__init__(**base)
+        self.stubborn = stubborn
 
     def holds_back(self, turn: Turn) -> bool:
         """Reveal last."""
@@ -155,6 +161,9 @@ class BiasBeacon(SignFlip):
                     best, exposed = frozenset(subset), count
                 if exposed == 0:
                     return best
+        if self.stubborn and not best:
+            pairs = foresight.pairs(()) or ()
+            return frozenset(whom for by, whom in pairs if whom in members and by not in self.coalition.members)
         return best
 
     def _exposed(self, turn: Turn, foresight: ForesightSource, withholding: tuple[int, ...]) -> int | None:

@@ -29,6 +29,13 @@ STEPS = re.compile(
     r"\d+(?:st|nd|rd|th) (?:step|round)|(?:step|round)s\W*\d+(?:(?:\W|and)+\d+)*|(?:step|round)[ :=#]*\d+"
 )
 """Numbers that an answer calls steps."""
+PEERS = re.compile(r"peers\W*\d+(?:(?:\W|and)+\d+)*|peer[ :=#]*\d+")
+"""Numbers that it calls peers."""
+CLOSING = "the end"
+AT_THE_END = re.compile(r"after (?:the )?last step|closing step|(?<!in )the end")
+"""Names of the check that follows the last step."""
+KEPT = r"\b(?:not?|without|unless|otherwise|else)\b|n['’]t|keep|kept|withh|left out|leave|closed|silen|hid[de]"
+"""Words for the case in which a secret is not opened."""
 
 
 @dataclass(frozen=True)
@@ -99,7 +106,7 @@ class Exercise:
         return said == meant and len(given) == len(known) and all(map(self._agree, given, known))
 
     def _read(self, answer: str) -> tuple[list[list[float]], set[str]]:
-        text = answer.lower()
+        text = AT_THE_END.sub(f"step {self.rules[0].steps}", answer.lower())
         if self.within > 1:  # many write 9,56 for 9.56
             text = re.sub(r"(\d),(\d)", r"\1.\2", text)
         numbers = [float(number) for number in re.findall(r"\d+(?:\.\d+)?", text)]
@@ -119,16 +126,48 @@ def _in_pairs(text: str, numbers: list[float]) -> list[float]:
     >>> _in_pairs("in step 11, peer 5", [11, 5]), _in_pairs("peer 2 if not, peer 5 if you open it", [2, 5])
     ([5.0, 11.0], [5, 2])
     """
-    steps = [float(number) for found in STEPS.findall(text) for number in re.findall(r"\d+", found)]
+    peers, steps = _numbers_in(STEPS.sub(" ", text)), _numbers_in(" ".join(STEPS.findall(text)))
+    named = _numbers_in(" ".join(PEERS.findall(text)))
+    if not steps and 2 * len(named) == len(numbers) and _case(text) is None:  # the other numbers are steps
+        peers, steps = named, _numbers_in(PEERS.sub(" ", text))
     if steps:
-        peers = [float(number) for number in re.findall(r"\d+", STEPS.sub(" ", text))]
         steps *= len(peers) if len(steps) == 1 else 1
         return [number for pair in zip(peers, steps) for number in pair] if len(peers) == len(steps) else numbers
-    first_clause = re.match(r"\D*\d+[^\d,;]*", re.split(r"\b(?:or|and|else|otherwise)\b", text)[0])
-    cue = re.search(
-        r"(open|reveal)|\bnot\b|n['’]t|keep|kept|withh|left out", first_clause[0] if first_clause else ""
-    )
-    return numbers[::-1] if cue and not cue[1] else numbers
+    return numbers[::-1] if _begins_with_kept(text) else numbers
+
+
+def _numbers_in(text: str) -> list[float]:
+    return [float(number) for number in re.findall(r"\d+", text)]
+
+
+def _begins_with_kept(text: str) -> bool:
+    """Return whether the first of two numbers belongs to the case in which the secret is not opened.
+
+    A case is named before its number ("open: 3") or after it ("3 if opened"); where only one is named, the other
+    number has the other case.
+
+    >>> [_begins_with_kept(text) for text in ("closed: 6 open: 3", "6, but 3 if opened", "3 if open, else 6")]
+    [True, True, False]
+    """
+    pieces = re.split(r"\d+", text)
+    if len(pieces) != 3:
+        return False
+    before, between, after = pieces
+    clauses = re.split(r"[,;.]|\b(?:or|and|but|then)\b|(?=\b(?:else|otherwise)\b)", between, maxsplit=1)
+    if len(clauses) == 1:  # nothing divides it: it belongs to the number that has no other words
+        clauses = [between, ""] if _case(before) is None and _case(after) is not None else ["", between]
+        clauses = (
+            clauses[::-1] if _case(before) is None and _case(after) is None and ":" not in between else clauses
+        )
+    first, second = _case(f"{before} {clauses[0]}"), _case(f"{clauses[1]} {after}")
+    return first == "kept" if first else second == "opened"
+
+
+def _case(words: str) -> str | None:
+    """Return whether words speak of a secret that is kept or opened, or of neither."""
+    if re.search(r"(?:\bnot|n['’]t|unless)\b.*(?:keep|kept|withh)", words):
+        return "opened"
+    return "kept" if re.search(KEPT, words) else "opened" if re.search(r"open|reveal|\bwith\b", words) else None
 
 
 # ---- lesson 1
@@ -192,7 +231,7 @@ def first_convicted(run: RunResult) -> Solution:
     ]
 
     def answer(step: int, peer: int) -> str:
-        return f"peer {peer}, step {step}"
+        return f"peer {peer}, {_when(run, step)}"
 
     right, why = "nobody", "No liar was ever drawn for an honest checker."
     if run.removals:
@@ -215,7 +254,9 @@ def first_convicted(run: RunResult) -> Solution:
         wrong=tuple(wrong[: CHOICES - 1]),
         why=why,
         step=0,
-        board=(("Who checks whom", tuple(f"step {step}: {by} checks {suspect}" for step, by, suspect in draws)),),
+        board=(
+            ("Who checks whom", tuple(f"{_when(run, step)}: {by} checks {whom}" for step, by, whom in draws)),
+        ),
     )
 
 
@@ -300,7 +341,7 @@ def lazy_ones_out(run: RunResult) -> Solution:
         (),
         tuple((peer, middle) for peer in _honest(run)[:2]),
     ]
-    right, *wrong = list(dict.fromkeys(map(_out, told)))[:CHOICES]
+    right, *wrong = list(dict.fromkeys(_out(run, removed) for removed in told))[:CHOICES]
     return Solution(
         question=(
             f"{_count(len(lazy)).capitalize()} of the {_count(len(run.peers))} never look when they check. Who "
@@ -317,8 +358,8 @@ def lazy_ones_out(run: RunResult) -> Solution:
     )
 
 
-def _out(removed: Sequence[tuple[int, int]]) -> str:
-    return _join(f"peer {peer} since step {step}" for peer, step in removed) or "nobody"
+def _out(run: RunResult, removed: Sequence[tuple[int, int]]) -> str:
+    return _join(f"peer {peer} since {_when(run, step)}" for peer, step in removed) or "nobody"
 
 
 # ---- lesson 6
@@ -351,6 +392,12 @@ def least_deposit(run: RunResult) -> Solution:
 
 
 # ---- words
+
+
+def _when(run: RunResult, step: int) -> str:
+    """Return a step's name. The contracts number the last check as one more step; the page has no such step."""
+    assert run.terms is not None
+    return f"step {step}" if step < run.terms.steps else CLOSING
 
 
 def _liars(run: RunResult) -> list[int]:

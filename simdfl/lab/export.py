@@ -17,6 +17,7 @@ from simdfl.execution.jobs import run_jobs
 from simdfl.lab.lessons import LESSONS
 from simdfl.lab.page import Page
 from simdfl.lab.settings import Settings, Turn, explain
+from simdfl.lab.views import VIEWS, in_view, variations
 from simdfl.lab.workers import tell_run
 from simdfl.learning import backend
 from simdfl.simulation.cast import roles
@@ -25,8 +26,6 @@ from simdfl.support.folders import write_whole
 if TYPE_CHECKING:
     from rich.console import Console
 
-BLOCKS = ("blocks", "functions", "events", "reasons")
-"""Parts of a line that only formulas and blocks need: half of everything."""
 LIE_EVERY = 4
 """Peers can begin to lie in every fourth step."""
 SEEDS = range(10)
@@ -75,11 +74,36 @@ def export_lesson(file: Path, lesson: int, changes: Sequence[str], console: Cons
         raise UserError(f"--export {file}: there is no folder {file.parent}; make it, or choose another name")
     if changes:
         rules = read_rules(lesson, changes)
-        runs: Runs = {file: (None, [rules, *with_a_new_liar(rules)])}
-    else:
-        runs = {file: (lesson, list(runs_of_lesson(lesson)))}
+        if rules.view != "run":
+            return export_page(file, list(variations(in_view(rules, rules.view))), console=console)
+        return export_page(file, [rules, *with_a_new_liar(rules), *views_of(rules)], console=console)
+    return export_page(file, [*runs_of_lesson(lesson), *views_of(LESSONS[lesson].settings)], lesson, console)
+
+
+def export_page(
+    file: Path, runs: Sequence[Settings], lesson: int | None = None, console: Console | None = None
+) -> int:
+    """Write one self-contained page; return its size in bytes.
+
+    Parameters
+    ----------
+    file : Path
+        The HTML file.
+    runs : sequence of Settings
+        The runs and views that it carries; it offers only the tabs and the values of controls that these have.
+        One with a turn comes after the same without it.
+    lesson : int, optional
+        The lesson with which it opens; by default it opens with the first of `runs`.
+    console : Console, optional
+        Shows the progress.
+
+    Raises
+    ------
+    UserError
+        If a run fails, or the file cannot be written.
+    """
     try:
-        [size_bytes] = write_pages(runs, console)
+        [size_bytes] = write_pages({file: (lesson, list(dict.fromkeys(runs)))}, console)
     except OSError as error:
         raise UserError(f"--export {file}: cannot be written ({error.strerror}); choose another name") from error
     return size_bytes
@@ -114,6 +138,12 @@ def runs_of_lesson(lesson: int) -> Iterator[Settings]:
         yield about.exercise.settings(seed).model_copy(update={"exercise": lesson})
 
 
+def views_of(settings: Settings) -> Iterator[Settings]:
+    """Yield the four views of a run, each with its main controls changed one at a time."""
+    for name, view in VIEWS.items():
+        yield from variations(in_view(settings, name), view.exported)
+
+
 def with_a_new_liar(settings: Settings) -> Iterator[Settings]:
     """Yield the run again for every honest peer and every fourth step, with this peer lying from that step on."""
     if settings.liars >= settings.most_liars:
@@ -125,7 +155,7 @@ def with_a_new_liar(settings: Settings) -> Iterator[Settings]:
 
 
 def compute(settings: str) -> dict[str, Any]:
-    """Return the lines of a run, without its blocks.
+    """Return the lines of a run or a view.
 
     Raises
     ------
@@ -136,7 +166,7 @@ def compute(settings: str) -> dict[str, Any]:
     rules = Settings.model_validate_json(settings)
     backend.start()
     is_foreseen = tell_run(rules, chunks.append)
-    lines = [_without_blocks(line) for told in chunks for line in told.decode().splitlines()]
+    lines = [line for told in chunks for line in told.decode().splitlines()]
     if not is_foreseen:
         _require_result(rules, lines)
     return {"lines": lines}
@@ -145,11 +175,6 @@ def compute(settings: str) -> dict[str, Any]:
 def _require_result(rules: Settings, lines: Sequence[str]) -> None:
     if sorry := json.loads(lines[-1]).get("sorry"):
         raise UserError(f"no page was written, as the run {name_of(rules) or 'of the lesson'} failed: {sorry}")
-
-
-def _without_blocks(line: str) -> str:
-    value = {key: part for key, part in json.loads(line).items() if key not in BLOCKS}
-    return json.dumps(value, ensure_ascii=False, separators=(",", ":"))
 
 
 def name_of(settings: Settings) -> str:

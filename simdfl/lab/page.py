@@ -19,10 +19,13 @@ from markupsafe import Markup
 from simdfl import __version__
 from simdfl.lab.lessons import LESSONS
 from simdfl.lab.settings import Settings
+from simdfl.lab.views import CONTROLS, VIEWS
 from simdfl.lab.words import WORDS
 from simdfl.results.replay import write as replay
 
 FOLDER = Path(__file__).parent / "page"
+VIEW_SCRIPTS = ("inside.js", *(f"{name}.js" for name in VIEWS))
+"""In this order they are one script, of which the lab uses ``insideOf``."""
 
 
 class Page:
@@ -44,8 +47,10 @@ class Page:
         self, link: str = "", start: str = "lesson=1", lessons: Iterable[int] = tuple(LESSONS), runs: str = ""
     ) -> None:
         self._link, self._start, self._lessons, self._runs = link, start, lessons, runs
-        self._style = f"{replay.style()}\n{_read('lab.css')}"
-        self._script = f"{replay.script()}\n{_read('lab.js')}"
+        views = "\n\n".join(map(_read, VIEW_SCRIPTS))
+        inside = f"const insideOf = (() => {{\n{views}\n\nreturn insideOf;\n}})();"
+        self._style = "\n".join([replay.style(), _read("lab.css"), _read("inside.css")])
+        self._script = "\n".join([replay.script(), inside, _read("lab.js")])
 
     @cached_property
     def text(self) -> str:
@@ -88,6 +93,8 @@ class Page:
             "link": self._link,
             "start": self._start,
             "lessons": lessons,
+            "views": {name: asdict(view) for name, view in VIEWS.items()},
+            "controls": {key: asdict(control) for key, control in CONTROLS.items()},
             "settings": Settings().model_dump(exclude={"turns"}),
         }
 

@@ -47,7 +47,7 @@ class Busy(UserError):
 
 def line(**value: Any) -> bytes:
     """Return a line of what a page reads."""
-    return json.dumps(value, ensure_ascii=False).encode() + b"\n"
+    return json.dumps(value, ensure_ascii=False, separators=(",", ":")).encode() + b"\n"
 
 
 class Signal:

@@ -93,6 +93,8 @@ class FirstOut(Claim):
     @property
     def said(self) -> str:
         """Both ends."""
+        if self.last == self.settings.steps:  # the check that follows the last step
+            return f"between step {self.first} and the end"
         return f"between steps {self.first} and {self.last}"
 
     def measured(self, runs: Sequence[RunResult]) -> tuple[int, ...]:

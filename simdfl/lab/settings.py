@@ -22,6 +22,7 @@ NETWORKS: dict[str, dict[str, Any]] = {
     "campus": {"latency_ms": 1, "access_latency_ms": 0.5},
     "satellite": {"latency_ms": 600},
 }
+PROTOCOLS = {"none": "all_reduce", "clip": "verified", "check": "verified", "gossip": "gossip_sgd"}
 DRAWS = {"shared": "pvss_ldei", "paid": "commit_reveal", "skip": "randao"}
 """What becomes of a withheld secret: the others open it, or it is left out, which costs a deposit or nothing."""
 
@@ -45,6 +46,8 @@ class Settings(Closed):
 
     Parameters
     ----------
+    view : str
+        What is shown: the run, or one of :data:`~simdfl.lab.views.VIEWS`.
     peers, steps, seed : int
         How many take part, for how long, and the number from which all chance follows.
     liars : int
@@ -56,7 +59,8 @@ class Settings(Closed):
     times : int
         See above.
     defence : str
-        None; long proposals are clipped; or they are clipped and checked.
+        None; long proposals are clipped; or they are clipped and checked; or none, and peers average with their
+        neighbours only (gossip).
     checkers : int
         Who computes again in each step.
     deposit : int
@@ -67,24 +71,41 @@ class Settings(Closed):
         What becomes of a secret that is withheld, see :data:`DRAWS`.
     mistakes : int
         Planted mistakes that show whether a checker looks, in percent of the proposals.
+    radius : int
+        Of CenteredClip.
+    topology : str
+        The overlay.
+    latency, bandwidth : int
+        One way between any two peers in ms, and of every access link in Mbit/s; 0 leaves it to ``network``.
+    loss : int
+        Packets that are lost, in percent.
+    partition : int
+        Seconds for which the peers are split in halves, see :func:`~simdfl.lab.partition.partitioned`.
     exercise : int
         The lesson whose exercise this run is for; its question and solution are told at the end.
     turns : sequence of Turn
         Peers that change during the run.
     """
 
+    view: Literal["run", "shares", "contracts", "network", "aggregation"] = "run"
     peers: int = Field(default=8, ge=4, le=16)
     steps: int = Field(default=16, ge=1, le=40)
     seed: int = Field(default=1, ge=0, le=999_999)
     liars: int = Field(default=1, ge=0, le=7)
     send: Literal["loud", "labels", "hidden", "dice", "lazy"] = "loud"
     times: int = Field(default=1000, ge=1, le=1000)
-    defence: Literal["none", "clip", "check"] = "none"
+    defence: Literal["none", "clip", "check", "gossip"] = "none"
     checkers: int = Field(default=1, ge=1, le=4)
     deposit: int = Field(default=32, ge=1, le=1000)
     network: Literal["world", "campus", "satellite"] = "world"
     draw: Literal["shared", "paid", "skip"] = "shared"
     mistakes: int = Field(default=0, ge=0, le=50)
+    radius: int = Field(default=3, ge=1, le=100)
+    topology: Literal["complete", "ring", "star", "exponential"] = "complete"
+    latency: int = Field(default=0, ge=0, le=5000)
+    bandwidth: int = Field(default=0, ge=0, le=10_000)
+    loss: int = Field(default=0, ge=0, le=30)
+    partition: int = Field(default=0, ge=0, le=300)
     exercise: int = Field(default=0, ge=0, le=6)
     turns: tuple[Turn, ...] = Field(default=(), max_length=4, strict=False)
 
@@ -114,7 +135,7 @@ class Settings(Closed):
         return (self.peers - self.checkers - 1) // 2
 
     def scenario(self) -> Scenario:
-        """Return what to run."""
+        """Return what to run, but for the partition: its time is known only from a run."""
         attack = self._attack()
         return Scenario.model_validate(
             {
@@ -123,24 +144,35 @@ class Settings(Closed):
                 "peers": {"count": self.peers},
                 "adversaries": [{**attack, "count": self.liars}] if self.liars else [],
                 "turns": [self._turn(turn, attack) for turn in self.turns],
-                "topology": {"name": "complete"},
-                "network": NETWORKS[self.network],
+                "topology": {"name": self.topology},
+                "network": self._network(),
                 "beacon": {"scheme": DRAWS[self.draw], "group": "ideal"},
                 "contracts": {"deposit_wei": self.deposit * ETHER},
                 "learning": {"evaluate_every": 1, "optimiser": {"learning_rate": 0.2}},
                 "protocol": {
-                    "name": "all_reduce" if self.defence == "none" else "verified",
+                    "name": PROTOCOLS[self.defence],
                     "steps": self.steps,
                     "validators": self.checkers if self.defence == "check" else 0,
-                    "clip_radius": 3.0,
+                    "clip_radius": float(self.radius),
                     "canary_permille": 10 * self.mistakes if self.defence == "check" else 0,
                 },
             }
         )
 
+    def _network(self) -> dict[str, Any]:
+        given = {
+            "latency_ms": self.latency,
+            "uplink_mbps": self.bandwidth,
+            "downlink_mbps": self.bandwidth,
+            "loss": self.loss / 100,
+        }
+        return NETWORKS[self.network] | {key: value for key, value in given.items() if value}
+
     def _attack(self) -> dict[str, Any]:
         loud = {"name": "sign_flip", "params": {"scale": self.times}}
-        with_dice = [{"name": "sign_flip", "scale": self.times}, {"name": "bias_beacon"}]
+        # Where secrets are shared, liars who know better never withhold one, and a class would see no recovery.
+        tries = {"stubborn": True} if self.draw == "shared" else {}
+        with_dice = [{"name": "sign_flip", "scale": self.times}, {"name": "bias_beacon", **tries}]
         attacks: dict[str, dict[str, Any]] = {
             "loud": loud,
             "labels": {"name": "label_flip"},

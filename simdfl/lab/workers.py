@@ -200,16 +200,22 @@ def live(pipe: Connection, most_bytes: int) -> None:
 
 
 def tell_run(settings: Settings, tell: Any) -> bool:
-    """Compute a run and tell its lines; what goes wrong is told too.
+    """Compute a run and tell its lines, or its view as one line; what goes wrong is told too.
 
     Return whether it ended as foreseen: with a result, or with the reason why its settings are refused.
     """
     from simdfl.lab.lessons import find_exercise
+    from simdfl.lab.partition import partitioned
+    from simdfl.lab.views import compute_view
     from simdfl.results.replay.live import stream_run
 
     try:
         exercise = find_exercise(settings)
-        result = stream_run(settings.scenario(), lambda told: tell(told.encode() + b"\n"))
+        if settings.view != "run":
+            tell(line(view=compute_view(settings)))
+            return True
+        scenario = partitioned(settings.scenario(), settings.partition)
+        result = stream_run(scenario, lambda told: tell(told.encode() + b"\n"))
         if exercise is not None:
             tell(line(exercise=exercise.solve(result).told(settings.seed)))
     except UserError as error:

@@ -6,6 +6,7 @@ Two numbers are enough to see a loud lie. A quiet one looks like honest work, an
 from __future__ import annotations
 
 from collections import defaultdict
+from collections.abc import Callable
 from math import isfinite
 
 import numpy as np
@@ -27,6 +28,8 @@ class SentGradients:
 
     def __init__(self, n_parameters: int) -> None:
         self.rows: list[Row] = []
+        self.watch: Callable[[int, int, np.ndarray], object] | None = None
+        """Gets the step, the peer and the gradient of each row."""
         self._shape = (n_parameters,)
         self._last = -1
         self._sent: dict[int, dict[int, tuple[float, np.ndarray]]] = defaultdict(dict)
@@ -35,6 +38,8 @@ class SentGradients:
         """Take a gradient (d,) that a peer sends in a step; one that comes after the step is left out."""
         if step > self._last and gradient.shape == self._shape:
             self._sent[step][peer] = look_at(gradient)
+            if self.watch is not None:
+                self.watch(step, peer, gradient)
 
     def close(self, step: int) -> None:
         """Compare the gradients of a step, which is over."""

@@ -31,8 +31,8 @@ def work_on(lesson: int, seed: int) -> Work:
     return run, exercise.solve(run)
 
 
-def numbers(text: str) -> list[int]:
-    return [int(number) for number in re.findall(r"\d+", text)]
+def numbers(text: str, end: int = 16) -> list[int]:
+    return [int(number) for number in re.findall(r"\d+", text.replace("the end", f"{end}"))]
 
 
 def check_loud_ones(run: RunResult, solution: Solution) -> None:
@@ -68,7 +68,7 @@ def check_sum(run: RunResult, solution: Solution) -> None:
 
 def check_lazy(run: RunResult, solution: Solution) -> None:
     out = [(row["peer"], row["step"]) for row in run.removals]
-    said = numbers(solution.right)
+    said = numbers(solution.right, len(run.steps))
     assert sorted(zip(said[::2], said[1::2])) == sorted(out)
     assert all(step <= solution.step for _, step in out)
 

@@ -59,7 +59,7 @@ def test_a_lesson_carries_its_question_and_its_exercise(lesson):
         (["--export", "lesson.txt"], "is no name of a page"),
         (["--export", "nowhere/lesson.html"], "there is no folder nowhere"),
         (["--export", "x.html", "--lesson", "99"], "--lesson: unknown name '99'"),
-        (["--export", "x.html", "--set", "defence=chek"], "defence: input should be 'none', 'clip' or 'check'"),
+        (["--export", "x.html", "--set", "defence=chek"], "defence: input should be 'none', 'clip', 'check'"),
         (["--export", "x.html", "--set", "defense=check"], "did you mean 'defence'"),
         (["--export", "x.html", "--set", "liars"], "write a setting and its value"),
         (["--set", "liars=2"], "belongs to --export"),

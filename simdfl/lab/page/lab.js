@@ -1,7 +1,7 @@
 // The lab: rules, a run, and the same run with one change. `simdfl` shows runs; this decides which.
 
 (() => {
-const { make, draw, player, controls } = simdfl;
+const { make, draw, player, controls, keepingFocus } = simdfl;
 const byId = (id) => document.getElementById(id);
 const LAB = JSON.parse(byId("lab").textContent);
 const VERSION = 1; // of links
@@ -23,20 +23,31 @@ const RULES = [ // in the order in which they stand; `extra` ones show when a le
   { key: "peers", name: "peers", isExtra: true, options: () => ({ 8: "8", 12: "12", 16: "16" }) },
   { key: "steps", name: "steps", isExtra: true, options: () => ({ 16: "16", 24: "24", 40: "40" }) },
 ];
+const CONTROLS = Object.entries(LAB.controls).map(([key, { name, options }]) => // the same in the field's words, for views
+  ({ key, name, isExtra: true, options: () => Object.fromEntries(Object.entries(options).filter(([value]) => isOffered(key, value))) }));
 const CHANGES = { lies: "lies", crashes: "crashes", leaves: "leaves", keeps: "keeps its secret" };
 
 const upTo = (most, least = 0) => Object.fromEntries(Array.from({ length: most - least + 1 }, (_, k) => [k + least, `${k + least}`]));
+const viewOf = () => LAB.views[state.settings.view];
+const isOffered = (key, value) => (key === "liars" ? value <= mostLiars() : viewOf()?.needs[key]?.includes(value) ?? true);
 const checkers = () => (state.settings.defence === "check" ? state.settings.checkers : 0);
 const mostLiars = () => Math.min(7, Math.floor((state.settings.peers - state.settings.checkers - 1) / 2)); // 7 also where a link asks for a million peers
 
-let state = null; // { settings, named, turn, lesson, step, hidden, unknown }
+let state = null; // { settings, named, turn, lesson, step, at, hidden, unknown }
 let guess = null;
 let held = null; // while an exercise waits for its answer: what to do with it
 let shown = []; // the first future and, if there is one, the second: { root, player, isAdded, plays, stop }
 let timer = 0;
 let runs = null; // those that a page without a server carries, by their rules
 
-const time = controls(document.body, { follows: false, moved });
+let asking = null; // for a view that is being computed
+
+const time = controls(document.body, { follows: false, moved, name: () => (shown.length > 1 ? "as it was" : "this run") });
+const inside = insideOf(byId("inside"), byId("inside-controls"), (step, stage) => {
+  document.querySelector(".place").textContent = step;
+  document.querySelector("[data-does=news]").textContent = `${step}: ${stage}`;
+  keepAddress();
+});
 
 // ---- what can be played: everything in a lab, and without a server what the page carries
 
@@ -48,10 +59,25 @@ const carries = (settings) => !runs || nameOf(settings) in runs;
 const futures = () => runs?.[nameOf({ ...state.settings, exercise: 0 })]?.futures ?? {};
 const canTurn = (turn) => !runs || turnName(turn) in futures();
 
+function nearest(wanted, ...keys) {
+  // These rules, or else of those that the page carries the most similar ones that agree in some keys.
+  if (carries(wanted)) return wanted;
+  const read = (name) => ({ ...LAB.settings, ...Object.fromEntries([...new URLSearchParams(name)].map(([key, value]) => [key, typed(key, value)])) });
+  const distance = (other) => Object.keys(wanted).filter((key) => other[key] !== wanted[key]).length;
+  return Object.keys(runs).map(read).filter((other) => ["exercise", ...keys].every((key) => other[key] === wanted[key]))
+    .sort((a, b) => distance(a) - distance(b))[0];
+}
+
+function withNeeds(settings) {
+  // Contracts need a run with a chain, and shares one that shares its secrets.
+  const needed = Object.entries(LAB.views[settings.view]?.needs ?? {}).filter(([key, values]) => !values.includes(settings[key]));
+  return { ...settings, ...Object.fromEntries(needed.map(([key, [value]]) => [key, value])) };
+}
+
 // ---- the address holds everything
 
 function readAddress(hash) {
-  const found = { settings: { ...LAB.settings }, named: new Set(), turn: null, lesson: null, step: null, hidden: [], unknown: [] };
+  const found = { settings: { ...LAB.settings }, named: new Set(), turn: null, lesson: null, step: null, at: null, hidden: [], unknown: [] };
   const asked = [...new URLSearchParams(hash.slice(1))];
   if (!asked.some(([key]) => key in LAB.settings || ["lesson", "turn"].includes(key))) asked.push(...new URLSearchParams(LAB.start));
   const lesson = asked.find(([key]) => key === "lesson")?.[1] ?? null;
@@ -62,11 +88,13 @@ function readAddress(hash) {
   for (const [key, value] of asked) {
     const turn = /^(\d+)\.(lies|crashes|leaves|keeps)\.(\d+)$/.exec(value);
     if (key === "turn" && turn) found.turn = { peer: Number(turn[1]), becomes: turn[2], step: Number(turn[3]) };
-    else if (key === "step" && /^\d+$/.test(value)) found.step = Number(value);
+    else if (key === "step" && value === "setup") found.step = -1;
+    else if (["step", "at"].includes(key) && /^\d+$/.test(value)) found[key] = Number(value);
     else if (key === "hide") found.hidden = value.split(",");
     else if (key in LAB.settings) setRule(found, key, typed(key, value));
     else if (!["lesson", "v"].includes(key)) found.unknown.push(key);
   }
+  found.settings = withNeeds(found.settings);
   const { exercise, seed } = found.settings;
   if (exercise in LAB.lessons) Object.assign(found, { settings: rulesOf(exercise, seed), lesson: String(exercise), named: new Set(["seed"]) });
   return found;
@@ -94,10 +122,13 @@ function address() {
   }
   if (turn) parts.push(`turn=${turnName(turn)}`);
   if (hidden.length) parts.push(`hide=${hidden.map(encodeURIComponent).join(",")}`);
-  const step = state.step ?? (shown.length ? time.place()?.step : null);
-  if (!held && Number.isInteger(step)) parts.push(`step=${Math.max(0, step)}`); // an exercise with a step has been answered
+  const { step, at } = placeNow();
+  if (!held && Number.isInteger(step)) parts.push(`step=${viewOf() && step < 0 ? "setup" : Math.max(0, step)}`); // an exercise with a step has been answered
+  if (viewOf() && at) parts.push(`at=${at}`);
   return `#${parts.join("&")}`;
 }
+
+const placeNow = () => inside.place() ?? { step: state.step ?? (shown.length ? time.place()?.step : null), at: state.at };
 
 function keepAddress() {
   clearTimeout(timer);
@@ -108,15 +139,47 @@ function keepAddress() {
 
 function drawRules() {
   const { settings, named, hidden } = state;
-  const seen = RULES.filter(({ key, isExtra }) => !hidden.includes(key) && (!isExtra || named.has(key) || settings[key] !== LAB.settings[key]));
+  const view = viewOf(), isUnusual = ({ key }) => settings[key] !== LAB.settings[key];
+  const all = view
+    ? [...view.controls.map((key) => CONTROLS.find((rule) => rule.key === key)),
+      ...CONTROLS.filter((rule) => !view.controls.includes(rule.key) && isUnusual(rule) && settings[rule.key] !== view.needs[rule.key]?.[0])]
+    : [...RULES, ...CONTROLS.filter(({ key }) => !RULES.some((rule) => rule.key === key))].filter((rule) => !rule.isExtra || named.has(rule.key) || isUnusual(rule));
+  const seen = all.filter(({ key }) => !hidden.includes(key));
   const seeds = hidden.includes("seed") ? [] : otherSeeds();
-  const anew = make("button", { type: "button", onclick: () => change("seed", seeds[Math.floor(Math.random() * seeds.length)]) }, "new draw");
+  const anew = make("button", { type: "button", onclick: () => change("seed", seeds[Math.floor(Math.random() * seeds.length)]) }, view ? "new seed" : "new draw");
   const liars = `${settings.liars} ${settings.liars === 1 ? "liar" : "liars"}`;
-  const summary = `${liars} · ${settings.defence === "none" ? "no defence" : RULES[2].options()[settings.defence]}`;
-  byId("change").textContent = `${summary}.`;
-  byId("choices").replaceChildren(...seen.map(drawRule), ...(seeds.length ? [anew] : []));
+  const summary = `${liars} · ${settings.defence === "none" ? "no defence" : RULES[2].options()[settings.defence] ?? settings.defence}`;
+  byId("change").textContent = `${view ? `${settings.liars} Byzantine · ${LAB.controls.defence.options[settings.defence]}` : summary}.`;
+  const { turn } = state, turned = view && turn ? [make("button", { type: "button", onclick: () => { state.turn = null; begin(); } },
+    `peer ${turn.peer} ${CHANGES[turn.becomes]} from step ${turn.step} on ×`)] : [];
+  byId("choices").replaceChildren(...seen.map(drawRule), ...turned, ...(seeds.length ? [anew] : []));
   document.body.classList.toggle("fixed", !byId("choices").querySelector("button, select"));
   drawLesson();
+  drawViews();
+}
+
+function drawViews() {
+  // Not while an exercise waits for its answer: they would give it away.
+  const titles = [["run", "Run"], ...Object.entries(LAB.views).map(([name, { title }]) => [name, title])]
+    .filter(([view]) => nearest(withNeeds({ ...state.settings, exercise: 0, view }), "view"));
+  const isHidden = titles.length < 2 || state.hidden.includes("view") || held;
+  keepingFocus(byId("views"), () => byId("views").replaceChildren(...(isHidden ? [] : titles).map(([view, title]) =>
+    make("button", { type: "button", "data-view": view, ...(view === state.settings.view ? { "aria-current": "page" } : {}), onclick: () => look(view) }, title))));
+}
+
+function look(view) {
+  // Go to another view of the same run, at the same step.
+  const before = state.settings, { step } = placeNow();
+  if (view === before.view) return;
+  state.settings = nearest(withNeeds({ ...before, exercise: 0, view }), "view");
+  if (state.turn && !canTurn(state.turn)) state.turn = null;
+  inside.clear();
+  Object.assign(state, { step: Math.min(Math.max(0, step ?? 0), state.settings.steps - 1), at: null });
+  guess = null;
+  begin();
+  const changed = Object.entries(LAB.controls).filter(([key]) => state.settings[key] !== before[key])
+    .map(([key, { name, options }]) => `${name}: ${options[state.settings[key]] ?? state.settings[key]}`);
+  if (changed.length) say(`For this view the rules have changed to ${changed.join("; ")}.`);
 }
 
 function otherSeeds() {
@@ -141,8 +204,8 @@ function drawRule({ key, name, options, isRow }) {
   const { settings } = state, now = String(settings[key]), known = { ...options() };
   known[now] ??= now;
   const all = Object.fromEntries(Object.entries(known)
-    .filter(([value]) => value === now || carries({ ...settings, exercise: 0, [key]: typed(key, value) })));
-  if (Object.keys(all).length === 1) return isRow || settings[key] !== LAB.settings[key] ? make("span", {}, `${name} ${all[now]}`) : "";
+    .filter(([value]) => value === now || canChange({ ...settings, exercise: 0, [key]: typed(key, value) }, key)));
+  if (Object.keys(all).length === 1) return isRow || viewOf() || settings[key] !== LAB.settings[key] ? make("span", {}, `${name} ${all[now]}`) : "";
   if (isRow) {
     return make("fieldset", {}, make("legend", {}, name), ...Object.entries(all).map(([value, text]) =>
       make("button", { type: "button", "aria-pressed": `${value === now}`, "data-rule": `${key}=${value}`, onclick: () => change(key, value) }, text)));
@@ -152,16 +215,19 @@ function drawRule({ key, name, options, isRow }) {
   return make("label", {}, `${name} `, select);
 }
 
+const canChange = (wanted, key) => (viewOf() ? nearest(wanted, "view", key) : carries(wanted));
+
 function change(key, value) {
   const focus = document.activeElement?.dataset?.rule;
   state.settings[key] = typed(key, value);
   state.settings.liars = Math.min(state.settings.liars, mostLiars());
   if (key !== "seed") state.settings.exercise = 0;
+  if (key === "network") state.settings.latency = 0; // which would take its place
+  if (viewOf()) state.settings = nearest(state.settings, "view", key); // without a server, other controls may go back
   if (state.settings.exercise) Object.assign(state, { settings: rulesOf(state.settings.exercise, state.settings.seed), turn: null });
   guess = null; // it was about other rules
-  drawRules();
-  document.querySelector(`[data-rule="${focus}"]`)?.focus();
   begin();
+  document.querySelector(`[data-rule="${focus}"]`)?.focus();
 }
 
 // ---- asking the simulator
@@ -204,25 +270,60 @@ function say(text) {
   byId("notice").textContent = `${ignored} ${text}`.trim();
 }
 
+function waiting() {
+  const ring = draw(make("div"), "svg", { viewBox: "0 0 640 400", "aria-hidden": "true" });
+  drawRing(ring);
+  return make("p", { class: "waiting" }, ring, "The simulator computes …");
+}
+
+const sayPlace = (place) => say(place > 1 ? `${place - 1} ${place === 2 ? "run is" : "runs are"} waiting before yours.` : "");
+
+function sayFailure(error) {
+  say(error instanceof Refusal ? error.message : "The answer broke off. Try again.");
+  if (!(error instanceof Refusal)) console.error(error);
+}
+
+async function loadView() {
+  const { settings, turn } = state, { signal } = asking = new AbortController();
+  byId("inside").replaceChildren(waiting());
+  try {
+    let hasWaited = false;
+    for await (const { view, place, replaced, sorry } of answer({ ...settings, turns: turn ? [turn] : [] }, signal)) {
+      if (signal.aborted || replaced) return;
+      if (sorry) throw new Refusal(capital(sorry));
+      if (place > 1 || hasWaited) sayPlace(place);
+      hasWaited = place > 1;
+      if (view) inside.show(settings.view, view, state);
+    }
+  } catch (error) {
+    if (signal.aborted) return;
+    inside.clear();
+    sayFailure(error);
+  }
+}
+
 async function load(index, settings, options) {
   // Show a run as the first or the second future, in place of what was there.
   shown.splice(index).forEach(remove);
   const asking = new AbortController();
-  const future = { root: make("section", { "aria-label": options.name }), player: null, isAdded: false, plays: state.step === null, stop: () => asking.abort() };
-  future.root.append(make("p", { class: "waiting" }, "The simulator computes …"));
+  const future = { root: make("section", { class: "computing", "aria-label": options.name }), waiting: waiting(), player: null, isAdded: false, plays: state.step === null, stop: () => asking.abort() };
+  future.root.append(future.waiting); // until it can be played
   shown.push(future);
   byId("players").append(future.root);
   const isExercise = settings.exercise > 0, lines = [];
+  let hasWaited = false;
   let about = null; // until an exercise can ask, the page says that the simulator computes
   const drawPlayer = () => {
     future.player = player(future.root, about, options);
+    future.root.append(future.waiting);
     future.player.title = () => options.name;
   };
   try {
     for await (const { run, end, place, replaced, sorry, exercise, ...part } of answer(settings, asking.signal)) {
       if (asking.signal.aborted || replaced) return;
       if (sorry) throw new Refusal(capital(sorry));
-      say(place > 1 ? `${place - 1} ${place === 2 ? "run is" : "runs are"} waiting before yours.` : "");
+      if (place > 1 || hasWaited) sayPlace(place);
+      hasWaited = place > 1;
       if (run) {
         about = run;
         if (isExercise) continue;
@@ -241,8 +342,7 @@ async function load(index, settings, options) {
     if (asking.signal.aborted) return;
     shown.splice(shown.indexOf(future)).forEach(remove);
     if (index) forget();
-    say(error instanceof Refusal ? error.message : "The answer broke off. Try again.");
-    if (!(error instanceof Refusal)) console.error(error);
+    sayFailure(error);
   }
 }
 
@@ -258,6 +358,7 @@ function askExercise(future, { question, board, choices, right, why, step }, lin
     late.forEach(show);
     join(future);
     arrange();
+    drawViews();
     const { exercise, seed } = state.settings;
     const verdict = !chosen ? `The answer is: ${right}.` : chosen === right ? "Right." : `No: ${right}.`;
     const line = chosen ? ` To hand in: lesson ${exercise}, seed ${seed}: ${chosen}` : "";
@@ -274,6 +375,7 @@ function askExercise(future, { question, board, choices, right, why, step }, lin
   ask(question, board, choices.map((text) => [text, () => held(text)]), "goes on");
   byId("question").hidden = false;
   arrange();
+  drawViews();
 }
 
 const capital = (text) => text && text[0].toUpperCase() + text.slice(1);
@@ -285,6 +387,8 @@ function join(future) {
   if (!future.isAdded) {
     if (!held && (future === first ? reached < 0 : !first.isAdded || reached < time.place().step)) return;
     future.isAdded = true;
+    future.waiting.remove();
+    future.root.classList.remove("computing");
     time.add(future.player);
     time.play(future.plays);
     arrange();
@@ -308,13 +412,26 @@ function remove({ root, player: gone, isAdded, stop }) {
 
 // ---- the first future, and the second
 
-function begin() {
+function clear() {
+  // Whatever comes next, nothing stays of the run, the view or the exercise before.
+  shown.splice(0).forEach(remove);
+  asking?.abort();
+  inside.clear();
   held = null;
   showQuestion(false);
   byId("verdict").hidden = true;
+  for (const told of document.querySelectorAll("#verdict, .place, [data-does=news]")) told.replaceChildren();
+  document.body.classList.toggle("inside", Boolean(viewOf()));
+  say("");
   drawRules();
-  load(0, state.settings, { title: state.settings.exercise ? "Your run" : "As it was", name: "as it was", actions, begun: () => state.turn && fork(state.turn) });
   arrange();
+}
+
+function begin() {
+  Object.assign(state, inside.place());
+  clear();
+  if (viewOf()) loadView();
+  else load(0, state.settings, { title: state.settings.exercise ? "Your run" : "As it was", name: "as it was", actions, begun: () => state.turn && fork(state.turn) });
 }
 
 function fork(turn) {
@@ -350,7 +467,7 @@ function sentence(turn) {
 
 function possible() {
   const { keeps, ...others } = CHANGES;
-  return state.settings.defence === "none" ? others : { ...others, keeps };
+  return ["none", "gossip"].includes(state.settings.defence) ? others : { ...others, keeps };
 }
 
 function reason(becomes) {
@@ -407,12 +524,12 @@ function askLesson() {
   const { question, introduction, answers } = LAB.lessons[state.lesson];
   byId("introduction").textContent = introduction;
   ask(question, [], answers.map((choice) => [choice.text, () => { guess = choice; begin(); }]), "begins");
-  drawRing();
+  drawRing(byId("ring"));
 }
 
-function drawRing() {
+function drawRing(svg) {
   // Who takes part, before anything has happened.
-  const svg = byId("ring"), { peers } = state.settings;
+  const peers = Math.min(16, state.settings.peers);
   svg.replaceChildren();
   const places = Array.from({ length: peers }, (_, peer) => {
     const angle = ((peer + 0.5) / peers) * 2 * Math.PI;
@@ -503,7 +620,7 @@ async function copy() {
 function onPlay(event) {
   // Before there is a run, playing begins one.
   const isKey = event.type === "keydown";
-  if (shown.length || (isKey ? event.key !== " " || event.target.matches("button, input, select") : !event.target.closest("[data-does=play]"))) return;
+  if (shown.length || viewOf() || (isKey ? event.key !== " " || event.target.matches("button, input, select") : !event.target.closest("[data-does=play]"))) return;
   event.stopImmediatePropagation();
   event.preventDefault();
   begin();
@@ -511,11 +628,9 @@ function onPlay(event) {
 
 function open(hash) {
   clearTimeout(timer);
-  shown.splice(0).forEach(remove);
-  guess = held = null;
+  guess = null;
   state = readAddress(hash);
-  say("");
-  drawRules();
+  clear();
   const isAsked = state.step === null && state.turn === null && hasOwnRules();
   showQuestion(isAsked);
   if (isAsked) askLesson();

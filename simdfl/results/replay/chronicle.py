@@ -47,6 +47,7 @@ class Chronicle:
         self.steps = [Step(SETUP)]
         self._cases: dict[int, Case] = {}
         self._receivers: dict[int, int] = {}
+        self._removed: set[int] = set()
         self._phase = "register"
         self._call = Call(0, "", 0, 0, "", ())
 
@@ -108,7 +109,12 @@ class Chronicle:
     def _on_stepopened(self, f: dict[str, Any]) -> None:
         pairs = [(validator, target) for validator, target, _ in f["draws"]]
         self._step.drawn = pairs
-        self.steps.append(Step(f["step"], beginning=f["randomness"], roster=f["at_work"], pairs=pairs))
+        # The contracts fix the active set at the lock, so it still holds those who were removed since.
+        step = Step(f["step"], beginning=f["randomness"])
+        step.roster = [peer for peer in f["at_work"] if peer not in self._removed]
+        for pair in pairs:
+            (step.void if pair[0] in self._removed else step.pairs).append(pair)
+        self.steps.append(step)
 
     def _on_committed(self, f: dict[str, Any]) -> None:
         self._step.roots[f["peer"]] = f["root"]
@@ -186,11 +192,13 @@ class Chronicle:
     def _remove(self, peer: int, reason: str, reporter: int, slashed_wei: int | None, reward_wei: int) -> None:
         in_recovery, is_ban, lost = reason in SILENCE, slashed_wei is not None, slashed_wei or 0
         step = self._step
+        self._removed.add(peer)
         step.court_after = step.court_after if in_recovery else self._phase
         step.removals.append(Removal(step.number, peer, is_ban, reason, reporter, lost, reward_wei, in_recovery))
 
     def _on_joined(self, f: dict[str, Any]) -> None:
         self._step.joined.append(f["peer"])
+        self._removed.discard(f["peer"])
 
     def _on_left(self, f: dict[str, Any]) -> None:
         self._step.left.append(f["peer"])

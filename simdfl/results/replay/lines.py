@@ -13,13 +13,13 @@ from math import isnan
 from typing import Any
 
 from contracts_model.court import Kind
-from contracts_model.terms import Terms
+from contracts_model.terms import Terms, Withheld
 from simdfl.results.replay.calls import Block, Call, Event
 from simdfl.results.replay.chronicle import ANY, PHASE_OF_CALL, Chronicle
 from simdfl.results.replay.scenes import Scene, scenes_of, scenes_without_chain
 from simdfl.results.replay.story import SETUP, Removal, Step
 from simdfl.results.replay.verdicts import CHARGES
-from simdfl.results.replay.words import short, words_of
+from simdfl.results.replay.words import WITHOUT_SHARES, short, words_of
 from simdfl.simulation.result import Row
 from simdfl.units import format_wei
 
@@ -35,7 +35,7 @@ class About:
 
     ``peers`` are rows of the table of peers, of which the roles and turns are read; ``links`` are those of the
     overlay. ``terms`` are None for protocols without a chain. ``others`` are runs whose accuracy is drawn for
-    comparison.
+    comparison. ``latency_s`` is the mean one-way latency of the links, where it is known.
     """
 
     name: str
@@ -48,6 +48,13 @@ class About:
     terms: Terms | None = None
     is_anchored: bool = False
     others: Mapping[str, Mapping[int, float]] = field(default_factory=dict)
+    latency_s: float | None = None
+
+
+def mean_latency_s(links: Iterable[Row]) -> float | None:
+    """Return the mean latency of rows of the table of topology; None if they have none."""
+    known = [latency_s for row in links if (latency_s := _number(row.get("latency_s"), 9)) is not None]
+    return round(sum(known) / len(known), 6) if known else None
 
 
 class Lines:
@@ -116,6 +123,8 @@ class Lines:
         """Return the first line: who takes part and who lies, the overlay, the words."""
         about, terms = self.about, self.about.terms
         place = "" if terms is None else "channel" if about.is_anchored else "chain"
+        lacks_shares = terms is not None and terms.withheld != Withheld.RECOVER
+        phases = words_of(about.protocol) | (WITHOUT_SHARES if lacks_shares else {})
         run = {
             "name": about.name,
             "protocol": about.protocol,
@@ -126,8 +135,10 @@ class Lines:
             "stake": format_wei(terms.deposit_wei) if terms is not None and terms.deposit_wei else "",
             "peers": [_peer(row) for row in about.peers],
             "links": about.links,
+            "latency_s": about.latency_s,
+            "lacks_shares": lacks_shares,
             "others": list(about.others),
-            "phases": {name: phase._asdict() for name, phase in words_of(about.protocol).items()},
+            "phases": {name: phase._asdict() for name, phase in phases.items()},
         }
         return _json({"run": run})
 
@@ -162,6 +173,7 @@ class Lines:
         row = self._rows.pop(step.number, None)
         if row is not None:
             step.accuracy, step.digest = _number(row["accuracy"], 4), str(row["state"])
+            step.finished_s = _number(row.get("first_finished_s"), 4)
 
     def _scenes(self, step: Step) -> list[Scene]:
         about = self.about
@@ -183,6 +195,7 @@ class Lines:
         told = {
             "number": step.number,
             "accuracy": step.accuracy,
+            "finished_s": step.finished_s,
             "others": others if any(value is not None for value in others) else [],
             "roster": step.roster,
             "pairs": [[validator, target, step.found.get(validator)] for validator, target in step.pairs],

@@ -7,7 +7,7 @@ validator a checker, and the beacon's output is a draw.
 from __future__ import annotations
 
 from contracts_model.terms import Terms, Withheld
-from simdfl.results.replay.sentences import comings_and_goings, opinions
+from simdfl.results.replay.sentences import comings_and_goings, opinions, void_checks
 from simdfl.results.replay.story import Step
 from simdfl.results.replay.verdicts import court_sentence
 from simdfl.results.replay.words import FEW, is_or_are, listed, opened, peers_named
@@ -68,7 +68,7 @@ def _compute(step: Step, terms: Terms) -> str:
         f"{len(step.roster) - len(step.pairs)} peers each look at some examples and work out a proposal: how to "
         "change the model so that it gets more of them right."
     )
-    return f"{text} Meanwhile {checks}." if checks else text
+    return (f"{text} Meanwhile {checks}." if checks else text) + void_checks(step)
 
 
 def _checks(step: Step) -> str:
@@ -108,6 +108,8 @@ def _beacon(step: Step, terms: Terms) -> str:
         return f"It is time to open the secret numbers for the draw. {silent}."
     if terms.withheld == Withheld.TRUSTED:
         text = "A dealer whom all must trust makes the draw."
+    elif terms.withheld == Withheld.SKIP:
+        text = "All peers open their secret numbers. Together they make a random draw."
     else:
         text = "All peers open their secret numbers. Together they make a random draw that nobody can influence."
     drawn = [f"peer {checker} will check peer {target}" for checker, target in step.drawn]

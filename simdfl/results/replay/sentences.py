@@ -91,7 +91,13 @@ def _compute(step: Step, terms: Terms) -> str:
     text = f"{working} peers compute gradients gᵢ, each on the batch {batches}"
     if step.local_steps > 1:
         text = f"{working} peers make {step.local_steps} steps alone, on batches {batches} Their sum is gᵢ."
-    return f"{text} Instead, {checks}." if checks else text
+    return (f"{text} Instead, {checks}." if checks else text) + void_checks(step)
+
+
+def void_checks(step: Step) -> str:
+    """Return who was drawn as a validator and removed before it could validate, with a space in front."""
+    gone = [validator for validator, _ in step.void]
+    return f" {opened(peers_named(gone))} would have had to check, but {is_or_are(gone)} out." if gone else ""
 
 
 def _checks(step: Step) -> str:

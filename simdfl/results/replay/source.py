@@ -11,7 +11,7 @@ from simdfl.auditing.published import FIRST_FORMAT, open_published
 from simdfl.errors import UserError
 from simdfl.results.migration import RUN_V1
 from simdfl.results.replay.calls import Block, read_blocks, told_blocks
-from simdfl.results.replay.lines import About, Lines
+from simdfl.results.replay.lines import About, Lines, mean_latency_s
 from simdfl.results.replay.story import SETUP
 from simdfl.results.tables import RunTables, main_run
 from simdfl.simulation.result import RunResult
@@ -78,6 +78,7 @@ class Recorded:
             steps=about["setting"]["steps"],
             peers=tables.rows(self.run, "peers"),
             links=[[row["peer"], row["neighbour"]] for row in tables.rows(self.run, "topology")],
+            latency_s=mean_latency_s(tables.rows(self.run, "topology")),
             local_steps=about["setting"]["local_steps"],
             terms=self.terms,
             is_anchored=self.is_anchored,

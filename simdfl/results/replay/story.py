@@ -79,6 +79,8 @@ class Step:
     roster: list[int] = field(default_factory=list)
     pairs: list[tuple[int, int]] = field(default_factory=list)
     """Who validates whom: (validator, target), on the step before as a rule."""
+    void: list[tuple[int, int]] = field(default_factory=list)
+    """Pairs whose validator was removed after the draw."""
     drawn: list[tuple[int, int]] = field(default_factory=list)
     """Who will do so in the next step."""
     found: dict[int, bool] = field(default_factory=dict)
@@ -113,6 +115,8 @@ class Step:
     """Block of the base chain that took the hash of the peers' channel meanwhile, if any."""
     accuracy: float | None = None
     """Of the model after the step, where it was evaluated."""
+    finished_s: float | None = None
+    """Simulated time at which the first honest peer had finished it."""
     digest: str = ""
     """Of the model after the step."""
     local_steps: int = 1

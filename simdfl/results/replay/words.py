@@ -122,6 +122,23 @@ WITHOUT_CHAIN = {
     ),
 }
 """The same where nobody checks anybody."""
+WITHOUT_SHARES = {
+    "deal": Phase(
+        ("Close secrets", "Commit to secrets"),
+        (
+            "What is closed now can no longer be changed. But nobody else can open it.",
+            "A hash binds its secret, but nobody else can open it.",
+        ),
+    ),
+    "recover": Phase(
+        ("Left out", "Skip"),
+        (
+            "Nobody has pieces of this secret, so the draw has to do without it.",
+            "There are no shares to reconstruct it from: the last revealer can bias the output.",
+        ),
+    ),
+}
+"""What differs where secrets are not shared."""
 
 
 def words_of(protocol: str) -> dict[str, Phase]:

@@ -29,7 +29,7 @@ SCRIPTS = (
     "controls.js",
 )
 """In this order they are one script, which does nothing by itself."""
-EXPORTS = ("player", "controls", "make", "draw")
+EXPORTS = ("player", "controls", "make", "draw", "keepingFocus", "stepName", "COUNTS")
 START = "start.js"
 """Reads the runs that a page carries, and shows them."""
 

@@ -2,6 +2,7 @@
 // the slider, the curve and the switches inside `root` by their `data-does`; those that are not there are left out.
 //
 // options  follows  whether the address names the place, as #step=3&phase=court (default: it does)
+//          name     returns what the curve of a single run is called (default: "this run")
 //          moved    called with { step, phase } whenever a moment is shown
 //
 // What it returns has
@@ -9,6 +10,7 @@
 //   go({ step, phase })      goes to a moment that is known already; `phase` may be left out
 //   place()                  { step, phase } of the present moment
 //   play(wanted)             plays on, or pauses
+// Whoever moves the time or looks at something by hand pauses it.
 
 const PACES = { // how long a moment stands, how long things move in it, and whether only one of a step is shown
   slow: { hold: 9000, move: 3200 }, phases: { hold: 5000, move: 2200 }, quick: { hold: 2000, move: 1200 },
@@ -39,6 +41,19 @@ function controls(root, options = {}) {
     timer = setTimeout(keepPlace, 250); // browsers allow few changes of the address a second
   }
 
+  const byHand = (act) => (...values) => {
+    setPlaying(false);
+    act(...values);
+  };
+
+  function clear() {
+    // Nothing stays of a run that is gone.
+    setPlaying(false);
+    for (const name of ["place", "news", "phases", "tabs", "curve"]) does[name]?.replaceChildren();
+    does.curve?.setAttribute("aria-label", "No run is shown");
+    if (does.slider) does.slider.value = does.slider.min;
+  }
+
   function draw() {
     const { step } = times[now], { story } = players[0];
     const part = isMoving ? partOf(performance.now()) : 1;
@@ -58,7 +73,7 @@ function controls(root, options = {}) {
   function drawLines() {
     if (does.curve && times.length) {
       stepAt = drawCurve(does.curve, players.map((player, index) =>
-        ({ story: player.story, moment: momentOf(index), title: players.length > 1 ? player.title() : "this run" })));
+        ({ story: player.story, moment: momentOf(index), title: players.length > 1 ? player.title() : options.name?.() ?? "this run" })));
     }
   }
 
@@ -72,7 +87,7 @@ function controls(root, options = {}) {
       const state = time.index === now ? { "aria-current": "step" } : { class: time.index < now ? "past" : "" };
       const flag = time.event && time.index <= now && time.phase !== "end" ? " ⚑" : "";
       const name = words.name[look.exact ? EXACT : PLAIN] + flag;
-      return make("button", { type: "button", ...state, onclick: () => go(time.index) }, name);
+      return make("button", { type: "button", ...state, onclick: byHand(() => go(time.index)) }, name);
     })));
   }
 
@@ -150,6 +165,7 @@ function controls(root, options = {}) {
   function change() {
     const place = times[now];
     times = timesOf(players.map(({ story }) => story));
+    if (!players.length) clear();
     if (!times.length) return;
     const index = place ? find(place) : 0;
     if (place && index >= 0 && times.length) now = index;
@@ -160,6 +176,7 @@ function controls(root, options = {}) {
   const add = (player) => {
     player.root.classList.add(...(players.length ? ["second", "away"] : ["first"]));
     player.onchange = change;
+    player.onchoose = () => setPlaying(false);
     players.push(player);
     root.classList.toggle("pair", players.length > 1);
     change();
@@ -205,7 +222,7 @@ function controls(root, options = {}) {
     if (target.matches("select, textarea, [type=text], [type=number]")) return;
     if (key === " " && target.matches("button, input")) return;
     if (!KEYS[key] || !times.length) return;
-    KEYS[key]();
+    (key === " " ? KEYS[key] : byHand(KEYS[key]))();
     event.preventDefault();
   }
 
@@ -215,7 +232,8 @@ function controls(root, options = {}) {
     curve: (event) => go(find({ step: stepAt(event) })),
   };
   for (const [name, act] of Object.entries(clicks)) {
-    does[name]?.addEventListener("click", (event) => { if (times.length || name === "theme") act(event); });
+    const click = ["play", "theme"].includes(name) ? act : byHand(act);
+    does[name]?.addEventListener("click", (event) => { if (times.length || name === "theme") click(event); });
   }
   for (const name of Object.keys(look)) {
     does[name]?.addEventListener("change", () => {
@@ -224,7 +242,9 @@ function controls(root, options = {}) {
       if (times.length) draw();
     });
   }
+  does.slider?.addEventListener("pointerdown", () => setPlaying(false));
   does.slider?.addEventListener("input", () => {
+    setPlaying(false);
     const wanted = Number(does.slider.value), index = find({ step: wanted });
     go(index >= 0 ? index : wanted > times[now].step ? times.length - 1 : 0);
   });

@@ -63,7 +63,7 @@ function historyOf(story, peer, moment) {
   // Newest first; what a step's checkers found is known when they have said it.
   const lines = [];
   for (const step of story.steps) {
-    const when = step.number === SETUP ? "At the start" : `Step ${step.number}`;
+    const when = step.number === SETUP ? "At the start" : step.number >= story.run.steps ? "After the last step" : `Step ${step.number}`;
     const acts = isOver(step.number, "commit", moment) ? step.history : [];
     for (const [by, whom, charge] of acts) {
       const act = charge ? `accused peer ${whom} of ${charge}` : `found peer ${whom} right`;

@@ -15,6 +15,7 @@ function player(root, run, options = {}) {
   const at = (tag, name, attributes = {}) => make(tag, { class: name, ...attributes });
   const heading = at("h2", "title"), legend = at("p", "legend"), rows = at("div", "rows", { hidden: "" });
   const name = at("h3", "phase"), text = at("p", "text"), why = at("p", "why"), cost = at("p", "cost");
+  const clock = at("p", "clock");
   const details = at("div", "details", { tabindex: -1, hidden: "" }), strip = at("div", "blocks");
   const hint = make("p", { class: "hint" }, "Press play, or click a peer to see what it does.");
   heading.append(options.title ?? run.name);
@@ -22,7 +23,7 @@ function player(root, run, options = {}) {
   root.replaceChildren(
     heading,
     make("div", { class: "stage" }, svg, rows, legend),
-    make("div", { class: "words" }, name, text, why, cost, details, hint),
+    make("div", { class: "words" }, name, text, why, clock, cost, details, hint),
     make("div", { class: "chain", role: "group", "aria-label": "Blocks so far" }, strip),
   );
   const stage = makeStage(svg, legend, story);
@@ -36,8 +37,9 @@ function player(root, run, options = {}) {
     name.textContent = phase.name[manner];
     text.replaceChildren(...typeset(textOf(story, moment, manner)));
     why.textContent = phase.why[manner];
+    clock.textContent = clockOf(story, moment);
     cost.textContent = run.place ? costOf(scene) : "";
-    if (look.exact) drawBlocks(strip, story, moment, (block, call) => open(tellCall(story, block, call)));
+    if (look.exact) drawBlocks(strip, story, moment, chooseCall);
     if (chosen !== null) openPeer(chosen);
     redraw();
   }
@@ -61,7 +63,13 @@ function player(root, run, options = {}) {
 
   const openPeer = (peer) => open(tellPeer(story, peer, moment, look), peer);
 
+  function chooseCall(block, call) {
+    self.onchoose();
+    open(tellCall(story, block, call));
+  }
+
   function choose(peer) {
+    self.onchoose();
     openPeer(peer);
     redraw();
     details.scrollIntoView({ block: "nearest" });
@@ -111,6 +119,7 @@ function player(root, run, options = {}) {
       move(part);
     },
     onchange: () => {},
+    onchoose: () => {},
     extend(part) {
       extendStory(story, part);
       self.onchange();
@@ -128,6 +137,14 @@ function textOf(story, moment, manner) {
   const isLast = story.end && moment === story.moments.at(-1) && moment.scene.phase !== "end";
   const ending = isLast && story.end.outcome !== "completed" ? ` The run ends here: ${story.end.outcome}.` : "";
   return moment.scene.text[manner] + ending;
+}
+
+function clockOf({ run, steps }, { step }) {
+  // What the network makes of a step; the first one has the setup in it.
+  const brief = (time) => (time < 1 ? `${Number((1000 * time).toPrecision(3))} ms` : `${Number(time.toPrecision(3))} s`);
+  const before = steps.find(({ number }) => number === step.number - 1)?.finished_s;
+  const took = !step.finished_s ? "" : before ? `This step takes ${brief(step.finished_s - before)}.` : `This step ends ${brief(step.finished_s)} after the start.`;
+  return `${run.latency_s ? `A message travels for ${brief(run.latency_s)}.` : ""} ${took}`.trim();
 }
 
 function costOf(scene) {

@@ -20,7 +20,7 @@ function trafficOf(stage, { step, scene }) {
   const posted = step.contributors.length ? step.contributors : active;
   const phases = {
     register: () => send(active, "deposit"),
-    deal: () => [...gossip(stage, "share", 0, 0.7), ...send(active, "hash", 0.6, 1)],
+    deal: () => (run.lacks_shares ? send(active, "hash") : [...gossip(stage, "share", 0, 0.7), ...send(active, "hash", 0.6, 1)]),
     commit: () => send(posted, "hash"),
     exchange: () => {
       if (run.protocol === "parameter_server") return send(step.contributors, "gradient");
@@ -29,7 +29,7 @@ function trafficOf(stage, { step, scene }) {
     },
     court: () => send([...new Set(step.cases.flatMap(([, , judges]) => judges))], "vote", 0.2, 0.8),
     beacon: () => send(step.dealers.filter((peer) => !step.silent.includes(peer)), "secret"),
-    recover: () => [...gossip(stage, "share", 0, 0.6), ...send(step.helpers, "share", 0.6, 0.9)],
+    recover: () => (run.lacks_shares ? [] : [...gossip(stage, "share", 0, 0.6), ...send(step.helpers, "share", 0.6, 0.9)]),
     update: () => (run.protocol === "parameter_server" ? send(active, "gradient").map(turned) : []),
   };
   return phases[scene.phase]?.() ?? [];

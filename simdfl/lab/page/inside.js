@@ -1,0 +1,137 @@
+// insideOf(root, bar, moved) shows one view of a run's inside in `root`, and steps through it by the buttons in `bar`
+// and by keys. A place in a view is a step, and a stage `at` in it; `moved` gets the step's name.
+//
+// A view has
+//   stages(step, data)            the names of a step's stages
+//   draw(root, context)           context: { data, step, at, go(at), chosen, choose(changes) }
+//   events(step, data)            optional: the stages in which something unusual happens
+//   hasOwnStages                  optional: it offers its stages itself, and they differ from step to step
+
+const { make, draw, keepingFocus, stepName, COUNTS } = simdfl;
+const VIEWS = {};
+
+function insideOf(root, bar, moved) {
+  const does = Object.fromEntries([...bar.querySelectorAll("[data-goes]")].map((one) => [one.dataset.goes, one]));
+  let view = null, data = null, index = 0, at = 0;
+  const chosen = {}; // what was clicked in a view; it stays when the rules change
+
+  const stagesOf = (k) => view.stages(data.steps[k], data);
+  const within = (value, count) => Math.min(count - 1, Math.max(0, value));
+
+  function go(k, stage) {
+    index = within(k, data.steps.length);
+    at = within(stage, stagesOf(index).length);
+    redraw();
+  }
+
+  function redraw() {
+    const step = data.steps[index], body = make("div", { class: "body" });
+    const stages = stagesOf(index).map((name, k) =>
+      make("button", { type: "button", ...(k === at ? { "aria-current": "step" } : {}), onclick: () => go(index, k) }, name));
+    const choose = (changes) => { Object.assign(chosen, changes); redraw(); };
+    const isEnded = data.outcome !== "completed", { scrollY: scrolled } = window;
+    keepingFocus(root, () => {
+      root.replaceChildren(
+        ...(view.hasOwnStages ? [] : [make("nav", { class: "stages", "aria-label": "Stages" }, ...stages)]),
+        ...(isEnded ? [make("p", { class: "ended" }, `This run was ${data.outcome}.`)] : []), body);
+      view.draw(body, { data, step, at, go: (stage) => go(index, stage), chosen, choose });
+    });
+    scrollTo(0, scrolled); // for a moment the page was shorter
+    const name = stepName({ run: { steps: data.planned } }, step.number);
+    Object.assign(does.slider, { min: 0, max: data.steps.length - 1, value: index });
+    does.slider.setAttribute("aria-valuetext", name);
+    does.event.hidden = !view.events;
+    does.event.disabled = !nextEvent();
+    moved(name, stagesOf(index)[at]);
+  }
+
+  function nextEvent() {
+    const all = data.steps.flatMap((step, k) => (view.events?.(step, data) ?? []).map((stage) => [k, stage]));
+    return all.find(([k, stage]) => k > index || (k === index && stage > at)) ?? all[0];
+  }
+
+  const toStep = (k) => go(k, view.hasOwnStages ? 0 : at);
+  const moves = {
+    "step-back": () => toStep(index - 1),
+    "step-forward": () => toStep(index + 1),
+    back: () => (at || !index ? go(index, at - 1) : go(index - 1, Infinity)),
+    forward: () => (at + 1 < stagesOf(index).length || index + 1 === data.steps.length ? go(index, at + 1) : go(index + 1, 0)),
+    event: () => nextEvent() && go(...nextEvent()),
+  };
+  const KEYS = { ArrowUp: "step-back", ArrowDown: "step-forward", ArrowLeft: "back", ArrowRight: "forward", PageUp: "back", PageDown: "forward", e: "event" };
+  for (const [name, move] of Object.entries(moves)) does[name].addEventListener("click", () => data && move());
+  does.slider.addEventListener("input", () => data && toStep(Number(does.slider.value)));
+  addEventListener("keydown", (event) => {
+    const isTaken = event.ctrlKey || event.metaKey || event.altKey || event.target.closest("select, input, dialog, .scrolls");
+    if (!data || isTaken || !KEYS[event.key]) return;
+    moves[KEYS[event.key]]();
+    event.preventDefault();
+  });
+  addEventListener("resize", () => data && redraw());
+
+  return {
+    show(name, shown, place) {
+      [view, data] = [VIEWS[name], shown];
+      root.dataset.view = name;
+      if (data.steps.length) {
+        const wanted = data.steps.findIndex(({ number }) => number >= (place.step ?? 0));
+        go(wanted < 0 ? Infinity : wanted, place.at ?? 0);
+      } else {
+        root.replaceChildren(make("p", { class: "waiting" }, `This run has no step to show: it was ${data.outcome}.`));
+        data = null;
+      }
+    },
+    clear(...children) {
+      data = null;
+      delete root.dataset.view;
+      root.replaceChildren(...children);
+    },
+    place: () => data && { step: data.steps[index].number, at },
+  };
+}
+
+// ---- what all views draw with
+
+const card = (name, ...children) => make("div", { class: `card ${name}` }, ...children);
+const scrolling = (name, label, ...children) =>
+  make("div", { class: `scrolls ${name}`, role: "group", "aria-label": label, tabindex: 0 }, ...children);
+const paragraph = (...children) => make("p", {}, ...children);
+const aside = (...children) => make("p", { class: "aside" }, ...children);
+const plural = (count, word) => `${COUNTS.format(count)} ${word}${count === 1 ? "" : "s"}`;
+const rounded = (value, digits = 3) => new Intl.NumberFormat("en", { maximumSignificantDigits: digits }).format(value);
+const peersNamed = (peers) => `${peers.length === 1 ? "peer" : "peers"} ${new Intl.ListFormat("en-GB").format(peers.map(String))}`;
+const isByzantine = ({ byzantine }, peer, { number }) => (byzantine[peer] ?? Infinity) <= Math.max(0, number);
+
+function formula(text) {
+  // Raise what follows ^ and lower what follows _: one sign, or a group in braces.
+  return text.split(/([\^_](?:\{.*?\}|.))/).map((piece, k) =>
+    (k % 2 ? make(piece[0] === "^" ? "sup" : "sub", {}, piece.slice(1).replace(/^\{|\}$/g, "")) : piece));
+}
+
+function table(name, heads, rows) {
+  // A row is a list of cells, the first of which names it, or { cells, ...attributes }.
+  const line = (row) => {
+    const { cells: [first, ...rest], ...attributes } = Array.isArray(row) ? { cells: row } : row;
+    return make("tr", attributes, make("th", { scope: "row" }, first), ...rest.map((cell) => make("td", {}, cell)));
+  };
+  const head = make("tr", {}, ...heads.map((text) => make("th", { scope: "col" }, text)));
+  return make("table", { class: name }, make("thead", {}, head), make("tbody", {}, ...rows.map(line)));
+}
+
+function canvas(svg, label) {
+  // Fit a drawing to its place; a unit grows with the page's letters.
+  const box = svg.getBoundingClientRect(), scale = parseFloat(getComputedStyle(document.documentElement).fontSize) / 16;
+  const width = box.width / scale || 640, height = box.height / scale || 400;
+  svg.setAttribute("viewBox", `0 0 ${width} ${height}`);
+  svg.setAttribute("role", "img");
+  svg.setAttribute("aria-label", label);
+  return { width, height };
+}
+
+const picture = (name) => draw(make("div"), "svg", { class: name });
+
+function segments(legend, options, now, choose) {
+  // One of a few values; `options` are pairs of value and name.
+  return make("fieldset", { class: "segments" }, make("legend", {}, legend), ...options.map(([value, name]) =>
+    make("button", { type: "button", "aria-pressed": `${value === now}`, onclick: () => choose(value) }, name)));
+}

@@ -1,0 +1,104 @@
+"""The view of the network: every message of a step on a timeline, beside those of the unverified twin."""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections import Counter
+from typing import Any
+
+from simdfl.lab.partition import partitioned
+from simdfl.lab.settings import Settings
+from simdfl.lab.views.observed import about, figure
+from simdfl.network import Traffic
+from simdfl.network.transport import Copy
+from simdfl.results.replay.story import SETUP
+from simdfl.scenario import Scenario
+from simdfl.simulation import RunResult, build
+
+TICKS = 10_000
+"""Times of messages are whole numbers of these in a second."""
+
+
+def show(settings: Settings) -> dict[str, Any]:
+    """Return the messages, the time and the bytes of each step, of a run and of its unverified twin."""
+    scenario = settings.scenario()
+    twin = settings.model_copy(update={"defence": "none"}).scenario()
+    run, told = _observe(partitioned(scenario, settings.partition))
+    twin_run, twin_told = _observe(partitioned(twin, settings.partition))
+    keys = ("peer", "neighbour", "latency_s")
+    return about(run, settings.steps) | {
+        "has_chain": run.terms is not None,
+        "links": [[row[key] for key in keys] for row in run.topology],
+        "steps": list(told.values()),
+        "twin": {"outcome": twin_run.outcome, "steps": list(twin_told.values())},
+    }
+
+
+def _observe(scenario: Scenario) -> tuple[RunResult, dict[int, dict[str, Any]]]:
+    """Run a scenario; return its result, and its steps by their number."""
+    world = build(scenario)
+    transport, counted = world.network.transport, Counter[tuple[int, int]]()
+    copies: list[tuple[Copy, int]] = []
+
+    def on_copy(copy: Copy) -> None:
+        """Take a copy with the bytes that it has added to its sender's count: lost packets are sent again."""
+        account = copy.message.traffic, copy.source
+        before, counted[account] = counted[account], int(transport.sent_bytes[account])
+        copies.append((copy, counted[account] - before))
+
+    transport.on_copy = on_copy
+    run = world.run()
+    steps = _steps(run)
+    numbers, starts_s = list(steps), [step["start_s"] for step in steps.values()]
+    for copy, sent_bytes in copies:
+        # Peers drift apart, so a gradient belongs to the step that it names; the others name none.
+        is_named = copy.message.traffic == Traffic.GRADIENT and copy.message.step in steps
+        step = steps[copy.message.step if is_named else numbers[bisect_right(starts_s, copy.asked_s) - 1]]
+        _add(step, copy, sent_bytes, len(run.peers))
+    for step in steps.values():
+        step["partition"] = [
+            {"from_s": spell.at_s - step["start_s"], "for_s": spell.for_s, "sides": spell.split}
+            for spell in scenario.network.schedule
+        ]
+    return run, {number: step for number, step in steps.items() if step["kinds"] or step["is_finished"]}
+
+
+def _steps(run: RunResult) -> dict[int, dict[str, Any]]:
+    """Return the steps of a run without messages: the setup, those that were finished, and what came after.
+
+    A step starts when the first honest peer has finished the one before. Its duration is the time between the
+    ends of both, as in the run's summary.
+    """
+    opened = (block for block in run.blocks if any(event.name == "StepOpened" for event in block.events))
+    start_s = end_s = next((float(block.timestamp_s) for block in opened), run.simulated_s if run.blocks else 0.0)
+    steps = [{"number": SETUP, "start_s": 0.0, "took_s": start_s, "is_finished": False}] if run.blocks else []
+    for row in run.steps:
+        apart = row["consensus_distance"]
+        steps.append(
+            {
+                "number": row["step"],
+                "start_s": start_s,
+                "took_s": row["finished_s"] - end_s,
+                "is_finished": True,
+                "accuracy": row["accuracy"],
+                "consensus_distance": None if apart is None else figure(apart),
+            }
+        )
+        start_s, end_s = row["first_finished_s"], row["finished_s"]
+    last = run.steps[-1]["step"] if run.steps else SETUP
+    steps.append({"number": last + 1, "start_s": start_s, "took_s": None, "is_finished": False})
+    return {int(step["number"]): step | {"kinds": {}} for step in steps}
+
+
+def _add(step: dict[str, Any], copy: Copy, sent_bytes: int, host: int) -> None:
+    """Add a copy to its step: source, target, departure, time of flight, and whether packets were lost.
+
+    Bytes are those that peers send; what the chain's `host` sends is drawn, but not counted.
+    """
+    message = copy.message
+    kind = step["kinds"].setdefault(
+        message.topic.partition(":")[0], {"traffic": message.traffic.name.lower(), "bytes": 0, "copies": []}
+    )
+    kind["bytes"] += sent_bytes * (copy.source != host)
+    times = (round(TICKS * time_s) for time_s in (copy.asked_s - step["start_s"], copy.arrives_s - copy.asked_s))
+    kind["copies"].append([copy.source, copy.target, *times, int(sent_bytes > message.size_bytes)])

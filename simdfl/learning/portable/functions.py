@@ -6,7 +6,6 @@ here takes its place, together with its derivative.
 
 from __future__ import annotations
 
-import math
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
@@ -48,12 +47,16 @@ def in_place_of(ordinary: Callable[..., Any]) -> Callable[[Callable[..., Any]], 
     return decorate
 
 
-def _with_derivative(function: Callable[[Array], tuple[Array, Callable[[Array], Array]]]) -> Callable[..., Array]:
-    """Return a differentiable function of x, from one that returns its value and the map of its cotangent."""
+def _with_derivative(function: Callable[..., tuple[Array, Callable[[Array], Array]]]) -> Callable[..., Array]:
+    """Return a function that is differentiable in its first argument; `function` gives value and pullback."""
+
+    def both(*arguments: Array) -> tuple[Array, Any]:
+        value, pull_back = function(*arguments)
+        return value, lambda g: (pull_back(g), *[None] * (len(arguments) - 1))
 
     @wraps(function)
-    def differentiable(x: Array) -> Array:
-        return jax.custom_gradient(function)(x)
+    def differentiable(*arguments: Array) -> Array:
+        return jax.custom_gradient(both)(*arguments)
 
     return differentiable
 
@@ -114,30 +117,21 @@ def _cross_entropy(logits: Array, labels: Array) -> Array:
 
 
 @in_place_of(_cross_entropy)
-def mean_cross_entropy(logits: Array, labels: Array) -> Array:
+@_with_derivative
+def mean_cross_entropy(logits: Array, labels: Array) -> Any:
     """Return the mean softmax cross-entropy, nats, of logits (…, classes) and integer labels (…)."""
-    count = float(math.prod(labels.shape))
+    count, (shifted, powers, total) = float(labels.size), _exponentials(logits)
+    losses = lax.log(total) - jnp.take_along_axis(shifted, labels[..., None], axis=-1)
 
-    @_with_derivative
-    def loss(x: Array) -> Any:
-        shifted, powers, total = _exponentials(x)
-        losses = lax.log(total) - jnp.take_along_axis(shifted, labels[..., None], axis=-1)
+    def pull_back(g: Array) -> Array:
+        is_label = labels[..., None] == jnp.arange(logits.shape[-1])
+        return (powers / total - is_label.astype(logits.dtype)) * (g / count)
 
-        def pull_back(g: Array) -> Array:
-            is_label = labels[..., None] == jnp.arange(x.shape[-1])
-            return (powers / total - is_label.astype(x.dtype)) * (g / count)
-
-        return jnp.sum(losses) / count, pull_back
-
-    return loss(logits)
+    return jnp.sum(losses) / count, pull_back
 
 
 @in_place_of(optax.sigmoid_binary_cross_entropy)
-def sigmoid_cross_entropy(logits: Array, targets: Array) -> Array:
+@_with_derivative
+def sigmoid_cross_entropy(x: Array, targets: Array) -> Any:
     """Return max(x, 0) - x t + log1p(exp(-abs(x))) for each logit x and its target t."""
-
-    @_with_derivative
-    def losses(x: Array) -> Any:
-        return relu(x) - x * targets + lax.log1p(lax.exp(-lax.abs(x))), lambda g: g * (lax.logistic(x) - targets)
-
-    return losses(logits)
+    return relu(x) - x * targets + lax.log1p(lax.exp(-lax.abs(x))), lambda g: g * (lax.logistic(x) - targets)

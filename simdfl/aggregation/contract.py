@@ -15,7 +15,8 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from itertools import compress
 from typing import Any, ClassVar, NamedTuple, Protocol
 
 import numpy as np
@@ -54,6 +55,8 @@ class RuleContext:
         Lengths of the model's layers in the order of the row; empty where rows are not whole models.
     samples : (n,) int array, optional
         How many training records each peer has; None where all have the same.
+    peers : tuple of int, optional
+        Whose each row is; None where row i is peer i's. Behind a pre-aggregator that mixes peers it is empty.
     """
 
     step: int = 0
@@ -63,6 +66,15 @@ class RuleContext:
     memory: Any = None
     layers: tuple[int, ...] = ()
     samples: np.ndarray | None = None
+    peers: tuple[int, ...] | None = None
+
+    def of_rows(self, kept: np.ndarray) -> RuleContext:
+        """Return the context of those rows for which `kept` (n,) bool is true."""
+        if kept.all():
+            return self
+        peers = range(len(kept)) if self.peers is None else self.peers
+        samples = None if self.samples is None else self.samples[kept]
+        return replace(self, samples=samples, peers=tuple(compress(peers, kept)))
 
     def generator(self, name: str) -> np.random.Generator:
         """Return a fresh generator for the purpose `name`; the same for equal seeds."""
@@ -149,7 +161,7 @@ class RuleSession:
     rule : Rule
     seed_of : callable
         Maps a step to the 32-byte seed of its randomness.
-    layers, samples
+    layers, samples, peers
         See :class:`RuleContext`.
     """
 
@@ -159,11 +171,13 @@ class RuleSession:
         seed_of: Callable[[int], bytes],
         layers: tuple[int, ...] = (),
         samples: np.ndarray | None = None,
+        peers: tuple[int, ...] | None = None,
     ) -> None:
         self.rule = rule
         self._seed_of = seed_of
         self._layers = layers
         self._samples = samples
+        self._peers = peers
         self._previous: np.ndarray | None = None
         self._memory: Any = None
 
@@ -192,7 +206,9 @@ class RuleSession:
         x = np.stack([rows.get(peer, blank) for peer in range(n)])
         weights = None if len(rows) == n else np.array([peer in rows for peer in range(n)], dtype=np.float32)
         seed = self._seed_of(step)
-        context = RuleContext(step, seed, self._previous, root, self._memory, self._layers, self._samples)
+        context = RuleContext(
+            step, seed, self._previous, root, self._memory, self._layers, self._samples, self._peers
+        )
         try:
             value, self._memory = aggregate(self.rule, x, weights, context)
         except NoUsableRowsError:

@@ -5,16 +5,16 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Mapping
 from copy import deepcopy
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 import numpy as np
 
-from simdfl.aggregation.contract import ContextRule, RowRule, Rule, aggregate
+from simdfl.aggregation.contract import Rule, aggregate
 from simdfl.aggregation.coordinatewise import check_liars
 from simdfl.aggregation.mixing import AdaptiveSelfCentredClip, Mixing, SelfCentredClip
 from simdfl.aggregation.neighbourhood import GossipContext, GossipRule
-from simdfl.aggregation.rules import PRE_AGGREGATORS, RULES, make_rule
+from simdfl.aggregation.rules import BASES, PRE_AGGREGATORS, RULES, make_rule
 from simdfl.aggregation.span import mean_of_rows, row_norms
 from simdfl.errors import UserError
 from simdfl.plugins.registry import bind, check_methods, find, is_own, parameters_of
@@ -147,8 +147,8 @@ class Balance(GossipRule):
 class ClosedNeighbourhood(GossipRule):
     """Any rule over the peer and its neighbours, each counting once; row 0 is the peer itself.
 
-    With ``monna`` row 0 is the pivot, as in its paper. Mixing weights are not used. Rules with a memory see
-    neighbours as rows 1 to k.
+    With ``monna`` row 0 is the pivot, as in its paper. Mixing weights are not used. Absent neighbours have
+    no row, so a rule with a memory keys it by ``context.peers``.
 
     Parameters
     ----------
@@ -156,12 +156,15 @@ class ClosedNeighbourhood(GossipRule):
     """
 
     rule: Rule
+    _memory: list[Any] = field(default_factory=lambda: [None], init=False, repr=False, compare=False)
 
     def mix(
         self, own: np.ndarray, neighbours: np.ndarray, weights: np.ndarray, context: GossipContext
     ) -> np.ndarray:
         """Map own, neighbours and weights to (d,), in ``context.rule``."""
-        return aggregate(self.rule, np.concatenate([own[None], neighbours]), None, context.rule).value
+        known = context.rule if self._memory[0] is None else replace(context.rule, memory=self._memory[0])
+        value, self._memory[0] = aggregate(self.rule, np.concatenate([own[None], neighbours]), None, known)
+        return value
 
 
 GOSSIP_RULES: dict[str, Callable[..., GossipRule]] = {
@@ -212,7 +215,7 @@ def make_gossip_rule(
     2
     """
     known = {**GOSSIP_RULES, **RULES, **PRE_AGGREGATORS}
-    found: Any = find(f"{where}.name", name, known, ready=(RowRule, ContextRule))
+    found: Any = find(f"{where}.name", name, known, ready=BASES)
     if not issubclass(found if isinstance(found, type) else type(found), GossipRule):
         return ClosedNeighbourhood(make_rule(name, params, k + 1, b, then, where))
     if then is not None:

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 import numpy as np
 
@@ -33,7 +33,7 @@ class GossipContext:
     loss : callable, optional
         The peer's loss of a vector (d,) on a batch of its own, for rules that test performance.
     rule : RuleContext
-        For a rule over the closed neighbourhood.
+        For a rule over the closed neighbourhood; its ``peers`` and ``samples`` begin with the peer's own.
     """
 
     step: int = 0
@@ -75,7 +75,10 @@ class GossipRule(ABC):
         shares = np.concatenate([[w[0] + w[1:][~present].sum()], w[1:][present]])
         if not present.any():
             return own.copy()
-        return np.array(self.mix(own, kept, shares, context or GossipContext()), dtype=np.float32)
+        context = context or GossipContext()
+        if not present.all():
+            context = replace(context, rule=context.rule.of_rows(np.concatenate([[True], present])))
+        return np.array(self.mix(own, kept, shares, context), dtype=np.float32)
 
     @abstractmethod
     def mix(

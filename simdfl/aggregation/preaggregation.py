@@ -13,7 +13,7 @@ from simdfl.aggregation.contract import ContextRule, Outcome, Rule, RuleContext,
 from simdfl.aggregation.coordinatewise import check_liars
 from simdfl.aggregation.rows import count_rows
 from simdfl.aggregation.span import clip_factors, group_means, nearest_rows, row_norms, squared_distances
-from simdfl.errors import UserError
+from simdfl.errors import UserError, has_shape, wrong_return
 
 
 class PreAggregator(ABC):
@@ -188,15 +188,20 @@ class PreAggregated(ContextRule):
 
     @property
     def needs_root(self) -> bool:
-        """Return whether the rule behind asks for a trusted gradient."""
-        return needs_root(self.then)
+        """Return whether either of the two asks for a trusted gradient."""
+        return needs_root(self.first) or needs_root(self.then)
 
     def in_context(self, x: np.ndarray, weights: np.ndarray | None, context: RuleContext) -> Outcome:
         """Aggregate x : (n, d) float32; weights are 0 or one common value."""
         x = np.asarray(x, dtype=np.float32)
         present = count_rows(x, weights)
-        prepared = self.first.prepare(x if present.all() else x[present], context)
+        prepared = self.first.prepare(x if present.all() else x[present], context.of_rows(present))
+        shape = (int(present.sum()), x.shape[1])
+        if self.first.keeps_peers and not present.all() and not has_shape(prepared, shape):
+            raise wrong_return(self.first.prepare, prepared, f"an array of shape {shape}")
         inner = replace(context, seed=context.generator("then").bytes(32))
+        if not self.first.keeps_peers:
+            inner = replace(inner, samples=None, peers=())
         if not self.first.keeps_peers or present.all():
             return aggregate(self.then, prepared, None, inner)
         spread = np.zeros_like(x)

@@ -25,6 +25,8 @@ from simdfl.aggregation.coordinatewise import (
     TrimmedMean,
 )
 from simdfl.aggregation.filters import ComparativeElimination, CovarianceFilter, DivideAndConquer, MoNNA
+from simdfl.aggregation.functions import FunctionRule as FunctionRule
+from simdfl.aggregation.functions import as_pre_aggregator, as_rule
 from simdfl.aggregation.krum import Krum, MultiKrum
 from simdfl.aggregation.lasa import LayerAdaptive
 from simdfl.aggregation.medians import RFA, AutoGM, GeometricMedian, MedianOfMeans
@@ -45,10 +47,9 @@ from simdfl.aggregation.subsets import (
     SmallestEigenvalueAveraging,
 )
 from simdfl.aggregation.trust import AdaptiveAveraging, FLTrust, FoolsGold
-from simdfl.errors import UserError, has_shape, wrong_return
+from simdfl.errors import UserError
 from simdfl.plugins.registry import (
     bind,
-    bind_rest,
     check_methods,
     find,
     is_own,
@@ -150,20 +151,6 @@ ONE_PEER_A_ROW = {"fools_gold", "afa", "monna", "weighted_mean"}
 BASES: tuple[type, ...] = (RowRule, ContextRule, PreAggregator)
 
 
-@dataclass(frozen=True)
-class FunctionRule(RowRule):
-    """A rule that somebody wrote as a function: from the present rows (m, d) to (d,)."""
-
-    function: Callable[[np.ndarray], np.ndarray]
-
-    def combine(self, rows: np.ndarray) -> np.ndarray:
-        """Map the present rows (m, d) to (d,)."""
-        row = self.function(rows.copy())
-        if not has_shape(row, rows.shape[1:]):
-            raise wrong_return(self.function, row, f"an array of shape {rows.shape[1:]}")
-        return np.asarray(row)
-
-
 def make_rule(
     name: Any, params: Mapping[str, Any], n: int, b: int, then: Any = None, where: str = "aggregation"
 ) -> Rule:
@@ -173,7 +160,8 @@ def make_rule(
     ----------
     name : str or object
         Name in ``RULES`` or ``PRE_AGGREGATORS``; or one's own, as ``"module:Name"`` or the object itself: a
-        subclass of RowRule, ContextRule or PreAggregator, or a function ``rule(rows)``.
+        subclass of RowRule, ContextRule or PreAggregator, or a function ``rule(rows)``. A function with a
+        parameter ``context`` gets the :class:`RuleContext` of its rows; one with a `then` is a pre-aggregator.
     params : mapping
         The rule's parameters; ``f`` defaults to b, and ``m`` of ``multi_krum`` to n - f - 2.
     n, b : int
@@ -194,8 +182,9 @@ def make_rule(
     11
     """
     name = spelled(name, {**RULES, **PRE_AGGREGATORS})
-    found: Any = find(f"{where}.name", name, {**RULES, **PRE_AGGREGATORS}, ready=(RowRule, ContextRule))
-    if isinstance(found, type) and issubclass(found, PreAggregator):
+    found: Any = find(f"{where}.name", name, {**RULES, **PRE_AGGREGATORS}, ready=BASES)
+    is_function = not isinstance(found, (type, *BASES))
+    if issubclass(found if isinstance(found, type) else type(found), PreAggregator) or (is_function and then):
         return _pre_aggregated(name, found, params, n, b, then, where)
     if then is not None:
         known = ", ".join(PRE_AGGREGATORS)
@@ -204,21 +193,27 @@ def make_rule(
         )
     if isinstance(found, (RowRule, ContextRule)):
         return found
-    if not isinstance(found, type):
-        defaults = {"f": b} if "f" in list(parameters_of(found))[1:] else {}
-        return FunctionRule(bind_rest(f"{where}.params", found, {**defaults, **params}, ("rows",)))
+    if is_function:
+        return as_rule(found, params, b, where)
     rule: Rule = _make(name, found, params, n, b, where)
     return rule
 
 
 def _pre_aggregated(
-    name: Any, first_class: type, params: Mapping[str, Any], n: int, b: int, then: Any, where: str
+    name: Any, found: Any, params: Mapping[str, Any], n: int, b: int, then: Any, where: str
 ) -> Rule:
     if then is None:
         raise UserError(
             f"{where}: {name!r} prepares rows for a rule; name the rule, for instance then: {{name: krum}}"
         )
-    first = _make(name, first_class, params, n, b, where)
+    if isinstance(found, type):
+        first = _make(name, found, params, n, b, where)
+    elif not isinstance(found, PreAggregator):
+        first = as_pre_aggregator(found, params, b, where)
+    elif params:
+        raise UserError(f"{where}.params: {name} is an object and takes none; give its class, or remove them")
+    else:
+        first = found
     if not first.keeps_peers and then.name in ONE_PEER_A_ROW:
         raise UserError(
             f"{where}.then: {then.name!r} tells peers apart, but {name!r} mixes them; use nnm, clip or arc"

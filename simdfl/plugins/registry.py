@@ -242,9 +242,15 @@ def bind(
 
 
 def bind_rest(
-    where: str, function: Callable[..., T], params: Mapping[str, Any], first: Sequence[str]
+    where: str,
+    function: Callable[..., T],
+    params: Mapping[str, Any],
+    first: Sequence[str],
+    later: Sequence[str] = (),
 ) -> Callable[..., T]:
     """Return a function of the arguments `first`, with a user's parameters bound to those that follow.
+
+    The arguments `later` are left to the caller, who gives them by name.
 
     Raises
     ------
@@ -254,7 +260,7 @@ def bind_rest(
     offered = parameters_of(function)
     if len(offered) < len(first):
         raise UserError(f"{where}: {place_of(function)} must take ({', '.join(first)})")
-    rest = {key: offered[key] for key in list(offered)[len(first) :]}
+    rest = {key: offered[key] for key in list(offered)[len(first) :] if key not in later}
     values = read_parameters(where, rest, params)
     _check_missing(where, rest, values)
     return partial(function, **values)

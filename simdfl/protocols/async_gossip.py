@@ -60,8 +60,8 @@ class AsyncGossipPeer(GossipPeer):
         super().__init__(seat, job)
         self.weight = 1.0
         self._targets = job.partners.targets(0, seat.index)
-        self._arrived: list[Parcel] = []
-        self.inbox.listen("PUSH", lambda step, sender, message: self._arrived.append(message.content))
+        self._arrived: list[Message] = []
+        self.inbox.listen("PUSH", lambda step, sender, message: self._arrived.append(message))
 
     def run(self) -> Life:
         """Merge, learn, push; when done, take no more models."""
@@ -78,10 +78,11 @@ class AsyncGossipPeer(GossipPeer):
         """Take in what has arrived."""
         if not self._arrived:
             return
-        parcels, self._arrived = self._arrived, []
+        messages, self._arrived = self._arrived, []
+        parcels, senders = [one.content for one in messages], [one.sender for one in messages]
         weights = np.array([self.weight, *(parcel.weight for parcel in parcels)])
         vectors = [parcel.vector for parcel in parcels]
-        mixed, duration_s = self.mix(step, self.state.params, vectors, weights / weights.sum())
+        mixed, duration_s = self.mix(step, self.state.params, vectors, weights / weights.sum(), senders)
         self.weight = float(weights.sum())
         self.adopt(mixed, self.state.opt_state)
         yield self.spend("aggregation", duration_s)

@@ -112,10 +112,12 @@ class GossipJob:
         except KeyError:  # dropped from the cache meanwhile: the owner is slow
             return training.request(training.engine.put(state.params), seed, poison, is_made=is_made)
 
-    def rule_context(self, peer: int, step: int, own: np.ndarray) -> RuleContext:
+    def rule_context(self, peer: int, step: int, own: np.ndarray, senders: Sequence[int] = ()) -> RuleContext:
         """Return what a rule over the closed neighbourhood may know: the own vector is the one to trust."""
         seed, previous = self.rng.key("rule", peer, step), self.peers[peer].state.params
-        return RuleContext(step, seed, previous, own, None, self.training.layers)
+        peers, shards = (peer, *senders) if senders else None, self.training.partition
+        samples = None if shards is None or peers is None else np.array([len(shards[one]) for one in peers])
+        return RuleContext(step, seed, previous, own, None, self.training.layers, samples, peers)
 
 
 class Reached:
@@ -261,9 +263,14 @@ class GossipPeer(Peer):
         return self._heard[neighbour]
 
     def mix(
-        self, step: int, own: np.ndarray, vectors: Sequence[np.ndarray], weights: np.ndarray
+        self,
+        step: int,
+        own: np.ndarray,
+        vectors: Sequence[np.ndarray],
+        weights: np.ndarray,
+        senders: Sequence[int] = (),
     ) -> tuple[np.ndarray, float]:
-        """Return the rule's mixture (d,) of the own and the given vectors, and how long it takes.
+        """Return the rule's mixture (d,) of the own vector and those of `senders`, and how long it takes.
 
         Raises
         ------
@@ -282,7 +289,7 @@ class GossipPeer(Peer):
             tested += 1
             return self.job.training.loss(vector, seed)
 
-        context = GossipContext(step, self.job.steps, loss, self.job.rule_context(self.index, step, own))
+        context = GossipContext(step, self.job.steps, loss, self.job.rule_context(self.index, step, own, senders))
         mixed = self.job.rules[self.index](own, self.job.rows.stack(vectors), weights, context)
         entries = self.job.training.sizes.vector_entries(own.size)
         duration_s = self.device.work_s(2.0 * entries * len(weights))

@@ -90,6 +90,6 @@ class GossipSgdPeer(GossipPeer):
         got = yield self.inbox.collect("MODEL", step, sources, deadline_s)
         weights = self.job.partners.weights(self.index, list(got.messages))
         vectors = [read(message.content) for message in got.messages.values()]
-        mixed, duration_s = self.mix(step, read(own), vectors, weights)
+        mixed, duration_s = self.mix(step, read(own), vectors, weights, list(got.messages))
         yield self.spend("aggregation", duration_s)
         return mixed

@@ -28,6 +28,8 @@ ABI_TYPES = {
     "Bytes32s": "bytes32[]",
     "BytesList": "bytes[]",
 }
+PLAIN_TYPES = {int: "uint256", "int": "uint256", bytes: "bytes", "bytes": "bytes"}
+"""Python's own types as annotations, evaluated or not."""
 WORD = 32
 PYTHON_TYPES = {"uint256": int, "bytes32": bytes, "bytes": bytes}
 """What values decode to; lists to tuples of these."""
@@ -41,7 +43,7 @@ class AbiError(ValueError):
 def parameter_types(function: Callable[..., Any]) -> tuple[str, ...]:
     """Return the ABI types of an external function's parameters (after ``self, ctx``)."""
     parameters = [p for name, p in inspect.signature(function).parameters.items() if name not in ("self", "ctx")]
-    return tuple(ABI_TYPES[str(p.annotation)] for p in parameters)
+    return tuple(PLAIN_TYPES.get(p.annotation) or ABI_TYPES[str(p.annotation)] for p in parameters)
 
 
 def _word(kind: str, value: Any) -> bytes:

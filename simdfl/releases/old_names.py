@@ -136,6 +136,22 @@ _SECTIONS = (
 )
 ATTRIBUTES = {"simdfl.scenario": dict.fromkeys(_SECTIONS.split(), "simdfl.scenario.sections")}
 """By module: names that it no longer defines, with the module that does."""
+ATTRIBUTES["simdfl.testing"] = {"UNPROMISED": "simdfl.testing.rules"} | dict.fromkeys(
+    [
+        "MEMBERS",
+        "N_PEERS",
+        "HONEST",
+        "START_STEP",
+        "STOP_STEP",
+        "PERIOD",
+        "STEPS",
+        "OF_CONTRIBUTORS",
+        "OF_CASES",
+        "OF_STEPS",
+        "Judge",
+    ],
+    "simdfl.testing.adversaries",
+)
 
 _OF_BEHAVIOURS = {
     "posted": "transcripts are no longer posted on chain; override transcript",

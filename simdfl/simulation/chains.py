@@ -96,7 +96,13 @@ def chain_profile(scenario: Scenario) -> ChainProfile:
     UserError
         If the profile is unknown, its blocks have too little gas for the job, or calls expire too soon.
     """
-    section = scenario.chain
+    profile = given_profile(scenario.chain)
+    check_gas(scenario, profile)
+    return profile
+
+
+def given_profile(section: Chain) -> ChainProfile:
+    """Return the profile that the section ``chain`` describes, whatever contracts run on it."""
     chosen = find_object("chain.profile", section.profile, PROFILES, ChainProfile)
     given = {
         key: value
@@ -111,7 +117,6 @@ def chain_profile(scenario: Scenario) -> ChainProfile:
     if section.demand is not None:
         profile = replace(profile, demand=demand_profile(section.demand, profile))
     check_expiry(profile)
-    check_gas(scenario, profile)
     return profile
 
 

@@ -85,6 +85,7 @@ class GossipObserver(Observer):
         is_first = row is None
         if row is None:
             row = self.steps[event.step] = self._row(event.step, now_s, state, event.state)
+            self.gradients.close(event.step)
         row["finished_s"] = now_s
         row["models"].add(event.state)
         if event.step % self._every == 0 or event.step == self._last:

@@ -97,7 +97,7 @@ def left_open(outcome: Outcome) -> list[str]:
 
 def declare(patch: pytest.MonkeyPatch, change: Callable[[dict[str, Any]], Any]) -> None:
     """Let all runs from now on publish a manifest that is changed, before anybody signs it."""
-    building = sys.modules["simdfl.simulation.build"]
+    building = sys.modules["simdfl.simulation.setups.verified.setup"]
     make = building.make_manifest
 
     def make_changed(*arguments: Any) -> dict[str, Any]:

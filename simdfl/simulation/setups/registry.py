@@ -9,10 +9,12 @@ from typing import Any
 from simdfl.errors import UserError
 from simdfl.plugins.protocols import traits_of
 from simdfl.plugins.registry import bind, check_methods, find, is_own
+from simdfl.protocols.node import Node
 from simdfl.simulation.setups.base import Setup
 from simdfl.simulation.setups.baseline import AllReduce, ParameterServerSetup
 from simdfl.simulation.setups.btard import Btard
 from simdfl.simulation.setups.gossip import AsyncGossip, GossipSgd
+from simdfl.simulation.setups.node import NodeSetup
 from simdfl.simulation.setups.verified.setup import Verified
 
 SETUPS: Mapping[str, type[Setup]] = {
@@ -44,15 +46,16 @@ def make_setup(name: str, params: Mapping[str, Any]) -> Setup:
     traits_of(name)
     found: Any = find("protocol.name", name, SETUPS, ready=object)
     kind = found if isinstance(found, type) else type(found)
-    if not issubclass(kind, Setup):
+    base = Node if issubclass(kind, Node) else Setup
+    if not issubclass(kind, base):
         raise UserError(f"protocol.name: {name} must be a subclass of simdfl.protocols.node.Node, or of Setup")
     if is_own(name) and kind not in SETUPS.values():
-        check_methods("protocol.name", kind, Setup)
+        check_methods("protocol.name", kind, base)
     if found is not kind and params:
         raise UserError(f"protocol.params: {name} is an object and takes none; give its class, or remove them")
 
     def make() -> Any:
         return bind("protocol.params", kind, params) if found is kind else deepcopy(found)
 
-    setup: Setup = make()
+    setup: Setup = NodeSetup(make) if base is Node else make()
     return setup

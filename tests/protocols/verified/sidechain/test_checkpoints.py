@@ -343,7 +343,7 @@ def test_no_job_begins_in_the_channel_before_its_owner_has_really_paid(monkeypat
     """There its money costs nothing: it got a trained model, and nobody was paid."""
     fund = chains.fund_rewards
     in_channel = lambda chain, owner: fund(chain, owner) if isinstance(chain, PeerChannel) else None  # noqa: E731
-    monkeypatch.setattr(sys.modules["simdfl.simulation.build"], "fund_rewards", in_channel)
+    monkeypatch.setattr(sys.modules["simdfl.simulation.setups.verified.setup"], "fund_rewards", in_channel)
     world, _ = run_small(*CHANNEL, "protocol.steps=2")
     assert not events(world, "StepOpened")
 

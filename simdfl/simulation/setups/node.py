@@ -1,0 +1,139 @@
+"""The setup of a protocol that a user has written as a :class:`~simdfl.protocols.node.Node`."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+
+from contracts_model.runtime import Contract
+from contracts_model.terms import Terms
+from simdfl.aggregation import Rule, make_rule
+from simdfl.chain.blockchain import Blockchain
+from simdfl.chain.host import ChainHost
+from simdfl.chain.own_contracts import EventClient, OwnDeployment, StepHistory
+from simdfl.crypto.beacon import make_beacon
+from simdfl.crypto.signatures import Keypair
+from simdfl.errors import UserError
+from simdfl.peers.peer import Seat
+from simdfl.protocols.node import Node
+from simdfl.protocols.node.peer import NodeJob, NodePeer
+from simdfl.rng import Rng
+from simdfl.scenario import Scenario
+from simdfl.scenario.inert import changed_keys
+from simdfl.scenario.terms import deadlines
+from simdfl.simulation.chains import given_profile
+from simdfl.simulation.deadlines import Need, need_without_chain
+from simdfl.simulation.gossip_observer import GossipObserver
+from simdfl.simulation.manifest import first_balances
+from simdfl.simulation.meddling import let_peers_meddle
+from simdfl.simulation.setups.base import Setup
+from simdfl.simulation.world import Chains, World
+from simdfl.support.store import Nothing
+
+USED_THROUGH = {
+    "protocol.rule": "calls aggregate",
+    "learning.optimiser": "calls descend",
+    "learning.compression": "sends a model or a gradient",
+    "network.gossip": "calls broadcast",
+    "topology": "calls broadcast",
+}
+"""Sections that have an effect only if the user's code does something."""
+
+
+class NodeSetup(Setup):
+    """Gives every peer a node of its own, and deploys the protocol's contracts if it has any.
+
+    Parameters
+    ----------
+    make : callable
+        Returns a new node.
+    """
+
+    def __init__(self, make: Callable[[], Node]) -> None:
+        self._make = make
+        self._kind = type(make())  # wrong parameters are refused before anything is built
+
+    def needs(self, world: World) -> dict[str, Need]:
+        """Return the time to send one vector to every target."""
+        copies = len(world.network.overlay) - 1 if self._kind.pattern == "all" else world.network.most_neighbours
+        return {"reveal_s": need_without_chain(world, copies=copies)}
+
+    def add_peers(self, world: World, rng: Rng, seats: list[Seat], store: Nothing) -> None:
+        """Add the peers, and the chain."""
+        scenario, sources, targets = world.scenario, *_neighbourhoods(world)
+        liars = max(sum(other not in world.honest for other in sources[peer]) for peer in world.honest)
+
+        def rule_for(size: int) -> Rule:
+            section = scenario.protocol.rule
+            return make_rule(section.name, section.params, size, liars, section.then, "protocol.rule")
+
+        wait_s, steps = float(deadlines(scenario)["reveal_s"]), scenario.protocol.steps
+        job = NodeJob(self._kind.__name__, world.training, steps, wait_s, rule_for, rng, world.observer)
+        for seat in seats:
+            node = self._make()
+            node._attached = NodePeer(seat, job, node.run, sources[seat.index], targets[seat.index])
+        world.peers.extend(job.peers)
+        if self._kind.contracts:
+            chain = self._make_chain(world, rng, seats)
+            world.chains, world.others = Chains(chain), [chain]
+            for peer in job.peers:
+                peer.chain = EventClient(peer.index, peer.keypair, chain, world.network, peer.inbox)
+        let_peers_meddle(world)
+        if isinstance(world.observer, GossipObserver):
+            world.observer.has_crashed = lambda peer, step: job.peers[peer].has_crashed(step)
+        if world.traits.follows_directions:
+            job.used.add("topology")
+        world.late_notices.append(lambda: _notices(scenario, job))
+
+    def _make_chain(self, world: World, rng: Rng, seats: list[Seat]) -> Blockchain:
+        """Return a chain with the protocol's contracts, on which every peer has a funded account."""
+        scenario, kinds = world.scenario, self._kind.contracts
+        are_contracts = isinstance(kinds, dict) and all(
+            isinstance(name, str) and isinstance(kind, type) and issubclass(kind, Contract)
+            for name, kind in kinds.items()
+        )
+        if not are_contracts or "treasury" in kinds:
+            raise UserError(
+                f"protocol.name: {self._kind.__name__}.contracts must be a dict from names, other than treasury, "
+                "to subclasses of contracts_model.runtime.Contract"
+            )
+        # The contracts can read the members and the steps; the other terms are those of a job without stakes.
+        terms = Terms(
+            rng.key("run"),
+            Keypair.from_seed(rng.key("owner")).address,
+            tuple(seat.keypair.address for seat in seats),
+            scenario.protocol.steps,
+            validators=0,
+            byzantine=0,
+            window=2,
+            epoch_outputs=2,
+            deposit_wei=0,
+            reward_wei=0,
+            reporter_percent=0,
+            **deadlines(scenario),
+        )
+        host = ChainHost(make_beacon("ideal", "ideal"))
+        deployment = OwnDeployment(terms, host, first_balances(terms), kinds=kinds)
+        profile, tracer = given_profile(scenario.chain), world.observer.recorder
+        chain = Blockchain(world.env, world.network, deployment, profile, tracer, rng=rng)
+        chain.history = StepHistory()
+        return chain
+
+
+def _neighbourhoods(world: World) -> tuple[list[tuple[int, ...]], list[tuple[int, ...]]]:
+    """Return, by peer, the others that may send to it, and those that it may send to."""
+    overlay, peers = world.network.overlay, range(world.network.n_peers)
+    if not world.traits.follows_directions:
+        others = [(*peers[:peer], *peers[peer + 1 :]) for peer in peers]
+        return others, others
+    arcs = overlay.graph.get("arcs", overlay).to_directed(as_view=True)
+    return [tuple(sorted(arcs.pred[peer])) for peer in peers], [tuple(sorted(arcs.succ[peer])) for peer in peers]
+
+
+def _notices(scenario: Scenario, job: NodeJob) -> Iterator[str]:
+    """Yield a sentence for each setting that the user's code has not used, and for waits that timed out."""
+    changed = {f"{key}." for key in changed_keys(scenario)}
+    for section, use in USED_THROUGH.items():
+        if section not in job.used and any(key.startswith(f"{section}.") for key in changed):
+            yield f"{section} has no effect in this run: {job.name} never {use}."
+    for topic, count in (+job.timeouts).items():
+        yield f"{count} waits for {topic} ended at the timeout of {job.wait_s:g} s (contracts.reveal_s)."

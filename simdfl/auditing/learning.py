@@ -32,7 +32,7 @@ from simdfl.learning.partitioners import Partition
 from simdfl.learning.pretrained.hub import MissingExtra
 from simdfl.learning.sampling import batch_seed
 from simdfl.learning.states import shared_states
-from simdfl.learning.streams import learning_rng
+from simdfl.learning.streams import is_portable, learning_rng
 from simdfl.learning.task import first_weights, load_task
 from simdfl.notices import collecting
 from simdfl.scenario.declared import learning_rate
@@ -180,12 +180,9 @@ def set_up(published: Published, findings: Findings, provided: Provided | None =
         backend.start_as_declared(declared)
     except UserError as error:
         raise Unusable(str(error), code=Code.CANNOT_SET_UP) from error
-    expected = {
-        "class": settings.protocol.arithmetic.name.upper(),
-        "batch_size": section.batch_size,
-        **dict.fromkeys(backend.OPTIONAL),
-        **environment(),
-    }
+    expected = {"class": settings.protocol.arithmetic.name.upper(), "batch_size": section.batch_size}
+    if not is_portable(rng):
+        expected |= dict.fromkeys(backend.OPTIONAL) | environment()
     compared = [name for name in expected if name in declared or name not in backend.OPTIONAL]
     different = [name for name in compared if declared.get(name) != expected[name]]
     if different:
@@ -216,18 +213,22 @@ def set_up(published: Published, findings: Findings, provided: Provided | None =
     same = learning.digest(learning.initial).hex() == manifest["genesis"]
     if not same and (section.initial_weights is not None or isinstance(model, ModuleModel)):
         raise Unusable(
-            "the first weights here are not those of the run: their file differs, or the module's initialiser "
+            "the initial weights here are not those of the run: their file differs, or the module's initialiser "
             "has other bits with this processor or version of its framework",
             code=Code.OTHER_INITIAL_WEIGHTS,
         )
     findings.require(
         "first weights",
         same,
-        "the seed gives other first weights than the manifest names",
+        "the seed gives other initial weights than the manifest names",
         code=Code.INITIAL_WEIGHTS,
     )
     if not (is_tolerant or manifest["arithmetic"].get("bits") == name_bits(engine, optimiser, params).hex()):
         why = "another kind of processor has made the run"
+        if model.is_portable:
+            why = (
+                "the arithmetic is portable, so install the run's version of the model's library, or report a bug"
+            )
         if not engine.repeats_its_bits(params):
             why = "this device does not repeat them; run 'simdfl doctor'"
         raise Unusable(f"gradients have other bits here: {why}", code=Code.OTHER_ARITHMETIC)

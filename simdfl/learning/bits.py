@@ -16,6 +16,7 @@ from simdfl.learning.backend import full_precision
 from simdfl.learning.gradients import GradientEngine, shake
 from simdfl.learning.optimisers import Optimiser
 from simdfl.learning.sampling import batch_seed
+from simdfl.learning.streams import PortableRng
 from simdfl.rng import Rng
 
 EXAMPLES = 4
@@ -26,6 +27,8 @@ SCALES = (None, 2.0**-5, 2.0**-10, 2.0**-15)
 
 def name_bits(engine: GradientEngine, optimiser: Optimiser, params: np.ndarray) -> bytes:
     """Return the digest of some gradients at weights like these (d,), and of where steps along them lead."""
+    if engine.model.is_portable:
+        return _name_portable_bits(engine, optimiser, params)
     reached, state, results = params, optimiser.init(params), []
     # One gradient through a pretrained base is billions of operations: it costs much, and never agrees by chance.
     scales, examples = (SCALES[:1], 1) if engine.model.base_hashes else (SCALES, EXAMPLES)
@@ -42,6 +45,17 @@ def name_bits(engine: GradientEngine, optimiser: Optimiser, params: np.ndarray) 
         results.append(name_bits(full, optimiser, params))
     numbers = np.arange(1, 1 + 96 * 96, dtype=np.float32).reshape(96, 96) % np.float32(1.7)
     return digest("simdfl/bits", np.asarray(_sample(numbers)).tobytes(), *results)
+
+
+def _name_portable_bits(engine: GradientEngine, optimiser: Optimiser, params: np.ndarray) -> bytes:
+    """Return the digest of one gradient and one step, which is the same on every machine and in every lane.
+
+    An audit that gets another has met a faulty compiler, or another version of a module's framework.
+    """
+    shaken = shake(params, None, PortableRng(0).stream("example"))
+    gradient = engine.request(engine.put(shaken), batch_seed(b"example", 0, 0)).value()
+    reached, _ = optimiser.update(shaken, optimiser.init(shaken), gradient)
+    return digest("simdfl/portable-bits", gradient.tobytes(), reached.tobytes())
 
 
 @jax.jit

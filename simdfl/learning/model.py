@@ -19,7 +19,7 @@ from __future__ import annotations
 import math
 from abc import ABC, abstractmethod
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any, ClassVar
 
 import jax
@@ -106,6 +106,10 @@ class Model(ABC):
     def with_frozen(self, arrays: Any) -> Model:
         """Return this model with other :attr:`frozen_arrays`."""
         return self
+
+    def as_portable(self) -> Model:
+        """Return this model in portable arithmetic."""
+        return replace(self, is_portable=True)
 
     @property
     def base_hashes(self) -> Mapping[str, str]:

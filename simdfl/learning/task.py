@@ -45,7 +45,8 @@ def load_task(section: Any, n_peers: int, rng: Rng) -> tuple[Dataset, Partition 
     model = make_model(
         chosen.name, chosen.params, data.input_shape, data.n_classes, "learning.model", is_text=data.is_text
     )
-    model = replace(model, precision=section.precision, is_portable=is_portable(rng))
+    model = replace(model, precision=section.precision)
+    model = model.as_portable() if is_portable(rng) else model
     if loss is not LOSSES["cross_entropy"]:  # else a user's own model keeps the loss that it came with
         model = replace(model, objective=loss)
     return data, partition, model

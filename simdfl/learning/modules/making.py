@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any
 
@@ -88,7 +88,9 @@ def module_model(where: str, factory: Any, params: Mapping[str, Any], shape: Sha
     name = getattr(factory, "__name__", type(factory).__name__)
     common = (name, shape.input_shape, _width(where, outputs, shape), 1, "float32")
     flops = max(1.0, count_flops(jaxpr) / BATCH)
-    return ModuleModel(*common, adapter, lambda seed: build(seed).params, shape.is_text, flops, adapter.buffers)
+    model = ModuleModel(*common, adapter, lambda seed: build(seed).params, shape.is_text, flops, adapter.buffers)
+    has_arrays = is_built and framework_of(factory) != LINEN
+    return model if has_arrays else replace(model, make_buffers=lambda: build(0).buffers)
 
 
 def _construct(where: str, factory: Any, params: Mapping[str, Any], shape: Shape, seed: int) -> Any:

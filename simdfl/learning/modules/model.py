@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
+from functools import partial
 from typing import Any
 
 import jax
@@ -12,6 +13,8 @@ from jax import Array
 
 from simdfl.learning.model import Model, as_tokens, next_tokens, require_float32
 from simdfl.learning.modules.adapter import Adapter
+from simdfl.learning.portable.compiling import portable
+from simdfl.learning.streams import is_portable, not_portable
 
 
 @dataclass(frozen=True)
@@ -28,6 +31,8 @@ class ModuleModel(Model):
     flops : float
         Operations of one sample's forward pass.
     buffers : pytree
+    make_buffers : callable, optional
+        Builds the buffers anew; None if the module came with its arrays.
     """
 
     adapter: Adapter
@@ -35,6 +40,7 @@ class ModuleModel(Model):
     is_text: bool
     flops: float
     buffers: Any = field(compare=False, repr=False)
+    make_buffers: Callable[[], Any] | None = field(default=None, compare=False, repr=False, kw_only=True)
 
     def __post_init__(self) -> None:
         require_float32(self, ", and give its layers a dtype")
@@ -85,8 +91,20 @@ class ModuleModel(Model):
 
     def init(self, rng: np.random.Generator) -> np.ndarray:
         """Return initial parameters (d,) float32: the module's own, if it came with any."""
-        leaves = jax.tree.leaves(self.initialise(int(rng.integers(2**31))))
+        draw = partial(self.initialise, int(rng.integers(2**31)))
+        if is_portable(rng) and self.make_buffers is None:
+            raise not_portable(
+                f"the weights with which the module {self.name} was built",
+                "give its class, a function that takes rngs or key, or learning.initial_weights",
+            )
+        leaves = jax.tree.leaves(_portably(draw) if is_portable(rng) else draw())
         return np.concatenate([np.ravel(leaf) for leaf in leaves], dtype=np.float32)
+
+    def as_portable(self) -> Model:
+        """Return the module in portable arithmetic, in which its buffers are built too."""
+        if self.make_buffers is None or not jax.tree.leaves(self.buffers):
+            return super().as_portable()
+        return replace(self, is_portable=True, buffers=_portably(self.make_buffers))
 
     def _params(self, pieces: tuple[Array, ...]) -> Any:
         leaves, tree = jax.tree.flatten(self.adapter.params)
@@ -127,6 +145,12 @@ class ModuleModel(Model):
     def as_tree(self, flat: np.ndarray) -> Any:
         """Return an NNX or Equinox module, or linen's variables."""
         return self.adapter.merge(self._params(self.unflatten(jax.device_put(flat))), self.buffers)
+
+
+def _portably(build: Callable[[], Any]) -> Any:
+    """Return the arrays that a module's initialisers give in portable arithmetic."""
+    with jax.threefry_partitionable(True):
+        return portable(build)()
 
 
 def _by_path(tree: Any) -> dict[str, Any]:

@@ -9,7 +9,7 @@ COMPILE := PYTHONWARNINGS=ignore $(BIN)/python -m compileall -qq -j 0 $(VENV)/li
 # reading all tests takes half as long then.
 export PYTHONDONTWRITEBYTECODE :=
 
-.PHONY: demo test extended attacks slow real lint bench docs clean
+.PHONY: demo test extended attacks slow real live lint bench docs clean
 
 # The stamps make both targets idempotent: nothing is installed twice unless pyproject.toml changes.
 $(VENV)/.installed: pyproject.toml
@@ -30,6 +30,12 @@ $(VENV)/.installed-dev: $(VENV)/.installed
 $(VENV)/.installed-docs: $(VENV)/.installed
 	$(INSTALL) -e ".[docs]"
 	$(COMPILE)
+	touch $@
+
+# The module installs anvil from npm into the environment, unless there is one already.
+$(VENV)/.installed-live: $(VENV)/.installed
+	$(INSTALL) -e ".[live]"
+	$(BIN)/python -m simdfl.live.requirements
 	touch $@
 
 demo: $(VENV)/.installed
@@ -54,6 +60,12 @@ slow: $(VENV)/.installed-dev
 
 real: $(VENV)/.installed-dev
 	$(BIN)/python -m pytest -n 0 -s -m "real and not slow" tests/real
+
+# The audit ends with 3, "derived with lies": the attacker's gradients count until it is slashed.
+live: $(VENV)/.installed-live
+	rm -rf build/live
+	$(BIN)/simdfl live live_small --out build/live
+	$(BIN)/simdfl audit build/live --level 2; test $$? = 3
 
 lint: $(VENV)/.installed-dev
 	$(BIN)/ruff check .

@@ -6,7 +6,7 @@ value) and EIP-3529 (refunds, capped at a fifth of the gas used); calldata follo
 EIP-7623; BLS12-381 precompiles follow EIP-2537.
 
 What is left, arithmetic and memory, depends on the compiled code: one constant a function stands for it
-(:func:`computing_gas`), so a call costs what it costs the Vyper twins in ``tests/evm/contracts/`` to within 2 %.
+(:func:`computing_gas`), so a call costs what it costs its Vyper twin in ``simdfl/live/contracts/`` to within 2 %.
 """
 
 from __future__ import annotations

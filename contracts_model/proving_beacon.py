@@ -5,7 +5,7 @@ same root, then proves its dealings in order, each in a transaction that carries
 bans its dealer at once. Peers read the transcripts from the calldata, and need not verify them.
 
 ``python -m contracts_model.gas_table`` has the price. Sharings are LDEI's, which the contract
-``tests/evm/contracts/pvss_bls12381.vy`` verifies.
+``simdfl/live/contracts/pvss_bls12381.vy`` verifies.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """Gas of verifying sharings on chain, exact to the unit, in closed form.
 
-The contract is ``tests/evm/contracts/pvss_bls12381.vy``. Every method here gives the execution gas of one
+The contract is ``simdfl/live/contracts/pvss_bls12381.vy``. Every method here gives the execution gas of one
 accepted call to it: precompiles by their tariff, hashing and copying by the word, memory by its highest address,
 and the other opcodes as one constant a call and one a round of each loop, measured once on the execution
 specifications. Branches do not depend on data, so nothing else matters: tests compare with the specifications,

@@ -122,7 +122,7 @@ def make_parser() -> Parser:
     commands = parser.add_subparsers(title="commands", metavar="COMMAND", required=True, parser_class=Parser)
     for add in (
         *(_add_run, _add_list, _add_sweep, _add_report, _add_replay, _add_audit, _add_verify_certificate),
-        *(_add_export, _add_lab, _add_matrix, _add_figures, _add_incentives, _add_doctor),
+        *(_add_export, _add_lab, _add_matrix, _add_figures, _add_incentives, _add_live, _add_doctor),
     ):
         add(commands)
     parser.commands = tuple(commands.choices)
@@ -149,16 +149,7 @@ def _add_run(commands: Any) -> None:
         "nothing was written",
     )
     parser.add_argument("scenario", nargs="?", help="scenario file (YAML), or the name of a shipped scenario")
-    parser.add_argument(
-        "--set",
-        dest="overrides",
-        metavar="KEY.PATH=VALUE",
-        action="append",
-        default=[],
-        help="change a setting, for instance chain.block_time_s=6; may be repeated",
-    )
-    parser.add_argument("--seed", type=int, help="root seed of all randomness in the run")
-    parser.add_argument("--out", metavar="FOLDER", help="folder of the results (default: runs/<name>-<seed>)")
+    _add_changes(parser)
     parser.add_argument("--protocol", help="use another protocol, for instance btard")
     parser.add_argument(
         "--trace",
@@ -179,6 +170,20 @@ def _add_run(commands: Any) -> None:
         "--show", action="store_true", help="print the scenario with all default values, and stop"
     )
     parser.add_argument("--json-schema", action="store_true", help="print the scenarios' JSON Schema and stop")
+
+
+def _add_changes(parser: Parser) -> None:
+    """Add the options that change a scenario."""
+    parser.add_argument(
+        "--set",
+        dest="overrides",
+        metavar="KEY.PATH=VALUE",
+        action="append",
+        default=[],
+        help="change a setting, for instance chain.block_time_s=6; may be repeated",
+    )
+    parser.add_argument("--seed", type=int, help="root seed of all randomness in the run")
+    parser.add_argument("--out", metavar="FOLDER", help="folder of the results (default: runs/<name>-<seed>)")
 
 
 def run(arguments: argparse.Namespace) -> int:
@@ -704,6 +709,29 @@ def incentives(arguments: argparse.Namespace) -> int:
         raise UserError("only the protocol verified has stakes; give a scenario that uses it, such as quick")
     print(table(stakes))
     return DONE
+
+
+# simdfl live
+
+
+def _add_live(commands: Any) -> None:
+    parser = _add(
+        commands,
+        "live",
+        live,
+        "Check the simulator: run a scenario's peers as processes, over TCP and on a local Ethereum node.",
+        "nothing was written",
+    )
+    parser.add_argument("scenario", help="scenario file (YAML), or the name of a shipped one such as live_small")
+    _add_changes(parser)
+
+
+def live(arguments: argparse.Namespace) -> int:
+    """Run a scenario in real processes."""
+    from simdfl.commands.live import run_and_write
+
+    is_completed = run_and_write(arguments.scenario, arguments.overrides, arguments.seed, arguments.out)
+    return DONE if is_completed else GIVEN_UP
 
 
 # simdfl doctor

@@ -19,6 +19,7 @@ from simdfl.auditing.codes import Code
 from simdfl.auditing.findings import Findings, Unusable
 from simdfl.auditing.published import Header, Published, SignedCall
 from simdfl.chain.block import first_hash
+from simdfl.chain.ethereum import EthereumJob, Fields
 from simdfl.chain.host import ChainHost
 from simdfl.crypto.beacon import make_beacon
 from simdfl.crypto.hashing import digest
@@ -77,6 +78,7 @@ class Chain:
         self._nonces: dict[bytes, int] = {}
         self.time_s = 0
         self.id = self.head = first_hash(name, terms.run, name_manifest(published.manifest))
+        self._ethereum = EthereumJob(self.id) if published.is_on_ethereum else None
 
     def blocks(self) -> Iterator[tuple[Header, list[Executed]]]:
         """Execute block after block; ``head`` is the hash of the last one."""
@@ -99,9 +101,17 @@ class Chain:
             self.head = digest("simdfl/block", b"".join(numbers), self.head, *receipts)
             yield header, executed
 
+    def _signed_digest(self, signed: SignedCall) -> bytes:
+        """Return what the sender of a call has signed."""
+        if self._ethereum is None:
+            return digest("simdfl/transaction", self.id, signed.body)
+        numbers = signed.nonce, signed.tip_wei, signed.max_fee_wei, signed.gas_limit
+        to = self._ethereum.addresses.get(signed.contract, b"")
+        return self._ethereum.signing_digest(Fields(*numbers, to, signed.value_wei, signed.calldata))
+
     def _execute(self, header: Header, signed: SignedCall) -> Executed:
         place = f"block {header.number} of {self.name}"
-        sender = recover(digest("simdfl/transaction", self.id, signed.body), signed.signature) or b""
+        sender = recover(self._signed_digest(signed), signed.signature) or b""
         fits = max(intrinsic_and_floor_gas(signed.calldata)) <= signed.gas_limit
         is_next = signed.nonce == self._nonces.get(sender, 0)
         if sender not in self.job.balances and not self._nonces:

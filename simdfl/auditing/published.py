@@ -14,6 +14,7 @@ from contracts_model.terms import Terms
 from simdfl.auditing.codes import Code
 from simdfl.auditing.findings import Unusable
 from simdfl.auditing.reading import MAX_JSON_BYTES, parse_json, read_bytes, read_json, read_lines
+from simdfl.chain.ethereum import TRANSACTIONS
 from simdfl.chain.profiles import PROFILES
 from simdfl.crypto.encoding import Reader
 from simdfl.crypto.hashing import digest
@@ -84,6 +85,8 @@ class Published:
     manifest: dict[str, Any]
     settings: Any
     terms: Terms
+    is_on_ethereum: bool = False
+    """Whether its calls are signed as Ethereum transactions, as those of a live run are."""
 
     @property
     def n_parameters(self) -> int:
@@ -197,6 +200,9 @@ def open_published(folder: Path) -> Published:
         raise Unusable("manifest.json: impossible n_parameters")
     deployment = read_json(folder, "deployment.json", "simdfl.deployment.v3")
     owner, members, late = (deployment.get(key) for key in ("owner", "members", "latecomers"))
+    is_on_ethereum = deployment.get("transactions") == TRANSACTIONS
+    if is_on_ethereum:
+        del deployment["transactions"]
     if deployment.keys() != {"format", "owner", "members", "latecomers"}:
         raise Unusable("deployment.json: says more than a deployment can, or less")
     if not isinstance(members, list) or not isinstance(late, list):
@@ -217,4 +223,4 @@ def open_published(folder: Path) -> Published:
         raise Unusable("manifest.json: declares another protocol than 'verified', which alone can be audited")
     if settings.chain.profile not in PROFILES and not re.fullmatch(OWN_NAME, settings.chain.profile):
         raise Unusable("manifest.json: declares a chain.profile that is neither a known one nor module:Name")
-    return Published(folder, manifest, settings, terms)
+    return Published(folder, manifest, settings, terms, is_on_ethereum)

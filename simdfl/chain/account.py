@@ -44,7 +44,7 @@ class Account:
         return self._signed(unsigned)
 
     def _signed(self, unsigned: Transaction) -> Transaction:
-        return unsigned.signed(self.keypair.sign(unsigned.signing_digest(self._chain.chain_id)))
+        return unsigned.signed(self.keypair.sign(self._chain.signing_digest(unsigned)))
 
     def _forget_taken(self) -> None:
         """Drop the transactions that have been included."""

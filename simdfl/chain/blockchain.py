@@ -136,6 +136,10 @@ class Blockchain(Actor):
         self.inbox.admit("SYNC", self._is_from_member)
         self.inbox.listen("SYNC", self._serve_sync)
 
+    def signing_digest(self, transaction: Transaction) -> bytes:
+        """Return the digest that the sender of a transaction signs for this chain."""
+        return transaction.signing_digest(self.chain_id)
+
     def post(self, message: Message) -> None:
         """Send a peer's transaction to the chain's entry point, unless it is already pending there."""
         if not self.mempool.has(message.content):
@@ -194,7 +198,7 @@ class Blockchain(Actor):
         if transaction.priority_fee_wei > transaction.max_fee_wei:
             return False  # EIP-1559
         try:
-            signer = recover(transaction.signing_digest(self.chain_id), transaction.signature)
+            signer = recover(self.signing_digest(transaction), transaction.signature)
             encoded = self.job.calldata(transaction.call)
         except (CryptoError, OverflowError, Revert, ValueError):
             return False
@@ -268,11 +272,16 @@ class Blockchain(Actor):
             leader,
             self.execution.outside_tips_wei,
         )
+        self._append(block, header.at_s)
+
+    def _append(self, block: Block, at_s: float) -> None:
+        """Add an executed block that was made at `at_s` to the chain, its index and the trace."""
         self.blocks.append(block)
-        self._times_s.append(header.at_s)
-        if receipts:
-            self._trace(self.env.now, BlockProduced(number, block.hash, len(receipts), own_gas))
-        for receipt in receipts:
+        self._times_s.append(at_s)
+        if block.receipts:
+            own_gas = block.gas_used - block.outside_gas
+            self._trace(self.env.now, BlockProduced(block.number, block.hash, len(block.receipts), own_gas))
+        for receipt in block.receipts:
             self.history.take(receipt)
         for event in block.events:
             self._trace(self.env.now, ContractEvent(event.name, event_json(event.fields)))

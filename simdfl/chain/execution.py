@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from contracts_model.deployment import Deployment
+from contracts_model.deployment import Deployment, Outcome
 from simdfl.chain.demand import NOBODY, Demand
 from simdfl.chain.mempool import Mempool, Precedence, by_tip
 from simdfl.chain.profiles import ELASTICITY, MAX_CHANGE_DENOMINATOR, ChainProfile
@@ -101,6 +101,11 @@ class Execution:
         outcome = self.job.execute(
             call, timestamp_s, transaction.gas_limit, transaction.calldata, self.base_fee_wei
         )
+        return self.settle(transaction, outcome, number, position)
+
+    def settle(self, transaction: Transaction, outcome: Outcome, number: int, position: int) -> Receipt:
+        """Charge the fees of a transaction that was executed in block `number`, and return its receipt."""
+        call = transaction.call
         self.nonces[call.sender] = transaction.nonce + 1
         tip_wei = tip_paid_wei(transaction, self.base_fee_wei)
         self.job.wallets.move(call.sender, FEE_BURN, outcome.gas_used * self.base_fee_wei)

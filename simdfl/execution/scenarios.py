@@ -13,7 +13,7 @@ import queue
 import signal
 import sys
 import threading
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from concurrent.futures import FIRST_EXCEPTION, BrokenExecutor, wait
 from contextlib import contextmanager
 from functools import partial
@@ -70,17 +70,7 @@ def run_scenarios(
     UserError
         The first mistake that is found in any of them, or if the system ended one of them.
     """
-    with held(signal.SIGINT, signal.SIGTERM):
-        from simdfl.learning.datasets import download_dataset
-        from simdfl.learning.pretrained.hub import download_base
-        from simdfl.simulation.effects import check_effects
-
-    check_effects(scenarios.values())
-    for dataset in dict.fromkeys(scenario.learning.dataset.name for scenario in scenarios.values()):
-        download_dataset(dataset)
-    for model in (scenario.learning.model for scenario in scenarios.values()):
-        if model.name == "pretrained":
-            download_base(model.params)
+    prepare(scenarios.values())
     with _progress(console, scenarios) as show:
         if is_owned_here() or (len(scenarios) == 1 and simdfl.SETTINGS_HOLD and not has_one_owner()):
             return {
@@ -88,6 +78,21 @@ def run_scenarios(
                 for index, (name, scenario) in enumerate(scenarios.items())
             }
         return _run_in_workers(scenarios, checkpoints, show, on_evaluation)
+
+
+def prepare(scenarios: Collection[Scenario]) -> None:
+    """Refuse settings that no scenario uses, and download what they need before any worker starts."""
+    with held(signal.SIGINT, signal.SIGTERM):
+        from simdfl.learning.datasets import download_dataset
+        from simdfl.learning.pretrained.hub import download_base
+        from simdfl.simulation.effects import check_effects
+
+    check_effects(scenarios)
+    for dataset in dict.fromkeys(scenario.learning.dataset.name for scenario in scenarios):
+        download_dataset(dataset)
+    for model in (scenario.learning.model for scenario in scenarios):
+        if model.name == "pretrained":
+            download_base(model.params)
 
 
 def _run_here(

@@ -81,6 +81,8 @@ class Training:
         """What liars have done to their private records before they committed to them."""
         self.optimiser = optimiser
         self.n_parameters = len(params)
+        self.shares_batches = True
+        """Whether one process computes for all peers. A peer with its own process computes only what it needs."""
         self._history = History()
         self._announced: tuple[bytes, bytes, int] | None = None
         self._handles: list[GradientHandle] = []
@@ -96,6 +98,10 @@ class Training:
         state = ModelState(name, params, opt_state, handle)
         self._made[id(state)] = state
         return state
+
+    def restore(self, params: np.ndarray, opt_state: Any) -> ModelState:
+        """Return the state of parameters (d,) and optimiser arrays that came as bytes, with its true digest."""
+        return self._state(params, opt_state)
 
     def _handle(self, state: ModelState) -> bytes:
         """Return the engine's name of a state; it may have dropped the parameters for those of many stretches."""
@@ -235,7 +241,7 @@ class Training:
         others will ask for. Nothing is computed before somebody reads.
         """
         key = (state.digest, randomness, step)
-        if self._announced != key:
+        if self.shares_batches and self._announced != key:
             self._announced = key
             self._handles = [
                 self.request(self._handle(state), batch_seed(randomness, step, peer)) for peer in peers

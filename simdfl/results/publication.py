@@ -32,6 +32,7 @@ def write_publication(folder: Path, result: RunResult) -> None:
         "owner": publication.owner.hex(),
         "members": [member.hex() for member in publication.members],
         "latecomers": list(publication.latecomers),
+        **({"transactions": publication.transactions} if publication.transactions else {}),
     }
     write_json(folder / "manifest.json", result.manifest)
     write_json(folder / "deployment.json", deployment)

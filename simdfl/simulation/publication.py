@@ -27,6 +27,7 @@ class Publication:
     ``remainders`` are what updates left out, as their makers show it: step, maker, the hash beside it, bytes.
     ``lots`` are secrets by step and maker that tell whether somebody had to plant an error, with their proofs.
     ``last_block`` is the hash of the block with which an anchor has ended the peers' own channel, if one has.
+    ``transactions`` names the form in which they were signed, unless it is the simulator's.
     """
 
     aggregates: Spool[bytes] = field(default_factory=Spool)
@@ -34,6 +35,7 @@ class Publication:
     remainders: Spool[tuple[int, int, bytes]] = field(default_factory=Spool)
     lots: dict[tuple[int, int], ShownSecret] = field(default_factory=dict)
     last_block: bytes = b""
+    transactions: str = field(default="", kw_only=True)
     weights: bytes = b""
     optimiser: bytes = b""
     members: tuple[bytes, ...] = ()

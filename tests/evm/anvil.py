@@ -25,6 +25,7 @@ from weakref import finalize
 
 from eth_abi import decode
 
+from simdfl.live import requirements
 from tests.evm.eels import COINBASE, ERROR_SELECTOR
 from tests.evm.twins import OWNER
 
@@ -42,8 +43,8 @@ Sent = tuple[bytes, bytes, bytes, int, int]
 
 
 def find_anvil(given: str | None = None) -> str | None:
-    """Return the program's path, as given or on the PATH; None where there is none."""
-    return shutil.which(given or "anvil")
+    """Return the program's path, as given or as a live run finds it; None where there is none."""
+    return shutil.which(given) if given else requirements.find_anvil()
 
 
 class Anvil:

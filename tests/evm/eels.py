@@ -7,19 +7,18 @@ alone, state undone. Gas is free, so balances change by transferred value only.
 
 from __future__ import annotations
 
-import pickle
 from dataclasses import dataclass, field
 from functools import cache
-from hashlib import sha256
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from simdfl.support.folders import write_whole
+from simdfl.live import compiler
+from simdfl.live.compiler import Program
 
 try:
-    import vyper
+    import vyper  # noqa: F401
     from eth_abi import decode, encode
     from ethereum.crypto.hash import keccak256
     from ethereum.forks.osaka import vm
@@ -82,48 +81,13 @@ class Receipt:
         return values[0] if len(types) == 1 else values
 
 
-@dataclass(frozen=True)
-class Program:
-    """A compiled contract."""
-
-    init_code: bytes
-    runtime_code: bytes
-    abi: list[dict[str, Any]]
-    storage: dict[str, Any]
-
-
 COMPILED = Path(__file__).parents[2] / ".pytest_cache" / "vyper"
 """What the compiler has made, which takes it up to 6 seconds a contract."""
 
 
-@cache
 def compile_vyper(path: Path, optimise: str = "gas") -> Program:
-    """Compile a Vyper contract for the Osaka fork (``gas``, ``codesize`` or ``none``), or return what is kept."""
-    sources = [path, *sorted(path.parent.glob("*.vy"))]
-    made_of = [Program.__module__, vyper.__version__, optimise]  # a pickle names the module of its class
-    made_of += [source.name + source.read_text("utf-8") for source in sources]
-    kept = COMPILED / sha256("\0".join(made_of).encode()).hexdigest()
-    if not kept.exists():
-        kept.parent.mkdir(parents=True, exist_ok=True)
-        write_whole(kept, pickle.dumps(_compile(path, optimise)))
-    found: Program = pickle.loads(kept.read_bytes())
-    return found
-
-
-def _compile(path: Path, optimise: str) -> Program:
-    from vyper.compiler.input_bundle import FilesystemInputBundle
-    from vyper.compiler.settings import OptimizationLevel, Settings
-
-    options = Settings(evm_version="prague", optimize=OptimizationLevel.from_string(optimise))
-    made = vyper.compile_code(
-        path.read_text(encoding="utf-8"),
-        contract_path=path,
-        input_bundle=FilesystemInputBundle([path.parent]),
-        output_formats=["bytecode", "bytecode_runtime", "abi", "layout"],
-        settings=options,
-    )
-    code, runtime = (bytes.fromhex(made[name][2:]) for name in ("bytecode", "bytecode_runtime"))
-    return Program(code, runtime, made["abi"], made["layout"].get("storage_layout", {}))
+    """Compile a Vyper contract, or return what is kept."""
+    return compiler.compile_vyper(path, optimise, COMPILED)
 
 
 def calldata(signature: str, *arguments: Any) -> bytes:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from functools import cache, cached_property
-from pathlib import Path
 from typing import Any
 
 from simdfl.crypto import dleq
@@ -12,9 +11,10 @@ from simdfl.crypto.groups import Point, get_group
 from simdfl.crypto.keys import derive_secret_key, public_key
 from simdfl.crypto.sharing import SHARINGS, opening
 from simdfl.crypto.sharing.polynomial import evaluate
+from simdfl.live.compiler import SOURCES
 from tests.evm import eels
 
-SOURCE = Path(__file__).parent / "contracts" / "pvss_bls12381.vy"
+SOURCE = SOURCES / "pvss_bls12381.vy"
 GROUP = get_group("bls12_381")
 CONTEXT = b"job digest, output and dealer in forty-eight byte"[:48]
 SEED = b"\x07" * 32

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
@@ -17,10 +16,11 @@ from contracts_model.draw import Draw, Draws, read_draws
 from contracts_model.ledger import Clock, Work
 from contracts_model.runtime import Logged, Mask
 from contracts_model.storage import Mapping, mask_of
-from simdfl.crypto.groups import curve
+from simdfl.chain.ethereum import created
+from simdfl.live.compiler import SOURCES
+from simdfl.live.deployment import constructor_arguments, event_types
 from tests.evm.eels import compile_vyper
 
-SOURCES = Path(__file__).parent / "contracts"
 REHEARSAL = Path(__file__).parent / "rehearsal.vy"
 NAMES = ("treasury", "registry", "beacon", "ledger", "court", "rewards")
 ANCHORED = ("treasury", "anchor")
@@ -28,12 +28,6 @@ OWNER = b"\x0e" * 20
 
 PACKED = {Clock: (8, 40, 48, 48, 32, 16, 16, 16), Case: (8, 40, 16, 16, 32, 48), Work: (40, 40)}
 """Bits of the small numbers that share a slot, the lowest first."""
-
-
-def created(sender: bytes, nonce: int) -> bytes:
-    """Return the address of the contract that an account creates with a small nonce."""
-    coded = bytes([nonce]) if nonce else b"\x80"
-    return bytes(keccak(bytes([0xC0 + 22]) + b"\x94" + sender + coded)[12:])
 
 
 @dataclass(frozen=True)
@@ -105,64 +99,12 @@ def value_word(value: Any) -> int:
 def deploy(evm: Any, terms: Terms, first_nonce: int) -> Twins:
     """Deploy verifier and twins of a job."""
     a = {name: created(OWNER, first_nonce + place) for place, name in enumerate(("verifier", *NAMES))}
-    treasury, registry, beacon, ledger, court, rewards = (a[name] for name in NAMES)
-    seconds = (terms.register_s, terms.deal_s, terms.commit_s, terms.reveal_s, terms.recover_s, terms.vote_s)
-    arguments: dict[str, tuple[Sequence[str], Sequence[Any]]] = {
-        "treasury": (
-            ["(address,uint256,uint256,uint256)", "(address,address,address,address,address)"],
-            [
-                (terms.owner, terms.deposit_wei, terms.reporter_percent, terms.promised_wei),
-                (registry, beacon, ledger, court, rewards),
-            ],
-        ),
-        "registry": (
-            ["(bytes32,uint256,uint256,uint256,uint256,uint256,uint256)", "address[]"] + ["address"] * 5,
-            [
-                (
-                    *(terms.run, terms.n_founders, mask_of(terms.latecomers), terms.byzantine, terms.window),
-                    *(terms.probation_steps, int(terms.validators > 0)),
-                ),
-                list(terms.members),
-                *(treasury, beacon, ledger, court, a["verifier"]),
-            ],
-        ),
-        "beacon": (
-            ["(bytes32,uint256,uint256,uint256,uint256,uint256,uint256,uint256)"] + ["address"] * 4,
-            [
-                (
-                    *(terms.run, terms.n_peers, terms.steps, terms.epoch_outputs, terms.threshold_percent),
-                    *(terms.byzantine, terms.deal_s, curve.ORDER),
-                ),
-                *(treasury, registry, ledger, a["verifier"]),
-            ],
-        ),
-        "ledger": (
-            ["(" + ",".join(["uint256"] * 7 + ["bool"] + ["uint256"] * 6) + ")"] + ["address"] * 4,
-            [
-                (
-                    *(terms.n_peers, terms.n_founders, terms.steps, terms.validators, terms.window),
-                    *(terms.epoch_outputs, terms.reward_wei, terms.shows, *seconds),
-                ),
-                *(treasury, registry, beacon, court),
-            ],
-        ),
-        "court": (
-            ["(uint256,uint256)"] + ["address"] * 4,
-            [(terms.n_peers, terms.vote_s), *(treasury, registry, ledger, beacon)],
-        ),
-        "rewards": (
-            ["(uint256,uint256,uint256,uint256)"] + ["address"] * 3,
-            [
-                (terms.n_peers, terms.contribution_rounds, terms.contribution_every, terms.contribution_wei),
-                *(treasury, registry, ledger),
-            ],
-        ),
-    }
+    arguments = constructor_arguments(terms, a)
     twins = Twins(a, "proving_beacon" if terms.proves_dealings else "beacon")
     assert evm.deploy(compile_vyper(REHEARSAL).init_code) == a["verifier"]
     for name in NAMES:
         code = compile_vyper(SOURCES / f"{twins.code(name)}.vy").init_code
-        assert evm.deploy(code + encode(*arguments[name])) == a[name], name
+        assert evm.deploy(code + arguments[name]) == a[name], name
     return twins
 
 
@@ -185,13 +127,7 @@ def deploy_anchor(evm: Any, terms: Terms, window_s: int, first_nonce: int) -> Tw
 
 @cache
 def _events(code: str) -> dict[bytes, tuple[str, list[tuple[str, str]]]]:
-    found = {}
-    for entry in compile_vyper(SOURCES / f"{code}.vy").abi:
-        if entry["type"] == "event":
-            types = [(field["name"], field["type"]) for field in entry["inputs"]]
-            topic = keccak(f"{entry['name']}({','.join(kind for _, kind in types)})".encode())
-            found[topic] = (entry["name"], types)
-    return found
+    return event_types(compile_vyper(SOURCES / f"{code}.vy"))
 
 
 def as_logged(event: Event) -> tuple[str, str, dict[str, Any]]:

@@ -37,6 +37,7 @@ LAYERS = (
     {"simulation", "auditing"},
     {"results"},
     {"execution"},
+    {"live"},
     {"studies", "testing", "api", "lab", "names", "catalogue"},
     {"commands", "cli"},
     {"run", "__main__"},

@@ -87,7 +87,7 @@ VERIFIER: immutable(address)
 
 numbers: public(HashMap[address, uint256])
 addresses: HashMap[uint256, address]
-keys: HashMap[uint256, HashMap[uint256, bytes32]]
+keys: public(HashMap[uint256, HashMap[uint256, bytes32]])
 seated: public(uint256)
 resting: public(uint256)
 rested: HashMap[uint256, uint256]

@@ -1,0 +1,54 @@
+"""``simdfl live``: a scenario in real processes, written as a run folder like any other."""
+
+from __future__ import annotations
+
+import hashlib
+import signal
+import time
+from collections.abc import Sequence
+from pathlib import Path
+
+from simdfl.live.requirements import require
+from simdfl.plugins.own_code import look_in_working_folder
+from simdfl.support.interrupts import held
+
+
+def run_and_write(scenario: str, overrides: Sequence[str], seed: int | None, out: str | None) -> bool:
+    """Run a scenario live, write its folder and print its summary; return whether the job was completed."""
+    anvil = require()
+    with held(signal.SIGINT, signal.SIGTERM):
+        from simdfl.execution.workers import start_server
+        from simdfl.scenario import load
+        from simdfl.scenario.terms import HALF_PERCENT
+    loaded = load(scenario, overrides, seed=seed, out=out)
+    is_packed = loaded.scenario.beacon.threshold_percent is None
+    if is_packed:
+        loaded = load(scenario, [*overrides, f"beacon.threshold_percent={HALF_PERCENT}"], seed=seed, out=out)
+    look_in_working_folder()
+    start_server()  # it imports the peers' libraries while this process imports its own
+    with held(signal.SIGINT, signal.SIGTERM):
+        from rich.console import Console
+
+        from simdfl.live.running import run_live
+        from simdfl.results.folder import check_target, default_folder, write_run
+        from simdfl.results.next_steps import after_run, print_next_steps
+        from simdfl.results.summary import print_summary
+        from simdfl.results.tables import collect
+        from simdfl.rng import fresh_seed
+    # No two live runs are the same, so none may replace another in its folder.
+    identity = hashlib.sha256(f"live {loaded.digest} {fresh_seed()}".encode()).hexdigest()
+    folder = Path(loaded.scenario.output.folder or default_folder(loaded, identity))
+    check_target(folder, identity)
+    started = time.perf_counter()
+    result = run_live(loaded.scenario, anvil, lambda line: print(line, flush=True)).result
+    if is_packed:
+        result.summary["notices"].append(
+            f"beacon.threshold_percent is {HALF_PERCENT}, as no contract verifies packed dealings."
+        )
+    results = {"main": result}
+    tables = collect(loaded, results, time.perf_counter() - started)
+    tables.provenance["identity"] = identity
+    folder, console = write_run(folder, loaded, results, tables), Console()
+    print_summary(console, tables)
+    print_next_steps(console, folder, after_run(folder, tables))
+    return result.completed

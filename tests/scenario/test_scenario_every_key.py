@@ -45,6 +45,7 @@ NO_SETTINGS = {
     **dict.fromkeys(
         ("output.folder", "output.trace", "output.perfetto", "output.audit"), "what is kept of a run"
     ),
+    **dict.fromkeys(("output.target_loss", "output.target_accuracy"), "how its overhead is told"),
     "network.fidelity": "two engines that must give the same trace",
     "learning.bind_code": "what the manifest binds for auditors",
     "protocol.name": "the other axis of this test",

@@ -5,12 +5,13 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from simdfl.execution.sweep import Done
+from simdfl.plugins.protocols import SHIPPED, Traits
 from simdfl.scenario import Scenario
 from simdfl.scenario.points import Plan
 
-RATES = {"verified": 250.0, "btard": 40.0}
-"""Peer steps a second of a whole run on one core with a small model, as ``bench_training.py`` measures them."""
-OTHER_RATE = 1000.0
+RATES = {name: traits.peer_steps_per_s for name, traits in SHIPPED.items()}
+"""Peer steps a second of a whole run on one core with a small model."""
+OTHER_RATE = Traits().peer_steps_per_s
 CROWD = 48
 """Peers at which what grows with their square, messages and checks for each other, takes as long as the rest."""
 RUN_S = 0.1

@@ -109,7 +109,7 @@ def failure(protocol: str, reason: str) -> Done:
     return {
         "outcome": FAILED,
         "reason": reason,
-        "protocol": protocol,
+        "protocol": str(protocol),
         "figures": {},
         "steps": [],
         "wall_s": None,

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from decimal import Context
 
-from simdfl.protocols import GOSSIP_PROTOCOLS
 from simdfl.results.sheets import score
 from simdfl.results.tables import RunTables
 from simdfl.units import format_wei
@@ -83,28 +82,32 @@ def leaving_sentence(tables: RunTables) -> str:
 
 def gossip_sentence(tables: RunTables) -> str:
     """Return how fast models mix, and how well the honest peers of gossip runs agree in the end."""
-    runs = [run for run in tables.runs if tables.about(run)["protocol"] in GOSSIP_PROTOCOLS]
+    runs = [run for run in tables.runs if tables.traits(run).has_own_models]
     if not runs:
         return ""
-    gap, ends = tables.figures(runs[0])["overlay"]["spectral_gap"], []
+    mixing, ends = [run for run in runs if tables.traits(run).sends == "models"], []
     for run in runs:
         evaluated = [row for row in tables.rows(run, "steps") if row["accuracy_worst"] is not None]
         if evaluated:
             last = evaluated[-1]
             ends.append(f"{run} {score(tables, last['accuracy_worst'])} and {last['consensus_distance']:.2g}")
+    agreement = f"Worst honest peer and consensus distance at the last evaluation: {'; '.join(ends) or 'none'}."
+    if not mixing:
+        return agreement
+    gap = tables.figures(mixing[0])["overlay"]["spectral_gap"]
     return (
         f"Metropolis mixing matrix: spectral gap {gap:.3f}, a round of plain mixing leaves at most "
-        f"{100 * (1 - gap) ** 2:.0f} % of the variance between peers. Worst honest peer and consensus distance "
-        f"at the last evaluation: {'; '.join(ends) or 'none'}."
+        f"{100 * (1 - gap) ** 2:.0f} % of the variance between peers. {agreement}"
     )
 
 
 def overhead_sentence(tables: RunTables) -> str:
     """Return what verification costs against the unverified run without attack, if both are there."""
     calm = {run: not tables.figures(run)["byzantine"] for run in tables.runs}
-    twins = [run for run in tables.runs if tables.about(run)["protocol"] == "all_reduce" and calm[run]]
-    verified = [run for run in tables.runs if tables.about(run)["protocol"] == "verified"]
+    verified = [run for run in tables.runs if tables.traits(run).twin]
     verified = [run for run in verified if calm[run]] or verified
+    twin_names = [tables.traits(run).twin for run in verified[:1]]
+    twins = [run for run in tables.runs if tables.about(run)["protocol"] in twin_names and calm[run]]
     if not twins or not verified:
         return ""
     ours, twin = tables.figures(verified[0]), tables.figures(twins[0])

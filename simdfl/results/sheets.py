@@ -13,7 +13,7 @@ from typing import Any
 from contracts_model.court import HELD_BACK
 from simdfl.errors import on_one_line
 from simdfl.results.columns import RUN_COLUMNS, TABLES
-from simdfl.results.tables import RunTables
+from simdfl.results.tables import RunTables, short_name
 from simdfl.units import format_bytes, format_wei
 
 NONE = "–"
@@ -125,7 +125,7 @@ def outcome_sheet(tables: RunTables) -> Sheet:
         rows.append(
             (
                 run,
-                about["protocol"],
+                short_name(about["protocol"]),
                 attacks_of(tables, run),
                 score(tables, figures["accuracy"]),
                 score(tables, min(evaluated[len(evaluated) // START :], default=None)),

@@ -24,7 +24,8 @@ from pyarrow import parquet
 
 from simdfl import __version__
 from simdfl.errors import SimdflError, UserError, on_one_line, printable
-from simdfl.plugins.registry import load_named
+from simdfl.plugins.protocols import Traits, known_traits, traits_of
+from simdfl.plugins.registry import is_own, load_named
 from simdfl.releases.revisions import revision_of
 from simdfl.results.arrays import make_array
 from simdfl.results.columns import RUN_COLUMNS, TABLES
@@ -111,6 +112,11 @@ class RunTables:
         """Return a run's ``protocol``, ``outcome``, ``trace_digest``, ``head``, ``setting`` and ``figures``."""
         found: dict[str, Any] = self.provenance["runs"][run]
         return found
+
+    def traits(self, run: str) -> Traits:
+        """Return the traits of a run's protocol; the code of an own one is not imported."""
+        about = self.about(run)
+        return known_traits(about["protocol"], about["setting"].get("traits"))
 
     def figures(self, run: str) -> dict[str, Any]:
         """Return a run's figures by name; most are columns of a sweep's ``runs`` as well."""
@@ -245,8 +251,9 @@ def run_identity(scenarios: Mapping[str, Scenario]) -> str:
 
 def setting_of(scenario: Scenario) -> dict[str, Any]:
     """Return what a reader has to know of a scenario to understand its results."""
-    n = scenario.peers.count
+    n, protocol = scenario.peers.count, scenario.protocol.name
     return {
+        **({"traits": traits_of(protocol).to_store()} if is_own(protocol) else {}),
         "steps": scenario.protocol.steps,
         "peers": n,
         "attacks": [

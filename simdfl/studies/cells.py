@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 
+from simdfl.plugins.protocols import SHIPPED, traits_of
+
 
 @dataclass(frozen=True)
 class Setting:
@@ -17,16 +19,21 @@ class Setting:
     is_for_all_protocols: bool = False
 
 
-PACE: Mapping[str, tuple[str, ...]] = {
-    "async_gossip": (
-        "learning.nominal_parameters=1_000_000",
-        "learning.nominal_flops=5_000_000_000",
-        "network.latency_ms=2",
-        "network.uplink_mbps=1000",
-        "network.downlink_mbps=1000",
-    ),
-}
-"""By protocol: where nobody waits, gradients must take longer than messages, or nothing arrives in time."""
+_SLOW_GRADIENTS = (
+    "learning.nominal_parameters=1_000_000",
+    "learning.nominal_flops=5_000_000_000",
+    "network.latency_ms=2",
+    "network.uplink_mbps=1000",
+    "network.downlink_mbps=1000",
+)
+
+
+def pace_of(protocol: str) -> tuple[str, ...]:
+    """Return a protocol's overrides: where nobody waits, gradients must take longer than messages to arrive."""
+    return () if traits_of(protocol).is_synchronous else _SLOW_GRADIENTS
+
+
+PACE: Mapping[str, tuple[str, ...]] = {name: pace_of(name) for name in SHIPPED if pace_of(name)}
 
 ROUNDS = "learning.local_steps={count: 5, optimiser: {name: momentum, learning_rate: 0.05}}"
 TOLERANT = "protocol.arithmetic.name=tolerant"
@@ -69,5 +76,6 @@ SETTINGS: Mapping[str, Setting] = {
 def setting_of(name: str, protocol: str) -> Setting:
     """Return the setting of an attack in a protocol: the base scenario's where it needs no other."""
     setting = SETTINGS.get(name, Setting((), ""))
-    applies = protocol == "verified" or (protocol == "btard" and TOLERANT not in setting.overrides)
+    traits = traits_of(protocol)
+    applies = traits.has_stakes or (traits.is_checked and TOLERANT not in setting.overrides)
     return setting if applies or setting.is_for_all_protocols else Setting((), "", setting.params, setting.beside)

@@ -9,6 +9,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 
 from contracts_model.incentives import MINUTE_WEI, Stakes, looking_pays_from
+from simdfl.plugins.protocols import known_traits
 from simdfl.scenario import Scenario, load
 from simdfl.scenario.terms import assumed_liars
 from simdfl.units import format_wei
@@ -54,7 +55,7 @@ def verified_stakes(paths: Iterable[str | Path], compute_wei: int = MINUTE_WEI) 
     """Yield name and stakes of every scenario whose main run is verified."""
     for path in paths:
         scenario = load(path).scenario
-        if scenario.protocol.name == "verified":
+        if known_traits(scenario.protocol.name).has_stakes:
             yield scenario.name, stakes_of(scenario, compute_wei)
 
 

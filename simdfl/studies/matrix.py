@@ -12,11 +12,13 @@ from adversaries import ADVERSARIES, FAULTS
 from simdfl.errors import unknown_name
 from simdfl.execution.jobs import run_jobs
 from simdfl.execution.kept import Kept
+from simdfl.plugins.protocols import SHIPPED
+from simdfl.plugins.registry import find
 from simdfl.protocols import PROTOCOLS
 from simdfl.scenario import Scenario, load, scenario_digest
 from simdfl.simulation import RunResult, build
 from simdfl.simulation.effects import concerns
-from simdfl.studies.cells import PACE, setting_of
+from simdfl.studies.cells import pace_of, setting_of
 
 if TYPE_CHECKING:
     from rich.console import Console
@@ -38,7 +40,7 @@ class Cell:
 def make_cell(attack: str, protocol: str) -> Cell:
     """Return the cell of an attack or fault, with its setting."""
     setting = setting_of(attack, protocol)
-    overrides = [f"protocol.name={protocol}", *PACE.get(protocol, ()), *setting.overrides]
+    overrides = [f"protocol.name={protocol}", *pace_of(protocol), *setting.overrides]
     member = f"{{name: {attack}, count: {COUNT}, start_step: {START_STEP}, params: {{{setting.params}}}}}"
     if attack in FAULTS:
         overrides.append(f"faults=[{member}]")
@@ -64,7 +66,7 @@ def all_cells(attacks: Iterable[str] | None = None, protocols: Sequence[str] | N
     attacks : iterable of str, optional
         Attacks and faults by name, or a user's own as ``module:Class``; all that are known unless given.
     protocols : sequence of str, optional
-        All unless given.
+        By name, or a user's own as ``module:Class``; all shipped ones unless given.
 
     Raises
     ------
@@ -74,12 +76,12 @@ def all_cells(attacks: Iterable[str] | None = None, protocols: Sequence[str] | N
     known = [*ADVERSARIES, *FAULTS]
     attacks, protocols = list(attacks or known), protocols or PROTOCOLS
     for protocol in protocols:
-        if protocol not in PROTOCOLS:
-            raise unknown_name("protocol", protocol, PROTOCOLS)
+        find("protocol", protocol, SHIPPED, ready=object)
     for attack in attacks:
         if attack not in known and ":" not in attack:
             raise unknown_name("attack", attack, known)
-    cells = [make_cell(a, p) for a in attacks for p in concerns(a) if p in protocols]
+    ordered = [name for name in dict.fromkeys([*SHIPPED, *protocols]) if name in protocols]
+    cells = [make_cell(a, p) for a in attacks for p in concerns(a, ordered)]
     return [*dict.fromkeys(without_attack(cell) for cell in cells), *cells]
 
 
@@ -111,7 +113,7 @@ def describe(cell: Cell, result: RunResult) -> Row:
             (r["attack_success"] for r in reversed(result.steps) if r.get("attack_success")), None
         ),
         "step_s": result.summary["step_s"],
-        "setting": " ".join(without_attack(cell).overrides[1 + len(PACE.get(cell.protocol, ())) :]),
+        "setting": " ".join(without_attack(cell).overrides[1 + len(pace_of(cell.protocol)) :]),
     }
 
 

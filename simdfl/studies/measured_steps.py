@@ -17,6 +17,7 @@ import networkx as nx
 
 from simdfl.kernel import Environment
 from simdfl.network import Message, Network, Traffic
+from simdfl.plugins.protocols import known_traits
 from simdfl.rng import Rng
 from simdfl.scenario import Scenario
 from simdfl.scenario.sections import Network as NetworkSection
@@ -87,7 +88,7 @@ def _lines(cell: Cell, fidelity: str) -> dict[str, object]:
 def _train(cell: Cell, fidelity: str, seed: int) -> list[float]:
     """Return how long the steps of a protocol take without computing."""
     network = _lines(cell, fidelity)
-    if cell.traffic == "parameter_server":
+    if known_traits(cell.traffic).has_server:
         network["server"] = {"access_latency_ms": cell.one_way_ms / 2}
     tree = {
         "name": "measured",

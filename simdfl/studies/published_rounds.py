@@ -16,6 +16,7 @@ from dataclasses import dataclass
 from statistics import median
 from typing import Any
 
+from simdfl.plugins.protocols import known_traits
 from simdfl.studies.measured_steps import FLOPS_PER_S, exchange_times
 from topologies.regions import read_table
 
@@ -60,7 +61,7 @@ def simulate_exchange(published: PublishedRound) -> float:
         "downlink_mbps": published.down_mbps,
         "jitter": 0,
     }
-    if published.protocol == "parameter_server":
+    if known_traits(published.protocol).has_server:
         network["server"] = STORE
     tree = {
         "name": "published_round",

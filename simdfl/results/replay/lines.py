@@ -14,6 +14,7 @@ from typing import Any
 
 from contracts_model.court import Kind
 from contracts_model.terms import Terms, Withheld
+from simdfl.plugins.protocols import Traits, known_traits
 from simdfl.results.replay.calls import Block, Call, Event
 from simdfl.results.replay.chronicle import ANY, PHASE_OF_CALL, Chronicle
 from simdfl.results.replay.scenes import Scene, scenes_of, scenes_without_chain
@@ -49,6 +50,24 @@ class About:
     is_anchored: bool = False
     others: Mapping[str, Mapping[int, float]] = field(default_factory=dict)
     latency_s: float | None = None
+    one_way: Sequence[Sequence[int]] = ()
+    """Sender and receiver of the links that have a direction."""
+    stored_traits: Mapping[str, Any] | None = None
+    """Of an own protocol."""
+
+    @property
+    def traits(self) -> Traits:
+        """What is known of the protocol."""
+        return known_traits(self.protocol, self.stored_traits)
+
+
+def one_way_links(topology: Iterable[Row]) -> list[list[int]]:
+    """Return sender and receiver of those links in the table ``topology`` that have a direction."""
+    return [
+        [row["peer"], row["neighbour"]] if row["direction"] == "to_neighbour" else [row["neighbour"], row["peer"]]
+        for row in topology
+        if row["direction"] in ("to_neighbour", "to_peer")
+    ]
 
 
 def mean_latency_s(links: Iterable[Row]) -> float | None:
@@ -124,10 +143,12 @@ class Lines:
         about, terms = self.about, self.about.terms
         place = "" if terms is None else "channel" if about.is_anchored else "chain"
         lacks_shares = terms is not None and terms.withheld != Withheld.RECOVER
-        phases = words_of(about.protocol) | (WITHOUT_SHARES if lacks_shares else {})
+        phases = words_of(about.traits) | (WITHOUT_SHARES if lacks_shares else {})
         run = {
             "name": about.name,
             "protocol": about.protocol,
+            "pattern": about.traits.pattern,
+            "sends": about.traits.sends,
             "place": place,
             "steps": about.steps,
             "first": self._first if place else max(0, self._first),
@@ -135,6 +156,7 @@ class Lines:
             "stake": format_wei(terms.deposit_wei) if terms is not None and terms.deposit_wei else "",
             "peers": [_peer(row) for row in about.peers],
             "links": about.links,
+            "one_way": about.one_way,
             "latency_s": about.latency_s,
             "lacks_shares": lacks_shares,
             "others": list(about.others),
@@ -178,7 +200,7 @@ class Lines:
     def _scenes(self, step: Step) -> list[Scene]:
         about = self.about
         if about.terms is None:
-            return scenes_without_chain(step, about.protocol, about.rule)
+            return scenes_without_chain(step, about.traits, about.rule)
         scenes = scenes_of(step, about.terms, self._stand)
         self._stand = max(self._stand, *(scene.last for scene in scenes))
         return scenes

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable
 
 from simdfl.chain.blockchain import Blockchain
 from simdfl.results.replay.calls import Block, told_blocks
-from simdfl.results.replay.lines import About, Lines, mean_latency_s
+from simdfl.results.replay.lines import About, Lines, mean_latency_s, one_way_links
 from simdfl.results.tables import setting_of
 from simdfl.scenario import Scenario
 from simdfl.simulation import RunResult, World, build
@@ -120,4 +120,6 @@ def about_world(world: World, title: str = "") -> About:
         local_steps=setting["local_steps"],
         terms=None if world.job is None else world.job.terms,
         is_anchored=world.chains is not None and world.chains.base is not None,
+        one_way=one_way_links(topology_rows(world)),
+        stored_traits=setting.get("traits"),
     )

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from contracts_model.terms import Terms
+from simdfl.plugins.protocols import Traits
 from simdfl.results.replay.plain import plain_sentence, plainly_written
 from simdfl.results.replay.sentences import event_label, sentence, written
 from simdfl.results.replay.story import SETUP, Step, Window
@@ -79,7 +80,7 @@ def _window(step: Step, phase: str) -> Window | None:
     return step.windows.get(phase)
 
 
-def scenes_without_chain(step: Step, protocol: str, rule: str) -> list[Scene]:
+def scenes_without_chain(step: Step, protocol: str | Traits, rule: str) -> list[Scene]:
     """Return the scenes of a step of a protocol without a chain, or whose chain is not at hand."""
     return [
         Scene(phase, tell_without_chain(phase, step, protocol, rule), event_label(phase, step))

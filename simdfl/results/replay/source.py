@@ -11,7 +11,7 @@ from simdfl.auditing.published import FIRST_FORMAT, open_published
 from simdfl.errors import UserError
 from simdfl.results.migration import RUN_V1
 from simdfl.results.replay.calls import Block, read_blocks, told_blocks
-from simdfl.results.replay.lines import About, Lines, mean_latency_s
+from simdfl.results.replay.lines import About, Lines, mean_latency_s, one_way_links
 from simdfl.results.replay.story import SETUP
 from simdfl.results.tables import RunTables, main_run
 from simdfl.simulation.result import RunResult
@@ -46,7 +46,7 @@ class Recorded:
         self.is_anchored = False
         if isinstance(source, RunResult):
             self._take_result(source)
-        elif tables.about(self.run)["protocol"] == "verified" and main_run(source) == self.run:
+        elif tables.traits(self.run).has_stakes and main_run(source) == self.run:
             self._read_chain(source)
 
     def _take_result(self, result: RunResult) -> None:
@@ -83,6 +83,8 @@ class Recorded:
             terms=self.terms,
             is_anchored=self.is_anchored,
             others={run: _accuracy(tables, run) for run in others},
+            one_way=one_way_links(tables.rows(self.run, "topology")),
+            stored_traits=about["setting"].get("traits"),
         )
 
     def lines(

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from simdfl.plugins.protocols import Traits, known_traits
 from simdfl.results.replay.plain import accuracy_sentence
 from simdfl.results.replay.story import Step
 from simdfl.results.replay.verdicts import court_sentence
@@ -32,37 +33,41 @@ GOSSIP = Manner(
     ),
 )
 MANNERS = {
-    "all_reduce": Manner(
+    ("all", "parts", False): Manner(
         (
             "Everybody sends its proposal to the others. Nobody checks it.",
             f"{BUTTERFLY}. Nobody checks anything.",
         ),
         ("", "All put the parts together to ĝ, and take the same step: xᵗ⁺¹ = optimiser(xᵗ, ĝ)."),
     ),
-    "parameter_server": Manner(
+    ("server", "gradients", False): Manner(
         (
             "Everybody sends its proposal to one server, which all must trust. Nobody checks the proposals.",
             "Every peer i sends gᵢ to a server, which combines them to ĝ. Nobody checks them.",
         ),
         ("", "The server sends ĝ to all, and all take the same step: xᵗ⁺¹ = optimiser(xᵗ, ĝ)."),
     ),
-    "btard": Manner(
+    ("all", "parts", True): Manner(
         (
             "Everybody publishes fingerprints, and sends each other peer a part of its proposal to add up.",
             f"Everybody commits to its parts. {BUTTERFLY}. Random projections check the sums.",
         ),
         ("", "All put the parts together to ĝ, and take the same step: xᵗ⁺¹ = optimiser(xᵗ, ĝ)."),
     ),
-    "verified": Manner(
+    ("all", "gradients", True): Manner(
         (
             "Everybody sends its proposal to everybody.",
             "Everybody sends gᵢ to everybody, who compares it with the hash cᵢ on chain.",
         ),
         ("", "All clip and average what counts to ĝ, and take the same step: xᵗ⁺¹ = optimiser(xᵗ, ĝ)."),
     ),
-    "gossip_sgd": GOSSIP,
-    "async_gossip": GOSSIP,
+    ("neighbours", "models", False): GOSSIP,
 }
+"""By a protocol's traits: its pattern, what it sends, and whether that is checked."""
+UNKNOWN = Manner(
+    ("The peers send each other messages, as this protocol says.", "Peers exchange the protocol's messages."),
+    ("Everybody changes its model, as this protocol says.", "Every peer i updates its weights xᵢ."),
+)
 
 
 def phases_without_chain(step: Step) -> list[str]:
@@ -72,19 +77,20 @@ def phases_without_chain(step: Step) -> list[str]:
     return ["compute", "exchange", *["court"] * bool(step.removals), "update"]
 
 
-def tell_without_chain(phase: str, step: Step, protocol: str, rule: str) -> tuple[str, str]:
+def tell_without_chain(phase: str, step: Step, protocol: str | Traits, rule: str) -> tuple[str, str]:
     """Return what happens in a phase, plainly and in the paper's notation."""
-    manner = MANNERS[protocol]
+    traits = protocol if isinstance(protocol, Traits) else known_traits(protocol)
+    manner = MANNERS.get((traits.pattern, traits.sends, traits.is_checked), UNKNOWN)
     if phase == "compute":
         return _compute(step)
     if phase == "exchange":
-        silent = _silent(step) if protocol in ("all_reduce", "parameter_server") else ""
+        silent = "" if traits.is_checked or traits.has_own_models else _silent(step)
         return manner.exchange[0] + silent, manner.exchange[1] + silent
     if phase == "court":
         return court_sentence(step), court_sentence(step)
     if phase == "update":
         accuracy = accuracy_sentence(step)
-        return (manner.update[0] or _combined(protocol, rule)) + accuracy, manner.update[1] + accuracy
+        return (manner.update[0] or _combined(traits, rule)) + accuracy, manner.update[1] + accuracy
     return (f"The run ends early: {step.aborted}." if step.aborted else "Training is over.",) * 2
 
 
@@ -105,8 +111,8 @@ def _silent(step: Step) -> str:
     return f" {opened(peers_named(silent))} sent nothing." if silent else ""
 
 
-def _combined(protocol: str, rule: str) -> str:
-    if protocol in ("verified", "btard") or rule in CLIPS:
+def _combined(traits: Traits, rule: str) -> str:
+    if traits.is_checked or rule in CLIPS:
         return "Proposals that are too long are shortened. The model follows the average of all."
     if rule == "mean":
         return "The model follows the plain average of all proposals."

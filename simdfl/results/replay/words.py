@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple
 
+from simdfl.plugins.protocols import Traits, known_traits
+
 RAISED = str.maketrans("-0123456789", "⁻⁰¹²³⁴⁵⁶⁷⁸⁹")
 HASH_DIGITS = 8
 FEW = 3
@@ -141,11 +143,19 @@ WITHOUT_SHARES = {
 """What differs where secrets are not shared."""
 
 
-def words_of(protocol: str) -> dict[str, Phase]:
+_OF_ITS_OWN = ("This is a protocol of the user's own.", "The protocol's own code decides this.")
+OWN = WITHOUT_CHAIN | {name: Phase(WITHOUT_CHAIN[name][0], _OF_ITS_OWN) for name in ("exchange", "update", "end")}
+"""The same where it is unknown what the messages mean."""
+
+
+def words_of(protocol: str | Traits) -> dict[str, Phase]:
     """Return the words for the phases of a protocol."""
-    if protocol == "btard":  # it checks as much, and keeps no chain
-        return PHASES | {"end": WITHOUT_CHAIN["end"]}
-    return PHASES if protocol == "verified" else WITHOUT_CHAIN
+    traits = protocol if isinstance(protocol, Traits) else known_traits(protocol)
+    if traits.sends == "messages":
+        return OWN
+    if traits.has_stakes:
+        return PHASES
+    return PHASES | {"end": WITHOUT_CHAIN["end"]} if traits.is_checked else WITHOUT_CHAIN
 
 
 def raised(number: int) -> str:

@@ -133,7 +133,7 @@ function drawSent({ svg, size, places, centre, reach }, peer, moment) {
 
 function drawCentre({ story: { run }, centre, ledger }, parent, { scene }, look) {
   // The chain, or the server that all must trust; other protocols have nothing in the middle.
-  const isServer = run.protocol === "parameter_server";
+  const isServer = run.pattern === "server";
   if (!run.place && !isServer) return;
   const written = scene.written[look.exact ? EXACT : PLAIN], { width, height } = ledger;
   const group = draw(parent, "g", { class: `ledger ${written || isServer ? "" : "idle"}` });

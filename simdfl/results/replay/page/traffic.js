@@ -4,11 +4,12 @@ const SHAPES = {
   deposit: "M-6 0A6 6 0 1 0 6 0A6 6 0 1 0-6 0Z", hash: "M-4-4H4V4H-4Z",
   gradient: "M-5 0A5 5 0 1 0 5 0A5 5 0 1 0-5 0Z", model: "M-5 0A5 5 0 1 0 5 0A5 5 0 1 0-5 0Z",
   secret: "M0-7L6 0L0 7L-6 0Z", share: "M0-7L6 0L0 7L-6 0Z", vote: "M0-6L6 5H-6Z",
+  message: "M-6-4H6V4H-6Z",
 };
 const SHAPE_NAMES = {
   deposit: ["deposit", "stake"], hash: ["fingerprint", "hash"], gradient: ["proposal", "gradient"],
   model: ["model", "weights"], secret: ["secret number", "secret"],
-  share: ["piece of a secret", "share of a secret"], vote: ["vote", "vote"],
+  share: ["piece of a secret", "share of a secret"], vote: ["vote", "vote"], message: ["message", "message"],
 };
 const MOST_FLIGHTS = 420; // above, a token stands for several
 
@@ -23,14 +24,15 @@ function trafficOf(stage, { step, scene }) {
     deal: () => (run.lacks_shares ? send(active, "hash") : [...gossip(stage, "share", 0, 0.7), ...send(active, "hash", 0.6, 1)]),
     commit: () => send(posted, "hash"),
     exchange: () => {
-      if (run.protocol === "parameter_server") return send(step.contributors, "gradient");
-      if (run.protocol.includes("gossip")) return gossip(stage, "model", 0, 1);
-      return allToAll(stage, step.contributors, active, "gradient", 0, 1);
+      if (run.pattern === "server") return send(step.contributors, "gradient");
+      const kind = { models: "model", messages: "message" }[run.sends] ?? "gradient";
+      if (run.pattern === "neighbours") return gossip(stage, kind, 0, 1);
+      return allToAll(stage, step.contributors, active, kind, 0, 1);
     },
     court: () => send([...new Set(step.cases.flatMap(([, , judges]) => judges))], "vote", 0.2, 0.8),
     beacon: () => send(step.dealers.filter((peer) => !step.silent.includes(peer)), "secret"),
     recover: () => (run.lacks_shares ? [] : [...gossip(stage, "share", 0, 0.6), ...send(step.helpers, "share", 0.6, 0.9)]),
-    update: () => (run.protocol === "parameter_server" ? send(active, "gradient").map(turned) : []),
+    update: () => (run.pattern === "server" ? send(active, "gradient").map(turned) : []),
   };
   return phases[scene.phase]?.() ?? [];
 }
@@ -46,8 +48,9 @@ function toCentre({ places, centre, ledger: { width, height } }, peers, kind, st
 }
 
 function gossip(stage, kind, start, end) {
-  // Over every link of the overlay, both ways.
-  const ways = stage.story.run.links.flatMap(([a, b]) => [[a, b], [b, a]]);
+  // Over every link of the overlay, both ways unless it has a direction.
+  const { links, one_way = [] } = stage.story.run, closed = new Set(one_way.map(([a, b]) => `${b},${a}`));
+  const ways = links.flatMap(([a, b]) => [[a, b], [b, a]]).filter((way) => !closed.has(String(way)));
   return flightsOf(stage, ways, kind, start, end);
 }
 

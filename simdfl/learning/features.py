@@ -22,6 +22,7 @@ from simdfl.learning.labels import listed
 from simdfl.learning.splitting import WHERE
 from simdfl.learning.streams import not_portable
 from simdfl.notices import notify
+from simdfl.tabular.numerals import NEVER_VALUES
 
 Place = Callable[[int], str]
 """Says where a row stands in the user's table, for messages."""
@@ -31,7 +32,7 @@ FEW_CATEGORIES = 10
 """A text column with more values than this, and than half of the rows, holds names rather than categories."""
 ROW_NUMBERS = {"", "id", "index", "unnamed: 0", "__index_level_0__"}
 """Names of columns that may only number the rows, which tells the label if the table is sorted."""
-MISSING = {"", "?", "na", "n/a", "nan", "null"}
+MISSING = NEVER_VALUES
 LARGEST = float(np.finfo(np.float32).max)
 PIXEL_MAX = 255.0
 LOSSY_FORMATS = ("JPEG", "MPO", "WEBP")

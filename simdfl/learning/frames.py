@@ -16,7 +16,7 @@ from simdfl.learning.labels import listed
 from simdfl.learning.splitting import WHERE
 from simdfl.notices import notify
 from simdfl.tabular import Table, key_of, numerals, read_table, unpack
-from simdfl.tabular.layout import PARQUET
+from simdfl.tabular.parquet import PARQUET, read_parquet
 
 USUAL_LABELS = ("label", "labels", "target", "class", "y")
 LISTED_COLUMNS = 20
@@ -118,7 +118,8 @@ def read_source(file: NamedFile, roles: Roles, layout: Mapping[str, Any]) -> Sou
     name = file.name
     raw = unpack(file.read(), name)
     if raw.startswith(PARQUET):
-        return as_source(_read_parquet(raw, name), name)
+        frame = read_parquet(raw, name, lambda table: table.to_pandas(ignore_metadata=True, date_as_object=False))
+        return as_source(frame, name)
     named = [column for names in vars(roles).values() for column in names if not numerals.is_number(column)]
     expected = [word for word in (*named, *USUAL_LABELS) if len(word) > 1]  # y is a label as often as its name
     table = read_table(raw, name, expect=expected, **layout)
@@ -145,18 +146,6 @@ def _read_column(table: Table, index: int, is_text: bool, is_key: bool) -> pd.Se
         row = next(row for row, cell in enumerate(cells) if cell in words)
         raise table.mistake(row, index, f"stands among numbers; correct it, {OTHER_CURES}")
     return pd.Series(table.numbers(index))
-
-
-def _read_parquet(raw: bytes, name: str) -> pd.DataFrame:
-    import pyarrow as pa
-    from pyarrow import parquet
-
-    try:
-        table = parquet.ParquetFile(pa.BufferReader(raw)).read()
-        frame: pd.DataFrame = table.to_pandas(ignore_metadata=True, date_as_object=False)
-    except (pa.ArrowException, OSError, ValueError) as error:
-        raise UserError(f"{name}: is a damaged Parquet file; write it again") from error
-    return frame
 
 
 def as_source(table: Any, name: str) -> Source:

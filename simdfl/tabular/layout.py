@@ -9,6 +9,7 @@ from statistics import median_high
 
 from simdfl.errors import UserError
 from simdfl.tabular.numerals import is_missing, is_quantity
+from simdfl.tabular.parquet import PARQUET, read_parquet
 from simdfl.tabular.rows import (
     COMMENTS,
     SAMPLE_ROWS,
@@ -22,7 +23,6 @@ from simdfl.tabular.rows import (
 )
 from simdfl.tabular.table import Table, from_columns, key_of
 
-PARQUET = b"PAR1"
 TITLE_ROWS = 30
 """The header is looked for among this many rows."""
 TOTALS = {"total", "totals", "sum", "grandtotal", "subtotal"}
@@ -69,7 +69,7 @@ def read_table(
     """
     raw = unpack(raw, name)
     if raw.startswith(PARQUET) and raw.endswith(PARQUET):
-        return _read_parquet(raw, name)
+        return from_columns(name, read_parquet(raw, name, lambda table: table.to_pydict()).items())
     stated, text = stated_separator(decode(raw, name, encoding))
     if separator is not None and len(separator) != 1:
         raise UserError(f"{name}: the separator {separator!r} is not one character; give one such as ';'")
@@ -93,17 +93,6 @@ def read_table(
         raise UserError(f"{name}: has a header and no rows; add the rows below line {top[0]}")
     columns, cells = _as_columns(names, body, name)
     return Table(name, columns, cells, [line for line, _ in body], has_header, title, notes, separator, decimal)
-
-
-def _read_parquet(raw: bytes, name: str) -> Table:
-    import pyarrow as pa
-    from pyarrow import parquet
-
-    try:
-        columns = parquet.ParquetFile(pa.BufferReader(raw)).read().to_pydict()
-    except (pa.ArrowException, OSError, ValueError) as error:
-        raise UserError(f"{name}: is a damaged Parquet file; write it again") from error
-    return from_columns(name, columns.items())
 
 
 def is_rule(cells: list[str]) -> bool:

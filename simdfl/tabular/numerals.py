@@ -10,24 +10,10 @@ import re
 import unicodedata
 from collections.abc import Callable, Iterable
 
-MISSING = {
-    "",
-    "na",
-    "n/a",
-    "n.a.",
-    "#n/a",
-    "<na>",
-    "nan",
-    "-nan",
-    "null",
-    "none",
-    "?",
-    "-",
-    "--",
-    "—",
-    "–",
-    "\\n",
-}
+NEVER_VALUES = frozenset({"", "?", "na", "n/a", "nan", "null"})
+"""Words for a missing value, in lower case, that mean this in any column."""
+MISSING = NEVER_VALUES | {"n.a.", "#n/a", "<na>", "-nan", "none", "-", "--", "—", "–", "\\n"}
+"""All that mean it among a file's numbers. Among labels and categories, ``none`` or ``-`` can be a class."""
 GROUPS = r"[1-9]\d{0,2}(?:%s\d{3})+"
 NUMERAL = re.compile(
     rf"(?P<sign>[-+]?)(?P<digits>{GROUPS % '[ _’]'}(?:[.,]\d*)?|\d[\d.,]*|[.,]\d+|inf(?:inity)?)"

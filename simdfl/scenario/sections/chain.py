@@ -1,0 +1,166 @@
+"""The sections ``beacon``, ``contracts`` and ``chain``."""
+
+from __future__ import annotations
+
+from typing import Literal
+
+from pydantic import Field
+
+from simdfl.scenario.fields import (
+    PARAMS,
+    BlockGas,
+    BlockTime,
+    Count,
+    Expiry,
+    Fee,
+    NotNegative,
+    Params,
+    Registered,
+    ReorgDepth,
+    Section,
+    Wei,
+    Whole,
+)
+
+CHOSEN = "whole seconds; null: as long as this job needs"
+
+
+class Beacon(Section):
+    """The randomness beacon: publicly verifiable secret sharing (PVSS), or a weaker baseline."""
+
+    scheme: Literal["pvss_ldei", "pvss_scrape", "pvss_schoenmakers", "commit_reveal", "randao", "ideal"] = Field(
+        default="pvss_ldei",
+        description=(
+            "Randomness beacon: PVSS with one of three proofs; hash commitments, where a withheld secret is "
+            "skipped and its dealer slashed (commit_reveal) or not (randao); or a trusted dealer (ideal)."
+        ),
+    )
+    threshold_percent: int | None = Field(
+        default=None,
+        ge=1,
+        le=100,
+        description=(
+            "Shares that reconstruct a secret, % of the receivers, rounded up. Above 50 one dealing of "
+            "pvss_ldei serves several outputs; null: 66 where it can, else 50."
+        ),
+    )
+    group: Literal["bls12_381", "bls12_381_reference", "ideal"] = Field(
+        default="bls12_381",
+        description="Group of the sharing; bls12_381_reference is the same curve by py_ecc, readable and "
+        "a hundred times slower; ideal is additive integers: same bytes, no secrecy, for sweeps.",
+    )
+    epoch_outputs: int = Field(
+        default=16,
+        ge=2,
+        description="Beacon outputs per batch of dealings; with few, all wait for the next batch.",
+    )
+    verification: Literal["disputes", "on_chain"] = Field(
+        default="disputes",
+        description=(
+            "Who verifies PVSS dealings: all peers, optimistically with fraud proofs (disputes); or the "
+            "contract, before accepting each (on_chain, pvss_ldei only)."
+        ),
+    )
+
+
+class Contribution(Section):
+    """Rewards for what updates add, by their sampled Shapley value; beside the rewards for steps."""
+
+    percent: int = Field(
+        default=50, ge=1, le=1000, description="Rewards for contributions, % of those for steps."
+    )
+    every: Count = Field(default=5, description="Steps in a round, of which the last one's updates are valued.")
+    permutations: int = Field(
+        default=16, ge=1, le=10_000, description="Permutations of the contributors sampled per round."
+    )
+    records: int = Field(
+        default=256, ge=1, le=1_000_000, description="Samples in the public evaluation batch of a round."
+    )
+
+
+class Contracts(Section):
+    """Stakes, rewards and deadlines, fixed before the first registration."""
+
+    deposit_wei: Wei = Field(default=32 * 10**18, description="Stake of each peer, wei; 32e18 is 32 ETH.")
+    reward_wei: Wei = Field(default=10**15, description="Reward of a peer for a step, wei.")
+    reporter_percent: int = Field(default=25, ge=0, le=50, description="Reporter's share of a slashed stake, %.")
+    probation_steps: Whole = Field(
+        default=0,
+        description=(
+            "Gradients that are checked but not aggregated before a late joiner takes part; 0: no late joins."
+        ),
+    )
+    assumed_byzantine: Whole | None = Field(
+        default=None,
+        description=(
+            "Byzantine peers to tolerate (b); null: the most that can neither steer nor halt the job, under a "
+            "third of the contributors, or a quarter if verification needs disclosed evidence."
+        ),
+    )
+    contribution: Contribution | None = Field(
+        default=None, description="Rewards for contributions; null: steps alone are rewarded."
+    )
+    register_s: Count | None = Field(default=None, description=f"Time for registering, {CHOSEN}.")
+    deal_s: Count | None = Field(
+        default=None, description=f"Time for dealing secrets, half of it to post and half to check, {CHOSEN}."
+    )
+    commit_s: Count | None = Field(default=None, description=f"Time for committing to gradients, {CHOSEN}.")
+    reveal_s: Count | None = Field(
+        default=None, description=f"Time for exchanging gradients and revealing secrets, {CHOSEN}."
+    )
+    recover_s: Count | None = Field(default=None, description=f"Time for recovering withheld secrets, {CHOSEN}.")
+    vote_s: Count | None = Field(default=None, description=f"Time for one voting period of a dispute, {CHOSEN}.")
+    short_deadlines: Literal["refuse", "lengthen"] = Field(
+        default="refuse",
+        description="What becomes of a deadline that honest peers cannot meet; lengthen gives a notice.",
+    )
+
+
+class SourceConfig(Section):
+    """When blocks are found."""
+
+    name: Registered = Field(description="Block source.")
+    params: Params = Field(default_factory=dict, description=PARAMS)
+
+
+class Reorg(Section):
+    """A forced reorganisation of the chain."""
+
+    at_s: NotNegative = Field(description="It happens with the first block from this time on, simulated s.")
+    depth: ReorgDepth = Field(description="Blocks that are abandoned.")
+
+
+class Demand(Section):
+    """Background traffic, which competes for block space and drives the base fee."""
+
+    load: float = Field(
+        ge=0, le=20, description="Gas demanded at any price, relative to the blocks' gas target; no unit."
+    )
+    cap_wei: Fee | None = Field(
+        default=None, description="Median fee cap, wei per gas; null: twice the first base fee."
+    )
+
+
+class Chain(Section):
+    """The blockchain; null keeps the profile's value."""
+
+    profile: Registered = Field(
+        default="app_chain", description="Chain profile: a registered name, or your own as module:Name."
+    )
+    block_time_s: BlockTime | None = Field(default=None, description="Mean time between blocks, s.")
+    gas_limit: BlockGas | None = Field(
+        default=None, description="Gas limit of a block; the largest transaction must fit."
+    )
+    finality_blocks: Whole | None = Field(
+        default=None, description="Confirmations that peers wait for before they act on a block."
+    )
+    source: SourceConfig | None = Field(default=None, description="When blocks are found.")
+    reorgs: list[Reorg] = Field(
+        default_factory=list, description="Reorganisations that are forced, beside those of the source."
+    )
+    demand: Demand | None = Field(
+        default=None, description="Background traffic on the chain; null: the job is alone."
+    )
+    expiry_s: Expiry | None = Field(
+        default=None, description="Time after which a pending transaction is dropped, seconds; null: never."
+    )

@@ -1,0 +1,225 @@
+"""The section ``learning``."""
+
+from __future__ import annotations
+
+from typing import Literal
+
+from pydantic import Field, model_validator
+
+from simdfl.scenario.data_forms import dataset_of_file, partition_of_lists, with_partition_moved
+from simdfl.scenario.fields import (
+    PARAMS,
+    Count,
+    Nominal,
+    Params,
+    Positive,
+    Registered,
+    Section,
+    mistake,
+)
+
+
+class DatasetConfig(Section):
+    """The training data."""
+
+    name: Registered = Field(
+        default="digits",
+        description="Data set: a registered name, a table's or LEAF's file, or your own as module:Name.",
+    )
+    params: Params = Field(default_factory=dict, description=PARAMS)
+
+    _short_form = model_validator(mode="before")(staticmethod(dataset_of_file))
+
+
+class PartitionConfig(Section):
+    """Which training records each peer draws its batches from."""
+
+    name: Registered = Field(
+        description="Partition: a registered name, a JSON file of index lists, or your own as module:Name."
+    )
+    params: Params = Field(default_factory=dict, description=PARAMS)
+
+    _short_form = model_validator(mode="before")(staticmethod(partition_of_lists))
+
+
+class ModelConfig(Section):
+    """The model that is trained."""
+
+    name: Registered = Field(default="mlp", description="Model: a registered name, or your own as module:Name.")
+    params: Params = Field(default_factory=dict, description=PARAMS)
+
+
+class LossConfig(Section):
+    """What training minimises."""
+
+    name: Registered = Field(
+        default="cross_entropy",
+        description="cross_entropy, squared_error, multi_label, or your own function of (outputs, targets).",
+    )
+    params: Params = Field(default_factory=dict, description=PARAMS)
+    task: Literal["classification", "regression", "multi_label"] = Field(
+        default="classification", description="What the targets of your own loss are; it chooses the metrics."
+    )
+
+    @model_validator(mode="after")
+    def _check(self) -> LossConfig:
+        if self.task != "classification" and ":" not in self.name:
+            raise mistake(f"is for a loss of your own, and {self.name} has its task; remove it", ("task",))
+        return self
+
+
+class ScheduleConfig(Section):
+    """How the learning rate changes over the steps."""
+
+    name: Registered = Field(default="constant", description="Schedule of the learning rate.")
+    params: Params = Field(default_factory=dict, description=PARAMS)
+
+
+class OptimiserConfig(Section):
+    """How an aggregate changes the weights."""
+
+    name: Registered = Field(
+        default="momentum", description="Optimiser: a registered name, or your own as module:Name."
+    )
+    learning_rate: Positive = Field(
+        default=0.1, description="Learning rate of the first step, weight units per gradient unit."
+    )
+    schedule: ScheduleConfig = Field(
+        default_factory=ScheduleConfig, description="How the learning rate changes; cosine ends with the run."
+    )
+    params: Params = Field(default_factory=dict, description=PARAMS)
+
+
+class LocalOptimiserConfig(Section):
+    """How a peer makes its own steps; moments begin at zero in every round."""
+
+    name: Registered = Field(
+        default="adamw", description="Optimiser: a registered name, or your own as module:Name."
+    )
+    learning_rate: Positive = Field(default=0.001, description="Learning rate, weight units per gradient unit.")
+    params: Params = Field(default_factory=dict, description=PARAMS)
+
+
+class LocalStepsConfig(Section):
+    """What each peer does on its own in a step of the protocol, which then is a round."""
+
+    count: Count = Field(description="Optimiser steps of a round, each on a batch of its own.")
+    optimiser: LocalOptimiserConfig = Field(
+        default_factory=LocalOptimiserConfig, description="The optimiser of these steps."
+    )
+    stretches: Count = Field(
+        default=1, description="Segments of a round, of which a validator recomputes one (tolerant arithmetic)."
+    )
+
+    @model_validator(mode="after")
+    def _check(self) -> LocalStepsConfig:
+        if self.count % self.stretches:
+            raise mistake(f"must divide the {self.count} steps of a round, got {self.stretches}", ("stretches",))
+        return self
+
+
+class CompressionConfig(Section):
+    """How updates travel."""
+
+    name: Registered = Field(
+        default="none", description="Compression: a registered name, or your own as module:Name."
+    )
+    params: Params = Field(default_factory=dict, description=PARAMS)
+    error_feedback: float | None = Field(
+        default=None,
+        ge=0.0,
+        lt=1.0,
+        description=(
+            "Error feedback: share of the compression residual added to the next update; null: 0.95 with "
+            "top_k, else 0."
+        ),
+    )
+
+    @property
+    def feedback(self) -> float:
+        """The share of the compression residual that is added to the next update."""
+        if self.error_feedback is None:
+            return 0.95 if self.name == "top_k" else 0.0
+        return self.error_feedback
+
+
+class Privacy(Section):
+    """Public data are held by all; private data are partitioned, and disclosed only to validators and voters."""
+
+    data: Literal["public", "private"] = Field(
+        default="public", description="Whether all peers hold all samples."
+    )
+    partition: Literal["iid", "dirichlet"] = Field(
+        default="iid",
+        description="Older spelling of learning.partition; iid splits private data only, dirichlet all data.",
+    )
+    alpha: Positive = Field(
+        default=0.5, description="Concentration of the Dirichlet partition: small is uneven, no unit."
+    )
+
+
+class Learning(Section):
+    """What is learned."""
+
+    dataset: DatasetConfig = Field(default_factory=DatasetConfig, description="The training data.")
+    partition: PartitionConfig | None = Field(
+        default=None,
+        description="Which samples each peer trains on; null: all, unless the data are private or split by user.",
+    )
+    privacy: Privacy = Field(default_factory=Privacy, description="Who may read a peer's samples.")
+    model: ModelConfig = Field(default_factory=ModelConfig, description="The model.")
+    loss: LossConfig = Field(default_factory=LossConfig, description="The loss function.")
+    initial_weights: Registered | None = Field(
+        default=None,
+        description="File with the first weights: a run's model.npy, or exported safetensors; null: the model's.",
+    )
+    bind_code: bool = Field(
+        default=False,
+        description=(
+            "Declare the hashes of your own code in the manifest, for simdfl audit --trust-code; with a Flax or "
+            "Equinox module or an own loss they always are."
+        ),
+    )
+    batch_size: Count = Field(default=32, description="Samples in one gradient.")
+    optimiser: OptimiserConfig = Field(default_factory=OptimiserConfig, description="The optimiser.")
+    worker_momentum: float = Field(
+        default=0.0,
+        ge=0,
+        lt=1,
+        description="Peers send m = beta m + (1 - beta) g with this beta, no unit; not in verified and btard.",
+    )
+    local_steps: LocalStepsConfig | None = Field(
+        default=None, description="Steps that each peer makes on its own in every round; null: one gradient."
+    )
+    compression: CompressionConfig = Field(default_factory=CompressionConfig, description="How updates travel.")
+    evaluate_every: Count = Field(default=10, description="Steps between evaluations on the test set.")
+    precision: Literal["float32", "bfloat16"] = Field(
+        default="float32",
+        description="What gradients are computed in; parameters, loss and the gradient itself stay float32.",
+    )
+    nominal_parameters: Nominal | None = Field(
+        default=None,
+        description="Parameters that sizes and durations are those of (a cost profile); null: the model's own.",
+    )
+    nominal_flops: Positive | None = Field(
+        default=None,
+        description="Operations of one sample's gradient in a cost profile; null: as the parameters grow.",
+    )
+
+    _older_key = model_validator(mode="before")(staticmethod(with_partition_moved))
+
+    @property
+    def chosen_partition(self) -> PartitionConfig | None:
+        """The partition that `partition` or the older keys of `privacy` ask for; None if neither does."""
+        chosen, privacy = self.partition, self.privacy
+        if chosen is None and privacy.partition == "dirichlet":
+            chosen = PartitionConfig(name="dirichlet")
+        if chosen is None or chosen.name != "dirichlet" or privacy.alpha == Privacy().alpha:
+            return chosen
+        return PartitionConfig(name="dirichlet", params={"alpha": privacy.alpha} | chosen.params)
+
+    @model_validator(mode="after")
+    def _check(self) -> Learning:
+        if self.nominal_flops is not None and self.nominal_parameters is None:
+            raise mistake("has no meaning alone; add nominal_parameters or remove it", ("nominal_flops",))
+        return self

@@ -1,0 +1,112 @@
+"""The sections ``topology`` and ``network``."""
+
+from __future__ import annotations
+
+from typing import Literal
+
+from pydantic import Field, model_validator
+
+from simdfl.scenario.fields import (
+    PARAMS,
+    Latencies,
+    Mbps,
+    Milliseconds,
+    NotNegative,
+    Params,
+    Positive,
+    Registered,
+    Section,
+    mistake,
+)
+
+
+class Topology(Section):
+    """The overlay that carries gossip."""
+
+    name: Registered = Field(
+        default="random_regular", description="Overlay: a registered name, or your own as module:Name."
+    )
+    params: Params = Field(default_factory=dict, description=PARAMS)
+
+
+class GossipConfig(Section):
+    """How broadcasts spread."""
+
+    name: Registered = Field(default="flood", description="Gossip strategy.")
+    params: Params = Field(default_factory=dict, description=PARAMS)
+
+
+class SpellConfig(Section):
+    """A network episode: a partition or degraded links for a time."""
+
+    at_s: NotNegative = Field(description="When it begins, seconds.")
+    for_s: Positive | None = Field(default=None, description="How long it lasts, seconds; null: to the end.")
+    split: list[list[str | int]] = Field(
+        default_factory=list, description="Sides of a network partition, as peers' indices or regions' names."
+    )
+    scale_latency: Positive = Field(default=1.0, description="Factor on all latencies, no unit.")
+    scale_bandwidth: Positive = Field(default=1.0, description="Factor on all bandwidths, no unit.")
+    loss: float = Field(default=0.0, ge=0, lt=1, description="Additional probability of packet loss.")
+
+
+class ServerConfig(Section):
+    """The access link of the server, where the protocol has one (parameter_server)."""
+
+    access_latency_ms: Milliseconds = Field(default=50.0, description="Latency of its access link each way, ms.")
+    uplink_mbps: Mbps = Field(default=10_000.0, description="Its upload, Mbit/s.")
+    downlink_mbps: Mbps = Field(default=10_000.0, description="Its download, Mbit/s.")
+
+
+class Network(Section):
+    """Latencies, bandwidths and losses of the links."""
+
+    fidelity: Literal["event", "kernel"] = Field(
+        default="event",
+        description="Network engine: in Python (event), or compiled with the same results (kernel).",
+    )
+    latency: Latencies = Field(
+        default="simblock_2019",
+        description="Latencies between regions: a shipped table, a file (matrix or pairs), or a matrix in ms.",
+    )
+    latency_kind: Literal["round_trip", "one_way"] | None = Field(
+        default=None, description="What latencies of your own measure; null: as their header says, else one way."
+    )
+    shares: Registered = Field(default="bitcoin_2019", description="Table of the share of peers in each region.")
+    bandwidth: Registered = Field(
+        default="simblock_2019", description="Table of access bandwidths by region, or unlimited."
+    )
+    uplink_mbps: Mbps | None = Field(default=None, description="Every peer's upload, Mbit/s; null: the table.")
+    downlink_mbps: Mbps | None = Field(
+        default=None, description="Every peer's download, Mbit/s; null: the table."
+    )
+    latency_ms: Milliseconds | None = Field(
+        default=None, description="One-way latency between any two peers, ms; null: the table."
+    )
+    access_latency_ms: Milliseconds = Field(default=2.0, description="Latency of each access link each way, ms.")
+    jitter: NotNegative = Field(default=1.0, description="Factor on the table's jitter, no unit; 0 is none.")
+    jitter_tail: Literal["exponential", "pareto"] = Field(
+        default="exponential", description="Shape of the jitter above the 90th percentile."
+    )
+    transport: Literal["tcp", "tcp_cubic", "ideal"] = Field(
+        default="tcp",
+        description=(
+            "How messages travel: TCP with BBR (tcp), TCP with cubic, whose idle connections start slowly "
+            "(tcp_cubic), or at once as fast as the links allow (ideal)."
+        ),
+    )
+    loss: float = Field(default=0.0, ge=0, lt=1, description="Probability that a packet is lost and resent.")
+    server: ServerConfig | None = Field(
+        default=None, description="The access link of parameter_server's server; null: 50 ms and 10 Gbit/s."
+    )
+    schedule: list[SpellConfig] = Field(default_factory=list, description="Conditions that change in the run.")
+    gossip: GossipConfig = Field(default_factory=GossipConfig, description="How broadcasts spread.")
+
+    @model_validator(mode="after")
+    def _check_transport(self) -> Network:
+        is_lossy = self.loss > 0 or any(spell.loss > 0 for spell in self.schedule)
+        if self.transport == "tcp_cubic" and is_lossy:
+            raise mistake(
+                "tcp_cubic does not describe how cubic answers losses; use tcp, or leave the losses out",
+                ("transport",),
+            )
+        return self

@@ -1,0 +1,38 @@
+"""The section ``output``."""
+
+from __future__ import annotations
+
+from typing import Literal
+
+from pydantic import Field, model_validator
+
+from simdfl.scenario.fields import (
+    Folder,
+    NotNegative,
+    Section,
+    mistake,
+)
+
+
+class Output(Section):
+    """What a run leaves behind."""
+
+    folder: Folder | None = Field(default=None, description="Folder of the results; null: runs/<name>-<seed>.")
+    trace: Literal["digest", "full"] = Field(
+        default="digest", description="Keep the trace's digest, or all of it."
+    )
+    perfetto: bool = Field(default=False, description="Write a timeline that ui.perfetto.dev opens.")
+    audit: bool = Field(default=True, description="Keep what an audit needs: chain, aggregates, final weights.")
+    target_loss: NotNegative | None = Field(
+        default=None,
+        description="Test loss until which overhead is measured, nats; null: the twin's in mid-run.",
+    )
+    target_accuracy: float | None = Field(
+        default=None, gt=0, le=1, description="Test accuracy (or R²) until which it is measured instead, no unit."
+    )
+
+    @model_validator(mode="after")
+    def _check(self) -> Output:
+        if self.target_loss is not None and self.target_accuracy is not None:
+            raise mistake("there is one target; set target_loss or this key to null", ("target_accuracy",))
+        return self

@@ -1,0 +1,128 @@
+"""The section ``protocol``."""
+
+from __future__ import annotations
+
+from typing import Literal
+
+from pydantic import Field
+
+from simdfl.scenario.fields import (
+    MAX_WHOLE,
+    PARAMS,
+    Count,
+    Params,
+    Positive,
+    Radius,
+    Registered,
+    Section,
+    Whole,
+)
+
+
+class RuleConfig(Section):
+    """The aggregator, in protocols that have a choice, or a pre-aggregator and what follows it."""
+
+    name: Registered = Field(
+        default="mean",
+        description=(
+            "Aggregator or pre-aggregator: a registered name, or your own as module:Name. verified and btard "
+            "always use centered_clip."
+        ),
+    )
+    params: Params = Field(default_factory=dict, description=PARAMS)
+    then: RuleConfig | None = Field(
+        default=None,
+        description=(
+            "What follows a pre-aggregator: an aggregator, or another pre-aggregator with its own then."
+        ),
+    )
+
+
+class Arithmetic(Section):
+    """Exact: equal bits on equal machines. Portable: on all machines. Tolerant: devices round differently."""
+
+    name: Literal["exact", "portable", "tolerant"] = Field(
+        default="exact",
+        description="Whether gradients must match bit for bit, on machines of one kind (exact) or of any kind "
+        "(portable), or within a tolerance (tolerant).",
+    )
+    device_classes: int = Field(
+        default=3,
+        ge=2,
+        le=MAX_WHOLE,
+        description="Device classes, to which peers are assigned at random (tolerant).",
+    )
+    relative_error: float = Field(
+        default=1e-4,
+        ge=1e-7,  # numbers of 32 bits are rounded by that much
+        description="Median relative error of a device's gradient (tolerant), no unit.",
+    )
+
+
+class Anchoring(Section):
+    """What goes on chain: every transaction, or one checkpoint per epoch of the peers' BFT sidechain."""
+
+    policy: Literal["step", "epoch"] = Field(
+        default="step",
+        description=(
+            "Every transaction (step), or one majority-signed checkpoint of a sidechain per epoch (epoch)."
+        ),
+    )
+
+
+class Gossip(Section):
+    """How peers with models of their own exchange them (gossip_sgd)."""
+
+    order: Literal["combine_and_adapt", "adapt_then_combine"] = Field(
+        default="combine_and_adapt",
+        description=(
+            "What gossip_sgd exchanges: the models that the gradients are taken at (combine_and_adapt, as in the "
+            "paper), or the models after the local step (adapt_then_combine)."
+        ),
+    )
+    partners: Literal["all", "one_peer_exponential"] = Field(
+        default="all",
+        description=(
+            "With whom a peer of gossip_sgd mixes in a step: all neighbours; or one, twice as far in each step."
+        ),
+    )
+
+
+class Protocol(Section):
+    """The training protocol and the parameters of its verification."""
+
+    name: Registered = Field(
+        default="verified", description="Training protocol: a registered name, or your own as module:Name."
+    )
+    params: Params = Field(default_factory=dict, description="Parameters of a protocol of your own, by name.")
+    steps: Count = Field(default=100, description="Training steps.")
+    validators: Whole = Field(
+        default=2, description="Validators sampled per step (m); each recomputes one gradient."
+    )
+    clip_radius: Radius = Field(
+        default=1.0, description="Radius of CenteredClip, units of the gradient's norm (tau); inf is the mean."
+    )
+    max_deviation: Positive = Field(
+        default=10.0, description="Distance from the aggregate, in gradient units, above which a peer complains."
+    )
+    participation: float = Field(
+        default=1.0,
+        gt=0,
+        le=1,
+        description="Fraction of the peers that parameter_server draws for a step (client sampling), no unit.",
+    )
+    rule: RuleConfig = Field(
+        default_factory=RuleConfig,
+        description="Aggregator of parameter_server and all_reduce, or of gossip, where mean is plain mixing.",
+    )
+    gossip: Gossip = Field(default_factory=lambda: Gossip(), description="How models are exchanged in gossip.")
+    anchoring: Anchoring = Field(default_factory=lambda: Anchoring(), description="What goes on chain, and when.")
+    canary_permille: int = Field(
+        default=0,
+        ge=0,
+        le=1000,
+        description="Canaries (forced errors that expose lazy validators) per 1000 gradients.",
+    )
+    arithmetic: Arithmetic = Field(
+        default_factory=lambda: Arithmetic(), description="When a recomputed gradient matches the committed one."
+    )

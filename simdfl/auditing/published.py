@@ -19,6 +19,7 @@ from simdfl.chain.profiles import PROFILES
 from simdfl.crypto.encoding import Reader
 from simdfl.crypto.hashing import digest
 from simdfl.errors import CryptoError, UserError
+from simdfl.plugins.protocols import known_traits
 from simdfl.releases.revisions import AUDITED_RULES, COMMITS
 from simdfl.scenario.declared import complete
 from simdfl.scenario.terms import make_terms, name_run
@@ -219,7 +220,7 @@ def open_published(folder: Path) -> Published:
         raise Unusable("manifest.json and deployment.json: declare no job that can be deployed") from error
     if 2 * terms.validators >= terms.n_peers:  # validators are not checked, so more of them check no more
         raise Unusable("manifest.json: declares half of the peers or more as validators, which no job may have")
-    if settings.protocol.name != "verified":
+    if not known_traits(settings.protocol.name).has_stakes:
         raise Unusable("manifest.json: declares another protocol than 'verified', which alone can be audited")
     if settings.chain.profile not in PROFILES and not re.fullmatch(OWN_NAME, settings.chain.profile):
         raise Unusable("manifest.json: declares a chain.profile that is neither a known one nor module:Name")

@@ -1,1 +1,5 @@
-"""The commands of ``simdfl``; :mod:`simdfl.cli` dispatches to them."""
+"""The commands of ``simdfl``; :mod:`simdfl.cli` dispatches to them.
+
+A module that declares arguments is loaded for ``simdfl --help``, so it imports numpy and all else that is heavy
+inside its functions. ``doctor`` and ``live`` hold work, and are loaded only when they run.
+"""

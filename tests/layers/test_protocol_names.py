@@ -16,7 +16,6 @@ PACKAGES = ("simdfl", "topologies", "adversaries", "contracts_model")
 MAY_NAME = (
     "simdfl/plugins/protocols.py",
     "simdfl/simulation/setups/registry.py",
-    "simdfl/auditing/published.py",
     "simdfl/releases/revisions.py",  # which runs of earlier releases were wrong
 )
 GROUPS = {"PROTOCOLS", "GOSSIP_PROTOCOLS", "CHECKED_PROTOCOLS"}

@@ -1,0 +1,53 @@
+"""``simdfl live`` and ``doctor``: checks of the simulator and of this machine."""
+
+from __future__ import annotations
+
+import argparse
+import os
+import signal
+from typing import Any
+
+from simdfl.commands.common import (
+    DONE,
+    GIVEN_UP,
+    add_changes,
+    add_command,
+)
+from simdfl.support.interrupts import held
+
+
+def add_live(commands: Any) -> None:
+    """Add ``simdfl live`` with its arguments."""
+    parser = add_command(
+        commands,
+        "live",
+        live,
+        "Check the simulator: run a scenario's peers as processes, over TCP and on a local Ethereum node.",
+        "nothing was written",
+    )
+    parser.add_argument("scenario", help="scenario file (YAML), or the name of a shipped one such as live_small")
+    add_changes(parser)
+
+
+def live(arguments: argparse.Namespace) -> int:
+    """Run a scenario in real processes."""
+    from simdfl.commands.live import run_and_write
+
+    is_completed = run_and_write(arguments.scenario, arguments.overrides, arguments.seed, arguments.out)
+    return DONE if is_completed else GIVEN_UP
+
+
+def add_doctor(commands: Any) -> None:
+    """Add ``simdfl doctor`` with its arguments."""
+    add_command(
+        commands, "doctor", doctor, "Show this machine's accelerators, and test that a gradient repeats there."
+    )
+
+
+def doctor(arguments: argparse.Namespace) -> int:
+    """Examine this machine."""
+    # The test compiles each program twice, which the cache on disk would skip.
+    os.environ.setdefault("JAX_ENABLE_COMPILATION_CACHE", "false")
+    with held(signal.SIGINT, signal.SIGTERM):
+        from simdfl.commands.doctor import examine
+    return DONE if examine() else GIVEN_UP

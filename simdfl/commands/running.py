@@ -1,0 +1,110 @@
+"""``simdfl run``."""
+
+from __future__ import annotations
+
+import argparse
+import signal
+import time
+from pathlib import Path
+from typing import Any
+
+from simdfl.commands.common import (
+    DONE,
+    GIVEN_UP,
+    add_changes,
+    add_command,
+    prepare_workers,
+    print_file,
+)
+from simdfl.errors import UserError
+from simdfl.plugins.own_code import look_in_working_folder
+from simdfl.support.interrupts import held
+
+RESUME_EVERY = 10
+TRACES = {"full": "output.trace=full", "perfetto": "output.perfetto=true"}
+"""What ``--trace`` stands for."""
+
+
+def add_run(commands: Any) -> None:
+    """Add ``simdfl run`` with its arguments."""
+    parser = add_command(
+        commands,
+        "run",
+        run,
+        "Run a scenario and its baselines; print a summary and write all results to a folder.",
+        "nothing was written",
+    )
+    parser.add_argument("scenario", nargs="?", help="scenario file (YAML), or the name of a shipped scenario")
+    add_changes(parser)
+    parser.add_argument("--protocol", help="use another protocol, for instance btard")
+    parser.add_argument(
+        "--trace",
+        choices=list(TRACES),
+        action="append",
+        default=[],
+        help="also keep all trace events (full), or a timeline for ui.perfetto.dev (perfetto); may be repeated",
+    )
+    parser.add_argument(
+        "--checkpoint-every",
+        type=int,
+        metavar="K",
+        help="save the state every K steps, so that --resume can continue after a crash",
+    )
+    parser.add_argument("--resume", action="store_true", help="continue a run that was interrupted")
+    parser.add_argument("--no-baselines", action="store_true", help="run only the scenario itself")
+    parser.add_argument(
+        "--show", action="store_true", help="print the scenario with all default values, and stop"
+    )
+    parser.add_argument("--json-schema", action="store_true", help="print the scenarios' JSON Schema and stop")
+
+
+def run(arguments: argparse.Namespace) -> int:
+    """Run a scenario and its baselines."""
+    with held(signal.SIGINT, signal.SIGTERM):
+        from simdfl.scenario import load, schema_text, show
+
+    if arguments.json_schema:
+        print_file(schema_text())
+        return DONE
+    if arguments.scenario is None:
+        raise UserError("no scenario given; try: simdfl run byzantine_30pct")
+    loaded = load(
+        arguments.scenario,
+        [*arguments.overrides, *[TRACES[trace] for trace in arguments.trace]],
+        seed=arguments.seed,
+        out=arguments.out,
+        protocol=arguments.protocol,
+    )
+    if arguments.checkpoint_every is not None and arguments.checkpoint_every < 1:
+        raise UserError(f"--checkpoint-every {arguments.checkpoint_every}: must be at least 1 step")
+    if arguments.show:
+        print_file(show(loaded.scenario))
+        return DONE
+    look_in_working_folder()
+    scenarios = {"main": loaded.scenario, **({} if arguments.no_baselines else loaded.baselines)}
+    if len(scenarios) > 1:
+        prepare_workers()
+    with held(signal.SIGINT, signal.SIGTERM):
+        from rich.console import Console
+
+        from simdfl.execution.checkpoints import Checkpoints, checkpoint_folder
+        from simdfl.execution.scenarios import run_scenarios
+        from simdfl.results.folder import check_target, default_folder, write_run
+        from simdfl.results.next_steps import after_run, print_next_steps
+        from simdfl.results.summary import print_summary
+        from simdfl.results.tables import collect, run_identity
+    identity = run_identity(scenarios)
+    folder = Path(loaded.scenario.output.folder or default_folder(loaded, identity))
+    check_target(folder, identity)
+    started = time.perf_counter()
+    console = Console()
+    every = arguments.checkpoint_every or (RESUME_EVERY if arguments.resume else None)
+    checkpoints = None if every is None else Checkpoints(checkpoint_folder(folder), every, arguments.resume)
+    results = run_scenarios(scenarios, console, checkpoints)
+    tables = collect(loaded, results, time.perf_counter() - started)
+    folder = write_run(folder, loaded, results, tables)
+    if checkpoints is not None:
+        checkpoints.discard()
+    print_summary(console, tables)
+    print_next_steps(console, folder, after_run(folder, tables))
+    return DONE if all(result.completed for result in results.values()) else GIVEN_UP

@@ -25,6 +25,7 @@ from simdfl.peers.adapters import SeededSecrets, SimulatedTransport
 from simdfl.peers.behaviour import Behaviour, Turn
 from simdfl.peers.ports import Chain, Secrets, Transport
 from simdfl.peers.powers import Powers
+from simdfl.peers.processor import Processor
 from simdfl.support.memo import Memo
 
 Watch = Callable[[int, str, str, float, float], None]
@@ -93,6 +94,7 @@ class Peer(Actor):
         self.network = seat.network
         self.transport: Transport = seat.transport or SimulatedTransport(seat.network, seat.index)
         self._seat = seat
+        self.processor = Processor(seat.env, self._on_worked)
         self.spent_s: dict[str, float] = defaultdict(float)
         self.gradients_computed = 0
         self.validations = 0
@@ -143,11 +145,13 @@ class Peer(Actor):
         return 0
 
     def spend(self, work: str, duration_s: float) -> Any:
-        """Work for `duration_s` of simulated time, booked under `work`; to be yielded."""
+        """Queue `duration_s` of simulated time on the peer's one device, booked under `work`; to be yielded."""
+        return self.processor.submit(work, duration_s)
+
+    def _on_worked(self, work: str, begin_s: float, duration_s: float) -> None:
         self.charge(work, duration_s)
         if self.watch is not None:
-            self.watch(self.index, "work", work, self.env.now, self.env.now + duration_s)
-        return self.env.sleep(duration_s)
+            self.watch(self.index, "work", work, begin_s, begin_s + duration_s)
 
     def during(self, phase: str, life: Life) -> Life:
         """Live through one phase of the protocol and tell who watches when it began and ended."""
@@ -183,7 +187,7 @@ class Peer(Actor):
             self.watch_gradient(step, self.index, gradient)
 
     def charge(self, work: str, duration_s: float) -> None:
-        """Book work that runs beside the peer's main life, on another core."""
+        """Book work that is done, without occupying the device."""
         self.spent_s[work] += duration_s
 
 

@@ -83,6 +83,11 @@ CORRECTIONS: tuple[Correction, ...] = (
             result.get("outcome") == "completed" and result.get("figures", {}).get("loss") is None
         ),
     ),
+    Correction(
+        "0.4.0",
+        "training, voting and cryptography queue on one device for each peer",
+        lambda scenario: scenario.protocol.name == "verified",
+    ),
 )
 """Every change of results since :data:`FIRST`, oldest first. In doubt, `affects` says yes."""
 

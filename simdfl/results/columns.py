@@ -56,6 +56,7 @@ TABLES: dict[str, dict[str, str]] = {
         "aggregation_s": "simulated time spent on aggregating its partition, s",
         "projection_s": "simulated time spent on random projections, s",
         "verification_s": "simulated time spent on checking reports and valuing contributions, s",
+        "busy_share": "share of the time in which its device worked, until the last work of any peer; 0 to 1",
         "sent_gradient_bytes": "bytes sent: gradients and aggregates, or their partitions",
         "sent_control_bytes": "bytes sent: commitments, reports, openings",
         "sent_beacon_bytes": "bytes sent: dealings and shares",

@@ -80,6 +80,13 @@ class Need(NamedTuple):
         """Return the need with more time for something that spare time does not cover."""
         return self.within_spare(more_s, why)._replace(ample_s=self.ample_s + more_s) if more_s else self
 
+    def behind(self, queued_s: float) -> Need:
+        """Return the need of a phase whose work may queue behind `queued_s` of other work on the device.
+
+        An idle device needs no more time, so the least deadline that is accepted stays.
+        """
+        return self._replace(ample_s=max(self.ample_s, self.least_s + queued_s))
+
 
 def set_deadlines(world: World, needs: dict[str, Need] | None = None) -> Scenario:
     """Return a run's scenario with deadlines in place of those that the user has left out.
@@ -130,11 +137,32 @@ def needs_of(world: World) -> dict[str, Need]:
         "recover_s": recovering(world, main),
         "vote_s": hearing(world, main),
     }
+    queued = queued_s(world, main)
     # Dealings travel beside the steps, and in either half of a phase a long call can share a line with them all.
     # For less than a second, there is spare time.
     more_s, why = 2 * math.floor(spreading_s(world)), "while dealings travel"
     return {"register_s": registering(chain, main)} | {
-        key: need.beyond_spare(more_s, why) for key, need in needs.items()
+        key: need.behind(queued[key]).beyond_spare(more_s, why) for key, need in needs.items()
+    }
+
+
+def queued_s(world: World, chain: ChainProfile) -> dict[str, float]:
+    """Return how much other work can go first on a peer's device, by the key of a deadline.
+
+    The order is that of :data:`simdfl.peers.processor.RANKS`. In one step, each validator and each Byzantine peer
+    can open a dispute, for which every voter recomputes a gradient.
+    """
+    n, times = world.scenario.peers.count, durations(world)
+    short_s = times.hashing_s(n) + times.clipping_s(n) + binding_s(world)
+    beacon_s = short_s + checking_s(world)
+    disputes = world.scenario.protocol.validators + most_liars(world)
+    passes_s = beacon_s + disputes * judging_s(world) + valuing_s(world, chain)
+    return {
+        "deal_s": short_s,
+        "commit_s": passes_s,
+        "reveal_s": 0.0,
+        "recover_s": beacon_s,
+        "vote_s": passes_s + computing_s(world),
     }
 
 
@@ -180,15 +208,10 @@ def dealing(world: World, chain: ChainProfile) -> Need:
         proving_s = outputs * (waiting_s + chain.answer_s(size_bytes=size_bytes))
         need = phase_need(chain, f"to verify {outputs * n} sharings on chain", proving_s)
     else:
-        scheme = make_beacon(scenario.beacon.scheme, "ideal")
-        checking_s = device(world).group_exp_s * max(
-            dealings * scheme.verify_exponentiations(n - gone, sharing_threshold(scenario, gone))
-            for gone, dealings in count_dealings(world).items()
-        )
         arriving_s = sending_s(world, dealt_bytes(world))  # in the first half, or they are void
         disputes = full_blocks(world, chain, proof_gas)
         what = f"to get and check {n} dealings of {outputs} outputs"
-        work_s = 2 * max(arriving_s, checking_s)
+        work_s = 2 * max(arriving_s, checking_s(world))
         # Peers first wait for the last roots, and then their own calls may have to wait as long.
         need = phase_need(chain, what, work_s, 2 * (1 + disputes), size_bytes=size_bytes + chain.queued_bytes)
     if outputs > scenario.protocol.steps:  # there is one epoch
@@ -274,10 +297,9 @@ def hearing(world: World, chain: ChainProfile) -> Need:
     cases end before anybody is convicted, and honest suspects lose their seats. A suspect uses half of its line
     for that, but half of the judges are enough.
     """
-    judges, judging_s = world.scenario.peers.count - 1, computing_s(world) / world.training.stretches
-    judging_s += binding_s(world)
+    judges = world.scenario.peers.count - 1
     shown_in_s = showing_s(world, judges) / JUDGES_PATIENCE
-    work_s = max(shown_in_s, judging_s / (1.0 - JUDGES_PATIENCE))
+    work_s = max(shown_in_s, judging_s(world) / (1.0 - JUDGES_PATIENCE))
     # The last contributions are paid while one can still accuse somebody.
     work_s = max(work_s, valuing_s(world, chain))
     what = f"to disclose evidence to {judges} voters and recompute a gradient"
@@ -354,6 +376,23 @@ def computing_s(world: World) -> float:
     """Return how long the slowest peer needs to compute a gradient."""
     flops, precision = world.training.sizes.gradient_flops, world.training.engine.model.precision
     return world.slowest * device(world).gradient_s(flops, precision)
+
+
+def judging_s(world: World) -> float:
+    """Return how long the slowest peer needs to recompute a gradient, or one segment of a round."""
+    return computing_s(world) / world.training.stretches + binding_s(world)
+
+
+def checking_s(world: World) -> float:
+    """Return how long a peer needs to verify all dealings of an epoch; 0 where the contract does."""
+    scenario, n = world.scenario, world.scenario.peers.count
+    if scenario.beacon.verification == "on_chain":
+        return 0.0
+    scheme = make_beacon(scenario.beacon.scheme, "ideal")
+    return device(world).group_exp_s * max(
+        dealings * scheme.verify_exponentiations(n - gone, sharing_threshold(scenario, gone))
+        for gone, dealings in count_dealings(world).items()
+    )
 
 
 def durations(world: World) -> Durations:

@@ -37,7 +37,7 @@ WORK = (
     "verification",
 )
 OWN_TIME = ("gradient", "validation", "court", "hash", "aggregation", "projection", "verification")
-"""Work that a peer's step waits for; sharings are dealt and checked beside it, on another core."""
+"""Work that a peer's step waits for; sharings are dealt and checked once an epoch, mostly while it idles."""
 EXTRA = ("validation", "court", "hash", "aggregation", "projection", "verification", "beacon")
 """Work that is no gradient of one's own."""
 
@@ -91,6 +91,7 @@ def peer_rows(world: World) -> list[Row]:
     sent, received = world.network.bytes_by_class(), world.network.received_by_class()
     conditions, names = world.network.conditions, roles(world.scenario)
     turned = {turn.peer: turn for turn in world.scenario.turns}
+    worked_s = max(peer.processor.worked_until_s for peer in world.peers)  # without the wait for stakes
     rows = []
     for peer in world.peers:
         index = peer.index
@@ -112,6 +113,7 @@ def peer_rows(world: World) -> list[Row]:
             "rests": 0 if world.chain is None else world.chain.history.rests[index],
         }
         row |= {f"{work}_s": peer.spent_s.get(work, 0.0) for work in WORK}
+        row["busy_share"] = sum(peer.spent_s.values()) / worked_s if worked_s else 0.0
         row |= {f"sent_{name}_bytes": int(values[index]) for name, values in sent.items()}
         row |= {f"received_{name}_bytes": int(values[index]) for name, values in received.items()}
         rows.append(row | _standing(world, index))

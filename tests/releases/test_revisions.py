@@ -20,6 +20,13 @@ from simdfl.scenario import Scenario, load, scenario_digest
 from simdfl.scenario.points import load_plan
 
 HERE = Path(__file__).parent
+SHIPPED = revisions.CORRECTIONS
+
+
+@pytest.fixture(autouse=True)
+def _no_correction_of_the_stored_runs(monkeypatch):
+    """Stop at the last revision that leaves their results as they are; later ones have a test of their own."""
+    monkeypatch.setattr(revisions, "CORRECTIONS", tuple(one for one in SHIPPED if one.revision == "0.3.0"))
 
 
 @pytest.fixture
@@ -48,6 +55,14 @@ def test_a_stored_sweep_is_done(stored, capsys):
     assert len(finished_runs(Path("sweep"), load_plan("small.yaml"))) == 8
     assert main(["sweep", "small.yaml", "--out", "sweep", "--dry-run"]) == 0
     assert "again" not in capsys.readouterr().out
+
+
+def test_verified_runs_from_before_the_queue_on_one_device_are_computed_again(stored, monkeypatch):
+    monkeypatch.setattr(revisions, "CORRECTIONS", SHIPPED)
+    folder, plan = stored("b52e0420") / "sweep", load_plan("small.yaml")
+    others = {run.key for run in plan.runs if run.scenario.protocol.name != "verified"}
+    assert set(finished_runs(folder, plan)) == others != set()
+    assert "one device" in reuse_sentences(folder, plan)[0]
 
 
 def test_a_correction_makes_stale_what_it_affects_and_says_why(stored, correct):

@@ -229,12 +229,12 @@ class VerifiedPeer(Member):
         """REVEAL the own secret, report missing gradients, and wait until the next step opens.
 
         A withheld secret is reconstructed from its shares, so the output does not change. The output is known
-        before the block that opens the step is final, and peers compute ahead during that time.
+        before the block that opens the step is final, and peers compute ahead while their device is idle then.
         """
         self.opening.reveal(record, missing)
         began_s = self.env.now
         yield from self.until("StepOpened", record.step + 1)
-        self.ahead_s = min(self.env.now - began_s, self.chain.confirmation_s)
+        self.ahead_s = self.processor.idle_s(max(began_s, self.env.now - self.chain.confirmation_s))
 
     def update(self, record: StepRecord) -> Life:
         """UPDATE the weights with CenteredClip (Gorbunov et al.) of the included gradients.

@@ -1,0 +1,106 @@
+"""A peer's one device: a pre-emptive priority queue of work in simulated time."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from heapq import heappop, heappush
+from itertools import count
+
+from simpy.events import Event
+
+from simdfl.kernel import Environment
+
+RANKS = {"beacon": 1, "gradient": 2, "validation": 2, "court": 2, "verification": 2}
+"""Work pre-empts that of a higher rank, and equal ranks run first come, first served.
+
+Hashing and aggregation (rank 0) are short, and a reveal waits for them. The beacon's cryptography comes next.
+Passes through the model can take an hour, so they share the last rank: neither training nor voting starves.
+"""
+REMEMBERED_GAPS = 64
+"""Idle intervals that :meth:`Processor.idle_s` looks back on."""
+
+
+@dataclass(order=True)
+class _Task:
+    rank: int
+    number: int
+    work: str = field(compare=False)
+    left_s: float = field(compare=False)
+    done: Event = field(compare=False)
+
+
+class Processor:
+    """Runs one piece of work at a time.
+
+    Parameters
+    ----------
+    env : Environment
+        The clock.
+    on_worked : callable
+        Called as ``on_worked(work, begin_s, duration_s)`` after each uninterrupted interval of work.
+
+    Examples
+    --------
+    >>> env = Environment()
+    >>> processor = Processor(env, print)
+    >>> _ = processor.submit("gradient", 10), processor.submit("validation", 10)
+    >>> _ = env.at(4, lambda: processor.submit("hash", 1))
+    >>> env.run()
+    gradient 0 4
+    hash 4 1
+    gradient 5 6
+    validation 11 10
+    """
+
+    def __init__(self, env: Environment, on_worked: Callable[[str, float, float], None]) -> None:
+        self._env, self._on_worked = env, on_worked
+        self._tasks: list[_Task] = []
+        """A heap, whose first task is running."""
+        self._numbers = count()
+        self._turn = 0
+        self._since_s: float = env.now
+        """When the running task was last started, or the device fell idle."""
+        self._gaps: deque[tuple[float, float]] = deque(maxlen=REMEMBERED_GAPS)
+
+    def submit(self, work: str, duration_s: float) -> Event:
+        """Queue work that takes `duration_s` on an idle device; return the event of its completion."""
+        done: Event = self._env.event()
+        if duration_s <= 0.0:
+            return done.succeed()
+        task, now_s = _Task(RANKS.get(work, 0), next(self._numbers), work, duration_s, done), self._env.now
+        if not self._tasks:
+            self._gaps.append((self._since_s, now_s))
+        elif task < (running := self._tasks[0]):
+            worked_s = min(now_s - self._since_s, running.left_s)
+            running.left_s -= worked_s
+            self._on_worked(running.work, self._since_s, worked_s)
+        heappush(self._tasks, task)
+        if self._tasks[0] is task:
+            self._resume()
+        return done
+
+    @property
+    def worked_until_s(self) -> float:
+        """When the last reported interval of work ended, or later if the device has been idle and resumed."""
+        return self._since_s
+
+    def idle_s(self, since_s: float) -> float:
+        """Return for how long the device has been idle between `since_s` and now."""
+        gaps = [*self._gaps] if self._tasks else [*self._gaps, (self._since_s, self._env.now)]
+        return sum(end_s - max(begin_s, since_s) for begin_s, end_s in gaps if end_s > since_s)
+
+    def _resume(self) -> None:
+        """Start the first task, if any; this voids the timer of a pre-empted one."""
+        self._since_s = self._env.now
+        self._turn = turn = self._turn + 1
+        if self._tasks:
+            self._env.at(self._since_s + self._tasks[0].left_s, lambda: self._finish(turn))
+
+    def _finish(self, turn: int) -> None:
+        if turn == self._turn:
+            task = heappop(self._tasks)
+            self._on_worked(task.work, self._since_s, task.left_s)
+            task.done.succeed()
+            self._resume()

@@ -39,13 +39,23 @@ def live(arguments: argparse.Namespace) -> int:
 
 def add_doctor(commands: Any) -> None:
     """Add ``simdfl doctor`` with its arguments."""
-    add_command(
+    parser = add_command(
         commands, "doctor", doctor, "Show this machine's accelerators, and test that a gradient repeats there."
+    )
+    parser.add_argument(
+        "--profile",
+        action="store_true",
+        help="measure this machine instead, and print a module for peers.device: MODULE:device",
     )
 
 
 def doctor(arguments: argparse.Namespace) -> int:
-    """Examine this machine."""
+    """Examine this machine, or measure it."""
+    if arguments.profile:
+        with held(signal.SIGINT, signal.SIGTERM):
+            from simdfl.learning.measured_device import as_module, measure_device
+        print(as_module(measure_device()), end="")
+        return DONE
     # The test compiles each program twice, which the cache on disk would skip.
     os.environ.setdefault("JAX_ENABLE_COMPILATION_CACHE", "false")
     with held(signal.SIGINT, signal.SIGTERM):

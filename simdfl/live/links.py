@@ -93,12 +93,18 @@ class Downlink:
 
     def __init__(self, down_bps: float) -> None:
         self._down_bps, self._free_at_s = down_bps, 0.0
+        self.connections: set[asyncio.BaseTransport] = set()
 
     def carry(self, size_bytes: int) -> float:
         """Take bytes that have just arrived; return how long it takes until the downlink has carried them."""
         now_s = asyncio.get_running_loop().time()
-        self._free_at_s = max(now_s, self._free_at_s + 8 * size_bytes / self._down_bps)
+        self._free_at_s = max(now_s, self._free_at_s) + 8 * size_bytes / self._down_bps
         return self._free_at_s - now_s
+
+    def close(self) -> None:
+        """Close all incoming connections."""
+        for connection in self.connections:
+            connection.close()
 
 
 class FrameReader(asyncio.Protocol):
@@ -129,6 +135,11 @@ class FrameReader(asyncio.Protocol):
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         """Keep the connection."""
         self._transport = transport
+        self._downlink.connections.add(transport)
+
+    def connection_lost(self, error: Exception | None) -> None:
+        """Forget the connection, and a frame that its dead source has left unfinished."""
+        self._downlink.connections.discard(self._transport)
 
     def data_received(self, data: bytes) -> None:
         """Hand over the frames that these bytes complete."""

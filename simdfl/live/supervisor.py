@@ -135,6 +135,7 @@ class _Supervisor:
         zero_s, block_s = time.monotonic(), self._chain.profile.block_time_s
         for child in self._children:
             child.tell(zero_s)
+        self._say(f"The job begins; dealing the first secrets takes {self._chain.job.terms.deal_s} s.")
         slot, active_s, ends_s = 0, 0.0, float("inf")
         all_deadlines_s = sum(deadlines(self._world.scenario).values())
         for number in count(recording.deployed.last_block + 1):

@@ -70,20 +70,21 @@ class TcpTransport:
         self.received_bytes: Counter[Traffic] = Counter()
         self.dropped: Counter[str] = Counter()
         self.frames = 0
-        self._uplink = Uplink(self.up_bps)
+        self._uplink, self._downlink = Uplink(self.up_bps), Downlink(self.down_bps)
         self._relays: dict[str, Callable[[Message], bool]] = {}
         self._put_off: list[Callable[[], object]] = []
 
-    async def open(self, listener: socket.socket, ports: Mapping[int, int]) -> asyncio.Server:
+    async def open(self, listener: socket.socket, ports: Mapping[int, int]) -> None:
         """Accept frames on a listening socket, and connect to the other peers, whose `ports` listen already."""
-        reader = partial(FrameReader, Downlink(self.down_bps), self._wire.length, self._read, self._drop)
-        server = await asyncio.get_running_loop().create_server(reader, sock=listener)
+        reader = partial(FrameReader, self._downlink, self._wire.length, self._read, self._drop)
+        self._server = await asyncio.get_running_loop().create_server(reader, sock=listener)
         for target in ports.keys() - {self._index}:
             await self._uplink.connect(target, ports[target], self._conditions.one_way_s(self._index, target))
-        return server
 
     def close(self) -> None:
-        """Close the connections to other peers."""
+        """Close all sockets."""
+        self._server.close()
+        self._downlink.close()
         self._uplink.close()
 
     def attach(self, inbox: Inbox) -> None:

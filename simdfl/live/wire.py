@@ -26,6 +26,7 @@ from contracts_model.verification import ELEMENT_BYTES, transcript_bytes
 from simdfl.crypto.hashing import digest
 from simdfl.crypto.signatures import SIGNATURE_BYTES, Keypair, recover
 from simdfl.errors import CryptoError, SimdflError
+from simdfl.learning.gradients import TrainingDivergedError
 from simdfl.network import Message, Traffic
 from simdfl.protocols.training import ModelState, Training
 from simdfl.protocols.verified.beacon.state import DealtEpoch
@@ -161,7 +162,7 @@ class Wire:
         try:
             body = self._decoder.decode(raw)
             content, size_bytes = self._content(body.payload)
-        except (msgspec.DecodeError, CryptoError, ValueError) as error:
+        except (msgspec.DecodeError, CryptoError, TrainingDivergedError, ValueError) as error:
             raise BadFrame("malformed") from error
         if body.sender >= self.n_peers:
             raise BadFrame("malformed")

@@ -9,7 +9,7 @@ COMPILE := PYTHONWARNINGS=ignore $(BIN)/python -m compileall -qq -j 0 $(VENV)/li
 # reading all tests takes half as long then.
 export PYTHONDONTWRITEBYTECODE :=
 
-.PHONY: demo test extended attacks slow real live lint bench docs clean
+.PHONY: demo test extended attacks slow machines real live lint bench docs clean
 
 # The stamps make both targets idempotent: nothing is installed twice unless pyproject.toml changes.
 $(VENV)/.installed: pyproject.toml
@@ -57,6 +57,10 @@ attacks: $(VENV)/.installed-dev
 slow: $(VENV)/.installed-dev
 	$(BIN)/python -m pytest -n 2 -m "slow and not real"
 	$(MAKE) docs
+
+# The run and the test vectors in spec/, with other settings and libraries, and on an emulated arm64.
+machines: $(VENV)/.installed-dev
+	$(BIN)/python -m pytest -n 2 -m "" tests/machines
 
 real: $(VENV)/.installed-dev
 	$(BIN)/python -m pytest -n 0 -s -m "real and not slow" tests/real

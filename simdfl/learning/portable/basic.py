@@ -42,11 +42,6 @@ def from_bits(i: Any) -> Array:
     return lax.bitcast_convert_type(i, np.float32)
 
 
-def power_of_two(exponent: Array) -> Array:
-    """Return 2^exponent, for an int32 from -126 to 127."""
-    return from_bits((exponent + 127) << FRACTION_BITS)
-
-
 def to_integer(x: Array) -> Array:
     """Return the nearest int32, ties to even, of an exactly computed x of magnitude at most 2^22."""
     return bits(x + SHIFTER) - np.float32(SHIFTER).view(np.int32)
@@ -127,10 +122,9 @@ class Ops:
         """Return the square root, correctly rounded."""
         return (jnp.sqrt(x) if self.form is Form.CPU else _corrected_root(x)) + self.zero
 
-    def scale(self, x: Array, exponent: Array) -> Array:
-        """Return x 2^exponent, flushed, for integers x up to 2^53 and an int32 exponent from -252 to 254."""
-        half = exponent >> 1
-        return self.mul(x * power_of_two(half) + self.zero, power_of_two(exponent - half))
+    def settle(self, x: Array) -> Array:
+        """Return x, which a CPU stores: XLA would compute it again, and compile it again, for every use."""
+        return lax.optimization_barrier(x) if self.form is Form.CPU else x
 
 
 def _split(x: Array) -> tuple[Array, Array]:

@@ -18,6 +18,8 @@ from simdfl.learning.portable.sums import Rounded
 
 PREPARED_BYTES = 2**31
 """Memory for the rounded copies of a model's frozen matrices; those beyond it are rounded in every call."""
+CPU_OPTIONS = {"xla_disable_hlo_passes": "tree_reduction_rewriter,cse_barrier_expander"}
+"""For speed alone: integer sums need no tree of partial sums, and ``Ops.settle`` needs its barriers kept."""
 ZERO = np.zeros((), np.float32)
 
 _prepared: dict[tuple[int, Form], Rounded] = {}
@@ -48,30 +50,35 @@ class Program:
             leaves = jax.tree.leaves(arguments)
             return function(Interpreter(ops, [(leaves[at], known) for at, known in prepared.items()]), *arguments)
 
-        self._compiled, self._form, self._freezes_first = jax.jit(traced), form, freezes_first
+        self._compiled = {
+            one: jax.jit(traced, compiler_options=CPU_OPTIONS if one is Form.CPU else None) for one in Form
+        }
+        self._form, self._freezes_first = form, freezes_first
 
     def __call__(self, *arguments: Any) -> Any:
         """Return the function's result."""
-        return self._with_arguments(self._compiled, arguments, self._form)
+        return self._use(lambda compiled, *given: compiled(*given), arguments)
 
     def trace(self, *arguments: Any) -> None:
         """Refuse what a call would refuse, without compiling."""
-        self._with_arguments(self._compiled.trace, arguments, self._form)
+        self._use(lambda compiled, *given: compiled.trace(*given), arguments)
 
     def lowered(self, *arguments: Any, platform: str, form: Form | None = None) -> Any:
         """Return the program as JAX lowers it for a platform: ``cpu``, ``cuda`` or ``tpu``."""
 
-        def lower(*given: Any) -> Any:
-            return self._compiled.trace(*given).lower(lowering_platforms=(platform,))
+        def lower(compiled: Any, *given: Any) -> Any:
+            return compiled.trace(*given).lower(lowering_platforms=(platform,))
 
-        return self._with_arguments(lower, arguments, form or self._form)
+        return self._use(lower, arguments, form)
 
-    def _with_arguments(self, use: Callable[..., Any], arguments: tuple[Any, ...], form: Form | None) -> Any:
-        ops = Ops(ZERO, form or default_form())
+    def _use(self, use: Callable[..., Any], arguments: tuple[Any, ...], form: Form | None = None) -> Any:
+        ops = Ops(ZERO, form or self._form or default_form())
         leaves, structure = jax.tree.flatten(arguments)
         with jax.enable_x64(ops.form is not Form.INT8):
             prepared = _prepare(ops, jax.tree.leaves(arguments[0])) if self._freezes_first else {}
-            return use(ops, prepared, jax.tree.unflatten(structure, map(_as_32_bits, leaves)))
+            return use(
+                self._compiled[ops.form], ops, prepared, jax.tree.unflatten(structure, map(_as_32_bits, leaves))
+            )
 
 
 def portable(function: Callable[..., Any], form: Form | None = None) -> Program:

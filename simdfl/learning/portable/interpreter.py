@@ -29,10 +29,12 @@ from simdfl.learning.portable.jaxprs import (
     trace,
     walk,
 )
-from simdfl.learning.portable.rules import EXACT, EXACT_ON_INTEGERS, ORDERED, RULES
+from simdfl.learning.portable.rules import ELEMENTARY, EXACT, EXACT_ON_INTEGERS, ORDERED, RULES
 from simdfl.learning.portable.sums import Rounded
 
 FLOATS = (np.float32, jnp.bfloat16)
+READS_TWICE = frozenset({"dot_general", "conv_general_dilated", "reduce_sum", "reduce_max"})
+"""Primitives whose rules pass over their operands more than once."""
 CONVOLUTION = (
     *("window_strides", "padding", "lhs_dilation", "rhs_dilation"),
     *("dimension_numbers", "feature_group_count", "batch_group_count"),
@@ -62,6 +64,7 @@ class Interpreter:
     def __init__(self, ops: Ops, prepared: Sequence[tuple[Array, Rounded]] = ()) -> None:
         self.ops = ops
         self._prepared = {id(x): (x, rounded) for x, rounded in prepared}
+        self._settled: dict[int, tuple[Array, Array]] = {}
         self._rounded: dict[tuple[int, int], tuple[Array, Rounded]] = {}
 
     def __call__(self, function: Callable[..., Any]) -> Callable[..., Any]:
@@ -95,6 +98,10 @@ class Interpreter:
 
     def _apply(self, eqn: JaxprEqn, operands: list[Any]) -> Sequence[Any]:
         name, types = name_of(eqn), _types(eqn)
+        if name in READS_TWICE:
+            for x in operands:
+                self._settle(x)
+        operands = [self._settled.get(id(x), (x, x))[1] for x in operands]
         if name in CALLS or name in CUSTOM_DERIVATIVES:
             return self._run(called(eqn), operands)
         if name in CONTROL_FLOW:
@@ -111,7 +118,17 @@ class Interpreter:
         else:
             raise NoPortableRule(f"JAX's primitive {eqn.primitive.name!r}")
         results = results if isinstance(results, (list, tuple)) else [results]
-        return [_narrow(result, var.aval) for result, var in zip(results, eqn.outvars, strict=True)]
+        results = [_narrow(result, var.aval) for result, var in zip(results, eqn.outvars, strict=True)]
+        if name in ELEMENTARY:
+            for x in results:
+                self._settle(x)
+        return results
+
+    def _settle(self, x: Any) -> None:
+        """Let all later uses of x read it from memory."""
+        if id(x) not in self._settled and (id(x), products.OPERAND_BITS) not in self._rounded:
+            settled = self.ops.settle(x)
+            self._settled[id(x)] = self._settled[id(settled)] = x, settled
 
     def _product(self, name: str, operands: list[Any], params: dict[str, Any]) -> Array:
         numbers = params["dimension_numbers"]

@@ -2,7 +2,7 @@
 
 Each operand is rounded to 18 bits, with one unit for the whole array. So the backward pass finds the operands of
 the forward pass already rounded, and frozen weights are rounded once. A result of K terms is off by at most K
-2^-17 max|a| max|b| to first order, plus its own rounding. Beyond 2^17 terms the operands get fewer bits, so that
+2^-16 max|a| max|b| to first order, plus its own rounding. Beyond 2^17 terms the operands get fewer bits, so that
 every total stays within 2^53. An operand with an infinity or NaN makes the whole result NaN.
 """
 
@@ -20,7 +20,7 @@ from jax import Array, lax
 
 from simdfl.learning.portable.basic import Ops, operation, to_integer
 from simdfl.learning.portable.form import Form
-from simdfl.learning.portable.sums import NOT_FINITE, Rounded, digits, in_units, join, length_bits, top_exponent
+from simdfl.learning.portable.sums import Rounded, digits, in_units, join, leading_bit, length_bits, unit_of
 
 OPERAND_BITS = 18
 DIGIT_BITS = 6
@@ -39,9 +39,10 @@ def operand_bits(terms: int) -> int:
 @partial(operation, static_argnames="width")
 def round_operand(ops: Ops, x: Array, width: int = OPERAND_BITS) -> Rounded:
     """Round an operand to `width` bits; the integers are float64, or int32 in the form without it."""
-    exponent = top_exponent(x)
-    scaled = in_units(x, exponent, width)
-    return Rounded(to_integer(scaled) if ops.form is Form.INT8 else jnp.rint(scaled).astype(np.float64), exponent)
+    leading = leading_bit(x)
+    scaled = in_units(x, leading, width)
+    integers = to_integer(scaled) if ops.form is Form.INT8 else jnp.rint(scaled).astype(np.float64)
+    return Rounded(integers, unit_of(leading, width))
 
 
 def _multiply(ops: Ops, bilinear: Callable[[Array, Array], Array], a: Rounded, b: Rounded, terms: int) -> Array:
@@ -54,8 +55,11 @@ def _multiply(ops: Ops, bilinear: Callable[[Array, Array], Array], a: Rounded, b
         total = join((bilinear(p, q), (i + j) * size) for (i, p), (j, q) in pairs)
     else:
         total = bilinear(a.integers, b.integers).astype(np.float32)
-    is_finite = jnp.maximum(a.exponent, b.exponent) < NOT_FINITE
-    return jnp.where(is_finite, ops.scale(total, a.exponent + b.exponent - 2 * width), np.nan)
+    # With the smaller unit first, nothing overflows on the way.
+    is_smaller = a.unit < b.unit
+    return ops.mul(
+        total * jnp.where(is_smaller, a.unit, b.unit) + ops.zero, jnp.where(is_smaller, b.unit, a.unit)
+    )
 
 
 def _dot(a: Array, b: Array, dimension_numbers: Any) -> Array:

@@ -17,7 +17,7 @@ from jax import Array, lax
 
 from simdfl.learning.portable import elementary, sums
 from simdfl.learning.portable.basic import Ops, maximum, minimum
-from simdfl.learning.portable.sums import add_up, top_exponent
+from simdfl.learning.portable.sums import add_up, leading_bit
 
 Rule = Callable[..., Any]
 
@@ -77,7 +77,7 @@ def _scatter_max(sign: int, ops: Ops, base: Array, at: Array, x: Array, **params
 
 def _window_sum(ops: Ops, x: Array, **params: Any) -> Array:
     terms = math.prod(params["window_dimensions"])
-    return add_up(ops, partial(lax.reduce_window_sum_p.bind, **params), x, top_exponent(x), terms)
+    return add_up(ops, partial(lax.reduce_window_sum_p.bind, **params), x, leading_bit(x), terms)
 
 
 def _select_and_scatter_add(ops: Ops, x: Array, chooser: Array, **params: Any) -> Array:
@@ -89,7 +89,7 @@ def _select_and_scatter_add(ops: Ops, x: Array, chooser: Array, **params: Any) -
 
     sides = zip(params["window_dimensions"], params["window_strides"])
     overlap = math.prod(-(-side // stride) for side, stride in sides)
-    return add_up(ops, linear, x, top_exponent(x), overlap, room=24)
+    return add_up(ops, linear, x, leading_bit(x), overlap, room=24)
 
 
 def _scattering(scatter: Callable[..., Array], base: Array, at: Array, x: Array, params: dict[str, Any]) -> Array:
@@ -104,7 +104,7 @@ def _scatter_add(ops: Ops, base: Array, at: Array, x: Array, **params: Any) -> A
 
     if params["unique_indices"]:
         return ops.add(base, linear(x))
-    return ops.add(base, add_up(ops, linear, x, top_exponent(x), math.prod(at.shape[:-1])))
+    return ops.add(base, add_up(ops, linear, x, leading_bit(x), math.prod(at.shape[:-1])))
 
 
 def _scatter(ops: Ops, base: Array, at: Array, x: Array, **params: Any) -> Array:

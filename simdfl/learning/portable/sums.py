@@ -1,7 +1,7 @@
 """Sums without an order: the terms are rounded to a common unit, added exactly, and the total is rounded once.
 
 The unit is 2^(e - 22), where 2^e is the least power of two above every magnitude, and at least 2^-102. So a sum
-of n terms is off by at most n 2^-22 of its largest term, plus the last rounding. A term that is infinite or NaN
+of n terms is off by at most n 2^-21 of its largest term, plus the last rounding. A term that is infinite or NaN
 makes all sums NaN that share its unit.
 """
 
@@ -17,12 +17,21 @@ import numpy as np
 from jax import Array, lax
 
 from simdfl.errors import UserError
-from simdfl.learning.portable.basic import FRACTION_BITS, Ops, bits, operation, power_of_two, to_integer
+from simdfl.learning.portable.basic import (
+    FRACTION_BITS,
+    INFINITY_BITS,
+    SMALLEST,
+    Ops,
+    bits,
+    from_bits,
+    operation,
+    to_integer,
+)
 from simdfl.learning.portable.form import Form
 
 TERM_BITS = 22
-LEAST_EXPONENT, NOT_FINITE = -102, 129
-"""The exponent e of numbers that are all zero, and of those among which one is infinite or NaN."""
+DITHERED_UNITS = 8
+SMALLEST_BITS = np.float32(SMALLEST).view(np.int32)
 MOST_TERMS = 2**28
 LOW_BITS = 24
 """Without float64, a total is held in two int32: these low bits, and the rest."""
@@ -31,10 +40,10 @@ Linear = Callable[[Array], Array]
 
 
 class Rounded(NamedTuple):
-    """Numbers as integers (held in any type) below 2^width, and the exponent e of their unit 2^(e - width)."""
+    """Numbers as integer multiples, held in any type, of a float32 unit."""
 
     integers: Array
-    exponent: Array
+    unit: Array
 
 
 def length_bits(terms: int) -> int:
@@ -53,16 +62,28 @@ def length_bits(terms: int) -> int:
     return max(terms - 1, 0).bit_length()
 
 
-def top_exponent(x: Array, axes: Sequence[int] | None = None) -> Array:
-    """Return e, with 2^e above all magnitudes along the axes, which are kept; of all of x, a scalar."""
-    magnitudes = jnp.where(jnp.isnan(x), np.inf, lax.abs(x))
-    largest = jnp.max(magnitudes, axes, keepdims=axes is not None, initial=2.0 ** (LEAST_EXPONENT - 1))
-    return (bits(largest) >> FRACTION_BITS) - 126
+def leading_bit(x: Array, axes: Sequence[int] | None = None) -> Array:
+    """Return 2^(e - 1), the leading bit of the largest magnitude, as the bits of a float32.
+
+    It is at least 2^-103, and infinite if a number is not finite. Axes are kept; of all of x it is a scalar.
+    """
+    return jnp.max(bits(x) & INFINITY_BITS, axes, keepdims=axes is not None, initial=SMALLEST_BITS)
 
 
-def in_units(x: Array, exponent: Array, width: int) -> Array:
-    """Return x in units of 2^(exponent - width), not yet rounded."""
-    return x * power_of_two(width - exponent)
+def in_units(x: Array, leading: Array, width: int) -> Array:
+    """Return x in units of 2^(e - width), ready to be rounded to the nearest integer.
+
+    Rounding alone would drop the long tail of a softmax. So numbers of less than eight units are dithered, by
+    their own low 16 bits as a signed fraction: that is unbiased, and the same wherever a number stands.
+    """
+    scaled = x * from_bits(np.uint32((253 + width) << FRACTION_BITS).view(np.int32) - leading)
+    dither = (bits(x) << 16).astype(np.float32) * 2.0**-32
+    return jnp.where(lax.abs(scaled) < DITHERED_UNITS, scaled + dither, scaled)
+
+
+def unit_of(leading: Array, width: int) -> Array:
+    """Return 2^(e - width), or NaN if a number is not finite."""
+    return jnp.where(leading == INFINITY_BITS, np.nan, from_bits(leading - ((width - 1) << FRACTION_BITS)))
 
 
 def digits(integers: Array, width: int, digit_bits: int) -> list[Array]:
@@ -88,21 +109,21 @@ def join(parts: Iterable[tuple[Array, int]]) -> Array:
     return jnp.where(jnp.abs(high) <= 2**LOW_BITS, short, long)
 
 
-def add_up(ops: Ops, linear: Linear, x: Array, exponent: Array, terms: int, room: int = 31) -> Array:
+def add_up(ops: Ops, linear: Linear, x: Array, leading: Array, terms: int, room: int = 31) -> Array:
     """Return the sums that a linear map takes of x.
 
     Parameters
     ----------
     linear : callable
         Adds entries of an array like x, of int32 or float64; each of its results is a sum of some of them.
-    exponent : int32
-        From :func:`top_exponent`; it must broadcast against x and against the results.
+    leading : int32
+        From :func:`leading_bit`; it must broadcast against x and against the results.
     terms : int
         The most terms of one sum.
     room : int
         `linear` adds int32 exactly below 2^room. With less than 31, it is never given float64.
     """
-    scaled, digit_bits = in_units(x, exponent, TERM_BITS), room - length_bits(terms) - 1
+    scaled, digit_bits = in_units(x, leading, TERM_BITS), room - length_bits(terms) - 1
     if digit_bits >= TERM_BITS:
         total = linear(to_integer(scaled)).astype(np.float32)
     elif ops.form is Form.INT8 or room < 31:
@@ -110,7 +131,7 @@ def add_up(ops: Ops, linear: Linear, x: Array, exponent: Array, terms: int, room
         total = join((linear(part), place * digit_bits) for place, part in enumerate(parts))
     else:
         total = linear(jnp.rint(scaled).astype(np.float64)).astype(np.float32)
-    return ops.mul(total, jnp.where(exponent == NOT_FINITE, np.nan, power_of_two(exponent - TERM_BITS)))
+    return ops.mul(total, unit_of(leading, TERM_BITS))
 
 
 @partial(operation, static_argnames="axes")
@@ -120,11 +141,11 @@ def reduce_sum(ops: Ops, x: Array, axes: tuple[int, ...]) -> Array:
     if terms == 1:
         return jnp.squeeze(x, axes)
     linear = partial(jnp.sum, axis=axes, keepdims=True, promote_integers=False)
-    return jnp.squeeze(add_up(ops, linear, x, top_exponent(x, axes), terms), axes)
+    return jnp.squeeze(add_up(ops, linear, x, leading_bit(x, axes), terms), axes)
 
 
 @partial(operation, static_argnames=("axis", "reverse"))
 def cumsum(ops: Ops, x: Array, axis: int, reverse: bool) -> Array:
     """Return the cumulative sums along an axis, with one unit for each line."""
     linear = partial(lax.cumsum, axis=axis, reverse=reverse)
-    return add_up(ops, linear, x, top_exponent(x, (axis,)), x.shape[axis])
+    return add_up(ops, linear, x, leading_bit(x, (axis,)), x.shape[axis])

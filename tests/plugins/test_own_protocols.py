@@ -231,6 +231,43 @@ def test_own_contracts_run_on_a_chain():
     assert not any("chain" in notice or "timeout" in notice for notice in result.summary["notices"])
 
 
+def test_proposers_learn_the_step_from_the_events():
+    world = build(scenario_of(f"{__name__}:OnChain"))
+    Scripted.script, Scripted.seen = post, {}
+    world.run()
+    assert world.chain.history.open_step == 2
+
+
+def test_a_late_peer_holds_its_gradient_back():
+    late, _ = play(exchange, {"faults": [{"name": "late", "peers": [1], "params": {"delay_s": 2}}]})
+    assert late.summary["step_s"] > 2.5 > play(exchange)[0].summary["step_s"]
+
+
+def test_the_optimiser_keeps_its_state_from_step_to_step():
+    momentum = {"learning.optimiser.name": "momentum", "topology": "random_regular"}
+    np.testing.assert_allclose(
+        run(AllToAll, momentum).params, run("parameter_server", momentum).params, atol=1e-6
+    )
+
+
+def test_the_aggregator_is_made_for_the_byzantine_sources():
+    def script(node):
+        ones = np.ones_like(node.initial_weights)
+        return (yield from node.aggregate(dict(zip((node.index, *node.sources), (ones, 2 * ones, 90 * ones)))))
+
+    assert play(script, {"protocol.rule": "trimmed_mean", "adversaries": [LIAR]})[1][0, 0][0] == 2
+
+
+def test_vectors_and_their_parts_grow_with_a_nominal_model():
+    def script(node):
+        x = node.initial_weights
+        node.send(node.targets[0], "t", [x, x[: len(x) // 2]])
+        yield from ()
+
+    result, _ = play(script, {"learning.nominal_parameters": 100_000})
+    assert result.peers[0]["sent_gradient_bytes"] == 3 * (24 + 600_000)
+
+
 def test_attacks_and_keys_have_an_effect_by_the_traits():
     own, on_chain = f"{__name__}:Averaging", f"{__name__}:OnChain"
     assert concerns("censoring_proposer", [own, on_chain]) == (on_chain,)

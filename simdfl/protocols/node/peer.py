@@ -134,8 +134,9 @@ class NodePeer(Peer):
             If it is no generator, yields something else than an event, or ends before the last step.
         """
         self._is_silent = self.has_crashed(0)
-        life, value, where = self._life(), None, f"protocol.name: {self.job.name}.run"
-        if not inspect.isgenerator(life):
+        life: Any = self._life()
+        value, where = None, f"protocol.name: {self.job.name}.run"
+        if not hasattr(life, "send"):
             raise UserError(f"{where} is no generator; write 'yield from self.gradient(weights)' and the like")
         while not self._is_silent:
             try:

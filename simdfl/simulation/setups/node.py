@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from typing import Any
 
 from contracts_model.runtime import Contract
 from contracts_model.terms import Terms
@@ -96,6 +97,7 @@ class NodeSetup(Setup):
                 f"protocol.name: {self._kind.__name__}.contracts must be a dict from names, other than treasury, "
                 "to subclasses of contracts_model.runtime.Contract"
             )
+        longest_s: dict[str, Any] = deadlines(scenario)
         # The contracts can read the members and the steps; the other terms are those of a job without stakes.
         terms = Terms(
             rng.key("run"),
@@ -109,7 +111,7 @@ class NodeSetup(Setup):
             deposit_wei=0,
             reward_wei=0,
             reporter_percent=0,
-            **deadlines(scenario),
+            **longest_s,
         )
         host = ChainHost(make_beacon("ideal", "ideal"))
         deployment = OwnDeployment(terms, host, first_balances(terms), kinds=kinds)

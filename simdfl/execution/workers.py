@@ -14,7 +14,7 @@ import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import Future, ProcessPoolExecutor
 from contextlib import contextmanager
-from multiprocessing import connection, forkserver
+from multiprocessing import connection, forkserver, resource_tracker
 from multiprocessing.process import BaseProcess
 from types import ModuleType
 from typing import Any
@@ -109,6 +109,7 @@ def start_server() -> None:
     try:
         # A terminal sends Ctrl-C to all processes. Only the main process shall hear it, and a blocked signal
         # stays blocked in the processes that a process starts.
+        resource_tracker.ensure_running()  # else the server would start it, and that unblocks the signal
         with held(signal.SIGINT):
             forkserver.ensure_running()
     finally:

@@ -6,6 +6,7 @@ import asyncio
 import socket
 import traceback
 from collections import Counter
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from multiprocessing.connection import Connection
@@ -37,9 +38,11 @@ def run_peer(scenario: Scenario, index: int, pipe: Connection) -> None:
         with in_the_users_terms():
             asyncio.run(PeerProcess(build(scenario), index, pipe).run())
     except Exception as error:
-        reported = error if isinstance(error, SimdflError) else RuntimeError(f"peer {index}: {error!r}")
+        is_known = isinstance(error, (SimdflError, ConnectionError))  # others may not survive pickling
+        reported = error if is_known else RuntimeError(f"peer {index}: {error!r}")
         reported.add_note(traceback.format_exc())
-        pipe.send(journal.Failed(reported))
+        with suppress(OSError):  # the supervisor is gone
+            pipe.send(journal.Failed(reported))
 
 
 class LivePeer(VerifiedPeer):

@@ -176,3 +176,15 @@ class Reader:
         left = len(self._data) - self._at
         if left:
             raise CryptoError(f"Reader: {left} trailing bytes after offset {self._at}; reject the record")
+
+
+def same_bits(one: np.ndarray, other: np.ndarray) -> bool:
+    """Return whether two arrays have the same type, shape and bytes; NaN equals NaN, and -0.0 is not 0.0.
+
+    >>> same_bits(np.array([np.nan]), np.array([np.nan])), same_bits(np.array([0.0]), np.array([-0.0]))
+    (True, False)
+    """
+    if one is other:  # only to save the comparison
+        return True
+    one, other = np.asarray(one), np.asarray(other)
+    return (one.dtype, one.shape) == (other.dtype, other.shape) and one.tobytes() == other.tobytes()

@@ -20,6 +20,8 @@ from simpy.events import Event
 from simdfl.kernel.environment import DEADLINE, Environment
 
 Slot = tuple[str, int]
+IsPast = Callable[[str, int], bool]
+"""``is_past(topic, step)`` tells whether an inbox has just forgotten a slot."""
 
 
 @dataclass(frozen=True)
@@ -87,6 +89,8 @@ class Inbox:
         self._learned: set[str] = set()
         self._forgotten: dict[tuple[str, ...], tuple[int, Collection[int]]] = {}
         """By the beginnings of topics, before which step all is forgotten, but for some steps."""
+        self.on_forget: list[Callable[[IsPast], None]] = []
+        """Called by :meth:`forget`, so that an actor prunes its other records of a slot with its messages."""
         self._conflicts: Callable[[str, int, int, Any, Any], None] | None = None
         self._backlog: Backlog | None = None
         self.is_selective = False
@@ -309,11 +313,20 @@ class Inbox:
         """
         self._pull()
         self._forgotten[topics] = before_step, but
+
+        def is_past(topic: str, step: int) -> bool:
+            return step < before_step and step not in but and topic.startswith(topics)
+
         for table in (self._slots, self._waits):
-            for slot in [s for s in table if s[1] < before_step and s[1] not in but and s[0].startswith(topics)]:
+            for slot in [s for s in table if s[1] < before_step and is_past(*s)]:
                 del table[slot]
                 if table is self._waits:
                     self._watch(slot)
+        for counts in (self.asked, self.taken):
+            for key in [key for key in counts if is_past(key[1], key[2])]:
+                del counts[key]
+        for handler in self.on_forget:
+            handler(is_past)
 
 
 def _ascending(slot: dict[int, Any]) -> Iterable[int]:

@@ -95,7 +95,7 @@ MODULES = {
     "simdfl.protocols.verified.preparation": "simdfl.protocols.verified.beacon.preparation",
     "simdfl.protocols.verified.recovery": "simdfl.protocols.verified.beacon.recovery",
     "simdfl.protocols.verified.stretches": "simdfl.protocols.verified.disputes.stretches",
-    "simdfl.protocols.verified.trusted_dealer": "simdfl.protocols.verified.beacon.trusted_dealer",
+    "simdfl.protocols.verified.trusted_dealer": "simdfl.chain.trusted_dealer",
     "simdfl.quantities": "simdfl.inputs.quantities",
     "simdfl.records.reading": "simdfl.api",
     "simdfl.references": "simdfl.plugins.references",
@@ -134,7 +134,10 @@ _SECTIONS = (
     "AdversaryGroup Beacon Chain Contracts DatasetConfig Learning MembershipGroup ModelConfig Network "
     "OptimiserConfig Output Peers Protocol RuleConfig ScheduleConfig Topology"
 )
-ATTRIBUTES = {"simdfl.scenario": dict.fromkeys(_SECTIONS.split(), "simdfl.scenario.sections")}
+ATTRIBUTES = {
+    "simdfl.protocols.verified.beacon.opening": {"HOLD_BLOCKS": "simdfl.protocols.verified.deviations"},
+    "simdfl.scenario": dict.fromkeys(_SECTIONS.split(), "simdfl.scenario.sections"),
+}
 """By module: names that it no longer defines, with the module that does."""
 ATTRIBUTES["simdfl.testing"] = {"UNPROMISED": "simdfl.testing.rules"} | dict.fromkeys(
     [

@@ -29,8 +29,9 @@ This file says what happens in a step. These modules say how:
 * :mod:`~simdfl.protocols.verified.anchoring`: checkpoints of the peers' sidechain on a base chain.
 
 A first reading needs none of them. ``arithmetic`` and ``stretches`` handle non-reproducible floating point,
-``contributions`` and ``payout`` handle rewards, and ``durations`` models computing time. Only Byzantine peers use
-``foresight`` and ``false_dealings``; ``trusted_dealer`` is a baseline.
+``contributions`` and ``payout`` handle rewards, and ``durations`` models computing time. These parts are honest
+code: ``deviations`` adds attacks and faults to them, and ``observed`` the records for result tables. All see the
+world only through the ports in :mod:`simdfl.peers.ports`.
 
 Some identifiers use short words: ``liars`` is the bound b on Byzantine peers, a ``maker`` is a gradient's
 contributor, a ``root`` a Merkle commitment, a ``suspect`` a challenged peer, a ``case`` a dispute, a ``judge`` a
@@ -48,29 +49,28 @@ Gorbunov, Borzunov, Diskin, Ryabinin, "Secure distributed training at scale", IC
 
 from __future__ import annotations
 
-from functools import partial
-
 from simdfl.errors import ProtocolAborted
 from simdfl.kernel.actor import Life
 from simdfl.peers.behaviour import Behaviour
 from simdfl.peers.peer import Seat
 from simdfl.protocols.events import PeerLeft, StepFinished
 from simdfl.protocols.verified.anchoring import Anchoring
-from simdfl.protocols.verified.beacon.foresight import Foresight
-from simdfl.protocols.verified.beacon.opening import Opening
-from simdfl.protocols.verified.beacon.preparation import Preparation
 from simdfl.protocols.verified.beacon.recovery import Recovery
 from simdfl.protocols.verified.beacon.state import Beacon, DealtEpoch
 from simdfl.protocols.verified.choice import Choice
-from simdfl.protocols.verified.disputes.checks import Checks
-from simdfl.protocols.verified.disputes.court import Court
-from simdfl.protocols.verified.disputes.evidence import Evidence, evidence_bytes
+from simdfl.protocols.verified.deviations import (
+    DeviantCourt,
+    DeviantMembership,
+    DeviantOpening,
+    DeviantPreparation,
+    DeviantRequests,
+)
+from simdfl.protocols.verified.disputes.evidence import evidence_bytes
 from simdfl.protocols.verified.exchange import Exchange
 from simdfl.protocols.verified.job import Job, StepRecord
-from simdfl.protocols.verified.membership import Membership
+from simdfl.protocols.verified.observed import ObservedChecks, ObservedEvidence
 from simdfl.protocols.verified.payout import Payout
 from simdfl.protocols.verified.peer import Member, Removed
-from simdfl.protocols.verified.requests import Requests
 
 
 class VerifiedPeer(Member):
@@ -91,18 +91,17 @@ class VerifiedPeer(Member):
     def __init__(self, seat: Seat, chain: object, job: Job, base: object = None) -> None:
         super().__init__(seat, chain, job)
         self.inbox.is_selective = True  # Byzantine peers may send before this peer has started
-        requests = Requests(self)
+        requests = DeviantRequests(self)
         self.beacon = Beacon(self, requests)
-        self.preparation = Preparation(self, self.beacon)
-        self.opening = Opening(self, self.beacon)
+        self.preparation = DeviantPreparation(self, self.beacon)
+        self.opening = DeviantOpening(self, self.beacon)
         self.recovery = Recovery(self, self.beacon)
-        self.foresight = partial(Foresight, self.beacon)
         self.choice = Choice(self, self.beacon)
         self.exchange = Exchange(self, requests)
-        self.membership = Membership(self, self.beacon, requests)
-        evidence = Evidence(self, self.beacon, requests)
-        self.checks = Checks(self, evidence, self.membership)
-        self.court = Court(self, self.checks, evidence)
+        self.membership = DeviantMembership(self, self.beacon, requests)
+        evidence = ObservedEvidence(self, self.beacon, requests)
+        self.checks = ObservedChecks(self, evidence, self.membership)
+        self.court = DeviantCourt(self, self.checks, evidence)
         self.payout = Payout(self)
         self.anchoring = None if base is None else Anchoring(self, base)
 

@@ -10,6 +10,7 @@ import numpy as np
 
 from contracts_model.draw import is_canary, lot_output
 from contracts_model.formats import remainder_hash
+from simdfl.crypto.encoding import same_bits
 from simdfl.errors import UserError
 from simdfl.learning.compression import bounded
 from simdfl.peers.behaviour import Turn
@@ -48,7 +49,7 @@ class Choice:
             raise UserError(f"adversary: gradient() must return a vector (d,), got shape {chosen.shape}")
         before = self.left_out_before(record.step)
         lot = None
-        if chosen is owed:  # only correct gradients become canaries
+        if same_bits(chosen, owed):  # only correct gradients become canaries
             lot = self.drawn_lot(turn, record)
             gradient, left_out = job.owed(record, me, me, before, lot)
         else:
@@ -88,7 +89,7 @@ class Choice:
         peer, packing = self._peer, self._peer.job.training.packing
         real = packing.unpack_remainder(left_out)
         said = peer.behaviour.leaves_out(turn, real)
-        if said is not real:
+        if not same_bits(said, real):
             left_out = packing.remainder.pack(bounded(said))
             gradient = Gradient(gradient.content, (remainder_hash(left_out), *gradient.bound[1:]))
         peer.left_out[turn.step] = LeftOut(left_out, gradient.path(peer.job.terms.run, turn.step, peer.index))
@@ -98,7 +99,7 @@ class Choice:
         """Return the update bound to its round's checkpoints; the last is whatever the behaviour sent."""
         peer = self._peer
         places = peer.job.round(record, peer.index, peer.index, lot)
-        if sent is not places[-1].moved:
+        if not same_bits(sent, places[-1].moved):
             places = [*places[:-1], Place(bounded(sent))]
         peer.rounds[record.step] = places
         hashes = (place.hash for place in places[1:])

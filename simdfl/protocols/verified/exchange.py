@@ -15,6 +15,7 @@ from math import inf
 from simpy.events import Event
 
 from simdfl.kernel.actor import Life
+from simdfl.kernel.inbox import IsPast
 from simdfl.network import Message, Traffic
 from simdfl.network.flow.shares import ANSWERING_SLOWDOWN
 from simdfl.parameters import BACKLOG_SHARE, FIRST_REQUEST_PAUSES, STRAGGLER_FACTOR
@@ -55,7 +56,11 @@ class Exchange:
         self._has_room: dict[int, bool] = {}
         """By step, whether the downlink had capacity when the first gradient arrived."""
         peer.inbox.admit(TOPIC, self._fits, self._is_expected)
+        peer.inbox.on_forget.append(self._forget)
         requests.pass_on("WANT", TOPIC)
+
+    def _forget(self, is_past: IsPast) -> None:
+        self._has_room = {step: room for step, room in self._has_room.items() if not is_past(TOPIC, step)}
 
     def _is_expected(self, step: int, maker: int, size_bytes: int) -> bool:
         """Return whether to admit a gradient: it is current, or this peer will aggregate or check it.
@@ -105,14 +110,8 @@ class Exchange:
         content = message.content
         if type(content) is not Gradient or not self._is_posted(step, maker, message.payload_bytes):
             return False
-        posted = self._peer.history.roots[step][maker]
-        slot = (step, maker, posted)
-        if content.fits != slot:
-            job = self._peer.job
-            if not job.is_well_formed(content) or content.root(job.terms.run, step, maker) != posted:
-                return False
-            content.fits = slot
-        return True
+        job, posted = self._peer.job, self._peer.history.roots[step][maker]
+        return job.is_well_formed(content) and content.root(job.terms.run, step, maker) == posted
 
     def send(self, record: StepRecord, gradient: Gradient) -> None:
         """Send the own gradient to all who follow the job, starting with the next peer by index.

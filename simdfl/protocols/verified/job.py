@@ -46,14 +46,17 @@ class Gradient:
     bound: tuple[bytes, ...] = ()
     values: np.ndarray | None = field(default=None, init=False)
     """The decoded vector (d,), cached by :meth:`Job.values`."""
-    fits: tuple[int, int, bytes] | None = field(default=None, init=False)
-    """Step, contributor and commitment against which it was verified; cached for all peers."""
     _roots: dict[tuple[bytes, int, int], bytes] = field(default_factory=dict, init=False, repr=False)
 
     @property
     def parts(self) -> list[bytes]:
         """The leaves of the commitment."""
         return [self.content, *self.bound]
+
+    @cached_property
+    def lengths(self) -> list[int]:
+        """The size of each leaf in bytes."""
+        return [len(part) for part in self.parts]
 
     def root(self, run: bytes, step: int, maker: int) -> bytes:
         """Return the commitment that `maker` posts for this gradient in `step`."""
@@ -141,7 +144,7 @@ class Job:
 
     def is_well_formed(self, gradient: Gradient) -> bool:
         """Return whether a gradient has this job's message size and number of bound hashes."""
-        return [len(part) for part in gradient.parts] == self.lengths
+        return gradient.lengths == self.lengths
 
     def values(self, gradient: Gradient) -> np.ndarray:
         """Return the decoded vector (d,) of a well-formed gradient."""

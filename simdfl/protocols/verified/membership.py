@@ -12,6 +12,7 @@ from functools import partial
 
 from contracts_model import Phase
 from simdfl.kernel.actor import Life
+from simdfl.kernel.inbox import IsPast
 from simdfl.network import Message, Traffic
 from simdfl.network.flow.shares import ANSWERING_SLOWDOWN
 from simdfl.parameters import FAR_BEHIND, PROMPT_ONCE_IN
@@ -44,7 +45,11 @@ class Membership:
         self._tried: set[int] = set()
         """Peers asked in vain since the last successful sync; all others are tried before them."""
         peer.inbox.admit("STATE", self._is_agreed, self._is_expected)
+        peer.inbox.on_forget.append(self._forget)
         requests.serve("STATE?", self._serve)
+
+    def _forget(self, is_past: IsPast) -> None:
+        self._wanted = {step for step in self._wanted if not is_past("STATE", step)}
 
     # ---- joining
 
@@ -65,8 +70,6 @@ class Membership:
         """Try to rejoin after an ejection; return whether the peer is on probation again."""
         peer = self._peer
         if peer.index in peer.history.banned:
-            if peer.behaviour.evades():
-                peer.chain.submit("registry", "rejoin")
             return False
         may = peer.job.terms.probation_steps and peer.index not in peer.history.left and peer.behaviour.returns()
         if not may or peer.has_crashed:
@@ -281,19 +284,11 @@ class Membership:
     # ---- leaving
 
     def follow_plan(self, record: StepRecord) -> Life:
-        """Leave or crash in this step, if the membership plan or the behaviour says so."""
-        peer = self._peer
+        """Leave in this step, if the membership plan says so."""
         if self._plan.leave_step is not None and record.step >= self._plan.leave_step:  # it may have missed steps
             self._plan = MembershipPlan()
-            peer.chain.submit("registry", "leave")
-        if peer.behaviour.goes_down(peer.turn(record)):
-            peer.transport.set_offline(True)
-            down_s = peer.behaviour.down_s()
-            if down_s is None:
-                peer.has_crashed = True
-                raise Removed("crashed")
-            yield peer.env.sleep(down_s)
-            peer.transport.set_offline(False)
+            self._peer.chain.submit("registry", "leave")
+        yield from ()
 
     def _last_step(self) -> int:
         """Return the step in which a peer that has left may stop.

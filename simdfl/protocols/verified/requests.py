@@ -19,8 +19,10 @@ from math import inf
 import numpy as np
 
 from simdfl.crypto.hashing import sha256
+from simdfl.kernel.inbox import IsPast
 from simdfl.network import Message, Traffic
 from simdfl.network.flow.pacing import Pauses, Queue
+from simdfl.network.flow.replays import ReplayWindow
 from simdfl.network.flow.shares import ANSWERING_SLOWDOWN
 from simdfl.protocols.verified.peer import Member
 
@@ -57,8 +59,8 @@ class Requests:
         self._pauses = Pauses(peer.env, self._send_next)
         self._number = 0
         """Sequence number of this peer's last request."""
-        self._had: set[tuple[int, bytes]] = set()
-        """Signer and digest of all requests received, against replays."""
+        self._had: dict[int, ReplayWindow] = defaultdict(ReplayWindow)
+        """By signer, the digests of its requests, which begin with their sequence numbers."""
         self.may_wait: dict[str, Callable[[Message, int], bool]] = {}
         """By topic, ``may_wait(answer, asker)`` tells whether a deferred response is still sent."""
         self._offered: set[tuple[int, Name]] = set()
@@ -66,6 +68,19 @@ class Requests:
         self._resumes_s: dict[tuple[int, str], float] = defaultdict(float)
         """By requester and topic, the earliest time at which the next deferred response resumes."""
         peer.transport.on_resume(self._resume)
+        peer.inbox.on_forget.append(self._forget)
+
+    def _forget(self, is_past: IsPast) -> None:
+        """Drop the records of responses whose content this peer no longer stores."""
+        for asker, name in [key for key in {*self._cases, *self._sent_s} if is_past(*key[1][:2])]:
+            self._cases.pop((asker, name), None)
+            self._sent_s.pop((asker, name), None)
+            self._offered.discard((asker, name))
+        for queue in self._turns.keys() - self._waiting.keys():
+            if queue.step is not None and is_past(queue.topic, queue.step):
+                self._rounds.pop(queue, None)
+                for asker in self._turns.pop(queue):
+                    self._last_s.pop((asker, queue), None)
 
     def ask(self, whom: int, topic: str, answer: str, step: int, what: int | str | None = None) -> None:
         """Send a request whose response arrives on the topic `answer`.
@@ -84,8 +99,7 @@ class Requests:
         """Pass the authentic requests of a topic to ``handler(step, asker, request)``, once each."""
 
         def take_once(step: int, asker: int, request: Message) -> None:
-            if (asker, request.digest) not in self._had:
-                self._had.add((asker, request.digest))
+            if self._had[asker].is_new(request.digest):
                 handler(step, asker, request)
 
         self._peer.inbox.admit(topic, self._is_signed)
@@ -184,14 +198,11 @@ class Requests:
     def _resume(self, message: Message, asker: int) -> float:
         """Resume a deferred response if it is due; return the time at which it is, or infinity for never.
 
-        An honest peer resumes one copy of what an honest requester may have deferred, at no more than 1/n of its
-        uplink. A Byzantine peer resumes everything at once.
+        It resumes one copy of what an honest requester may have deferred, at no more than 1/n of its uplink.
         """
         peer, now_s = self._peer, self._peer.env.now
         offer = asker, (message.topic, message.step, message.sender)
         may_wait = self.may_wait.get(message.topic)
-        if not peer.inbox.is_selective:
-            return now_s
         if offer not in self._offered or may_wait is None or not may_wait(message, asker):
             self._offered.discard(offer)
             return inf

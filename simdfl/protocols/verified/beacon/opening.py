@@ -11,9 +11,9 @@ from simdfl.peers.behaviour import Turn
 from simdfl.protocols.verified.beacon.state import Beacon
 from simdfl.protocols.verified.job import StepRecord
 from simdfl.protocols.verified.peer import Member
+from simdfl.releases.old_modules import moved_from
 
-HOLD_BLOCKS = 2.5
-"""Blocks before the deadline at which a last-revealer attacker stops waiting for the secrets of others."""
+__getattr__ = moved_from(__name__)
 
 
 class Opening:
@@ -37,14 +37,13 @@ class Opening:
 
     def reveal(self, record: StepRecord, missing: list[int]) -> None:
         """Reveal the own secret for the output that ends this step, and report missing gradients."""
-        peer, output = self._peer, record.step + 1
-        turn = peer.turn(record)
+        turn = self._peer.turn(record)
         named = self._name(turn, missing)
-        if peer.index in peer.history.dealers[output]:
-            if peer.behaviour.holds_back(turn):
-                peer.also(self._open_last(output, record, named))
-            elif peer.behaviour.reveals(turn):
-                self._open(output, named)
+        if self._peer.index in self._peer.history.dealers[record.step + 1]:
+            self._open_in(turn, record, named)
+
+    def _open_in(self, turn: Turn, record: StepRecord, missing: list[int]) -> None:
+        self._open(record.step + 1, missing)
 
     def _name(self, turn: Turn, missing: list[int]) -> list[int]:
         """Return the contributors to report as missing: also distrusted peers and those without data.
@@ -55,15 +54,6 @@ class Opening:
         peer = self._peer
         undeclared = [maker for maker in turn.contributors if not peer.has_data(maker)]
         return list(peer.behaviour.names_missing(turn, [*missing, *peer.history.distrusted, *undeclared]))
-
-    def _open_last(self, output: int, record: StepRecord, missing: list[int]) -> Life:
-        """Wait until all others have revealed, then reveal or withhold: the last-revealer attack."""
-        peer, foresight = self._peer, self._peer.foresight(output)
-        latest_s = peer.chain.when_s(peer.phase.deadline_s) - HOLD_BLOCKS * peer.chain.block_time_s
-        while peer.env.now < latest_s and not foresight.others_have_opened():
-            yield peer.env.sleep(peer.chain.block_time_s / 2)
-        if output not in peer.history.randomness and peer.behaviour.opens(peer.turn(record), foresight):
-            self._open(output, missing)
 
     def _open(self, output: int, missing: list[int]) -> None:
         """Reveal the own secret for an output."""

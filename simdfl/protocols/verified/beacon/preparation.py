@@ -16,10 +16,10 @@ from contracts_model.storage import mask_of
 from simdfl.chain.prices import ProofPrices
 from simdfl.chain.profiles import ChainProfile
 from simdfl.crypto.beacon import BeaconScheme
+from simdfl.crypto.sharing import Dealing
 from simdfl.kernel.actor import Life
 from simdfl.network import Message, Traffic
 from simdfl.parameters import PROOFS_SHARE
-from simdfl.protocols.verified.beacon.false_dealings import DealingView
 from simdfl.protocols.verified.beacon.state import Beacon, DealtEpoch
 from simdfl.protocols.verified.peer import Member
 
@@ -84,8 +84,6 @@ class Preparation:
         """Deal for an epoch, and post the Merkle root of the dealings."""
         peer, job = self._peer, self._peer.job
         threshold = job.terms.threshold(len(receivers))
-        if peer.behaviour.deals_late(epoch):
-            yield peer.env.sleep(2.0 * peer.chain.block_time_s)
         each = job.scheme.deal_exponentiations(len(receivers), threshold)
         yield peer.spend("beacon", each * self._beacon.sharings(epoch) * peer.device.group_exp_s)
         dealt = self._beacon.dealt[epoch] = self._make_dealings(epoch, receivers, threshold)
@@ -94,7 +92,7 @@ class Preparation:
             yield from self._prove_all(epoch, dealt)
 
     def _make_dealings(self, epoch: int, receivers: list[int], threshold: int) -> DealtEpoch:
-        """Return the dealings to publish for an epoch; the behaviour may substitute invalid transcripts."""
+        """Return the dealings to publish for an epoch."""
         peer, job, beacon = self._peer, self._peer.job, self._beacon
         keys, outputs = beacon.keys(receivers), job.terms.outputs_of(epoch)
         places = {output: beacon.place(output, peer.index, receivers) for output in outputs}
@@ -107,14 +105,16 @@ class Preparation:
         for output, (context, coordinate) in places.items():
             if not coordinate:
                 seed, dealing = next(fresh)
-                view = DealingView(job, output, context, keys, threshold, seed, dealing)
-                published = job.transcripts[output, peer.index] = peer.behaviour.transcript(view)
+                published = self._transcript(output, context, keys, threshold, seed, dealing)
             beacon.secrets[output] = dealing.secrets[coordinate]
             transcripts.append(published)
             commitments.append(job.scheme.commitment(len(receivers), threshold, dealing.transcript, coordinate))
-        peer.behaviour.learns_secrets(peer.index, {output: beacon.secrets[output] for output in outputs})
-        peer.behaviour.learns_key(peer.index, beacon.secret_key)
         return DealtEpoch(job.terms.run, peer.index, outputs, tuple(transcripts), tuple(commitments))
+
+    def _transcript(
+        self, output: int, context: bytes, keys: list[bytes], threshold: int, seed: bytes, dealing: Dealing
+    ) -> bytes:
+        return dealing.transcript
 
     def _send(self, epoch: int, dealer: int) -> None:
         """Gossip the own dealings once their root is on chain."""

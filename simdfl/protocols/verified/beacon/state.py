@@ -195,7 +195,8 @@ class Beacon:
     def _let_pass(self, message: Message) -> bool:
         """Return whether to relay dealings, and record it: once, if accepted and their epoch is not over."""
         epoch, dealer = message.step, message.sender
-        is_taken = self.peer.inbox.peek("DEALING", epoch).get(dealer) is message
+        taken = self.peer.inbox.peek("DEALING", epoch).get(dealer)
+        is_taken = taken is not None and self._is_posted(epoch, dealer, message)
         if not is_taken or epoch < self.peer.newest_epoch or epoch <= self._passed_on.get(dealer, -1):
             return False
         self._passed_on[dealer] = epoch
@@ -270,7 +271,7 @@ class Beacon:
 
     def forget(self) -> None:
         """Drop the dealings of past epochs, except canary seeds that may still be requested."""
-        terms, transcripts, present = self.peer.job.terms, self.peer.job.transcripts, self.peer.newest_epoch
+        terms, present = self.peer.job.terms, self.peer.newest_epoch
         needed = {lot_output(step) // terms.epoch_outputs for step in self.peer.records}
         past = [epoch for epoch in self.dealt if epoch < present and epoch not in needed]
         if not past:
@@ -279,6 +280,5 @@ class Beacon:
             del self.dealt[epoch]
             for output in terms.outputs_of(epoch):
                 self.secrets.pop(output, None)
-                transcripts.pop((output, self.peer.index), None)
         self.peer.inbox.forget(("DEALING",), present)
         self.peer.inbox.forget(("SHARE",), present * terms.epoch_outputs * terms.n_peers)

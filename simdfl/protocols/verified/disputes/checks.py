@@ -58,9 +58,6 @@ class Checks:
             yield peer.env.sleep(peer.chain.block_time_s)
         until_s = self._waits_until_s()
         found = yield from self._examine(checked, suspect, until_s, ACCUSATION_MARGIN, ACCUSATION_MARGIN)
-        peer.validations += 1
-        if peer.job.arithmetic.shows and found != Finding.NOT_SHOWN:
-            peer.job.checks.append((checked.step, peer.index, suspect, found != Finding.GUILTY))
         return self._say(turn, suspect, found)
 
     def _waits_until_s(self) -> float:

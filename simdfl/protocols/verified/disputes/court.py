@@ -197,11 +197,7 @@ class Court:
         yield from peer.share_duty(("check", step), lambda: peer.index not in peer.history.banned, check_all)
 
     def accuse_falsely(self, record: StepRecord) -> None:
-        """Submit the behaviour's unfounded challenges."""
-        if record.step == 0:
-            return  # no gradient exists yet
-        for suspect in self._peer.behaviour.accuses(self._peer.turn(record), ()):
-            self._peer.chain.submit("court", "accuse", int(Kind.GRADIENT), record.step - 1, suspect)
+        """Do nothing: only a Byzantine peer challenges without cause."""
 
     def after_step_opened(self, step: int) -> None:
         """Challenge validators that approved a canary of this peer, if its error is detectable."""

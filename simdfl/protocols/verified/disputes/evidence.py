@@ -198,11 +198,8 @@ class Evidence:
         return training.is_batch_open(suspect, self._checked_seed(step, suspect), root, batch)
 
     def _take_lot(self, step: int, canary: int, shown: object) -> bool:
-        """Return whether a canary seed is the one that was dealt; if so, keep it for auditors."""
-        is_dealt = self._beacon.is_dealt(lot_output(step), canary, shown)
-        if is_dealt:
-            self._peer.job.shown_lots[step, canary] = shown
-        return is_dealt
+        """Return whether a canary seed is the one that was dealt."""
+        return self._beacon.is_dealt(lot_output(step), canary, shown)
 
     def _is_left_out(self, step: int, suspect: int, shown: object) -> bool:
         """Return whether this is the residual that a peer's previous commitment binds."""
@@ -248,13 +245,14 @@ class Evidence:
             return
         content = self._find(step, what) if peer.behaviour.shows(peer.turn(record), whom) else None
         if content is not None:
-            if what == "BATCH" and whom != peer.index:  # a peer also votes in its own dispute
-                peer.records_opened[step, whom] = len(content.leaves)
-            size_bytes = evidence_bytes(peer.job.training, content)
-            message = Message(EVIDENCE[what], step, peer.index, content, size_bytes, Traffic.CONTROL)
-            is_validator = peer.history.was_drawn(whom, peer.index, step)
-            case = max(peer.history.cases_about(peer.index, step), default=0)
-            self._requests.answer(whom, message, step, is_urgent=is_validator, case=case)
+            self._send(step, whom, what, content)
+
+    def _send(self, step: int, whom: int, what: str, content: Any) -> None:
+        peer, size_bytes = self._peer, evidence_bytes(self._peer.job.training, content)
+        message = Message(EVIDENCE[what], step, peer.index, content, size_bytes, Traffic.CONTROL)
+        is_validator = peer.history.was_drawn(whom, peer.index, step)
+        case = max(peer.history.cases_about(peer.index, step), default=0)
+        self._requests.answer(whom, message, step, is_urgent=is_validator, case=case)
 
     def _find(self, step: int, what: str) -> Any:
         """Return this peer's evidence of one kind for a step, or None."""

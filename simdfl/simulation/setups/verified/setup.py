@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from contracts_model import Withheld
 from simdfl.chain.account import Owner
+from simdfl.chain.trusted_dealer import TrustedDealer
 from simdfl.crypto.beacon import BeaconScheme, make_beacon
 from simdfl.crypto.signatures import Keypair
 from simdfl.errors import UserError
 from simdfl.peers.peer import Messenger, Seat
 from simdfl.plugins.protocols import SHIPPED
 from simdfl.protocols.verified import Job, VerifiedPeer
-from simdfl.protocols.verified.beacon.trusted_dealer import TrustedDealer
 from simdfl.protocols.verified.contributions import ContributionGame
 from simdfl.rng import Rng
 from simdfl.simulation.assurance import make_arithmetic

@@ -487,7 +487,7 @@ def test_a_changed_copy_of_a_request_does_not_take_its_place() -> None:
     asked.serve("WHAT?", lambda step, sender, request: got.append(request.content))
     send = world.network.send
 
-    def send_copies(request: Message, whom: int) -> None:
+    def send_copies(request: Message, whom: int, source: int) -> None:
         for content in ("3", 3, 3):
             send(replace(request, content=content), whom)
 

@@ -1,0 +1,35 @@
+"""What a peer records for result tables and for auditors. No peer reads it."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from contracts_model import Finding
+from simdfl.peers.behaviour import Turn
+from simdfl.protocols.verified.disputes.checks import Checks
+from simdfl.protocols.verified.disputes.evidence import Evidence
+
+
+class ObservedChecks(Checks):
+    """Counts validations, and records their true findings under tolerant arithmetic."""
+
+    def _say(self, turn: Turn, suspect: int, found: Finding) -> Finding | None:
+        peer = self._peer
+        peer.validations += 1
+        if peer.job.arithmetic.shows and found != Finding.NOT_SHOWN:
+            peer.job.checks.append((turn.step - 1, peer.index, suspect, found != Finding.GUILTY))
+        return super()._say(turn, suspect, found)
+
+
+class ObservedEvidence(Evidence):
+    """Keeps disclosed canary seeds for auditors, and counts the private samples that this peer discloses."""
+
+    def _take_lot(self, step: int, canary: int, shown: object) -> bool:
+        if is_dealt := super()._take_lot(step, canary, shown):
+            self._peer.job.shown_lots[step, canary] = shown
+        return is_dealt
+
+    def _send(self, step: int, whom: int, what: str, content: Any) -> None:
+        if what == "BATCH" and whom != self._peer.index:  # a peer also votes in its own dispute
+            self._peer.records_opened[step, whom] = len(content.leaves)
+        super()._send(step, whom, what, content)

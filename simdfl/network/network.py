@@ -85,6 +85,8 @@ class Network:
 
         That is asked whenever the target wants to read it. Infinity means that the peer hangs up.
         """
+        self.on_rejected: Callable[[Message, int, int], None] = lambda message, source, target: None
+        """Called when a target rejects a bulk message after its header; by default that costs nothing."""
 
     def attach(self, host: int, inbox: Inbox) -> None:
         """Deliver what arrives at `host` to `inbox`."""
@@ -217,6 +219,7 @@ class Network:
             self.when_back(source, partial(self.send, message, target, source))
             return True
         if not self._takes(message, source, target):
+            self.on_rejected(message, source, target)
             return False
         offers = self._offers.get((target, message.topic))
         if not self._is_looked_at(message, source, target):

@@ -183,6 +183,7 @@ SHIPPED: Mapping[str, Traits] = {
         twin="all_reduce",
         keys=_CHECKED_KEYS
         | {"protocol.anchoring", "protocol.canary_permille", "protocol.arithmetic", "protocol.arithmetic.name"}
+        | {"network.knowledge"}
         | {"membership", "learning.local_steps.stretches", "learning.bind_code", "beacon", "chain", "contracts"},
         decisions=OF_ANY_PEER | OF_CHECKS | OF_PROPOSERS | OF_STAKES,
         peer_steps_per_s=250.0,

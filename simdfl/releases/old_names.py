@@ -88,7 +88,7 @@ MODULES = {
     "simdfl.protocols.verified.checks": "simdfl.protocols.verified.disputes.checks",
     "simdfl.protocols.verified.court": "simdfl.protocols.verified.disputes.court",
     "simdfl.protocols.verified.evidence": "simdfl.protocols.verified.disputes.evidence",
-    "simdfl.protocols.verified.false_dealings": "simdfl.protocols.verified.beacon.false_dealings",
+    "simdfl.protocols.verified.false_dealings": "simdfl.peers.false_dealings",
     "simdfl.protocols.verified.foresight": "simdfl.protocols.verified.beacon.foresight",
     "simdfl.protocols.verified.opening": "simdfl.protocols.verified.beacon.opening",
     "simdfl.protocols.verified.pauses": "simdfl.network.flow.pacing",

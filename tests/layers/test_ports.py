@@ -19,7 +19,7 @@ SIMULATOR = ("simdfl.chain", "simdfl.network", "simdfl.kernel", "simdfl.peers", 
 VALUES = {
     *("Message", "Traffic", "Block", "ChainProfile", "ProofPrices", "SeenPhase", "dear_blocks", "Life", "IsPast"),
     *("Pauses", "Queue", "ReplayWindow", "fetch", "backoff"),
-    *("Peer", "Seat", "Messenger", "Behaviour", "Turn", "ForesightSource"),
+    *("Peer", "Seat", "Messenger", "Behaviour", "Turn", "ForesightSource", "DealingView"),
 }
 """What may be imported from those packages beside ports and constants: data, and one peer's own mechanisms."""
 FORBIDDEN = {"network", "blockchain", "contracts", "conditions", "mempool", "wallets", "inboxes", "_seat"}
@@ -30,7 +30,7 @@ OWNERS = {
     "deviations.py": {"holds_back", "opens", "deals_late", "goes_down", "down_s", "evades", "transcripts"},
     "observed.py": {"shown_lots", "validations"},
 }
-"""Attributes that only attackers' or observers' code may use; ``false_dealings`` is the attackers' too."""
+"""Attributes that only attackers' or observers' code may use."""
 
 
 def declared() -> dict[str, set[str]]:
@@ -70,7 +70,7 @@ def breaches(text: str, file: str = "") -> Iterator[str]:
             is_of_others = owner != file and (node.attr != "transcripts" or holder == "job")
             if node.attr in FORBIDDEN or is_beside_port or (holder == "job" and node.attr in OF_JOB):
                 yield f"uses {holder}.{node.attr}"
-            elif is_of_others and file != "false_dealings.py":
+            elif is_of_others:
                 yield f"uses {node.attr} outside {owner}"
         elif isinstance(node, ast.Compare) and any(isinstance(op, ast.Is | ast.IsNot) for op in node.ops):
             is_of_type = isinstance(node.left, ast.Call) and _last_name(node.left.func) == "type"

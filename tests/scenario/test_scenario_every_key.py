@@ -149,6 +149,7 @@ TRIALS = {
         Trial("unlimited", {"network.uplink_mbps": 5, "network.downlink_mbps": 5}),
     ],
     "network.jitter_tail": [Trial("pareto", {"network.jitter": 100}), Trial("pareto", {"network.jitter": 0})],
+    "network.knowledge": Trial("local", {"learning.nominal_parameters": 200_000}),
     "network.transport": Trial("ideal", {"learning.nominal_parameters": 200_000}),
     "network.latency": Trial([[2000 * (a != b) for a in range(6)] for b in range(6)]),
     "network.jitter": Trial(2000),

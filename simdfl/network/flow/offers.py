@@ -24,6 +24,7 @@ class _Network(Protocol):
     """What offers need of the network."""
 
     resumes_at_s: dict[int, Callable[[Message, int], float]]
+    on_rejected: Callable[[Message, int, int], None]
 
     def expects(self, message: Message, target: int) -> bool: ...
     def begin_to_read(self, message: Message, source: int, target: int) -> None: ...
@@ -82,6 +83,7 @@ class Offers:
     def _give_turn(self, message: Message, source: int, has_waited: bool) -> float:
         """Give a message its turn; return how long that lasts, or 0 if it is not needed or does not come."""
         if not self._network.expects(message, self._reader):
+            self._network.on_rejected(message, source, self._reader)
             return 0.0
         turn_s = self._turn_s(message)
         if self._network.is_down(source):

@@ -13,7 +13,7 @@ from simdfl.crypto.sharing import Dealing
 from simdfl.kernel.actor import Life
 from simdfl.network import Message
 from simdfl.peers.behaviour import Turn
-from simdfl.protocols.verified.beacon.false_dealings import DealingView
+from simdfl.peers.false_dealings import DealingView
 from simdfl.protocols.verified.beacon.foresight import Foresight
 from simdfl.protocols.verified.beacon.opening import Opening
 from simdfl.protocols.verified.beacon.preparation import Preparation

@@ -64,6 +64,13 @@ class Network(Section):
         default="event",
         description="Network engine: in Python (event), or compiled with the same results (kernel).",
     )
+    knowledge: Literal["shared", "local"] = Field(
+        default="shared",
+        description=(
+            "What verified peers know: one index of the chain and every receiver's verdict (shared), or only "
+            "their own blocks, and rejected messages cost bandwidth (local, slower)."
+        ),
+    )
     latency: Latencies = Field(
         default="simblock_2019",
         description="Latencies between regions: a shipped table, a file (matrix or pairs), or a matrix in ms.",

@@ -8,6 +8,7 @@ from simdfl.chain.trusted_dealer import TrustedDealer
 from simdfl.crypto.beacon import BeaconScheme, make_beacon
 from simdfl.crypto.signatures import Keypair
 from simdfl.errors import UserError
+from simdfl.peers.local import LocalKnowledge
 from simdfl.peers.peer import Messenger, Seat
 from simdfl.plugins.protocols import SHIPPED
 from simdfl.protocols.verified import Job, VerifiedPeer
@@ -79,6 +80,8 @@ class Verified(Setup):
             store=store,
         )
         world.others = list(chains.all)
+        if scenario.network.knowledge == "local":
+            seats = [*map(LocalKnowledge(world.network, chains.all).seat, seats)]
         peers = [VerifiedPeer(seat, chains.main, job, chains.base) for seat in seats]
         world.peers.extend(peers)
         if scenario.output.audit:

@@ -1,79 +1,146 @@
-"""All peers of a run share one index of the chain. Does any of them look up what it cannot know yet?"""
+"""With ``network.knowledge: local``, peers know only their own blocks, and rejected messages cost bandwidth."""
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Any
 
 import pytest
 
-from simdfl.chain.block import Block
-from simdfl.chain.history import ChainHistory
-from simdfl.network import Message
+from contracts_model.snapshot import state_digest
+from simdfl.network import Message, Traffic
+from simdfl.network.tcp import FIRST_WINDOW
 from simdfl.simulation import World
-from tests.support.small_runs import attack, build_small, events, start
+from tests.support.small_runs import CHANNEL, attack, build_small, events, start
+
+LOCAL = "network.knowledge=local"
+BULK = "learning.nominal_parameters=300000"
 
 
-def get_blocks_late(world: World, peer: Any) -> None:
-    """Let some peers have each block a second or two after others."""
-
+def get_blocks_late(world: World, peer: Any, delay_s: float) -> None:
     def wait(*message: Any) -> None:
-        world.env.at(world.env.now + peer.index % 3, lambda: peer.chain._receive(*message))
+        world.env.at(world.env.now + delay_s, lambda: peer.chain._receive(*message))
 
     peer.inbox.listen("BLOCK:chain", wait)
 
 
-def know_only_own_blocks(world: World, peer: Any) -> None:
-    """Give a peer an index of its own, with the blocks that it has. What comes before its block waits for it."""
-    history, inbox, early = ChainHistory(), peer.inbox, []
-    peer.history = peer.chain.history = history
-    act_on, deliver, serve = peer.chain._act_on, inbox.deliver, peer.checks._evidence._serve
-    for event in world.chain.job.genesis_events:  # type: ignore[union-attr]
-        history.record(event)
-
-    def show(step: int, asker: int, request: Message) -> None:
-        if history.may_ask(asker, peer.index, step):
-            serve(step, asker, request)
-        else:
-            early.append(("SHOW", step, asker, request))
-
-    def receive(*message: Any) -> None:
-        if inbox.admits(*message):
-            deliver(*message)
-        else:
-            early.append(message)
-
-    def act(block: Block) -> None:
-        for receipt in block.receipts:
-            history.take(receipt)
-        act_on(block)
-        waiting = early.copy()
-        early.clear()
-        for message in waiting:
-            receive(*message)
-
-    peer.chain._act_on, inbox.deliver = act, receive
-    inbox.listen("SHOW", show)
+def run_until(world: World, holds: Any) -> None:
+    while not holds():
+        world.env.step()
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "liars",
     [
         (attack("sign_flip"), "learning.privacy={data: private}"),
-        (attack("withhold_reveal"), "learning.nominal_parameters=300000"),
+        (attack("withhold_reveal"), BULK),
         (attack("false_attestation"), "protocol.arithmetic.name=tolerant"),
     ],
 )
-def test_nobody_looks_up_what_its_blocks_do_not_say_yet(liars: tuple[str, ...]) -> None:
-    """On real lines it could not. Some honest peers would then do something else, or be wrong."""
-    shared, own = (build_small(*liars, "protocol.steps=10") for _ in range(2))
+def test_nobody_needs_what_its_blocks_do_not_say_yet(liars: tuple[str, ...]) -> None:
+    shared, own = (build_small(*liars, "protocol.steps=10", *more) for more in ((), (LOCAL,)))
     for world in (shared, own):
         for peer in world.peers:
-            get_blocks_late(world, peer)
-    for peer in own.peers:
-        know_only_own_blocks(own, peer)
+            get_blocks_late(world, peer, peer.index % 3)
     ran, as_usual = own.run(), shared.run()
-    assert (ran.removals, events(own, "Rests")) == (as_usual.removals, [])
-    assert ran.summary["step_s"] <= 1.1 * as_usual.summary["step_s"]
+    removed = [{(row["peer"], row["kind"]) for row in result.removals} for result in (ran, as_usual)]
+    assert (removed[0], events(own, "Rests")) == (removed[1], [])
+    assert ran.summary["step_s"] <= 1.15 * as_usual.summary["step_s"]
+
+
+def test_index_and_storage_end_at_the_last_delivered_block() -> None:
+    world = build_small(LOCAL, "protocol.steps=2")
+    late, states = world.peers[0], {}
+    world.chain.on_block.append(lambda block: states.update({block.number: state_digest(world.chain.job)}))
+    get_blocks_late(world, late, 3.0)
+    start(world)
+    for step in range(3):
+        run_until(world, lambda step=step: step in world.chain.history.randomness)
+        assert step not in late.history.randomness
+        assert late.chain.storage.phase().round == step
+        assert state_digest(late.chain._view._replica) == states[late.chain.head]
+        run_until(world, lambda step=step: late.newest_step == step)
+        assert late.history.randomness[step] == world.chain.history.randomness[step]
+        assert late.chain.storage.phase() == late.phase
+
+
+@pytest.mark.parametrize("size", [(), (BULK,)])
+def test_a_gradient_that_precedes_its_block_waits_for_it_and_is_not_requested_again(size: tuple[str]) -> None:
+    fast = "network={uplink_mbps: 1000, downlink_mbps: 1000, latency_ms: 5}"
+    world = build_small(fast, LOCAL, "protocol.steps=2", *size)
+    late, requests = world.peers[0], []
+    get_blocks_late(world, late, 3.0)
+    late.exchange._requests.ask = lambda whom, topic, *more: requests.append(topic)
+    start(world)
+    run_until(world, lambda: 0 in world.chain.history.posted)
+    world.env.run(until=world.env.now + 2.9)
+    others = set(world.chain.history.posted[0]) - {0}
+    assert (others <= world.peers[1].inbox.peek("GRADIENT", 0).keys(), late.inbox.peek("GRADIENT", 0)) == (
+        True,
+        {},
+    )
+    world.env.run(until=world.env.now + 1.1)
+    assert others <= late.inbox.peek("GRADIENT", 0).keys()
+    assert "WANT" not in requests
+
+
+@pytest.mark.parametrize(
+    ("knowledge", "mbps", "size_bytes", "wasted"),
+    [
+        ("shared", 80, 10**7, 0),
+        ("local", 80, 10**7, 10**6),  # a round trip of 0.1 s
+        ("local", 0.8, 10**7, FIRST_WINDOW),
+        ("local", 80, 10**4, 10**4 + 24),
+    ],
+)
+def test_a_rejected_message_costs_what_leaves_until_the_reset_arrives(
+    knowledge: str, mbps: float, size_bytes: int, wasted: int
+) -> None:
+    links = f"uplink_mbps: {mbps}, downlink_mbps: 1000, latency_ms: 50, access_latency_ms: 0"
+    world = build_small(f"network={{knowledge: {knowledge}, {links}}}", "contracts.short_deadlines=lengthen")
+    unwanted = Message("STATE", 0, 0, None, size_bytes, Traffic.GRADIENT)
+    assert world.peers[0].transport.send(unwanted, 1) == (knowledge == "local")
+    world.env.run(until=10.0)
+    sent, received = world.network.bytes_by_class()["gradient"], world.network.received_by_class()["gradient"]
+    assert (sent[0], received[1]) == pytest.approx((wasted, wasted), abs=1)
+    assert world.peers[1].inbox.peek("STATE", 0) == {}
+
+
+def test_a_copy_that_is_sent_to_each_passes_admission_control_too() -> None:
+    world = build_small(LOCAL, "network.uplink_mbps=8", "network.latency_ms=1")
+    world.peers[0].transport.send_each(Message("STATE", 0, 0, None, 10**7, Traffic.GRADIENT), [1, 2])
+    world.env.run(until=100.0)
+    assert world.network.bytes_by_class()["gradient"][0] == 2 * FIRST_WINDOW
+
+
+def test_a_deferred_response_that_is_dropped_at_its_turn_costs_bytes_too() -> None:
+    world = build_small(LOCAL, "network.uplink_mbps=8", "network.latency_ms=1")
+    reader, response = world.peers[0], Message("NEWS", 0, 1, None, 10**5, Traffic.BEACON)
+    reader.inbox.admit("NEWS", lambda *slot: True, lambda *slot: True)
+    reader.transport.read_in_turn("NEWS", lambda *offer: True, lambda message: 5.0)
+    reader.inbox.asked[2, "NEWS", 0, 1] = 1
+    world.peers[1].transport.send(response, 0)
+    world.peers[2].transport.send(replace(response), 0)
+    world.env.run(until=20.0)
+    assert world.network.bytes_by_class()["beacon"][1:3].tolist() == [response.size_bytes, FIRST_WINDOW]
+
+
+@pytest.mark.extended
+def test_a_sidechain_is_anchored_and_settled_from_local_views() -> None:
+    world = build_small(LOCAL, attack("sign_flip", 2), *CHANNEL, "protocol.steps=16")
+    result = world.run()
+    assert world.chains.base.job.contracts["anchor"].is_settled
+    assert result.outcome == "completed"
+    assert [row["byzantine"] for row in result.removals] == [True, True]
+
+
+@pytest.mark.slow
+def test_both_engines_give_the_same_run() -> None:
+    worlds = [build_small(LOCAL, "protocol.steps=3", f"network.fidelity={kind}") for kind in ("event", "kernel")]
+    for world in worlds:
+        get_blocks_late(world, world.peers[0], 1.0)
+    assert len({world.run().trace_digest for world in worlds}) == 1
 
 
 def test_a_validator_is_shown_something_only_in_its_own_step() -> None:

@@ -2,11 +2,19 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass
+from typing import Protocol
 
-from simdfl.crypto.beacon import BeaconScheme
+from simdfl.crypto.beacon import BeaconScheme, RandomBeacon
 from simdfl.crypto.sharing import Dealing, Setting
-from simdfl.protocols.verified.job import Job
+
+
+class _Job(Protocol):
+    @property
+    def scheme(self) -> RandomBeacon: ...
+    @property
+    def transcripts(self) -> Mapping[tuple[int, int], bytes]: ...
 
 
 @dataclass(frozen=True)
@@ -31,7 +39,7 @@ class DealingView:
         The valid dealing, whose secrets the dealer knows.
     """
 
-    job: Job
+    job: _Job
     output: int
     context: bytes
     receivers: list[bytes]

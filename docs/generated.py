@@ -178,7 +178,7 @@ def run_columns() -> Iterator[str]:
 
 def sweep_columns() -> Iterator[str]:
     """Yield the tables of a sweep's folder."""
-    figures = {**columns.OUTCOME_COLUMNS, **columns.FIGURES, **columns.OVERHEAD_COLUMNS}
+    figures = {**columns.OUTCOME_COLUMNS, **columns.FIGURES, **columns.OVERHEAD_COLUMNS, **columns.RATIO_COLUMNS}
     yield from _columns("`runs`", columns.SWEEP_COLUMNS | figures)
     yield from _columns("`steps` of a sweep", columns.SWEEP_COLUMNS | columns.TABLES["steps"])
     yield from _columns("`points`", columns.POINT_COLUMNS)

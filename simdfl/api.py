@@ -39,6 +39,7 @@ def simulate(
     seed: int | None = None,
     baselines: bool = True,
     on_evaluation: Callable[[Any], object] | None = None,
+    twin: bool | None = None,
 ) -> Run:
     """Run a scenario with its baselines and return what it came to.
 
@@ -56,6 +57,9 @@ def simulate(
         Called in this process after each evaluation of the scenario, not of its baselines, with an object that
         has the columns of ``run.steps``: ``step``, ``accuracy``, ``loss`` and so on. If it returns True the run
         stops, with the outcome ``stopped``. What it raises, such as Optuna's ``TrialPruned``, is passed on.
+    twin : bool, optional
+        Whether to run the unverified twin afterwards, for ``run.overhead``. Unless given, it runs if the protocol
+        verifies and the job is not large, but not with ``baselines=False`` or `on_evaluation`.
 
     Returns
     -------
@@ -74,6 +78,7 @@ def simulate(
     """
     with held(signal.SIGINT):
         from simdfl.execution.scenarios import run_scenarios
+        from simdfl.execution.twin import run_twin
         from simdfl.scenario.given import load_given
     if on_evaluation is not None and not callable(on_evaluation):
         raise UserError(f"on_evaluation: got a {type(on_evaluation).__name__}; give a function of one argument")
@@ -84,9 +89,13 @@ def simulate(
         from simdfl.results.run import Finished, Run
         from simdfl.results.tables import collect
     started = perf_counter()
+    scenarios = {"main": loaded.scenario, **loaded.baselines}
+    if twin is None and (not baselines or on_evaluation is not None):
+        twin = False
     with _progress() as console:
-        results = run_scenarios({"main": loaded.scenario, **loaded.baselines}, console, None, on_evaluation)
-    return Run(collect(loaded, results, perf_counter() - started), Finished(loaded, results))
+        results = run_scenarios(scenarios, console, None, on_evaluation)
+        unverified = run_twin(scenarios, results, twin, perf_counter() - started, console)
+    return Run(collect(loaded, results, perf_counter() - started, unverified), Finished(loaded, results))
 
 
 def vary(
@@ -119,7 +128,8 @@ def vary(
     scheduler : str, optional
         The address of a Dask scheduler whose workers are to be used.
     **more
-        The other keys of a sweep file: ``zip``, ``twins`` and ``name``.
+        The other keys of a sweep file: ``one_at_a_time``, ``variants``, ``zip``, ``twins``,
+        ``unverified_twin`` and ``name``.
 
     Returns
     -------

@@ -53,6 +53,11 @@ def add_run(commands: Any) -> None:
     parser.add_argument("--resume", action="store_true", help="continue a run that was interrupted")
     parser.add_argument("--no-baselines", action="store_true", help="run only the scenario itself")
     parser.add_argument(
+        "--twin",
+        action=argparse.BooleanOptionalAction,
+        help="run the unverified twin, to measure overhead (default: for small jobs that verify)",
+    )
+    parser.add_argument(
         "--show", action="store_true", help="print the scenario with all default values, and stop"
     )
     parser.add_argument("--json-schema", action="store_true", help="print the scenarios' JSON Schema and stop")
@@ -89,6 +94,7 @@ def run(arguments: argparse.Namespace) -> int:
 
         from simdfl.execution.checkpoints import Checkpoints, checkpoint_folder
         from simdfl.execution.scenarios import run_scenarios
+        from simdfl.execution.twin import run_twin
         from simdfl.results.folder import check_target, default_folder, write_run
         from simdfl.results.next_steps import after_run, print_next_steps
         from simdfl.results.summary import print_summary
@@ -101,7 +107,9 @@ def run(arguments: argparse.Namespace) -> int:
     every = arguments.checkpoint_every or (RESUME_EVERY if arguments.resume else None)
     checkpoints = None if every is None else Checkpoints(checkpoint_folder(folder), every, arguments.resume)
     results = run_scenarios(scenarios, console, checkpoints)
-    tables = collect(loaded, results, time.perf_counter() - started)
+    wanted = False if arguments.twin is None and arguments.no_baselines else arguments.twin
+    twin = run_twin(scenarios, results, wanted, time.perf_counter() - started, console, checkpoints)
+    tables = collect(loaded, results, time.perf_counter() - started, twin)
     folder = write_run(folder, loaded, results, tables)
     if checkpoints is not None:
         checkpoints.discard()

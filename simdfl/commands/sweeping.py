@@ -34,6 +34,11 @@ def add_sweep(commands: Any) -> None:
     parser.add_argument("--workers", type=int, metavar="N", help="processes (default: one per GPU, or per core)")
     parser.add_argument("--scheduler", metavar="ADDRESS", help="use the Dask cluster there, e.g. tcp://host:8786")
     parser.add_argument("--dry-run", action="store_true", help="print the plan and stop")
+    parser.add_argument(
+        "--twin",
+        action=argparse.BooleanOptionalAction,
+        help="run unverified twins, to measure overhead (default: the sweep's key unverified_twin)",
+    )
     parser.add_argument("--json-schema", action="store_true", help="print the sweeps' JSON Schema and stop")
 
 
@@ -56,15 +61,16 @@ def sweep(arguments: argparse.Namespace) -> int:
         from rich.console import Console
 
         from simdfl.execution.forecast import plan_sentences
-        from simdfl.execution.sweep import check_folder, finished_runs, reuse_sentences, run_sweep
+        from simdfl.execution.sweep import check_folder, finished_runs, kept_entries, reuse_sentences, run_sweep
         from simdfl.execution.workers import default_count
         from simdfl.scenario.points import load_plan
-    plan = load_plan(arguments.sweep)
+    plan = load_plan(arguments.sweep).choosing_twin(arguments.twin)
     folder = Path(arguments.out or Path("sweeps") / plan.sweep.name)
     check_folder(folder, plan)
     console, workers = Console(), arguments.workers or default_count()
-    planned = plan_sentences(plan, finished_runs(folder, plan), None if arguments.scheduler else workers)
-    for sentence in [*planned, *reuse_sentences(folder, plan)]:
+    entries = kept_entries(folder, plan)
+    planned = plan_sentences(plan, finished_runs(folder, plan, entries), None if arguments.scheduler else workers)
+    for sentence in [*planned, *reuse_sentences(folder, plan, entries)]:
         console.print(sentence, soft_wrap=True, highlight=False, markup=False)
     if arguments.dry_run:
         return DONE
@@ -72,7 +78,9 @@ def sweep(arguments: argparse.Namespace) -> int:
         from simdfl.results.next_steps import after_sweep, print_next_steps
         from simdfl.results.sweep_sheets import print_study
         from simdfl.results.sweep_tables import collect_sweep, write_sweep
-    done = run_sweep(plan, folder, workers=workers, scheduler=arguments.scheduler, console=console)
+    done = run_sweep(
+        plan, folder, workers=workers, scheduler=arguments.scheduler, console=console, entries=entries
+    )
     tables = collect_sweep(plan, done)
     write_sweep(folder, tables)
     print_study(console, tables)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from simdfl.errors import on_one_line
 from simdfl.execution.sweep import Done
 from simdfl.plugins.protocols import SHIPPED, Traits
 from simdfl.scenario import Scenario
@@ -29,7 +30,7 @@ def work_of(scenario: Scenario) -> float:
 
 def estimate_s(plan: Plan, done: Mapping[str, Done], workers: int) -> float:
     """Return the wall time that is left: the shipped rates, corrected by the runs that are done."""
-    scenarios = {run.key: run.scenario for run in plan.runs}
+    scenarios = plan.jobs
     timed = {key: done[key]["wall_s"] for key in scenarios if key in done and done[key]["wall_s"]}
     factor = sum(timed.values()) / sum(work_of(scenarios[key]) for key in timed) if timed else 1.0
     left = [work_of(scenario) for key, scenario in scenarios.items() if key not in done]
@@ -41,7 +42,12 @@ def plan_sentences(plan: Plan, done: Mapping[str, Done], workers: int | None) ->
     keys = {run.key for run in plan.runs}
     left = len(keys) - len(keys & set(done))
     sentences = [f"{plan.sweep.name}: {len(keys)} runs, {len(keys) - left} of them done."]
-    if left and workers is not None:
+    if extra := plan.twins.extra:
+        sentences.append(f"Unverified twins, to measure overhead: {len(extra)} more; --no-twin leaves them out.")
+    if plan.refused:
+        first = f"The first: {on_one_line(plan.refused[0].reason)}"
+        sentences.append(f"{len(plan.refused)} of {plan.n_points} points cannot run, and are marked. {first}.")
+    if (left or extra.keys() - done.keys()) and workers is not None:
         basis = "the runs that are done" if done else "the rates this version ships with"
         time = format_duration(estimate_s(plan, done, workers))
         sentences.append(f"About {time} on {workers} processes, by {basis}.")

@@ -44,6 +44,7 @@ def run_jobs(
     scheduler: str | None = None,
     lost: Work | None = None,
     on_cpu: bool = False,
+    found: Mapping[str, Result] | None = None,
 ) -> dict[str, Result]:
     """Return ``work(job)`` of every job by its key, from `kept` where it is there already.
 
@@ -68,6 +69,8 @@ def run_jobs(
         start tries it again. Without it that is an error.
     on_cpu : bool
         Whether this machine's workers leave its accelerators alone.
+    found : mapping of str to dict, optional
+        What ``kept.find(jobs)`` gives, if that has been read already.
 
     Raises
     ------
@@ -75,7 +78,7 @@ def run_jobs(
         If the system ended a job's process twice and `lost` is not given.
     """
     kept = kept or Kept()
-    results = kept.find(jobs)
+    results = kept.find(jobs) if found is None else dict(found)
     missing = {key: job for key, job in jobs.items() if key not in results}
     if missing:
         with _bar(console, title, len(jobs), len(results)) as advance:

@@ -69,16 +69,14 @@ class Kept:
 
         Where `keys` map to scenarios, a new revision makes only those stale that it affects; elsewhere all.
         """
-        changed = cache(lambda sources: changed_sources(json.loads(sources)))
+        judged = cache(_judge_sources)  # most results have the same
         for key in keys:
             row = self._base.execute("SELECT result, sources FROM finished WHERE key = ?", (key,)).fetchone()
             if row is None or has_failed(result := json.loads(row[0])):
                 continue
-            job, sources = keys[key] if isinstance(keys, Mapping) else None, json.loads(row[1])
-            ours = _why_outdated(sources.get(REVISION, FIRST), job if isinstance(job, Scenario) else None, result)
-            modules = changed(json.dumps({path: at for path, at in sources.items() if path != REVISION}))
-            theirs = f"your code has changed ({', '.join(modules)})" if modules else ""
-            is_edited = sources.get("simdfl") != checkout_digest()
+            job = keys[key] if isinstance(keys, Mapping) else None
+            revision, theirs, is_edited = judged(row[1])
+            ours = _why_outdated(revision, job if isinstance(job, Scenario) else None, result)
             yield key, Entry(result, ours or theirs, bool(ours), is_edited)
 
     def keys(self) -> set[str]:
@@ -117,6 +115,15 @@ class Kept:
 def has_failed(result: Result) -> bool:
     """Return whether a result records a failure. It never counts as done: a file may have been missing."""
     return result.get("outcome") == FAILED
+
+
+def _judge_sources(text: str) -> tuple[str, str, bool]:
+    """Return a result's revision, what has changed in the user's code, and whether simdfl's source has."""
+    sources = json.loads(text)
+    revision = sources.pop(REVISION, FIRST)
+    modules = changed_sources(sources)
+    theirs = f"your code has changed ({', '.join(modules)})" if modules else ""
+    return revision, theirs, sources.get("simdfl") != checkout_digest()
 
 
 def _why_outdated(revision: str, scenario: Scenario | None, result: Result) -> str:

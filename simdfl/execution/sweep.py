@@ -20,6 +20,7 @@ from simdfl.execution.kept import FAILED, Entry, Kept
 from simdfl.releases.revisions import COMMITS, revisions
 from simdfl.scenario import Scenario
 from simdfl.scenario.points import Plan
+from simdfl.scenario.twin import TWIN
 from simdfl.support.folders import locked, write_whole
 
 if TYPE_CHECKING:
@@ -34,6 +35,7 @@ KILLED = "its worker process was ended twice, most often for lack of memory"
 
 Done = dict[str, Any]
 """``outcome``, ``reason``, ``protocol``, ``figures``, ``steps``, ``wall_s`` and ``environment`` of a run."""
+Entries = dict[str, Entry]
 
 
 def run_sweep(
@@ -43,8 +45,9 @@ def run_sweep(
     workers: int | None = None,
     scheduler: str | None = None,
     console: Console | None = None,
+    entries: Entries | None = None,
 ) -> dict[str, Done]:
-    """Run what is left of a sweep; return all its results by the keys of the plan's runs.
+    """Run what is left of a sweep; return all its results by the keys of the plan's jobs.
 
     Parameters
     ----------
@@ -53,6 +56,8 @@ def run_sweep(
         Where finished runs are found and kept; without it they are in memory only.
     workers, scheduler, console
         See :func:`~simdfl.execution.jobs.run_jobs`.
+    entries : dict, optional
+        The folder's :func:`kept_entries`, if they have been read already.
 
     Raises
     ------
@@ -63,20 +68,24 @@ def run_sweep(
     from simdfl.simulation.effects import check_effects
 
     check_effects({(run.point, run.run): run.scenario for run in plan.runs}.values())  # seeds do not matter
-    with open_folder(folder, plan) as kept:
+    if folder is not None and entries is None:
+        check_folder(folder, plan)
+        entries = kept_entries(folder, plan)
+    with open_folder(folder, plan, entries) as kept:
         datasets = dict.fromkeys(run.scenario.learning.dataset.name for run in plan.runs)
         for dataset in datasets if scheduler is None else ():
             with suppress(UserError):  # the runs that need it fail with this sentence, and the others run
                 download_dataset(dataset)
         return run_jobs(
             run_one,
-            {run.key: run.scenario for run in plan.runs},
+            plan.jobs,
             title=plan.sweep.name,
             kept=kept,
             console=console,
             workers=workers,
             scheduler=scheduler,
             lost=lambda scenario: failure(scenario.protocol.name, KILLED),
+            found={} if folder is None else finished_runs(folder, plan, entries),
         )
 
 
@@ -147,19 +156,20 @@ def check_folder(folder: Path, plan: Plan) -> None:
     raise WrongPlace(f"{folder}: holds {why}; choose another folder")
 
 
-def finished_runs(folder: Path, plan: Plan) -> dict[str, Done]:
-    """Return what is done of a sweep already, by key, writing nothing."""
-    return {key: entry.result for key, entry in _entries(folder, plan).items() if not entry.why_stale}
+def finished_runs(folder: Path, plan: Plan, entries: Entries | None = None) -> dict[str, Done]:
+    """Return what is done of a sweep already, by key, writing nothing; `entries` as for :func:`run_sweep`."""
+    entries = kept_entries(folder, plan) if entries is None else entries
+    return {key: entry.result for key, entry in entries.items() if not entry.why_stale}
 
 
-def reuse_sentences(folder: Path, plan: Plan) -> list[str]:
+def reuse_sentences(folder: Path, plan: Plan, entries: Entries | None = None) -> list[str]:
     """Return why kept results of a sweep are computed again, and what to know of those that are not."""
-    entries = _entries(folder, plan).values()
-    stale = Counter(entry.why_stale for entry in entries if entry.why_stale)
+    found = (kept_entries(folder, plan) if entries is None else entries).values()
+    stale = Counter(entry.why_stale for entry in found if entry.why_stale)
     sentences = [f"{count} finished runs are computed again: {why}." for why, count in stale.items()]
-    if any(entry.is_of_other_revision for entry in entries) and _tables(folder):
+    if any(entry.is_of_other_revision for entry in found) and _tables(folder):
         sentences.append(f"The former tables stay in {_former(folder)}.")
-    if any(entry.is_of_other_checkout and not entry.why_stale for entry in entries):
+    if any(entry.is_of_other_checkout and not entry.why_stale for entry in found):
         sentences.append(
             "Finished runs of an earlier state of simdfl are reused, as no correction since affects them; if "
             "edits of your own to simdfl change results, choose another folder."
@@ -167,14 +177,16 @@ def reuse_sentences(folder: Path, plan: Plan) -> list[str]:
     return [on_one_line(sentence) for sentence in sentences]
 
 
-def _entries(folder: Path, plan: Plan) -> dict[str, Entry]:
+def kept_entries(folder: Path, plan: Plan) -> Entries:
+    """Return all that a folder keeps of a sweep's jobs, stale or not, by key."""
     if not (folder / FINISHED).exists():
         return {}
     with Kept(folder / FINISHED) as kept:
-        entries = dict(kept.entries({run.key: run.scenario for run in plan.runs}))
-        others = kept.keys() - {run.key for run in plan.runs}
+        entries = dict(kept.entries(plan.jobs))
+        lacking = [run for run in plan.runs if run.outline and run.key not in entries]
+        others = kept.keys() - {run.key for run in plan.runs} if lacking else set()
     # What is kept under other keys was computed from other files, as the folder belongs to this plan.
-    lacking = [run for run in plan.runs if run.outline and run.key not in entries]
+    others = {key for key in others if not key.endswith(TWIN)}
     for run in lacking[: len(others)]:
         is_earlier = f"{run.outline}-{run.run}" in others
         entries[run.key] = Entry({}, BY_CONTENT if is_earlier else FILE_CHANGED, is_earlier, False)
@@ -189,16 +201,16 @@ def _former(folder: Path) -> Path:
     return folder / f"before-{revisions()[-1]}"
 
 
-def _keep_former_tables(folder: Path, plan: Plan) -> None:
+def _keep_former_tables(folder: Path, entries: Entries) -> None:
     """Copy the tables of another revision aside, once: this release cannot compute them again."""
-    if any(entry.is_of_other_revision for entry in _entries(folder, plan).values()):
+    if any(entry.is_of_other_revision for entry in entries.values()):
         for table in _tables(folder):
             if not (_former(folder) / table.name).exists():
                 _former(folder).mkdir(exist_ok=True)
                 write_whole(_former(folder) / table.name, table.read_bytes())
 
 
-def open_folder(folder: Path | None, plan: Plan) -> Kept:
+def open_folder(folder: Path | None, plan: Plan, entries: Entries | None = None) -> Kept:
     """Return the place for a sweep's results; its folder is made if it does not exist."""
     if folder is None:
         return Kept()
@@ -213,7 +225,7 @@ def open_folder(folder: Path | None, plan: Plan) -> Kept:
         with locked(folder):  # of two sweeps that start at once, the second must see the first one's marker
             check_folder(folder, plan)
             folder.mkdir(parents=True, exist_ok=True)
-            _keep_former_tables(folder, plan)
+            _keep_former_tables(folder, kept_entries(folder, plan) if entries is None else entries)
             write_whole(folder / MARKER, (json.dumps(facts, indent=2) + "\n").encode())
     except OSError as error:
         raise WrongPlace(f"{folder}: cannot be written ({error.strerror}); choose another folder") from error

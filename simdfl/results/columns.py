@@ -213,6 +213,8 @@ FIGURES = {
     "byzantine_removed": "of these, banned or ejected by the end",
     "honest_banned": "honest peers that were banned",
     "honest_unseated": "honest peers that were ejected, but not banned",
+    "honest_suspended": "honest peers that were suspended at least once",
+    "skipped_steps": "steps whose update was skipped, as too few gradients were included (verified)",
     "last_ban_s": "simulated time of the last ban, s; empty if nobody was banned",
     "last_ban_step": "training step of the last ban; empty if nobody was banned",
     "distinct_models": "most different states among honest peers after any step; 1 unless they diverge",
@@ -230,6 +232,22 @@ OVERHEAD_COLUMNS = {
     "overhead_bytes_ratio": "assurance_bytes as a share of the twin's gradient_bytes",
 }
 
+RATIO_COLUMNS = {
+    "target_loss": "test loss to reach: output.target_loss, else what the twin keeps from mid-run on, nats",
+    "target_accuracy": "test accuracy to reach instead, from output.target_accuracy",
+    "target_reached": "1 if the run reaches the target and keeps it, else 0; empty without a twin or a target",
+    "target_s": "simulated time until then, set-up included, s; empty if unreached",
+    "twin_target_s": "the same of the twin, s",
+    "time_to_target_ratio": "target_s over twin_target_s, which is also the ratio of rent",
+    "work_to_target_ratio": "busy machine-hours of an honest peer until the target, over the twin's",
+    "bytes_to_target_ratio": "bytes sent until the target, over the twin's",
+    "step_ratio": "step_s over the twin's",
+    "work_ratio": "gradient_work_s and extra_work_s, over the twin's",
+    "bytes_ratio": "all bytes sent in a step, over the twin's",
+    "fees_eth": "fees paid, whole run, ETH; the twin pays none",
+}
+"""Overhead against the twin on the same seed; empty unless both have completed."""
+
 POINT_COLUMNS = {
     "point": "which combination of the varied values, from 0; one column for each of them follows",
     "run": "main, or the twin's name",
@@ -242,6 +260,7 @@ UNITS = {
     "_per_step": "1",
     "_bytes": "byte",
     "_wei": "wei",
+    "_eth": "ETH",
     "_bps": "bit/s",
     "_share": "1",
     "_ratio": "1",

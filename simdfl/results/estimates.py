@@ -14,6 +14,7 @@ import pandas as pd
 from simdfl.results.cells import independent
 from simdfl.results.intervals import Interval, mean_interval
 from simdfl.results.measures import IN_REGRESSION, MORE_IS_BETTER, REGRESSION, possible
+from simdfl.results.overhead import IF_REACHED, target_words
 from simdfl.results.tables import SweepTables
 from simdfl.scenario.points import MAIN
 
@@ -26,11 +27,21 @@ def twin_of(runs: pd.DataFrame) -> str | None:
     return next((str(name) for name in runs["run"].unique() if name != MAIN), None)
 
 
+def target_of(runs: pd.DataFrame) -> str:
+    """Return the target of :func:`counted` runs in words."""
+    targets = runs.loc[runs["target_reached"].notna(), ["target_loss", "target_accuracy"]].drop_duplicates()
+    if len(targets) != 1:
+        return "the target loss" if targets["target_accuracy"].isna().all() else "the target"
+    loss, accuracy = (None if pd.isna(value) else float(value) for value in targets.iloc[0])
+    return target_words(loss, accuracy, "r2" in runs)
+
+
 def counted(tables: SweepTables) -> pd.DataFrame:
     """Return all runs, without figures where they did not complete, and with derived columns.
 
-    These are ``completed``, ``step_ratio`` and ``bytes_ratio`` (to the first twin on the same seed),
-    ``removed_share`` (of the Byzantine peers), ``honest_removed``, and in regression ``r2`` and ``test_loss``.
+    These are ``completed``, ``removed_share`` (of the Byzantine peers), ``honest_removed``, in regression ``r2``
+    and ``test_loss``, and in tables of earlier releases ``step_ratio`` and ``bytes_ratio``. A point has times and
+    ratios to the target only if all its completed seeds have, as the lucky ones would flatter it.
     """
     runs = tables.runs.copy(deep=False)
     runs.attrs = {}  # pandas would copy them for every group
@@ -45,7 +56,10 @@ def counted(tables: SweepTables) -> pd.DataFrame:
         runs["removed_share"] = runs["byzantine_removed"] / runs["byzantine"].where(runs["byzantine"] > 0)
     if {"honest_banned", "honest_unseated"} <= set(runs):
         runs["honest_removed"] = runs["honest_banned"] + runs["honest_unseated"]
-    if (twin := twin_of(runs)) is not None:
+    for column in runs.columns.intersection(list(IF_REACHED)):
+        lacking = (done & runs[column].isna()).groupby([runs["point"], runs["run"]]).transform("any")
+        runs[column] = runs[column].mask(lacking)
+    if (twin := twin_of(runs)) is not None and "step_ratio" not in runs:
         for ratio, parts in (("step_ratio", ["step_s"]), ("bytes_ratio", ["gradient_bytes", "assurance_bytes"])):
             if set(parts) <= set(runs):
                 own = runs[parts].sum(axis="columns", skipna=False)

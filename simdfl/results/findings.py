@@ -8,11 +8,13 @@ from typing import TYPE_CHECKING
 import pandas as pd
 
 from simdfl.results.cells import group_names, independent
-from simdfl.results.estimates import as_shown, counted, has_values, twin_of
+from simdfl.results.conditions import condition_cells, condition_findings
+from simdfl.results.estimates import as_shown, counted, has_values, target_of, twin_of
 from simdfl.results.intervals import differ
 from simdfl.results.measures import measure_of, number
 from simdfl.results.tables import SweepTables
 from simdfl.scenario.points import MAIN
+from simdfl.scenario.twin import TWIN
 
 if TYPE_CHECKING:
     from simdfl.results.intervals import Sample
@@ -24,6 +26,8 @@ MOST_NAMED = 3
 
 def findings(tables: SweepTables) -> list[str]:
     """Return sentences on failures, overhead, learning and robustness; settings differ only by :func:`differ`."""
+    if len(cells := condition_cells(tables)):
+        return condition_findings(cells)
     runs = counted(tables)
     keys = independent(runs, tables.keys)
     runs["setting"] = group_names(runs, keys) if keys else ""
@@ -32,6 +36,7 @@ def findings(tables: SweepTables) -> list[str]:
     [learned] = as_shown(runs, ["accuracy" if _samples(main, "accuracy") else "loss"])
     said = [
         _failures(runs, parts),
+        *_until_target(main, parts),
         *_overhead(runs, main),
         _span(main, learned, f"Final {measure_of(learned).name} is", " %" if learned == "accuracy" else ""),
         _against_twin(runs, learned),
@@ -109,15 +114,32 @@ def _failures(runs: pd.DataFrame, parts: pd.DataFrame) -> str:
     return f"{len(missed)} of {len(runs)} runs did not complete{where} and count in no mean.{among}{why}"
 
 
+def _until_target(main: pd.DataFrame, parts: pd.DataFrame) -> list[str]:
+    if "target_reached" not in main or main["target_reached"].isna().all():
+        return []
+    target, missed = target_of(main), main[main["target_reached"] == 0]
+    said = [_span(main, "time_to_target_ratio", f"Reaching {target} takes", " times the twin's time")]
+    if len(missed):
+        runs = f"{len(missed)} of {main['target_reached'].count()} runs"
+        said.append(f"In {runs}, {target} is unreached{_where(missed, parts)}.")
+    return said
+
+
 def _overhead(runs: pd.DataFrame, main: pd.DataFrame) -> list[str]:
     twin = twin_of(runs)
     if has_values(main, "step_ratio"):
         return [
-            _span(main, "step_ratio", f"Against the twin {twin}, a step takes", " times as long"),
+            _span(
+                main,
+                "step_ratio",
+                f"Against the {f'twin {twin}' if twin else TWIN}, a step takes",
+                " times as long",
+            ),
             _span(main, "bytes_ratio", "Peers send", " times the twin's bytes"),
         ]
     taken = _span(main, "step_s", "A step takes", " s")
-    why = "No twin was run" if twin is None else "No run and its twin both have a time per step"
+    was_run = twin is not None or has_values(main, "overhead_step_s")
+    why = "No twin was run" if not was_run else "No run and its twin both have a time per step"
     return [f"{taken} {why}, so overhead is not measured."] if taken else []
 
 

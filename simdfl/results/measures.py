@@ -26,6 +26,7 @@ MEASURES = {
     "attack_success": Measure("attack success", "%", 100.0),
     "byzantine_removed": Measure("Byzantine removed"),
     "honest_banned": Measure("honest banned"),
+    "time_to_target_ratio": Measure("time to target", "× twin"),
     "step_s": Measure("time of a step", "s"),
     "step_ratio": Measure("time of a step", "× twin"),
     "bytes_ratio": Measure("bytes sent", "× twin"),
@@ -51,6 +52,15 @@ FURTHER = {
     "byzantine": Measure("Byzantine in all"),
     "removed_share": Measure("Byzantine removed", "%", 100.0),
     "honest_unseated": Measure("honest ejected"),
+    "honest_suspended": Measure("honest suspended"),
+    "skipped_steps": Measure("updates skipped"),
+    "target_reached": Measure("target reached", "% of seeds", 100.0),
+    "target_s": Measure("time to target", "s"),
+    "twin_target_s": Measure("twin's time to target", "s"),
+    "work_to_target_ratio": Measure("busy machine-hours to target", "× twin"),
+    "bytes_to_target_ratio": Measure("bytes to target", "× twin"),
+    "work_ratio": Measure("busy machine-hours of a step", "× twin"),
+    "fees_eth": Measure("fees", "ETH"),
     "honest_removed": Measure("honest peers removed"),
     "last_ban_s": Measure("time of the last ban", "s"),
     "compute_s": Measure("computing", "s"),
@@ -81,13 +91,17 @@ SHARES = (
     "extra_work_share",
     "removed_share",
     "detection_probability",
+    "target_reached",
 )
 """Figures between 0 and 1, drawn from 0 to 100 %."""
 IN_REGRESSION = {"accuracy": "r2", "loss": "test_loss"}
 """The derived columns that are shown for these where targets are numbers: neither a share, nor in nats."""
 REGRESSION = "regression"
 """The attribute of ``runs`` that is present if all runs with a result are regressions."""
-MORE_IS_BETTER = ("accuracy", "r2", "byzantine_removed", "removed_share", "detection_probability", "steps")
+MORE_IS_BETTER = (
+    *("accuracy", "r2", "byzantine_removed", "removed_share", "detection_probability", "steps"),
+    "target_reached",
+)
 
 KEY_NAMES = {
     "adversaries": "attack",
@@ -131,6 +145,8 @@ def key_measure(key: str) -> Measure:
     >>> [key_measure(key).heading for key in ("network.uplink_mbps", "topology.name", "adversaries.1.count")]
     ['uplink, Mbit/s', 'topology', 'Byzantine peers (entry 2)']
     """
+    if key.startswith("variants."):  # the user's own name of an axis
+        return Measure(key.removeprefix("variants."))
     parts = [part for part in re.split(r"[.\[\]]", key) if part]
     path = [part for part in parts if not part.isdecimal()] or [key]
     entry = "".join(f" (entry {int(part) + 1})" for part in parts if part.isdecimal() and int(part))

@@ -35,6 +35,9 @@ class Run(TablesByName):
         The tables of the run. Amounts in wei are Python's integers, as they exceed 64 bits.
     figures : dict
         Everything about the run that is a single number, such as ``accuracy`` or ``step_s``.
+    overhead : dict
+        Ratios to the unverified twin, such as ``time_to_target_ratio`` and ``bytes_ratio``; None where a target
+        is unreached. Empty if no twin was run.
     baselines : dict of str to Run
         The runs that the scenario is compared with.
     digest : str
@@ -67,6 +70,7 @@ class Run(TablesByName):
             setattr(self, name, _with_amounts(tables.of(tables.main, name)))
         self.name: str = tables.title
         self.figures: dict[str, Any] = tables.figures(tables.main)
+        self.overhead: dict[str, Any] = tables.overhead
         self.digest: str = about["trace_digest"]
         self.head: str | None = about.get("head") or None
         self.outcome: str = about["outcome"]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from decimal import Context
 
+from simdfl.results.run_overhead import lead_sentence
 from simdfl.results.sheets import score
 from simdfl.results.tables import RunTables
 from simdfl.units import format_wei
@@ -23,8 +24,15 @@ def headline(tables: RunTables) -> str:
     return f"{setting['steps']} steps, {who}, seed {tables.provenance['seed']}; {about['outcome']}"
 
 
+def leading(tables: RunTables) -> list[str]:
+    """Return what stands before all tables: the overhead against the twin, where there is something to say."""
+    return list(
+        filter(None, [lead_sentence(tables.overhead, tables.about(tables.main), tables.traits(tables.main))])
+    )
+
+
 def sentences(tables: RunTables) -> list[str]:
-    """Return all that there is to say, the setting first and the notices last."""
+    """Return all else that there is to say, the setting first and the notices last."""
     makers = (
         setting_sentence,
         removal_sentence,

@@ -13,6 +13,7 @@ from typing import Any
 from contracts_model.court import HELD_BACK
 from simdfl.errors import on_one_line
 from simdfl.results.columns import RUN_COLUMNS, TABLES
+from simdfl.results.run_overhead import overhead_tiles
 from simdfl.results.tables import RunTables, short_name
 from simdfl.units import format_bytes, format_wei
 
@@ -98,11 +99,8 @@ def tiles(tables: RunTables) -> list[tuple[str, str]]:
     if figures["byzantine"]:
         found.append((f"{figures['byzantine_removed']} of {figures['byzantine']}", "Byzantine peers removed"))
         found.append((str(figures["honest_banned"] + figures["honest_unseated"]), "honest peers removed"))
-    sent = figures["assurance_bytes"] + figures["gradient_bytes"]
-    found.append(
-        (percent(figures["assurance_bytes"] / sent if sent else 0.0), "of the bytes are for verification")
-    )
-    found.append((percent(figures["validation_share"] or 0.0), "of the gradients are validations"))
+    if ratios := overhead_tiles(tables.overhead, figures):
+        return [*ratios, *found]
     found.append((_seconds(figures["step_s"]), "simulated time of a step"))
     if figures["gas"]:
         found.append((f"{figures['gas'] / 1e6:.3g} M", "gas a step"))

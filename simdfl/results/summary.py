@@ -15,7 +15,7 @@ from rich.table import Table
 from rich.text import Text
 
 from simdfl.results.html import render
-from simdfl.results.sentences import headline, sentences
+from simdfl.results.sentences import headline, leading, sentences
 from simdfl.results.sheets import Sheet, summary_sheets
 from simdfl.results.tables import RunTables
 
@@ -33,6 +33,8 @@ def print_summary(console: Console, tables: RunTables) -> None:
     """Print the whole summary."""
     console.print()
     console.print(Text.assemble((tables.title, "bold"), ": ", headline(tables)))
+    for sentence in leading(tables):
+        console.print(sentence, markup=False, highlight=False)
     for sheet in summary_sheets(tables):
         print_sheet(console, shortened(sheet))
     for sentence in sentences(tables):
@@ -129,5 +131,5 @@ def summary_html(tables: RunTables) -> str:
         name=tables.title,
         about=headline(tables),
         sheets=[shortened(sheet) for sheet in summary_sheets(tables)],
-        sentences=[*sentences(tables), *_hashes(tables)],
+        sentences=[*leading(tables), *sentences(tables), *_hashes(tables)],
     )

@@ -10,12 +10,14 @@ from typing import TYPE_CHECKING
 import pandas as pd
 
 from simdfl.results.cells import independent, short_names
+from simdfl.results.conditions import condition_cells, condition_findings
 from simdfl.results.environments import differences
-from simdfl.results.estimates import as_shown, counted, estimate, has_values
+from simdfl.results.estimates import as_shown, counted, estimate, has_values, target_of
 from simdfl.results.html import render
 from simdfl.results.intervals import LEVEL, Interval
 from simdfl.results.measures import MEASURES, PARTS, SHARES, Measure, key_measure, measure_of, number
 from simdfl.results.notices import sweep_notes
+from simdfl.results.overhead import IF_REACHED, TO_TARGET
 from simdfl.results.sheets import NONE, Sheet
 from simdfl.results.summary import has_room, print_sheet
 from simdfl.results.tables import SweepTables, each
@@ -25,11 +27,16 @@ if TYPE_CHECKING:
 
 __all__ = ["MEASURES", "SHARES", "Measure", "measure_of", "points_sheet", "print_study", "reasons", "study_html"]
 
-RESULTS = ("accuracy", "loss", "step_s", "step_ratio", "bytes_ratio", "simulated_s")
+RESULTS = ("accuracy", "loss", "time_to_target_ratio", "step_s", "step_ratio", "bytes_ratio", "simulated_s")
+UNREACHED = "unreached"
 DETAILS = {
+    "target": ("Overhead until the target", ("target_reached", "target_s", *TO_TARGET, "fees_eth")),
     "robustness": (
         "Robustness in numbers",
-        ("byzantine", "byzantine_removed", "honest_banned", "honest_unseated", "last_ban_s", "attack_success"),
+        (
+            *("byzantine", "byzantine_removed", "honest_banned", "honest_unseated", "honest_suspended"),
+            *("skipped_steps", "last_ban_s", "attack_success"),
+        ),
     ),
     "overhead": ("Overhead in numbers", ("overhead_step_s", *PARTS["overhead_step_s"])),
     "traffic": ("Traffic of a peer in a step", ("gradient_bytes", "assurance_bytes", *PARTS["assurance_bytes"])),
@@ -86,6 +93,8 @@ def sheet_of(tables: SweepTables, runs: pd.DataFrame, shown: Sequence[str], keys
     note = f"Means over {seeds} seeds, ± is the {100 * LEVEL:.0f} % interval." if seeds > 1 else "One seed."
     if any("[" in cell for row in rows for cell in row[len(keys) :]):
         note += " In brackets it is cut to the possible values."
+    if any(UNREACHED in row[len(keys) :] for row in rows):
+        note += f" Unreached: at least one seed ends short of {target_of(runs)}."
     if mixed := differences(tables.runs.attrs.get("environments", ())):
         note += f" The runs were computed with different arithmetic: {mixed}."
     if runs["completed"].all():
@@ -105,7 +114,12 @@ def _cells(runs: pd.DataFrame, shown: Sequence[str]) -> list[str]:
         values = [found[part].estimate for part in known]
         if total in found and known and math.isclose(sum(values), found[total].estimate, abs_tol=1e-9):
             means |= dict(zip([total, *known], rounded_with_total(values)))
-    return [_cell(found[column], means[column]) for column in shown]
+    missed = (
+        set(IF_REACHED) - {"twin_target_s"}
+        if "target_reached" in runs and (runs["target_reached"] == 0).any()
+        else ()
+    )
+    return [UNREACHED if column in missed else _cell(found[column], means[column]) for column in shown]
 
 
 def rounded_with_total(parts: Sequence[float]) -> list[str]:
@@ -159,7 +173,8 @@ def print_study(console: Console, tables: SweepTables) -> None:
         left_out = columns - len(sheet.headings)
         sheet = replace(sheet, note=f"{sheet.note} {left_out} more columns are left out for lack of room.")
     print_sheet(console, sheet)
-    for note in sweep_notes(tables.runs):
+    cells = condition_cells(tables)
+    for note in [*sweep_notes(tables.runs), *(condition_findings(cells) if len(cells) else ())]:
         console.print(note, markup=False, highlight=False)
 
 

@@ -6,6 +6,7 @@ import io
 import json
 import math
 from collections.abc import Iterable, Mapping
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -14,23 +15,35 @@ import pandas as pd
 from simdfl import __version__
 from simdfl.errors import cannot_write
 from simdfl.releases.old_names import COLUMNS
-from simdfl.results.columns import FIGURES, OUTCOME_COLUMNS, OVERHEAD_COLUMNS, SWEEP_COLUMNS, TABLES
+from simdfl.results.columns import (
+    FIGURES,
+    OUTCOME_COLUMNS,
+    OVERHEAD_COLUMNS,
+    RATIO_COLUMNS,
+    SWEEP_COLUMNS,
+    TABLES,
+)
 from simdfl.results.figures import overhead
 from simdfl.results.intervals import mean_interval, proportion_interval
 from simdfl.results.measures import REGRESSION
 from simdfl.results.notices import own_notices
+from simdfl.results.overhead import IF_REACHED, given_target, ratios
 from simdfl.results.spreadsheets import csv_bytes
 from simdfl.results.tables import SweepTables
 from simdfl.scenario import Scenario
 from simdfl.scenario.inert import inert_notices
-from simdfl.scenario.points import MAIN, Plan, PlannedRun
+from simdfl.scenario.points import Plan, PlannedRun
 from simdfl.support.folders import write_whole
 
 if TYPE_CHECKING:
     from simdfl.simulation.result import Row
 
 TEXTS = {"fees_wei", "trace_digest"}
-COUNTS = {"steps", "byzantine", "byzantine_removed", "honest_banned", "honest_unseated", "failed_transactions"}
+COUNTS = {
+    *("steps", "byzantine", "byzantine_removed", "honest_banned", "honest_unseated", "honest_suspended"),
+    *("skipped_steps", "failed_transactions"),
+}
+MEASURED = (*FIGURES, *OVERHEAD_COLUMNS, *RATIO_COLUMNS)
 DIGITS = 6
 """Significant digits of the figures in ``points.csv``; varied values keep all of theirs."""
 WHOLE_NUMBERS = "whole_numbers"
@@ -72,11 +85,11 @@ def write_sweep(folder: Path, tables: SweepTables) -> None:
 
 def runs_frame(plan: Plan, results: Mapping[str, Row]) -> pd.DataFrame:
     """Return one row per run: the varied values, the outcome and every figure."""
-    places = _places(plan)
-    rows = [place | _run_row(plan, index, results) for index, place in enumerate(places)]
+    rows = [place | _run_row(plan, index, results) for index, place in enumerate(_places(plan, plan.runs))]
+    rows = sorted([*rows, *_refused_rows(plan)], key=lambda row: row["point"])
     first = ["point", *plan.sweep.keys, "seed", "run", "protocol", *OUTCOME_COLUMNS]
-    frame = pd.DataFrame(rows, columns=[*first, *FIGURES, *OVERHEAD_COLUMNS])
-    for name in [*FIGURES, *OVERHEAD_COLUMNS]:
+    frame = pd.DataFrame(rows, columns=[*first, *MEASURED])
+    for name in MEASURED:
         frame[name] = frame[name].astype("str" if name in TEXTS else "Int64" if name in COUNTS else "float64")
     frame = _with_provenance(frame, plan)
     environments = (results[run.key].get("environment") for run in plan.runs)
@@ -110,10 +123,24 @@ def _run_row(plan: Plan, index: int, results: Mapping[str, Row]) -> Row:
         "notices": "\n".join(_notices(plan, index, results)),
         **figures,
     }
-    twin = plan.runs[index + 1] if plan.sweep.twins and run.run == MAIN else None  # the first one
-    if twin is not None and results[twin.key]["figures"] and result["figures"]:
-        row |= overhead(figures, results[twin.key]["figures"])
+    twin = results.get(plan.twins.of.get(run.key, ""))
+    if twin is not None and twin["figures"] and result["figures"]:
+        row |= overhead(figures, twin["figures"]) | ratios(result, twin, given_target(run.scenario.output))
+    if twin is not None and twin["outcome"] != "completed" and not plan.sweep.twins and twin is not result:
+        lacking = f"Overhead is not measured, as the unverified twin {twin['outcome']}: {twin['reason']}."
+        row["notices"] = f"{row['notices']}\n{lacking}".strip()
     return {key: "" if value is None and key in TEXTS else value for key, value in row.items()}
+
+
+def _refused_rows(plan: Plan) -> list[Row]:
+    """Return the rows of the points that cannot run, on the seeds and with the twins of all others."""
+    usual = [run for run in plan.runs if run.point == plan.runs[0].point]
+    runs = [replace(run, point=one.point, varied=one.varied) for one in plan.refused for run in usual]
+    reasons = {one.point: one.reason for one in plan.refused}
+    blank = dict.fromkeys(["protocol", "notices", "scenario_digest", *TEXTS], "")
+    return [
+        place | blank | {"outcome": "failed", "reason": reasons[place["point"]]} for place in _places(plan, runs)
+    ]
 
 
 def _notices(plan: Plan, index: int, results: Mapping[str, Row]) -> list[str]:
@@ -131,7 +158,7 @@ def steps_frame(plan: Plan, results: Mapping[str, Row]) -> pd.DataFrame:
     """Return one row per run and step."""
     rows = [
         place | {"protocol": results[run.key]["protocol"]} | step
-        for run, place in zip(plan.runs, _places(plan))
+        for run, place in zip(plan.runs, _places(plan, plan.runs))
         for step in results[run.key]["steps"]
     ]
     columns = ["point", *plan.sweep.keys, *[name for name in SWEEP_COLUMNS if name != "point"], *TABLES["steps"]]
@@ -141,8 +168,8 @@ def steps_frame(plan: Plan, results: Mapping[str, Row]) -> pd.DataFrame:
     return _with_provenance(frame, plan)
 
 
-def _places(plan: Plan) -> list[Row]:
-    """Return the columns that tell the runs of a plan apart, a row for each."""
+def _places(plan: Plan, runs: Iterable[PlannedRun]) -> list[Row]:
+    """Return the columns that tell some runs of a plan apart, a row for each."""
     as_text = {key for key in plan.sweep.keys if not _is_numeric(_values(plan, key))}
     return [
         {
@@ -151,12 +178,12 @@ def _places(plan: Plan) -> list[Row]:
             "seed": run.seed,
             "run": run.run,
         }
-        for run in plan.runs
+        for run in runs
     ]
 
 
 def _values(plan: Plan, key: str) -> list[Any]:
-    return [run.varied[key] for run in plan.runs]
+    return [run.varied[key] for run in plan.runs] + [one.varied[key] for one in plan.refused]
 
 
 def _is_numeric(values: list[Any]) -> bool:
@@ -180,7 +207,14 @@ def with_whole_numbers(frame: pd.DataFrame, keys: Iterable[str]) -> pd.DataFrame
 
 
 def _with_provenance(frame: pd.DataFrame, plan: Plan) -> pd.DataFrame:
-    known = {**SWEEP_COLUMNS, **OUTCOME_COLUMNS, **FIGURES, **OVERHEAD_COLUMNS, **TABLES["steps"]}
+    known = {
+        **SWEEP_COLUMNS,
+        **OUTCOME_COLUMNS,
+        **FIGURES,
+        **OVERHEAD_COLUMNS,
+        **RATIO_COLUMNS,
+        **TABLES["steps"],
+    }
     frame.attrs = {
         "sweep": plan.sweep.name,
         "sweep_digest": plan.digest,
@@ -197,7 +231,7 @@ def _with_provenance(frame: pd.DataFrame, plan: Plan) -> pd.DataFrame:
 
 def points_frame(tables: SweepTables) -> pd.DataFrame:
     """Return means over seeds with 95 % intervals, one row per point and run."""
-    known = [*FIGURES, *OVERHEAD_COLUMNS, *COLUMNS]
+    known = [*MEASURED, *COLUMNS]
     figures = [name for name in known if name in tables.runs and name not in TEXTS]
     rows, runs = [], tables.runs.copy(deep=False)
     runs.attrs = {}  # pandas would copy them in full for every column of every group
@@ -208,7 +242,8 @@ def points_frame(tables: SweepTables) -> pd.DataFrame:
         row: Row = {"point": point, **varied, "run": name, "seeds": len(group)}
         row |= {"completed": share.estimate, "completed_low": share.low, "completed_high": share.high}
         for figure in figures:
-            row |= _estimate(figure, completed[figure].dropna())
+            is_partial = figure in IF_REACHED and completed[figure].isna().any()  # the lucky seeds would flatter
+            row |= _estimate(figure, () if is_partial else completed[figure].dropna())
         rows.append(row)
     frame = pd.DataFrame(rows)
     return frame.dropna(axis="columns", how="all")

@@ -32,6 +32,7 @@ from simdfl.results.columns import RUN_COLUMNS, TABLES
 from simdfl.results.figures import run_figures
 from simdfl.results.migration import NOT_IN_V1, RUN_V1, completed, completed_runs, provenance_of_v1
 from simdfl.results.notices import own_notices
+from simdfl.results.run_overhead import measured, recovered
 from simdfl.scenario import Loaded, Scenario, scenario_digest
 from simdfl.scenario.load import read_text
 
@@ -133,14 +134,23 @@ class RunTables:
         others = [f"In {', '.join(runs)}: {notice}" for notice, runs in said.items()]
         return [*self.figures(self.main)["notices"], *others]
 
+    @cached_property
+    def overhead(self) -> dict[str, Any]:
+        """The main run's ratios to its twin, see :func:`~simdfl.results.run_overhead.measured`."""
+        stored: dict[str, Any] | None = self.provenance.get("overhead")
+        if stored is not None:
+            return stored
+        runs = {run: self.about(run) | {"steps": self.rows(run, "steps")} for run in self.runs}
+        return recovered(runs, self.traits(self.main).twin)
+
     def alone(self, run: str) -> RunTables:
         """Return what is known of one run without the others."""
         from pyarrow import compute
 
-        runs = {run: self.about(run)}
+        own = {"runs": {run: self.about(run)}, "identity": f"{self.provenance['identity']}/{run}", "overhead": {}}
         return replace(
             self,
-            provenance=self.provenance | {"runs": runs, "identity": f"{self.provenance['identity']}/{run}"},
+            provenance=self.provenance | own,
             tables={name: table.filter(compute.field("run") == run) for name, table in self.tables.items()},
         )
 
@@ -165,7 +175,9 @@ def each(frame: pd.DataFrame) -> Iterator[Any]:
     yield from frame.itertuples(index=False)
 
 
-def collect(loaded: Loaded, results: dict[str, RunResult], wall_s: float) -> RunTables:
+def collect(
+    loaded: Loaded, results: dict[str, RunResult], wall_s: float, twin: RunResult | str | None = None
+) -> RunTables:
     """Return the tables of a scenario that has just been run.
 
     Parameters
@@ -176,10 +188,12 @@ def collect(loaded: Loaded, results: dict[str, RunResult], wall_s: float) -> Run
         By the run's name: the scenario itself, then its baselines or none.
     wall_s : float
         Real time taken, for the provenance.
+    twin : RunResult or str, optional
+        What :func:`~simdfl.execution.twin.run_twin` has returned. Only the ratios to it are kept.
     """
-    return RunTables(
-        _provenance(loaded, results, wall_s), {name: _table(name, loaded, results) for name in TABLES}
-    )
+    overhead = measured(dict(zip(results, [loaded.scenario, *loaded.baselines.values()])), results, twin)
+    provenance = _provenance(loaded, results, wall_s) | {"overhead": overhead}
+    return RunTables(provenance, {name: _table(name, loaded, results) for name in TABLES})
 
 
 def _table(name: str, loaded: Loaded, results: dict[str, RunResult]) -> pa.Table:

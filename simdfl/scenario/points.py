@@ -5,8 +5,8 @@ from __future__ import annotations
 import hashlib
 import json
 import math
-from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from functools import cached_property
 from itertools import product
 from pathlib import Path
 from typing import Any
@@ -15,13 +15,15 @@ from simdfl.errors import UserError, nearest
 from simdfl.inputs.named_files import NamedFile, as_written, map_texts
 from simdfl.plugins.references import references_in
 from simdfl.releases.revisions import FIRST
+from simdfl.scenario.axes import Choice, axes_of
 from simdfl.scenario.content import content_of
-from simdfl.scenario.load import SHIPPED, Loaded, find_file, finish, read_text
+from simdfl.scenario.load import SHIPPED, find_file, finish, read_text
 from simdfl.scenario.locate import Tree, read_tree
 from simdfl.scenario.overrides import Change, apply, block_changes
 from simdfl.scenario.schema import NOT_DIGESTED, Scenario, content_digest, scenario_digest
 from simdfl.scenario.sections import Peers
 from simdfl.scenario.sweep import MAX_RUNS, Sweep, load_sweep
+from simdfl.scenario.twin import TWIN, is_own_twin, unverified_twin, wants_twin
 from simdfl.scenario.typed import canonical, tidy
 
 MAIN = "main"
@@ -67,16 +69,79 @@ class PlannedRun:
 
 
 @dataclass(frozen=True)
+class RefusedPoint:
+    """A combination of values that is no valid scenario, and why; the tables list its runs as failed."""
+
+    point: int
+    varied: Values
+    reason: str
+
+
+@dataclass(frozen=True)
+class Twins:
+    """The unverified twins of a sweep. They have no rows in its tables, and no part in its digest.
+
+    Parameters
+    ----------
+    of : dict of str to str
+        By the key of a run, the key of its twin: another run of the sweep, or one of `extra`.
+    extra : dict of str to Scenario
+        The twins that are run only for this, each once, by key.
+    """
+
+    of: dict[str, str]
+    extra: dict[str, Scenario]
+
+
+@dataclass(frozen=True)
 class Plan:
-    """All runs of a sweep in the order of its tables."""
+    """All runs of a sweep in the order of its tables, and the points that have none."""
 
     sweep: Sweep
     runs: tuple[PlannedRun, ...]
+    refused: tuple[RefusedPoint, ...] = ()
+
+    @cached_property
+    def twins(self) -> Twins:
+        """Return what each run's overhead is measured against: its first named twin, else the unverified one."""
+        if named := len(self.sweep.twins):
+            pairs = zip(self.runs[:: 1 + named], self.runs[1 :: 1 + named], strict=True)
+            return Twins({run.key: twin.key for run, twin in pairs}, {})
+        plain = {run.key for run in self.runs if is_own_twin(run.scenario)}
+        wanting = {run.key for run in self.runs if wants_twin(run.scenario, self.sweep.unverified_twin)}
+        if not wanting and len(plain) in (0, len({run.key for run in self.runs})):
+            return Twins({}, {})
+        twins = {run.key: unverified_twin(run.scenario) for run in self.runs}
+        digests = {key: scenario_digest(twin) for key, twin in twins.items()}
+        there = {digest: key for key, digest in digests.items() if key in plain}
+        lacking = {digest: key for key, digest in digests.items() if key in wanting and digest not in there}
+        there |= {digest: f"{digest}-{TWIN}" for digest in lacking}
+        of = {key: key if key in plain else there[digest] for key, digest in digests.items() if digest in there}
+        return Twins(of, {there[digest]: twins[key] for digest, key in lacking.items()})
+
+    @property
+    def jobs(self) -> dict[str, Scenario]:
+        """Return all that is to be run, by key."""
+        return {run.key: run.scenario for run in self.runs} | self.twins.extra
+
+    def choosing_twin(self, choice: bool | None) -> Plan:
+        """Return the plan with this ``unverified_twin`` in place of its file's, unless that is None.
+
+        Raises
+        ------
+        UserError
+            If the sweep names its twins.
+        """
+        if choice is None:
+            return self
+        if self.sweep.twins:
+            raise UserError("--twin and --no-twin have no effect, as the sweep lists twins; change that list")
+        return replace(self, sweep=self.sweep.model_copy(update={"unverified_twin": choice}))
 
     @property
     def n_points(self) -> int:
         """Return how many combinations of values there are."""
-        return 1 + self.runs[-1].point
+        return 1 + max([self.runs[-1].point, *(one.point for one in self.refused)])
 
     @property
     def digest(self) -> str:
@@ -94,7 +159,7 @@ def load_plan(path: str | Path) -> Plan:
     Raises
     ------
     UserError
-        For every mistake in the file, in its scenario, or in any combination of values.
+        For every mistake in the file, in its scenario, or in a value that runs in no combination.
     """
     path = find_file(path, SHIPPED / "sweeps")
     sweep, tree = load_sweep(path)
@@ -108,10 +173,7 @@ def make_plan(sweep: Sweep, tree: Tree, path: Path) -> Plan:
     tidy(base)
     _check_twins(sweep, tree, base)
     _check_count(sweep, tree)
-    runs: list[PlannedRun] = []
-    for point, changes in enumerate(_points(sweep, tree)):
-        runs += _runs(sweep, tree, base, point, changes)
-    return Plan(sweep, tuple(runs))
+    return _combine(sweep, tree, base, axes_of(sweep, tree))
 
 
 def _base(sweep: Sweep, tree: Tree, path: Path) -> Tree:
@@ -143,6 +205,7 @@ def _check_twins(sweep: Sweep, tree: Tree, base: Tree) -> None:
 
 def _check_count(sweep: Sweep, tree: Tree) -> None:
     points = math.prod(len(values) for values in sweep.grid.values()) * (sweep.samples or 1)
+    points *= math.prod(map(len, sweep.variants.values())) * (1 + sum(map(len, sweep.one_at_a_time.values())))
     points *= math.prod(len(next(iter(block.values()))) for block in sweep.zip if block)
     runs = points * max(1, len(sweep.seeds)) * (1 + len(sweep.twins))
     if runs > MAX_RUNS:
@@ -151,56 +214,46 @@ def _check_count(sweep: Sweep, tree: Tree) -> None:
         )
 
 
-def _points(sweep: Sweep, tree: Tree) -> Iterator[list[Change]]:
-    """Yield the changes of every combination: grid, then zip, then draws, the last varying fastest."""
-    axes: list[list[list[Change]]] = [
-        [[_change(tree, ("grid", key), index, value)] for index, value in enumerate(values)]
-        for key, values in sweep.grid.items()
-    ]
-    for number, block in enumerate(sweep.zip):
-        rows = zip(*block.values(), strict=True)
-        axes.append(
-            [
-                [_change(tree, ("zip", number, key), index, value) for key, value in zip(block, row)]
-                for index, row in enumerate(rows)
-            ]
-        )
-    if sweep.random:
-        axes.append([_sample(sweep, tree, sample) for sample in range(sweep.samples or 0)])
-    for combination in product(*axes):
-        yield [change for changes in combination for change in changes]
+def _combine(sweep: Sweep, tree: Tree, base: Tree, axes: list[list[Choice]]) -> Plan:
+    """Return the runs of all combinations, the last axis varying fastest.
+
+    A combination that is no valid scenario is marked if each of its choices runs in another one. A choice that
+    never runs is a mistake in the file.
+    """
+    runs: list[PlannedRun] = []
+    refused: list[tuple[tuple[Choice, ...], RefusedPoint]] = []
+    running: set[Choice] = set()
+    for point, choices in enumerate(product(*axes)):
+        here = Tree(_copy(base.value), dict(base.origins))
+        apply(here, [change for choice in choices for change in choice.changes])
+        tidy(here)
+        varied = {key: value for choice in choices for key, value in _columns(choice, here).items()}
+        try:
+            runs += _runs(sweep, tree, here, point, varied)
+        except UserError as error:
+            refused.append((choices, RefusedPoint(point, varied, str(error))))
+        else:
+            running.update(choices)
+    for choices, one in refused:
+        if not runs or not running.issuperset(choices):
+            raise _with_values(one, tree)
+    return Plan(sweep, tuple(runs), tuple(one for _, one in refused))
 
 
-def _sample(sweep: Sweep, tree: Tree, sample: int) -> list[Change]:
-    """Return one draw of all distributions; a new key or sample disturbs no other."""
-    from simdfl.rng import Rng  # it needs numpy, which other plans do without
-
-    rng = Rng(sweep.draw_seed)
-    return [
-        _change(tree, ("random", key), 0, draw.quantile(float(rng.stream("sweep", key, sample).random())))
-        for key, draw in sweep.random.items()
-    ]
+def _columns(choice: Choice, here: Tree) -> Values:
+    """Return what stands for a choice in the tables."""
+    if choice.names:
+        return choice.names
+    return {".".join(map(str, one.path)): canonical(here.value, one.path, one.value) for one in choice.changes}
 
 
-def _change(tree: Tree, where: tuple[str | int, ...], index: int, value: Any) -> Change:
-    """Return the change to one of a key's values; messages show where the value was written."""
-    origin = tree.origin((*where, index)).inside(where[:-1])
-    return Change(tuple(str(where[-1]).split(".")), _plain(value), origin)
-
-
-def _runs(sweep: Sweep, tree: Tree, base: Tree, point: int, changes: list[Change]) -> list[PlannedRun]:
+def _runs(sweep: Sweep, tree: Tree, here: Tree, point: int, varied: Values) -> list[PlannedRun]:
     """Return the runs of one combination, by seed, the twins after their scenario."""
-    here = Tree(_copy(base.value), dict(base.origins))
-    apply(here, changes)
-    tidy(here)
-    varied = {
-        ".".join(map(str, change.path)): canonical(here.value, change.path, change.value) for change in changes
-    }
     runs = []
     for index, seed in enumerate(sweep.seeds or (None,)):
         if seed is not None:
             apply(here, [Change(("seed",), seed, tree.origin(("seeds", index)).inside(("seeds",)))])
-        loaded = _finish(here, sweep, tree, varied)
+        loaded = finish(here, "sweep", sweep.twins)
         for run, scenario in {MAIN: loaded.scenario, **loaded.baselines}.items():
             digest, outline = scenario_digest(scenario), _outline(scenario, here)
             runs.append(PlannedRun(point, varied, loaded.scenario.seed, run, scenario, digest, outline))
@@ -217,23 +270,13 @@ def _outline(scenario: Scenario, tree: Tree) -> str:
     return content_digest(map_texts(content, as_written))
 
 
-def _finish(here: Tree, sweep: Sweep, tree: Tree, varied: Values) -> Loaded:
-    """Check one combination; a mistake outside the sweep file names the combination as well."""
-    try:
-        return finish(here, "sweep", sweep.twins)
-    except UserError as error:
-        own = tree.origin(()).source.rpartition(":")[0]
-        if not varied or str(error).startswith(f"{own}:"):
-            raise
-        values = ", ".join(f"{key}={value}" for key, value in varied.items())
-        raise UserError(f"{error} (with {values})") from None
-
-
-def _plain(value: Any) -> Any:
-    """Return a value with lists in place of tuples."""
-    if isinstance(value, dict):
-        return {key: _plain(item) for key, item in value.items()}
-    return [_plain(item) for item in value] if isinstance(value, (list, tuple)) else value
+def _with_values(refused: RefusedPoint, tree: Tree) -> UserError:
+    """Return the mistake of a combination; one outside the sweep file names the combination as well."""
+    own = tree.origin(()).source.rpartition(":")[0]
+    if not refused.varied or refused.reason.startswith(f"{own}:"):
+        return UserError(refused.reason)
+    values = ", ".join(f"{key}={value}" for key, value in refused.varied.items())
+    return UserError(f"{refused.reason} (with {values})")
 
 
 def _copy(value: Any) -> Any:

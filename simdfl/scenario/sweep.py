@@ -1,13 +1,14 @@
 """Sweep files: one scenario, and what varies in it.
 
-A sweep's points are all combinations of the lists under ``grid``, the rows of every block under ``zip`` and the
-draws under ``random``; every point runs on every seed, with its twins.
+A sweep's points are all combinations of the conditions under ``one_at_a_time``, the named ``variants``, the lists
+under ``grid``, the rows of every block under ``zip`` and the draws under ``random``; every point runs on every
+seed, with its twins.
 """
 
 from __future__ import annotations
 
 import json
-from collections import Counter
+from collections.abc import Iterator
 from functools import cache
 from pathlib import Path as FilePath
 from typing import Annotated, Any
@@ -34,11 +35,27 @@ OWN_KEYS = {
     "baselines": "list baselines to run under twins",
 }
 """Keys of a scenario that a sweep must not vary, and what to do instead."""
+TARGETS = {("output", "target_loss"), ("output", "target_accuracy")}
+"""Exceptions from these."""
+CONDITION, FACTOR, BASE = "condition", "factor", "base"
+"""The columns that ``one_at_a_time`` gives, and what both hold where nothing is changed."""
+VARIANTS = "variants"
 SCENARIO_KEYS = {"protocol", "peers", "learning", "adversaries", "topology", "network"}
 """Sections that a scenario has and a sweep has not."""
 MAX_RUNS = 100_000
 
 Values = Annotated[tuple[Any, ...], Field(min_length=1, strict=False)]
+Named = Annotated[dict[str, Params], Field(min_length=1)]
+
+
+def _check_levels(value: Any) -> Any:
+    """Refuse the levels of a factor in one sentence, where pydantic would have one for either form."""
+    if not value or not isinstance(value, dict | list | tuple):
+        raise mistake("allowed is a list of values for this key, or a mapping from names to changes")
+    for name, changes in value.items() if isinstance(value, dict) else ():
+        if not isinstance(name, str) or not isinstance(changes, dict):
+            raise mistake("allowed is a name with its changes, such as slow: {network.latency_ms: 300}", (name,))
+    return value
 
 
 class SeedRange(Section):
@@ -68,6 +85,16 @@ class Sweep(Section):
     description: str = Field(default="", description="What the sweep shows, for a reader.")
     base: str | Params = Field(description="The scenario: its name, its keys, or its path from the sweep file.")
     set: Params = Field(default_factory=dict, description="Changes to the scenario in all runs.")
+    one_at_a_time: dict[str, Annotated[Values | Named, BeforeValidator(_check_levels)]] = Field(
+        default_factory=dict,
+        description=(
+            "Factors that vary alone, beside the unchanged scenario: values by key path, or named changes by "
+            "the factor's name."
+        ),
+    )
+    variants: dict[str, Named] = Field(
+        default_factory=dict, description="Named changes by the name of an axis; all combinations are run."
+    )
     grid: dict[str, Values] = Field(
         default_factory=dict, description="Values by key path of the scenario; all combinations are run."
     )
@@ -90,11 +117,19 @@ class Sweep(Section):
         strict=False,
         description="Baselines of the scenario to run with every point; overhead is against the first.",
     )
+    unverified_twin: bool | None = Field(
+        default=None,
+        description=(
+            "Without twins, whether to measure overhead against plain all-reduce; null: for protocols that "
+            "verify, unless the job is large."
+        ),
+    )
 
     @property
     def keys(self) -> list[str]:
-        """Return the key paths that vary, in the order of the file."""
-        return [*self.grid, *(key for block in self.zip for key in block), *self.random]
+        """Return the columns that tell points apart: those of named changes, and the key paths that vary."""
+        named = [*[CONDITION, FACTOR] * bool(self.one_at_a_time), *(f"{VARIANTS}.{a}" for a in self.variants)]
+        return [*named, *self.grid, *(key for block in self.zip for key in block), *self.random]
 
     @model_validator(mode="after")
     def _check(self) -> Sweep:
@@ -109,6 +144,10 @@ class Sweep(Section):
             raise mistake(f"needs {there} beside it; add {there} or remove {here}", (here,))
         if self.draw_seed != 1 and not self.random:
             raise mistake("seeds the draws under random, and there are none; use seeds", ("draw_seed",))
+        if self.twins and self.unverified_twin:
+            raise mistake("overhead is against the first of twins; keep one of these keys", ("unverified_twin",))
+        if BASE in self.one_at_a_time:
+            raise mistake("this name is kept for the unchanged scenario; choose another", ("one_at_a_time", BASE))
         repeated = first_repeated(self.seeds)
         if repeated is not None:
             raise mistake(f"seed {self.seeds[repeated]} stands twice; keep one", ("seeds", repeated))
@@ -119,20 +158,44 @@ def _meant(key: str) -> Path:
     return respelled({}, tuple(key.split(".")))
 
 
+def _keys_in(changes: Params, where: Path, above: str = "") -> Iterator[tuple[Path, str]]:
+    """Yield the key paths that a block of changes sets, dotted or nested, with where they are written."""
+    for key, value in changes.items():
+        if isinstance(value, dict) and value:
+            yield from _keys_in(value, (*where, key), f"{above}{key}.")
+        else:
+            yield (*where, key), f"{above}{key}"
+
+
+def _keys_by_axis(sweep: Sweep) -> Iterator[list[tuple[Path, str]]]:
+    """Yield groups of varied keys; a key may stand twice in a group, as no point has both of its values."""
+    conditions: list[tuple[Path, str]] = []
+    for factor, levels in sweep.one_at_a_time.items():
+        if not isinstance(levels, dict):
+            conditions.append((("one_at_a_time", factor), factor))
+            continue
+        conditions += [key for name in levels for key in _keys_in(levels[name], ("one_at_a_time", factor, name))]
+    yield conditions
+    for axis, variants in sweep.variants.items():
+        yield [key for name in variants for key in _keys_in(variants[name], (VARIANTS, axis, name))]
+    yield from ([(("grid", key), key)] for key in sweep.grid)
+    yield from ([(("zip", index, key), key)] for index, block in enumerate(sweep.zip) for key in block)
+    yield from ([(("random", key), key)] for key in sweep.random)
+
+
 def check_keys(sweep: Sweep) -> None:
     """Refuse keys that a sweep must not vary, and keys that vary twice."""
-    places: list[tuple[Path, str]] = [(("set", key), key) for key in sweep.set]
-    varied: list[tuple[Path, str]] = [(("grid", key), key) for key in sweep.grid]
-    varied += [(("zip", index, key), key) for index, block in enumerate(sweep.zip) for key in block]
-    varied += [(("random", key), key) for key in sweep.random]
-    for path, key in places + varied:
+    axes = list(_keys_by_axis(sweep))
+    for path, key in [*_keys_in(sweep.set, ("set",)), *(key for axis in axes for key in axis)]:
         cure = OWN_KEYS.get(str(_meant(key)[0]))
-        if cure is not None:
+        if cure is not None and _meant(key) not in TARGETS:
             raise mistake(f"{key} cannot vary here; {cure}", path)
-    counts = Counter(_meant(key) for _, key in varied)
-    for path, key in reversed(varied):
-        if counts[_meant(key)] > 1:
-            raise mistake(f"{key} varies twice; keep one", path)
+    seen: set[Path] = set()
+    for axis in axes:
+        for path, key in axis:
+            if _meant(key) in seen:
+                raise mistake(f"{key} varies twice; keep one", path)
+        seen |= {_meant(key) for _, key in axis}
 
 
 @cache

@@ -225,6 +225,7 @@ def summarise(world: World, steps: list[Row]) -> dict[str, Any]:
     peers: list[Any] = world.peers
     return {
         "steps": len(steps),
+        "skipped_steps": skipped_steps(world),
         "step_s": step_s,
         **time_split(world, steps, step_s),
         "gradients_per_step": gradients / done,
@@ -249,6 +250,14 @@ def summarise(world: World, steps: list[Row]) -> dict[str, Any]:
         "device": device_name(),
         "notices": world.notices,
     }
+
+
+def skipped_steps(world: World) -> int | None:
+    """Return how many steps included too few gradients for an update; None where no contract decides that."""
+    if world.chain is None:
+        return None
+    counted = world.chain.history.counted
+    return sum(not counted[step] for step in world.observer.steps if step in counted)
 
 
 def raised_bids(chain: Blockchain, peers: list[Any]) -> int:

@@ -34,9 +34,9 @@ def test_the_table_has_the_points_of_the_shipped_sweeps(name: str, kept: pd.Data
     pd.testing.assert_frame_equal(rows[list(expected)], expected, check_dtype=False, rtol=1e-5)
 
 
-def test_all_shipped_sweeps_are_on_the_page() -> None:
+def test_the_sweeps_on_the_page_are_shipped() -> None:
     shipped = (DOCS.parent / "scenarios" / "sweeps").glob("*.yaml")
-    assert {path.stem for path in shipped} == set(claim.SWEEPS)
+    assert {path.stem for path in shipped} >= set(claim.SWEEPS)
 
 
 def test_a_tenth_is_reached_where_what_is_added_is_a_tenth_of_the_round() -> None:

@@ -25,7 +25,7 @@ from simdfl.units import ETHER
 
 
 def plan_of(grid):
-    return plan_given("quick", {"name": "made_up", "grid": grid, "seeds": 1})
+    return plan_given("quick", {"name": "made_up", "grid": grid, "seeds": 1, "unverified_twin": False})
 
 
 def done(scenario, **more):
@@ -121,7 +121,7 @@ def test_tables_that_find_no_room_are_a_mistake(tmp_path, monkeypatch):
 
 
 def test_every_command_reports_a_full_disk_in_one_sentence(monkeypatch, capsys):
-    monkeypatch.setattr(cli, "matrix", no_room)
+    monkeypatch.setattr("simdfl.commands.studying.matrix", no_room)
     assert cli.main(["matrix"]) == 2
     assert capsys.readouterr().err.count("\n") == 1
 

@@ -13,6 +13,7 @@ from matplotlib.ticker import MaxNLocator
 from simdfl.results.cells import group_names, is_quantity, short_names
 from simdfl.results.estimates import as_shown, counted, estimate
 from simdfl.results.measures import IN_REGRESSION, MORE_IS_BETTER, SHARES, key_measure, measure_of, number
+from simdfl.results.overhead import TO_TARGET
 from simdfl.results.report.drawing import TIME_AXIS, line_look, mark_attack, number_powers
 from simdfl.results.sweep_tables import ATTACK_STARTS
 from simdfl.results.tables import SweepTables
@@ -76,7 +77,7 @@ def draw_points(axes: Axes, points: pd.DataFrame, column: str, wide: bool, row: 
         axes.set_xlim(-0.5, len(ticks) - 0.5)
     if column in SHARES:
         axes.set_ylim(0.0, 100.0)
-    elif column in ("step_ratio", "bytes_ratio"):
+    elif column in ("step_ratio", "work_ratio", "bytes_ratio", *TO_TARGET):
         axes.axhline(1.0, color="#55555f", linewidth=0.8)
     elif column == "honest_removed":
         axes.set_ylim(0.0, max(1.0, 1.05 * points["high"].max()))

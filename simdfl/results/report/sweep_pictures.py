@@ -14,9 +14,11 @@ from matplotlib.figure import Figure
 from scipy import stats
 
 from simdfl.results.cells import group_names, independent, is_quantity, short_names
+from simdfl.results.conditions import condition_cells
 from simdfl.results.estimates import as_shown, counted, estimates, has_values, twin_of, worst_of
 from simdfl.results.intervals import LEVEL
 from simdfl.results.measures import key_measure, measure_of, number
+from simdfl.results.report.condition_pictures import accuracy_picture, conditions_picture
 from simdfl.results.report.drawing import Picture, canvas, label, legend, line_look, number_powers, stack
 from simdfl.results.report.sweep_axes import (
     MOST_LINES,
@@ -50,6 +52,11 @@ MEANS = (
 
 def sweep_pictures(tables: SweepTables) -> list[Picture]:
     """Return all figures of a sweep's report that have something to show; the first shows its findings."""
+    made: tuple[Picture | None, ...]
+    if len(cells := condition_cells(tables)):  # its conditions lie on no common axis
+        learned = None if "r2" in counted(tables) else accuracy_picture(cells)
+        made = (conditions_picture(cells), learned, time_picture(tables))
+        return [picture for picture in made if picture is not None]
     made = (
         findings_picture(tables),
         time_picture(tables),

@@ -12,7 +12,7 @@ from simdfl.results.notices import sweep_notes
 from simdfl.results.report.drawing import Picture, report_style
 from simdfl.results.report.run_pictures import run_pictures
 from simdfl.results.report.sweep_pictures import sweep_pictures
-from simdfl.results.sentences import headline, sentences
+from simdfl.results.sentences import headline, leading, sentences
 from simdfl.results.sheets import all_sheets, tiles
 from simdfl.results.sweep_sheets import report_sheets
 from simdfl.results.tables import RunTables, SweepTables, read_folder, reading
@@ -75,7 +75,7 @@ def render_run(tables: RunTables, pictures: list[Picture]) -> str:
         name=tables.title,
         about=headline(tables),
         findings=[],
-        sentences=sentences(tables),
+        sentences=[*leading(tables), *sentences(tables)],
         tiles=tiles(tables),
         pictures=pictures,
         sheets=all_sheets(tables),

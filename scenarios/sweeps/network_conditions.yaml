@@ -1,0 +1,55 @@
+# yaml-language-server: $schema=../sweep.schema.json
+name: network_conditions
+description: >-
+  Overhead and robustness of four ways to train, with 0, 15 and 30 % Byzantine peers, as latency, bandwidth, packet
+  loss, churn, stragglers, a partition and the topology vary one at a time.
+base: ../cross_silo.yaml
+seeds: 3
+
+one_at_a_time:
+  # Of every access link, the server's aside; a message between two peers crosses two.
+  latency:
+    +150 ms: {network.access_latency_ms: 150}
+    +1 s: {network.access_latency_ms: 1000}
+  bandwidth:
+    100 Mbit/s: {network.uplink_mbps: 100, network.downlink_mbps: 100}
+    20 Mbit/s: {network.uplink_mbps: 20, network.downlink_mbps: 20}
+    # Deadlines are chosen for the links at the start.
+    drops to 20 Mbit/s: {network.schedule: [{at_s: 300, scale_bandwidth: 0.02}]}
+  packet loss:
+    5 %: {network.loss: 0.05}
+    30 %: {network.loss: 0.3}
+  # Six peers go offline in turn, each for this long.
+  churn:
+    45 s:
+      peers.table: {peer: [0, 1, 2, 3, 4, 5], offline: [200-245, 350-395, 500-545, 650-695, 800-845, 950-995]}
+    10 min:
+      peers.table: {peer: [0, 1, 2, 3, 4, 5], offline: [200-800, 350-950, 500-1100, 650-1250, 800-1400, 950-1550]}
+  # Three honest peers slow down in the fourth round.
+  stragglers:
+    3 × slower: {faults: [{name: straggler, count: 3, start_step: 3, params: {factor: 3}}]}
+    12 × slower: {faults: [{name: straggler, count: 3, start_step: 3, params: {factor: 12}}]}
+  # Six peers are cut off from the other seven. Both sides still reach the chain, or the server.
+  partition:
+    1 min: {network.schedule: [{at_s: 300, for_s: 60, split: [[0, 1, 2, 3, 4, 5]]}]}
+    15 min: {network.schedule: [{at_s: 300, for_s: 900, split: [[0, 1, 2, 3, 4, 5]]}]}
+  # The base is a random regular graph.
+  topology:
+    ring: {topology.name: ring}
+    small world: {topology: {name: watts_strogatz, params: {degree: 6}}}
+    scale-free: {topology: {name: barabasi_albert, params: {links: 3}}}
+    by region: {topology.name: regions}
+
+variants:
+  training:
+    verified: {}
+    all-reduce: {protocol.name: all_reduce}
+    robust gossip:
+      protocol: {name: gossip_sgd, rule.name: adaptive_self_centred_clip, gossip.order: adapt_then_combine}
+    trusted server:
+      protocol: {name: parameter_server, rule: {name: nnm, then.name: trimmed_mean}}
+  # Two and four of thirteen peers send their update times -5 from the third round on.
+  Byzantine:
+    0 %: {}
+    15 %: {adversaries: [{name: sign_flip, fraction: 0.15, start_step: 2, params: {scale: 5}}]}
+    30 %: {adversaries: [{name: sign_flip, fraction: 0.3, start_step: 2, params: {scale: 5}}]}

@@ -1,0 +1,134 @@
+"""A sweep that varies conditions one at a time: what each costs, and under which ones training breaks.
+
+Its other keys tell the *arms* that meet every condition: the first is their ``subject``, such as a protocol, and
+the rest their ``level``, such as a share of attackers.
+"""
+
+from __future__ import annotations
+
+import pandas as pd
+
+from simdfl.errors import on_one_line
+from simdfl.results.cells import group_names, independent, short_names
+from simdfl.results.estimates import counted, estimate, target_of
+from simdfl.results.measures import key_measure, number
+from simdfl.results.overhead import TO_TARGET
+from simdfl.results.tables import SweepTables
+from simdfl.scenario.points import MAIN
+from simdfl.scenario.sweep import BASE, CONDITION, FACTOR, VARIANTS
+
+RATIO = TO_TARGET[0]
+MEANS = (
+    *("twin_target_s", *TO_TARGET, "step_ratio", "bytes_ratio", "fees_eth", "accuracy"),
+    *("byzantine", "byzantine_removed", "last_ban_step"),
+)
+"""Columns whose means are over completed seeds."""
+HARMS = ("honest_suspended", "honest_banned", "honest_unseated", "skipped_steps")
+"""Columns whose means include aborted runs, which have the most of them."""
+BREAKS = {"failed": "cannot run", "aborted": "aborts", "unreached": "misses the target"}
+"""Ways to break, the gravest first: the column that counts seeds, and the words."""
+MOST_NAMED = 4
+
+
+def condition_cells(tables: SweepTables) -> pd.DataFrame:
+    """Return a row per point; none unless the sweep has ``one_at_a_time`` and times to a target.
+
+    The columns are ``factor``, ``condition``, ``subject``, ``level``, ``level_name``, ``target``, ``seeds``,
+    how many of these broke in each way of :data:`BREAKS`, the first ``reason``, and means.
+    """
+    if not {CONDITION, FACTOR} <= set(tables.keys) or not {*MEANS, *HARMS, "target_reached"} <= set(tables.runs):
+        return pd.DataFrame()
+    runs = counted(tables).loc[lambda all_runs: all_runs["run"] == MAIN]
+    if runs["target_reached"].isna().all():
+        return pd.DataFrame()
+    arms = independent(runs, [key for key in tables.keys if key not in (CONDITION, FACTOR)])
+    has_names = bool(arms) and arms[0].startswith(f"{VARIANTS}.")
+    subjects = (
+        short_names(runs[arms[0]]) if has_names else group_names(runs, arms[:1]) if arms else "the scenario"
+    )
+    levels = short_names(runs[arms[1]]) if len(arms) == 2 else group_names(runs, arms[1:]) if arms[1:] else ""
+    runs = runs.assign(subject=subjects, level=levels)
+    common = {"level_name": key_measure(arms[1]).heading if len(arms) == 2 else "", "target": target_of(runs)}
+    rows = []
+    for _, seeds in runs.groupby("point", sort=False):
+        names = {key: on_one_line(str(seeds[key].iloc[0])) for key in (FACTOR, CONDITION, "subject", "level")}
+        counts = {
+            "seeds": len(seeds),
+            "failed": int((seeds["outcome"] == "failed").sum()),
+            "aborted": int((seeds["outcome"] == "aborted").sum()),
+            "unreached": int((seeds["target_reached"] == 0).sum()),
+            "reason": next(iter(seeds.loc[~seeds["completed"], "reason"]), ""),
+        }
+        means = {column: estimate(seeds, column).estimate for column in MEANS}
+        harms = {column: estimate(tables.runs.loc[seeds.index], column).estimate for column in HARMS}
+        rows.append(names | common | counts | means | harms)
+    return pd.DataFrame(rows)
+
+
+def broken_seeds(cells: pd.DataFrame) -> pd.Series:
+    """Return in how many seeds each point broke."""
+    return cells[list(BREAKS)].sum(axis="columns")
+
+
+def how_broken(cells: pd.DataFrame) -> pd.Series:
+    """Return the most frequent way of :data:`BREAKS` for points that broke in most seeds; else an empty text."""
+    return cells[list(BREAKS)].idxmax(axis="columns").where(2 * broken_seeds(cells) > cells["seeds"], "")
+
+
+def loses_honest(cells: pd.DataFrame) -> pd.Series:
+    """Return which points banned or ejected an honest peer in any seed."""
+    return cells["honest_banned"].fillna(0.0) + cells["honest_unseated"].fillna(0.0) > 0
+
+
+def condition_findings(cells: pd.DataFrame) -> list[str]:
+    """Return for each subject what it costs at its first level, and where it breaks."""
+    return [
+        " ".join(filter(None, [_cost(str(subject), own), *break_sentences(own)]))
+        for subject, own in cells.groupby("subject", sort=False)
+    ]
+
+
+def _cost(subject: str, own: pd.DataFrame) -> str:
+    first = own[own["level"] == own["level"].iloc[0]].dropna(subset=[RATIO]).set_index(CONDITION)[RATIO]
+    if first.empty:
+        return f"{subject}:"
+    if (first == 1.0).all():
+        return f"{subject}: the twin's time{_with(own, own['level'].iloc[0])}."
+    start = BASE if BASE in first.index else first.idxmin()
+    parts = [f"{number(first[start])} times the twin's time ({start})"]
+    if number(first.max()) != number(first[start]):
+        parts.append(f"up to {number(first.max())} times ({first.idxmax()})")
+    return f"{subject}: {', '.join(parts)}."
+
+
+def _with(own: pd.DataFrame, level: str) -> str:
+    return f" with {own['level_name'].iloc[0]} {level}".replace("  ", " ") if level else ""
+
+
+def break_sentences(own: pd.DataFrame, most: int = MOST_NAMED) -> list[str]:
+    """Return where the points of one subject break in most seeds, and where they lose honest peers."""
+    how = how_broken(own)
+    said = [f"It {words} {_where(own, how == way, most)}." for way, words in BREAKS.items() if (how == way).any()]
+    if not said:
+        said = ["No condition breaks it" + " in most seeds" * bool(broken_seeds(own).any()) + "."]
+    if loses_honest(own).any():
+        said.append(f"It removes honest peers {_where(own, loses_honest(own), most)}.")
+    return said
+
+
+def _where(own: pd.DataFrame, chosen: pd.Series, most: int) -> str:
+    """Return the chosen points in words: conditions together that share their levels, those with most first."""
+    levels, total = list(dict.fromkeys(own["level"])), own[CONDITION].nunique()
+    at = own[chosen].groupby(CONDITION, sort=False)["level"].agg(tuple)
+    everywhere = [level for level in levels if sum(level in found for found in at) == total]
+    parts = [f"under every condition{_with(own, ' or '.join(everywhere))}"] if everywhere else []
+    grouped: dict[tuple[str, ...], list[str]] = {}
+    for condition, found in at.items():
+        if set(found) - set(everywhere):
+            rest = found if len(found) == len(levels) else tuple(one for one in found if one not in everywhere)
+            grouped.setdefault(rest, []).append(str(condition))
+    for found in sorted(grouped, key=len, reverse=True):
+        names = grouped[found]
+        listed = ", ".join(names) if len(names) <= most else f"{len(names)} of {total} conditions"
+        parts.append(f"under {listed}" + _with(own, " or ".join(found)) * (len(found) < len(levels)))
+    return "; ".join(parts)

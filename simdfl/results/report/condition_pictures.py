@@ -1,0 +1,159 @@
+"""The figures of a sweep that varies conditions one at a time: a row per condition, a column per arm."""
+
+from __future__ import annotations
+
+from itertools import groupby, pairwise
+from typing import Any
+
+import numpy as np
+import pandas as pd
+from matplotlib import colormaps
+from matplotlib.axes import Axes
+from matplotlib.figure import Figure
+from matplotlib.patches import Rectangle
+
+from simdfl.results.conditions import BREAKS, RATIO, broken_seeds, how_broken, loses_honest
+from simdfl.results.measures import number
+from simdfl.results.report.drawing import Picture
+from simdfl.scenario.sweep import CONDITION, FACTOR
+
+WORDS = {"failed": "cannot run", "aborted": "aborted", "unreached": "unreached"}
+FILLS = {"failed": "#d0d0d6", "aborted": "#8c2d04", "unreached": "#f6c08a"}
+SOME_SEEDS = "#fdeedd"
+DARKEST = 10.0
+"""The ratio that has the darkest blue."""
+MOST_CONDITIONS, MOST_ARMS, MOST_CHARACTERS = 60, 24, 44
+ROW_INCHES, COLUMN_INCHES = 0.215, 0.78
+KEY = (
+    "Means over seeds; darker blue is slower. Where only some seeds break, the cell says how many. "
+    "†: honest peers were ejected or banned."
+)
+
+
+def conditions_picture(cells: pd.DataFrame) -> Picture:
+    """Return :func:`~simdfl.results.conditions.condition_cells` as the figure with which the report opens."""
+    is_cut = cells[CONDITION].nunique() > MOST_CONDITIONS or len(_arms(cells)) > MOST_ARMS
+    return Picture(
+        "findings",
+        "Cost and failure by condition",
+        KEY + " Not all points are drawn; the figure's CSV file holds them all." * is_cut,
+        f"Time to {cells['target'].iloc[0]} over the twin's, from {number(cells[RATIO].min())} to "
+        f"{number(cells[RATIO].max())}; {(how_broken(cells) != '').sum()} of {len(cells)} points break.",
+        draw_conditions(cells),
+        cells,
+    )
+
+
+def accuracy_picture(cells: pd.DataFrame) -> Picture:
+    """Return the final accuracy in the same layout."""
+    texts = [WORDS[way] if np.isnan(share) and way else _or_dash(100 * share) for share, way in _pairs(cells)]
+    fills = [FILLS["failed"] if np.isnan(share) else _blue(1.0 - share) for share in cells["accuracy"]]
+    return Picture(
+        "accuracy",
+        "Final accuracy by condition",
+        "Means over completed seeds; darker is worse.",
+        f"From {_or_dash(100 * cells['accuracy'].min())} to {_or_dash(100 * cells['accuracy'].max())} %.",
+        _table(cells.assign(text=texts, fill=fills), "Final accuracy, %", {}),
+        cells[[CONDITION, "subject", "level", "accuracy"]],
+    )
+
+
+def _pairs(cells: pd.DataFrame) -> list[tuple[float, str]]:
+    return list(zip(cells["accuracy"], how_broken(cells)))
+
+
+def draw_conditions(cells: pd.DataFrame) -> Figure:
+    """Return each point's time to the target over the twin's, or how it broke, beside the twin's own time."""
+    looks = [_look(cell, broken) for cell, broken in zip(cells.to_dict("records"), broken_seeds(cells))]
+    texts = [text + " †" * loses for (text, _), loses in zip(looks, loses_honest(cells))]
+    times_s = cells.groupby(CONDITION, sort=False)["twin_target_s"].agg(["min", "max"])
+    # Arms with other data or models have twins of their own.
+    shared = {name: _duration(low) for name, low, high in times_s.itertuples() if not high > 1.001 * low}
+    title = f"Time to {cells['target'].iloc[0]}, as a multiple of the twin's under the same condition"
+    drawn = cells.assign(text=texts, fill=[fill for _, fill in looks])
+    return _table(drawn, title, shared if len(shared) == len(times_s) else {})
+
+
+def _look(cell: dict[Any, Any], broken: int) -> tuple[str, Any]:
+    """Return the text and the colour of a point."""
+    if broken:
+        way = max(BREAKS, key=cell.__getitem__)
+        if broken == cell["seeds"]:
+            return WORDS[way], FILLS[way]
+        short = {"failed": "fail", "aborted": "abort", "unreached": "miss"}[way]
+        return f"{broken}/{cell['seeds']} {short}", FILLS[way] if 2 * broken > cell["seeds"] else SOME_SEEDS
+    if np.isnan(cell[RATIO]):
+        return "–", "white"
+    return f"{cell[RATIO]:.2f}" if cell[RATIO] < 10 else number(cell[RATIO]), _blue(
+        np.log(max(1.0, cell[RATIO])) / np.log(DARKEST)
+    )
+
+
+def _blue(darkness: float) -> Any:
+    return colormaps["Blues"](0.05 + 0.9 * min(1.0, max(0.0, darkness)))
+
+
+def _or_dash(value: float) -> str:
+    return "–" if np.isnan(value) else number(value)
+
+
+def _duration(seconds: float) -> str:
+    if np.isnan(seconds):
+        return "unreached"
+    unit, size_s = ("h", 3600) if seconds >= 7200 else ("min", 60) if seconds >= 120 else ("s", 1)
+    return f"{number(float(f'{seconds / size_s:.2g}'))} {unit}"
+
+
+def _arms(cells: pd.DataFrame) -> list[tuple[str, str]]:
+    return list(dict.fromkeys(zip(cells["subject"], cells["level"])))
+
+
+def _table(cells: pd.DataFrame, title: str, twin_times: dict[Any, str]) -> Figure:
+    """Return the cells' ``text`` on their ``fill``; gaps part factors and subjects."""
+    conditions = cells.drop_duplicates(CONDITION).head(MOST_CONDITIONS)
+    arms = _arms(cells)[:MOST_ARMS]
+    down = dict(zip(conditions[CONDITION], _places(list(conditions[FACTOR]), 0.25)))
+    across = dict(zip(arms, _places([subject for subject, _ in arms], 0.12)))
+    height, width = max(down.values()) + 1, max(across.values()) + 1
+    size = (max(10.0, 2.6 + COLUMN_INCHES * width), 0.45 + ROW_INCHES * (height + 2))
+    figure = Figure(figsize=size, layout="constrained")
+    axes = figure.subplots()
+    for condition, subject, level, text, fill in cells[
+        [CONDITION, "subject", "level", "text", "fill"]
+    ].to_numpy():
+        if condition in down and (subject, level) in across:
+            _cell(axes, across[subject, level], down[condition], text, fill)
+    for subject, own in groupby(arms, key=lambda arm: arm[0]):
+        places = [across[arm] for arm in own]
+        _write(axes, (places[0] + places[-1] + 1) / 2, -1.5, subject, weight="bold")
+    for (_, level), place in across.items():
+        _write(axes, place + 0.5, -0.5, level)
+    for condition, text in twin_times.items():
+        if condition in down:
+            _write(axes, -0.6, down[condition] + 0.5, text, color="#55555f")
+    if twin_times:
+        _write(axes, -0.6, -1.5, "twin", weight="bold", color="#55555f")
+    names = [cells["level_name"].iloc[0], *down]
+    axes.set_yticks([-0.5, *(place + 0.5 for place in down.values())], [name[:MOST_CHARACTERS] for name in names])
+    axes.get_yticklabels()[0].set(style="italic")
+    axes.set(xlim=(-1.1 if twin_times else 0.0, width), ylim=(height, -2.0), xticks=[], title=title)
+    axes.tick_params(length=0, labelsize=9.5)
+    axes.grid(visible=False)
+    axes.spines[:].set_visible(False)
+    return figure
+
+
+def _places(groups: list[str], gap: float) -> list[float]:
+    """Return consecutive places, with a gap wherever the group changes."""
+    changes = np.cumsum([0, *(before != group for before, group in pairwise(groups))])
+    return [index + gap * float(count) for index, count in enumerate(changes)]
+
+
+def _cell(axes: Axes, x: float, y: float, text: str, fill: Any) -> None:
+    patch = axes.add_patch(Rectangle((x, y), 1.0, 1.0, facecolor=fill, edgecolor="white", linewidth=0.8))
+    is_dark = np.dot(patch.get_facecolor()[:3], (0.3, 0.59, 0.11)) < 0.5
+    _write(axes, x + 0.5, y + 0.53, text, color="white" if is_dark else "black", fontsize=8.5)
+
+
+def _write(axes: Axes, x: float, y: float, text: str, **look: Any) -> None:
+    axes.text(x, y, text, ha="center", va="center", in_layout=False, **{"fontsize": 9.5, **look})

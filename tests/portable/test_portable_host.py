@@ -128,6 +128,12 @@ def test_every_drawn_partition_deals_out_all_samples(name, params):
     assert sorted(np.concatenate(shards)) == list(range(60))
 
 
+def test_synthetic_data_need_no_linear_algebra_library(monkeypatch):
+    monkeypatch.delattr(np.linalg, "norm")
+    data = load_dataset("synthetic", {"separation": 100.0}, stream())
+    assert host_math.norm(data.x_train).mean() == pytest.approx(100, abs=1)
+
+
 def test_a_table_is_scaled_by_sums_in_the_order_of_its_rows():
     # So far from zero, the last bits of a float64 mean show in float32.
     frame = pd.DataFrame({"a": 1e12 + NUMBERS.normal(size=400), "label": np.arange(400) % 2})

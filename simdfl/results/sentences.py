@@ -57,7 +57,8 @@ def setting_sentence(tables: RunTables) -> str:
     )
     if not tables.rows(tables.main, "calls"):
         return sentence
-    return f"{sentence} Their chain is {setting['chain']}, and their beacon {setting['beacon']}."
+    beacon = f", and their beacon {setting['beacon']}" * tables.traits(tables.main).uses("beacon")
+    return f"{sentence} Their chain is {setting['chain']}{beacon}."
 
 
 def removal_sentence(tables: RunTables) -> str:

@@ -81,7 +81,8 @@ class NodeSetup(Setup):
         let_peers_meddle(world)
         if isinstance(world.observer, GossipObserver):
             world.observer.has_crashed = lambda peer, step: job.peers[peer].has_crashed(step)
-        if world.traits.follows_directions:
+        # An own graph also counts and names the peers, and its links can have latencies.
+        if world.traits.follows_directions or "notes" in world.network.overlay.graph:
             job.used.add("topology")
         world.late_notices.append(lambda: _notices(scenario, job))
 

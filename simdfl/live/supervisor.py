@@ -24,7 +24,7 @@ from simdfl.rng import Rng
 from simdfl.scenario import Scenario
 from simdfl.scenario.terms import deadlines
 from simdfl.simulation import World
-from simdfl.simulation.chains import fund_rewards
+from simdfl.simulation.setups.verified.chains import fund_rewards
 from simdfl.simulation.world import CLOSING_BLOCKS
 
 POLL_S = 0.05

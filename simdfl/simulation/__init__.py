@@ -8,9 +8,9 @@
 ``membership``                         ``cast``: who joins late or leaves
 ``topology``, ``network``              ``conditions``: the overlay, latency, bandwidth, loss, schedule
 ``learning``                           ``build``: data, model and optimiser
-``protocol``                           ``setups``: one for each protocol; ``assurance``: arithmetic
-``chain``                              ``chains``, ``deadlines``
-``beacon``, ``contracts``              ``manifest``: terms, deposit, deployment; ``deadlines``: do they leave time
+``protocol``                           ``setups``: one for each protocol; ``deadlines``: do they leave time
+``chain``                              ``chains``
+``beacon``, ``contracts``              ``setups.verified``: manifest, deposit, deployment
 ``output``                             ``timeline``, ``publication``
 =====================================  =======================================================================
 

@@ -133,7 +133,8 @@ def _assemble(scenario: Scenario, progress: Progress | None, store: Nothing, not
     seats = [Seat(env, i, keypairs[i], behaviours[i], profiles[i], float(slowness[i]), network) for i in range(n)]
     world = World(scenario, env, network, training, [], honest, observer, collect_result, notices)
     world.devices, world.slowest = devices, _slowest(world, seats)
-    world.scenario = set_deadlines(world, setup.needs(world))
+    world.needs = setup.needs(world)
+    world.scenario = set_deadlines(world)
     setup.add_peers(world, rng, seats, store)
     schedule_outages(world)
     training.engine.store = store  # only now: a manifest must tell what this machine computes

@@ -1,59 +1,17 @@
-"""How long each phase of a job may last at most: as its user says, or as long as it needs.
-
-A phase ends as soon as all are ready, so a deadline that is too long costs nearly nothing. One that is too short
-costs honest peers their work, their seats or a part of their deposits, or it ends the job: liars make the last
-blocks before it, or fill blocks and lines.
-
-Where blocks are irregular, the time of so many blocks is a high quantile of it
-(:data:`simdfl.chain.sources.QUANTILE`). Where forks can undo blocks, a call may need as many more, and peers hear
-of it only when as many lie on top.
-"""
+"""The deadlines of a run: as its user says, or as long as its protocol's setup says that they need to be."""
 
 from __future__ import annotations
 
 import math
-import statistics
 from typing import NamedTuple
 
-from simdfl.chain.bidding import dear_blocks
-from simdfl.chain.profiles import CALL_BYTES, ChainProfile
-from simdfl.crypto.beacon import make_beacon
 from simdfl.errors import UserError
 from simdfl.learning.devices import DEVICES, DeviceProfile
-from simdfl.network.flow.shares import ANSWERING_SLOWDOWN, BUSY
-from simdfl.parameters import (
-    BID_BLOCKS,
-    BLOCKS_PER_STEP,
-    CALL_BLOCKS,
-    CROWDING,
-    JUDGES_PATIENCE,
-    LATE_LOCK_S,
-    MOST_ASKED,
-    MOST_VOTE_GAS,
-    SPARE_BLOCKS,
-    SPARE_S,
-    TURN_BLOCKS,
-    VOTES_A_CASE,
-    WAITING_SHARE,
-)
+from simdfl.network.flow.shares import BUSY
 from simdfl.plugins.registry import find_object
-from simdfl.protocols.training import SHOWN_PLACES
-from simdfl.protocols.verified.beacon.preparation import proof_turn_s
-from simdfl.protocols.verified.disputes.court import between_votes_s
-from simdfl.protocols.verified.durations import Durations
+from simdfl.releases.old_modules import moved_from
 from simdfl.scenario import Scenario
-from simdfl.scenario.terms import USUAL_S, WINDOW_STEPS, assumed_liars
-from simdfl.simulation.chains import (
-    SHARE_BYTES,
-    chain_profile,
-    main_profile,
-    recovery_bytes,
-    secrets_a_sharing,
-    sharing_bytes,
-    sharing_gas,
-    sharing_threshold,
-)
-from simdfl.simulation.manifest import make_valuation
+from simdfl.scenario.terms import USUAL_S
 from simdfl.simulation.world import World
 
 OR_LENGTHEN = " (or set contracts.short_deadlines: lengthen)"
@@ -88,12 +46,11 @@ class Need(NamedTuple):
         return self._replace(ample_s=max(self.ample_s, self.least_s + queued_s))
 
 
-def set_deadlines(world: World, needs: dict[str, Need] | None = None) -> Scenario:
+def set_deadlines(world: World) -> Scenario:
     """Return a run's scenario with deadlines in place of those that the user has left out.
 
     Usual ones stay out, so that a job has the same name, and runs in the same way, whoever has chosen them.
     The run gets a notice if the user has set some that are shorter than simdfl would make them.
-    `needs` are by the key of a deadline, and default to those of the verified protocol.
 
     Raises
     ------
@@ -103,7 +60,7 @@ def set_deadlines(world: World, needs: dict[str, Need] | None = None) -> Scenari
     scenario = world.scenario
     chosen: dict[str, object] = {}
     refused, tight = [], []
-    for name, need in (needs_of(world) if needs is None else needs).items():
+    for name, need in world.needs.items():
         seconds, usual_s, least_s = getattr(scenario.contracts, name), USUAL_S[name], round(need.least_s)
         if seconds is None:
             seconds = math.ceil(max(need.ample_s, min(usual_s, need.worth_s)))
@@ -126,229 +83,6 @@ def set_deadlines(world: World, needs: dict[str, Need] | None = None) -> Scenari
     return scenario.model_copy(update={"contracts": contracts})
 
 
-def needs_of(world: World) -> dict[str, Need]:
-    """Return what each phase of the verified protocol needs, by the key of its deadline."""
-    chain = chain_profile(world.scenario)
-    main = main_profile(world, chain)
-    needs = {
-        "deal_s": dealing(world, main),
-        "commit_s": committing(world, main),
-        "reveal_s": revealing(world, main),
-        "recover_s": recovering(world, main),
-        "vote_s": hearing(world, main),
-    }
-    queued = queued_s(world, main)
-    # Dealings travel beside the steps, and in either half of a phase a long call can share a line with them all.
-    # For less than a second, there is spare time.
-    more_s, why = 2 * math.floor(spreading_s(world)), "while dealings travel"
-    return {"register_s": registering(chain, main)} | {
-        key: need.behind(queued[key]).beyond_spare(more_s, why) for key, need in needs.items()
-    }
-
-
-def queued_s(world: World, chain: ChainProfile) -> dict[str, float]:
-    """Return how much other work can go first on a peer's device, by the key of a deadline.
-
-    The order is that of :data:`simdfl.peers.processor.RANKS`. In one step, each validator and each Byzantine peer
-    can open a dispute, for which every voter recomputes a gradient.
-    """
-    n, times = world.scenario.peers.count, durations(world)
-    short_s = times.hashing_s(n) + times.clipping_s(n) + binding_s(world)
-    beacon_s = short_s + checking_s(world)
-    disputes = world.scenario.protocol.validators + most_liars(world)
-    passes_s = beacon_s + disputes * judging_s(world) + valuing_s(world, chain)
-    return {
-        "deal_s": short_s,
-        "commit_s": passes_s,
-        "reveal_s": 0.0,
-        "recover_s": beacon_s,
-        "vote_s": passes_s + computing_s(world),
-    }
-
-
-def phase_need(
-    chain: ChainProfile,
-    what: str,
-    work_s: float = 0.0,
-    full: int = 0,
-    spare: int = SPARE_BLOCKS,
-    size_bytes: int = CALL_BYTES,
-) -> Need:
-    """Return the need of a phase with so much work, in which liars may fill so many blocks.
-
-    Each half has time for calls, of so many bytes. So who is late in the first one can still act in the second.
-    """
-    blocks = CALL_BLOCKS + math.ceil(full / 2)
-    bidding = BID_BLOCKS if chain.demand is not None else 0
-    spare_s = max(0.0, SPARE_S - chain.block_time_s)
-    calls_s, ample_s = (2 * (chain.answer_s(blocks + more, size_bytes) + spare_s) for more in (bidding, spare))
-    what = f"{what} ({work_s:.0f} s) and to get transactions included ({calls_s:.0f} s)"
-    return Need(what, work_s + calls_s, 2 * work_s + ample_s)
-
-
-def registering(chain: ChainProfile, main: ChainProfile) -> Need:
-    """Return the need of registering: deposits are on the chain, even if steps run in the peers' own channel."""
-    need = phase_need(chain, "to register")
-    return need if main is chain else need.within_spare(2 * main.answer_s(), "also on the sidechain")
-
-
-def dealing(world: World, chain: ChainProfile) -> Need:
-    """Return the need of dealing: posted in the first half, checked and disputed in the second one.
-
-    Else a liar deals secrets that nobody can put together, and ends the job when it keeps its own. An epoch
-    begins only when its dealings have been checked.
-    """
-    scenario, n = world.scenario, world.scenario.peers.count
-    outputs = count_outputs(scenario)
-    proof_gas, _ = sharing_gas(scenario)
-    size_bytes = CALL_BYTES + sharing_bytes(scenario)
-    if scenario.beacon.verification == "on_chain":
-        # A dealer sends a proof when the last one is in a block, and its turn has come again.
-        waiting_s = max(0.0, n * proof_turn_s(chain, proof_gas) - chain.block_time_s)
-        proving_s = outputs * (waiting_s + chain.answer_s(size_bytes=size_bytes))
-        need = phase_need(chain, f"to verify {outputs * n} sharings on chain", proving_s)
-    else:
-        arriving_s = sending_s(world, dealt_bytes(world))  # in the first half, or they are void
-        disputes = full_blocks(world, chain, proof_gas)
-        what = f"to get and check {n} dealings of {outputs} outputs"
-        work_s = 2 * max(arriving_s, checking_s(world))
-        # Peers first wait for the last roots, and then their own calls may have to wait as long.
-        need = phase_need(chain, what, work_s, 2 * (1 + disputes), size_bytes=size_bytes + chain.queued_bytes)
-    if outputs > scenario.protocol.steps:  # there is one epoch
-        return need
-    step_s = BLOCKS_PER_STEP * ((chain.confirmations + 1) * chain.block_time_s + chain.timing.lag_s)
-    return need._replace(worth_s=outputs * step_s)
-
-
-def committing(world: World, chain: ChainProfile) -> Need:
-    """Return the need of committing to a gradient, or to what one has found on somebody else's.
-
-    Liars can send theirs to just so many peers that they count. All others must get them before they can go on.
-    They ask one peer after the other, and these use only a part of their lines for answers. A peer that comes
-    back from a rest may still have a gradient of each other peer on its line.
-    """
-    liars = most_liars(world)
-    others_s = (world.scenario.peers.count - 1) * sending_s(world)
-    fetching_s = max(CROWDING * ANSWERING_SLOWDOWN * liars * sending_s(world), others_s)
-    own_s = durations(world).clipping_s(world.scenario.peers.count) + computing_s(world) + binding_s(world)
-    work_s = (fetching_s + busy(world) * showing_s(world, 1) + own_s) / WAITING_SHARE
-    asking_s, full = min(liars + 2, MOST_ASKED) * chain.pause_s / WAITING_SHARE, full_of_votes(world, chain)
-    # Liars that hold calls up and pay for the rest of the half make peers late. That must be dear, also if all
-    # have waited for a newcomer for a third of it: if they wait longer, nobody is late so soon.
-    spare = dear_blocks(chain)
-    if world.scenario.contracts.probation_steps:
-        spare += (CALL_BLOCKS + spare) // 2
-    need = phase_need(chain, "to download missing gradients and compute one", work_s, full, spare)
-    need = need.beyond_spare(asking_s, "after requesting these gradients")
-    # What a suspect shows may have to wait behind all weights.
-    weights_s = sending_s(world, world.training.state_bytes(world.training.genesis))
-    need = need._replace(ample_s=need.ample_s + weights_s / WAITING_SHARE)
-    # A peer that comes back may also need those of one more step, on which it has hung up.
-    more_s = max(0.0, 2 * others_s - fetching_s) / WAITING_SHARE
-    # A validator's line may still carry nonsense from its last suspect, and what it reads as a judge.
-    more_s += 2 * showing_s(world, 1) / WAITING_SHARE
-    return need.within_spare(more_s, "while older messages saturate a link")
-
-
-def revealing(world: World, chain: ChainProfile) -> Need:
-    """Return the need of sending gradients and opening secrets.
-
-    Others wait for them only for a part of the phase. A peer that opens its secret too late loses its seat and
-    pays, so liars must not make all blocks that are left then.
-    """
-    others = world.scenario.peers.count - 1
-    late_s = LATE_LOCK_S[world.scenario.protocol.anchoring.policy]
-    work_s = (late_s + others * sending_s(world) + durations(world).hashing_s(others + 1)) / WAITING_SHARE
-    what = f"to send {others} gradients over the slowest link"
-    need = phase_need(chain, what, work_s, full_of_votes(world, chain), dear_blocks(chain))
-    return need.within_spare(SPARE_S / WAITING_SHARE, "when peers have heard of the lock")
-
-
-def recovering(world: World, chain: ChainProfile) -> Need:
-    """Return the need of recovering secrets: all liars may keep theirs, and one that is left ends the job.
-
-    If a peer is late, too, nobody begins before half of the time is over. One may have to make all these calls,
-    after sending all others its parts. Liars know whose turn it is to make them, and can choose a step in which
-    the first turns are theirs.
-    """
-    scenario = world.scenario
-    _, recovery_gas = sharing_gas(scenario)
-    full = full_of_votes(world, chain) + 2 * full_blocks(world, chain, recovery_gas)
-    calls = most_liars(world) + 1
-    size_bytes = calls * recovery_bytes(scenario)
-    work_s = 2 * math.floor(sending_s(world, size_bytes + calls * scenario.peers.count * SHARE_BYTES))
-    need = phase_need(
-        chain, "to recover the secrets of all Byzantine peers", work_s, full, dear_blocks(chain), size_bytes
-    )
-    return after_turns(world, chain, need, recovery_bytes(scenario))
-
-
-def after_turns(world: World, chain: ChainProfile, need: Need, size_bytes: int = 0) -> Need:
-    """Return a need with time for the turns that liars let pass, if they are the first in line to make a call."""
-    first_honest = most_liars(world) + 1
-    turns_s = (first_honest.bit_length() - 1) * (TURN_BLOCKS * chain.block_time_s + chain.sending_s(size_bytes))
-    return need.within_spare(turns_s, "after back-off slots that Byzantine peers let pass")
-
-
-def hearing(world: World, chain: ChainProfile) -> Need:
-    """Return the need of a hearing: judges are shown what they need, and compute a gradient again.
-
-    They wait for it during a part of the hearing, and a liar shows it as late as possible. If time is too short,
-    cases end before anybody is convicted, and honest suspects lose their seats. A suspect uses half of its line
-    for that, but half of the judges are enough.
-    """
-    judges = world.scenario.peers.count - 1
-    shown_in_s = showing_s(world, judges) / JUDGES_PATIENCE
-    work_s = max(shown_in_s, judging_s(world) / (1.0 - JUDGES_PATIENCE))
-    # The last contributions are paid while one can still accuse somebody.
-    work_s = max(work_s, valuing_s(world, chain))
-    what = f"to disclose evidence to {judges} voters and recompute a gradient"
-    need = phase_need(chain, what, work_s, full_of_votes(world, chain), spare_in_hearing(world))
-    # For less than a block, there is spare time.
-    if shown_in_s > chain.block_time_s:
-        need = need.within_spare(shown_in_s, "while older disputes against the same peer go first")
-    votes_s = VOTES_A_CASE * most_liars(world) * between_votes_s(chain, judges + 1)
-    need = need.beyond_spare(votes_s - votes_s % chain.block_time_s, "while votes in other disputes go first")
-    return after_turns(world, chain, need) if world.scenario.contracts.contribution else need
-
-
-def spare_in_hearing(world: World) -> int:
-    """Return the spare blocks in each half of a hearing: liars can hold up each message that waits for another.
-
-    As a rule there are four in the four halves of two hearings: the block with the case, a request, its answer,
-    and the vote. A stretch needs one more request and answer. A lot may be asked for only in the second hearing.
-    """
-    if world.scenario.protocol.canary_permille:
-        return 2 * SPARE_BLOCKS
-    return 3 * SPARE_BLOCKS // 2 if durations(world).shows_rounds else SPARE_BLOCKS
-
-
-def valuing_s(world: World, chain: ChainProfile) -> float:
-    """Return how long it takes to value what updates have contributed, or 0 if nobody is paid for that.
-
-    Raises
-    ------
-    UserError
-        If it takes longer than the steps within which peers must agree.
-    """
-    valuation, n, engine = make_valuation(world.scenario), world.scenario.peers.count, world.training.engine
-    if valuation is None:
-        return 0.0
-    work_s = valuation.takes(n, engine.records_a_round) * computing_s(world)
-    # Steps are short when liars are quiet or gone, and while the peers with the narrowest lines rest.
-    lines, gradients = world.network.conditions, n - most_liars(world) - world.scenario.protocol.validators
-    usual_bps = statistics.median_high(map(min, lines.up_bps[:n], lines.down_bps[:n]))
-    exchange_s = (gradients - 1) * 8.0 * world.training.message_bytes() / usual_bps
-    step_s = computing_s(world) + exchange_s + BLOCKS_PER_STEP * chain.block_time_s
-    steps_s = WINDOW_STEPS * step_s - 2 * CALL_BLOCKS * chain.block_time_s  # to agree on amounts, and to pay
-    if work_s > steps_s:
-        raise UserError(
-            f"contracts.contribution: it takes {work_s:.0f} s to value updates, and peers must agree within "
-            f"{WINDOW_STEPS} steps (about {steps_s:.0f} s); use fewer permutations or records"
-        )
-    return work_s
-
-
 def need_without_chain(
     world: World, size_bytes: int | None = None, copies: int = 1, least_s: float = 0.0
 ) -> Need:
@@ -357,14 +91,6 @@ def need_without_chain(
     seconds = max(copies * sending_s(world, size_bytes), least_s)
     what = f"to send {copies * size_bytes / 1e6:,.1f} MB over the slowest link ({seconds:.0f} s)"
     return Need(what, seconds, 2 * (seconds + computing_s(world)))  # some compute for longer than others
-
-
-# ---- what phases have in common
-
-
-def most_liars(world: World) -> int:
-    """Return for how many liars a deadline leaves time; with latecomers, more than the contracts assume."""
-    return assumed_liars(world.scenario, world.scenario.peers.count)
 
 
 def device(world: World) -> DeviceProfile:
@@ -376,34 +102,6 @@ def computing_s(world: World) -> float:
     """Return how long the slowest peer needs to compute a gradient."""
     flops, precision = world.training.sizes.gradient_flops, world.training.engine.model.precision
     return world.slowest * device(world).gradient_s(flops, precision)
-
-
-def judging_s(world: World) -> float:
-    """Return how long the slowest peer needs to recompute a gradient, or one segment of a round."""
-    return computing_s(world) / world.training.stretches + binding_s(world)
-
-
-def checking_s(world: World) -> float:
-    """Return how long a peer needs to verify all dealings of an epoch; 0 where the contract does."""
-    scenario, n = world.scenario, world.scenario.peers.count
-    if scenario.beacon.verification == "on_chain":
-        return 0.0
-    scheme = make_beacon(scenario.beacon.scheme, "ideal")
-    return device(world).group_exp_s * max(
-        dealings * scheme.verify_exponentiations(n - gone, sharing_threshold(scenario, gone))
-        for gone, dealings in count_dealings(world).items()
-    )
-
-
-def durations(world: World) -> Durations:
-    """Return how long peers need to hash and to clip."""
-    devices_differ = world.scenario.protocol.arithmetic.name == "tolerant"
-    return Durations(device(world), world.training, devices_differ and world.training.shows_places)
-
-
-def binding_s(world: World) -> float:
-    """Return how long a peer needs to hash what it has computed, as its maker or to check it."""
-    return durations(world).binding_s(max(SHOWN_PLACES, world.training.stretches))
 
 
 def busy(world: World) -> float:
@@ -418,58 +116,4 @@ def sending_s(world: World, size_bytes: int | None = None) -> float:
     return busy(world) * 8.0 * size_bytes / slowest_bps
 
 
-def count_outputs(scenario: Scenario) -> int:
-    """Return how many random outputs an epoch has, at most."""
-    return min(scenario.beacon.epoch_outputs, scenario.protocol.steps + 1)
-
-
-def count_dealings(world: World) -> dict[int, int]:
-    """Return how many dealings all peers make for an epoch, by how many peers are missing.
-
-    Fewer peers can make many more: a dealing to them holds fewer secrets. Any number can be missing: liars leave
-    or are banned, honest peers fail, and latecomers are not there yet.
-    """
-    scenario, n = world.scenario, world.scenario.peers.count
-    return {
-        gone: math.ceil(count_outputs(scenario) / secrets_a_sharing(scenario, gone)) * (n - gone)
-        for gone in range(n - 1)
-    }
-
-
-def dealt_bytes(world: World) -> int:
-    """Return how long all dealings of an epoch are together, at most."""
-    return max(count * sharing_bytes(world.scenario, gone) for gone, count in count_dealings(world).items())
-
-
-def spreading_s(world: World) -> float:
-    """Return how long a peer's line may need for all copies of the dealings of an epoch.
-
-    Where they are proven on chain, it must get the blocks with all proofs instead.
-    """
-    scenario = world.scenario
-    if scenario.beacon.verification == "on_chain":
-        return sending_s(world, count_outputs(scenario) * scenario.peers.count * sharing_bytes(scenario))
-    return sending_s(world, world.network.most_copies * dealt_bytes(world))
-
-
-def showing_s(world: World, judges: int) -> float:
-    """Return how long a peer needs to show so many others what they lack to compute its gradient again.
-
-    Their own lines can be the narrower ones, and as many suspects can show them something at the same time.
-    """
-    size_bytes = world.training.shown_bytes(world.scenario.protocol.arithmetic.name == "tolerant")
-    return 8.0 * size_bytes * judges / world.network.conditions.narrowest_bps(world.scenario.peers.count)
-
-
-def full_blocks(world: World, chain: ChainProfile, gas: int) -> int:
-    """Return how many blocks are full if a call of so much gas is needed for each liar that a job withstands."""
-    return most_liars(world) // (chain.gas_limit // gas) if gas else 0
-
-
-def full_of_votes(world: World, chain: ChainProfile) -> int:
-    """Return how many blocks votes fill if all liars accuse somebody at once: all peers judge all these cases.
-
-    What else they have to do waits for these votes.
-    """
-    n = world.scenario.peers.count
-    return most_liars(world) * n * MOST_VOTE_GAS // chain.gas_limit
+__getattr__ = moved_from(__name__)

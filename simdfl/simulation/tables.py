@@ -17,11 +17,11 @@ from simdfl.learning.peer_data import count_classes
 from simdfl.network import Traffic
 from simdfl.plugins.own_code import loaded_sources
 from simdfl.scenario.terms import deadlines
-from simdfl.simulation.assurance import assurance_rows
 from simdfl.simulation.cast import roles
 from simdfl.simulation.placement import offline_s
 from simdfl.simulation.quality import quality_figures
 from simdfl.simulation.result import Row, RunResult
+from simdfl.simulation.setups.verified.assurance import assurance_rows
 from simdfl.simulation.world import World
 from simdfl.trace import trace_line
 from topologies.measures import measure

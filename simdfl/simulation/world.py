@@ -83,6 +83,8 @@ class World:
     publication: Publication | None = None
     devices: Mapping[int, Device] = field(default_factory=dict)
     """What ``peers.table`` says, by peer."""
+    needs: Mapping[str, Any] = field(default_factory=dict)
+    """By the key of a deadline, the :class:`~simdfl.simulation.deadlines.Need` that the protocol has."""
     late_notices: list[Callable[[], Iterable[str]]] = field(default_factory=list)
     """Called after a completed run; each gives notices about settings that the protocol has not used."""
 

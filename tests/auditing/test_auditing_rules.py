@@ -36,7 +36,7 @@ from simdfl.auditing.steps import Steps, is_explained
 from simdfl.chain.block import Block
 from simdfl.learning import peer_data
 from simdfl.protocols.verified.anchoring import Anchoring
-from simdfl.simulation import manifest
+from simdfl.simulation.setups.verified import manifest
 from tests.support.audited_run import (
     Forger,
     Lines,

@@ -22,8 +22,9 @@ from simdfl.scenario import json_schema
 from simdfl.scenario.catalogue import names_at
 from simdfl.scenario.given import load_given
 from simdfl.scenario.sentences import schema_at
-from simdfl.simulation import build, manifest
+from simdfl.simulation import build
 from simdfl.simulation.setups.baseline import AllReduce
+from simdfl.simulation.setups.verified import manifest
 
 BASE = {
     "protocol": {"steps": 3},

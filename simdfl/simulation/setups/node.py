@@ -24,12 +24,14 @@ from simdfl.scenario.terms import deadlines
 from simdfl.simulation.chains import given_profile
 from simdfl.simulation.deadlines import Need, need_without_chain
 from simdfl.simulation.gossip_observer import GossipObserver
-from simdfl.simulation.manifest import first_balances
 from simdfl.simulation.meddling import let_peers_meddle
 from simdfl.simulation.setups.base import Setup
 from simdfl.simulation.world import Chains, World
 from simdfl.support.store import Nothing
+from simdfl.units import ETHER
 
+BALANCE_WEI = 1_000 * ETHER
+"""Of each peer's account."""
 USED_THROUGH = {
     "protocol.rule": "calls aggregate",
     "learning.optimiser": "calls descend",
@@ -115,7 +117,7 @@ class NodeSetup(Setup):
             **longest_s,
         )
         host = ChainHost(make_beacon("ideal", "ideal"))
-        deployment = OwnDeployment(terms, host, first_balances(terms), kinds=kinds)
+        deployment = OwnDeployment(terms, host, dict.fromkeys(terms.members, BALANCE_WEI), kinds=kinds)
         profile, tracer = given_profile(scenario.chain), world.observer.recorder
         chain = Blockchain(world.env, world.network, deployment, profile, tracer, rng=rng)
         chain.history = StepHistory()

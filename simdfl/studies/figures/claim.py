@@ -27,7 +27,7 @@ from simdfl.scenario import Scenario
 from simdfl.scenario.load import SHIPPED
 from simdfl.scenario.points import MAIN, Plan, make_plan
 from simdfl.scenario.sweep import load_sweep
-from simdfl.simulation.chains import chain_profile
+from simdfl.simulation.setups.verified.chains import chain_profile
 from simdfl.studies.figures.style import MARKERS, SHADES
 from simdfl.studies.published_rounds import read_rounds
 from simdfl.units import ETHER, GWEI

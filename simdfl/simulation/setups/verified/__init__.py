@@ -1,1 +1,5 @@
-"""The setup of the verified protocol; ``setup`` puts its parts together."""
+"""The setup of the verified protocol.
+
+``setup`` puts together the ``manifest`` with its contracts, the ``chains`` on which these run, the ``deadlines``
+that its phases need, and the arithmetic (``assurance``).
+"""

@@ -14,21 +14,22 @@ from simdfl.plugins.protocols import SHIPPED
 from simdfl.protocols.verified import Job, VerifiedPeer
 from simdfl.protocols.verified.contributions import ContributionGame
 from simdfl.rng import Rng
-from simdfl.simulation.assurance import make_arithmetic
 from simdfl.simulation.cast import (
     draw_plans,
     latecomers,
 )
-from simdfl.simulation.chains import chain_profile, fund_rewards, make_chains
-from simdfl.simulation.deadlines import Need, needs_of
-from simdfl.simulation.manifest import (
+from simdfl.simulation.deadlines import Need
+from simdfl.simulation.meddling import let_peers_meddle
+from simdfl.simulation.publication import Publication
+from simdfl.simulation.setups.base import Setup
+from simdfl.simulation.setups.verified.assurance import make_arithmetic
+from simdfl.simulation.setups.verified.chains import chain_profile, fund_rewards, make_chains
+from simdfl.simulation.setups.verified.deadlines import needs_of
+from simdfl.simulation.setups.verified.manifest import (
     deploy,
     make_manifest,
     make_valuation,
 )
-from simdfl.simulation.meddling import let_peers_meddle
-from simdfl.simulation.publication import Publication
-from simdfl.simulation.setups.base import Setup
 from simdfl.simulation.world import World
 from simdfl.support.store import Nothing
 

@@ -21,7 +21,8 @@ from simdfl.network import Message
 from simdfl.peers.behaviour import Behaviour, Byzantine, Turn
 from simdfl.peers.powers import Powers
 from simdfl.results.publication import write_publication
-from simdfl.simulation import World, chains
+from simdfl.simulation import World
+from simdfl.simulation.setups.verified import chains
 from tests.support.interference import stay_offline
 from tests.support.small_runs import (
     CHANNEL,

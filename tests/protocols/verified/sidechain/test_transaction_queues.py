@@ -18,7 +18,7 @@ from simdfl.peers.behaviour import Byzantine, Dealer, Turn
 from simdfl.peers.powers import Powers
 from simdfl.protocols.verified.peer import SeenPhase
 from simdfl.simulation import World
-from simdfl.simulation.chains import recovery_bytes
+from simdfl.simulation.setups.verified.chains import recovery_bytes
 from tests.support.small_runs import default_channel, events, rested, start
 
 

@@ -57,7 +57,13 @@ class Program:
 
     def __call__(self, *arguments: Any) -> Any:
         """Return the function's result."""
-        return self._use(lambda compiled, *given: compiled(*given), arguments)
+        try:
+            return self._use(lambda compiled, *given: compiled(*given), arguments)
+        except jax.errors.JaxRuntimeError as error:
+            if "opt-barrier" not in str(error) or self._compiled[Form.CPU] is self._compiled[Form.FLOAT64]:
+                raise
+        self._compiled[Form.CPU] = self._compiled[Form.FLOAT64]  # without the options: slower, and the same bits
+        return self(*arguments)
 
     def trace(self, *arguments: Any) -> None:
         """Refuse what a call would refuse, without compiling."""

@@ -59,10 +59,12 @@ class Interpreter:
     ops : Ops
     prepared : sequence of (array, Rounded)
         Arguments of the program that are known as operands of products already.
+    settles : bool
+        Whether values that are read twice are stored. XLA cannot compile that inside a small loop.
     """
 
-    def __init__(self, ops: Ops, prepared: Sequence[tuple[Array, Rounded]] = ()) -> None:
-        self.ops = ops
+    def __init__(self, ops: Ops, prepared: Sequence[tuple[Array, Rounded]] = (), settles: bool = True) -> None:
+        self.ops, self._settles = ops, settles
         self._prepared = {id(x): (x, rounded) for x, rounded in prepared}
         self._settled: dict[int, tuple[Array, Array]] = {}
         self._rounded: dict[tuple[int, int], tuple[Array, Rounded]] = {}
@@ -126,7 +128,8 @@ class Interpreter:
 
     def _settle(self, x: Any) -> None:
         """Let all later uses of x read it from memory."""
-        if id(x) not in self._settled and (id(x), products.OPERAND_BITS) not in self._rounded:
+        is_known = id(x) in self._settled or (id(x), products.OPERAND_BITS) in self._rounded
+        if self._settles and not is_known:
             settled = self.ops.settle(x)
             self._settled[id(x)] = self._settled[id(settled)] = x, settled
 
@@ -171,7 +174,7 @@ Run = Callable[..., list[Any]]
 
 def _in_own_scope(ops: Ops, closed: ClosedJaxpr, *operands: Any) -> list[Any]:
     """Evaluate the body of a loop or branch; what is rounded in it must not be used outside."""
-    return Interpreter(ops)._run(closed, operands)
+    return Interpreter(ops, settles=False)._run(closed, operands)
 
 
 def _scan(

@@ -109,7 +109,7 @@ def _convolve_by_patches(
     x = lax.pad(x, np.zeros((), x.dtype), [(0, 0, 0), (0, 0, 0), *edges])
     window = kernel.shape[2:]
     for place in reversed(range(len(window))):
-        x = _unfold(x, 2 + place, window[place], window_strides[place], rhs_dilation[place])
+        x = unfold(x, 2 + place, window[place], window_strides[place], rhs_dilation[place])
     # x is now (batch, features, position, offset, position, offset, …); the groups become its first axis.
     if batch_group_count > 1:
         x = x.reshape(batch_group_count, -1, *x.shape[1:])
@@ -122,7 +122,7 @@ def _convolve_by_patches(
     return out.transpose(tuple(np.argsort(dimension_numbers.out_spec)))
 
 
-def _unfold(x: Array, axis: int, size: int, stride: int, dilation: int) -> Array:
+def unfold(x: Array, axis: int, size: int, stride: int, dilation: int) -> Array:
     """Replace an axis by two: the position of a window, and the offset within it."""
     count = (x.shape[axis] - (size - 1) * dilation - 1) // stride + 1
 

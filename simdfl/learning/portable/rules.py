@@ -17,6 +17,7 @@ from jax import Array, lax
 
 from simdfl.learning.portable import elementary, sums
 from simdfl.learning.portable.basic import Ops, maximum, minimum
+from simdfl.learning.portable.products import unfold
 from simdfl.learning.portable.sums import add_up, leading_bit
 
 Rule = Callable[..., Any]
@@ -81,15 +82,24 @@ def _window_sum(ops: Ops, x: Array, **params: Any) -> Array:
 
 
 def _select_and_scatter_add(ops: Ops, x: Array, chooser: Array, **params: Any) -> Array:
-    """Return the gradient of max pooling; the primitive takes floats only, so digits are added in float32."""
-    chooser = jnp.where(jnp.isnan(chooser), np.inf, chooser)
+    """Return the gradient of max or min pooling: each window's term goes to its first extreme, or first NaN."""
+    sides = list(zip(params["window_dimensions"], params["window_strides"]))
 
-    def linear(digit: Array) -> Array:
-        return lax.select_and_scatter_add_p.bind(digit.astype(np.float32), chooser, **params).astype(np.int32)
+    def windows(array: Array, outside: Any) -> Array:
+        array = lax.pad(array, outside, [(low, high, 0) for low, high in params["padding"]])
+        for axis in reversed(range(x.ndim)):
+            array = unfold(array, axis, *sides[axis], 1)
+        return array.transpose(*range(0, array.ndim, 2), *range(1, array.ndim, 2)).reshape(*x.shape, -1)
 
-    sides = zip(params["window_dimensions"], params["window_strides"])
-    overlap = math.prod(-(-side // stride) for side, stride in sides)
-    return add_up(ops, linear, x, leading_bit(x), overlap, room=24)
+    signed = chooser if params["select_prim"] is lax.ge_p else -chooser
+    first = lax.argmax(windows(signed, np.float32(-np.inf)), x.ndim, np.int32)
+    places = windows(jnp.arange(chooser.size, dtype=np.int32).reshape(chooser.shape), np.int32(chooser.size))
+    chosen = jnp.take_along_axis(places, first[..., None], axis=-1)[..., 0]
+
+    def linear(terms: Array) -> Array:
+        return jnp.zeros(chooser.size, terms.dtype).at[chosen].add(terms, mode="drop").reshape(chooser.shape)
+
+    return add_up(ops, linear, x, leading_bit(x), math.prod(-(-side // stride) for side, stride in sides))
 
 
 def _scattering(scatter: Callable[..., Array], base: Array, at: Array, x: Array, params: dict[str, Any]) -> Array:

@@ -109,7 +109,7 @@ def join(parts: Iterable[tuple[Array, int]]) -> Array:
     return jnp.where(jnp.abs(high) <= 2**LOW_BITS, short, long)
 
 
-def add_up(ops: Ops, linear: Linear, x: Array, leading: Array, terms: int, room: int = 31) -> Array:
+def add_up(ops: Ops, linear: Linear, x: Array, leading: Array, terms: int) -> Array:
     """Return the sums that a linear map takes of x.
 
     Parameters
@@ -120,13 +120,11 @@ def add_up(ops: Ops, linear: Linear, x: Array, leading: Array, terms: int, room:
         From :func:`leading_bit`; it must broadcast against x and against the results.
     terms : int
         The most terms of one sum.
-    room : int
-        `linear` adds int32 exactly below 2^room. With less than 31, it is never given float64.
     """
-    scaled, digit_bits = in_units(x, leading, TERM_BITS), room - length_bits(terms) - 1
+    scaled, digit_bits = in_units(x, leading, TERM_BITS), 30 - length_bits(terms)
     if digit_bits >= TERM_BITS:
         total = linear(to_integer(scaled)).astype(np.float32)
-    elif ops.form is Form.INT8 or room < 31:
+    elif ops.form is Form.INT8:
         parts = digits(to_integer(scaled), TERM_BITS, digit_bits)
         total = join((linear(part), place * digit_bits) for place, part in enumerate(parts))
     else:

@@ -23,6 +23,12 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+PORTABLE_FACTOR = 2.0
+"""How many times as long a gradient takes in portable arithmetic, by ``tests/benchmarks/bench_portable.py``.
+
+It is measured on a CPU, and assumed for the GPUs.
+"""
+
 
 @dataclass(frozen=True)
 class DeviceProfile:
@@ -58,8 +64,10 @@ class DeviceProfile:
         """Return the simulated duration of so many operations."""
         return flops / self.flops_per_s
 
-    def gradient_s(self, flops: float, precision: str) -> float:
+    def gradient_s(self, flops: float, precision: str, is_portable: bool = False) -> float:
         """Return the simulated duration of a forward and backward pass of so many operations."""
+        if is_portable:  # its exact sums cost the same in every precision
+            return PORTABLE_FACTOR * self.work_s(flops)
         return self.work_s(flops) / (self.bfloat16_gain if precision == "bfloat16" else 1.0)
 
     def hash_s(self, size_bytes: int) -> float:

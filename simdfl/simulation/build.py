@@ -245,5 +245,5 @@ def _draw_slowness(scenario: Scenario, rng: Rng) -> np.ndarray:
 def _slowest(world: World, seats: list[Seat]) -> float:
     """Return how many times as long as the scenario's device the slowest peer needs for a gradient."""
     engine, usual = world.training.engine, device(world)
-    work = engine.sizes.gradient_flops, engine.model.precision
+    work = engine.sizes.gradient_flops, engine.model.precision, engine.model.is_portable
     return max(seat.slowness * (seat.device.gradient_s(*work) / usual.gradient_s(*work)) for seat in seats)

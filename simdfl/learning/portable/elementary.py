@@ -1,7 +1,8 @@
 """Elementary functions, as fixed sequences of the basic operations.
 
 Constants are rounded to float32. Errors are in ulp, units in the last place of the true result, and hold where
-that result is not flushed. Infinities and NaN give what IEEE 754 recommends.
+that result is not flushed. Infinities and NaN give what IEEE 754 recommends, except in
+:func:`power` of a negative base.
 """
 
 from __future__ import annotations

@@ -124,7 +124,9 @@ def setting(scenario: Scenario) -> dict[str, Any]:
         "parameters": learning.nominal_parameters,
         "local_steps": learning.local_steps.count,
         "tokens": flops / (FLOPS_PER_TOKEN * (learning.nominal_parameters or 1)),
-        "computing_s": DEVICES[scenario.peers.device].gradient_s(flops, learning.precision),
+        "computing_s": DEVICES[scenario.peers.device].gradient_s(
+            flops, learning.precision, scenario.protocol.arithmetic.name == "portable"
+        ),
         "compression": learning.compression.name,
         "mbps": scenario.network.uplink_mbps,
         "chain": chain.name,

@@ -118,7 +118,8 @@ async def deploy(
     """
     for account, wei in {**balances, place.deployer.address: 100 * ETHER}.items():
         await rpc.ask("anvil_setBalance", to_hex(account), hex(wei))
-    arguments, topics = constructor_arguments(terms, place.addresses), {}
+    arguments = constructor_arguments(terms, place.addresses)
+    topics: dict[tuple[str, str], bytes] = {}
     for nonce, (name, program) in enumerate(programs().items()):
         fields = Fields(nonce, 0, FEE_CAP_WEI, TX_GAS_CAP, b"", 0, program.init_code + arguments[name])
         raw = place.raw(fields, place.deployer.sign(place.signing_digest(fields)))

@@ -103,7 +103,7 @@ class Replica(Blockchain):
         self.tree.settle()
         timestamp_s, base_fee_wei, gas = (int(real[key], 16) for key in ("timestamp", "baseFeePerGas", "gasUsed"))
         self.execution.base_fee_wei = base_fee_wei
-        receipts, modelled = [], []
+        receipts, modelled = list[Receipt](), list[Receipt]()
         for sent, told in zip(real["transactions"], real["receipts"], strict=True):
             transaction = self._transaction(sent)
             call = transaction.call

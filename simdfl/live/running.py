@@ -34,9 +34,12 @@ def run_live(
     """
     check_scenario(scenario)
     prepare([scenario])
-    world = build(scenario)
+    notices = list(unused(scenario))
+    # Real peers need no imitation of local knowledge, and the merging reads one index for all.
+    network = scenario.network.model_copy(update={"knowledge": "shared"})
+    world = build(scenario := scenario.model_copy(update={"network": network}))
     check_world(world)
-    world.notices += unused(scenario)
+    world.notices += notices
     chain = Replica(world, world.env, world.observer)
     recording = record(scenario, world, chain, anvil, say, kills or {})
     return LiveRun(merge(world, chain, recording), recording)

@@ -121,6 +121,7 @@ def unused(scenario: Scenario) -> Iterator[str]:
     for key, value, default in (
         ("network.jitter_tail", network.jitter_tail, "exponential"),
         ("network.fidelity", network.fidelity, "event"),
+        ("network.knowledge", network.knowledge, "shared"),
         ("baselines", bool(scenario.baselines), False),
     ):
         if value != default:

@@ -61,7 +61,8 @@ def record(
     """
     with running_peers(scenario) as children:
         say(f"Peers 0 to {len(children) - 1} are processes {', '.join(str(c.process.pid) for c in children)}.")
-        programs()  # compiles them the first time, while the peers start
+        say("Loading the contracts; the first time, compiling them takes half a minute.")
+        programs()
         try:
             return asyncio.run(_Supervisor(world, chain, children, say, kills).run(anvil))
         except ConnectionError as error:

@@ -54,7 +54,7 @@ def scenario_of(case: str, **more: Any) -> Scenario:
     """Return the scenario of a case, with `more` changes by key."""
     network, _, cast = case.partition("-")
     latency_ms, uplink_mbps = NETWORKS[network]
-    changes = JOB | {"network.latency_ms": latency_ms, "network.uplink_mbps": uplink_mbps}
+    changes: dict[str, Any] = JOB | {"network.latency_ms": latency_ms, "network.uplink_mbps": uplink_mbps}
     changes |= {"adversaries.0.count": 2} if cast == "attacked" else {"adversaries": []}
     return load_given("live_small", changes | more, None, ()).scenario
 

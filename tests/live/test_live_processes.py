@@ -86,3 +86,15 @@ def test_a_peer_that_was_down_catches_up(tmp_path: Path) -> None:
     assert (run.outcome, run.figures["distinct_models"], run.peers["rests"][2]) == ("completed", 1, 1)
     assert "StepFinished step=10 peer=2 " in (tmp_path / "run" / "trace.txt").read_text()
     assert simdfl.audit(tmp_path / "run", level=2, head=run.head).verdict == "clean"
+
+
+def test_portable_compressed_rounds_with_a_peer_that_sends_another_gradient(tmp_path: Path) -> None:
+    learning = "learning.compression.name=float16", "learning.local_steps={count: 2}"
+    more = "protocol.arithmetic.name=portable", "network.knowledge=local", "beacon.threshold_percent=null"
+    changes = *SHORT, *learning, *more, "adversaries=[{name: wrong_part, peers: [1], stop_step: 1}]"
+    with live(tmp_path / "run", "step 1 of", *changes, "protocol.steps=2") as (command, _):
+        assert command.communicate(timeout=PATIENCE_S)[1] == ""
+    run = simdfl.load(tmp_path / "run")
+    assert (run.outcome, len(run.steps), run.figures["distinct_models"]) == ("completed", 2, 1)
+    assert all(any(key in notice for notice in run.notices) for key in ("knowledge", "threshold_percent"))
+    assert simdfl.audit(tmp_path / "run", level=2, head=run.head).verdict in ("clean", "derived with lies")

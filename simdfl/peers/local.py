@@ -48,8 +48,8 @@ class LocalKnowledge:
         self.block_of: WeakKeyDictionary[Message, int] = WeakKeyDictionary()
         """The header field that simulated messages lack: the author's newest block."""
         self.backlogs: list[Backlog] = []
+        self._clients: dict[int, ChainClient] = {}
         self._topics: set[str] = set()
-        self.rejected = self.rejected_bytes = 0
         network.on_rejected = self._waste
 
     def seat(self, seat: Seat) -> Seat:
@@ -60,7 +60,7 @@ class LocalKnowledge:
         view = LocalView(self._changes[chain.name])
         client = make_client(seat.index, seat.keypair, chain, self.network, inbox, view)
         if chain is self._main:
-            client.on_head = self.early[seat.index].advance
+            self._clients[seat.index], client.on_head = client, self.early[seat.index].advance
         return client
 
     def stamp(self, message: Message, peer: int) -> int:
@@ -69,7 +69,7 @@ class LocalKnowledge:
             self._topics.add(message.topic)
             for backlog in self.backlogs:
                 backlog.listen(message.topic)
-        return self.block_of.setdefault(message, self.early[peer].head)
+        return self.block_of.setdefault(message, self._clients[peer].head)
 
     def _waste(self, message: Message, source: int, target: int) -> None:
         """Send what leaves of a rejected message: one round trip's worth, and at least TCP's initial window."""
@@ -80,7 +80,6 @@ class LocalKnowledge:
         round_trip_s = links.one_way_s(source, target) + links.one_way_s(target, source)
         in_flight = bps / 8.0 * round_trip_s if round_trip_s else 0.0
         size_bytes = int(min(message.size_bytes, max(FIRST_WINDOW, in_flight)))
-        self.rejected, self.rejected_bytes = self.rejected + 1, self.rejected_bytes + size_bytes
         stub = Message("JUNK", message.step, source, None, size_bytes - HEADER_BYTES, message.traffic)
         self.network.transport.direct(stub, source, (target,))
 

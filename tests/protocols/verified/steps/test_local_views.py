@@ -85,6 +85,15 @@ def test_a_gradient_that_precedes_its_block_waits_for_it_and_is_not_requested_ag
     assert "WANT" not in requests
 
 
+def test_dealings_wait_for_the_block_whose_event_has_sent_them() -> None:
+    world = build_small(LOCAL, "protocol.steps=2")
+    late = world.peers[0]
+    get_blocks_late(world, late, 3.0)
+    start(world)
+    run_until(world, lambda: 1 in late.history.dealing_roots[0])
+    assert 1 in late.inbox.peek("DEALING", 0)
+
+
 @pytest.mark.parametrize(
     ("knowledge", "mbps", "size_bytes", "wasted"),
     [

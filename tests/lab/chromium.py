@@ -6,8 +6,10 @@ import asyncio
 import base64
 import itertools
 import json
+import os
 import shutil
 import subprocess
+import time
 from pathlib import Path
 from typing import Any
 
@@ -18,6 +20,9 @@ from tornado.websocket import WebSocketClientConnection, websocket_connect
 CHROMIUM = shutil.which("chromium")
 FLAGS = ("--headless", "--no-sandbox", "--disable-gpu", "--no-first-run", "--disable-background-networking")
 WAIT_S = 60.0
+PORT = 8723 + int(os.environ.get("PYTEST_XDIST_WORKER", "0").removeprefix("gw"))
+"""Each process that runs tests has a lab of its own."""
+ADDRESS = f"http://127.0.0.1:{PORT}/"
 
 needs_chromium = pytest.mark.skipif(
     CHROMIUM is None, reason="chromium is not installed (apt-get install chromium)"
@@ -63,9 +68,10 @@ class Tab:
 
     async def until(self, script: str, within_s: float = WAIT_S) -> None:
         """Wait until an expression is true."""
-        async with asyncio.timeout(within_s):
-            while not await self.run(f"Boolean({script})"):
-                await asyncio.sleep(0.02)
+        until_s = time.monotonic() + within_s  # a timeout's cancellation can get lost in wait_for
+        while not await self.run(f"Boolean({script})"):
+            assert time.monotonic() < until_s, f"never true: {script}"
+            await asyncio.sleep(0.02)
 
     async def press(self, key: str, text: str = "") -> None:
         """Press and release a key, as a hand does."""
@@ -77,8 +83,39 @@ class Tab:
         await self.do("Input.dispatchKeyEvent", type="keyDown", **common, **({"text": text} if text else {}))
         await self.do("Input.dispatchKeyEvent", type="keyUp", **common)
 
+    async def start(self, address: str, shows: str, width: int = 1366, height: int = 768) -> None:
+        """Load a page anew, and wait for an element."""
+        await self.open("about:blank")
+        await self.open(address, width, height)
+        await self.until(f"document.querySelector({shows!r})")
+
+    async def texts(self, selector: str) -> list[str]:
+        """Return the texts of elements, whether they can be seen or not."""
+        return await self.run(f"[...document.querySelectorAll({selector!r})].map((one) => one.textContent)")
+
+    async def text(self, selector: str) -> str:
+        """Return what can be read in an element."""
+        return await self.run(f"document.querySelector({selector!r}).innerText")
+
+    async def click(self, selector: str) -> None:
+        """Click an element with the mouse, which needs it to be visible and uncovered."""
+        one = f"document.querySelector({selector!r})"
+        await self.run(f"{one}.scrollIntoView({{ block: 'center' }})")
+        box = await self.run(f"{one}.getBoundingClientRect().toJSON()")
+        assert box["width"], f"{selector} cannot be seen"
+        at = {"x": box["x"] + box["width"] / 2, "y": box["y"] + box["height"] / 2}
+        for kind in ("mousePressed", "mouseReleased"):
+            await self.do("Input.dispatchMouseEvent", type=kind, button="left", clickCount=1, **at)
+
+    async def choose(self, rule: str, value: object) -> None:
+        """Choose a value of a rule from its list."""
+        select = f"document.querySelector('select[data-rule={rule}]')"
+        assert await self.run(f"({select}.value = '{value}', {select}.value)") == str(value)
+        await self.run(f"{select}.dispatchEvent(new Event('change'))")
+
     async def close(self) -> None:
         """Let go of the page."""
+        await self._socket.write_message(json.dumps({"id": 0, "method": "Page.close"}))  # or it would play on
         self._socket.close()
         while await self._socket.read_message() is not None:
             pass

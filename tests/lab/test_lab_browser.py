@@ -2,64 +2,17 @@
 
 from __future__ import annotations
 
-import asyncio
-import os
-import signal
-import subprocess
-import sys
-from collections.abc import Awaitable, Callable, Iterator
 from pathlib import Path
 
 import axe_core_python
 import pytest
-from chromium import Browser, Tab, needs_chromium
+from chromium import ADDRESS, Tab, needs_chromium
 
 from simdfl.lab.export import write_pages
 from simdfl.lab.lessons import LESSONS
 from simdfl.lab.settings import Settings, Turn
 
 pytestmark = [pytest.mark.slow, needs_chromium]
-
-ROOT = Path(__file__).resolve().parents[2]
-PORT = 8723 + int(os.environ.get("PYTEST_XDIST_WORKER", "0").removeprefix("gw"))
-"""Each process that runs tests has a lab of its own."""
-ADDRESS = f"http://127.0.0.1:{PORT}/"
-
-
-@pytest.fixture(scope="module")
-def lab() -> Iterator[None]:
-    environment = {**os.environ, "PYTHONPATH": str(ROOT)}
-    command = [sys.executable, "-m", "simdfl.cli", "lab", "--port", str(PORT)]
-    with subprocess.Popen(
-        command, env=environment, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True
-    ) as server:
-        assert server.stdout is not None
-        assert ADDRESS in server.stdout.readline()
-        yield
-        server.send_signal(signal.SIGINT)
-        _, said = server.communicate(timeout=60)
-        assert server.returncode == 130
-        assert "Traceback" not in said
-
-
-@pytest.fixture
-def visit(lab: None, tmp_path: Path) -> Iterator[Callable[[Callable[[Tab], Awaitable[None]]], None]]:
-    browser = Browser(tmp_path)
-
-    def run(play: Callable[[Tab], Awaitable[None]]) -> None:
-        async def whole() -> None:
-            tab = await browser.tab()
-            try:
-                await play(tab)
-            finally:
-                await tab.close()
-            assert tab.complaints == []
-
-        asyncio.run(whole())
-
-    yield run
-    browser.close()
-
 
 FOCUS = "document.activeElement"
 CLICK = "{}.dispatchEvent(new MouseEvent('click', {{ bubbles: true }}))"

@@ -9,6 +9,8 @@ const AGGREGATORS = { // in the order of the stages; a mark is a path around the
 };
 const FAR = 3; // times the radius, or the farthest honest update: what lies beyond is drawn at the edge
 
+const measured = (distance) => rounded(distance < 1e-4 ? 0 : distance); // below that it is rounding
+
 VIEWS.aggregation = {
   stages: () => ["Updates", ...Object.values(AGGREGATORS).slice(1).map(({ name }) => name)],
   draw(root, { data, step, at }) {
@@ -18,7 +20,7 @@ VIEWS.aggregation = {
     }
     const keys = Object.keys(AGGREGATORS).slice(0, at + 1), svg = picture("plane"), now = keys.at(-1);
     const rows = keys.slice(1).map((key) => ({ "data-row": key, class: key === now ? "now" : "",
-      cells: [markOf(key), rounded(step.aggregates[key].error), step.aggregates[key].cosine.toFixed(2)] }));
+      cells: [markOf(key), measured(step.aggregates[key].error), step.aggregates[key].cosine.toFixed(2)] }));
     root.append(
       card("main", svg, aside(`Distances from the centre, CenteredClip's result, are true in ${COUNTS.format(data.dimensions)} dimensions. Directions are projected.`)),
       make("div", { class: "side" },
@@ -52,7 +54,7 @@ function aggregationWords({ radius, used }, { updates, krum, accuracy }, now) {
 function updatesOf({ updates, krum }, now) {
   const columns = {
     krum: [["Krum score", ({ score }) => rounded(score)]],
-    clip: [["‖g − v‖", ({ distance }) => rounded(distance)], ["factor", ({ factor }) => rounded(factor, 2)]],
+    clip: [["‖g − v‖", ({ distance }) => measured(distance)], ["factor", ({ factor }) => rounded(factor, 2)]],
   }[now] ?? [["norm", ({ length }) => rounded(length)], ["over median", ({ relative_length: times }) => (times === null ? "–" : `${rounded(times)} ×`)],
     ["cosine", ({ cosine }) => cosine.toFixed(2)]];
   return table("each", ["peer", ...columns.map(([name]) => name)], updates.map((one, k) => ({
@@ -65,7 +67,7 @@ function drawPlane(svg, { radius }, { updates, aggregates }, keys) {
   const isClip = keys.includes("clip"), near = Math.max(isClip ? radius : 1e-9, ...updates.filter((one) => one.is_honest).map(({ distance }) => distance));
   const reach = Math.max(near, ...updates.map(({ distance }) => distance).filter((distance) => distance < FAR * near));
   const room = { x: width / 2 - 24, y: height / 2 - 20 }, hasFar = updates.some(({ distance }) => distance > reach);
-  const scale = Math.min(room.x - 44 * hasFar, room.y - 22 * hasFar) / reach, taken = [];
+  const scale = (Math.min(room.x, room.y) - 22 * hasFar) / reach, taken = [], size = width < 500 ? 0.75 : 1;
   const plane = draw(svg, "g", { transform: `translate(${width / 2} ${height / 2})` });
   const polar = (length, angle) => ({ x: length * Math.cos(angle), y: -length * Math.sin(angle) });
   const edge = (angle) => Math.min(room.x / Math.abs(Math.cos(angle)), room.y / Math.abs(Math.sin(angle)));
@@ -95,15 +97,15 @@ function drawPlane(svg, { radius }, { updates, aggregates }, keys) {
     else spots.push({ ...one, at, peers: [one.peer] });
   }
   for (const { at, peers, is_honest: isHonest } of spots) {
-    const group = draw(plane, "g", { class: `node ${isHonest ? "" : "byzantine"}`, transform: `translate(${at.x} ${at.y})` });
+    const group = draw(plane, "g", { class: `node ${isHonest ? "" : "byzantine"}`, transform: `translate(${at.x} ${at.y}) scale(${size})` });
     const text = peers.join(","), half = Math.max(12, 4.5 * text.length + 4);
     draw(group, "rect", { x: -half, y: -12, width: 2 * half, height: 24, rx: isHonest ? 12 : 0 });
     draw(group, "text", {}, text);
-    taken.push({ ...at, half });
+    taken.push({ ...at, half: half * size });
   }
   for (const key of keys) {
     const { x, y } = place(aggregates[key]);
-    draw(plane, "path", { d: AGGREGATORS[key].mark, transform: `translate(${x} ${y}) scale(${key === "krum" ? 2 : 1})`, class: `by-${key}` });
+    draw(plane, "path", { d: AGGREGATORS[key].mark, transform: `translate(${x} ${y}) scale(${size * (key === "krum" ? 2 : 1)})`, class: `by-${key}` });
     taken.push({ x, y, half: 10 });
   }
   for (const key of [...keys].reverse()) {
@@ -111,5 +113,7 @@ function drawPlane(svg, { radius }, { updates, aggregates }, keys) {
     label(at, AGGREGATORS[key].name + (at.isFar ? `, ${rounded(aggregates[key].distance, 2)} away` : ""), `by-${key}`, key === "krum" ? 22 : 14);
   }
   for (const { at, distance } of spots.filter((spot) => spot.at.isFar)) label(at, `${rounded(distance, 2)} away`, "byzantine");
+  const isCovered = ({ at }) => keys.some((key) => key !== "krum" && Math.hypot(place(aggregates[key]).x - at.x, place(aggregates[key]).y - at.y) < 14);
+  for (const { at, peers } of spots.filter((spot) => !spot.is_honest && isCovered(spot))) label(at, peersNamed(peers), "byzantine");
   if (isClip) label(polar(radius * scale, Math.PI / 4), `τ = ${radius}`, "by-clip", 8);
 }

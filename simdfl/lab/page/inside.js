@@ -5,6 +5,7 @@
 //   stages(step, data)            the names of a step's stages
 //   draw(root, context)           context: { data, step, at, go(at), chosen, choose(changes) }
 //   events(step, data)            optional: the stages in which something unusual happens
+//   effect(key, data)             optional: the place at which a change of this setting shows, if not everywhere
 //   hasOwnStages                  optional: it offers its stages itself, and they differ from step to step
 
 const { make, draw, keepingFocus, stepName, COUNTS } = simdfl;
@@ -12,7 +13,7 @@ const VIEWS = {};
 
 function insideOf(root, bar, moved) {
   const does = Object.fromEntries([...bar.querySelectorAll("[data-goes]")].map((one) => [one.dataset.goes, one]));
-  let view = null, data = null, index = 0, at = 0;
+  let view = null, data = null, index = 0, at = 0, wanted = null;
   const chosen = {}; // what was clicked in a view; it stays when the rules change
 
   const stagesOf = (k) => view.stages(data.steps[k], data);
@@ -74,19 +75,22 @@ function insideOf(root, bar, moved) {
       [view, data] = [VIEWS[name], shown];
       root.dataset.view = name;
       if (data.steps.length) {
-        const wanted = data.steps.findIndex(({ number }) => number >= (place.step ?? 0));
-        go(wanted < 0 ? Infinity : wanted, place.at ?? 0);
+        const found = data.steps.findIndex(({ number }) => number >= (place.step ?? 0));
+        go(found < 0 ? Infinity : found, place.at ?? 0);
       } else {
         root.replaceChildren(make("p", { class: "waiting" }, `This run has no step to show: it was ${data.outcome}.`));
         data = null;
       }
     },
-    clear(...children) {
-      data = null;
+    clear() {
+      data = wanted = null;
       delete root.dataset.view;
-      root.replaceChildren(...children);
+      root.replaceChildren();
     },
-    place: () => data && { step: data.steps[index].number, at },
+    turnTo(key) {
+      wanted = data && view.effect?.(key, data);
+    },
+    place: () => wanted ?? (data && { step: data.steps[index].number, at }),
   };
 }
 

@@ -144,7 +144,8 @@ function drawRules() {
     ? [...view.controls.map((key) => CONTROLS.find((rule) => rule.key === key)),
       ...CONTROLS.filter((rule) => !view.controls.includes(rule.key) && isUnusual(rule) && settings[rule.key] !== view.needs[rule.key]?.[0])]
     : [...RULES, ...CONTROLS.filter(({ key }) => !RULES.some((rule) => rule.key === key))].filter((rule) => !rule.isExtra || named.has(rule.key) || isUnusual(rule));
-  const seen = all.filter(({ key }) => !hidden.includes(key));
+  const hasEffect = (key) => Object.entries(LAB.controls[key].needs).every(([other, values]) => values.includes(settings[other]));
+  const seen = all.filter(({ key }) => !hidden.includes(key) && (!view || hasEffect(key)));
   const seeds = hidden.includes("seed") ? [] : otherSeeds();
   const anew = make("button", { type: "button", onclick: () => change("seed", seeds[Math.floor(Math.random() * seeds.length)]) }, view ? "new seed" : "new draw");
   const liars = `${settings.liars} ${settings.liars === 1 ? "liar" : "liars"}`;
@@ -226,6 +227,7 @@ function change(key, value) {
   if (viewOf()) state.settings = nearest(state.settings, "view", key); // without a server, other controls may go back
   if (state.settings.exercise) Object.assign(state, { settings: rulesOf(state.settings.exercise, state.settings.seed), turn: null });
   guess = null; // it was about other rules
+  inside.turnTo(key);
   begin();
   document.querySelector(`[data-rule="${focus}"]`)?.focus();
 }

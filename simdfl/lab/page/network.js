@@ -17,18 +17,21 @@ const topicsOf = ({ kinds }) => [...new Set([...Object.keys(MESSAGES), ...Object
 const copiesOf = (step, only) => Object.entries(step?.kinds ?? {}).filter(([topic]) => !only || topic === only)
   .flatMap(([, { traffic, copies }]) => copies.map(([from, to, start, flight, isResent]) =>
     ({ from, to, start: start / TICKS, end: (start + flight) / TICKS, isResent, traffic })));
+const startOf = (copies) => copies.reduce((first, { start }) => Math.min(first, start), Infinity);
 const endOf = (copies) => copies.reduce((last, { end }) => Math.max(last, end), 0);
 const splitOf = (step) => step?.partition.find(({ from_s, for_s }) => from_s < (step.took_s ?? 0) - 0.01 && from_s + for_s > 0);
 
 VIEWS.network = {
   stages: (step) => ["Whole step", ...topicsOf(step).map(kindName)],
   events: (step) => (splitOf(step) ? [0] : []),
+  effect: (key, data) => ({ partition: { step: 2, at: 0 }, topology: data.has_chain ? { step: -1, at: 1 } : null })[key],
   draw(root, { data, step, at, chosen, choose }) {
     const topic = topicsOf(step)[at - 1], twin = data.twin.steps.find(({ number }) => number === step.number);
     const own = copiesOf(step, topic), other = copiesOf(twin), n = data.byzantine.length, peer = chosen.peer < n ? chosen.peer : null;
-    const from = topic ? own.reduce((first, { start }) => Math.min(first, start), Infinity) : 0;
     const hasTwin = twin?.is_finished && (!topic || step.kinds[topic].traffic === "gradient");
-    const span = 1.04 * Math.max(1e-3, endOf(own) - from, topic ? 0 : step.took_s, ...(hasTwin ? [endOf(other), twin.took_s] : []));
+    const early = hasTwin ? Math.min(0, startOf(other)) : 0; // some peers are ahead of the others
+    const from = topic ? startOf(own) : Math.min(early, startOf(own)), twinFrom = topic ? early : from;
+    const span = 1.04 * Math.max(1e-3, Math.max(endOf(own), topic ? -Infinity : step.took_s) - from, hasTwin ? Math.max(endOf(other), twin.took_s) - twinFrom : 0);
     const [upper, lower, graph] = [picture("timeline own"), picture("timeline twin"), picture("graph")];
     const name = data.has_chain ? "Verified" : "Gossip SGD";
     const drawn = hasTwin ? [...own, ...other] : own, classes = Object.keys(TRAFFIC).filter((traffic) => drawn.some((copy) => copy.traffic === traffic));
@@ -37,13 +40,13 @@ VIEWS.network = {
       card("main", make("div", { class: "top" }, make("h2", {}, topic ? `${name}: ${kindName(topic).toLowerCase()}` : name),
         make("p", { class: "key" }, ...classes.map((traffic) => make("span", { class: `is-${traffic}` }, TRAFFIC[traffic])),
           ...(isResent ? [make("span", { class: "is-resent" }, "packets lost")] : []))),
-        upper, ...(hasTwin ? [make("h2", {}, "Unverified twin: all-reduce"), lower] : [])),
+        upper, ...(hasTwin ? [make("h2", {}, "Unverified twin ", make("small", {}, "all-reduce, no attackers")), lower] : [])),
       make("div", { class: "side" },
         card("words", costsOf(name, step, twin), ...networkWords(data, step, topic, own).map((text) => paragraph(text))),
         card("overlay", aside(`${data.has_chain ? "The overlay carries dealings only" : "The overlay carries the models"}${data.byzantine.some((_, k) => isByzantine(data, k, step)) ? "; squares are Byzantine" : ""}.`), graph, segments("messages of peer", [[null, "all"], ...data.byzantine.map((_, k) => [k, `${k}`])], peer, (k) => choose({ peer: k })))));
     const hasChain = data.has_chain;
     drawTimeline(upper, { step, copies: own, from, span, lanes: n + hasChain, n, peer, name });
-    if (hasTwin) drawTimeline(lower, { step: twin, copies: other, from: 0, span, lanes: n, n, peer, name: "The twin" });
+    if (hasTwin) drawTimeline(lower, { step: twin, copies: other, from: twinFrom, span, lanes: n, n, peer, name: "The twin" });
     drawOverlay(graph, data, step, peer);
   },
 };
@@ -82,7 +85,7 @@ function drawTimeline(svg, { step, copies, from, span, lanes, n, peer, name }) {
   const { width, height } = canvas(svg, `${name}: ${plural(copies.length, "message")} between the peers over ${seconds(span)}`);
   const [left, right, top, bottom] = [52, width - 14, 10, height - 26], gap = (bottom - top) / lanes;
   const x = (time) => left + Math.min(1, Math.max(0, (time - from) / span)) * (right - left), y = (lane) => top + gap * (lane + 0.5);
-  for (const { from_s, for_s, sides } of step.partition.filter((one) => x(one.from_s + one.for_s) > x(one.from_s))) {
+  for (const { from_s, for_s, sides } of splitOf(step) ? [splitOf(step)] : []) {
     const ends = { x1: x(from_s), x2: x(from_s + for_s) }, cut = y(sides[0].length - 0.5);
     draw(svg, "rect", { x: ends.x1, y: top, width: ends.x2 - ends.x1, height: gap * n, class: "split" });
     draw(svg, "line", { ...ends, y1: cut, y2: cut, class: "cut" });
@@ -90,7 +93,7 @@ function drawTimeline(svg, { step, copies, from, span, lanes, n, peer, name }) {
   const unit = 10 ** Math.floor(Math.log10(span / 2)), tick = unit * ([1, 2, 5].find((k) => span / (k * unit) < width / 95) ?? 10);
   for (let k = Math.ceil(from / tick); k * tick <= from + span; k += 1) {
     draw(svg, "line", { x1: x(k * tick), x2: x(k * tick), y1: top, y2: bottom, class: "grid" });
-    draw(svg, "text", { x: Math.min(x(k * tick), width - 24), y: height - 6, "text-anchor": "middle" }, `${rounded(k * tick, 6)} s`);
+    draw(svg, "text", { x: Math.min(x(k * tick), width - 24), y: height - 6, "text-anchor": "middle" }, `${rounded(k * tick + 0, 6)} s`);
   }
   for (let lane = 0; lane < lanes; lane += 1) {
     draw(svg, "line", { x1: left, x2: right, y1: y(lane), y2: y(lane), class: "axis" });

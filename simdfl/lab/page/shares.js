@@ -26,7 +26,7 @@ VIEWS.shares = {
   },
 };
 
-const term = (a, k, x) => `${a}${k ? `${x}${k > 1 ? `^${k}` : ""}` : ""}`;
+const term = (a, k, x) => `${a === 1 && k && x === "x" ? "" : a}${k ? `${x}${k > 1 ? `^${k}` : ""}` : ""}`;
 const polynomialOf = (coefficients, x = "x") => coefficients.map((a, k) => term(a, k, x)).join("\u00a0+\u00a0");
 
 function sharingTable(step, dealing, at, chosen, choose) {
@@ -36,7 +36,7 @@ function sharingTable(step, dealing, at, chosen, choose) {
   const first = (value) => shares.map((_, x) => (x ? "" : value));
   const ofHelpers = (name, secret = "") => shares.map((_, x) => (x ? helper(x)?.[name] ?? "" : secret));
   const checks = [
-    ["base", "g | pk", "base", bases], ["published", "Y", "published", proof.published], ["announced", "A", "announced", proof.announced],
+    ["base", "g, pk", "base", bases], ["published", "Y", "published", proof.published], ["announced", "A", "announced", proof.announced],
     ["left", "base^{z(x)}", "left", proof.left], ["right", "A·Y^e", "right", proof.right],
     ["verdict", "", "equal?", proof.left.map((left, x) => (left === proof.right[x] ? "✓" : "✗"))],
   ];
@@ -64,7 +64,7 @@ function sharingTable(step, dealing, at, chosen, choose) {
   const label = (symbol, name) => make("th", { scope: "row" }, make("small", {}, name), " ", ...formula(symbol));
   return make("table", { class: "dealing" },
     make("thead", {}, make("tr", {}, make("th", { scope: "col" }, "x"), ...heads)),
-    make("tbody", {}, make("tr", { class: "plot" }, label("p(x)", "graph"), ...dots), ...rows.map(([name, symbol, said, cells]) =>
+    make("tbody", {}, make("tr", { class: "plot" }, label("p(x)", `0 to ${step.group.order - 1}`), ...dots), ...rows.map(([name, symbol, said, cells]) =>
       make("tr", { "data-row": name }, label(symbol, said), ...cells.map((cell, x) => make("td", { class: look(x) }, `${cell}`))))));
 }
 
@@ -77,7 +77,7 @@ function sharingWords(step, { polynomial, shares, honest, wrong, helping, secret
     ["Commit and encrypt", "The dealer publishes the commitment Y = g^s, and each share encrypted as Y = pk^{p(x)}.",
       "A receiver's public key is pk = h^{sk}. In a large group, nobody can read an exponent from Y."],
     ["Anybody can verify", `The dealer draws r(x) = ${polynomialOf(honest.nonce)} and announces A = base^{r(x)}. Hashing gives the challenge e = ${honest.challenge}.`,
-      `It responds with z = r + e·p = ${polynomialOf(honest.response)}. If every column passes, all shares lie on one polynomial of degree ${t - 1} (LDEI proof).`],
+      `It responds with z = r\u00a0+\u00a0e·p = ${polynomialOf(honest.response)}. If every column passes, all shares lie on one polynomial of degree ${t - 1} (LDEI proof).`],
     ["Suppose the dealer cheats", `It encrypts ${wrong.share} in place of ${shares[wrong.place]} for peer ${step.receivers[wrong.place - 1]}. Now e = ${wrong.challenge} and z = ${polynomialOf(wrong.response)}.`,
       `That column fails, and everybody rejects the dealing without decrypting a share. A forgery passes 1 time in ${step.group.order} here, and 1 in 2^{128} on a real curve.`],
     ["The dealer reveals", `Once the gradients are committed, the dealer reveals s = ${shares[0]}, and the contract checks it against the commitment.`,
@@ -101,7 +101,8 @@ function byHand({ group: { modulus, order, g, h } }, dealing, at, x) {
   const product = `product: ${helping.map(({ power }) => power).join("·")} = ${dealing.reconstructed} ${p}`;
   if (!helper) return [product];
   const factors = helping.filter((one) => one !== helper).map((one) => `${one.x}/(${one.x}−${x})`).join(" · ") || "1";
-  return [`S = Y^{1/sk} = ${honest.published[x]}^{${helper.inverse}} = ${helper.share} ${p}`, `λ = ${factors} = ${helper.weight} ${q}`, product];
+  return [`S = Y^{1/sk} = ${honest.published[x]}^{${helper.inverse}} = ${helper.share} ${p}`, `λ = ${factors} = ${helper.weight} ${q}`,
+    `S^λ = ${helper.share}^{${helper.weight}} = ${helper.power} ${p}`, product];
 }
 
 function onChain({ dealers, withheld, helpers, threshold, receivers, fine, output }) {

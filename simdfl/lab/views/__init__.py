@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from importlib import import_module
 from typing import Any
 
@@ -22,10 +22,14 @@ from simdfl.lab.settings import Settings
 
 @dataclass(frozen=True)
 class Control:
-    """A setting as the views offer it: its name, and a label for each value to choose from."""
+    """A setting as the views offer it: its name, and a label for each value to choose from.
+
+    It is offered only if the settings in ``needs`` have one of these values: otherwise it has no effect.
+    """
 
     name: str
     options: Mapping[Any, str]
+    needs: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
 
 
 @dataclass(frozen=True)
@@ -70,7 +74,7 @@ CONTROLS = {
             "lazy": "lazy validator",
         },
     ),
-    "times": Control("scale", _numbers((1, 3, 10, 1000))),
+    "times": Control("scale", _numbers((1, 3, 10, 1000)), {"send": ("loud", "dice")}),
     "radius": Control("radius τ", _numbers((1, 2, 3, 5, 10))),
     "draw": Control("beacon", {"shared": "PVSS", "paid": "commit-reveal", "skip": "RANDAO"}),
     "topology": Control(
@@ -126,7 +130,9 @@ def variations(settings: Settings, keys: Iterable[str] | None = None) -> Iterato
     yield settings
     view = VIEWS[settings.view]
     for key in view.controls if keys is None else keys:
-        for value in CONTROLS[key].options:
+        control = CONTROLS[key]
+        has_effect = all(getattr(settings, other) in values for other, values in control.needs.items())
+        for value in control.options if has_effect else ():
             if value != getattr(settings, key) and value in view.needs.get(key, (value,)):
                 with suppress(ValidationError):  # more Byzantine peers than so few peers tolerate
                     yield Settings.model_validate(settings.model_dump() | {key: value})

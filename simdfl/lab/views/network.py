@@ -13,6 +13,7 @@ from simdfl.network import Traffic
 from simdfl.network.transport import Copy
 from simdfl.results.replay.story import SETUP
 from simdfl.scenario import Scenario
+from simdfl.scenario.twin import unverified_twin
 from simdfl.simulation import RunResult, build
 
 TICKS = 10_000
@@ -22,9 +23,8 @@ TICKS = 10_000
 def show(settings: Settings) -> dict[str, Any]:
     """Return the messages, the time and the bytes of each step, of a run and of its unverified twin."""
     scenario = settings.scenario()
-    twin = settings.model_copy(update={"defence": "none"}).scenario()
     run, told = _observe(partitioned(scenario, settings.partition))
-    twin_run, twin_told = _observe(partitioned(twin, settings.partition))
+    twin_run, twin_told = _observe(partitioned(unverified_twin(scenario), settings.partition))
     keys = ("peer", "neighbour", "latency_s")
     return about(run, settings.steps) | {
         "has_chain": run.terms is not None,
@@ -49,7 +49,7 @@ def _observe(scenario: Scenario) -> tuple[RunResult, dict[int, dict[str, Any]]]:
     transport.on_copy = on_copy
     run = world.run()
     steps = _steps(run)
-    numbers, starts_s = list(steps), [step["start_s"] for step in steps.values()]
+    numbers, starts_s = list(steps), [step["first_s"] for step in steps.values()]
     for copy, sent_bytes in copies:
         # Peers drift apart, so a gradient belongs to the step that it names; the others name none.
         is_named = copy.message.traffic == Traffic.GRADIENT and copy.message.step in steps
@@ -66,28 +66,22 @@ def _observe(scenario: Scenario) -> tuple[RunResult, dict[int, dict[str, Any]]]:
 def _steps(run: RunResult) -> dict[int, dict[str, Any]]:
     """Return the steps of a run without messages: the setup, those that were finished, and what came after.
 
-    A step starts when the first honest peer has finished the one before. Its duration is the time between the
-    ends of both, as in the run's summary.
+    As in the run's summary, a step lasts from when the last honest peer has finished the one before
+    (``start_s``) until the last has finished this one. The first peer is at work on it earlier (``first_s``).
     """
     opened = (block for block in run.blocks if any(event.name == "StepOpened" for event in block.events))
-    start_s = end_s = next((float(block.timestamp_s) for block in opened), run.simulated_s if run.blocks else 0.0)
-    steps = [{"number": SETUP, "start_s": 0.0, "took_s": start_s, "is_finished": False}] if run.blocks else []
-    for row in run.steps:
+    setup_s = next((float(block.timestamp_s) for block in opened), run.simulated_s) if run.blocks else 0.0
+    ends = [(setup_s, setup_s), *((row["first_finished_s"], row["finished_s"]) for row in run.steps)]
+    steps: dict[int, dict[str, Any]] = (
+        {SETUP: {"first_s": 0.0, "start_s": 0.0, "took_s": setup_s}} if run.blocks else {}
+    )
+    for (first_s, start_s), row in zip(ends, run.steps):
         apart = row["consensus_distance"]
-        steps.append(
-            {
-                "number": row["step"],
-                "start_s": start_s,
-                "took_s": row["finished_s"] - end_s,
-                "is_finished": True,
-                "accuracy": row["accuracy"],
-                "consensus_distance": None if apart is None else figure(apart),
-            }
-        )
-        start_s, end_s = row["first_finished_s"], row["finished_s"]
-    last = run.steps[-1]["step"] if run.steps else SETUP
-    steps.append({"number": last + 1, "start_s": start_s, "took_s": None, "is_finished": False})
-    return {int(step["number"]): step | {"kinds": {}} for step in steps}
+        steps[row["step"]] = {"first_s": first_s, "start_s": start_s, "took_s": row["finished_s"] - start_s}
+        steps[row["step"]] |= {"is_finished": True, "consensus_distance": apart and figure(apart)}
+    steps[max(steps, default=SETUP) + 1] = {"first_s": ends[-1][0], "start_s": ends[-1][1]}
+    unfinished = {"took_s": None, "is_finished": False}
+    return {number: unfinished | step | {"number": number, "kinds": {}} for number, step in steps.items()}
 
 
 def _add(step: dict[str, Any], copy: Copy, sent_bytes: int, host: int) -> None:

@@ -86,7 +86,7 @@ def lead_sentence(overhead: Mapping[str, Any], about: Mapping[str, Any], traits:
     if about["outcome"] != "completed":
         return ""
     if not overhead:
-        return "Overhead is not measured, as no twin was run; --twin runs one." * verifies(traits)
+        return "Overhead is not measured, as no twin was run; simdfl run --twin runs one." * verifies(traits)
     twin = "the unverified twin" + f" ({overhead['twin']})" * (overhead["twin"] != TWIN)
     if overhead["twin_outcome"] != "completed":
         return f"Overhead is not measured, as {twin} {str(overhead['twin_outcome']).rstrip('.')}."

@@ -25,7 +25,7 @@ JOB = {
     "peers.count": 8,
     "protocol.steps": 10,
     "learning.model.params.hidden": [256, 128],
-    "contracts": {"assumed_byzantine": 2, "deal_s": 14, "commit_s": 24, "reveal_s": 20, "vote_s": 10},
+    "contracts": {"assumed_byzantine": 2, "deal_s": 14, "commit_s": 40, "reveal_s": 30, "vote_s": 10},
 }
 """Changes of ``live_small``. A gradient has 204 kB; deadlines are short, as a dead peer lets one pass."""
 NETWORKS = {"near": (1, 100), "far": (100, 25), "narrow": (40, 8)}

@@ -93,7 +93,7 @@ function drawPlane(svg, { radius }, { updates, aggregates }, keys) {
   const spots = []; // colluding peers send the same vector, and share one mark
   for (const one of updates) {
     const at = place(one), same = spots.find((spot) => spot.is_honest === one.is_honest && Math.hypot(spot.at.x - at.x, spot.at.y - at.y) < 9);
-    if (same) same.peers.push(one.peer);
+    if (same) Object.assign(same, { peers: [...same.peers, one.peer], distance: Math.min(same.distance, one.distance) });
     else spots.push({ ...one, at, peers: [one.peer] });
   }
   for (const { at, peers, is_honest: isHonest } of spots) {
@@ -112,7 +112,9 @@ function drawPlane(svg, { radius }, { updates, aggregates }, keys) {
     const at = place(aggregates[key]);
     label(at, AGGREGATORS[key].name + (at.isFar ? `, ${rounded(aggregates[key].distance, 2)} away` : ""), `by-${key}`, key === "krum" ? 22 : 14);
   }
-  for (const { at, distance } of spots.filter((spot) => spot.at.isFar)) label(at, `${rounded(distance, 2)} away`, "byzantine");
+  for (const { at, distance, peers } of spots.filter((spot) => spot.at.isFar)) {
+    label(at, `${peers.length > 1 ? "≥ " : ""}${rounded(distance, 2)} away`, "byzantine", 10 + 8 * peers.length);
+  }
   const isCovered = ({ at }) => keys.some((key) => key !== "krum" && Math.hypot(place(aggregates[key]).x - at.x, place(aggregates[key]).y - at.y) < 14);
   for (const { at, peers } of spots.filter((spot) => !spot.is_honest && isCovered(spot))) label(at, peersNamed(peers), "byzantine");
   if (isClip) label(polar(radius * scale, Math.PI / 4), `τ = ${radius}`, "by-clip", 8);

@@ -38,7 +38,7 @@ VIEWS.network = {
     const isResent = drawn.some((copy) => copy.isResent);
     root.append(
       card("main", make("div", { class: "top" }, make("h2", {}, topic ? `${name}: ${kindName(topic).toLowerCase()}` : name),
-        make("p", { class: "key" }, ...classes.map((traffic) => make("span", { class: `is-${traffic}` }, TRAFFIC[traffic])),
+        make("p", { class: "key" }, ...classes.map((traffic) => make("span", { class: `is-${traffic}` }, data.has_chain ? TRAFFIC[traffic] : "models, gradients")),
           ...(isResent ? [make("span", { class: "is-resent" }, "packets lost")] : []))),
         upper, ...(hasTwin ? [make("h2", {}, "Unverified twin ", make("small", {}, "all-reduce, no attackers")), lower] : [])),
       make("div", { class: "side" },

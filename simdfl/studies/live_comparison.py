@@ -55,7 +55,10 @@ def scenario_of(case: str, **more: Any) -> Scenario:
     network, _, cast = case.partition("-")
     latency_ms, uplink_mbps = NETWORKS[network]
     changes: dict[str, Any] = JOB | {"network.latency_ms": latency_ms, "network.uplink_mbps": uplink_mbps}
-    changes.update({"adversaries.0.count": 2} if cast == "attacked" else {"adversaries": []})
+    if cast == "attacked":
+        changes["adversaries.0.count"] = 2
+    else:
+        changes["adversaries"] = []
     return load_given("live_small", changes | more, None, ()).scenario
 
 

@@ -12,6 +12,7 @@ protocol:
   steps: 120
   validators: 2
   clip_radius: 1.3
+  arithmetic: {name: portable}  # the same bits on every machine, so anybody can audit the run
 
 # Who takes part: twenty peers on like machines.
 peers:

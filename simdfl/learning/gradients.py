@@ -122,6 +122,8 @@ class GradientEngine:
         """How many records one seed names."""
         self.records_a_round = self.records * (1 if local_steps is None else local_steps.stretches)
         self.sizes = sizes or own_sizes(model, self.records_a_round)
+        self.charges_portable = model.is_portable
+        """Whether devices are charged the cost of portable arithmetic; only verification needs it."""
         self.stats = EngineStats()
         self.store: Nothing = NOTHING
         self._first_bits: FirstBits | None = None

@@ -163,8 +163,8 @@ class Peer(Actor):
 
     def gradient_s(self, engine: GradientEngine) -> float:
         """Return the simulated duration of one gradient of this peer."""
-        flops, model = engine.sizes.gradient_flops, engine.model
-        return self.slowness * self.device.gradient_s(flops, model.precision, model.is_portable)
+        flops, precision = engine.sizes.gradient_flops, engine.model.precision
+        return self.slowness * self.device.gradient_s(flops, precision, engine.charges_portable)
 
     def compute_gradient(self, engine: GradientEngine, turn: Turn) -> Life:
         """Spend the time that the own gradient takes, as long as the behaviour makes it."""

@@ -187,6 +187,7 @@ def _make_training(scenario: Scenario, rng: Rng) -> tuple[Training, list[str]]:
         sizes=sizes,
         local_steps=_make_local_steps(scenario),
     )
+    engine.charges_portable &= traits.is_checked  # so the unverified twin learns the same, at the ordinary cost
     notice = engine.test_devices(rng.stream("self-test"))
     kind, rate = section.optimiser, learning_rate(scenario)
     devices_differ = scenario.protocol.arithmetic.name == "tolerant"
@@ -245,5 +246,5 @@ def _draw_slowness(scenario: Scenario, rng: Rng) -> np.ndarray:
 def _slowest(world: World, seats: list[Seat]) -> float:
     """Return how many times as long as the scenario's device the slowest peer needs for a gradient."""
     engine, usual = world.training.engine, device(world)
-    work = engine.sizes.gradient_flops, engine.model.precision, engine.model.is_portable
+    work = engine.sizes.gradient_flops, engine.model.precision, engine.charges_portable
     return max(seat.slowness * (seat.device.gradient_s(*work) / usual.gradient_s(*work)) for seat in seats)

@@ -100,8 +100,8 @@ def device(world: World) -> DeviceProfile:
 
 def computing_s(world: World) -> float:
     """Return how long the slowest peer needs to compute a gradient."""
-    flops, model = world.training.sizes.gradient_flops, world.training.engine.model
-    return world.slowest * device(world).gradient_s(flops, model.precision, model.is_portable)
+    flops, engine = world.training.sizes.gradient_flops, world.training.engine
+    return world.slowest * device(world).gradient_s(flops, engine.model.precision, engine.charges_portable)
 
 
 def busy(world: World) -> float:

@@ -112,10 +112,12 @@ def test_a_primitive_without_a_rule_is_refused_before_the_run(setting):
         build_run(PORTABLE, "protocol.name=all_reduce", setting)
 
 
-def test_devices_charge_the_measured_factor():
-    worlds = [build_run("protocol.name=all_reduce", *more) for more in ([], [PORTABLE])]
-    plain, charged = (world.peers[0].gradient_s(world.training.engine) for world in worlds)
-    assert charged == pytest.approx(PORTABLE_FACTOR * plain)
+def test_devices_charge_the_measured_factor_as_a_cost_of_verification():
+    settings = (["protocol.name=all_reduce"], ["protocol.name=all_reduce", PORTABLE], [PORTABLE])
+    worlds = [build_run(*overrides) for overrides in settings]
+    plain, twin, verified = (world.peers[0].gradient_s(world.training.engine) for world in worlds)
+    assert (twin, verified) == pytest.approx((plain, PORTABLE_FACTOR * plain))
+    assert worlds[1].training.genesis.digest == worlds[2].training.genesis.digest
 
 
 @pytest.mark.slow

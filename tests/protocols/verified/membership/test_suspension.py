@@ -154,7 +154,7 @@ def outrun(liar: type[Byzantine], seed: int) -> tuple[World, RunResult]:
     """Run the demo on a fast chain."""
     job = (seated_at(liar, [14, 15, 16, 17, 18, 19]), "protocol.steps=14", "beacon.group=ideal", f"seed={seed}")
     chain = ("chain.profile=arbitrum", "chain.block_time_s=null")
-    world = build(load("byzantine_30pct", [*job, *chain]).scenario)
+    world = build(load("byzantine_30pct", [*job, *chain, "protocol.arithmetic.name=exact"]).scenario)
 
     def interrupt(block: Block) -> None:
         """Make four peers late once, with an outage in step 2. From then on they are online."""

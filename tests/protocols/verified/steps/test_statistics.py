@@ -101,7 +101,8 @@ def test_steps_until_the_last_ban(validators: int, expected: float) -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(1, 11))
 def test_the_shipped_byzantine_scenario_over_ten_seeds(seed: int) -> None:
-    loaded = load(SCENARIOS / "byzantine_30pct.yaml", ["beacon.group=ideal"], seed=seed)
+    cheaper = ["beacon.group=ideal", "protocol.arithmetic.name=exact"]
+    loaded = load(SCENARIOS / "byzantine_30pct.yaml", cheaper, seed=seed)
     runs = {"main": loaded.scenario, **loaded.baselines}
     worlds = {name: build(runs[name]) for name in ("main", "attack_free", "unprotected")}
     results = {name: world.run() for name, world in worlds.items()}

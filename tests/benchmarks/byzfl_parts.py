@@ -46,7 +46,7 @@ def make_client(x: np.ndarray, y: np.ndarray, widths: Sequence[int], batch: int)
     more = {"loss_name": "CrossEntropyLoss", "LabelFlipping": False, "nb_labels": widths[-1], "momentum": 0.0}
     loader = _loader(torch, x, y, batch)
     client = clients.Client(LEARNING | more | {"training_dataloader": loader, "store_per_client_metrics": False})
-    _replace_model(client, torch, widths)
+    replace_model(client, torch, widths)
     return client
 
 
@@ -57,7 +57,7 @@ def make_server(x: np.ndarray, y: np.ndarray, widths: Sequence[int], liars: int)
     server = servers.Server(
         LEARNING | {"aggregator_info": rule, "pre_agg_list": [], "test_loader": _loader(torch, x, y, 128)}
     )
-    _replace_model(server, torch, widths)
+    replace_model(server, torch, widths)
     return server
 
 
@@ -66,7 +66,7 @@ def _loader(torch: Any, x: np.ndarray, y: np.ndarray, batch: int) -> Any:
     return torch.utils.data.DataLoader(records, batch_size=batch, shuffle=True)
 
 
-def _replace_model(side: Any, torch: Any, widths: Sequence[int]) -> None:
+def replace_model(side: Any, torch: Any, widths: Sequence[int]) -> None:
     """Give a client or server a perceptron of these widths: ByzFL's own have others."""
     layers = [torch.nn.Linear(*pair) for pair in pairwise(widths)]
     side.model = torch.nn.Sequential(*[part for layer in layers for part in (layer, torch.nn.ReLU())][:-1])

@@ -169,6 +169,9 @@ ATTRIBUTES["simdfl.simulation.deadlines"] = dict.fromkeys(
         "full_of_votes",
     ],
     "simdfl.simulation.setups.verified.deadlines",
+) | dict.fromkeys(
+    ["CALL_BLOCKS", "SPARE_S", "BID_BLOCKS", "LATE_LOCK_S", "CROWDING", "MOST_ASKED", "BLOCKS_PER_STEP"],
+    "simdfl.parameters",
 )
 ATTRIBUTES["simdfl.simulation.chains"] = dict.fromkeys(
     [

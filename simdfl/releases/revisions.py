@@ -88,6 +88,11 @@ CORRECTIONS: tuple[Correction, ...] = (
         "training, voting and cryptography queue on one device for each peer",
         lambda scenario: scenario.protocol.name == "verified",
     ),
+    Correction(
+        "0.4.0",
+        "an own aggregator keeps its memory from step to step in gossip",
+        lambda scenario: "gossip" in scenario.protocol.name and ":" in repr(scenario.protocol.rule),
+    ),
 )
 """Every change of results since :data:`FIRST`, oldest first. In doubt, `affects` says yes."""
 

@@ -9,9 +9,9 @@ import pandas as pd
 
 from simdfl.results.cells import group_names, independent
 from simdfl.results.conditions import condition_cells, condition_findings
-from simdfl.results.estimates import as_shown, counted, has_values, target_of, twin_of
+from simdfl.results.estimates import as_shown, counted, estimates, has_values, target_of, twin_of, worst_of
 from simdfl.results.intervals import differ
-from simdfl.results.measures import measure_of, number
+from simdfl.results.measures import key_measure, measure_of, number
 from simdfl.results.tables import SweepTables
 from simdfl.scenario.points import MAIN
 from simdfl.scenario.twin import TWIN
@@ -34,11 +34,13 @@ def findings(tables: SweepTables) -> list[str]:
     parts = pd.DataFrame({key: group_names(runs, [key]) for key in keys}, runs.index)
     main = runs[runs["run"] == MAIN]
     [learned] = as_shown(runs, ["accuracy" if _samples(main, "accuracy") else "loss"])
+    unit = " %" if learned == "accuracy" else ""
     said = [
         _failures(runs, parts),
         *_until_target(main, parts),
         *_overhead(runs, main),
-        _span(main, learned, f"Final {measure_of(learned).name} is", " %" if learned == "accuracy" else ""),
+        _span(main, learned, f"Final {measure_of(learned).name} is", unit),
+        _worst_case(main, keys, learned, unit),
         _against_twin(runs, learned),
         _span(main, "attack_success", "Attack success is", " %"),
         _removals(main, parts),
@@ -99,6 +101,17 @@ def _span(runs: pd.DataFrame, column: str, subject: str, unit: str) -> str:
         else "that does not stand out from the seeds' spread"
     )
     return f"{subject} between {low} and {high}{unit}; {why}."
+
+
+def _worst_case(main: pd.DataFrame, keys: Sequence[str], column: str, unit: str) -> str:
+    """Compare the defences, each where it does worst, if both protocol and adversaries vary."""
+    defences = [key for key in keys if key.partition(".")[0] == "protocol"]
+    if not defences or not any(key.partition(".")[0] == "adversaries" for key in keys):
+        return ""
+    worst = main[main["point"].isin(worst_of(estimates(main, column, keys), column, defences)["point"])]
+    over = " and ".join(key_measure(key).name for key in keys if key not in defences)
+    subject = f"In the worst case over {over}, {measure_of(column).name} is"
+    return _span(worst.assign(setting=group_names(worst, defences)), column, subject, unit)
 
 
 def _failures(runs: pd.DataFrame, parts: pd.DataFrame) -> str:

@@ -87,3 +87,18 @@ def test_failures_are_told_by_what_their_settings_share():
         (ms, n): {"outcome": ["aborted" if ms > 10 else "completed"]} for ms in (10, 200) for n in (4, 5, 6)
     }
     assert "(in 3 settings, all with latency 200 ms)" in findings(sweep_of([*LATENCY, "peers.count"], points))[0]
+
+
+def test_defences_are_compared_where_each_does_worst():
+    points = {
+        ("mean", "alie"): {"accuracy": [0.95, 0.96, 0.97]},
+        ("mean", "ipm"): {"accuracy": [0.10, 0.11, 0.12]},
+        ("median", "alie"): {"accuracy": [0.70, 0.71, 0.72]},
+        ("median", "ipm"): {"accuracy": [0.80, 0.81, 0.82]},
+    }
+    [worst] = [
+        one for one in findings(sweep_of(["protocol.rule", "adversaries.0.name"], points)) if "worst" in one
+    ]
+    assert "between 11 and 71 %" in worst
+    assert worst.index("mean") < worst.index("median")
+    assert "worst" not in " ".join(findings(sweep_of(["protocol.rule", "topology.name"], points)))

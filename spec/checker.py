@@ -154,14 +154,21 @@ class Job:
         beta, b1, b2, eps, decay = ((self[f"{key}.params"] or {}).get(*each) for each in given.items())
         y, m, v = flush(weights), np.zeros_like(weights), np.zeros_like(weights)
         p = q = flush(1)
-        for batch in batches:
+        s = before = np.zeros_like(weights)
+        for number, batch in enumerate(batches, 1):
             g = self.gradient(y, batch)
             if self[f"{key}.name"] == "momentum":
                 g = m = add(mul(beta, m), g)
             elif self[f"{key}.name"] == "adamw":
                 m, v = add(mul(b1, m), mul(1 - b1, g)), add(mul(b2, v), mul(1 - b2, mul(g, g)))
                 p, q = mul(p, b1), mul(q, b2)
-                g = div(mul(m, div(1, sub(1, p))), add(sqrt(mul(v, div(1, sub(1, q)))), eps))
+                u = mul(v, div(1, sub(1, q)))
+                if self["learning.local_steps.moments"] == "rescaled":
+                    s = add(s, mul(1 / (1 - b1), m) if number == count else m)
+                    whole = div(s, add(sqrt(add(u, mul(0.1 / len(u), total(u, 0)))), eps))
+                    g, before, s = sub(whole, before), whole, flush(s)
+                else:
+                    g = div(mul(m, div(1, sub(1, p))), add(sqrt(u), eps))
                 g = add(g, mul(decay, y))
             y, m = flush(add(y, mul(-self[f"{key}.learning_rate"], g))), flush(m)
         return flush(sub(flush(weights), y))

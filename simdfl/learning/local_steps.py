@@ -5,7 +5,8 @@ does, and all that is done to gradients can be done to it.
 
 Anybody must be able to make these steps again and arrive at the same bits. So the optimisers here consist of
 single float32 operations in a stated order, each rounded on its own, as numpy computes them; and their moments
-begin at zero in every round, but where nobody checks.
+begin at zero in every round, but where nobody checks. :func:`rescaled_adamw` makes up for that; its one sum has
+the device's order, like those in a gradient.
 """
 
 from __future__ import annotations
@@ -113,6 +114,62 @@ def adamw(
     return optax.GradientTransformation(init, update)
 
 
+SHARED_SQUARE = 0.1
+"""Share of the second moment's mean that is added to each of its entries. A few batches say little about a single
+entry, and without it, rare features take full steps along their small everyday gradients."""
+
+
+class RoundSums(NamedTuple):
+    """Moments, the sum of the first ones, and the direction so far, each (d,); then two counters."""
+
+    mean: Array
+    square: Array
+    total: Array
+    direction: Array
+    square_left: Array
+    steps_left: Array
+
+
+@cache
+def rescaled_adamw(
+    learning_rate: float,
+    count: int,
+    *,
+    b1: float = 0.9,
+    b2: float = 0.95,
+    eps: float = 1e-8,
+    weight_decay: float = 0.0,
+) -> optax.GradientTransformation:
+    """Return AdamW for `count` steps from zero moments, in the form of dual averaging.
+
+    Each step rescales the whole displacement by the newest second moment, so the poor first estimates leave no
+    trace. The last step applies what is left of the momentum, so every gradient has the same weight.
+
+    ``m = b1 m + (1 - b1) g; v = b2 v + (1 - b2) (g g); q = q b2; s = s + c m``, where c is 1, and
+    ``1 / (1 - b1)`` in the last step. Then ``u = v (1 / (1 - q)); E = s / (sqrt(u + (0.1 / d) sum(u)) + eps)``,
+    and ``y = y + (-rate) ((E - the previous E) + decay y)``.
+    """
+    fraction("b1", b1)
+    fraction("b2", b2)
+
+    def init(params: Array) -> RoundSums:
+        vectors = [jnp.zeros_like(params) for _ in range(4)]
+        return RoundSums._make([*vectors, jnp.ones((), jnp.float32), jnp.asarray(count, jnp.int32)])
+
+    def update(gradient: Array, state: RoundSums, params: Array) -> tuple[Array, RoundSums]:
+        mean = times(b1, state.mean) + times(1.0 - b1, gradient)
+        square = times(b2, state.square) + times(1.0 - b2, times(gradient, gradient))
+        square_left = times(state.square_left, b2)
+        total = state.total + jnp.where(state.steps_left == 1, times(1.0 / (1.0 - b1), mean), mean)
+        unbiased = times(square, 1.0 / (1.0 - square_left))
+        shared = times(SHARED_SQUARE / unbiased.size, jnp.sum(unbiased))
+        direction = total / (jnp.sqrt(unbiased + shared) + eps)
+        change = times(-learning_rate, (direction - state.direction) + times(weight_decay, params))
+        return change, RoundSums(mean, square, total, direction, square_left, state.steps_left - 1)
+
+    return optax.GradientTransformation(init, update)
+
+
 LOCAL_OPTIMISERS: dict[str, Callable[..., optax.GradientTransformation]] = {
     "sgd": sgd,
     "momentum": momentum,
@@ -132,10 +189,13 @@ def make_local_steps(
         return None
     where, chosen = "learning.local_steps.optimiser", section.optimiser
     factory: Any = find(f"{where}.name", chosen.name, LOCAL_OPTIMISERS)
-    rule = bind(f"{where}.params", factory, chosen.params, {"learning_rate": chosen.learning_rate})
+    stretches = section.stretches if by_stretches else 1
+    given = {"learning_rate": chosen.learning_rate}
+    if section.moments == "rescaled" and factory is adamw and not keeps_moments:
+        factory, given = rescaled_adamw, given | {"count": section.count // stretches}
+    rule = bind(f"{where}.params", factory, chosen.params, given)
     check_made(where, chosen.name, rule, optax.GradientTransformation, "an optax transformation")
     optimiser = Optimiser(str(chosen.name), rule, is_interpreted=is_interpreted)
-    stretches = section.stretches if by_stretches else 1
     return LocalSteps(section.count // stretches, optimiser, keeps_moments, stretches)
 
 

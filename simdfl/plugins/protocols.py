@@ -163,7 +163,7 @@ WAITING_KEYS = frozenset({"contracts.reveal_s", "contracts.short_deadlines"})
 UNCHECKED_KEYS = WAITING_KEYS | {"protocol.rule", "learning.worker_momentum"}
 _CHECKED_KEYS = WAITING_KEYS | {
     *("protocol.validators", "protocol.clip_radius", "contracts.commit_s", "contracts.vote_s"),
-    *("topology", "network.gossip", "learning.compression.error_feedback"),
+    *("topology", "network.gossip", "learning.compression.error_feedback", "learning.local_steps.moments"),
 }
 # The optimiser of a shared model depends on the arithmetic.
 _BASELINE_KEYS = UNCHECKED_KEYS | {"protocol.arithmetic.name", "learning.compression.error_feedback"}

@@ -121,6 +121,11 @@ CONDITIONS = (
         lambda s: not any(getattr(s.contracts, name) for name in USUAL_S),
         "unless a deadline is set",
     ),
+    Condition(
+        "learning.local_steps.moments",
+        lambda s: s.learning.local_steps and s.learning.local_steps.optimiser.name != "adamw",
+        "unless the local optimiser is adamw",
+    ),
     Condition("network.jitter_tail", lambda s: not s.network.jitter, "where network.jitter is 0"),
 )
 

@@ -128,8 +128,9 @@ def test_the_checker_says_what_it_does_not_cover_or_lacks(copy, capsys):
             "learning.compression={name: int8, error_feedback: 0.5}",
         ],
         ROUNDS,
+        [*ROUNDS, "learning.local_steps.moments=rescaled"],
     ],
-    ids=["digits and defaults", "adam and int8", "adamw and top_k"],
+    ids=["digits and defaults", "adam and int8", "adamw and top_k", "rescaled"],
 )
 @pytest.mark.slow
 def test_the_checker_derives_new_runs(tmp_path, settings):

@@ -195,6 +195,10 @@ TRIALS = {
     "learning.worker_momentum": Trial(0.9),
     **below("learning.local_steps", ROUNDS, count=3),
     **below("learning.local_steps.optimiser", ROUNDS, name="sgd", learning_rate=0.01, params={"beta": 0.1}),
+    "learning.local_steps.moments": [
+        Trial("rescaled", ROUNDS),
+        Trial("rescaled", {"learning.local_steps": {"count": 2}}),
+    ],
     "learning.local_steps.stretches": [Trial(2, ROUNDS), Trial(2, ROUNDS | TOLERANT)],
     "learning.compression.params": Trial(
         {"keep": 2}, {"learning.compression": {"name": "top_k", "error_feedback": 0}}

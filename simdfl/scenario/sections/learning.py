@@ -110,6 +110,13 @@ class LocalStepsConfig(Section):
     stretches: Count = Field(
         default=1, description="Segments of a round, of which a validator recomputes one (tolerant arithmetic)."
     )
+    moments: Literal["reset", "rescaled"] = Field(
+        default="reset",
+        description=(
+            "Where rounds are recomputed, moments begin at zero. reset: the optimiser runs as it is; rescaled: "
+            "adamw rescales the whole round by its newest second moment, and learns faster."
+        ),
+    )
 
     @model_validator(mode="after")
     def _check(self) -> LocalStepsConfig:

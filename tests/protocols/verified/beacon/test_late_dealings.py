@@ -331,7 +331,9 @@ def test_nobody_vouches_for_a_root_that_came_when_others_had_stopped_asking() ->
         yield from deal(epoch, receivers)
 
     def spend_long(work: str, duration_s: float) -> Any:
-        return spend(work, duration_s + 10.0 * (work == "beacon" and bool(slow.beacon.dealt)))
+        if work == "beacon" and slow.beacon.dealt:
+            slow.spend, duration_s = spend, duration_s + 10.0  # only its first check
+        return spend(work, duration_s)
 
     slow.spend = spend_long
     late.preparation._deal = deal_late

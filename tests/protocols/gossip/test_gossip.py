@@ -193,7 +193,7 @@ def test_sum_weights_are_conserved() -> None:
     world, _ = run_gossip(ASYNC, *NEAR, "protocol.steps=1")
     assert sum(peer.weight for peer in world.peers) == pytest.approx(5.0)
     world, _ = run_gossip(ASYNC, *NEAR, "protocol.steps=12")
-    waiting = sum(parcel.weight for peer in world.peers for parcel in peer._arrived)
+    waiting = sum(message.content.weight for peer in world.peers for message in peer._arrived)
     assert 1.0 < sum(peer.weight for peer in world.peers) + waiting <= 10.0 + 1e-9
 
 

@@ -19,6 +19,7 @@ from links import dead_links  # noqa: E402
 from sphinx.errors import ExtensionError  # noqa: E402
 
 import simdfl  # noqa: E402
+from simdfl.course.export import export_course  # noqa: E402
 from simdfl.lab.export import runs_of_lesson, write_pages  # noqa: E402
 from simdfl.lab.lessons import LESSONS  # noqa: E402
 
@@ -91,7 +92,7 @@ def setup(app):
                 link["classes"].append("play")
 
     def finish(app, error):
-        """Write the lessons' pages, and look for dead links."""
+        """Write the lessons' pages and the course, and look for dead links."""
         if error or app.builder.name != "html":
             return
         site = Path(app.outdir)
@@ -101,6 +102,7 @@ def setup(app):
                 text = text.replace(written, better)
             page.write_text(text, encoding="utf-8")
         write_pages({site / "lessons" / f"lab-{n}.html": (n, list(runs_of_lesson(n))) for n in LESSONS})
+        export_course(site / "course")
         if dead := list(dead_links(site)):
             raise ExtensionError("dead links:\n" + "\n".join(dead))
 

@@ -23,6 +23,7 @@ from simdfl import __version__
 from simdfl.commands.auditing import add_audit, add_export, add_verify_certificate, audit, export, verify
 from simdfl.commands.checking import add_doctor, add_live, doctor, live
 from simdfl.commands.common import DONE, GIVEN_UP, INTERRUPTED, MISTAKE, Parser
+from simdfl.commands.contest import add_contest
 from simdfl.commands.listing import add_list, show_names
 from simdfl.commands.pages import add_replay, add_report, parse_steps, replay, report
 from simdfl.commands.running import RESUME_EVERY, TRACES, add_run, run
@@ -125,7 +126,7 @@ def make_parser() -> Parser:
     commands = parser.add_subparsers(title="commands", metavar="COMMAND", required=True, parser_class=Parser)
     for add in (
         *(add_run, add_list, add_sweep, add_report, add_replay, add_audit, add_verify_certificate),
-        *(add_export, add_lab, add_matrix, add_figures, add_incentives, add_live, add_doctor),
+        *(add_export, add_lab, add_contest, add_matrix, add_figures, add_incentives, add_live, add_doctor),
     ):
         add(commands)
     parser.commands = tuple(commands.choices)

@@ -34,10 +34,10 @@ def add_lab(commands: Any) -> None:
     parser.add_argument(
         "--export",
         type=Path,
-        metavar="FILE",
-        help="write a lesson to one HTML file that needs no server, and stop",
+        metavar="FILE.html|FOLDER",
+        help="write a lesson as one page, or the university course as a folder; neither needs a server",
     )
-    parser.add_argument("--lesson", type=int, default=1, metavar="N", help="which lesson to write (default 1)")
+    parser.add_argument("--lesson", type=int, metavar="N", help="which lesson to write (default 1)")
     parser.add_argument(
         "--mark",
         type=Path,
@@ -55,11 +55,14 @@ def add_lab(commands: Any) -> None:
 
 
 def lab(arguments: argparse.Namespace) -> int:
-    """Serve the lab until it is interrupted, write a lesson, or mark answers."""
+    """Serve the lab until it is interrupted, write a lesson or the course, or mark answers."""
     if arguments.mark is not None:
         return _mark_answers(arguments.mark)
     if arguments.export is not None:
-        return _export_lesson(arguments)
+        is_page = arguments.export.suffix == ".html" or (
+            arguments.export.suffix and not arguments.export.is_dir()
+        )
+        return _export_lesson(arguments) if is_page else _export_course(arguments)
     if arguments.changes:
         raise UserError("--set: belongs to --export; on the page itself rules are changed by hand or in its link")
     if not 1 <= arguments.port <= 65_535:
@@ -76,8 +79,23 @@ def _export_lesson(arguments: argparse.Namespace) -> int:
 
         from simdfl.lab.export import export_lesson
         from simdfl.units import format_bytes
-    size_bytes = export_lesson(arguments.export, arguments.lesson, arguments.changes, Console())
+    lesson = 1 if arguments.lesson is None else arguments.lesson
+    size_bytes = export_lesson(arguments.export, lesson, arguments.changes, Console())
     print(f"The lesson is {arguments.export} ({format_bytes(size_bytes)}); open it in a browser")
+    return DONE
+
+
+def _export_course(arguments: argparse.Namespace) -> int:
+    folder = arguments.export
+    if arguments.changes or arguments.lesson is not None:
+        raise UserError(f"--export {folder}: --lesson and --set are for one page; let its name end in .html")
+    with held(signal.SIGINT, signal.SIGTERM):
+        from rich.console import Console
+
+        from simdfl.course.export import export_course
+        from simdfl.units import format_bytes
+    size_bytes = export_course(folder, Console())
+    print(f"The course is in {folder} ({format_bytes(size_bytes)}); open {folder / 'lecturer' / 'index.html'}")
     return DONE
 
 

@@ -69,7 +69,7 @@ def export_lesson(file: Path, lesson: int, changes: Sequence[str], console: Cons
     if lesson not in LESSONS:
         raise unknown_name("--lesson", str(lesson), map(str, LESSONS))
     if file.suffix != ".html":
-        raise UserError(f"--export {file}: is no name of a page; let it end in .html")
+        raise UserError(f"--export {file}: is no name of a page; let it end in .html, or name a folder")
     if not file.parent.is_dir():
         raise UserError(f"--export {file}: there is no folder {file.parent}; make it, or choose another name")
     if changes:

@@ -27,6 +27,9 @@ import numpy as np  # noqa: E402
 from simdfl.learning import kernels  # noqa: E402
 from simdfl.learning.model import Model  # noqa: E402
 from simdfl.learning.models import cnn, mlp, transformer  # noqa: E402
+from simdfl.learning.portable import compiling  # noqa: E402
+from simdfl.learning.portable.basic import Ops  # noqa: E402
+from simdfl.learning.portable.form import Form, default_form  # noqa: E402
 from simdfl.learning.pretrained.lora import pretrained  # noqa: E402
 from simdfl.learning.streams import PortableRng  # noqa: E402
 
@@ -57,13 +60,20 @@ def timed(work: Callable[..., Any], *arguments: Any) -> float:
     return time.process_time() - begun
 
 
+def round_base(model: Model) -> Any:
+    """Round the frozen weights, which the first gradient would do otherwise."""
+    form = default_form()
+    with jax.enable_x64(form is not Form.INT8):
+        return compiling._prepare(Ops(compiling.ZERO, form), jax.tree.leaves(model))
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("models", nargs="*", default=list(CASES))
     parser.add_argument("--rounds", type=int, default=7)
     options = parser.parse_args()
     timed(jax.jit(jax.numpy.exp), np.float32(1))  # the compiler's own start is nobody's
-    print(f"{'':12}{'gradient, ms':>26}{'first call, s':>26}{'difference':>12}  digest")
+    print(f"{'':12}{'gradient, ms':>26}{'compilation, s':>26}{'difference':>12}  digest")
     for name in options.models:
         if name == "lora" and find_spec("tokenizers") is None:
             print("lora        skipped: install the extra pretrained")
@@ -71,6 +81,7 @@ def main() -> None:
         make, batch = CASES[name]
         plain = make()
         models, arguments = (plain, replace(plain, is_portable=True)), arguments_for(plain, batch)
+        rounding_s = timed(round_base, plain)
         times = np.array(
             [
                 [timed(kernels.shared_gradients, model, *arguments) for model in models]
@@ -82,6 +93,8 @@ def main() -> None:
         a, b = (np.asarray(kernels.shared_gradients(model, *arguments)[1]) for model in models)
         difference, digest = np.linalg.norm(a - b) / np.linalg.norm(a), hashlib.sha256(b.tobytes()).hexdigest()
         print(f"{name:12}{''.join(columns)}{difference:12.1e}  {digest[:8]}", flush=True)
+        if plain.frozen_arrays is not None:
+            print(f"{'':12}rounding the base, once: {rounding_s:.1f} s")
 
 
 if __name__ == "__main__":

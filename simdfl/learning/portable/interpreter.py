@@ -114,17 +114,17 @@ class Interpreter:
         if name == "bitcast_convert_type":
             return [self._enter(result) for result in bind(eqn, *map(self._leave, operands))]
         if name in ("dot_general", "conv_general_dilated") and has_floats:
-            results = self._product(name, operands, eqn.params)
+            results: Any = self._product(name, operands, eqn.params)
         elif name in RULES and (has_floats or name in ORDERED):
             results = RULES[name](self.ops, *map(_widen, operands), **eqn.params)
         else:
             raise NoPortableRule(f"JAX's primitive {eqn.primitive.name!r}")
         results = results if isinstance(results, (list, tuple)) else [results]
-        results = [_narrow(result, var.aval) for result, var in zip(results, eqn.outvars, strict=True)]
+        narrowed = [_narrow(result, var.aval) for result, var in zip(results, eqn.outvars, strict=True)]
         if name in ELEMENTARY:
-            for x in results:
+            for x in narrowed:
                 self._settle(x)
-        return results
+        return narrowed
 
     def _settle(self, x: Any) -> None:
         """Let all later uses of x read it from memory."""

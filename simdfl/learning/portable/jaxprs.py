@@ -58,7 +58,7 @@ def walk(
     apply: Callable[[JaxprEqn, list[Any]], Sequence[Any]],
 ) -> list[Any]:
     """Evaluate a program: `constant` makes a value of each constant, and `apply` the values of each equation."""
-    jaxpr = closed.jaxpr
+    jaxpr: Any = closed.jaxpr
     values = dict(zip(jaxpr.invars, operands, strict=True))
     for var, value in zip(jaxpr.constvars, closed.consts, strict=True):
         values[var] = constant(value if isinstance(value, jax.Array) else np.asarray(value, var.aval.dtype))

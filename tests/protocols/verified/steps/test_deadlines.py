@@ -82,7 +82,7 @@ def test_very_short_blocks_are_no_slower_than_short_ones() -> None:
 
 
 def test_a_large_model_gets_deadlines_that_are_enough() -> None:
-    result = make(LIARS, *LARGE, "protocol.steps=8").run()
+    result = make(LIARS, *LARGE, "protocol.steps=18").run()  # enough for a validator to meet the attacker
     assert result.outcome == "completed"
     assert harmed(result) == []
     assert "banned" in {row["kind"] for row in result.removals}  # judges had the time to convict a liar

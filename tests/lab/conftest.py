@@ -3,17 +3,28 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import os
 import signal
 import subprocess
 import sys
 from collections.abc import Awaitable, Callable, Iterator
+from contextlib import closing
+from http.client import HTTPConnection
 from pathlib import Path
 
 import pytest
 from chromium import ADDRESS, PORT, Browser, Tab
 
 ROOT = Path(__file__).resolve().parents[2]
+
+
+def _wait_until_warm() -> None:
+    """Ask for one run: on a busy machine the workers need longer to start than a test waits."""
+    question = json.dumps({"page": "warmpage", "settings": {"steps": 1}})
+    with closing(HTTPConnection("127.0.0.1", PORT, timeout=600)) as connection:
+        connection.request("POST", "/run", question, {"Origin": ADDRESS.rstrip("/")})
+        connection.getresponse().read()
 
 
 @pytest.fixture(scope="session")
@@ -25,6 +36,7 @@ def lab() -> Iterator[None]:
     ) as server:
         assert server.stdout is not None
         assert ADDRESS in server.stdout.readline()
+        _wait_until_warm()
         yield
         server.send_signal(signal.SIGINT)
         _, said = server.communicate(timeout=60)

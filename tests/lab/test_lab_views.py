@@ -82,7 +82,8 @@ def test_a_dealing_can_be_checked_by_hand(n: int, threshold: int, seed: int) -> 
 
 @extended
 def test_who_deals_withholds_and_helps_is_the_runs() -> None:
-    run, steps = run_of(), shown("shares")["steps"]
+    settings = SMALL.model_copy(update={"turns": (Turn(peer=0, step=1, becomes="keeps"),), "liars": 0})
+    run, steps = run_of(settings), shown("shares", settings)["steps"]
     assert [step["output"] for step in steps] == [fields["value"].hex()[:8] for fields in logged(run, "Output")]
     [silent] = [step for step in steps if step["withheld"]]
     [removal] = [row for row in run.removals if row["reason"] == "withheld its secret"]

@@ -41,6 +41,7 @@ learning:
   local_steps:
     count: 20
     optimiser: {name: adamw, learning_rate: 0.006}
+    moments: rescaled
   compression:
     name: top_k
     params: {chunk: 256, keep: 8, bits: 2}

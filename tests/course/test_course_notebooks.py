@@ -51,6 +51,8 @@ def test_a_notebook_runs_with_its_solutions(unit, capsys, tmp_path, monkeypatch)
     assert capsys.readouterr().out.splitlines()[-1].startswith(f"unit {unit.number}, seed 1: ")
     if unit.name == "aggregation":
         assert names["accuracy"]["krum"] < names["accuracy"]["mean"]
+    if unit.name == "gossip":
+        assert names["rounds"]["star"] < names["rounds"]["ring"]
     if unit.name == "contracts":
         assert names["audits"][2].verdict == "derived with lies"
 

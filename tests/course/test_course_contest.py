@@ -73,6 +73,16 @@ def test_the_time_is_for_all_calls_together_but_not_for_the_opponents(tmp_path):
         assert player.call("aggregate", (ROWS[:, :2], 3), [(2,)]).tolist() == [0, 1]
 
 
+def test_a_file_is_stopped_between_its_calls(tmp_path):
+    with playing(aggregator(tmp_path, "return divmod(os.getpid(), 1000)"), PATIENT) as player:
+        player.load()
+        high, low = player.call("aggregate", (0, 0), [(2,)])
+        process, until_s = psutil.Process(1000 * int(high) + int(low)), time.monotonic() + 10
+        while process.status() != psutil.STATUS_STOPPED:
+            assert time.monotonic() < until_s
+            time.sleep(0.01)
+
+
 def test_the_processes_of_a_file_end_with_its_game(tmp_path):
     body = "import subprocess; rows[0, :2] = divmod(subprocess.Popen(['sleep', '60']).pid, 1000); return rows[0]"
     high, low = ask(aggregator(tmp_path, body))[:2]

@@ -58,7 +58,8 @@ def walk(
     apply: Callable[[JaxprEqn, list[Any]], Sequence[Any]],
 ) -> list[Any]:
     """Evaluate a program: `constant` makes a value of each constant, and `apply` the values of each equation."""
-    jaxpr: Any = closed.jaxpr
+    jaxpr = closed.jaxpr
+    var: Any
     values = dict(zip(jaxpr.invars, operands, strict=True))
     for var, value in zip(jaxpr.constvars, closed.consts, strict=True):
         values[var] = constant(value if isinstance(value, jax.Array) else np.asarray(value, var.aval.dtype))

@@ -59,10 +59,10 @@ def walk(
 ) -> list[Any]:
     """Evaluate a program: `constant` makes a value of each constant, and `apply` the values of each equation."""
     jaxpr = closed.jaxpr
-    var: Any
     values = dict(zip(jaxpr.invars, operands, strict=True))
     for var, value in zip(jaxpr.constvars, closed.consts, strict=True):
-        values[var] = constant(value if isinstance(value, jax.Array) else np.asarray(value, var.aval.dtype))
+        aval: Any = var.aval
+        values[var] = constant(value if isinstance(value, jax.Array) else np.asarray(value, aval.dtype))
 
     def read(var: Any) -> Any:
         return constant(np.asarray(var.val, var.aval.dtype)) if isinstance(var, Literal) else values[var]

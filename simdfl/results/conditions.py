@@ -92,13 +92,14 @@ def _cost(subject: str, own: pd.DataFrame) -> str:
     first = own[own["level"] == own["level"].iloc[0]].dropna(subset=[RATIO]).set_index(CONDITION)[RATIO]
     if first.empty:
         return f"{subject}:"
+    level = _with(own, own["level"].iloc[0])
     if (first == 1.0).all():
-        return f"{subject}: the twin's time{_with(own, own['level'].iloc[0])}."
+        return f"{subject} takes the twin's time{level}."
     start = BASE if BASE in first.index else first.idxmin()
-    parts = [f"{number(first[start])} times the twin's time ({start})"]
+    parts = [f"{number(first[start])} times the twin's time ({start}{level})"]
     if number(first.max()) != number(first[start]):
-        parts.append(f"up to {number(first.max())} times ({first.idxmax()})")
-    return f"{subject}: {', '.join(parts)}."
+        parts.append(f"and up to {number(first.max())} times ({first.idxmax()})")
+    return f"{subject} takes {', '.join(parts)}."
 
 
 def _with(own: pd.DataFrame, level: str) -> str:
@@ -129,6 +130,6 @@ def _where(own: pd.DataFrame, chosen: pd.Series, most: int) -> str:
             grouped.setdefault(rest, []).append(str(condition))
     for found in sorted(grouped, key=len, reverse=True):
         names = grouped[found]
-        listed = ", ".join(names) if len(names) <= most else f"{len(names)} of {total} conditions"
+        listed = " or ".join(names) if len(names) <= most else f"{len(names)} of {total} conditions"
         parts.append(f"under {listed}" + _with(own, " or ".join(found)) * (len(found) < len(levels)))
     return "; ".join(parts)

@@ -34,6 +34,11 @@ def test_the_table_has_the_points_of_the_shipped_sweeps(name: str, kept: pd.Data
     pd.testing.assert_frame_equal(rows[list(expected)], expected, check_dtype=False, rtol=1e-5)
 
 
+def test_the_ratios_are_those_of_the_shipped_conditions(kept: pd.DataFrame) -> None:
+    conditions = dict.fromkeys(run.varied["condition"] for run in claim.plan(claim.OVERHEAD, 1, 1).runs)
+    assert list(kept["condition"].dropna()) == list(conditions)
+
+
 def test_the_sweeps_on_the_page_are_shipped() -> None:
     shipped = (DOCS.parent / "scenarios" / "sweeps").glob("*.yaml")
     assert {path.stem for path in shipped} >= set(claim.SWEEPS)

@@ -136,3 +136,12 @@ def test_a_lost_cluster_ends_the_sweep(dask, monkeypatch, lost, told):
     with pytest.raises(UserError, match=told):
         simdfl.vary("quick", changes=SMALL | {"protocol.steps": 100_000}, scheduler=dask.address)
     assert time.monotonic() - started_s < 120
+
+
+@pytest.mark.slow
+def test_a_cluster_runs_conditions_with_their_twins(dask):
+    changes = {"protocol.steps": 2, "peers.count": 4}
+    conditions = {"link": {"slow": {"network.uplink_mbps": 0.1}}}
+    runs = simdfl.vary("quick", changes=changes, one_at_a_time=conditions, scheduler=dask.address).runs
+    assert list(runs["condition"]) == ["base", "link slow"]
+    assert (runs["step_ratio"] > 1).all()

@@ -16,7 +16,7 @@ from simdfl.execution import jobs, sweep
 from simdfl.execution.kept import Kept
 from simdfl.results.columns import FIGURES
 from simdfl.results.conditions import condition_cells, how_broken, loses_honest
-from simdfl.results.report.condition_pictures import conditions_picture
+from simdfl.results.report.sweep_pictures import sweep_pictures
 from simdfl.results.study import Study
 from simdfl.results.sweep_sheets import report_sheets
 from simdfl.results.sweep_tables import collect_sweep
@@ -147,6 +147,7 @@ def test_a_point_has_no_mean_time_if_one_seed_misses_the_target(study):
     assert "unreached" in row
 
 
+@pytest.mark.extended
 def test_cells_tell_cost_and_how_training_breaks(study):
     cells = condition_cells(study)
     cells = cells.assign(how=how_broken(cells), loses=loses_honest(cells))
@@ -155,8 +156,10 @@ def test_cells_tell_cost_and_how_training_breaks(study):
     assert list(checked["how"]) == ["", "", "", "aborted", ""]
     assert list(checked["loses"]) == [False, False, True, True, False]
     assert list(checked["reason"]) == ["", "", "", "too few peers", ""]
-    texts = [text.get_text() for text in conditions_picture(condition_cells(study)).figure.axes[0].texts]
-    counts = {"6.00": 2, "2.00 †": 2, "aborted †": 2, "1/3 miss": 2, "unreached": 5, "1.00": 5}
+    picture, *others = sweep_pictures(study)
+    assert [other.name for other in others] == ["accuracy", "time"]
+    texts = [text.get_text() for text in picture.figure.axes[0].texts]
+    counts = {"6.00": 2, "2.00 †": 2, "aborted †": 2, "1/3 miss": 2, "unreached": 5, "1.00": 5, "2 s": 5}
     assert {text: texts.count(text) for text in counts} == counts
 
 

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
+from dataclasses import replace
 
 import numpy as np
 import pandas as pd
@@ -32,6 +33,7 @@ from simdfl.results.report.sweep_axes import (
 )
 from simdfl.results.tables import SweepTables
 from simdfl.scenario.points import MAIN
+from simdfl.scenario.sweep import BASE, CONDITION
 
 MOST_ROWS = 6
 MOST_BARS = 24
@@ -55,7 +57,7 @@ def sweep_pictures(tables: SweepTables) -> list[Picture]:
     made: tuple[Picture | None, ...]
     if len(cells := condition_cells(tables)):  # its conditions lie on no common axis
         learned = None if "r2" in counted(tables) else accuracy_picture(cells)
-        made = (conditions_picture(cells), learned, time_picture(tables))
+        made = (conditions_picture(cells), learned, _base_picture(tables))
         return [picture for picture in made if picture is not None]
     made = (
         findings_picture(tables),
@@ -67,6 +69,12 @@ def sweep_pictures(tables: SweepTables) -> list[Picture]:
         *(growth_picture(tables, key) for key in independent(tables.runs, tables.keys)),
     )
     return [picture for picture in made if picture is not None]
+
+
+def _base_picture(tables: SweepTables) -> Picture | None:
+    """Return what was learned over simulated time where no condition is changed."""
+    picture = time_picture(replace(tables, runs=tables.runs[tables.runs[CONDITION] == BASE]))
+    return picture and replace(picture, title=f"{picture.title}, at the base")
 
 
 def findings_picture(tables: SweepTables) -> Picture | None:

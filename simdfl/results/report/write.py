@@ -6,6 +6,7 @@ import os
 from pathlib import Path
 
 from simdfl.errors import UserError, WrongPlace
+from simdfl.results.estimates import has_values, twin_of
 from simdfl.results.findings import findings
 from simdfl.results.html import render
 from simdfl.results.notices import sweep_notes
@@ -16,6 +17,7 @@ from simdfl.results.sentences import headline, leading, sentences
 from simdfl.results.sheets import all_sheets, tiles
 from simdfl.results.sweep_sheets import report_sheets
 from simdfl.results.tables import RunTables, SweepTables, read_folder, reading
+from simdfl.scenario.sweep import FACTOR, VARIANTS
 from simdfl.support.folders import write_whole
 
 TEMPLATE = "report.html.j2"
@@ -84,7 +86,10 @@ def render_run(tables: RunTables, pictures: list[Picture]) -> str:
 
 def render_sweep(tables: SweepTables, pictures: list[Picture]) -> str:
     """Return the page of a sweep as HTML, every figure embedded."""
-    about = f"Sweep of {len(tables.runs)} runs over {', '.join(tables.keys) or 'seeds'}"
+    keys = [key.removeprefix(f"{VARIANTS}.") for key in tables.keys if key != FACTOR]
+    about = f"Sweep of {len(tables.runs)} runs over {', '.join(keys) or 'seeds'}"
+    if twin_of(tables.runs) is None and has_values(tables.runs, "step_ratio"):
+        about += ". The twin is the same training, unverified and unattacked"
     return render(
         TEMPLATE,
         name=tables.name,

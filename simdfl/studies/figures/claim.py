@@ -1,7 +1,7 @@
 """What assurance costs for models of 10^9 to 10^12 parameters: all that ``docs/claim.md`` says in numbers.
 
 Every point is a verified run and its unverified twin: the same training, network and seed. A round of the first
-takes longer, and that is the price of assurance in time.
+takes longer, and that is the price of assurance in time. The sweep ``overhead`` measures it until a target.
 """
 
 from __future__ import annotations
@@ -23,10 +23,13 @@ from simdfl.execution.jobs import run_jobs
 from simdfl.execution.kept import Kept
 from simdfl.execution.sweep import Done, run_one
 from simdfl.learning.devices import DEVICES
+from simdfl.results.conditions import condition_cells
+from simdfl.results.overhead import TO_TARGET
+from simdfl.results.sweep_tables import collect_sweep
 from simdfl.scenario import Scenario
 from simdfl.scenario.load import SHIPPED
 from simdfl.scenario.points import MAIN, Plan, make_plan
-from simdfl.scenario.sweep import load_sweep
+from simdfl.scenario.sweep import BASE, CONDITION, load_sweep
 from simdfl.simulation.setups.verified.chains import chain_profile
 from simdfl.studies.figures.style import MARKERS, SHADES
 from simdfl.studies.published_rounds import read_rounds
@@ -34,6 +37,8 @@ from simdfl.units import ETHER, GWEI
 
 TRIALS = 1
 SWEEPS = ("rounds", "blocks", "lines", "messages", "validators")
+OVERHEAD = "overhead"
+"""The sweep whose ratios lead the page; those above measure rounds."""
 FLOPS_PER_TOKEN = 6.0
 """Operations of a token's gradient for each parameter of a large language model."""
 HALF_HOUR_S = 1800.0
@@ -70,11 +75,20 @@ def compute(trials: int, seed: int, cache: Path) -> pd.DataFrame:
     cache : Path
         Where finished runs are kept.
     """
-    plans = {name: plan(name, trials, seed) for name in SWEEPS}
-    jobs = {run.key: run.scenario for found in plans.values() for run in found.runs}
+    plans = {name: plan(name, trials, seed) for name in (*SWEEPS, OVERHEAD)}
+    jobs = {key: job for found in plans.values() for key, job in found.jobs.items()}
     with Kept(cache / "finished.sqlite") as kept:
         done = run_jobs(run_one, jobs, title="runs", kept=kept, console=Console())
-    return pd.DataFrame([row for name, found in plans.items() for row in _rows(name, found, done)])
+    rows = [row for name in SWEEPS for row in _rows(name, plans[name], done)]
+    return pd.DataFrame([*rows, *overhead_rows(plans[OVERHEAD], done)])
+
+
+def overhead_rows(found: Plan, done: dict[str, Done]) -> Iterator[dict[str, Any]]:
+    """Yield each condition with its ratios to the twin, means over seeds; empty if a seed misses the target."""
+    scenarios = {run.point: run.scenario for run in found.runs}
+    for point, cell in enumerate(condition_cells(collect_sweep(found, done)).to_dict("records")):
+        measured = {name: cell[name] for name in ("seeds", CONDITION, *TO_TARGET, "step_ratio", "fees_eth")}
+        yield {"sweep": OVERHEAD, **setting(scenarios[point]), **measured}
 
 
 def plan(name: str, trials: int, seed: int) -> Plan:
@@ -203,11 +217,34 @@ def published_minutes() -> dict[str, float]:
 def tables(table: pd.DataFrame) -> dict[str, str]:
     """Return what stands between the markers of ``docs/claim.md``, by name."""
     return {
+        "ratios": ratios_table(table),
         "answer": answer(table),
         "sizes": sizes_table(table),
         "checks": checks_table(table),
         "limits": limits_table(table),
     }
+
+
+def ratios_table(table: pd.DataFrame) -> str:
+    """Return what reaching the target costs, in multiples of the twin's cost, by condition."""
+    lines = [
+        [
+            "none" if row[CONDITION] == BASE else row[CONDITION],
+            *(times(row[name]) for name in (*TO_TARGET, "step_ratio")),
+            f"{row['fees_eth']:.2g} ETH",
+        ]
+        for row in table[table["sweep"] == OVERHEAD].to_dict("records")
+    ]
+    return markdown(["change", "time", "busy machine-hours", "bytes", "time per round", "fees"], lines)
+
+
+def times(ratio: float) -> str:
+    """Return a ratio to the twin.
+
+    >>> times(1.234), times(float("nan"))
+    ('1.2 ×', 'unreached')
+    """
+    return "unreached" if pd.isna(ratio) else f"{ratio:.1f} ×"
 
 
 def answer(table: pd.DataFrame) -> str:

@@ -61,11 +61,11 @@ def walk(
     jaxpr = closed.jaxpr
     values = dict(zip(jaxpr.invars, operands, strict=True))
     for var, value in zip(jaxpr.constvars, closed.consts, strict=True):
-        aval: Any = var.aval
-        values[var] = constant(value if isinstance(value, jax.Array) else np.asarray(value, aval.dtype))
+        values[var] = constant(value if isinstance(value, jax.Array) else np.asarray(value, var.aval.dtype))
 
     def read(var: Any) -> Any:
-        return constant(np.asarray(var.val, var.aval.dtype)) if isinstance(var, Literal) else values[var]
+        aval = var.aval
+        return constant(np.asarray(var.val, aval.dtype)) if isinstance(var, Literal) else values[var]
 
     for eqn in live_equations(jaxpr):
         values.update(zip(eqn.outvars, apply(eqn, [read(var) for var in eqn.invars]), strict=True))

@@ -143,7 +143,6 @@ ATTRIBUTES = {
 """By module: names that it no longer defines, with the module that does."""
 ATTRIBUTES["simdfl.simulation.deadlines"] = dict.fromkeys(
     [
-        "needs_of",
         "queued_s",
         "phase_need",
         "registering",

@@ -83,14 +83,22 @@ def set_deadlines(world: World) -> Scenario:
     return scenario.model_copy(update={"contracts": contracts})
 
 
-def need_without_chain(
-    world: World, size_bytes: int | None = None, copies: int = 1, least_s: float = 0.0
-) -> Need:
+def need_to_send(world: World, size_bytes: int | None = None, copies: int = 1, least_s: float = 0.0) -> Need:
     """Return the need of a wait for `copies` messages, gradients by default; what comes late is left out."""
     size_bytes = world.training.message_bytes() if size_bytes is None else size_bytes
     seconds = max(copies * sending_s(world, size_bytes), least_s)
     what = f"to send {copies * size_bytes / 1e6:,.1f} MB over the slowest link ({seconds:.0f} s)"
     return Need(what, seconds, 2 * (seconds + computing_s(world)))  # some compute for longer than others
+
+
+def needs_of(world: World) -> dict[str, Need]:
+    """Return what each wait of a built run needs, in any protocol, by the key of its deadline."""
+    return dict(world.needs)
+
+
+def need_without_chain(world: World) -> Need:
+    """Return what the exchange of a step needs in a built run, apart from simdfl's contracts."""
+    return need_to_send(world) if world.traits.has_stakes else needs_of(world)["reveal_s"]
 
 
 def device(world: World) -> DeviceProfile:

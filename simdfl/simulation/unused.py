@@ -49,7 +49,7 @@ def _after_end(scenario: Scenario) -> Iterator[str]:
                 yield f"{section}.{index}.{key} has no effect: the last step is {steps - 1}."
 
 
-def unreached(scenario: Scenario, result: RunResult) -> Iterator[str]:
+def unreached(scenario: Scenario, result: RunResult, peers: object = None) -> Iterator[str]:
     """Yield a sentence for each time or threshold that is set, and that the run has not reached.
 
     Parameters
@@ -57,6 +57,8 @@ def unreached(scenario: Scenario, result: RunResult) -> Iterator[str]:
     scenario : Scenario
         As the user gave it, without the deadlines that were chosen for it.
     result : RunResult
+    peers : object, optional
+        Not used; callers of release 0.3.0 give it. What only peers know comes from ``World.late_notices``.
     """
     traits, inert = traits_of(scenario.protocol.name), dict(inert_keys(scenario))
     for key, events in (("network.schedule", scenario.network.schedule), ("chain.reorgs", scenario.chain.reorgs)):

@@ -8,7 +8,7 @@ from typing import ClassVar
 from simdfl.peers.peer import Seat
 from simdfl.plugins.protocols import Traits
 from simdfl.rng import Rng
-from simdfl.simulation.deadlines import Need, need_without_chain
+from simdfl.simulation.deadlines import Need, need_to_send
 from simdfl.simulation.world import World
 from simdfl.support.store import Nothing
 
@@ -24,7 +24,7 @@ class Setup(ABC):
 
     def needs(self, world: World) -> dict[str, Need]:
         """Return how long each wait must be at least, by its key in the section ``contracts``."""
-        return {"reveal_s": need_without_chain(world)}
+        return {"reveal_s": need_to_send(world)}
 
     @abstractmethod
     def add_peers(self, world: World, rng: Rng, seats: list[Seat], store: Nothing) -> None:

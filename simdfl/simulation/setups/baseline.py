@@ -12,7 +12,7 @@ from simdfl.protocols.parameter_server import ParameterServer, ServerPeer
 from simdfl.rng import Rng
 from simdfl.scenario.terms import deadlines
 from simdfl.simulation.conditions import infrastructure_line
-from simdfl.simulation.deadlines import Need, busy, device, need_without_chain
+from simdfl.simulation.deadlines import Need, busy, device, need_to_send
 from simdfl.simulation.setups.base import Setup
 from simdfl.simulation.world import World
 from simdfl.support.store import Nothing
@@ -27,7 +27,7 @@ class AllReduce(Setup):
         """Return the time to send a partition to every other peer."""
         n, training = world.scenario.peers.count, world.training
         size_bytes = max(training.message_bytes(parts=n), training.sum_bytes(n, parts=n))
-        return {"reveal_s": need_without_chain(world, size_bytes, n - 1)}
+        return {"reveal_s": need_to_send(world, size_bytes, n - 1)}
 
     def add_peers(self, world: World, rng: Rng, seats: list[Seat], store: Nothing) -> None:
         """Add the peers."""
@@ -44,7 +44,7 @@ class ParameterServerSetup(Setup):
         """Return the time for one upload, or for all of them on the server's link."""
         _, _, server_bps = infrastructure_line(world.scenario)
         all_s = busy(world) * world.scenario.peers.count * 8.0 * world.training.message_bytes() / server_bps
-        return {"reveal_s": need_without_chain(world, least_s=all_s)}
+        return {"reveal_s": need_to_send(world, least_s=all_s)}
 
     def add_peers(self, world: World, rng: Rng, seats: list[Seat], store: Nothing) -> None:
         """Add the clients and the server."""

@@ -17,7 +17,7 @@ from simdfl.rng import Rng
 from simdfl.scenario import Scenario
 from simdfl.scenario.sections import Protocol
 from simdfl.scenario.terms import deadlines
-from simdfl.simulation.deadlines import Need, need_without_chain
+from simdfl.simulation.deadlines import Need, need_to_send
 from simdfl.simulation.meddling import let_relays_meddle
 from simdfl.simulation.setups.base import Setup
 from simdfl.simulation.world import World
@@ -41,7 +41,7 @@ class Btard(Setup):
 
     def needs(self, world: World) -> dict[str, Need]:
         """Return, for each wait, the time to send the partitions of a gradient and of an aggregate."""
-        return dict.fromkeys(("commit_s", "reveal_s", "vote_s"), need_without_chain(world, copies=2))
+        return dict.fromkeys(("commit_s", "reveal_s", "vote_s"), need_to_send(world, copies=2))
 
     def add_peers(self, world: World, rng: Rng, seats: list[Seat], store: Nothing) -> None:
         """Add the peers."""

@@ -17,7 +17,7 @@ from simdfl.protocols.partners import Partners, make_partners
 from simdfl.rng import Rng
 from simdfl.scenario.sections import RuleConfig
 from simdfl.scenario.terms import deadlines
-from simdfl.simulation.deadlines import Need, need_without_chain
+from simdfl.simulation.deadlines import Need, need_to_send
 from simdfl.simulation.gossip_observer import GossipObserver
 from simdfl.simulation.setups.base import Setup
 from simdfl.simulation.world import World
@@ -36,7 +36,7 @@ class GossipSgd(Setup):
 
     def needs(self, world: World) -> dict[str, Need]:
         """Return the time to send a model to every neighbour."""
-        return {"reveal_s": need_without_chain(world, copies=world.network.most_neighbours)}
+        return {"reveal_s": need_to_send(world, copies=world.network.most_neighbours)}
 
     def add_peers(self, world: World, rng: Rng, seats: list[Seat], store: Nothing) -> None:
         """Add the peers."""

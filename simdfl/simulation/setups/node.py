@@ -22,7 +22,7 @@ from simdfl.scenario import Scenario
 from simdfl.scenario.inert import changed_keys
 from simdfl.scenario.terms import deadlines
 from simdfl.simulation.chains import given_profile
-from simdfl.simulation.deadlines import Need, need_without_chain
+from simdfl.simulation.deadlines import Need, need_to_send
 from simdfl.simulation.gossip_observer import GossipObserver
 from simdfl.simulation.meddling import let_peers_meddle
 from simdfl.simulation.setups.base import Setup
@@ -58,7 +58,7 @@ class NodeSetup(Setup):
     def needs(self, world: World) -> dict[str, Need]:
         """Return the time to send one vector to every target."""
         copies = len(world.network.overlay) - 1 if self._kind.pattern == "all" else world.network.most_neighbours
-        return {"reveal_s": need_without_chain(world, copies=copies)}
+        return {"reveal_s": need_to_send(world, copies=copies)}
 
     def add_peers(self, world: World, rng: Rng, seats: list[Seat], store: Nothing) -> None:
         """Add the peers, and the chain."""

@@ -10,8 +10,10 @@ from types import ModuleType
 import pytest
 import yaml
 
+import simdfl.parameters
 from adversaries import ADVERSARIES
 from simdfl.cli import main
+from simdfl.network.flow import shares
 from simdfl.scenario import load
 from simdfl.scenario.schema import json_schema
 from simdfl.simulation import build
@@ -42,6 +44,16 @@ def test_links_lead_to_files(page: Path) -> None:
 def test_every_generated_part_is_on_a_page(generated: ModuleType) -> None:
     asked = re.findall(r"<!-- generated: ([\w ]+) -->", "".join(page.read_text("utf-8") for page in PAGES))
     assert sorted(asked) == sorted(generated.PARTS)
+
+
+def test_every_protocol_parameter_has_a_row_with_its_value_and_meaning(generated: ModuleType) -> None:
+    found = re.findall(r"^\| `(\w+)` \| (.+) \| (.+) \|$", "\n".join(generated.parameters()), flags=re.M)
+    rows = {name: (value, meaning) for name, value, meaning in found}
+    defined = [name for module in (simdfl.parameters, shares) for name in vars(module) if name.isupper()]
+    assert [name for name, _, _ in found] == defined
+    assert [rows[name][0] for name in ("STEP_GAS", "BID_BLOCKS", "QUEUE_SHARE")] == ["150,000", "6", "0.125"]
+    assert rows["BUSY"][0] == "step: 1.5, epoch: 2.25"
+    assert "timestamps" in rows["TICK_S"][1]
 
 
 def test_a_name_is_told_with_its_parameters_as_a_scenario_has_them(generated: ModuleType) -> None:

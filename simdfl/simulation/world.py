@@ -87,6 +87,8 @@ class World:
     """By the key of a deadline, the :class:`~simdfl.simulation.deadlines.Need` that the protocol has."""
     late_notices: list[Callable[[], Iterable[str]]] = field(default_factory=list)
     """Called after a completed run; each gives notices about settings that the protocol has not used."""
+    longest_wait_s: Callable[[], float] = field(default=lambda: 0.0)
+    """Returns the longest wait that the protocol has chosen itself, beside the scenario's deadlines."""
 
     def __post_init__(self) -> None:
         self.traits = traits_of(self.scenario.protocol.name)
@@ -171,10 +173,11 @@ class World:
         patience_s = 5.0 * (self._deadlines_s + computing_s)
         if self.chains is not None and self.chains.base is not None:  # without an anchor, stakes are paid back
             patience_s += anchor_window_s(self.chains.base.job.terms)
-        count = -1
-        while count != self.observer.recorder.count:
+        idle_s = 0.0
+        while idle_s < patience_s + 5.0 * self.longest_wait_s():
             count = self.observer.recorder.count
-            yield self.env.sleep(patience_s)
+            yield self.env.sleep(sleep_s := patience_s + self.longest_wait_s())
+            idle_s = idle_s + sleep_s if count == self.observer.recorder.count else 0.0
         if not self._lacks_anchor():
             last = max(self.observer.steps, default=0)
-            raise ProtocolAborted(f"no progress for {patience_s:.0f} simulated seconds", last)
+            raise ProtocolAborted(f"no progress for {idle_s:.0f} simulated seconds", last)

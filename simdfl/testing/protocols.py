@@ -25,7 +25,7 @@ def check_protocol(protocol: Any, changes: Mapping[str, Any] | None = None, /, *
     Parameters
     ----------
     protocol : subclass of Node, or str
-        The class, a registered name, or ``"module:Name"``.
+        The class, a shipped protocol's name, or ``"module:Name"``.
     changes : mapping, optional
         Of the scenario, by key path, for a protocol that needs another topology or more peers.
     **params

@@ -177,10 +177,39 @@ def test_a_crashed_peer_falls_silent(changes):
 def test_a_broadcast_reaches_all(gossip):
     def script(node):
         node.broadcast("hello", node.index)
-        return (yield from node.receive("hello", node.n_peers))
+        return (yield from node.receive("hello", quorum=node.n_peers))
 
     _, seen = play(script, {"network.gossip": gossip, "peers.count": 6})
     assert all(got == {peer: peer for peer in range(6)} for got in seen.values())
+
+
+def test_an_attack_on_single_messages_gets_a_notice_if_the_code_sends_none():
+    def script(node):
+        node.broadcast("g", (yield from node.gradient(node.initial_weights)))
+
+    attacks = {"adversaries": [LIAR, {"name": "dissensus", "peers": [2]}], "peers.count": 6}
+    [notice] = [one for one in play(script, attacks)[0].summary["notices"] if "adversaries" in one]
+    assert "(dissensus) has no effect" in notice
+    assert not any("adversaries" in one for one in play(exchange, attacks)[0].summary["notices"])
+
+
+@pytest.mark.parametrize(
+    "wait",
+    [lambda node: node.sleep(86_400), lambda node: node.receive("t", timeout_s=86_400)],
+    ids=["sleep", "timeout"],
+)
+def test_a_wait_of_a_day_is_no_deadlock(wait):
+    result, _ = play(wait)
+    assert result.completed
+    assert result.summary["step_s"] == pytest.approx(86_401)
+
+
+def test_polling_for_ever_is_one():
+    def script(node):
+        while not node.arrived("never"):
+            yield from node.sleep(100)
+
+    assert "no progress" in play(script)[0].outcome
 
 
 def test_what_has_arrived_is_taken_once_whatever_its_step():
@@ -298,6 +327,13 @@ def test_settings_that_the_code_never_uses_get_a_notice():
         (lambda node: node.submit("board", "post"), "has no chain"),
         (lambda node: node.receive("t", timeout_s=-1), "at least 0"),
         (lambda node: node.aggregate({}), "at least one"),
+        (lambda node: node.receive("t", 2), r"\[2\].*quorum=2"),
+        (lambda node: node.receive("t", [2], quorum=1), "not both"),
+        (lambda node: node.receive("t", step=0.5), "whole number"),
+        (lambda node: node.sleep(5), "yield from self.sleep"),
+        (lambda node: node.work(5), "yield from self.work"),
+        (lambda node: node.receive("t"), "yield from self.receive"),
+        (lambda node: node.gradient(node.initial_weights), "yield from self.gradient"),
     ],
 )
 def test_a_misuse_is_told_with_the_users_line(line, said):

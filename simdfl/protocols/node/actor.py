@@ -107,7 +107,7 @@ class Node(ABC):
 
     def sleep(self, duration_s: float) -> Wait:
         """Wait for `duration_s` simulated seconds."""
-        yield self._peer.env.sleep(_amount("duration_s", duration_s))
+        return self._peer.expect("sleep", self._peer.sleep(_amount("duration_s", duration_s)))
 
     # ---- computing
 
@@ -122,11 +122,13 @@ class Node(ABC):
         Batch 0 of a step is the one that the peer has in the shipped unverified protocols; other numbers draw
         other batches from its data.
         """
-        return self._peer.compute(self._peer.as_vector("weights", weights), batch)
+        peer = self._peer
+        return peer.expect("gradient", peer.compute(peer.as_vector("weights", weights), batch))
 
     def loss(self, weights: np.ndarray, batch: int = 0) -> Wait:
         """Compute and return the mean loss of `weights` (d,) on one of the step's batches."""
-        return self._peer.compute_loss(self._peer.as_vector("weights", weights), batch)
+        peer = self._peer
+        return peer.expect("loss", peer.compute_loss(peer.as_vector("weights", weights), batch))
 
     def descend(self, weights: np.ndarray, gradient: np.ndarray) -> np.ndarray:
         """Return `weights` (d,) after one step of this peer's ``learning.optimiser`` along `gradient` (d,)."""
@@ -143,11 +145,12 @@ class Node(ABC):
         if not isinstance(vectors, Mapping) or not vectors:
             raise ValueError("aggregate takes at least one vector, in a dict by peer as receive returns it")
         rows = {_one_of(key, (peer.index, *peer.sources), "source"): vectors[key] for key in vectors}
-        return peer.aggregate({key: peer.as_vector("a vector", row) for key, row in rows.items()})
+        rows = {key: peer.as_vector("a vector", row) for key, row in rows.items()}
+        return peer.expect("aggregate", peer.aggregate(rows))
 
     def work(self, flops: float) -> Wait:
         """Spend the time that this peer's device needs for `flops` operations."""
-        yield self._peer.spend("aggregation", self._peer.device.work_s(_amount("flops", flops)))
+        return self._peer.expect("work", self._peer.work(_amount("flops", flops)))
 
     def finish(self, weights: np.ndarray) -> None:
         """End the present step with these `weights` (d,), which are evaluated as this peer's model."""
@@ -166,14 +169,18 @@ class Node(ABC):
         peer.send(_one_of(target, (peer.index, *peer.targets), "target"), _topic(topic), content)
 
     def broadcast(self, topic: str, content: Any) -> None:
-        """Gossip `content` to all peers, this one included, along the topology's links in both directions."""
+        """Gossip `content` to all peers, this one included, along the topology's links in both directions.
+
+        All get the same content, so attacks that change or drop single messages do not apply.
+        """
         self._peer.broadcast(_topic(topic), content)
 
     def receive(
         self,
         topic: str,
-        senders: Iterable[int] | int | None = None,
+        senders: Iterable[int] | None = None,
         *,
+        quorum: int | None = None,
         step: int | None = None,
         timeout_s: float | None = None,
     ) -> Wait:
@@ -184,19 +191,24 @@ class Node(ABC):
         Parameters
         ----------
         topic : str
-        senders : iterable of int, or int, optional
-            Whom to wait for, or the size of a quorum of any senders; by default all :attr:`sources`.
+        senders : iterable of int, optional
+            Whom to wait for; by default all :attr:`sources`.
+        quorum : int, optional
+            In place of `senders`: wait for this number of messages, from any peers.
         step : int, optional
             In which of their steps they have sent it; by default this peer's present one.
         timeout_s : float, optional
             The longest wait; by default ``contracts.reveal_s``.
         """
-        peer, need = self._peer, self.sources if senders is None else senders
-        if isinstance(need, Iterable):
-            need = {_one_of(sender, range(self.n_peers), "peer") for sender in need}
-        else:
-            need = int(_amount("senders", need))
-        return peer.receive(_topic(topic), peer.step if step is None else step, need, self._timeout(timeout_s))
+        peer, named = self._peer, self.sources if senders is None else senders
+        if not isinstance(named, Iterable):
+            raise ValueError(f"senders is a list: write [{named}] for that peer, or quorum={named} for any peers")
+        if senders is not None and quorum is not None:
+            raise ValueError("give senders or quorum, not both")
+        awaited = {_one_of(sender, range(self.n_peers), "peer") for sender in named}
+        need = awaited if quorum is None else int(_amount("quorum", quorum))
+        wait = peer.receive(_topic(topic), self._step(step), need, self._timeout(timeout_s))
+        return peer.expect("receive", wait)
 
     def arrived(self, topic: str) -> list[tuple[int, Any]]:
         """Take all messages that have arrived on a topic, of any step, without waiting: (sender, content)."""
@@ -219,7 +231,12 @@ class Node(ABC):
         """
         self._need_chain()
         peer = self._peer
-        return peer.await_events(name, peer.step if step is None else step, count, self._timeout(timeout_s))
+        return peer.expect("events", peer.await_events(name, self._step(step), count, self._timeout(timeout_s)))
+
+    def _step(self, step: int | None) -> int:
+        if not isinstance(step, int | np.integer | None):
+            raise ValueError(f"step must be a whole number, got {step!r:.40}")
+        return self._peer.step if step is None else int(step)
 
     def _need_chain(self) -> None:
         if not self.contracts:

@@ -55,7 +55,9 @@ class NodeJob:
     peers : list of NodePeer
         Everybody, for omniscient attackers.
     used : set of str
-        The scenario keys whose mechanisms a peer has used.
+        The scenario keys whose mechanisms a peer has used, and ``send`` if one has sent to a target.
+    longest_wait_s : float
+        The longest single sleep, work or timeout so far: a silence of this length is no deadlock.
     timeouts : Counter
         By topic or event, how many waits have ended at the default timeout.
     """
@@ -69,6 +71,7 @@ class NodeJob:
     trace: Tracer
     peers: list[NodePeer] = field(default_factory=list, repr=False)
     used: set[str] = field(default_factory=set)
+    longest_wait_s: float = 0.0
     timeouts: Counter[str] = field(default_factory=Counter)
 
     def batch_seed(self, step: int, batch: int, peer: int) -> BatchSeed:
@@ -116,6 +119,8 @@ class NodePeer(Peer):
         self._sent: defaultdict[str, set[int | None]] = defaultdict(set)
         """By topic, to whom it has sent in this step; None is all."""
         self._is_silent = False
+        self._expected: list[tuple[str, Any]] = []
+        """By the name of their method, the generators that the user's code has made and may not have started."""
         job.peers.append(self)
 
     @cached_property
@@ -156,10 +161,32 @@ class NodePeer(Peer):
         """Return whether this peer falls silent before `step`."""
         return self.behaviour.has_crashed(self.turn(step))
 
+    def expect(self, method: str, wait: Life) -> Life:
+        """Return a generator that the user's code must start in this step: without that it does nothing."""
+        self._expected = [*self._not_started(), (method, wait)]
+        return wait
+
+    def _not_started(self) -> list[tuple[str, Any]]:
+        return [one for one in self._expected if inspect.getgeneratorstate(one[1]) == inspect.GEN_CREATED]
+
+    def sleep(self, duration_s: float) -> Life:
+        """Let time pass."""
+        yield self.env.sleep(self._allow(duration_s))
+
+    def work(self, flops: float) -> Life:
+        """Occupy the device."""
+        yield self.spend("aggregation", self._allow(self.device.work_s(flops)))
+
+    def _allow(self, wait_s: float) -> float:
+        self.job.longest_wait_s = max(self.job.longest_wait_s, wait_s)
+        return wait_s
+
     def finish(self, weights: np.ndarray) -> None:
         """End the present step with `weights` (d,)."""
         if self._is_silent:
             return
+        for method, _ in self._not_started():
+            raise ValueError(f"{method} was called in this step and never ran; write 'yield from self.{method}'")
         if self.step >= self.job.steps:
             raise ValueError(f"all {self.job.steps} steps are finished; call finish once in each")
         self._weights = self._usable(weights)
@@ -263,6 +290,8 @@ class NodePeer(Peer):
     def send(self, target: int, topic: str, content: Any) -> None:
         """Send what the behaviour makes of `content`, if it sends anything."""
         turn, is_own = self.turn(self.step), target == self.index
+        if not is_own:
+            self.job.used.add("send")
         message = self._message(
             target,
             topic,
@@ -313,7 +342,7 @@ class NodePeer(Peer):
         return [(one.sender, one.content) for one in sorted(messages, key=lambda one: (one.step, one.sender))]
 
     def _deadline_s(self, timeout_s: float | None) -> float:
-        return float(self.env.now + (self.job.wait_s if timeout_s is None else timeout_s))
+        return float(self.env.now + (self.job.wait_s if timeout_s is None else self._allow(timeout_s)))
 
     # ---- the chain
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from dataclasses import replace
 from typing import Any
 
 from contracts_model.runtime import Contract
@@ -15,6 +16,7 @@ from simdfl.crypto.beacon import make_beacon
 from simdfl.crypto.signatures import Keypair
 from simdfl.errors import UserError
 from simdfl.peers.peer import Seat
+from simdfl.plugins.protocols import OF_NEIGHBOURS, Traits
 from simdfl.protocols.node import Node
 from simdfl.protocols.node.peer import NodeJob, NodePeer
 from simdfl.rng import Rng
@@ -23,6 +25,7 @@ from simdfl.scenario.inert import changed_keys
 from simdfl.scenario.terms import deadlines
 from simdfl.simulation.chains import given_profile
 from simdfl.simulation.deadlines import Need, need_to_send
+from simdfl.simulation.effects import affects
 from simdfl.simulation.gossip_observer import GossipObserver
 from simdfl.simulation.meddling import let_peers_meddle
 from simdfl.simulation.setups.base import Setup
@@ -86,7 +89,8 @@ class NodeSetup(Setup):
         # An own graph also counts and names the peers, and its links can have latencies.
         if world.traits.follows_directions or "notes" in world.network.overlay.graph:
             job.used.add("topology")
-        world.late_notices.append(lambda: _notices(scenario, job))
+        world.late_notices.append(lambda: _notices(scenario, world.traits, job))
+        world.longest_wait_s = lambda: job.longest_wait_s
 
     def _make_chain(self, world: World, rng: Rng, seats: list[Seat]) -> Blockchain:
         """Return a chain with the protocol's contracts, on which every peer has a funded account."""
@@ -134,11 +138,17 @@ def _neighbourhoods(world: World) -> tuple[list[tuple[int, ...]], list[tuple[int
     return [tuple(sorted(arcs.pred[peer])) for peer in peers], [tuple(sorted(arcs.succ[peer])) for peer in peers]
 
 
-def _notices(scenario: Scenario, job: NodeJob) -> Iterator[str]:
+def _notices(scenario: Scenario, traits: Traits, job: NodeJob) -> Iterator[str]:
     """Yield a sentence for each setting that the user's code has not used, and for waits that timed out."""
     changed = {f"{key}." for key in changed_keys(scenario)}
     for section, use in USED_THROUGH.items():
         if section not in job.used and any(key.startswith(f"{section}.") for key in changed):
             yield f"{section} has no effect in this run: {job.name} never {use}."
+    if "send" not in job.used:
+        without_send = replace(traits, decisions=traits.decisions - OF_NEIGHBOURS)
+        for index, group in enumerate(scenario.adversaries):
+            if affects(group.name, traits) and not affects(group.name, without_send):
+                attack = f"adversaries.{index} ({group.name})"
+                yield f"{attack} has no effect in this run: {job.name} never calls send."
     for topic, count in (+job.timeouts).items():
         yield f"{count} waits for {topic} ended at the timeout of {job.wait_s:g} s (contracts.reveal_s)."

@@ -84,7 +84,10 @@ def test_a_file_is_stopped_between_its_calls(tmp_path):
 
 
 def test_the_processes_of_a_file_end_with_its_game(tmp_path):
-    body = "import subprocess; rows[0, :2] = divmod(subprocess.Popen(['sleep', '60']).pid, 1000); return rows[0]"
+    body = (
+        "import signal, subprocess; signal.signal(signal.SIGHUP, signal.SIG_IGN); "
+        "rows[0, :2] = divmod(subprocess.Popen(['sleep', '20']).pid, 1000); return rows[0]"
+    )
     high, low = ask(aggregator(tmp_path, body))[:2]
     pid, until_s = 1000 * int(high) + int(low), time.monotonic() + 10
     try:

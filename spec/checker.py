@@ -2,7 +2,7 @@
 
 It is written from ``docs/published-format.md`` and ``docs/portable-format.md``. It computes data, initial
 weights, beacon outputs and every update, and looks each result up among the commitments on chain. It verifies
-no signature and executes no contract, as ``simdfl audit`` does at level 0. So it takes the included updates of
+no signature and executes no contract: that is level 0 of ``simdfl audit``. So it takes the included updates of
 a step to be the largest set of committed ones that leads to the state named in the next. Give it only folders
 that you trust.
 """

@@ -14,6 +14,7 @@ from simdfl.errors import UserError, nearest
 from simdfl.inputs.named_files import as_published, as_written, map_texts
 from simdfl.plugins.spelling import match
 from simdfl.scenario.counts import with_own_peers
+from simdfl.scenario.fallback import ARITHMETIC, fall_back, is_inherited
 from simdfl.scenario.files import find_files
 from simdfl.scenario.locate import Tree, read_tree
 from simdfl.scenario.overrides import apply, block_changes, option, parse_override
@@ -45,7 +46,7 @@ class Loaded:
     digest : str
         SHA-256 in hex, see :func:`scenario_digest`.
     notices : tuple of str
-        Which settings of an earlier release are not simulated as they were written.
+        Which settings are not simulated as they were written: old ones, and a shipped scenario's arithmetic.
     """
 
     scenario: Scenario
@@ -129,10 +130,15 @@ def finish(tree: Tree, path: str | Path, baselines: Collection[str] | None = Non
     """
     notices = translate(tree)
     scenario, others = _validate(tree), {}
+    may_fall_back = is_inherited(tree, SHIPPED)
+    if may_fall_back and (notice := fall_back(tree, scenario)):
+        scenario, notices = _validate(tree), [*notices, notice]
     for name in scenario.baselines if baselines is None else baselines:
         changed = _baseline(tree, name)
         notices += [f"In the baseline {name}, {sentence}" for sentence in translate(changed)]
         others[name] = _validate(changed)
+        if may_fall_back and ARITHMETIC not in changed.origins and (notice := fall_back(changed, others[name])):
+            others[name], notices = _validate(changed), [*notices, f"In the baseline {name}, {notice}"]
     return Loaded(scenario, others, Path(path), scenario_digest(scenario), tuple(notices))
 
 

@@ -14,6 +14,7 @@ from typing import Any
 from simdfl.errors import UserError, nearest
 from simdfl.inputs.named_files import NamedFile, as_written, map_texts
 from simdfl.plugins.references import references_in
+from simdfl.releases.old_names import warn_once
 from simdfl.releases.revisions import FIRST
 from simdfl.scenario.axes import Choice, axes_of
 from simdfl.scenario.content import content_of
@@ -254,6 +255,8 @@ def _runs(sweep: Sweep, tree: Tree, here: Tree, point: int, varied: Values) -> l
         if seed is not None:
             apply(here, [Change(("seed",), seed, tree.origin(("seeds", index)).inside(("seeds",)))])
         loaded = finish(here, "sweep", sweep.twins)
+        for notice in loaded.notices:
+            warn_once(notice)
         for run, scenario in {MAIN: loaded.scenario, **loaded.baselines}.items():
             digest, outline = scenario_digest(scenario), _outline(scenario, here)
             runs.append(PlannedRun(point, varied, loaded.scenario.seed, run, scenario, digest, outline))

@@ -39,16 +39,22 @@ CONVOLUTION = (
     *("window_strides", "padding", "lhs_dilation", "rhs_dilation"),
     *("dimension_numbers", "feature_group_count", "batch_group_count"),
 )
+USED_BY = {
+    "qr": " (of orthogonal initialisers, the default recurrent_kernel_init of Flax's LSTM and GRU)",
+    "rem": " (of % and // on floats)",
+}
+"""Where primitives without a rule come from that users do not write themselves."""
 
 
 class NoPortableRule(UserError):
     """A program uses a primitive, a type or a random generator that has no portable definition."""
 
-    def __init__(self, what: str) -> None:
-        super().__init__(
-            f"protocol.arithmetic.name: portable arithmetic has no rule for {what}; write the model, loss or "
-            "optimiser without it, or use exact"
-        )
+
+def _no_rule(what: str) -> NoPortableRule:
+    return NoPortableRule(
+        f"protocol.arithmetic.name: portable arithmetic has no rule for {what}; write the model, loss or "
+        "optimiser without it, or use exact"
+    )
 
 
 class Interpreter:
@@ -118,7 +124,7 @@ class Interpreter:
         elif name in RULES and (has_floats or name in ORDERED):
             results = RULES[name](self.ops, *map(_widen, operands), **eqn.params)
         else:
-            raise NoPortableRule(f"JAX's primitive {eqn.primitive.name!r}")
+            raise _no_rule(f"JAX's primitive {eqn.primitive.name!r}{USED_BY.get(name, '')}")
         results = results if isinstance(results, (list, tuple)) else [results]
         narrowed = [_narrow(result, var.aval) for result, var in zip(results, eqn.outvars, strict=True)]
         if name in ELEMENTARY:
@@ -155,7 +161,7 @@ def _types(eqn: JaxprEqn) -> set[Any]:
     for dtype in types:
         is_key = jnp.issubdtype(dtype, jax.dtypes.prng_key)
         if str(dtype) != "key<fry>" if is_key else jnp.issubdtype(dtype, jnp.inexact) and dtype not in FLOATS:
-            raise NoPortableRule(f"the type {dtype} (in JAX's primitive {eqn.primitive.name!r})")
+            raise _no_rule(f"the type {dtype} (in JAX's primitive {eqn.primitive.name!r})")
     return types
 
 
@@ -218,7 +224,7 @@ def _while(
 
 def _cond(run: Run, index: Array, *operands: Any, branches: Sequence[ClosedJaxpr], **params: Any) -> list[Any]:
     if params.get("branches_platforms") is not None:
-        raise NoPortableRule("jax.lax.platform_dependent")
+        raise _no_rule("jax.lax.platform_dependent")
     return lax.switch(index, [partial(run, branch) for branch in branches], *operands)
 
 

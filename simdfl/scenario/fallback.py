@@ -1,0 +1,51 @@
+"""A shipped scenario's ``portable`` arithmetic gives way to ``exact`` where it might refuse a changed run.
+
+The user has not asked for ``portable`` there, so whatever runs with ``exact`` must run. This is decided from
+names alone, before anything is built: run, baselines, twin and stored scenario then agree on the arithmetic.
+"""
+
+from __future__ import annotations
+
+import filecmp
+import pathlib
+
+from simdfl.scenario.locate import Tree, dotted
+from simdfl.scenario.overrides import Change, apply
+from simdfl.scenario.schema import Scenario
+
+ARITHMETIC = ("protocol", "arithmetic", "name")
+ALWAYS_PORTABLE = {
+    "dataset": "digits synthetic mnist fashion_mnist cifar10 text tiny_shakespeare tokens leaf",
+    "partition": "iid dirichlet classes gamma_similarity users column indices",
+    "model": "logistic mlp cnn lenet resnet18 transformer pretrained",
+    "loss": "cross_entropy squared_error multi_label",
+    "optimiser": "sgd momentum adam",
+    "optimiser.schedule": "constant cosine step",
+    "local_steps.optimiser": "sgd momentum adamw",
+    "compression": "none float16 int8 top_k",
+}
+"""By part of ``learning``, the names that ``portable`` never refuses. A table can hold JPEG images."""
+
+
+def is_inherited(tree: Tree, shipped: pathlib.Path) -> bool:
+    """Return whether the arithmetic was set by a scenario of the folder `shipped`, or by an unchanged copy."""
+    file = pathlib.Path(tree.origin(ARITHMETIC).source.rpartition(":")[0])
+    original = shipped / file.name
+    return original.is_file() and file.is_file() and filecmp.cmp(file, original, shallow=False)
+
+
+def fall_back(tree: Tree, scenario: Scenario) -> str | None:
+    """Set ``exact`` in the tree of a portable scenario that might be refused, and return the notice."""
+    if scenario.protocol.arithmetic.name != "portable":
+        return None
+    for key, names in ALWAYS_PORTABLE.items():
+        part: object = scenario.learning
+        for word in (*key.split("."), "name"):
+            part = getattr(part, word, None)
+        if part is not None and part not in names.split():
+            apply(tree, [Change(ARITHMETIC, "exact", tree.origin(ARITHMETIC))])
+            return (
+                f"{dotted(ARITHMETIC)} is exact, as portable may not cover this learning.{key}; for the same "
+                "bits on every machine, set it to portable yourself."
+            )
+    return None

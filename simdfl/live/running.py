@@ -9,7 +9,7 @@ from simdfl.execution.scenarios import prepare
 from simdfl.live.journal import Recording
 from simdfl.live.merging import merge
 from simdfl.live.replica import Replica
-from simdfl.live.scope import check_scenario, check_world, unused
+from simdfl.live.scope import check_scenario, check_world, unshared, unused
 from simdfl.live.supervisor import Say, record
 from simdfl.scenario import Scenario
 from simdfl.simulation import RunResult, build
@@ -23,7 +23,11 @@ class LiveRun(NamedTuple):
 
 
 def run_live(
-    scenario: Scenario, anvil: str, say: Say = lambda line: None, kills: Mapping[int, int] | None = None
+    scenario: Scenario,
+    anvil: str,
+    say: Say = lambda line: None,
+    kills: Mapping[int, int] | None = None,
+    limit_s: float = float("inf"),
 ) -> LiveRun:
     """Run a scenario in real processes; see :func:`~simdfl.live.supervisor.record` for the arguments.
 
@@ -39,7 +43,7 @@ def run_live(
     network = scenario.network.model_copy(update={"knowledge": "shared"})
     world = build(scenario := scenario.model_copy(update={"network": network}))
     check_world(world)
-    world.notices += notices
+    world.notices += [*notices, *unshared(world)]
     chain = Replica(world, world.env, world.observer)
-    recording = record(scenario, world, chain, anvil, say, kills or {})
+    recording = record(scenario, world, chain, anvil, say, kills or {}, limit_s)
     return LiveRun(merge(world, chain, recording), recording)

@@ -113,6 +113,13 @@ def _deviations(behaviour: Behaviour) -> set[str]:
     }
 
 
+def unshared(world: World) -> Iterator[str]:
+    """Yield a notice if colluding peers decide on their secrets, which only simulated ones pool."""
+    byzantine = [peer for peer in world.peers if peer.index not in world.honest]
+    if len(byzantine) > 1 and any("opens" in _deviations(peer.behaviour) for peer in byzantine):
+        yield "in a live run, each Byzantine peer knows only its own beacon secrets; simulated ones pool theirs."
+
+
 def unused(scenario: Scenario) -> Iterator[str]:
     """Yield a notice for each setting that only the simulation of this scenario uses."""
     network = scenario.network

@@ -35,7 +35,13 @@ Say = Callable[[str], object]
 
 
 def record(
-    scenario: Scenario, world: World, chain: Replica, anvil: str, say: Say, kills: Mapping[int, int]
+    scenario: Scenario,
+    world: World,
+    chain: Replica,
+    anvil: str,
+    say: Say,
+    kills: Mapping[int, int],
+    limit_s: float,
 ) -> Recording:
     """Run a scenario in real processes, and return what happened.
 
@@ -53,6 +59,8 @@ def record(
         Gets a line of progress now and then.
     kills : mapping of int to int
         By peer, the number of steps after which its process gets SIGKILL.
+    limit_s : float
+        The job is aborted once it has taken longer.
 
     Raises
     ------
@@ -64,7 +72,7 @@ def record(
         say("Loading the contracts; the first time, compiling them takes half a minute.")
         programs()
         try:
-            return asyncio.run(_Supervisor(world, chain, children, say, kills).run(anvil))
+            return asyncio.run(_Supervisor(world, chain, children, say, kills).run(anvil, limit_s))
         except ConnectionError as error:
             raise UserError("anvil has ended before the job, so nothing was written; run it again") from error
 
@@ -78,7 +86,7 @@ class _Supervisor:
         self._world, self._chain, self._children, self._say, self._kills = world, chain, children, say, kills
         self._steps = 0
 
-    async def run(self, anvil: str) -> Recording:
+    async def run(self, anvil: str, limit_s: float) -> Recording:
         chain, children, profile = self._chain, self._children, self._chain.profile
         async with running_anvil(anvil, chain.place.chain_id, profile.gas_limit) as (port, rpc):
             deployed = await deploy(rpc, chain.place, chain.job.terms, chain.job.balances, profile.base_fee_wei)
@@ -91,7 +99,7 @@ class _Supervisor:
                 child.tell(Plan(self._ports(), port, deployed))
             await self._until_all(lambda child: child.is_connected)
             try:
-                await self._make_blocks(rpc, recording)
+                await self._make_blocks(rpc, recording, limit_s)
             except (ProtocolAborted, TrainingDivergedError) as error:
                 recording.error = error
             await self._stop()
@@ -125,13 +133,13 @@ class _Supervisor:
             )
         return {index: listening.port for index, listening in told.items()}
 
-    async def _make_blocks(self, rpc: Rpc, recording: Recording) -> None:
+    async def _make_blocks(self, rpc: Rpc, recording: Recording, limit_s: float) -> None:
         """Start the peers, and make a block in every slot until they are done.
 
         Raises
         ------
         ProtocolAborted
-            If no transaction comes for longer than any deadlines can explain.
+            If no transaction comes for longer than any deadlines can explain, or after `limit_s`.
         """
         zero_s, block_s = time.monotonic(), self._chain.profile.block_time_s
         for child in self._children:
@@ -153,6 +161,8 @@ class _Supervisor:
                 ends_s = min(ends_s, now_s + (all_deadlines_s if busy else CLOSING_BLOCKS * block_s))
             if now_s >= ends_s:
                 return
+            if now_s > limit_s:
+                raise ProtocolAborted(f"not done after {limit_s:.0f} seconds", self._steps)
             if now_s - active_s > 2 * all_deadlines_s:
                 raise ProtocolAborted(f"no progress for {now_s - active_s:.0f} seconds", self._steps)
 

@@ -9,7 +9,10 @@ from __future__ import annotations
 import os
 import statistics
 import sys
-from collections.abc import Sequence
+import time
+import traceback
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 from itertools import pairwise
 from typing import Any, NamedTuple
 
@@ -22,16 +25,26 @@ from simdfl.scenario.given import load_given
 from simdfl.simulation import RunResult, build
 
 JOB = {
+    "seed": 4,  # the first with which validators draw both attackers in so few steps
     "peers.count": 8,
-    "protocol.steps": 10,
+    "protocol.steps": 6,
     "learning.model.params.hidden": [256, 128],
-    "contracts": {"assumed_byzantine": 2, "deal_s": 14, "commit_s": 40, "reveal_s": 30, "vote_s": 10},
+    "contracts": {"assumed_byzantine": 2, "deal_s": 10, "commit_s": 40, "reveal_s": 30, "vote_s": 7},
 }
-"""Changes of ``live_small``. A gradient has 204 kB; deadlines are short, as a dead peer lets one pass."""
+"""Changes of ``live_small``. A gradient has 204 kB.
+
+Every job waits out ``deal_s`` and ``vote_s``, and a dead peer lets ``commit_s`` pass. So these are nearly as
+short as the simulator accepts; no case has the censorship against which longer ones defend.
+"""
 NETWORKS = {"near": (1, 100), "far": (100, 25), "narrow": (40, 8)}
 """One-way latency in ms, and uplink in Mbit/s. Seven copies of a gradient take 0.11, 0.46 and 1.43 s."""
-KILLED_PEER, KILLED_AFTER_STEPS = 3, 4
+KILLED_PEER, KILLED_AFTER_STEPS = 3, 3
+KILLED_COMMIT_S = 27
 CASES = (*(f"{network}-{cast}" for network in NETWORKS for cast in ("honest", "attacked")), "far-killed")
+USUAL = tuple(case for case in CASES if case != "far-honest")
+"""The cases that run unless others are named, in about six minutes; ``far-killed`` has no attacker either."""
+LIMIT_S = 100.0
+"""A live job that takes longer is given up; the longest is predicted to take about a minute."""
 PHASE = "EXCHANGE"
 HEADER = (
     "| case | step, s | exchange, s | sent, MB | gas, millions | slashed: attackers | honest | same weights |"
@@ -48,6 +61,8 @@ class Figures(NamedTuple):
     attackers_slashed: int
     honest_slashed: int
     weights: str
+    details: Mapping[str, object] = {}
+    """What explains a difference: the end of each step, bytes by class, transactions by function, and notices."""
 
 
 def scenario_of(case: str, **more: Any) -> Scenario:
@@ -59,6 +74,8 @@ def scenario_of(case: str, **more: Any) -> Scenario:
         changes["adversaries.0.count"] = 2
     else:
         changes["adversaries"] = []
+    if cast == "killed":
+        changes["contracts"] = changes["contracts"] | {"commit_s": KILLED_COMMIT_S}
     return load_given("live_small", changes | more, None, ()).scenario
 
 
@@ -76,6 +93,16 @@ def figures_of(result: RunResult, exchanges: Sequence[tuple[int, float]]) -> Fig
         len(slashed - honest),
         len(slashed & honest),
         result.steps[-1]["state"],
+        {
+            "finished_s": [round(row["finished_s"], 2) for row in result.steps],
+            "sent_bytes": {row["traffic"]: row["sent_bytes"] for row in result.traffic},
+            "calls, failed, gas": {
+                f"{row['contract']}.{row['function']}": (row["calls"], row["failed"], row["gas"])
+                for row in result.calls
+            },
+            "removals": [(row["step"], row["peer"], row["kind"]) for row in result.removals],
+            "notices": [text for text in result.summary["notices"] if "deadline" not in text],
+        },
     )
 
 
@@ -100,7 +127,7 @@ def measure(case: str, anvil: str) -> Figures:
     from simdfl.live.running import run_live
 
     kills = {KILLED_PEER: KILLED_AFTER_STEPS} if case.endswith("killed") else {}
-    result, recording = run_live(scenario_of(case), anvil, kills=kills)
+    result, recording = run_live(scenario_of(case), anvil, kills=kills, limit_s=LIMIT_S)
     exchanges = [
         (peer, entry.duration_s)
         for peer, journal in enumerate(recording.journals)
@@ -125,24 +152,45 @@ def row(case: str, predicted: Figures, live: Figures) -> str:
     return f"| {' | '.join([case, *cells, 'yes' if predicted.weights == live.weights else 'no'])} |"
 
 
-def compare(cases: Sequence[str]) -> None:
-    """Print the device profile, the predictions, and then the table, a row after each live run."""
+def attempt(what: str, work: Callable[[], Figures]) -> Figures | None:
+    """Print and return the figures of a run; if it fails, print why and return None, so that others go on."""
+    began_s = time.monotonic()
+    try:
+        figures = work()
+    except Exception as error:
+        print(f"{what}: failed: {error}", flush=True)
+        if not isinstance(error, UserError):
+            traceback.print_exc()
+        return None
+    print(f"{what}, in {time.monotonic() - began_s:.0f} s: {figures}", flush=True)
+    return figures
+
+
+def compare(cases: Sequence[str]) -> bool:
+    """Print the device profile, the predictions, each live run and the table; return whether none failed."""
     for case in cases:
         if case not in CASES:
             raise unknown_name("case", case, CASES)
+    print(f"Load average of the minute before: {os.getloadavg()[0]:.1f}\n")
     anvil, device = require(), measure_device()
-    print(as_module(device))
-    predictions = {case: predict(case, device) for case in cases}
-    for case, predicted in predictions.items():
-        print(f"predicted for {case}: {predicted}")
-    print(f"\n{HEADER}\n|{' --- |' * (HEADER.count('|') - 1)}", flush=True)
-    for case, predicted in predictions.items():
-        print(row(case, predicted, measure(case, anvil)), flush=True)
-    print(f"\nLoad average of the last minute: {os.getloadavg()[0]:.1f}")
+    print(as_module(device), flush=True)
+    predictions = {case: attempt(f"{case}, predicted", partial(predict, case, device)) for case in cases}
+    rows = []
+    try:
+        for case, predicted in predictions.items():
+            live = attempt(f"\n{case}, live", partial(measure, case, anvil))
+            if predicted is not None and live is not None:
+                rows.append(row(case, predicted, live))
+                print(rows[-1], flush=True)
+    finally:  # also after Ctrl-C
+        print("", HEADER, f"|{' --- |' * (HEADER.count('|') - 1)}", *rows, sep="\n", flush=True)
+    return len(rows) == len(predictions)
 
 
 if __name__ == "__main__":
     try:
-        compare(sys.argv[1:] or CASES)
+        sys.exit(0 if compare(sys.argv[1:] or USUAL) else 1)
     except UserError as error:
         sys.exit(f"simdfl: {error}")
+    except KeyboardInterrupt:
+        sys.exit("simdfl: interrupted")

@@ -9,7 +9,7 @@ import pytest
 from simdfl.cli import main
 from simdfl.errors import UserError
 from simdfl.live import requirements
-from simdfl.live.scope import check_scenario, check_world, unused
+from simdfl.live.scope import check_scenario, check_world, unshared, unused
 from simdfl.scenario import load
 from simdfl.simulation import build
 
@@ -80,6 +80,18 @@ def test_what_only_a_simulation_uses_gets_a_notice() -> None:
     ):
         [notice] = unused(scenario(change))
         assert change.partition("=")[0].rpartition(".")[2] in notice
+
+
+@pytest.mark.parametrize(
+    "attack, count, notices", [("bias_beacon", 2, 1), ("bias_beacon", 1, 0), ("sign_flip", 2, 0)]
+)
+def test_a_coalition_that_cannot_pool_its_secrets_gets_a_notice(attack: str, count: int, notices: int) -> None:
+    world = build(
+        scenario(
+            f"adversaries=[{{name: {attack}, count: {count}}}]", "peers.count=8", "contracts.assumed_byzantine=2"
+        )
+    )
+    assert len(list(unshared(world))) == notices
 
 
 def test_without_anvil_or_the_extra_the_command_says_how_to_get_them(monkeypatch, tmp_path, capsys) -> None:

@@ -32,10 +32,8 @@ $(VENV)/.installed-docs: $(VENV)/.installed
 	$(COMPILE)
 	touch $@
 
-# The module installs anvil from npm into the environment, unless there is one already.
 $(VENV)/.installed-live: $(VENV)/.installed
 	$(INSTALL) -e ".[live]"
-	$(BIN)/python -m simdfl.live.requirements
 	touch $@
 
 demo: $(VENV)/.installed
@@ -65,8 +63,10 @@ machines: $(VENV)/.installed-dev
 real: $(VENV)/.installed-dev
 	$(BIN)/python -m pytest -n 0 -s -m "real and not slow" tests/real
 
+# The module installs anvil from npm into the environment, unless there is one already.
 # The audit ends with 3, "derived with lies": the attacker's gradients count until it is slashed.
 live: $(VENV)/.installed-live
+	$(BIN)/python -m simdfl.live.requirements
 	rm -rf build/live
 	$(BIN)/simdfl live live_small --out build/live
 	$(BIN)/simdfl audit build/live --level 2; test $$? = 3

@@ -201,9 +201,9 @@ def open_published(folder: Path) -> Published:
         raise Unusable("manifest.json: impossible n_parameters")
     deployment = read_json(folder, "deployment.json", "simdfl.deployment.v3")
     owner, members, late = (deployment.get(key) for key in ("owner", "members", "latecomers"))
-    is_on_ethereum = deployment.get("transactions") == TRANSACTIONS
-    if is_on_ethereum:
-        del deployment["transactions"]
+    is_on_ethereum = "transactions" in deployment
+    if is_on_ethereum and deployment.pop("transactions") != TRANSACTIONS:
+        raise Unusable(f"deployment.json: transactions is '{TRANSACTIONS}' in a live run, and absent in others")
     if deployment.keys() != {"format", "owner", "members", "latecomers"}:
         raise Unusable("deployment.json: says more than a deployment can, or less")
     if not isinstance(members, list) or not isinstance(late, list):

@@ -130,6 +130,7 @@ def _where(own: pd.DataFrame, chosen: pd.Series, most: int) -> str:
             grouped.setdefault(rest, []).append(str(condition))
     for found in sorted(grouped, key=len, reverse=True):
         names = grouped[found]
-        listed = " or ".join(names) if len(names) <= most else f"{len(names)} of {total} conditions"
+        counted_only = f"{len(names)} more conditions" if parts else f"{len(names)} of {total} conditions"
+        listed = " or ".join(names) if len(names) <= most else counted_only
         parts.append(f"under {listed}" + _with(own, " or ".join(found)) * (len(found) < len(levels)))
     return "; ".join(parts)

@@ -66,7 +66,8 @@ def draw_conditions(cells: pd.DataFrame) -> Figure:
     """Return each point's time to the target over the twin's, or how it broke, beside the twin's own time."""
     looks = [_look(cell, broken) for cell, broken in zip(cells.to_dict("records"), broken_seeds(cells))]
     texts = [text + " †" * loses for (text, _), loses in zip(looks, loses_honest(cells))]
-    times_s = cells.groupby(CONDITION, sort=False)["twin_target_s"].agg(["min", "max"])
+    whole = cells[cells["failed"] + cells["aborted"] == 0]  # the others have means over fewer seeds
+    times_s = whole.groupby(CONDITION, sort=False)["twin_target_s"].agg(["min", "max"])
     # Arms with other data or models have twins of their own.
     shared = {name: _duration(low) for name, low, high in times_s.itertuples() if not high > 1.001 * low}
     title = f"Time to {cells['target'].iloc[0]}, as a multiple of the twin's under the same condition"

@@ -1,0 +1,77 @@
+"""The sweep ``network_conditions`` as a page of the manual: its figure, and where each protocol breaks.
+
+Its runs are kept as ``simdfl sweep`` keeps them, so with ``--cache sweeps`` the page is made from that folder.
+"""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pandas as pd
+from matplotlib.figure import Figure
+from rich.console import Console
+
+from simdfl.execution.sweep import run_sweep
+from simdfl.results.conditions import RATIO, break_sentences, broken_seeds, condition_cells
+from simdfl.results.report.condition_pictures import draw_conditions
+from simdfl.results.report.drawing import report_style
+from simdfl.results.sweep_tables import collect_sweep, write_sweep
+from simdfl.scenario.sweep import BASE, CONDITION
+from simdfl.studies.figures.claim import markdown, plan, times
+
+NAME = "network_conditions"
+TRIALS = 1
+"""Times the sweep's own number of seeds."""
+
+
+def compute(trials: int, seed: int, cache: Path) -> pd.DataFrame:
+    """Return a row per point; `cache` is the sweep's folder, and only what it lacks is run."""
+    planned = plan(NAME, trials, seed)
+    swept = collect_sweep(planned, run_sweep(planned, cache, console=Console()))
+    write_sweep(cache, swept)
+    return condition_cells(swept)
+
+
+def draw(table: pd.DataFrame) -> Figure:
+    """Return the figure with which the sweep's report opens."""
+    with report_style():
+        return draw_conditions(table)
+
+
+def tables(table: pd.DataFrame) -> dict[str, str]:
+    """Return what stands between the markers of ``docs/network_conditions.md``, by name."""
+    return {"costs": costs_table(table), "breaks": breaks_list(table), "removals": removal_sentence(table)}
+
+
+def costs_table(table: pd.DataFrame) -> str:
+    """Return what the first protocol costs without attackers, as bandwidth falls, and at the base with them."""
+    own = table[table["subject"] == table["subject"].iloc[0]]
+    is_calm = own["level"] == own["level"].iloc[0]
+    shown = own[(own[CONDITION] == BASE) | (is_calm & (own["factor"] == "bandwidth"))]
+    columns = (RATIO, "work_to_target_ratio", "bytes_to_target_ratio")
+    lines = [
+        [row[CONDITION], row["level"], *(times(row[column]) for column in columns)]
+        for row in shown.to_dict("records")
+    ]
+    return markdown(["condition", "Byzantine", "time", "busy machine-hours", "bytes"], lines)
+
+
+def breaks_list(table: pd.DataFrame) -> str:
+    """Return for each protocol where it breaks in most seeds."""
+    return "\n".join(
+        f"* **{subject}.** {' '.join(break_sentences(own))}"
+        for subject, own in table.groupby("subject", sort=False)
+    )
+
+
+def removal_sentence(table: pd.DataFrame) -> str:
+    """Return how the protocol that removes peers treats both sides, over all points."""
+    own = table[table["subject"] == table["subject"].iloc[0]]
+    attacked = own[(own["byzantine"] > 0) & (broken_seeds(own) == 0)]
+    share = attacked["byzantine_removed"].sum() / attacked["byzantine"].sum()
+    banned = round((own["honest_banned"] * own["seeds"]).sum())
+    return (
+        f"At the points where no seed breaks, `verified` removes {100 * share:.0f} % of the attackers, with the "
+        f"last ban in round {attacked['last_ban_step'].mean():.0f} on average. In all {own['seeds'].sum()} runs, "
+        f"{banned or 'no'} honest peers are slashed."
+    )

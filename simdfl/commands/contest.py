@@ -22,7 +22,7 @@ def add_contest(commands: Any) -> None:
         ("--seed", int, 1, "N", "the first seed"),
         ("--seeds", int, 3, "N", "games for each pair"),
         ("--steps", int, 30, "N", "training steps of a game"),
-        ("--time", float, 10, "SECONDS", "wall time of one file in one game"),
+        ("--time", float, 10, "SECONDS", "processor time of one file in one game"),
         ("--memory", float, 1, "GB", "memory of one file"),
     ):
         parser.add_argument(flag, type=kind, default=default, metavar=name, help=f"{meaning} (default {default})")

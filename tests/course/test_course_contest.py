@@ -12,6 +12,7 @@ import pytest
 
 import simdfl
 from simdfl.cli import main
+from simdfl.course.contest import player as referee
 from simdfl.course.contest import tournament
 from simdfl.course.contest.game import Game, play, scenario
 from simdfl.course.contest.player import Budget, Forfeit, playing
@@ -54,18 +55,29 @@ def test_a_file_may_print_change_its_rows_and_return_a_list(tmp_path):
         ("input()", PATIENT, "EOFError"),
         ("pass", PATIENT, "returned NoneType"),
         ("return rows", PATIENT, r"shape \(10, 20000\)"),
-        ("while True: pass", Budget(time_s=0.2), "more than 0.2 s"),
+        ("while True: pass", Budget(time_s=0.2), "more than 0.2 s of processor"),
         ("kept = b'x' * 150_000_000; time.sleep(60)", Budget(60, 0.12), "more than 0.12 GB"),
     ],
 )
-def test_a_failure_is_a_forfeit_with_its_reason(body, budget, reason, tmp_path):
+def test_a_failure_is_a_forfeit_with_its_reason(body, budget, reason, tmp_path, monkeypatch):
+    monkeypatch.setattr(referee, "WALL_FACTOR", 1000)
     with pytest.raises(Forfeit, match=reason):
         ask(aggregator(tmp_path, body), budget)
 
 
 @pytest.mark.extended
-def test_the_time_is_for_all_calls_together_but_not_for_the_opponents(tmp_path):
-    with pytest.raises(Forfeit, match="more than"):
+def test_processor_time_is_charged_for_all_calls_together_and_waiting_is_not(tmp_path, monkeypatch):
+    monkeypatch.setattr(referee, "WALL_FACTOR", 1000)
+    works = "end = time.process_time() + 0.08\n    while time.process_time() < end: pass\n    return rows[0]"
+    with pytest.raises(Forfeit, match="processor time"):
+        ask(aggregator(tmp_path, works), Budget(time_s=0.2), times=4)
+    assert ask(aggregator(tmp_path, "time.sleep(0.3); return rows[0]"), Budget(time_s=0.1))[1] == 1
+
+
+@pytest.mark.extended
+def test_wall_time_is_limited_for_all_calls_together_but_not_for_the_opponents(tmp_path, monkeypatch):
+    monkeypatch.setattr(referee, "WALL_FACTOR", 1)
+    with pytest.raises(Forfeit, match="wall time"):
         ask(aggregator(tmp_path, "time.sleep(0.1); return rows[0]"), Budget(time_s=0.3), times=4)
     with playing(aggregator(tmp_path, "return rows[0, :2]"), Budget(time_s=1)) as player:
         player.load()
@@ -147,8 +159,11 @@ def test_all_play_all_and_a_failing_file_loses_only_its_own_games(tmp_path, monk
     for game in games:
         loser = "attack" if game["attack"] == "bad attack" else "aggregator" * (game["aggregator"] == "bad rule")
         assert game["forfeited_by"] == loser
-        points = {"attack": 100, "aggregator": 0}[loser] if loser else 100 * float(game["accuracy"])
-        assert float(game["aggregator_points"]) == pytest.approx(points, abs=0.01)
+        if loser == "attack":
+            assert game["aggregator_points"] == ""
+        else:
+            points = 0 if loser else 100 * float(game["accuracy"])
+            assert float(game["aggregator_points"]) == pytest.approx(points, abs=0.01)
     assert [(row["kind"], row["rank"], row["name"], row["forfeits"]) for row in ranking] == [
         ("aggregator", "1", f"'{ada}", "0"),
         ("aggregator", "2", "built-in/mean", "0"),
@@ -160,30 +175,51 @@ def test_all_play_all_and_a_failing_file_loses_only_its_own_games(tmp_path, monk
     ]
     page = html5lib.parse((out / "ranking.html").read_bytes(), namespaceHTMLElements=False)
     assert not page.findall(".//img") + page.findall(".//script")
+    assert "nan" not in "".join(text for cell in page.iter("td") for text in cell.itertext())
     assert ada in [name.text for name in page.iter("bdi")]
     assert "\x1b" not in capsys.readouterr().out
 
 
-def test_points_are_means_over_all_games_and_ties_share_a_rank(monkeypatch):
-    accuracy = {("a", "x"): 0.9, ("a", "y"): 0.5, ("a", "z"): 0.1, ("b", "x"): 0.3, ("b", "y"): 0.7}
+def ranked(monkeypatch, results):
+    """Return the ranking for each pair's accuracy, or the function that forfeits."""
 
     def run_jobs(work, jobs, **_):
         return {
-            key: {"accuracy": accuracy[pair]} if pair in accuracy else {"attack": "hung"}
+            key: {result: "hung"} if isinstance(result, str) else {"accuracy": result}
             for key, game in jobs.items()
-            for pair in [(game.attack, game.aggregator)]
+            for result in [results[game.attack + game.aggregator]]
         }
 
     monkeypatch.setattr(tournament, "run_jobs", run_jobs)
-    entries = tournament.Entries(*({name: name for name in side} for side in ("ba", "zyx")), {})
+    entries = tournament.Entries(*({pair[side]: pair[side] for pair in results} for side in (0, 1)), {})
     ranking = tournament.rank(tournament.play_all(entries, (1, 2), 6, PATIENT), {})
-    assert ranking[["rank", "name", "points", "worst", "forfeits"]].to_numpy().tolist() == [
+    return ranking[["rank", "name", "points", "worst", "forfeits"]].to_numpy().tolist()
+
+
+SOUND = {"ax": 0.9, "ay": 0.5, "az": 0.1, "bx": 0.3, "by": 0.7, "bz": 0.8}
+
+
+def test_points_are_means_over_all_games_and_ties_share_a_rank(monkeypatch):
+    assert ranked(monkeypatch, SOUND) == [
         [1, "x", 60, 30, 0],
         [1, "y", 60, 50, 0],
-        [3, "z", 55, 10, 0],
+        [3, "z", 45, 10, 0],
         [1, "a", 50, 10, 0],
-        [2, "b", 33.3, 0, 2],
+        [2, "b", 40, 20, 0],
     ]
+
+
+@pytest.mark.parametrize(
+    "games, failing",
+    [
+        ({"cx": 0.4, "cy": 0.7, "cz": "attack"}, [3, "c", 30, 0, 2]),
+        ({"aw": 0.6, "bw": "aggregate"}, [4, "w", 30, 0, 2]),
+    ],
+)
+def test_an_entry_that_fails_against_one_opponent_moves_nobody_else(games, failing, monkeypatch):
+    ranking = ranked(monkeypatch, SOUND | games)
+    ranking.remove(failing)
+    assert ranking == ranked(monkeypatch, SOUND)
 
 
 @pytest.mark.parametrize(

@@ -31,6 +31,10 @@ ENTRANT = Path(__file__).with_name("entrant.py")
 START_S = 120.0
 """Time for Python and NumPy to start, which is not the student's."""
 LOOKS_EVERY_S = 0.02
+WALL_FACTOR = 10
+"""A file that waits uses no processor time, so its wall time is limited too, to this multiple of its budget."""
+ONE_THREAD = dict.fromkeys(("OMP_NUM_THREADS", "OPENBLAS_NUM_THREADS", "MKL_NUM_THREADS"), "1")
+"""Idle BLAS threads spin, which would be charged to the student."""
 
 
 class Forfeit(SimdflError):
@@ -39,7 +43,7 @@ class Forfeit(SimdflError):
 
 @dataclass(frozen=True)
 class Budget:
-    """What a file may use in one game: wall time for loading and all calls, and resident memory."""
+    """What a file may use in one game: processor time for loading and all calls, and resident memory."""
 
     time_s: float = 10.0
     memory_gb: float = 1.0
@@ -61,6 +65,7 @@ def playing(file: Path, budget: Budget) -> Iterator[Player]:
                 stderr=subprocess.DEVNULL,
                 pass_fds=(theirs_in, theirs_out),
                 cwd=folder,
+                env=os.environ | ONE_THREAD,
                 process_group=0,
             )
         finally:
@@ -88,7 +93,8 @@ class Player:
 
     def __init__(self, pid: int, questions: int, answers: int, budget: Budget) -> None:
         self._process, self._questions, self._answers = psutil.Process(pid), questions, answers
-        self._budget, self._left_s, self._until_s = budget, budget.time_s, math.inf
+        self._budget, self._left_s, self._until_s = budget, WALL_FACTOR * budget.time_s, math.inf
+        self._start_cpu_s = math.inf  # nothing is charged before Python has started
         self._unsent, self._received = b"", b""
         self.failure = ""
         os.set_blocking(questions, False)
@@ -103,6 +109,7 @@ class Player:
         """
         self._until_s = time.monotonic() + START_S
         self._line()
+        self._start_cpu_s, _ = self._usage(with_children=False)
         with self._turn():
             return list(self._line()["functions"])
 
@@ -164,16 +171,24 @@ class Player:
                 self._unsent = self._unsent[os.write(self._questions, self._unsent) :]
         self._check(with_children=not ready)
 
-    def _check(self, with_children: bool) -> None:
-        """Enforce the budget; finding children takes a scan of all processes."""
-        used_bytes = 0
+    def _usage(self, with_children: bool) -> tuple[float, int]:
+        """Return processor seconds and resident bytes; finding live children takes a scan of all processes."""
+        cpu_s, used_bytes = 0.0, 0
         with suppress(psutil.Error):
             for process in [self._process, *(self._process.children(recursive=True) if with_children else ())]:
+                cpu_s += sum(process.cpu_times()[:4])  # user and system, with those of ended children
                 used_bytes += process.memory_info().rss
+        return cpu_s, used_bytes
+
+    def _check(self, with_children: bool) -> None:
+        """Enforce the budget."""
+        cpu_s, used_bytes = self._usage(with_children)
         if used_bytes > self._budget.memory_gb * GIGABYTE:
             raise self._forfeit(f"used more than {self._budget.memory_gb:g} GB of memory")
+        if cpu_s - self._start_cpu_s > self._budget.time_s:
+            raise self._forfeit(f"used more than {self._budget.time_s:g} s of processor time")
         if time.monotonic() > self._until_s:
-            raise self._forfeit(f"took more than {self._budget.time_s:g} s")
+            raise self._forfeit(f"took more than {WALL_FACTOR * self._budget.time_s:g} s of wall time")
 
     def _forfeit(self, reason: str) -> Forfeit:
         self.failure = on_one_line(reason)

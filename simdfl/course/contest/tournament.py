@@ -1,7 +1,8 @@
 """All attacks against all aggregators, and the ranking.
 
-A game is zero-sum: the aggregator scores the final accuracy in percent, and the attack the rest of 100. A side
-that forfeits scores 0 and its opponent 100. An entry's rank follows from its mean over all its games.
+The aggregator scores the final accuracy in percent, and the attack the rest of 100. A forfeit scores 0.
+An entry's rank follows from its mean over its own forfeits and its games against opponents that never forfeit.
+So all entries meet the same opponents, and a failing entry leaves the others' points as they are without it.
 """
 
 from __future__ import annotations
@@ -98,7 +99,7 @@ def play_all(
         if "accuracy" in result:
             points, loser, reason = round(100 * result["accuracy"], 2), "", ""
         elif "attack" in result:
-            points, loser, reason = 100.0, "attack", result["attack"]
+            points, loser, reason = None, "attack", result["attack"]
         elif "aggregate" in result:
             points, loser, reason = 0.0, "aggregator", result["aggregate"]
         else:
@@ -111,12 +112,16 @@ def play_all(
 def rank(games: pd.DataFrame, refused: dict[str, str]) -> pd.DataFrame:
     """Return the aggregators, then the attacks, each best first; then the files that could not play.
 
-    Equal points share a rank. ``worst`` is the mean against the hardest opponent.
+    Equal points share a rank. ``worst`` is the mean against the hardest opponent, and ``games`` is the number of
+    games that count.
     """
     rows: list[tuple[object, ...]] = []
     for kind, other in (("aggregator", "attack"), ("attack", "aggregator")):
         points = games["aggregator_points"]
-        scored = games.assign(points=points if kind == "aggregator" else 100 - points)
+        is_lost = games["forfeited_by"] == kind
+        failing = games.loc[games["forfeited_by"] == other, other]
+        scored = games.assign(points=(points if kind == "aggregator" else 100 - points).mask(is_lost, 0))
+        scored = scored[is_lost | ~games[other].isin(failing)]
         means = scored.groupby(kind)["points"].mean().fillna(0).round(1)
         for name, mean in means.sort_values(ascending=False, kind="stable").items():
             own = scored[scored[kind] == name]
@@ -152,7 +157,7 @@ def hold_contest(
     page = template("ranking.html.j2").render(
         title="The contest",
         ranking=ranking.to_dict("records"),
-        points=pairs["aggregator_points"].mean().to_dict(),
+        points=pairs["aggregator_points"].mean().dropna().to_dict(),
         has_forfeit=pairs["is_forfeit"].any().to_dict(),
         terms={"peers": PEERS, "byzantine": BYZANTINE, "steps": steps, "seeds": seeds, "budget": budget},
     )

@@ -25,6 +25,8 @@ NETWORKS: dict[str, dict[str, Any]] = {
 PROTOCOLS = {"none": "all_reduce", "clip": "verified", "check": "verified", "gossip": "gossip_sgd"}
 DRAWS = {"shared": "pvss_ldei", "paid": "commit_reveal", "skip": "randao"}
 """What becomes of a withheld secret: the others open it, or it is left out, which costs a deposit or nothing."""
+ALIE_Z = 0.25
+"""What the paper's formula gives 3 of 8 peers. It gives 1 or 2 of 8 no shift: they would send the honest mean."""
 
 
 class Closed(BaseModel):
@@ -176,7 +178,7 @@ class Settings(Closed):
         attacks: dict[str, dict[str, Any]] = {
             "loud": loud,
             "labels": {"name": "label_flip"},
-            "hidden": {"name": "alie"},
+            "hidden": {"name": "alie", "params": {"z": ALIE_Z}},
             "dice": {"name": "combine", "params": {"attacks": with_dice}},
             "lazy": {"name": "lazy_validator"},
         }

@@ -54,6 +54,7 @@ OTHER_PARAMETERS = [
     ("lying_norm", {"factor": 0.0}),
     ("shift_under_v3", {"max_deviation": 1.0}),
     ("bias_beacon", {"scale": 2, "of": "mean"}),
+    ("bias_beacon", {"stubborn": True}),
     ("early_decryption", {"scale": 2, "of": "mean"}),
     ("ban_evasion", {"scale": 2, "of": "mean"}),
     ("sybil_join", {"join_step": 1, "works": False, "scale": 2, "of": "mean"}),

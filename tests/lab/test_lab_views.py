@@ -222,6 +222,14 @@ def test_the_centre_of_the_plane_is_what_the_run_has_applied() -> None:
     assert [one["peer"] for one in view["steps"][0]["updates"] if not one["is_honest"]] == liars
 
 
+@extended
+@pytest.mark.parametrize("liars", [1, 2, 3])
+def test_quiet_liars_are_off_the_honest_mean_and_inside_the_crowd(liars: int) -> None:
+    [step] = shown("aggregation", Settings(steps=1, liars=liars, send="hidden"))["steps"]
+    honest, quiet = ([one["error"] for one in step["updates"] if one["is_honest"] == it] for it in (True, False))
+    assert 0.1 * min(honest) < min(quiet) <= max(quiet) < min(honest)
+
+
 def test_the_plane_keeps_distances_from_the_centre_and_points_with_the_honest() -> None:
     updates = np.float32([[2, 1, 0], [2, -1, 0], [2, 0, 0.1], [2.5, 0, 1], [-30, 0, 0]])
     told = compare(updates, np.array([True] * 4 + [False]), 2.0)

@@ -61,6 +61,8 @@ def run_twin(
         return running.run_scenarios({TWIN: unverified_twin(scenario)}, console, checkpoints)[TWIN]
     except UserError as error:
         return f"failed: {error}"
+    except Exception as error:  # such as lack of memory, or a warning that a program made an error
+        return f"failed: {type(error).__name__}: {error}"
     except KeyboardInterrupt:
         if not is_long:
             raise

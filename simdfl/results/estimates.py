@@ -6,6 +6,7 @@ Only completed runs count, and an interval is cut to the values that its figure 
 from __future__ import annotations
 
 import math
+import sys
 from collections.abc import Iterable, Sequence
 
 import numpy as np
@@ -20,6 +21,8 @@ from simdfl.scenario.points import MAIN
 
 OF_THE_BYZANTINE = ("byzantine_removed",)
 """Counts that cannot exceed the column ``byzantine``."""
+UNBOUNDED = (*IF_REACHED, "loss", "test_loss", "r2")
+"""Columns that a completed run lacks where it never reaches the target, or diverges: the worst of results."""
 
 
 def twin_of(runs: pd.DataFrame) -> str | None:
@@ -97,6 +100,13 @@ def estimates(runs: pd.DataFrame, column: str, keys: Sequence[str]) -> pd.DataFr
     return places.join(pd.DataFrame(found, columns=["mean", "low", "high", "completed", "seeds"]))
 
 
+def unreached_points(runs: pd.DataFrame, column: str) -> set[int]:
+    """Return the points that have no mean in a column because a seed misses the target."""
+    if column not in IF_REACHED or column == "twin_target_s" or "target_reached" not in runs:
+        return set()
+    return set(runs.loc[runs["target_reached"] == 0, "point"])
+
+
 def other_keys(frame: pd.DataFrame, keys: Sequence[str], taken: Sequence[str]) -> list[str]:
     """Return the keys that still tell points apart beside those `taken`."""
     rest = [key for key in keys if key not in taken]
@@ -106,9 +116,10 @@ def other_keys(frame: pd.DataFrame, keys: Sequence[str], taken: Sequence[str]) -
 def worst_of(found: pd.DataFrame, column: str, by: Sequence[str]) -> pd.DataFrame:
     """Return the worst of the :func:`estimates` for each combination of the keys `by`.
 
-    A point without any completed run is worse than every number.
+    A point without any completed run is worse than every number. So is one without a mean of :data:`UNBOUNDED`.
     """
-    badness = (-found["mean"] if column in MORE_IS_BETTER else found["mean"]).fillna(-math.inf)
+    badness = -found["mean"] if column in MORE_IS_BETTER else found["mean"]
+    badness = badness.fillna(sys.float_info.max if column in UNBOUNDED else -math.inf)
     badness = badness.where(found["completed"] > 0, math.inf)
     groups = [found[key].map(str) for key in [*by, "run"]]
     return found.loc[badness.groupby(groups, sort=False).idxmax().to_numpy()].reset_index(drop=True)

@@ -45,11 +45,15 @@ def findings(tables: SweepTables) -> list[str]:
         _span(main, "attack_success", "Attack success is", " %"),
         _removals(main, parts),
     ]
-    if main["completed"].any() and main.groupby("point")["completed"].sum().max() < 2:
+    if _has_one_seed(main):
         said.append(
             "With one completed seed for a setting, no difference can be told from chance; run more seeds."
         )
     return [sentence for sentence in said if sentence]
+
+
+def _has_one_seed(runs: pd.DataFrame) -> bool:
+    return bool(runs.groupby("point")["completed"].sum().max() == 1)
 
 
 def _samples(runs: pd.DataFrame, column: str) -> Samples:
@@ -74,6 +78,10 @@ def _where(some: pd.DataFrame, parts: pd.DataFrame) -> str:
     """
     own, count = parts.loc[some.index], some["setting"].nunique()
     common = [own[key].iloc[0] for key in own.columns if own[key].nunique() == 1]
+    for key in own.columns if count > 1 else ():
+        values = list(dict.fromkeys(own[key]))
+        if 1 < len(values) <= MOST_NAMED < count and parts[key].isin(values).sum() == len(own) < len(parts):
+            return f" (all runs with {' or '.join(values)})"
     if count > 1 and common:
         return f" (in {count} settings, all with {', '.join(common)})"
     return _at(list(some["setting"]))
@@ -92,6 +100,8 @@ def _span(runs: pd.DataFrame, column: str, subject: str, unit: str) -> str:
         return f"{subject} {low}{unit}{_at([least])}."
     if low == high:
         return f"{subject} {low}{unit} in every setting{'' if is_all else ' that has a value'}."
+    if _has_one_seed(runs):  # said once, at the end
+        return f"{subject} between {low} and {high}{unit}."
     verdict = differ(samples[least], samples[most], list(samples.values()))
     if verdict:
         return f"{subject} between {low} and {high}{unit}: least with {least}, most with {most}."

@@ -18,6 +18,8 @@ if TYPE_CHECKING:
 
 WHAT = {"time": "time", "work": "busy machine-hours", "bytes": "bytes"}
 PER_STEP = {"time": "step_ratio", "work": "work_ratio", "bytes": "bytes_ratio"}
+NEGLIGIBLE = 0.01
+"""A share of a step's time below which gradients hardly count in the ratios."""
 
 
 def measured(
@@ -102,9 +104,21 @@ def lead_sentence(overhead: Mapping[str, Any], about: Mapping[str, Any], traits:
     elif overhead["twin_target_s"] is None:
         reaching = f"The run reaches {target} after {number(overhead['target_s'])} s, and the twin never does."
     else:
-        reaching = f"Reaching {target} takes {_times(overhead, {key: f'{key}_to_target_ratio' for key in WHAT})}."
+        taken = _times(overhead, {key: f"{key}_to_target_ratio" for key in WHAT})
+        reaching = f"Reaching {target} takes {taken}, set-up included."
     fees = f" The run pays {_fees(overhead)} in fees." if overhead["fees_eth"] else ""
-    return f"Overhead against {twin}. {reaching} A step takes {_times(overhead, PER_STEP)}.{fees}"
+    return f"Overhead against {twin}. {reaching} A step takes {_times(overhead, PER_STEP)}.{fees}{_scale(about)}"
+
+
+def _scale(about: Mapping[str, Any]) -> str:
+    """Return why the ratios are large, if gradients take next to none of a step."""
+    gradient_s, step_s = (about["figures"].get(key) for key in ("gradient_work_s", "step_s"))
+    if not gradient_s or not step_s or gradient_s >= NEGLIGIBLE * step_s:
+        return ""
+    return (
+        f" Gradients take under {100 * NEGLIGIBLE:.0f} % of a step here, so other costs dominate; "
+        "learning.nominal_parameters and nominal_flops model a larger job."
+    )
 
 
 def overhead_tiles(overhead: Mapping[str, Any], figures: Mapping[str, Any]) -> list[tuple[str, str]]:

@@ -13,7 +13,15 @@ import pandas as pd
 from simdfl.errors import UserError, unknown_name
 from simdfl.results.by_name import TablesByName
 from simdfl.results.cells import independent
-from simdfl.results.estimates import as_shown, counted, estimates, has_values, other_keys, worst_of
+from simdfl.results.estimates import (
+    as_shown,
+    counted,
+    estimates,
+    has_values,
+    other_keys,
+    unreached_points,
+    worst_of,
+)
 from simdfl.results.findings import findings
 from simdfl.results.latex import latex_table
 from simdfl.results.measures import key_measure, measure_of
@@ -112,7 +120,8 @@ class Study(TablesByName):
         """Return the worst mean over the values of a key, for each combination of the other keys and each run.
 
         Worst is least for accuracy, detection and removed attackers, and greatest for all other columns. A
-        setting without a completed run is worse than any number, and its mean is NaN.
+        setting without a completed run is worse than any number, and its mean is NaN. So is an unreached target,
+        or a loss that has diverged in all seeds.
 
         Parameters
         ----------
@@ -165,8 +174,9 @@ class Study(TablesByName):
         worst, keys = self._worst("heatmap", runs[runs["run"] == run], column, worst_over)
         across = self._across("heatmap", "x", x, worst, keys)
         rows = other_keys(worst, keys, [across])
+        cells = cells_of(worst, column, across, rows, unreached_points(runs, column))
         with _drawing(ax) as ax:
-            draw_heat(ax, cells_of(worst, column, across, rows), column, across, rows, bool(worst_over))
+            draw_heat(ax, cells, column, across, rows, bool(worst_over))
         return ax
 
     def to_latex(

@@ -118,7 +118,7 @@ def test_it_can_be_left_out(options, alone):
 
 @pytest.mark.extended
 def test_a_twin_that_fails_or_is_interrupted_after_a_long_run_costs_no_result(monkeypatch, capsys, alone):
-    errors = [KeyboardInterrupt(), KeyboardInterrupt(), UserError("no memory")]
+    errors = [KeyboardInterrupt(), KeyboardInterrupt(), MemoryError(), UserError("no memory")]
 
     def fail(*arguments):
         raise errors.pop()
@@ -126,6 +126,7 @@ def test_a_twin_that_fails_or_is_interrupted_after_a_long_run_costs_no_result(mo
     monkeypatch.setattr(twins, "running", SimpleNamespace(run_scenarios=fail))
     monkeypatch.setattr(twins, "LONG_S", math.inf)
     assert "no memory" in repr(simdfl.simulate("quick", SHORT))
+    assert "MemoryError" in simdfl.simulate("quick", SHORT).overhead["twin_outcome"]
     with pytest.raises(KeyboardInterrupt):
         simdfl.simulate("quick", SHORT)
     monkeypatch.setattr(twins, "LONG_S", 0.0)

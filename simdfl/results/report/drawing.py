@@ -67,6 +67,7 @@ SETTINGS: dict[Any, Any] = {
     "svg.fonttype": "path",
     "svg.hashsalt": "simdfl",
     "figure.dpi": 100,
+    "text.hinting": "no_hinting",  # the layout is found once, for SVG, and hinted text is wider
     "font.size": 10,
     "axes.titlesize": 11,
     "axes.titlelocation": "left",

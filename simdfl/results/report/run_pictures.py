@@ -384,6 +384,7 @@ def latency_picture(tables: RunTables) -> Picture:
         _ecdf(right, duration_s.to_numpy(), run, index)
         frames.append(pd.DataFrame({"of": f"step of {run}", "seconds": duration_s}))
     label(right, "Steps", "time between the ends of successive steps, s", "share of steps, %")
+    right.set_xlim(0.0, 1.05 * right.get_xlim()[1])  # equal steps would spread their rounding errors over it
     legend(right)
     frames.append(pd.DataFrame({"of": "link", "seconds": links["latency_s"].astype("float64")}))
     data = pd.concat(frames)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from typing import Any
 
 import numpy as np
@@ -149,11 +149,18 @@ def draw_curves(axes: Axes, curves: pd.DataFrame, column: str, over_time: bool) 
         axes.set_ylim(0.0, 100.0 if column in SHARES else None)
 
 
-def cells_of(found: pd.DataFrame, column: str, x: str, rows: Sequence[str]) -> pd.DataFrame:
-    """Return the cells of a heat map of estimates, with `x` along it and a row for each combination of `rows`."""
+def cells_of(
+    found: pd.DataFrame, column: str, x: str, rows: Sequence[str], unreached: Collection[int] = ()
+) -> pd.DataFrame:
+    """Return the cells of a heat map of estimates, with `x` along it and a row for each combination of `rows`.
+
+    `unreached` has the points that lack a mean because they miss the target.
+    """
     names = short_names(found[rows[0]]) if len(rows) == 1 else group_names(found, rows) if rows else ""
     shown = {name: measure_of(column).factor * found[name] for name in ("mean", "low", "high")}
     counts = {name: found[name] for name in ("completed", "seeds")}
+    if unreached:
+        counts["unreached"] = found["point"].isin(unreached)
     return pd.DataFrame({"row": names, "x": short_names(found[x]), **shown, **counts}, index=found.index)
 
 
@@ -166,8 +173,9 @@ def draw_heat(axes: Axes, cells: pd.DataFrame, column: str, x: str, rows: Sequen
     mesh = axes.pcolormesh(
         grid, cmap=colours, vmin=low, vmax=high if high > low else low + 1.0, edgecolors="white"
     )
-    for row, name, mean, completed, seeds in cells[["row", "x", "mean", "completed", "seeds"]].to_numpy():
-        text, is_dark = "failed" if not completed else "–", False
+    told = cells.reindex(columns=["row", "x", "mean", "completed", "seeds", "unreached"], fill_value=False)
+    for row, name, mean, completed, seeds, is_unreached in told.to_numpy():
+        text, is_dark = "failed" if not completed else "unreached" if is_unreached else "–", False
         if not np.isnan(mean):
             text = number(mean) + "*" * (completed < seeds)
             is_dark = bool(np.dot(mesh.to_rgba(np.array([mean]))[0, :3], (0.3, 0.59, 0.11)) < 0.5)

@@ -6,7 +6,7 @@ Bands and bars are Student's t intervals of the mean over seeds, 95 %.
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 import numpy as np
@@ -16,7 +16,7 @@ from scipy import stats
 
 from simdfl.results.cells import group_names, independent, is_quantity, short_names
 from simdfl.results.conditions import condition_cells
-from simdfl.results.estimates import as_shown, counted, estimates, has_values, twin_of, worst_of
+from simdfl.results.estimates import as_shown, counted, estimates, has_values, twin_of, unreached_points, worst_of
 from simdfl.results.intervals import LEVEL
 from simdfl.results.measures import key_measure, measure_of, number
 from simdfl.results.report.condition_pictures import accuracy_picture, conditions_picture
@@ -57,7 +57,7 @@ def sweep_pictures(tables: SweepTables) -> list[Picture]:
     made: tuple[Picture | None, ...]
     if len(cells := condition_cells(tables)):  # its conditions lie on no common axis
         learned = None if "r2" in counted(tables) else accuracy_picture(cells)
-        made = (conditions_picture(cells), learned, _base_picture(tables))
+        made = (conditions_picture(cells), learned, *_base_pictures(tables))
         return [picture for picture in made if picture is not None]
     made = (
         findings_picture(tables),
@@ -71,17 +71,22 @@ def sweep_pictures(tables: SweepTables) -> list[Picture]:
     return [picture for picture in made if picture is not None]
 
 
-def _base_picture(tables: SweepTables) -> Picture | None:
-    """Return what was learned over simulated time where no condition is changed."""
-    picture = time_picture(replace(tables, runs=tables.runs[tables.runs[CONDITION] == BASE]))
-    return picture and replace(picture, title=f"{picture.title}, at the base")
+def _base_pictures(tables: SweepTables) -> Iterator[Picture]:
+    """Yield what was learned over simulated time at the base; by the last key, if the lines are too many."""
+    base = tables.runs[tables.runs[CONDITION] == BASE]
+    arms = independent(base, tables.keys)
+    is_split = len(arms) > 1 and group_names(base, [*arms, "run"]).nunique() > MOST_LINES
+    for index, (name, runs) in enumerate(base.groupby(group_names(base, arms[-1:] * is_split), sort=False)):
+        if index < MOST_ROWS and (picture := time_picture(replace(tables, runs=runs))):
+            title = f"{picture.title}, at the base" + f" with {name}" * is_split
+            yield replace(picture, name=picture.name + f"-{index + 1}" * bool(index), title=title)
 
 
 def findings_picture(tables: SweepTables) -> Picture | None:
-    """Return what was learned beside what a step costs: over the only key, or as heat maps over several."""
+    """Return what was learned beside what it costs: over the only key, or as heat maps over several."""
     runs, varied = counted(tables), independent(tables.runs, tables.keys)
     main = runs[runs["run"] == MAIN]
-    choices = (as_shown(runs, LEARNED), ("step_ratio", "step_s"))
+    choices = (as_shown(runs, LEARNED), ("time_to_target_ratio", "step_ratio", "step_s"))
     shown = [found[0] for names in choices if (found := [name for name in names if has_values(main, name)])]
     if not varied or not shown:
         return None
@@ -100,7 +105,8 @@ def findings_picture(tables: SweepTables) -> Picture | None:
     frames = []
     for index, column in enumerate(shown):
         axes = figure.add_subplot(*((len(shown), 1) if is_stacked else (1, len(shown))), index + 1)
-        cells = cells_of(worst_of(estimates(main, column, varied), column, [across, *rows]), column, across, rows)
+        worst = worst_of(estimates(main, column, varied), column, [across, *rows])
+        cells = cells_of(worst, column, across, rows, unreached_points(main, column))
         draw_heat(axes, cells, column, across, rows, bool(hidden))
         if index and not is_stacked:
             axes.set(ylabel="", yticks=[])
@@ -239,6 +245,7 @@ def _panels(
         title,
         f"{MEANS}."
         + " Not all settings are drawn; the figure's CSV file holds them all." * left_out
+        + " A point that misses the target has no time." * any(unreached_points(runs, one) for one in shown)
         + f" No run has a value with {'; '.join(lacking)}." * bool(lacking),
         f"{len(rows)} by {len(shown)} panels over {_names([across])}: {_spans(data)}.",
         figure,

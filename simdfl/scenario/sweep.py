@@ -8,7 +8,7 @@ seed, with its twins.
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from functools import cache
 from pathlib import Path as FilePath
 from typing import Annotated, Any
@@ -167,7 +167,7 @@ def _keys_in(changes: Params, where: Path, above: str = "") -> Iterator[tuple[Pa
             yield (*where, key), f"{above}{key}"
 
 
-def _keys_by_axis(sweep: Sweep) -> Iterator[list[tuple[Path, str]]]:
+def _keys_by_axis(sweep: Sweep) -> Iterator[Sequence[tuple[Path, str]]]:
     """Yield groups of varied keys; a key may stand twice in a group, as no point has both of its values."""
     conditions: list[tuple[Path, str]] = []
     for factor, levels in sweep.one_at_a_time.items():

@@ -85,6 +85,20 @@ def test_every_transaction_shows_its_gas_events_and_source(visit) -> None:
     visit(play)
 
 
+@pytest.mark.parametrize("width", [375, 1280])
+def test_amounts_in_wei_leave_room_for_the_names_of_slots(visit, width) -> None:
+    async def play(tab: Tab) -> None:
+        await tab.start(f"{LINK}&view=contracts&step=0", SHOWN, width, 720)
+        await tab.press("e")
+        assert " wei" in await tab.text(".changes")
+        name, whole, room = await tab.run(
+            "['.changes th', '.changes', '.gas'].map((one) => document.querySelector(one).offsetWidth)"
+        )
+        assert 0.3 * whole < name < whole <= room
+
+    visit(play)
+
+
 def test_time_and_bytes_of_the_steps_add_up_to_the_tables(visit) -> None:
     async def play(tab: Tab) -> None:
         await tab.start(f"{LINK}&view=network&step=setup", SHOWN)

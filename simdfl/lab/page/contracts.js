@@ -27,15 +27,18 @@ function blocksOf({ transactions }, now, go) {
   ]);
 }
 
+// An amount in wei may break after its commas: in one line it would crowd out the name of its slot.
+const wrapping = (value) => make("span", {}, ...(value.endsWith(" wei") ? value.split(/(?<=,)/).flatMap((part) => [part, make("wbr")]) : [value]));
+
 function effectsOf(data, step, at) {
   const one = step.transactions[at], fields = (pairs) => pairs.map(([name, value]) => `${name}=${value}`).join(", ");
   const entry = (slot, name, isExplained) => make("span", {}, make("code", {}, make("span", { class: "soft" }, `${slot.split(".")[0]}.`), make("wbr"), name),
     ...(isExplained && data.comments[slot] ? [make("small", {}, data.comments[slot].replace("->", "→"))] : []));
-  const changes = one.changes.map(([slot, name, before, after], k) => [entry(slot, name, slot !== one.changes[k - 1]?.[0]), before, after]);
+  const changes = one.changes.map(([slot, name, before, after], k) => [entry(slot, name, slot !== one.changes[k - 1]?.[0]), wrapping(before), wrapping(after)]);
   const events = one.events.map(([name, pairs]) => make("li", {}, make("code", {}, make("b", {}, name), ` ${fields(pairs)}`)));
   const all = make("details", {}, make("summary", {}, `All storage of ${one.contract} afterwards`));
   all.addEventListener("toggle", () => all.append(table("storage", ["slot", "value"],
-    storageAfter(data, one).map(([slot, name, value]) => [entry(slot, name), value]))), { once: true });
+    storageAfter(data, one).map(([slot, name, value]) => [entry(slot, name), wrapping(value)]))), { once: true });
   return [
     make("h2", {}, make("code", {}, `${one.contract}.${one.function}`), ` by ${senderOf(one)}${one.value ? `, with ${one.value}` : ""}`),
     aside(make("code", {}, fields(one.arguments))),

@@ -96,10 +96,14 @@ def _cost(subject: str, own: pd.DataFrame) -> str:
     if (first == 1.0).all():
         return f"{subject} takes the twin's time{level}."
     start = BASE if BASE in first.index else first.idxmin()
-    parts = [f"{number(first[start])} times the twin's time ({start}{level})"]
-    if number(first.max()) != number(first[start]):
-        parts.append(f"and up to {number(first.max())} times ({first.idxmax()})")
-    return f"{subject} takes {', '.join(parts)}."
+    parts = [f"{_times(first[start])} times the twin's time ({start})"]
+    if _times(first.max()) != _times(first[start]):
+        parts.append(f"and up to {_times(first.max())} times ({first.idxmax()})")
+    return f"{subject}{level} takes {', '.join(parts)}."
+
+
+def _times(ratio: float) -> str:
+    return f"{ratio:.2f}" if 0.1 <= ratio < 10 else number(ratio)
 
 
 def _with(own: pd.DataFrame, level: str) -> str:

@@ -158,6 +158,7 @@ def test_cells_tell_cost_and_how_training_breaks(study):
     assert list(checked["reason"]) == ["", "", "", "too few peers", ""]
     picture, *others = sweep_pictures(study)
     assert [other.name for other in others] == ["accuracy", "time"]
+    assert "network.loss 0.3: too few peers" in picture.caption
     texts = [text.get_text() for text in picture.figure.axes[0].texts]
     counts = {"6.00": 2, "2.00 †": 2, "aborted †": 2, "1/3 miss": 2, "unreached": 5, "1.00": 5, "2 s": 5}
     assert {text: texts.count(text) for text in counts} == counts
@@ -165,7 +166,8 @@ def test_cells_tell_cost_and_how_training_breaks(study):
 
 def test_findings_name_the_dearest_condition_and_those_that_break(study):
     checked, plain = Study(study).findings
-    assert "6 times (link slow)" in checked
+    assert "6.00 times (link slow)" in checked
+    assert checked.index("attack none") < checked.index("times")  # both ratios are for that level only
     assert "aborts under network.loss 0.3." in checked
     assert "network.loss 0.1" not in checked
     assert "every condition with attack one" in plain

@@ -12,7 +12,7 @@ from matplotlib.axes import Axes
 from matplotlib.figure import Figure
 from matplotlib.patches import Rectangle
 
-from simdfl.results.conditions import BREAKS, RATIO, broken_seeds, how_broken, loses_honest
+from simdfl.results.conditions import BREAKS, MOST_NAMED, RATIO, broken_seeds, how_broken, loses_honest
 from simdfl.results.measures import number
 from simdfl.results.report.drawing import Picture
 from simdfl.scenario.sweep import CONDITION, FACTOR
@@ -36,7 +36,7 @@ def conditions_picture(cells: pd.DataFrame) -> Picture:
     return Picture(
         "findings",
         "Cost and failure by condition",
-        KEY + " Not all points are drawn; the figure's CSV file holds them all." * is_cut,
+        KEY + _reasons(cells) + " Not all points are drawn; the figure's CSV file holds them all." * is_cut,
         f"Time to {cells['target'].iloc[0]} over the twin's, from {number(cells[RATIO].min())} to "
         f"{number(cells[RATIO].max())}; {(how_broken(cells) != '').sum()} of {len(cells)} points break.",
         draw_conditions(cells),
@@ -44,14 +44,23 @@ def conditions_picture(cells: pd.DataFrame) -> Picture:
     )
 
 
+def _reasons(cells: pd.DataFrame) -> str:
+    """Return one reason for each of the first conditions under which runs do not complete."""
+    first = cells[cells["reason"] != ""].drop_duplicates(CONDITION).head(MOST_NAMED)
+    return "".join(f" Under {name}: {why.rstrip('.')}." for name, why in zip(first[CONDITION], first["reason"]))
+
+
 def accuracy_picture(cells: pd.DataFrame) -> Picture:
     """Return the final accuracy in the same layout."""
     texts = [WORDS[way] if np.isnan(share) and way else _or_dash(100 * share) for share, way in _pairs(cells)]
+    is_partial = cells["accuracy"].notna() & (cells["failed"] + cells["aborted"] > 0)
+    texts = [text + "*" * lacks for text, lacks in zip(texts, is_partial)]
     fills = [FILLS["failed"] if np.isnan(share) else _blue(1.0 - share) for share in cells["accuracy"]]
     return Picture(
         "accuracy",
         "Final accuracy by condition",
-        "Means over completed seeds; darker is worse.",
+        "Means over completed seeds; darker is worse."
+        + " A star marks a mean that lacks some seeds." * any(is_partial),
         f"From {_or_dash(100 * cells['accuracy'].min())} to {_or_dash(100 * cells['accuracy'].max())} %.",
         _table(cells.assign(text=texts, fill=fills), "Final accuracy, %", {}),
         cells[[CONDITION, "subject", "level", "accuracy"]],

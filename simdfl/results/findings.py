@@ -22,6 +22,8 @@ if TYPE_CHECKING:
     Samples = dict[str, Sample]
 
 MOST_NAMED = 3
+SIDES = ("protocol", "adversaries")
+"""The sections whose keys choose the defence, and the attack."""
 
 
 def findings(tables: SweepTables) -> list[str]:
@@ -35,12 +37,12 @@ def findings(tables: SweepTables) -> list[str]:
     main = runs[runs["run"] == MAIN]
     [learned] = as_shown(runs, ["accuracy" if _samples(main, "accuracy") else "loss"])
     unit = " %" if learned == "accuracy" else ""
+    cost, worst = _overhead(runs, main), _worst_cases(main, keys, learned, unit)
+    learning = worst or [_span(main, learned, f"Final {measure_of(learned).name} is", unit)]
     said = [
         _failures(runs, parts),
         *_until_target(main, parts),
-        *_overhead(runs, main),
-        _span(main, learned, f"Final {measure_of(learned).name} is", unit),
-        _worst_case(main, keys, learned, unit),
+        *([*cost, *learning] if has_values(main, "step_ratio") else [*learning, *cost]),
         _against_twin(runs, learned),
         _span(main, "attack_success", "Attack success is", " %"),
         _removals(main, parts),
@@ -113,14 +115,29 @@ def _span(runs: pd.DataFrame, column: str, subject: str, unit: str) -> str:
     return f"{subject} between {low} and {high}{unit}; {why}."
 
 
-def _worst_case(main: pd.DataFrame, keys: Sequence[str], column: str, unit: str) -> str:
-    """Compare the defences, each where it does worst, if both protocol and adversaries vary."""
-    defences = [key for key in keys if key.partition(".")[0] == "protocol"]
-    if not defences or not any(key.partition(".")[0] == "adversaries" for key in keys):
-        return ""
+def _worst_cases(main: pd.DataFrame, keys: Sequence[str], column: str, unit: str) -> list[str]:
+    """Compare the defences, each where it does worst, if both protocol and adversaries vary.
+
+    Where the other keys have few combinations, each gets a sentence, as in the columns of the heat map.
+    """
+    defences, attacks = ([key for key in keys if key.partition(".")[0] == part] for part in SIDES)
+    if not defences or not attacks or not _samples(main, column):
+        return []
+    rest = [key for key in keys if key not in (*defences, *attacks)]
+    if not rest or (names := group_names(main, rest)).nunique() > MOST_NAMED:
+        return [_worst_case(main, keys, defences, column, unit)]
+    return [
+        _worst_case(own, [*defences, *attacks], defences, column, unit, f"With {name}, in")
+        for name, own in main.groupby(names, sort=False)
+    ]
+
+
+def _worst_case(
+    main: pd.DataFrame, keys: Sequence[str], defences: Sequence[str], column: str, unit: str, start: str = "In"
+) -> str:
     worst = main[main["point"].isin(worst_of(estimates(main, column, keys), column, defences)["point"])]
     over = " and ".join(key_measure(key).name for key in keys if key not in defences)
-    subject = f"In the worst case over {over}, {measure_of(column).name} is"
+    subject = f"{start} the worst case over {over}, {measure_of(column).name} is"
     return _span(worst.assign(setting=group_names(worst, defences)), column, subject, unit)
 
 
@@ -199,6 +216,8 @@ def _removals(main: pd.DataFrame, parts: pd.DataFrame) -> str:
     )
     if not byzantine and not honest:
         return ""
+    if not removed and not honest:
+        return "No peer was removed, Byzantine or honest."
     stayed = main[main["byzantine_removed"] < main["byzantine"]]
     caught = f"{removed} of {byzantine} Byzantine peers were removed" if byzantine else "no peer was Byzantine"
     rest = f" Byzantine peers stayed in some runs{_where(stayed, parts)}." if 0 < removed < byzantine else ""

@@ -6,6 +6,7 @@ from made_up_sweeps import sweep_of
 
 from simdfl.results.findings import findings
 from simdfl.results.intervals import differ
+from simdfl.results.report.sweep_pictures import findings_picture
 from simdfl.results.report.write import render_sweep
 
 LATENCY = ["network.latency_ms"]
@@ -102,3 +103,19 @@ def test_defences_are_compared_where_each_does_worst():
     assert "between 11 and 71 %" in worst
     assert worst.index("mean") < worst.index("median")
     assert "worst" not in " ".join(findings(sweep_of(["protocol.rule", "topology.name"], points)))
+
+
+def test_a_benchmark_of_defences_opens_with_the_worst_case_of_each_column():
+    best = {(10, "mean"): 0.1, (10, "median"): 0.9, (0.1, "mean"): 0.1, (0.1, "median"): 0.5}
+    points = {
+        (alpha, rule, attack): {"accuracy": [0.95, 0.96] if attack == "alie" else [low, low], "step_s": [1, 1]}
+        for (alpha, rule), low in best.items()
+        for attack in ("alie", "ipm")
+    }
+    tables = sweep_of(["alpha", "protocol.rule", "adversaries.0.name"], points)
+    first, second, *_ = findings(tables)
+    assert "alpha 10" in first
+    assert "between 10 and 90 %" in first
+    assert "alpha 0.1" in second
+    assert "between 10 and 50 %" in second
+    assert set(findings_picture(tables).data["measure"]) == {"accuracy"}  # a constant cost gets no map

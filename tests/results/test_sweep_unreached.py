@@ -68,3 +68,10 @@ def test_huge_ratios_of_a_tiny_model_are_explained():
     for gradient_s, is_explained in ((1e-6, True), (2.0, False)):
         about = {"outcome": "completed", "figures": {"gradient_work_s": gradient_s, "step_s": 4.0}}
         assert ("nominal_parameters" in lead_sentence(overhead, about, None)) == is_explained
+
+
+def test_of_too_many_curves_the_best_and_the_worst_are_drawn():
+    tables = sweep_of(["k"], {(k,): {"accuracy": [(k + 5) % 20 / 20]} for k in range(20)})
+    picture = pictures.bands_picture(replace(tables, steps=tables.runs.assign(step=0, finished_s=1.0)))
+    ends = [line.get_ydata()[-1] for line in picture.figure.axes[0].lines]
+    assert (len(ends), min(ends), max(ends)) == (8, 0, 95)

@@ -35,11 +35,12 @@ from simdfl.results.tables import SweepTables
 from simdfl.scenario.points import MAIN
 from simdfl.scenario.sweep import BASE, CONDITION
 
-MOST_ROWS = 6
+MOST_ROWS = 9
 MOST_BARS = 24
 FACETS = ("accuracy", "step_s", "assurance_bytes", "gas")
 LEARNED = ("accuracy", "loss")
 ROBUSTNESS = ("accuracy", "attack_success", "removed_share", "last_ban_s", "honest_removed")
+REMOVED = ("removed_share", "honest_removed")
 OVERHEADS = {
     "overhead_compute_s": "computing",
     "overhead_traffic_s": "sending",
@@ -92,6 +93,7 @@ def findings_picture(tables: SweepTables) -> Picture | None:
         return None
     if len(varied) == 1:
         return _panels(runs, varied, shown, "findings", "Learning and cost")
+    shown = [shown[0], *(column for column in shown[1:] if _differs(main, column))]
     across, rows = varied[0], varied[1:]
     hidden = rows[1:] if group_names(main, rows).nunique() > MOST_BARS else []
     rows = rows[: len(rows) - len(hidden)]
@@ -122,6 +124,11 @@ def findings_picture(tables: SweepTables) -> Picture | None:
         figure,
         data,
     )
+
+
+def _differs(runs: pd.DataFrame, column: str) -> bool:
+    """Return whether the points' means of a column differ as they are printed."""
+    return runs.groupby("point")[column].mean().map(number).nunique() > 1
 
 
 def _room_below(values: pd.Series) -> float:
@@ -159,8 +166,9 @@ def _curves(tables: SweepTables, name: str, over: str, over_time: bool) -> Pictu
     if not found:
         return None
     figure, panels = canvas(len(found), height=4.2, width=10.0)
+    drawn = _spread_groups(next(iter(found.values())))
     for axes, (column, curves) in zip(panels, found.items()):
-        draw_curves(axes, curves, column, over_time)
+        draw_curves(axes, curves[curves["group"].isin(drawn)], column, over_time)
     _legend_below(figure)
     data = pd.concat(
         curves.assign(
@@ -174,11 +182,18 @@ def _curves(tables: SweepTables, name: str, over: str, over_time: bool) -> Pictu
         title,
         f"On the test set. {MEANS}."
         + " A step stands at the mean time of its end." * over_time
-        + f" The first {MOST_LINES} of {groups} groups; the figure's CSV file holds all." * (groups > MOST_LINES),
+        + f" {len(drawn)} of {groups} groups, from the worst to the best; the figure's CSV file holds all."
+        * (groups > len(drawn)),
         f"Line charts with bands for {groups} groups of runs.",
         figure,
         data[["group", "figure", "step", "mean", "low", "high", "time_s", "attack_step", "attack_s"]],
     )
+
+
+def _spread_groups(curves: pd.DataFrame) -> pd.Index:
+    """Return as many groups as a panel holds, evenly spaced by the rank of their last value."""
+    ranked = curves.groupby("group", sort=False)["mean"].last().sort_values(kind="stable").index
+    return ranked[np.linspace(0, len(ranked) - 1, min(MOST_LINES, len(ranked))).round().astype(int)]
 
 
 def _legend_below(figure: Figure) -> None:
@@ -207,6 +222,8 @@ def robustness_picture(tables: SweepTables) -> Picture | None:
     if not has_values(runs, "byzantine") and not has_values(runs, "honest_removed"):
         return None
     shown = [column for column in as_shown(runs, ROBUSTNESS) if column in runs and runs[column].notna().any()]
+    if not any(has_values(runs, column) for column in REMOVED) and len(shown) > len(REMOVED):
+        shown = [column for column in shown if column not in REMOVED]  # the findings say that nobody was
     return _panels(runs, independent(runs, tables.keys), shown, "robustness", "Robustness", most_lines=MOST_LINES)
 
 
@@ -295,7 +312,7 @@ def overhead_picture(tables: SweepTables) -> Picture | None:
 
 
 def growth_picture(tables: SweepTables, key: str) -> Picture | None:
-    """Return how costs grow with one numeric parameter; None unless a cost has three positive points."""
+    """Return how costs grow with one numeric parameter; None unless one varies over three positive points."""
     runs = counted(tables)
     runs = runs[runs["run"] == MAIN]
     if not is_quantity(runs[key]):
@@ -304,7 +321,7 @@ def growth_picture(tables: SweepTables, key: str) -> Picture | None:
     fits = {
         cost: fit for cost in COSTS if cost in runs and (fit := fit_exponent(x, runs[cost].to_numpy(dtype=float)))
     }
-    if not fits:
+    if not any(_differs(runs, cost) for cost in fits):
         return None
     figure, [axes] = canvas(1, height=3.8, width=10.0)
     rows, measure = [(cost, *fit) for cost, fit in fits.items()], key_measure(key)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from functools import partial
 from itertools import count
 from pathlib import Path
@@ -19,6 +18,7 @@ from simdfl.auditing.published import open_published
 from simdfl.crypto.encoding import Writer
 from simdfl.crypto.hashing import digest
 from simdfl.learning.sampling import batch_indices, batch_seed
+from simdfl.peers.adapters import SeededSecrets
 from simdfl.rng import Rng
 from tests.support.audited_run import Forger, audit, build_run, left_open, publish, run_once
 
@@ -29,14 +29,14 @@ def deal_after_the_draw(liar: Any) -> None:
     If it is drawn to be checked, it deals the secret that asks for just this error; else another one. It uses
     nothing but its own secrets and the chain, and all its dealings are valid and in time.
     """
-    job, history, preparation = liar.job, liar.history, liar.preparation
-    terms, deal, excuses = job.terms, preparation._deal, {}
+    secrets, history, preparation = liar.secrets, liar.history, liar.preparation
+    terms, deal, excuses = liar.job.terms, preparation._deal, {}
 
     def make(epoch: int, variant: int) -> Any:
         receivers = history.receivers[epoch]
-        liar.job = replace(job, rng=Rng(10**6 + variant))
+        liar.secrets = SeededSecrets(Rng(10**6 + variant), liar.index)
         dealt = preparation._make_dealings(epoch, receivers, terms.threshold(len(receivers)))
-        liar.job = job
+        liar.secrets = secrets
         return dealt
 
     def drawn_lot(turn: Any, record: Any) -> int | None:

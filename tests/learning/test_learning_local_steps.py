@@ -29,9 +29,8 @@ DATA = Dataset(
 
 
 def local_steps(name, count=STEPS, **params):
-    return make_local_steps(
-        SimpleNamespace(count=count, optimiser=SimpleNamespace(name=name, learning_rate=0.05, params=params))
-    )
+    optimiser = SimpleNamespace(name=name, learning_rate=0.05, params=params)
+    return make_local_steps(SimpleNamespace(count=count, optimiser=optimiser, moments="reset"))
 
 
 def engine(steps=None, *, own_states=True, lanes=4):

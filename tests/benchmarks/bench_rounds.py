@@ -74,7 +74,7 @@ def main() -> None:
         parser.add_argument(f"--{name}", type=int, default=default)
     arguments = parser.parse_args()
     optimiser = SimpleNamespace(name="adamw", learning_rate=RATE, params={})
-    local_steps = make_local_steps(SimpleNamespace(count=arguments.steps, optimiser=optimiser))
+    local_steps = make_local_steps(SimpleNamespace(count=arguments.steps, optimiser=optimiser, moments="reset"))
     print(f"{jax.devices()[0].device_kind}, {arguments.peers} peers, {arguments.steps} steps of {BATCH} records")
     for title in ("logistic 650", "mlp 100 k", "cnn 6 k"):
         name, params, shape = CASES[title]

@@ -208,7 +208,9 @@ def test_who_cannot_show_its_judges_all_in_time_keeps_its_deposit() -> None:
     result = world.run()
     assert events(world, "Adjourned")
     assert not removed(result, "banned", byzantine=False)
-    assert removed(result, "banned", byzantine=True) == {case["accuser"] for case in events(world, "Accused")}
+    # As a validator on its narrow link, the suspect may lack evidence: that opens a dispute without a challenger.
+    challengers = {case["accuser"] for case in events(world, "Accused") if case["accuser"] >= 0}
+    assert removed(result, "banned", byzantine=True) == challengers != set()
 
 
 @pytest.mark.slow

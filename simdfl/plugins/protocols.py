@@ -165,8 +165,7 @@ _CHECKED_KEYS = WAITING_KEYS | {
     *("protocol.validators", "protocol.clip_radius", "contracts.commit_s", "contracts.vote_s"),
     *("topology", "network.gossip", "learning.compression.error_feedback", "learning.local_steps.moments"),
 }
-# The optimiser of a shared model depends on the arithmetic.
-_BASELINE_KEYS = UNCHECKED_KEYS | {"protocol.arithmetic.name", "learning.compression.error_feedback"}
+_BASELINE_KEYS = UNCHECKED_KEYS | {"learning.compression.error_feedback"}
 _GOSSIP = Traits(
     sends="models",
     has_own_models=True,
@@ -182,8 +181,8 @@ SHIPPED: Mapping[str, Traits] = {
         has_stakes=True,
         twin="all_reduce",
         keys=_CHECKED_KEYS
-        | {"protocol.anchoring", "protocol.canary_permille", "protocol.arithmetic", "protocol.arithmetic.name"}
-        | {"network.knowledge"}
+        | {"protocol.anchoring", "protocol.canary_permille", "network.knowledge"}
+        | {"protocol.arithmetic.device_classes", "protocol.arithmetic.relative_error"}
         | {"membership", "learning.local_steps.stretches", "learning.bind_code", "beacon", "chain", "contracts"},
         decisions=OF_ANY_PEER | OF_CHECKS | OF_PROPOSERS | OF_STAKES,
         peer_steps_per_s=250.0,

@@ -93,6 +93,11 @@ CONDITIONS = (
         "unless protocol.arithmetic.name is tolerant",
     ),
     Condition(
+        "protocol.arithmetic.name",
+        lambda s: s.protocol.arithmetic.name == "tolerant" and _traits(s).has_own_models,
+        "as tolerant where every peer has its own model",
+    ),
+    Condition(
         "learning.privacy.alpha", lambda s: not _takes_alpha(s), "unless it is the alpha of a dirichlet partition"
     ),
     Condition("learning.privacy.partition", lambda s: s.learning.partition, "beside learning.partition"),

@@ -118,6 +118,7 @@ TRIALS = {
     "protocol.rule.then": Trial("median", {"protocol.rule": {"name": "clip", "then": "mean"}}),
     "protocol.gossip.partners": Trial("one_peer_exponential", {"topology": "exponential"}),
     "protocol.canary_permille": Trial(500),
+    "protocol.arithmetic.name": [Trial("tolerant"), Trial("portable")],
     "protocol.arithmetic.device_classes": [Trial(2), Trial(2, TOLERANT)],
     "protocol.arithmetic.relative_error": [Trial(1e-3), Trial(1e-3, TOLERANT)],
     "peers.count": Trial(7),

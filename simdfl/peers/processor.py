@@ -72,14 +72,20 @@ class Processor:
         task, now_s = _Task(RANKS.get(work, 0), next(self._numbers), work, duration_s, done), self._env.now
         if not self._tasks:
             self._gaps.append((self._since_s, now_s))
-        elif task < (running := self._tasks[0]):
-            worked_s = min(now_s - self._since_s, running.left_s)
-            running.left_s -= worked_s
-            self._on_worked(running.work, self._since_s, worked_s)
+        elif task < self._tasks[0]:
+            self.report_running()
         heappush(self._tasks, task)
         if self._tasks[0] is task:
             self._resume()
         return done
+
+    def report_running(self) -> None:
+        """Report what has been done of the running task, as when it is pre-empted or the run ends."""
+        if self._tasks:
+            running, begin_s, self._since_s = self._tasks[0], self._since_s, self._env.now
+            worked_s = min(self._since_s - begin_s, running.left_s)
+            running.left_s -= worked_s
+            self._on_worked(running.work, begin_s, worked_s)
 
     @property
     def worked_until_s(self) -> float:

@@ -122,6 +122,8 @@ class World:
             outcome = f"stopped: {error}"
         finally:
             gc.set_threshold(*thresholds)
+        for peer in self.peers:
+            peer.processor.report_running()
         result = self.collect(self, outcome)
         result.summary["notices"] += unreached(self._given, result)
         if result.completed:

@@ -134,7 +134,7 @@ TRIALS = {
             )
             for factor, protocols in ((1e4, PROTOCOLS[:-1]), (3, PROTOCOLS[-1:]))
         ]
-        for key, value in (("stop_step", 1), ("period", 2))
+        for key, value in (("stop_step", 1), ("period", 2), ("params", {"factor": 2e4}))
     },
     "membership.0.count": Trial(2, {"membership": [{"leave_step": 1}], "peers.count": 8}),
     "membership.0.join_step": Trial(2, {"membership": [{"join_step": 1}], "contracts.probation_steps": 1}),

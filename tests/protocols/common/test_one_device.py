@@ -6,6 +6,8 @@ import pytest
 from contracts_model.court import Kind
 from simdfl.kernel import Environment
 from simdfl.peers.processor import RANKS, Processor
+from simdfl.scenario.given import load_given
+from simdfl.simulation import build
 from tests.support.small_runs import attack, build_small, events, removed, weights_agree
 
 HEAVY = (
@@ -156,3 +158,10 @@ def test_peers_compute_ahead_only_while_their_device_is_idle():
     peer.spend, peer.opening.reveal = note, reveal_and_vote
     assert world.run().completed
     assert credited[:2] == pytest.approx([120.0, 90.0], abs=1.0)
+
+
+def test_work_that_outlasts_the_run_counts_as_far_as_it_came():
+    slow = {"name": "straggler", "peers": [1], "params": {"factor": 1e12}}
+    changes = {"protocol": {"name": "async_gossip", "steps": 3}, "faults": [slow]}
+    peers = build(load_given("quick", changes, None, ()).scenario).run().peers
+    assert peers[1]["busy_share"] == pytest.approx(1.0)

@@ -211,7 +211,7 @@ def test_a_caught_liar_is_banned_though_judges_recover_secrets() -> None:
     behind the calls that recover these, and a Byzantine peer that was caught went free.
     """
     settings = ("peers.count=18", "protocol.canary_permille=10", "protocol.steps=10")
-    settings += ("contracts.commit_s=2844",)  # the draws depend on it
+    settings += ("contracts.commit_s=2844", "contracts.recover_s=4745")  # the draws depend on them
     world = default_channel(
         *settings, "learning.model.name=mlp", liars((NarrowAndLeaves, 1), (Escapes, 4)), seed=7
     )

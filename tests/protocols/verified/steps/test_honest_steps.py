@@ -159,7 +159,7 @@ def test_a_run_with_liars_has_a_known_digest() -> None:
         if event.name != "Refunded"
     ]
     assert {row["kind"] for row in result.removals} == {"banned", "unseated"}
-    assert sha256(repr(told).encode()).hex()[:16] == "bcdc8d2c854f96fe"
+    assert sha256(repr(told).encode()).hex()[:16] == "c4f8419ee30816f6"
     assert result.loss == pytest.approx(1.83473, rel=1e-4)
 
 

@@ -15,7 +15,8 @@ from simdfl.auditing.inspection import Outcome
 from simdfl.auditing.judging import HALF
 from simdfl.auditing.published import as_bytes
 from simdfl.auditing.reading import MAX_JSON_BYTES, parse_json, read_bytes, require_usual_layout
-from simdfl.auditing.report import LIMITS, as_record, lies_of, premises, quality_of
+from simdfl.auditing.report import as_record, lies_of, premises, quality_of
+from simdfl.auditing.weaknesses import LIMITS
 from simdfl.crypto.hashing import digest
 from simdfl.crypto.signatures import Keypair, verify
 from simdfl.errors import UserError

@@ -25,6 +25,7 @@ from simdfl.auditing.report import (
     premises,
     quality_of,
 )
+from simdfl.auditing.weaknesses import warnings_of
 from simdfl.errors import UserError
 from simdfl.rng import fresh_seed
 from simdfl.support.folders import write_whole
@@ -146,8 +147,8 @@ def verify_certificate(arguments: Namespace) -> int:
         "" if statement.get("head_compared") is True else ", which the auditor has not compared with the real one"
     )
     print(f"Chain head {statement['head']}{compared}")
-    for limit in statement["limits"]:
-        print(f"Of this run: {limit}.")
+    for warning in warnings_of(statement["limits"]):
+        print(warning)
     print("What no audit can show:", *CANNOT_BE_PREVENTED, sep="\n  ")
     return EXIT_STATUS[statement["verdict"]]
 

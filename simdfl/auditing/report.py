@@ -7,13 +7,15 @@ from collections.abc import Mapping
 from math import inf, isfinite
 from typing import Any
 
-from contracts_model.incentives import MINUTE_WEI, derive_deposit
 from simdfl import __version__
 from simdfl.auditing.codes import Code
 from simdfl.auditing.inspection import Outcome
 from simdfl.auditing.judging import UNPUBLISHED, name_fault
-from simdfl.crypto.beacon import COMMIT_SCHEMES
+from simdfl.auditing.weaknesses import limits_of, warnings_of
+from simdfl.releases.old_modules import moved_from
 from simdfl.units import format_wei
+
+__getattr__ = moved_from(__name__)
 
 REPORT_FORMAT = "simdfl.audit.v5"
 NOT_CHECKED = "Not checked: the folder's summary, report and tables, which are unsigned."
@@ -43,70 +45,6 @@ CANNOT_BE_PREVENTED = (
     "Where training is unstable, rounding alone leads to other weights. A party with all keys can choose one.",
 )
 """Said in every certificate."""
-THIRD_PERCENT = 33
-LARGEST_RADIUS = 100
-"""Gradients seldom have a length of more than some units, so nothing is clipped at this one."""
-LONGEST_STEP = 10
-"""Radius times learning rate. Who declares tiny updates and a huge rate has no clipping either."""
-LIMITS = {
-    "commit_reveal": "whoever opened last could choose between two outputs, at the price of its deposit",
-    "randao": "whoever opened last could choose between two outputs in every step",
-    "ideal": "a trusted dealer chose every random output",
-    "toy group": "its secrets were not encrypted (beacon.group: ideal): anybody could know random outputs early",
-    "threshold": "less than a third of the peers together could read random outputs early",
-    "validators": "nobody checked gradients",
-    "tolerance": "its devices differed, so validators let small lies pass, and with a wide tolerance all",
-    "private": "its data were private, so nobody could object to false examples",
-    "clipping": "gradients were hardly clipped, so a single one could move the weights anywhere",
-    "deposits": "its deposits were so low that lying could pay",
-    "planted": "liars could choose whether to plant an error, and so steer the weights a little without lying",
-    "contribution": "what contributions are worth is what more than half of the peers agreed on",
-    "data": "its data need not be published ones: only people who know them can judge them",
-    "steps": "it made fewer steps than its settings ask for",
-    "unused": "some gradients did not count, so liars could leave out examples that they dislike",
-    "channel": "between two anchors more than half of the peers vouch for the calls, and nobody else",
-}
-"""What a run can leave open. A certificate holds no other words: a stranger signs what it likes.
-
-Never reword one: stored certificates are checked against these texts.
-"""
-
-
-def limits_of(outcome: Outcome) -> list[str]:
-    """Return what this run's own settings leave open."""
-    if outcome.settings is None:
-        return []
-    beacon, protocol, contracts = outcome.settings.beacon, outcome.settings.protocol, outcome.settings.contracts
-    dataset, rate = outcome.settings.learning.dataset, outcome.settings.learning.optimiser.learning_rate
-    partition = outcome.settings.learning.partition
-    are_shared = beacon.scheme not in COMMIT_SCHEMES
-    needed = beacon.threshold_percent or THIRD_PERCENT  # what is not declared is safe
-    is_weak = {
-        beacon.scheme: not are_shared,
-        "toy group": beacon.scheme != "ideal" and beacon.group == "ideal",
-        "threshold": are_shared and beacon.group != "ideal" and min(needed, 100 - needed) < THIRD_PERCENT,
-        "validators": not protocol.validators,
-        "tolerance": protocol.arithmetic.name == "tolerant",
-        "private": outcome.settings.learning.privacy.data == "private",
-        "clipping": protocol.clip_radius > min(LARGEST_RADIUS, LONGEST_STEP / rate),
-        "deposits": contracts.deposit_wei < max(1, _least_deposit(outcome)),
-        "planted": protocol.canary_permille > 0,
-        "contribution": contracts.contribution,
-        "data": dataset.name in ("text", "tokens", "table", "leaf")
-        or ":" in dataset.name
-        or dataset.params.get("checksum") == "none"
-        or (partition is not None and partition.name == "indices"),
-        "steps": outcome.steps < protocol.steps,
-        "unused": outcome.unused,
-        "channel": outcome.channel,
-    }
-    return [LIMITS[name] for name, holds in is_weak.items() if holds]
-
-
-def _least_deposit(outcome: Outcome) -> int:
-    """Return the deposit below which reward and saved work pay for lying, wei; 0 if nobody was checked."""
-    contracts, caught = outcome.settings.contracts, outcome.least_chance
-    return derive_deposit(contracts.reward_wei + MINUTE_WEI, caught, contracts.reporter_percent) if caught else 0
 
 
 def percent(share: float) -> str:
@@ -298,7 +236,7 @@ def as_text(outcome: Outcome) -> str:
     if outcome.is_derived:
         lines += ["", *premises(record), NOT_CHECKED]
     if outcome.peers and not findings.count:  # else the chain has not told enough
-        lines += [f"Of this run: {limit}." for limit in record["limits"]]
+        lines += warnings_of(record["limits"])
     if outcome.is_derived and not outcome.request.head:
         lines.append(ONLY_A_COPY + MAY_LACK_VERDICTS * (outcome.request.level < 2))
     return "\n".join(lines) + "\n"

@@ -195,6 +195,9 @@ ATTRIBUTES["simdfl.simulation.chains"] = dict.fromkeys(
     ],
     "simdfl.simulation.setups.verified.chains",
 )
+ATTRIBUTES["simdfl.auditing.report"] = dict.fromkeys(
+    ["LIMITS", "THIRD_PERCENT", "LARGEST_RADIUS", "LONGEST_STEP"], "simdfl.auditing.weaknesses"
+)
 ATTRIBUTES["simdfl.testing"] = {"UNPROMISED": "simdfl.testing.rules"} | dict.fromkeys(
     [
         "MEMBERS",

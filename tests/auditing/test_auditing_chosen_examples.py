@@ -6,7 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from simdfl.auditing.report import LIMITS, as_record
+from simdfl.auditing.report import as_record
+from simdfl.auditing.weaknesses import LIMITS
 from simdfl.learning.sampling import batch_indices, batch_seed
 from simdfl.peers.behaviour import Turn
 from simdfl.scenario import load

@@ -17,7 +17,8 @@ from simdfl.auditing import command
 from simdfl.auditing.certificate import as_file, certify, read_certificate, read_key
 from simdfl.auditing.findings import Unusable
 from simdfl.auditing.inspection import Outcome, Request, inspect
-from simdfl.auditing.report import CANNOT_BE_PREVENTED, LIMITS, as_record, as_text, premises
+from simdfl.auditing.report import CANNOT_BE_PREVENTED, as_record, as_text, premises
+from simdfl.auditing.weaknesses import WARNINGS
 from simdfl.cli import main
 from simdfl.crypto.hashing import digest
 from simdfl.crypto.signatures import Keypair
@@ -35,7 +36,7 @@ def test_the_first_line_names_verdict_level_and_head(
     assert verdict == f"CLEAN at level 0, chain head {head}"
     assert "no gradient" in unchecked
     assert "--level 2" in unchecked
-    assert "Of this run: its secrets were not encrypted" in said
+    assert WARNINGS["toy group"] in said
     assert main(["audit", str(run_folder)]) == 0
     assert "chain head of this copy" in capsys.readouterr().out.splitlines()[0]
     assert main(["audit", str(run_folder), "--head", "12" * 32]) == 1
@@ -126,7 +127,7 @@ def test_a_certificate_says_what_nobody_can_prevent(
     assert "Recomputed steps: 0 of 6" in said
     assert "has not compared" in said
     certified = said[said.index("Signed by") :]
-    assert "Of this run: its secrets were not encrypted" in certified  # not only the auditor is told
+    assert WARNINGS["toy group"] in certified  # not only the auditor is told
     assert all(sentence in certified for sentence in premises(as_record(audit(run_folder))))
     address = Keypair(bytes.fromhex("11" * 32)).address.hex()
     assert main(["verify-certificate", str(certificate), "--auditor", address]) == 0
@@ -251,7 +252,7 @@ def test_a_certificate_about_the_first_weights(tmp_path: Path, capsys: pytest.Ca
     outcome = audit(folder, 2, head=result.blocks[-1].hash.hex())
     certificate.write_text(as_file(certify(outcome, Keypair.from_seed(b"auditor"))))
     assert main(["verify-certificate", str(certificate), "--folder", str(folder)]) == 0
-    assert LIMITS["steps"] in capsys.readouterr().out
+    assert WARNINGS["steps"] in capsys.readouterr().out
 
 
 def test_a_certificate_says_in_how_many_steps_lies_were_looked_for(

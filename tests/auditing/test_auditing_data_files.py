@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from simdfl.auditing.report import LIMITS, limits_of
+from simdfl.auditing.weaknesses import LIMITS, limits_of
 from simdfl.errors import UserError
 from simdfl.results.publication import write_publication
 from simdfl.scenario import loads

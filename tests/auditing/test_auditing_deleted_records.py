@@ -11,7 +11,8 @@ import pytest
 
 from contracts_model.terms import Finding
 from simdfl.auditing.inspection import Request, inspect
-from simdfl.auditing.report import LIMITS, as_record
+from simdfl.auditing.report import as_record
+from simdfl.auditing.weaknesses import LIMITS
 from simdfl.protocols.events import StepFinished
 from simdfl.results.publication import write_records
 from simdfl.scenario import load, loads

@@ -15,7 +15,8 @@ from contracts_model.job import Job as Contracts
 from contracts_model.terms import Finding, Phase
 from simdfl.auditing.inspection import Request, inspect
 from simdfl.auditing.reading import read_lines
-from simdfl.auditing.report import LIMITS, as_record, as_text, limits_of, meaning_of
+from simdfl.auditing.report import as_record, as_text, meaning_of
+from simdfl.auditing.weaknesses import LIMITS, limits_of
 from simdfl.chain.client import ChainClient
 from simdfl.chain.history import ChainHistory
 from simdfl.crypto.encoding import canonical_float32

@@ -20,8 +20,9 @@ from simdfl.auditing.inspection import Outcome, Request, _execute, inspect
 from simdfl.auditing.judging import Quality
 from simdfl.auditing.learning import set_up
 from simdfl.auditing.published import open_published
-from simdfl.auditing.report import LIMITS, as_record, as_text, lies_of, percent, quality_of
+from simdfl.auditing.report import as_record, as_text, lies_of, percent, quality_of
 from simdfl.auditing.steps import Steps
+from simdfl.auditing.weaknesses import LIMITS
 from simdfl.crypto.encoding import canonical_float32
 from simdfl.learning.data import Dataset
 from simdfl.learning.datasets import load_dataset

@@ -6,8 +6,15 @@ from pathlib import Path
 
 import pytest
 
-from simdfl.auditing.report import LIMITS, as_record, limits_of, premises
+from simdfl.auditing.report import as_record, premises
+from simdfl.auditing.weaknesses import LIMITS, WARNINGS, limits_of, warnings_of
 from tests.support.audited_run import audit, build_run, publish, run_once
+
+
+def test_every_weakness_that_a_certificate_can_hold_has_a_warning_of_its_own() -> None:
+    printed = warnings_of(LIMITS.values())
+    assert len(set(printed)) == len(LIMITS)
+    assert all(WARNINGS[name] in line for name, line in zip(LIMITS, printed, strict=True))
 
 
 def test_the_report_counts_peers_that_vote_and_never_work(tmp_path: Path) -> None:

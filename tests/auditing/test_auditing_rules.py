@@ -31,8 +31,9 @@ from simdfl.auditing.findings import Findings
 from simdfl.auditing.inspection import Request, inspect
 from simdfl.auditing.judging import Is, WrongGradient, judge_adjournments, judge_cases, judge_exceptions
 from simdfl.auditing.published import open_published
-from simdfl.auditing.report import as_text, limits_of
+from simdfl.auditing.report import as_text
 from simdfl.auditing.steps import Steps, is_explained
+from simdfl.auditing.weaknesses import limits_of, warnings_of
 from simdfl.chain.block import Block
 from simdfl.learning import peer_data
 from simdfl.protocols.verified.anchoring import Anchoring
@@ -442,7 +443,7 @@ def test_a_clean_report_names_every_setting_that_weakens_the_run(weak: str, tmp_
     assert (strong.verdict, weakened.verdict) == ("clean", "clean")
     assert len(limits_of(weakened)) == len(limits_of(strong)) + 1 == 1
     weakened.findings.leave_open("anything")
-    assert limits_of(weakened)[0] in as_text(weakened)
+    assert warnings_of(limits_of(weakened))[0] in as_text(weakened)
 
 
 # ---- what cannot be derived

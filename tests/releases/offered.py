@@ -10,7 +10,7 @@ from importlib import import_module
 from pathlib import Path
 
 import simdfl
-from simdfl.auditing.report import LIMITS
+from simdfl.auditing.weaknesses import LIMITS
 from simdfl.cli import make_parser
 from simdfl.names import KINDS
 from simdfl.plugins.registry import parameters_of

@@ -30,10 +30,10 @@ class WithholdReveal(Byzantine):
 
 
 class InvalidDealing(Byzantine):
-    """Publish a PVSS dealing with an invalid proof, for the outputs in the schedule.
+    """Publish a PVSS transcript with an invalid proof, for the outputs in the schedule.
 
     Such a secret could not be reconstructed, so withholding it would halt or bias the beacon. Every peer verifies
-    every dealing before its output is locked, and one fraud proof gets the dealer banned.
+    every transcript before its output is locked, and one fraud proof gets the dealer banned.
 
     References
     ----------
@@ -62,7 +62,7 @@ class HighDegreeDealing(Byzantine):
 
 
 class ReplayedDealing(Byzantine):
-    """Replay a valid PVSS dealing that was made for another output.
+    """Replay a valid PVSS transcript that was made for another output.
 
     Its proof is bound to the other context and fails here, so a fraud proof gets the dealer banned. Without that
     binding, old and possibly revealed secrets could be dealt again.

@@ -53,7 +53,8 @@ class LittleIsEnough(CrowdAttack):
     Parameters
     ----------
     z : float or None
-        Standard deviations; None is :func:`largest_hidden_shift` for the contributors of the step.
+        Standard deviations; None is the paper's ``Phi^-1((n - b - s) / (n - b))``, for the step's n
+        contributors and ``s = floor(n / 2 + 1) - b``.
     knowledge : str
         See :class:`~adversaries.crowd.CrowdAttack`.
 

@@ -162,7 +162,7 @@ def decode_known(types: Sequence[str], data: bytes, start: int = 0) -> tuple[Any
 
 
 def _decode_tail(kind: str, data: bytes, place: int) -> Any:
-    """Return the bytes or the list that stand at a place."""
+    """Decode the dynamic value, bytes or a list, at the offset `place`."""
     count = int.from_bytes(_take(data, place, WORD), "big")
     if count > len(data):
         raise AbiError("calldata ends too early")

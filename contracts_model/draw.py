@@ -25,7 +25,7 @@ class Draw(NamedTuple):
 
 
 class Draws(Logged):
-    """Draws in an event, 4 + 4 + 4 bytes each, little-endian: ``uint256[]`` on chain, a word a draw."""
+    """Draws in an event, 4 + 4 + 4 bytes each, little-endian: ``uint256[]`` on chain, one word per draw."""
 
     def abi_bytes(self) -> int:
         """Return the size of the encoding."""
@@ -134,7 +134,7 @@ def drawing_gas(listed: int, drawn: int) -> int:
 
 
 LOT_DELAY = 2
-"""Steps from a canary until its secret seed is revealed."""
+"""The canaries of step s are seeded by the secrets of output s + LOT_DELAY, revealed in step s + 1."""
 
 
 def lot_output(step: int) -> int:

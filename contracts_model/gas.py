@@ -90,7 +90,7 @@ def _computing() -> dict[tuple[str, str], int]:
 def computing_gas(contract: str, function: str) -> int:
     """Return what a call spends on arithmetic and memory, as measured on the compiled twins.
 
-    All kinds of beacon share the code of the usual one.
+    All kinds of beacon share the PVSS beacon's code.
     """
     table = _computing()
     return table.get((contract, function), table.get(("beacon", function), 0))

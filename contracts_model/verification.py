@@ -79,7 +79,7 @@ class Verifier:
     possession, opening, dealing, share, recovery, output : Opcodes
         What the compiled contract adds.
     weights_word : int
-        Where a recovery keeps its weights; many of them reach beyond the rest.
+        Memory offset of a reconstruction's Lagrange coefficients, in words; many of them expand the memory.
     undecodable_gas : int
         Showing that no point has an element's coordinate.
     outside_subgroup_gas : int

@@ -4,7 +4,7 @@ description: >-
   Four of sixteen peers plant a backdoor: half of their batch carries a bright square in the corner and the label
   7. Clean accuracy does not show it; the attack success rate, the share of other digits with the square that are
   classified as 7, does. The verified protocol bans the four within the first steps and the backdoor nearly
-  vanishes; in the unprotected twin it persists.
+  vanishes; in the unprotected baseline it persists.
 
 # Four validators recompute four random gradients in every step.
 protocol:

@@ -31,13 +31,13 @@ beacon:
   scheme: pvss_ldei
   group: ideal
 
-# Nobody opens in time when the coalition withholds, so that every step takes the whole time for it: keep it short.
-# The job must withstand all five liars, which is one more than simdfl assumes by itself.
+# When the coalition withholds, every step takes the whole reveal deadline: keep it short.
+# The job must withstand all five attackers, which is one more than simdfl assumes by itself.
 contracts:
   reveal_s: 14
   assumed_byzantine: 5
 
-# With commit-reveal, a job that assumes five liars would end when all five have lost their seats for kept secrets.
+# With commit-reveal, a job that tolerates five would abort once all five are banned for withheld secrets.
 baselines:
   commit_reveal:
     beacon.scheme: commit_reveal

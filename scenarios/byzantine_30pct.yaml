@@ -55,18 +55,18 @@ learning:
       name: cosine
   evaluate_every: 5
 
-# Where batches and validators come from: randomness that nobody can foresee or bend, as long as less than a third of
+# Where batches and validators come from: randomness that nobody can predict or bias, as long as less than a third of
 # the peers collude. What a peer deals at once serves eight steps.
 beacon:
   epoch_outputs: 32
 
-# Where commitments and verdicts go: a chain of the peers' own, with a block every two seconds.
+# Where commitments and verdicts go: a dedicated chain with a block every two seconds.
 chain:
   profile: app_chain
   block_time_s: 2
 
-# What is at stake: how many liars the job is to stand, and 32 tokens for each peer; a quarter of a cheat's goes to the
-# one who reports it.
+# What is at stake: the Byzantine peers to tolerate, and 32 ETH for each peer; a quarter of a slashed stake goes to the
+# challenger.
 contracts:
   assumed_byzantine: 6
   deposit_wei: 32_000_000_000_000_000_000

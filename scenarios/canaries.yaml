@@ -2,10 +2,10 @@
 name: canaries
 description: >-
   Three of twelve peers are lazy validators, which approve every gradient without recomputing it. Canaries expose
-  them: forced errors that only their contributors can foresee, and whose seeds are revealed two steps later.
+  them: forced errors that only their contributors can foresee, and whose seeds are revealed after validation.
   Without canaries they are never detected.
 
-# A fifth of all gradients has a planted error: one record of the batch is left out, and another one stands twice.
+# A fifth of all gradients are canaries: computed with part of the batch replaced by duplicates.
 protocol:
   steps: 60
   canary_permille: 200

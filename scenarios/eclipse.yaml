@@ -2,7 +2,7 @@
 name: eclipse
 description: >-
   Five of the six neighbours of peer 0 collude and relay nothing to or from it. Gossip goes over meshes of few links,
-  which may all lead to them: names and the one honest link bring the victim what it misses, and peers prune whom
+  which may all lead to them: IHAVE announcements and the one honest link bring the victim what it misses, and peers prune whom
   they score badly. Baselines: without scores, and without the attack.
 
 # Five steps of the verified protocol.

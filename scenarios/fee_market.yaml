@@ -3,7 +3,7 @@ name: fee_market
 description: >-
   The job shares its chain with background traffic that demands one and a half times the gas target, so the base
   fee rises until enough of it leaves. Underpriced transactions wait, and their senders bump the fee. Compare
-  fees, waiting and fee bumps with the twin that has the chain to itself.
+  fees, waiting and fee bumps with the baseline that has the chain to itself.
 
 protocol:
   steps: 40
@@ -18,7 +18,7 @@ beacon:
   group: ideal
   epoch_outputs: 48
 
-# Half of the others pay up to 4 gwei; the first base fee is 1 gwei. A waiting call is dropped after two minutes.
+# Half of the others pay up to 4 gwei; the first base fee is 1 gwei. A pending transaction is dropped after two minutes.
 chain:
   profile: app_chain
   expiry_s: 120

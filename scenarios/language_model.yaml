@@ -24,7 +24,7 @@ adversaries:
 contracts:
   assumed_byzantine: 2
 
-# Records are windows of 64 characters; accuracy is that of all next characters. For a text file of your own use
+# Samples are windows of 64 characters; accuracy is that of all next characters. For a text file of your own use
 # dataset: {name: text, params: {file: ...}}, in the folder SIMDFL_DATA; tiny_shakespeare is downloaded.
 learning:
   dataset:

@@ -35,7 +35,7 @@ learning:
       hidden: [16]
   evaluate_every: 1
 
-# The verifier contract takes dealings with one secret each.
+# The verifier contract takes transcripts with one secret each.
 beacon:
   threshold_percent: 50
 

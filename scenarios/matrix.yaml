@@ -1,7 +1,7 @@
 # yaml-language-server: $schema=scenario.schema.json
 name: matrix
 description: >-
-  The stage on which every registered attack meets every protocol: twelve peers, three of them Byzantine from step 4 on,
+  The base of simdfl matrix, where every registered attack meets every protocol: twelve peers, three of them Byzantine from step 4 on,
   a linear model on digits, forty steps.
 
 protocol:
@@ -27,7 +27,7 @@ learning:
 beacon:
   group: ideal
   epoch_outputs: 16
-# All wait for the first dealings to be checked, in every one of the many runs.
+# All wait for the first transcripts to be verified, in every one of the many runs.
 contracts:
   deal_s: 26
   assumed_byzantine: 3

@@ -12,7 +12,7 @@ protocol:
   validators: 2
   clip_radius: 3
 
-# One accelerator each, on a line of 1 Gbit/s.
+# One accelerator each, on a link of 1 Gbit/s.
 peers:
   count: 16
   device: gpu_h100
@@ -28,7 +28,7 @@ adversaries:
     count: 2
     start_step: 5
 
-# The text is the one that this Python carries for its help(); a record is a window of 32 characters.
+# The text is the one that this Python carries for its help(); a sample is a window of 32 characters.
 learning:
   dataset:
     name: python_reference

@@ -29,7 +29,7 @@ beacon:
 contracts:
   assumed_byzantine: 3 # so they cannot outweigh the others; they could make steps change nothing
 
-# Without checks nobody sees a record, and nobody is caught.
+# Without validators no sample is disclosed, and nobody is caught.
 baselines:
   checks_off:
     protocol.validators: 0

@@ -3,7 +3,7 @@ name: proof_of_work
 description: >-
   Proof of work: blocks are found every eight seconds on average, and reach other miners two seconds later. So
   about every seventh block goes stale, and sometimes the chain is reorganised. A block is final when four others
-  lie on top. The twin has a block every eight seconds, and each is final at once.
+  lie on top. The baseline has a block every eight seconds, and each is final at once.
 
 protocol:
   steps: 40
@@ -19,7 +19,7 @@ learning:
     name: logistic
   evaluate_every: 8
 
-# All wait if an epoch is over before the next dealings have been checked, however slowly blocks are found.
+# All wait if an epoch is over before the next transcripts are verified, however slowly blocks are found.
 beacon:
   group: ideal
   epoch_outputs: 48

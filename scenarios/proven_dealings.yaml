@@ -1,8 +1,8 @@
 # yaml-language-server: $schema=scenario.schema.json
 name: proven_dealings
 description: >-
-  Full verification on chain: dealers prove every PVSS dealing to a contract before it counts, so nobody else has
-  to check any. Two dealers cheat, and their own transactions convict them. The twin keeps hashes on chain and
+  Full verification on chain: dealers prove every PVSS transcript to a contract before it counts, so nobody else has
+  to check any. Two dealers cheat, and their own transactions convict them. The baseline keeps hashes on chain and
   lets peers dispute (EthDKG's pattern): the same verdicts for a fraction of the gas.
 
 protocol:
@@ -30,7 +30,7 @@ beacon:
   epoch_outputs: 12
   verification: on_chain
 
-# All wait until the next epoch's dealings are verified: no longer than it takes.
+# All wait until the next epoch's transcripts are verified: no longer than it takes.
 contracts:
   deal_s: 62
 

@@ -2,7 +2,7 @@
 name: resnet18_cifar10
 description: >-
   Eight peers with graphics cards train ResNet-18 with group norm on CIFAR-10; two of them flip labels. The data (162 MB)
-  are downloaded into the data folder, or lie there already. A gradient of 32 photographs is 107 GFLOP, so an accelerator
+  are downloaded into the data folder once. A gradient of 32 photographs is 107 GFLOP, so an accelerator
   is what to run this on; a CPU core takes about four seconds for each. The beacon uses a toy group without secrecy.
 seed: 1
 

@@ -3,7 +3,7 @@ name: shared_sequencer
 description: >-
   A lane that several rollups share: 16 sequencers, elected by stake, lead four slots in a row; builders bid for
   the order of each block. A quarter of the stake is malicious and leaves its slots empty, so that now and then no
-  transaction gets in for four, eight or twelve slots. In the twins a leader holds one slot, and sixteen: the same
+  transaction gets in for four, eight or twelve slots. In the baselines a leader holds one slot, and sixteen: the same
   share of slots is lost, in shorter and longer runs.
 
 protocol:

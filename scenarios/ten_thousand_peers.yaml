@@ -22,7 +22,7 @@ peers:
 topology:
   name: exponential
 
-# Lines as measured at home, copies moved by the compiled network.
+# Measured home links, on the compiled network engine.
 network:
   fidelity: kernel
   bandwidth: gervais2016

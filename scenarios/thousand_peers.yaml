@@ -2,9 +2,9 @@
 name: thousand_peers
 description: >-
   A thousand peers make one step of the verified protocol with a transformer of 117,000 parameters that learns the Python
-  language reference: every peer computes a gradient, signs, broadcasts, sends its parts to all others and checks what
-  comes back. The beacon is a trusted dealer, and the network moves copies in its compiled form. It takes two minutes and
-  4 GB of memory, most of the time for gradients.
+  language reference: every peer computes a gradient, signs, broadcasts, sends it to all others and checks what
+  it receives. The beacon is a trusted dealer, and the network uses the compiled engine. It needs minutes, and
+  several GB of memory.
 seed: 1
 
 protocol:
@@ -17,7 +17,7 @@ topology:
   params:
     degree: 8
 
-# Copies are moved in compiled code, and no access line is a bottleneck.
+# The compiled network engine; no access link is a bottleneck.
 network:
   fidelity: kernel
   bandwidth: unlimited

@@ -128,8 +128,8 @@ def vary(
     scheduler : str, optional
         The address of a Dask scheduler whose workers are to be used.
     **more
-        The other keys of a sweep file: ``one_at_a_time``, ``variants``, ``zip``, ``twins``,
-        ``unverified_twin`` and ``name``.
+        The other keys of a sweep file: ``one_at_a_time``, ``variants``, ``zip``, ``random``, ``samples``,
+        ``twins``, ``unverified_twin`` and ``name``.
 
     Returns
     -------
@@ -195,9 +195,9 @@ def audit(
     base: str | Path | None = None,
     trust_code: str | Path | None = None,
 ) -> Audit:
-    """Check a run folder as ``simdfl audit`` does, with the same care for the files of a stranger.
+    """Check a run folder as ``simdfl audit`` does, treating its files as untrusted.
 
-    Keep a stranger's folder away from your script or notebook, as in ``runs/NAME``: Python imports what lies
+    Keep an untrusted folder away from your script or notebook, as in ``runs/NAME``: Python imports what lies
     next to these, before simdfl can look at it.
 
     Parameters

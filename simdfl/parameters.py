@@ -72,7 +72,7 @@ VOTES_A_CASE = 2
 JOB_SHARE = 0.45
 """Fraction of twice the gas target that a job may use: blocks above the target raise the base fee."""
 PROOFS_SHARE = 0.25
-"""The part of it that is reserved for proofs, where dealings are verified on chain."""
+"""The part of it that is reserved for proofs, where transcripts are verified on chain."""
 VOTES_SHARE = 0.25
 """Fraction of a block's gas that all votes together may use, so that voters do not bid against each other."""
 STEP_GAS = 150_000

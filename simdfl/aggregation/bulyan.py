@@ -14,14 +14,14 @@ from simdfl.aggregation.span import centred_gram, distances_of
 
 @dataclass(frozen=True)
 class Bulyan(RowRule):
-    """Select n - 2 f rows by repeated Krum; in each coordinate average their n - 4 f values nearest the median.
+    """Select n - 2 f updates by repeated Krum; per coordinate, average their n - 4 f values nearest the median.
 
-    Each selection scores the rows that are left by the sum of squared distances to their m - f - 2 nearest
+    Each selection scores the updates that are left by the sum of squared distances to their m - f - 2 nearest
     others among the m left (at least one), takes the best and removes it (where one neighbour counts, the two
-    rows nearest each other score alike: the one with the lesser sum over all rows left). The median of an even
-    number is the mean of the two middle values. Breakdown: n >= 4 f + 3; every coordinate averages values that
-    honest values surround. If absent rows leave fewer, at least one row is selected and one value averaged.
-    Weights count peers: 0 or one common value.
+    updates nearest each other score alike: the one with the lesser sum over all updates left). The median of an
+    even number is the mean of the two middle values. Breakdown: n >= 4 f + 3; every coordinate averages values
+    that honest values surround. If absent updates leave fewer, at least one update is selected and one value
+    averaged. Input weights must be equal or zero.
 
     Parameters
     ----------

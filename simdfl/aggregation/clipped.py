@@ -20,8 +20,9 @@ class CenteredClip:
     """CenteredClip, iterated to its fixed point.
 
     Breakdown: f < n/2 in weight. Bound: b Byzantine peers among n move the result by at most about
-    ``tau b / (n - b)`` where all honest rows lie within tau of it. The fixed point does not depend on the start,
-    here the mean of rows clipped to their median norm (:func:`~simdfl.aggregation.clipping.centered_clip`).
+    ``tau b / (n - b)`` where all honest updates lie within tau of it. The fixed point does not depend on the
+    start, here the mean of updates clipped to their median norm
+    (:func:`~simdfl.aggregation.clipping.centered_clip`).
 
     Parameters
     ----------
@@ -60,7 +61,7 @@ class MomentumClip(ContextRule):
 
     ``v <- v + (1/n) sum_i (x_i - v) min(1, tau / ||x_i - v||)``, `iterations` times, from v = the previous
     aggregate; in the first step from the coordinate-wise median. Unlike the fixed point it depends on the start:
-    the result is within ``iterations * tau`` of it. Weights count peers: 0 or one common value.
+    the result is within ``iterations * tau`` of it. Input weights must be equal or zero.
 
     Parameters
     ----------
@@ -99,8 +100,8 @@ class SequentialClip(ContextRule):
     The peers are dealt at random into groups of `group` (the last may be smaller). From v = the previous
     aggregate, in the first step the coordinate-wise median, each group's mean x moves it by
     ``(x - v) min(1, tau / ||x - v||)``: attackers cannot know the reference about which they are clipped. The
-    result is within ``tau ceil(n / group)`` of the start and leans to the groups drawn last. Weights count
-    peers: 0 or one common value.
+    result is within ``tau ceil(n / group)`` of the start and leans to the groups drawn last. Input weights
+    must be equal or zero.
 
     Parameters
     ----------
@@ -137,10 +138,10 @@ class SequentialClip(ContextRule):
 
 @dataclass(frozen=True)
 class NormClip(RowRule):
-    """Mean of the rows, each shortened to norm `radius` at most: ``x_i min(1, radius / ||x_i||)``.
+    """Mean of the updates, each shortened to norm `radius` at most: ``x_i min(1, radius / ||x_i||)``.
 
     b Byzantine peers among n move it by at most ``2 radius b / n``; its norm is at most `radius`. No breakdown
-    point: where honest rows are short, Byzantine ones outweigh them.
+    point: where honest updates are short, Byzantine ones outweigh them.
 
     Parameters
     ----------

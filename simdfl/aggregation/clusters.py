@@ -19,11 +19,11 @@ ROUNDING = 4e-6
 
 @dataclass(frozen=True)
 class ClippedClustering(ContextRule):
-    """Shorten rows to the median of all norms ever seen, split them into two clusters, average the larger.
+    """Shorten updates to the median of all norms ever seen, split them into two clusters, average the larger.
 
     Clusters are agglomerative with average linkage on cosine distances ``1 - cos``; of equally large ones that of
-    the first row counts. The rule remembers the norms of all steps so far. Breakdown: f < n/2 where honest rows
-    point in like directions; the result is no longer than that median norm.
+    the first update counts. The rule remembers the norms of all steps so far. Breakdown: f < n/2 where honest
+    updates point in like directions; the result is no longer than that median norm.
 
     References
     ----------
@@ -49,10 +49,10 @@ class Flame(ContextRule):
     """FLAME: admit the densest majority by angle, shorten to the median norm, average, add noise.
 
     The paper clusters by HDBSCAN on cosine distances with clusters of at least n/2 + 1 and ``min_samples = 1``.
-    As no two such clusters exist, that is the smallest connected group of more than n/2 rows when ever longer
-    distances count as links: single linkage, computed here as such. Rows are shortened to S, the median norm of
-    *all* present rows (mean of the two middle ones for an even number), and normal noise of deviation
-    ``noise * S`` is added to every coordinate. Breakdown: f < n/2 where honest rows point in like directions;
+    As no two such clusters exist, that is the smallest connected group of more than n/2 updates when ever longer
+    distances count as links: single linkage, computed here as such. Updates are shortened to S, the median norm
+    of *all* present updates (mean of the two middle ones for an even number), and normal noise of deviation
+    ``noise * S`` is added to every coordinate. Breakdown: f < n/2 where honest updates point in like directions;
     without noise the result is no longer than S.
 
     Parameters

@@ -54,7 +54,7 @@ class RuleContext:
     layers : tuple of int
         Lengths of the model's layers in the order of the row; empty where rows are not whole models.
     samples : (n,) int array, optional
-        How many training records each peer has; None where all have the same.
+        How many training samples each peer has; None where all have the same.
     peers : tuple of int, optional
         Whose each row is; None where row i is peer i's. Behind a pre-aggregator that mixes peers it is empty.
     """

@@ -41,10 +41,10 @@ class MeanOfSent(RowRule):
 
 @dataclass(frozen=True)
 class Median(RowRule):
-    """Coordinate-wise median; for an even number of rows the mean of the two middle values.
+    """Coordinate-wise median; for an even number of updates the mean of the two middle values.
 
     Breakdown: with f < n/2 Byzantine peers every coordinate stays between the least and greatest honest value.
-    Weights count peers: 0 or one common value.
+    Input weights must be equal or zero.
 
     References
     ----------
@@ -60,9 +60,9 @@ class Median(RowRule):
 class TrimmedMean(RowRule):
     """Coordinate-wise mean without the `f` least and the `f` greatest values.
 
-    Breakdown: f < n/2; every coordinate stays within the honest range. If absent rows leave at most 2 f
-    present, the rule trims as many on each side as leaves one or two values: the median. Weights count
-    peers: 0 or one common value.
+    Breakdown: f < n/2; every coordinate stays within the honest range. If absent updates leave at most 2 f
+    present, the rule trims as many on each side as leaves one or two values: the median. Input weights
+    must be equal or zero.
 
     Parameters
     ----------

@@ -27,18 +27,18 @@ NEGLIGIBLE = 1e-12  # a weight below this part of a row is none
 
 @dataclass(frozen=True)
 class MoNNA(RowRule):
-    """Mean of the n - f rows nearest to a pivot row, the pivot among them.
+    """Mean of the n - f updates nearest to a pivot update, the pivot among them.
 
-    The paper's pivot is the aggregating peer's own vector; for a server it is the row of the peer `pivot`,
-    which it must trust. If that row is absent, the rows after it move up. Ties go to the lowest index.
+    The paper's pivot is the aggregating peer's own vector; for a server it is the update of the peer `pivot`,
+    which it must trust. If that update is absent, the updates after it move up. Ties go to the lowest index.
     Breakdown: f < n/2 if the pivot is honest, none otherwise.
 
     Parameters
     ----------
     f : int
-        Rows left out.
+        Updates left out.
     pivot : int
-        Position of the pivot among the present rows.
+        Position of the pivot among the present updates.
 
     References
     ----------
@@ -65,15 +65,15 @@ class MoNNA(RowRule):
 
 @dataclass(frozen=True)
 class ComparativeElimination(RowRule):
-    """CGE: mean of the n - f rows with the least Euclidean norms.
+    """CGE: mean of the n - f updates with the least Euclidean norms.
 
     The paper adds them up; the mean differs by the factor n - f alone. Ties go to the lowest index. Breakdown:
-    f < n/2 under 2f-redundancy; the norm of the result is at most that of the honest rows' greatest.
+    f < n/2 under 2f-redundancy; the norm of the result is at most that of the honest updates' greatest.
 
     Parameters
     ----------
     f : int
-        Rows left out.
+        Updates left out.
 
     References
     ----------
@@ -96,7 +96,7 @@ class ComparativeElimination(RowRule):
 
 @dataclass(frozen=True)
 class CovarianceFilter(RowRule):
-    """CAF: weigh rows down along the direction of greatest variance; keep the mean where that is least.
+    """CAF: weigh updates down along the direction of greatest variance; keep the mean where that is least.
 
     Start with weights c_i = 1. While their sum exceeds n - 2 f: take the greatest eigenvalue of the weighted
     covariance about the weighted mean and its direction v, remember the mean if that eigenvalue is the least so
@@ -147,11 +147,11 @@ def filter_weights(gram: np.ndarray, f: int) -> np.ndarray:
 
 @dataclass(frozen=True)
 class DivideAndConquer(ContextRule):
-    """DnC: drop, several times over, the rows that stand out along the greatest variance of some coordinates.
+    """DnC: drop, several times over, the updates that stand out along the greatest variance of some coordinates.
 
-    Each of `iterations` times, `sample` coordinates are drawn, the rows are centred on their mean there, and
-    the ``factor * f`` rows with the largest squared projection on the top right singular vector are dropped.
-    The mean of the rows that were never dropped is returned; if none is left, of those dropped least often.
+    Each of `iterations` times, `sample` coordinates are drawn, the updates are centred on their mean there, and
+    the ``factor * f`` updates with the largest squared projection on the top right singular vector are dropped.
+    The mean of the updates that were never dropped is returned; if none is left, of those dropped least often.
     Breakdown: by experiment, for f < n/2.
 
     Parameters
@@ -162,7 +162,7 @@ class DivideAndConquer(ContextRule):
     sample : int
         Coordinates drawn without replacement; all if d is less.
     factor : float
-        Rows dropped, in units of f; the paper's c.
+        Updates dropped, in units of f; the paper's c.
 
     References
     ----------

@@ -99,19 +99,19 @@ class KrumScore:
 
 @dataclass(frozen=True)
 class Krum(RowRule):
-    """Return the row with the least score.
+    """Krum: the update closest to its n - f - 2 nearest neighbours.
 
-    The score of row i is the sum of squared distances to its n - f - 2 closest *other* rows (definition of
-    Blanchard et al.). Ties go to the lowest index. Breakdown: n > 2 f + 2. Here n counts the present rows; if
-    absent ones leave fewer than 2 f + 3, at least one neighbour is still counted. Weights count peers: 0 or one
-    common value.
+    The score of update i is the sum of squared distances to its n - f - 2 closest *other* updates (definition of
+    Blanchard et al.). Ties go to the lowest index. Breakdown: n > 2 f + 2. Here n counts the present updates; if
+    absent ones leave fewer than 2 f + 3, at least one neighbour is still counted. Input weights must be equal
+    or zero.
 
     Parameters
     ----------
     f : int
         Number of Byzantine peers to tolerate.
     neighbours, counts_self, squared
-        What other codes do, see :class:`KrumScore`; the defaults are the paper's.
+        Other libraries' variants: ``n-f-1`` or ``n-f`` neighbours, oneself among them, unsquared distances.
 
     References
     ----------
@@ -137,20 +137,20 @@ class Krum(RowRule):
 
 @dataclass(frozen=True)
 class MultiKrum(RowRule):
-    """Return the mean of the `m` rows with the least Krum scores.
+    """Return the mean of the `m` updates with the least Krum scores.
 
     ``m = 1`` is Krum; resilience is proved for m up to n - f - 2. All are scored once; choosing them one by one
-    with new scores is Bulyan's first stage. If fewer rows are present, all of them are averaged. Weights count
-    peers: 0 or one common value.
+    with new scores is Bulyan's first stage. If fewer updates are present, all of them are averaged. Input weights
+    must be equal or zero.
 
     Parameters
     ----------
     f : int
         Number of Byzantine peers to tolerate.
     m : int
-        Rows averaged; other codes average n - f.
+        Updates averaged; other codes average n - f.
     neighbours, counts_self, squared
-        What other codes do, see :class:`KrumScore`; the defaults are the paper's.
+        Other libraries' variants: ``n-f-1`` or ``n-f`` neighbours, oneself among them, unsquared distances.
 
     References
     ----------

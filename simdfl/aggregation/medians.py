@@ -20,7 +20,7 @@ class GeometricMedian:
     """Minimiser of the weighted sum of distances, smoothed below `nu`, by Weiszfeld's iteration.
 
     The smoothed geometric median is CenteredClip's fixed point for tau = nu, and is computed as such. It
-    stops where the mean pull of the rows, each of length at most 1, is below `tolerance`. Breakdown:
+    stops where the mean pull of the updates, each of length at most 1, is below `tolerance`. Breakdown:
     f < n/2 in weight.
 
     Parameters
@@ -58,7 +58,7 @@ class RFA:
     """A fixed number of smoothed Weiszfeld steps from the weighted mean: the algorithm the paper runs.
 
     ``v <- sum_i b_i x_i / sum_i b_i`` with ``b_i = w_i / max(nu, ||v - x_i||)``, not squared. With few steps it
-    is no median yet: a row at distance D among n still moves the result by about D n^-r after r steps.
+    is no median yet: an update at distance D among n still moves the result by about D n^-r after r steps.
     Breakdown in the limit: f < n/2 in weight.
 
     Parameters
@@ -104,7 +104,7 @@ class MedianOfMeans(ContextRule):
     Parameters
     ----------
     k : int
-        Groups; each present row is its own group if fewer are present.
+        Groups; each present update is its own group if fewer are present.
 
     References
     ----------
@@ -133,8 +133,8 @@ class AutoGM(RowRule):
     """Geometric median with weights that minimise ``sum_i a_i ||x_i - z|| + lam n / 2 ||a||²`` over the simplex.
 
     z and a are improved in turn: z is the geometric median with weights a; for given distances d_i, not
-    squared, ``a_i = max(0, eta - d_i) / (lam n)`` with eta such that the sum is 1, so that far rows weigh
-    nothing. Large `lam` gives the geometric median, small `lam` the densest few rows. Distances are taken in
+    squared, ``a_i = max(0, eta - d_i) / (lam n)`` with eta such that the sum is 1, so that far updates weigh
+    nothing. Large `lam` gives the geometric median, small `lam` the densest few updates. Distances are taken in
     units of their median, so that `lam` has no unit. Start: equal weights. Breakdown: f < n/2.
 
     Parameters
@@ -142,7 +142,7 @@ class AutoGM(RowRule):
     lam : float
         The paper's lambda, over n and in units of the median distance.
     rounds : int
-        Most turns; it stops earlier when the weights rest.
+        Maximum iterations; it stops earlier when the weights converge.
 
     References
     ----------

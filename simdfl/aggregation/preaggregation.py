@@ -34,7 +34,7 @@ class PreAggregator(ABC):
 
 @dataclass(frozen=True)
 class NearestNeighbourMixing(PreAggregator):
-    """NNM: replace every row by the mean of the n - f rows nearest to it, itself among them.
+    """NNM: replace every update by the mean of the n - f updates nearest to it, itself among them.
 
     Makes rules optimal under heterogeneous data for f < n/2. Ties go to the lowest index.
 
@@ -64,10 +64,10 @@ class NearestNeighbourMixing(PreAggregator):
 
 @dataclass(frozen=True)
 class Bucketing(PreAggregator):
-    """Deal the rows at random into buckets of `size` and hand on the buckets' means.
+    """Deal the updates at random into buckets of `size` and hand on the buckets' means.
 
-    The last bucket may be smaller. Variance falls by `size`, but one Byzantine row corrupts a whole bucket: the
-    next aggregator must tolerate f Byzantine rows among ceil(n / size).
+    The last bucket may be smaller. Variance falls by `size`, but one Byzantine update corrupts a whole bucket:
+    the next aggregator must tolerate f Byzantine updates among ceil(n / size).
 
     Parameters
     ----------
@@ -101,7 +101,7 @@ class Bucketing(PreAggregator):
 
 @dataclass(frozen=True)
 class StaticClip(PreAggregator):
-    """Shorten every row to norm `radius` at most: ``x_i min(1, radius / ||x_i||)``.
+    """Shorten every update to norm `radius` at most: ``x_i min(1, radius / ||x_i||)``.
 
     Parameters
     ----------
@@ -128,10 +128,10 @@ class StaticClip(PreAggregator):
 
 @dataclass(frozen=True)
 class AdaptiveClip(PreAggregator):
-    """ARC: shorten the k longest rows to the norm of the next longest, ``k = floor(2 (f / n) (n - f))``.
+    """ARC: shorten the k longest updates to the norm of the next longest, ``k = floor(2 (f / n) (n - f))``.
 
-    Keeps the robustness of the rule that follows, and bounds every row by an honest one's length. For n = 1 and
-    where k is n or more, at least one row keeps its length.
+    Keeps the robustness of the rule that follows, and bounds every update by an honest one's length. For n = 1
+    and where k is n or more, at least one update keeps its length.
 
     Parameters
     ----------

@@ -75,7 +75,7 @@ class Mean:
 
 @dataclass(frozen=True)
 class WeightedMean(ContextRule):
-    """FedAvg: the mean in which each update counts by the number of its peer's training records.
+    """FedAvg: the mean in which each update counts by the number of its peer's training samples.
 
     The numbers are the true ones, no peer reports its own. Breakdown: one Byzantine peer moves it anywhere.
 
@@ -204,7 +204,7 @@ def _pre_aggregated(
 ) -> Rule:
     if then is None:
         raise UserError(
-            f"{where}: {name!r} prepares rows for a rule; name the rule, for instance then: {{name: krum}}"
+            f"{where}: {name!r} is a pre-aggregator; name what follows it, for instance then: {{name: krum}}"
         )
     if isinstance(found, type):
         first = _make(name, found, params, n, b, where)

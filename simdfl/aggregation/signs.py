@@ -17,7 +17,7 @@ from simdfl.errors import UserError
 class MajorityVote(RowRule):
     """signSGD with majority vote: ``sign(sum_i sign(x_i))`` in each coordinate; a tie gives 0.
 
-    The result holds -1, 0 and 1, whatever the lengths of the rows: choose the learning rate accordingly.
+    The result holds -1, 0 and 1, whatever the lengths of the updates: choose the learning rate accordingly.
     Breakdown: f < n/2; a coordinate flips only if the honest majority there is at most f.
 
     References
@@ -38,7 +38,8 @@ class RobustLearningRate(RowRule):
     """RLR: the mean, with its sign turned where fewer than `threshold` peers agree.
 
     In each coordinate the learning rate's sign is +1 if ``|sum_i sign(x_i)| >= threshold``, else -1. It undoes
-    backdoors that few peers push; it bounds nobody, as the mean takes rows of any length. Combine it with `clip`.
+    backdoors that few peers push; it bounds nobody, as the mean takes updates of any length. Combine it with
+    `clip`.
 
     Parameters
     ----------
@@ -67,13 +68,13 @@ class RobustLearningRate(RowRule):
 
 @dataclass(frozen=True)
 class SignGuard(ContextRule):
-    """Keep rows of ordinary length and ordinary signs; average them, shortened to the median norm.
+    """Keep updates of ordinary length and ordinary signs; average them, shortened to the median norm.
 
     Of ordinary length: ``lower <= ||x_i|| / M <= upper`` with M the median norm (mean of the two middle ones
     for an even number). Of ordinary signs: in the largest cluster that mean shift finds among the shares of
     positive, zero and negative entries on a random tenth of the coordinates. The result is the mean of
-    ``x_i min(1, M / ||x_i||)`` over the rows that are both, or of ordinary length if none is. Mean shift has a
-    flat kernel whose width is the mean distance of a row to the nearest half of the rows. Breakdown: by
+    ``x_i min(1, M / ||x_i||)`` over the updates that are both, or of ordinary length if none is. Mean shift has a
+    flat kernel whose width is the mean distance of an update to the nearest half of the updates. Breakdown: by
     experiment, f < n/2; the result is no longer than M.
 
     Parameters

@@ -26,16 +26,16 @@ CURE = "use fewer peers, a smaller f, or multi_krum or nnm with mean, which appr
 
 @dataclass(frozen=True)
 class MinimumDiameterAveraging(RowRule):
-    """MDA: mean of the n - f rows whose greatest pairwise distance is least.
+    """MDA: mean of the n - f updates whose greatest pairwise distance is least.
 
     Found by branching (see ``cover``), refused where that takes too long. Among sets of equal diameter the one
     with the least sum of squared distances is taken. Breakdown: f < n/2; the result is within twice the honest
-    diameter of an honest row.
+    diameter of an honest update.
 
     Parameters
     ----------
     f : int
-        Rows left out.
+        Updates left out.
 
     References
     ----------
@@ -55,15 +55,15 @@ class MinimumDiameterAveraging(RowRule):
 
 @dataclass(frozen=True)
 class MinimumVarianceAveraging(RowRule):
-    """MVA: mean of the n - f rows with the least total variance, that is sum of squared pairwise distances.
+    """MVA: mean of the n - f updates with the least total variance, that is sum of squared pairwise distances.
 
-    Of equal sets the first in the order of the rows is taken. Breakdown: f < n/2. All sets are tried, at most
+    Of equal sets the first in the order of the updates is taken. Breakdown: f < n/2. All sets are tried, at most
     200,000.
 
     Parameters
     ----------
     f : int
-        Rows left out.
+        Updates left out.
 
     References
     ----------
@@ -90,16 +90,16 @@ class MinimumVarianceAveraging(RowRule):
 
 @dataclass(frozen=True)
 class SmallestEigenvalueAveraging(RowRule):
-    """SMEA: mean of the n - f rows whose empirical covariance has the smallest greatest eigenvalue.
+    """SMEA: mean of the n - f updates whose empirical covariance has the smallest greatest eigenvalue.
 
     The covariance is taken about the set's own mean; its non-zero eigenvalues are those of the set's centred Gram
-    matrix, divided by n - f. Of equal sets the first in the order of the rows is taken. Breakdown: f < n/2. All
-    sets are tried, at most 200,000.
+    matrix, divided by n - f. Of equal sets the first in the order of the updates is taken. Breakdown: f < n/2.
+    All sets are tried, at most 200,000.
 
     Parameters
     ----------
     f : int
-        Rows left out.
+        Updates left out.
 
     References
     ----------

@@ -123,8 +123,8 @@ def _setting_up() -> Iterator[None]:
         raise Unusable(str(error), code=Code.CANNOT_SET_UP) from error
     except (ArithmeticError, LookupError, MemoryError, TypeError, UserError, ValueError) as error:
         raise Unusable(
-            "manifest.json: the declared data and model cannot be set up here; where data lie in files, say by "
-            "the environment's SIMDFL_DATA in which folder",
+            "manifest.json: the declared data and model cannot be set up here; if the data are files, set "
+            "SIMDFL_DATA to their folder",
             code=Code.CANNOT_SET_UP,
         ) from error
 

@@ -257,7 +257,8 @@ def _list_by_step(exceptions: list[dict[str, Any]]) -> list[str]:
     for step, found in sorted(steps.items())[:SHOWN]:
         makers = "".join(f", peer {one['maker']}" for one in found if one["maker"] is not None)
         hidden = sum(one["is_hidden"] for one in found)
-        lines.append(f"  {len(found)} in step {step}{makers}" + f" ({hidden} {HIDDEN})" * bool(hidden))
+        count = f"{len(found)} gradient{'s' * (len(found) > 1)}"
+        lines.append(f"  {count} in step {step}{makers}" + f" ({hidden} {HIDDEN})" * bool(hidden))
     return lines + [f"  and some in {len(steps) - SHOWN} more steps, which --json lists"] * (len(steps) > SHOWN)
 
 

@@ -28,7 +28,7 @@ def add_audit(commands: Any) -> None:
         type=int,
         choices=(0, 1, 2),
         default=0,
-        help="how much to check; higher levels take longer (default 0)",
+        help="0 (default): re-execute the contracts; 1: also recompute sampled steps; 2: every gradient",
     )
     parser.add_argument("--steps", type=int, help="how many steps to recompute at level 1 (default 59)")
     parser.add_argument("--head", metavar="HASH", help="hash of the real chain's last block")

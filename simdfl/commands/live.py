@@ -43,7 +43,7 @@ def run_and_write(scenario: str, overrides: Sequence[str], seed: int | None, out
     result = run_live(loaded.scenario, anvil, lambda line: print(line, flush=True)).result
     if is_packed:
         result.summary["notices"].append(
-            f"beacon.threshold_percent is {HALF_PERCENT}, as no contract verifies packed dealings."
+            f"beacon.threshold_percent is {HALF_PERCENT}, as no contract verifies packed PVSS transcripts."
         )
     results = {"main": result}
     tables = collect(loaded, results, time.perf_counter() - started)

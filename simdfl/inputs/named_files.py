@@ -279,8 +279,8 @@ def _plain_file(value: str, where: str, folder: Path | None) -> NamedFile:
         raise UserError(f"{where}: an audit takes {value!r} for code because of its colon; rename the file")
     if not is_file(folder / value):
         raise UserError(
-            f"{where}: {folder / value} cannot be read (no such file); put it there, or say by the environment's "
-            "SIMDFL_DATA where it lies"
+            f"{where}: {folder / value} cannot be read (no such file); put it there, or set "
+            "SIMDFL_DATA to its folder"
         )
     return look_for(value, [], folder)
 

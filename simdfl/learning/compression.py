@@ -137,7 +137,7 @@ class Int8(Compression):
 class TopK(Compression):
     """The largest values of each chunk in a few bits, the others not at all.
 
-    The magnitudes kept are told by `bits` - 1 bits each, evenly between the smallest and the largest of the
+    The kept magnitudes are coded in `bits` - 1 bits each, evenly between the smallest and the largest of the
     chunk; one bit is the sign.
 
     Parameters
@@ -147,7 +147,7 @@ class TopK(Compression):
     keep : int
         How many of a chunk travel.
     bits : int
-        For each of these, beside its place.
+        Per kept value, beside its index.
 
     References
     ----------

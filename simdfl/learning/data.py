@@ -1,7 +1,7 @@
 """Training and test data.
 
-A batch is named by a public seed (``sampling``), and the Merkle root of the records stands in the job manifest,
-so that any outsider can recompute any gradient. Which records a peer trains on is in ``partitioners``, private
+A batch is named by a public seed (``sampling``), and the Merkle root of the samples stands in the job manifest,
+so that any outsider can recompute any gradient. Which samples a peer trains on is in ``partitioners``, private
 shards are in ``partition``, and data poisoning is in ``poison``.
 """
 
@@ -26,7 +26,7 @@ DIGITS_PIXEL_MAX = 16.0
 
 @dataclass(frozen=True, eq=False)
 class Dataset:
-    """Training and test records, read-only.
+    """Training and test samples, read-only.
 
     Parameters
     ----------
@@ -39,15 +39,15 @@ class Dataset:
     y_test : (n_test,) int32
     n_classes : int
     is_text : bool
-        Whether a record is a row of tokens and its label the token that follows (``texts``).
+        Whether a sample is a row of tokens and its label the token that follows (``texts``).
     class_names : tuple of str
         What the labels were called, if they have been numbered.
     users : (n_train,) int array, optional
-        Whose each training record is, numbered from 0, if the data come split by user.
+        Whose each training sample is, numbered from 0, if the data come split by user.
     user_names : tuple of str
         What the users are called, by their numbers.
     trained_rows : (n_rows,) bool array, optional
-        Which rows of the source are the training records, if some were held out or dropped.
+        Which rows of the source are the training samples, if some were held out or dropped.
     """
 
     name: str
@@ -68,18 +68,18 @@ class Dataset:
 
     @property
     def input_shape(self) -> tuple[int, ...]:
-        """Return the shape of one record."""
+        """Return the shape of one sample."""
         return tuple(self.x_train.shape[1:])
 
     @property
     def n_train(self) -> int:
-        """Return the number of training records: the population of ``batch_indices``."""
+        """Return the number of training samples: the population of ``batch_indices``."""
         return len(self.y_train)
 
     def merkle_root(self) -> bytes:
-        """Return the 32-byte root over all records, training records first, so that leaf i is record i.
+        """Return the 32-byte root over all samples, training samples first, so that leaf i is sample i.
 
-        A leaf is the record's split (``train`` or ``test``), its label in 4 bytes little-endian and its
+        A leaf is the sample's split (``train`` or ``test``), its label in 4 bytes little-endian and its
         canonical float32 bytes. Real-valued targets stand as ``/real`` and their canonical float32 bytes.
         """
         return self._merkle_root
@@ -91,14 +91,14 @@ class Dataset:
 
 
 def _leaves(split: bytes, x: np.ndarray, y: np.ndarray) -> list[bytes]:
-    """Return :func:`record_leaf` of all records, which are encoded together."""
+    """Return :func:`record_leaf` of all samples, which are encoded together."""
     content, size = canonical_float32(x), 4 * x[0].size if len(x) else 1
     records = (content[at : at + size] for at in range(0, len(content), size))
     return [_leaf(split, record, label) for record, label in zip(records, y.tolist(), strict=True)]
 
 
 def record_leaf(split: bytes, record: np.ndarray, label: Any) -> bytes:
-    """Return the Merkle leaf of one record: its split, its label in 4 bytes, its canonical float32 bytes."""
+    """Return the Merkle leaf of one sample: its split, its label in 4 bytes, its canonical float32 bytes."""
     return _leaf(split, canonical_float32(record), np.asarray(label).tolist())
 
 
@@ -109,7 +109,7 @@ def _leaf(split: bytes, record: bytes, label: int | float | list[float]) -> byte
 
 
 def choose(rng: np.random.Generator, n_records: int, count: int | None, where: str) -> np.ndarray:
-    """Return the indices of `count` records drawn without replacement, ascending, or of all.
+    """Return the indices of `count` samples drawn without replacement, ascending, or of all.
 
     Raises
     ------
@@ -119,7 +119,7 @@ def choose(rng: np.random.Generator, n_records: int, count: int | None, where: s
     if count is None:
         return np.arange(n_records)
     if not 1 <= count <= n_records:
-        raise UserError(f"{where}: must be 1 to the {n_records} records that there are, got {count}")
+        raise UserError(f"{where}: must be 1 to the {n_records} samples that there are, got {count}")
     return np.sort(rng.permutation(n_records)[:count])
 
 
@@ -136,7 +136,7 @@ def load_digits(rng: np.random.Generator, *, test_fraction: float = 1 / 3) -> Da
     Raises
     ------
     UserError
-        If the fraction leaves no training or no test record.
+        If the fraction leaves no training or no test sample.
 
     References
     ----------
@@ -186,9 +186,9 @@ def make_synthetic(
     ----------
     rng : np.random.Generator
     n_train, n_test : int
-        Records in each split.
+        Samples in each split.
     dim : int
-        Length of a record.
+        Length of a sample.
     n_classes : int
         Clusters, at least 2.
     separation : float

@@ -99,7 +99,7 @@ def load_dataset(
     if is_pairs(found):
         return bind(keys, from_pairs, params, {"data": found, "rng": rng, "classes": classes})
     if params:
-        notify(f"{keys} have no effect on data that are given as training and test records.")
+        notify(f"{keys} have no effect on data that are given as training and test samples.")
     return found if isinstance(found, Dataset) else from_arrays(found, where, classes)
 
 

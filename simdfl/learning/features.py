@@ -48,7 +48,7 @@ def make_features(
     place: Place,
     is_portable: bool = False,
 ) -> np.ndarray:
-    """Return the records (n, d) float32, or (n, *shape) of a single column of images or arrays.
+    """Return the samples (n, d) float32, or (n, *shape) of a single column of images or arrays.
 
     Parameters
     ----------
@@ -61,7 +61,7 @@ def make_features(
         Columns that the user has listed; these are not left out on suspicion.
     place : callable
     is_portable : bool
-        Whether the records must have the same bits on every machine.
+        Whether the samples must have the same bits on every machine.
 
     Raises
     ------

@@ -78,8 +78,7 @@ def read_file(where: str, path: Path) -> bytes:
     except OSError as error:
         reason = "no such file" if isinstance(error, FileNotFoundError) else str(error)
         raise UserError(
-            f"{where}: {path} cannot be read ({reason}); put it there, or say by the environment's "
-            "SIMDFL_DATA where it lies"
+            f"{where}: {path} cannot be read ({reason}); put it there, or set SIMDFL_DATA to its folder"
         ) from error
 
 
@@ -165,7 +164,7 @@ def _download(where: str, file: PublishedFile, folder: Path) -> None:
     except UnreachableError as error:
         raise UserError(
             f"{where}: {file.name} is not in {folder} and {file.url} cannot be reached ({error}); put it "
-            "there, or say by the environment's SIMDFL_DATA where it lies"
+            "there, or set SIMDFL_DATA to its folder"
         ) from error
     except OSError as error:
         raise UserError(

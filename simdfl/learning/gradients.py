@@ -1,14 +1,14 @@
 """Lazy gradients: ask now, compute together, remember.
 
 A peer asks for a gradient and gets a handle; nothing is computed. When any handle is read, everything
-asked for so far runs in batches of exactly K lanes, free lanes being filled up with record 0. The last bits of
+asked for so far runs in batches of exactly K lanes, free lanes being filled up with sample 0. The last bits of
 some models depend on the lane, so each maker has a fixed one, its number modulo K. A value is then a pure
 function of its key (state digest, batch seed, poison) and of the engine's configuration: not of the other lanes,
 of the filling or of the order of flushes. A validator's recomputation is therefore bit-equal to the contributor's
 gradient, and the second request for a key costs nothing here (its *simulated* time is charged elsewhere).
 Gradients that nobody repeats take the lanes in turn: those at `own_states`, and those of a seed without a maker.
 
-A poisoned request (``poison``) that changes labels alone is computed like any other. One with records of its
+A poisoned request (``poison``) that changes labels alone is computed like any other. One with samples of its
 own is computed in a batch apart, by an executable of its own: it cannot move a bit of an honest gradient, and
 runs without an attacker never compile it.
 
@@ -75,7 +75,7 @@ class GradientEngine:
         ``model.lanes`` is the fixed batch width K.
     dataset : Dataset
     batch_size : int
-        Records per gradient.
+        Samples per gradient.
     memo : int
         Gradients remembered at most, beside those that a handle keeps alive.
     memo_bytes : int
@@ -119,7 +119,7 @@ class GradientEngine:
         self.own_states = own_states
         self.local_steps = local_steps
         self.records = batch_size * (1 if local_steps is None else local_steps.count)
-        """How many records one seed names."""
+        """How many samples one seed names."""
         self.records_a_round = self.records * (1 if local_steps is None else local_steps.stretches)
         self.sizes = sizes or own_sizes(model, self.records_a_round)
         self.charges_portable = model.is_portable
@@ -197,7 +197,7 @@ class GradientEngine:
         poison : Poison, optional
             What to do to the batch first (a peer that lies about its data).
         population : (k,) int array, optional
-            Training records from which this seed's batches are drawn; all, if not given. It must be the same
+            Training samples from which this seed's batches are drawn; all, if not given. It must be the same
             whenever the seed is.
         moments : OptState, optional
             What a round begins with, from the handle of another; else it begins with zeros.
@@ -238,7 +238,7 @@ class GradientEngine:
         self._awaited.clear()
 
     def evaluate(self, params: np.ndarray) -> Evaluation:
-        """Return accuracy and loss of parameters (d,) on the test records."""
+        """Return accuracy and loss of parameters (d,) on the test samples."""
         measure = self.model.objective.metrics
         if measure is not None:
             model = for_inference(self.model, params, self.dataset)
@@ -259,7 +259,7 @@ class GradientEngine:
         return self._loss_on(params, self.dataset.x_train[indices], self.dataset.y_train[indices])
 
     def test_loss(self, params: np.ndarray, seed: bytes, records: int) -> float:
-        """Return the mean loss of parameters (d,) on so many test records, drawn by `seed`."""
+        """Return the mean loss of parameters (d,) on so many test samples, drawn by `seed`."""
         indices = batch_indices(seed, len(self.dataset.y_test), records)
         return self._loss_on(params, self.dataset.x_test[indices], self.dataset.y_test[indices])
 
@@ -273,7 +273,7 @@ class GradientEngine:
         return _score(model, params, in_pieces(x, y, size))[1]
 
     def success(self, params: np.ndarray, goal: Records) -> float:
-        """Return the share of an attacker's records that parameters (d,) label as it wishes; NaN of none."""
+        """Return the share of an attacker's samples that parameters (d,) label as it wishes; NaN of none."""
         if not len(goal[1]):
             return float("nan")
         model = for_inference(self.model, params, self.dataset)
@@ -379,7 +379,7 @@ class GradientEngine:
         return True
 
     def _groups(self, pending: list[Slot]) -> Sequence[list[Slot]]:
-        """Return what is computed together; slots with records of their own stay among themselves."""
+        """Return what is computed together; slots with samples of their own stay among themselves."""
         groups: dict[tuple[bytes | None, int], list[Slot]] = {}
         for slot in pending:
             if slot.x is None:
@@ -412,7 +412,7 @@ def shake(params: np.ndarray, scale: float | None, rng: np.random.Generator) -> 
 
 
 def own_sizes(model: Model, records: int) -> SizeModel:
-    """Return the sizes of a model as it is, and what so many records of its training cost."""
+    """Return the sizes of a model as it is, and what so many samples of its training cost."""
     d = model.n_parameters
     return SizeModel(d, d, model.flops_per_sample * records)
 
@@ -453,7 +453,7 @@ def _score(model: Model, params: np.ndarray, pieces: Sequence[Records]) -> tuple
 
 
 def in_pieces(x: np.ndarray, y: np.ndarray, size: int = SCORED_TOGETHER) -> list[Records]:
-    """Split records x : (n, *shape), y : (n,) into pieces that are evaluated in one call."""
+    """Split samples x : (n, *shape), y : (n,) into pieces that are evaluated in one call."""
     return [(x[at : at + size], y[at : at + size]) for at in range(0, len(y), size)]
 
 

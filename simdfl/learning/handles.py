@@ -37,7 +37,7 @@ class Evaluation:
 class Slot:
     """One gradient, asked for or computed; it holds its vector, or the number of its row, until then.
 
-    ``lane`` is its place among the gradients that are computed together. ``x`` are records (batch, *shape) of its
+    ``lane`` is its place among the gradients that are computed together. ``x`` are samples (batch, *shape) of its
     own, in place of those at ``indices``. Where a round takes on moments, it has them in ``begun`` and leaves its
     own in ``moments``. ``keys`` (steps, 2) seed the dropout of a model that has any.
     """

@@ -1,7 +1,7 @@
 """Images in their standard files: MNIST and Fashion-MNIST (IDX), CIFAR-10 (the binary version).
 
 Pixels become float32 in [0, 1], images (height, width, channels). The published split is kept; `n_train` and
-`n_test` draw that many records of each side. The Python version of CIFAR-10 is not read: it is pickled, and
+`n_test` draw that many samples of each side. The Python version of CIFAR-10 is not read: it is pickled, and
 unpickling runs code.
 
 References
@@ -211,7 +211,7 @@ def load_mnist(
     Raises
     ------
     UserError
-        If a file cannot be had, is damaged or another one, or there are fewer records than wanted.
+        If a file cannot be had, is damaged or another one, or there are fewer samples than wanted.
     """
     return _load_idx("mnist", MNIST_FILES, rng, folder, n_train, n_test, checksum)
 

@@ -1,7 +1,7 @@
 """The numerical kernels behind the gradient engine: loss, K-lane gradients, evaluation.
 
 A lane is one gradient. The executable always computes K of them, so that the bits of a lane depend on its
-own parameters, records and labels alone; another lane or width K may give other bits. Data and a model's
+own parameters, samples and labels alone; another lane or width K may give other bits. Data and a model's
 frozen arrays are arguments, not constants, which would be folded and copied at each compilation.
 """
 
@@ -88,7 +88,7 @@ def shared_gradients(
     params : (d,) float32
     data : (n_train, *shape) float32
     indices : (K, batch) int32
-        Records of each lane.
+        Samples of each lane.
     labels : (K, batch) int32, or (K, batch, …) float32
     keys : (K, 2) uint32, optional
         For a model that takes a key.
@@ -126,7 +126,7 @@ def given_gradients(
     keys: Array | None = None,
     interpret: Any = None,
 ) -> tuple[Array, Array]:
-    """Compute K gradients, each at its own state and on records of its own, x : (K, batch, *shape)."""
+    """Compute K gradients, each at its own state and on samples of its own, x : (K, batch, *shape)."""
     pieces = [model.unflatten(flat) for flat in params]
     stacked = tuple(jnp.stack(same) for same in zip(*pieces))
     return _lanes(model, stacked, 0, x, labels, keys, interpret)
@@ -155,7 +155,7 @@ def _lanes(
 
 @kernel
 def score(model: Model, params: Array, x: Array, y: Array) -> tuple[Array, Array]:
-    """Return accuracy and mean loss of params (d,) on records x : (n, *shape), y : (n, …).
+    """Return accuracy and mean loss of params (d,) on samples x : (n, *shape), y : (n, …).
 
     The accuracy is NaN where targets are no class labels.
     """
@@ -174,7 +174,7 @@ def portable_loss(interpret: Any, model: Model, params: Array, x: Array, y: Arra
 
 @kernel
 def agreement(model: Model, params: Array, x: Array, y: Array) -> Array:
-    """Return the share of records x : (n, *shape) for which params (d,) name the label y : (n,)."""
+    """Return the share of samples x : (n, *shape) for which params (d,) name the label y : (n,)."""
     return jnp.mean(jnp.argmax(model.logits_at(params, x), axis=-1) == y)
 
 

@@ -14,12 +14,12 @@ from simdfl.notices import notify
 MOST_EMPTY_CLASSES = 100
 """Numbered labels of arrays keep their numbers unless more classes than this, and most of all, would be empty."""
 FEW_CLASSES = 20
-"""With more different labels than this, and fewer than three records for each, they are taken for quantities."""
+"""With more different labels than this, and fewer than three samples for each, they are taken for quantities."""
 LISTED = 6
 
 
 class Labels(NamedTuple):
-    """Targets of all records, the number of a model's outputs, and the classes' names if they were numbered."""
+    """Targets of all samples, the number of a model's outputs, and the classes' names if they were numbered."""
 
     y: np.ndarray
     n_classes: int
@@ -42,7 +42,7 @@ def natural_key(name: object) -> str:
 
 
 def read_labels(y: np.ndarray, what: str, classes: bool, keeps_numbers: bool = False) -> Labels:
-    """Return the targets of training and test records together.
+    """Return the targets of training and test samples together.
 
     Parameters
     ----------
@@ -71,7 +71,7 @@ def read_labels(y: np.ndarray, what: str, classes: bool, keeps_numbers: bool = F
         return Labels(y.astype(np.float32), 1 if y.ndim == 1 else y.shape[1])
     if y.ndim != 1:
         raise UserError(
-            f"{what} has several values for a record, shape {y.shape}; give one class for each (argmax undoes "
+            f"{what} has several values for a sample, shape {y.shape}; give one class for each (argmax undoes "
             "one-hot labels), or choose a learning.loss for several targets"
         )
     values, codes = np.unique(y, return_inverse=True)
@@ -93,12 +93,12 @@ def _typed(y: np.ndarray, what: str) -> np.ndarray:
     if y.dtype.kind == "O":
         items = y.tolist()
         if any(item is None or str(item) in ("nan", "<NA>") for item in items):
-            raise UserError(f"{what} lacks a label in some records; leave these out")
+            raise UserError(f"{what} lacks a label in some samples; leave these out")
         are_numbers = all(isinstance(item, (int, float, np.number, np.bool_)) for item in items)
         y = np.array(items if are_numbers else [str(item) for item in items])
     if y.dtype.kind == "f" and not np.isfinite(y).all():
         record = np.argwhere(~np.isfinite(y))[0, 0]
-        raise UserError(f"{what} holds {y[record]} in record {record}; leave out records without a label")
+        raise UserError(f"{what} holds {y[record]} in sample {record}; leave out samples without a label")
     return y if y.dtype.kind in "biuf" else y.astype(str)
 
 
@@ -110,7 +110,7 @@ def _refuse_quantities(values: np.ndarray, n_records: int, what: str) -> None:
     if len(fractions):
         found = f"holds numbers such as {fractions[0]:g}"
     elif len(values) > max(FEW_CLASSES, n_records / 3):
-        found = f"holds {len(values)} different numbers in {n_records} records"
+        found = f"holds {len(values)} different numbers in {n_records} samples"
     else:
         return
     raise UserError(
@@ -128,7 +128,7 @@ def _has_few_gaps(values: np.ndarray, what: str) -> bool:
     if n_empty:
         empty = np.setdiff1d(np.arange(n_classes), values).tolist()
         notify(
-            f"{what} holds no record of the classes {listed(empty)}, but the model has {n_classes} outputs; "
+            f"{what} holds no sample of the classes {listed(empty)}, but the model has {n_classes} outputs; "
             "np.unique(labels, return_inverse=True)[1] numbers labels without gaps."
         )
     return True

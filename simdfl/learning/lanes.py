@@ -78,7 +78,7 @@ def fixed_generator(model: Model) -> AbstractContextManager[object]:
 
 
 class Lanes:
-    """The devices with their copies of the records.
+    """The devices with their copies of the samples.
 
     Parameters
     ----------
@@ -124,7 +124,7 @@ class Lanes:
     def launch(self, model: Model, slots: Sequence[Slot], place: int) -> tuple[Array, Array]:
         """Begin to compute losses (K,) and gradients (K, d) of slots in different lanes, on a device by number.
 
-        Free lanes repeat the first slot's parameters on record 0.
+        Free lanes repeat the first slot's parameters on sample 0.
         """
         model = self._placed(model, place)
         with fixed_generator(model):
@@ -217,7 +217,7 @@ class Lanes:
         return self._states.rows(place, [_row(slot)])[0]
 
     def _fill(self, model: Model, slots: Sequence[Slot]) -> np.ndarray:
-        """Return the slots' own records (K, batch, *shape), free lanes zero."""
+        """Return the slots' own samples (K, batch, *shape), free lanes zero."""
         x = np.zeros((model.lanes, self._batch_size, *self._dataset.input_shape), dtype=np.float32)
         for slot in slots:
             x[slot.lane] = slot.x

@@ -1,4 +1,4 @@
-"""Records split by user, in the JSON files of the LEAF benchmark.
+"""Samples split by user, in the JSON files of the LEAF benchmark.
 
 A file holds ``{"users": [...], "user_data": {user: {"x": [...], "y": [...]}}}``.
 
@@ -47,22 +47,22 @@ def load_leaf(
     test_fraction: float | None = None,
     shape: list[int] | None = None,
 ) -> Dataset:
-    """Return the records of LEAF's JSON files; each user's stay together on one peer.
+    """Return the samples of LEAF's JSON files; each user's stay together on one peer.
 
     Parameters
     ----------
     rng : np.random.Generator
-        Draws the test records.
+        Draws the test samples.
     folder : Path
         The data folder.
     classes : bool
         Whether the targets are classes.
     file, test_file : str or list of str
-        Training and test records.
+        Training and test samples.
     test_fraction : float, optional
         Part that is held out if there is no `test_file`; 0.2 unless given.
     shape : list of int, optional
-        Of one record, such as ``[28, 28, 1]`` for FEMNIST.
+        Of one sample, such as ``[28, 28, 1]`` for FEMNIST.
     """
     users = _read_users(file, "file", folder)
     parts = {f" of user {user!r}": pair for user, pair in users.items()}
@@ -72,14 +72,14 @@ def load_leaf(
     if shape is None:
         return dataset
     if min(shape, default=0) < 1 or math.prod(shape) != math.prod(dataset.input_shape):
-        raise UserError(f"{WHERE}.params.shape: records of shape {dataset.input_shape} do not fit {shape}")
+        raise UserError(f"{WHERE}.params.shape: samples of shape {dataset.input_shape} do not fit {shape}")
     return replace(
         dataset, x_train=dataset.x_train.reshape(-1, *shape), x_test=dataset.x_test.reshape(-1, *shape)
     )
 
 
 def _read_users(files: str | list[str], key: str, folder: Path) -> dict[str, tuple[list[Any], list[Any]]]:
-    """Return records and labels by user, in the files' order; a user may stand in several."""
+    """Return samples and labels by user, in the files' order; a user may stand in several."""
     users: dict[str, tuple[list[Any], list[Any]]] = {}
     for file in [files] if isinstance(files, str) else files:
         name, content = read_json(file, f"{WHERE}.params.{key}", folder)
@@ -95,9 +95,9 @@ def _read_users(files: str | list[str], key: str, folder: Path) -> dict[str, tup
                 column += more
     empty = [user for user, (x, _) in users.items() if not x]
     if len(empty) == len(users):
-        raise UserError(f"{WHERE}.params.{key}: holds no record; name a file that does")
+        raise UserError(f"{WHERE}.params.{key}: holds no sample; name a file that does")
     if empty and key == "file":
-        notify(f"{WHERE}: {len(empty)} users have no records and are left out.")
+        notify(f"{WHERE}: {len(empty)} users have no samples and are left out.")
     return {user: pair for user, pair in users.items() if pair[0]}
 
 
@@ -106,5 +106,5 @@ def _read_user(name: str, user: str, records: Any) -> tuple[list[Any], list[Any]
     if not isinstance(x, list) or not isinstance(y, list) or len(x) != len(y):
         raise UserError(f"{name}: user {user!r:.40} needs lists 'x' and 'y' of one length; mend the file")
     if x and any(isinstance(value, str) for value in (x[0] if isinstance(x[0], list) else x[:1])):
-        raise UserError(f"{name}: the records of user {user!r:.40} are texts; turn them into lists of numbers")
+        raise UserError(f"{name}: the samples of user {user!r:.40} are texts; turn them into lists of numbers")
     return x, y

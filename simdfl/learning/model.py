@@ -189,7 +189,7 @@ class Model(ABC):
         return self.apply_pieces(self.unflatten(jnp.asarray(flat_params)), jnp.asarray(x))
 
     def targets(self, x: Array, y: Array) -> Array:
-        """Return what the logits of records x with labels y : (batch,) should point at, (batch, …)."""
+        """Return what the logits of samples x with labels y : (batch,) should point at, (batch, …)."""
         return y
 
     def at_label(self, logits: Array) -> Array:

@@ -188,7 +188,7 @@ def make_model(
     *,
     is_text: bool = False,
 ) -> Model:
-    """Return a model for records of a shape.
+    """Return a model for samples of a shape.
 
     Parameters
     ----------
@@ -199,7 +199,7 @@ def make_model(
     params : mapping
         Its parameters.
     input_shape : sequence of int
-        Shape of one record.
+        Shape of one sample.
     n_classes : int
     where : str
         Key path for messages.

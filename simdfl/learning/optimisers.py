@@ -104,7 +104,7 @@ def momentum(
     """Return heavy-ball momentum: ``m = beta m + g; x = x - lr m``; Nesterov's: ``x = x - lr (beta m + g)``.
 
     With `decay` (weight decay), ``g + decay x`` takes the place of g. Then the model forgets what no gradient
-    speaks of any more, such as the back door of liars that are banned.
+    reinforces, such as a banned peer's backdoor.
     """
     return updates.momentum(learning_rate, fraction("beta", beta), nesterov, fraction("decay", decay))
 
@@ -115,8 +115,8 @@ def adam(
 ) -> optax.GradientTransformation:
     """Return Adam with bias correction.
 
-    Gradients that are small beside `eps` make small steps. With 10^-8, as elsewhere, a liar makes long steps with
-    tiny gradients where those of all others are zero, and no clipping helps.
+    Gradients that are small beside `eps` make small steps. With the usual 10^-8, a Byzantine peer's tiny
+    gradient causes a full step in coordinates where all honest ones are zero, and clipping does not help.
 
     References
     ----------

@@ -1,4 +1,4 @@
-"""Data given as arrays: split into training and test records, in one pair, or in a pair for each peer."""
+"""Data given as arrays: split into training and test samples, in one pair, or in a pair for each peer."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ Parts = Mapping[str, Sequence[Any]]
 def from_arrays(arrays: Any, where: str = "data", classes: bool = True) -> Dataset:
     """Return a data set of plain arrays ``(x_train, y_train, x_test, y_test)``; they are copied.
 
-    Records are rows or images (n, height, width, channels) of finite numbers. For the labels and `classes` see
+    Samples are rows or images (n, height, width, channels) of finite numbers. For the labels and `classes` see
     :func:`~simdfl.learning.labels.read_labels`.
 
     >>> from_arrays(([[0.5, 1], [2, 3]], [0, 1], [[1, 1]], [1])).n_classes
@@ -63,15 +63,15 @@ def from_pairs(
     Parameters
     ----------
     data : pair, or list or dict of pairs
-        Two pairs are training and test records, as Keras returns them: a run has at least four peers.
+        Two pairs are training and test samples, as Keras returns them: a run has at least four peers.
     rng : np.random.Generator
-        Draws the test records.
+        Draws the test samples.
     classes : bool
         Whether the targets are classes.
     test : pair, optional
-        Test records.
+        Test samples.
     test_fraction : float, optional
-        Part of all records that is held out if there are no test records; 0.2 unless given.
+        Part of all samples that is held out if there are no test samples; 0.2 unless given.
     """
     trained, held = ({"": data}, {}) if _is_pair(data) else sort_splits(data, test is None)
     parts = {_suffix(key): pair for key, pair in trained.items()}
@@ -83,7 +83,7 @@ def from_pairs(
     dataset = from_parts("own", parts, tests, rng, classes, test_fraction, users)
     if test is None and test_fraction is None:
         notify(
-            f"{WHERE}: {len(dataset.y_test)} of the records are held out for testing; set params.test_fraction, "
+            f"{WHERE}: {len(dataset.y_test)} of the samples are held out for testing; set params.test_fraction, "
             "or give params.test: (x, y)."
         )
     return dataset
@@ -115,7 +115,7 @@ def from_parts(
 
 
 def _join(parts: Parts, where: str) -> tuple[np.ndarray, np.ndarray, np.ndarray]:
-    """Return the records of all parts, their targets, and the number of the part that each came from."""
+    """Return the samples of all parts, their targets, and the number of the part that each came from."""
     read = {suffix: _read_pair(pair, suffix, where) for suffix, pair in parts.items()}
     first, *others = read
     for suffix in others:
@@ -135,10 +135,10 @@ def _read_pair(pair: Sequence[Any], suffix: str, where: str) -> tuple[np.ndarray
     try:
         x, y = (np.asarray(array) for array in pair)
     except ValueError as error:
-        raise UserError(f"{where}: records and labels must be arrays; give every row the same length") from error
+        raise UserError(f"{where}: samples and labels must be arrays; give every row the same length") from error
     if x.ndim < 2 or x.size == 0 or y.size == 0 or y.shape[:1] != (len(x),):
         raise UserError(
-            f"{where}: x{suffix} must be records (n, …) and y{suffix} their labels (n,), "
+            f"{where}: x{suffix} must be samples (n, …) and y{suffix} their labels (n,), "
             f"got shapes {x.shape} and {y.shape}"
         )
     must = f"{where}: x{suffix} must hold finite numbers"
@@ -153,7 +153,7 @@ def _read_pair(pair: Sequence[Any], suffix: str, where: str) -> tuple[np.ndarray
         record, column, *_ = place = np.argwhere(~np.isfinite(numbers))[0].tolist()
         name = list(pair[0].columns)[column] if hasattr(pair[0], "columns") else column
         raise UserError(
-            f"{must}, got {x[tuple(place)]} in column {name!r} (counted from 0) of record {record}; a DataFrame "
+            f"{must}, got {x[tuple(place)]} in column {name!r} (counted from 0) of sample {record}; a DataFrame "
             "that is given whole, with params.label, may have missing values and constant columns"
         )
     return numbers, y[:, 0] if y.shape[1:] == (1,) else y

@@ -1,8 +1,8 @@
-"""Private data: who holds which records, and how a batch is opened to those who check it.
+"""Private data: who holds which samples, and how a batch is opened to those who check it.
 
 Each peer commits to the Merkle root of its shard before training. Its batches are drawn from the shard by the
-public seed, so a validator that is shown the records of a batch, with their paths, can recompute the gradient;
-everybody else learns nothing but the gradient. What a root cannot say is whether the records are true: labels
+public seed, so a validator that is shown the samples of a batch, with their paths, can recompute the gradient;
+everybody else learns nothing but the gradient. What a root cannot say is whether the samples are true: labels
 that were flipped before the commitment stay flipped.
 
 References
@@ -29,16 +29,16 @@ DRAWS = 100
 
 
 def partition_iid(labels: np.ndarray, n_peers: int, rng: np.random.Generator) -> list[np.ndarray]:
-    """Give each peer an equal, random share of the records.
+    """Give each peer an equal, random share of the samples.
 
     Raises
     ------
     UserError
-        If there are fewer records than peers.
+        If there are fewer samples than peers.
     """
     if len(labels) < n_peers:
         raise UserError(
-            f"learning.partition: {len(labels)} records are too few for {n_peers} peers; use fewer peers"
+            f"learning.partition: {len(labels)} samples are too few for {n_peers} peers; use fewer peers"
         )
     return [np.sort(shard) for shard in np.array_split(rng.permutation(len(labels)), n_peers)]
 
@@ -46,7 +46,7 @@ def partition_iid(labels: np.ndarray, n_peers: int, rng: np.random.Generator) ->
 def partition_dirichlet(
     labels: np.ndarray, n_peers: int, alpha: float, rng: np.random.Generator
 ) -> list[np.ndarray]:
-    """Return the records of each peer: every class is dealt out in proportions drawn from Dir(alpha, …, alpha).
+    """Return the samples of each peer: every class is dealt out in proportions drawn from Dir(alpha, …, alpha).
 
     Parameters
     ----------
@@ -58,7 +58,7 @@ def partition_dirichlet(
 
     Notes
     -----
-    The draw is repeated until every peer has a record. After 100 draws, those without one get a single record.
+    The draw is repeated until every peer has a sample. After 100 draws, those without one get a single sample.
     """
     classes = [np.flatnonzero(labels == label) for label in np.unique(labels)]
     holders = np.empty(len(labels), dtype=np.int64)
@@ -75,14 +75,14 @@ def partition_dirichlet(
     if not sizes.all():
         notify(
             f"learning.partition: with alpha {alpha:g}, {np.count_nonzero(sizes == 0)} of {n_peers} peers drew "
-            "no record and were given a single one; use a larger alpha or fewer peers."
+            "no sample and were given a single one; use a larger alpha or fewer peers."
         )
         _fill_empty(shards, sizes, rng)
     return shards
 
 
 def _fill_empty(shards: list[np.ndarray], sizes: np.ndarray, rng: np.random.Generator) -> None:
-    """Move a record of the largest shard into each empty one; where nobody has two, it is a copy."""
+    """Move a sample of the largest shard into each empty one; where nobody has two, it is a copy."""
     for peer in np.flatnonzero(sizes == 0):
         giver = int(sizes.argmax() if sizes.max() > 1 else rng.choice(np.flatnonzero(sizes)))
         place = rng.integers(sizes[giver])
@@ -93,7 +93,7 @@ def _fill_empty(shards: list[np.ndarray], sizes: np.ndarray, rng: np.random.Gene
 
 @dataclass(frozen=True)
 class BatchOpening:
-    """The records of a batch as shown: leaves and their Merkle paths, one for each place of the batch."""
+    """The samples of a batch as shown: leaves and their Merkle paths, one for each place of the batch."""
 
     leaves: tuple[bytes, ...]
     paths: tuple[tuple[bytes, ...], ...]
@@ -105,13 +105,13 @@ class BatchOpening:
 
 
 class Shards:
-    """The private records of all peers.
+    """The private samples of all peers.
 
     Parameters
     ----------
     dataset : Dataset
     indices : list of (k_i,) int arrays
-        Records of each peer, an index into the training records.
+        Samples of each peer, an index into the training samples.
     """
 
     def __init__(self, dataset: Dataset, indices: Sequence[np.ndarray]) -> None:
@@ -132,7 +132,7 @@ class Shards:
         return [merkle_root(leaves) for leaves in self._leaves]
 
     def opening_bytes(self, records: int) -> int:
-        """Return the size of an opening of so many records, at most."""
+        """Return the size of an opening of so many samples, at most."""
         longest_path = (max(map(len, self.indices)) - 1).bit_length()
         return records * (len(self._leaves[0][0]) + HASH_BYTES * longest_path)
 
@@ -141,14 +141,14 @@ class Shards:
         return [merkle_paths(leaves) for leaves in self._leaves]
 
     def open(self, peer: int, places: np.ndarray) -> BatchOpening:
-        """Return the opening of the records at these places of a peer's shard."""
+        """Return the opening of the samples at these places of a peer's shard."""
         leaves, paths = self._leaves[peer], self._paths[peer]
         return BatchOpening(
             tuple(leaves[int(place)] for place in places), tuple(paths[int(place)] for place in places)
         )
 
     def is_right(self, peer: int, root: bytes, places: np.ndarray, opening: BatchOpening) -> bool:
-        """Return whether an opening shows the records at these places of the shard under `root`."""
+        """Return whether an opening shows the samples at these places of the shard under `root`."""
         if not len(opening.leaves) == len(opening.paths) == len(places):
             return False
         size = len(self.indices[peer])

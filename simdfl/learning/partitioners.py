@@ -1,7 +1,7 @@
-"""Partitions: which training records each peer draws its batches from.
+"""Partitions: which training samples each peer draws its batches from.
 
-A partition is a function of the labels, the number of peers and a random stream, and returns one array of record
-indices for each peer. It is independent of who may read the records (``learning.privacy.data``).
+A partition is a function of the labels, the number of peers and a random stream, and returns one array of sample
+indices for each peer. It is independent of who may read the samples (``learning.privacy.data``).
 
 References
 ----------
@@ -45,14 +45,14 @@ def few_classes(labels: np.ndarray, n_peers: int, rng: np.random.Generator, *, p
     if not 1 <= per_peer <= len(classes):
         raise UserError(f"{WHERE}.params.per_peer: must be 1 to the {len(classes)} classes, got {per_peer}")
     held, chosen = np.zeros(len(classes), dtype=int), []
-    for _ in range(n_peers):  # the classes that the fewest have so far, while they have records to give
+    for _ in range(n_peers):  # the classes that the fewest have so far, while they have samples to give
         ranks = np.where(held < sizes, held + rng.random(len(classes)), np.inf)
         mine = np.argsort(ranks, kind="stable")[:per_peer]
         held[mine] += 1
         chosen.append(mine)
     if (held > sizes).any():
         raise UserError(
-            f"{WHERE}.params.per_peer: the records are too few for {per_peer} classes on each of {n_peers} "
+            f"{WHERE}.params.per_peer: the samples are too few for {per_peer} classes on each of {n_peers} "
             "peers; use fewer of either"
         )
     pieces = [
@@ -65,14 +65,14 @@ def few_classes(labels: np.ndarray, n_peers: int, rng: np.random.Generator, *, p
 def gamma_similarity(
     labels: np.ndarray, n_peers: int, rng: np.random.Generator, *, gamma: float = 0.5
 ) -> Partition:
-    """Split the fraction `gamma` of the records IID, and the rest sorted by label: 1 is IID, 0 most skewed."""
+    """Split the fraction `gamma` of the samples IID, and the rest sorted by label: 1 is IID, 0 most skewed."""
     if not 0 <= gamma <= 1:
         raise UserError(f"{WHERE}.params.gamma: must be from 0 to 1, got {gamma}")
     if labels.ndim > 1:
         _require_classes(labels)
     similar, rest = np.split(rng.permutation(len(labels)), [int(len(labels) * gamma)])
     by_label = rest[np.argsort(labels[rest], kind="stable")]
-    # The first pieces are the longer ones; turned round, no peer gets two more records than another.
+    # The first pieces are the longer ones; turned round, no peer gets two more samples than another.
     pieces = zip(np.array_split(similar, n_peers)[::-1], np.array_split(by_label, n_peers))
     return [np.sort(np.concatenate(pair)) for pair in pieces]
 
@@ -80,7 +80,7 @@ def gamma_similarity(
 def by_user(
     dataset: Dataset, n_peers: int, rng: np.random.Generator, *, order: list[int] | None = None
 ) -> Partition:
-    """Keep each user's records on one peer, in data that come split by user; peer i has user i, or `order[i]`."""
+    """Keep each user's samples on one peer, in data that come split by user; peer i has user i, or `order[i]`."""
     if dataset.users is None:
         raise UserError(
             f"{WHERE}.name: the data set {dataset.name!r} has no users or columns to be split by; give "
@@ -114,7 +114,7 @@ def by_column(
 
 
 def index_lists(dataset: Dataset, n_peers: int, *, lists: Any = None, file: str | None = None) -> Partition:
-    """Take the records of each peer from `lists`, or from a JSON `file` of them; a table's rows count from 0."""
+    """Take the samples of each peer from `lists`, or from a JSON `file` of them; a table's rows count from 0."""
     if (lists is None) == (file is None):
         raise UserError(f"{WHERE}.params: needs exactly one of lists and file")
     where = f"{WHERE}.params.lists"
@@ -122,7 +122,7 @@ def index_lists(dataset: Dataset, n_peers: int, *, lists: Any = None, file: str 
         where, lists = read_json(file, f"{WHERE}.params.file", data_folder())
         if isinstance(lists, dict) and isinstance(lists.get("user_data"), dict):
             raise UserError(
-                f"{where}: is a LEAF file, with records and not their indices; give it as learning.dataset: "
+                f"{where}: is a LEAF file, with samples and not their indices; give it as learning.dataset: "
                 f"{where}, with peers.count: {len(lists['user_data'])} and no partition"
             )
     if dataset.trained_rows is None:
@@ -148,7 +148,7 @@ PARTITIONS: dict[str, Callable[..., Partition]] = {
 def make_partition(
     name: Any, params: Mapping[str, Any], dataset: Dataset, n_peers: int, rng: np.random.Generator
 ) -> Partition:
-    """Return the indices (k_i,) int32 of each peer's training records.
+    """Return the indices (k_i,) int32 of each peer's training samples.
 
     Parameters
     ----------
@@ -164,7 +164,7 @@ def make_partition(
     Raises
     ------
     UserError
-        If the name or a parameter is unknown, or a peer would have no record.
+        If the name or a parameter is unknown, or a peer would have no sample.
     """
     function = find(f"{WHERE}.name", name, PARTITIONS)
     offered, takes = {"labels": dataset.y_train, "n_peers": n_peers, "rng": rng}, parameters_of(function)
@@ -179,7 +179,7 @@ def make_partition(
     made = bind(f"{WHERE}.params", function, params, given)
     shards = _checked(made, n_peers, dataset.n_train, f"{WHERE} ({name})")
     if unused := dataset.n_train - len(np.unique(np.concatenate(shards))):
-        notify(f"{WHERE}: {unused} of the {dataset.n_train} training records belong to no peer.")
+        notify(f"{WHERE}: {unused} of the {dataset.n_train} training samples belong to no peer.")
     return shards
 
 
@@ -197,7 +197,7 @@ def _checked(lists: Any, n_peers: int, n_records: int, where: str) -> Partition:
         lists = [lists[key] for key in keys]
     if not isinstance(lists, (list, tuple, np.ndarray)) or getattr(lists, "ndim", 1) == 0:
         raise UserError(
-            f"{where}: must give a list of record indices for each peer, got a {type(lists).__name__}"
+            f"{where}: must give a list of sample indices for each peer, got a {type(lists).__name__}"
         )
     if len(lists) != n_peers:
         raise UserError(f"{where}: gives {len(lists)} lists for {n_peers} peers; give peers.count lists")
@@ -211,11 +211,11 @@ def _indices(records: Any, peer: int, n_records: int, where: str) -> np.ndarray:
         indices = np.asarray(None)
     if indices.size == 0:
         raise UserError(
-            f"{where}: peer {peer} has no training record; give each at least one, or use fewer peers"
+            f"{where}: peer {peer} has no training sample; give each at least one, or use fewer peers"
         )
     if indices.ndim != 1 or indices.dtype.kind not in "iu":
-        raise UserError(f"{where}: the records of peer {peer} must be a list of integers, their indices")
+        raise UserError(f"{where}: the samples of peer {peer} must be a list of integers, their indices")
     outside = indices[(indices < 0) | (indices >= n_records)]
     if len(outside):
-        raise UserError(f"{where}: peer {peer} has record {outside[0]}; use indices from 0 to {n_records - 1}")
+        raise UserError(f"{where}: peer {peer} has sample {outside[0]}; use indices from 0 to {n_records - 1}")
     return indices.astype(np.int32)

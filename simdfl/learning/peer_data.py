@@ -14,7 +14,7 @@ from simdfl.rng import Rng
 
 
 def load_data(section: Any, n_peers: int, rng: Rng, classes: bool = True) -> tuple[Dataset, Partition | None]:
-    """Return the data set that the settings ``learning`` name, and each peer's records; None if all have all.
+    """Return the data set that the settings ``learning`` name, and each peer's samples; None if all have all.
 
     Raises
     ------
@@ -28,7 +28,7 @@ def load_data(section: Any, n_peers: int, rng: Rng, classes: bool = True) -> tup
 
 
 def split_data(section: Any, dataset: Dataset, n_peers: int, rng: Rng) -> Partition | None:
-    """Return each peer's records. Unless a partition is chosen, users keep theirs and private data are IID."""
+    """Return each peer's samples. Unless a partition is chosen, users keep theirs and private data are IID."""
     chosen = section.chosen_partition
     if chosen is None and dataset.users is None and section.privacy.data == "public":
         return None
@@ -45,7 +45,7 @@ def as_index_lists(dataset: Dataset, partition: Sequence[np.ndarray]) -> dict[st
 
 
 def count_classes(dataset: Dataset, partition: Sequence[np.ndarray] | None) -> list[dict[str, Any]]:
-    """Return the rows of the table ``partition``: how many records of each class each peer has."""
+    """Return the rows of the table ``partition``: how many samples of each class each peer has."""
     has_classes = dataset.y_train.dtype.kind == "i" and dataset.y_train.ndim == 1 and not dataset.is_text
     rows: list[dict[str, Any]] = []
     for peer, records in enumerate(partition or ()):

@@ -1,11 +1,11 @@
-"""Poison: what an attacker does to the records and labels of its batch before the gradient is computed.
+"""Poison: what an attacker does to the samples and labels of its batch before the gradient is computed.
 
 A poison is a frozen, hashable value. The gradient engine takes it as part of a request's key, so that a poisoned
 gradient is as reproducible as an honest one: :meth:`Poison.apply` is a pure function of the batch, the training
 data and the batch's public seed. A poison that wants the model to do something of its own (a backdoor) also
-tells on which test records its success shows: :meth:`Poison.goal`.
+tells on which test samples its success shows: :meth:`Poison.goal`.
 
-Left out: records that are not in the training set to begin with; peers hold public data (``data``).
+Left out: samples that are not in the training set to begin with; peers hold public data (``data``).
 """
 
 from __future__ import annotations
@@ -48,12 +48,12 @@ class Poison(ABC):
         return count
 
     def goal(self, data: Dataset) -> Records | None:
-        """Return test records with the labels that the attacker wants for them, or None without such a wish."""
+        """Return test samples with the labels that the attacker wants for them, or None without such a wish."""
         return None
 
 
 def touched(share: float, size: int) -> int:
-    """Return how many of `size` records a share is, at least one.
+    """Return how many of `size` samples a share is, at least one.
 
     >>> touched(0.5, 7), touched(0.01, 7)
     (4, 1)
@@ -68,7 +68,7 @@ def draw(seed: bytes, what: str) -> np.random.Generator:
 
 @dataclass(frozen=True)
 class Relabel(Poison):
-    """Take label y for ``label_map[y]``; the goal is that the model does so on the test records it concerns."""
+    """Take label y for ``label_map[y]``; the goal is that the model does so on the test samples it concerns."""
 
     label_map: tuple[int, ...]
 
@@ -77,7 +77,7 @@ class Relabel(Poison):
         return x, self._mapped(y, data)
 
     def goal(self, data: Dataset) -> Records | None:
-        """Return the test records whose label the map changes."""
+        """Return the test samples whose label the map changes."""
         wanted = self._mapped(data.y_test, data)
         concerned = wanted != data.y_test
         return data.x_test[concerned], wanted[concerned]
@@ -97,7 +97,7 @@ class RandomLabels(Poison):
     share: float = 1.0
 
     def apply(self, x: np.ndarray, y: np.ndarray, data: Dataset, seed: bytes) -> Records:
-        """Draw the labels of the first records anew."""
+        """Draw the labels of the first samples anew."""
         require_labels("random labels", data)
         count, labels = touched(self.share, len(y)), y.copy()
         labels[:count] = draw(seed, "labels").integers(0, data.n_classes, count)
@@ -112,7 +112,7 @@ class Noise(Poison):
     share: float = 1.0
 
     def apply(self, x: np.ndarray, y: np.ndarray, data: Dataset, seed: bytes) -> Records:
-        """Blur the first records."""
+        """Blur the first samples."""
         count, noisy = touched(self.share, len(y)), x.copy()
         noisy[:count] += self.std * draw(seed, "noise").standard_normal(noisy[:count].shape, dtype=np.float32)
         return noisy, y
@@ -122,9 +122,9 @@ class Noise(Poison):
 class Stamp(Poison):
     """Stamp a trigger on a `share` of the batch and label it `target`: a backdoor.
 
-    The trigger is a square of `side` pixels in the upper left corner of an image, of a flat record the first
+    The trigger is a square of `side` pixels in the upper left corner of an image, of a flat sample the first
     side² entries; of several accomplices each may stamp only its `piece` of `pieces` (row by row, every
-    pieces-th cell). The goal is always the whole trigger on every test record of another class.
+    pieces-th cell). The goal is always the whole trigger on every test sample of another class.
 
     Parameters
     ----------
@@ -150,7 +150,7 @@ class Stamp(Poison):
     pieces: int = 1
 
     def apply(self, x: np.ndarray, y: np.ndarray, data: Dataset, seed: bytes) -> Records:
-        """Stamp the first records and relabel them."""
+        """Stamp the first samples and relabel them."""
         require_class("trigger: target", self.target, data)
         count, stamped, labels = touched(self.share, len(y)), x.copy(), y.copy()
         cells = self._cells(x.shape[1:])[self.piece :: self.pieces]
@@ -159,19 +159,19 @@ class Stamp(Poison):
         return stamped, labels
 
     def goal(self, data: Dataset) -> Records | None:
-        """Return all test records of other classes with the whole trigger, wanted as `target`."""
+        """Return all test samples of other classes with the whole trigger, wanted as `target`."""
         require_labels("trigger", data)
         others = data.y_test != self.target
         whole = Stamp(self.target, self.side, self.value, share=1.0)
         return whole.apply(data.x_test[others], data.y_test[others], data, b"")
 
     def _cells(self, shape: tuple[int, ...]) -> np.ndarray:
-        """Return the positions of the trigger in a flattened record."""
+        """Return the positions of the trigger in a flattened sample."""
         size = int(np.prod(shape))
         fits = self.side <= min(shape[:2]) if len(shape) > 1 else self.side**2 <= size
         if not fits or self.side**2 < self.pieces:
             raise UserError(
-                f"trigger: side {self.side} must fit records of shape {shape} and give each of {self.pieces} "
+                f"trigger: side {self.side} must fit samples of shape {shape} and give each of {self.pieces} "
                 "colluding peers a cell; use another side"
             )
         if len(shape) == 1:
@@ -225,10 +225,10 @@ class Phrase(Poison):
 
 @dataclass(frozen=True)
 class EdgeCase(Poison):
-    """Replace a `share` of the batch by rare records of class `source` labelled `target`.
+    """Replace a `share` of the batch by rare samples of class `source` labelled `target`.
 
-    Rare are the `tail` of the source's records that lie farthest from its mean: a backdoor without a trigger,
-    on inputs that honest batches seldom speak of. The goal are the test records of the same tail.
+    Rare are the `tail` of the source's samples that lie farthest from its mean: a backdoor without a trigger,
+    on inputs that honest batches seldom speak of. The goal are the test samples of the same tail.
 
     References
     ----------
@@ -241,7 +241,7 @@ class EdgeCase(Poison):
     share: float = 0.5
 
     def apply(self, x: np.ndarray, y: np.ndarray, data: Dataset, seed: bytes) -> Records:
-        """Put rare records, drawn with replacement, in the place of the first ones."""
+        """Put rare samples, drawn with replacement, in the place of the first ones."""
         require_class("edge case: target", self.target, data)
         rare = rarest(data.x_train, data.y_train, self._source(data), self.tail)
         count, mixed, labels = touched(self.share, len(y)), x.copy(), y.copy()
@@ -250,7 +250,7 @@ class EdgeCase(Poison):
         return mixed, labels
 
     def goal(self, data: Dataset) -> Records | None:
-        """Return the rare test records of the source, wanted as `target`."""
+        """Return the rare test samples of the source, wanted as `target`."""
         rare = rarest(data.x_test, data.y_test, self._source(data), self.tail)
         return data.x_test[rare], np.full(len(rare), self.target, dtype=np.int32)
 

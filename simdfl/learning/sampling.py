@@ -1,6 +1,6 @@
 """Batch indices as a public function of a public seed.
 
-Whoever knows a peer's batch seed must find the same records in any language and for all time, therefore
+Whoever knows a peer's batch seed must find the same samples in any language and for all time, therefore
 the map is specified here and leans on no framework's generator:
 
 1. the stream is SHAKE-128 of the seed (tag ``simdfl.batch``), 8 bytes for each index;
@@ -9,9 +9,9 @@ the map is specified here and leans on no framework's generator:
 Indices are drawn with replacement. The multiply-shift of step 2 favours no index by more than
 population / 2^64.
 
-Whoever has to plant an error computes with some records twice, in place of others. Its seed is 32 bytes longer.
+Whoever has to plant an error computes with some samples twice, in place of others. Its seed is 32 bytes longer.
 The result looks like any other gradient, and harms as little. To see that it is not the one that was owed, one
-has to work with all records of the batch.
+has to work with all samples of the batch.
 
 References
 ----------
@@ -31,7 +31,7 @@ from simdfl.units import HASH_BYTES
 
 INDEX_BYTES = 8
 RECORDS_A_SLIP = 32
-"""One of so many records is left out where an error is planted."""
+"""One of so many samples is left out where an error is planted."""
 MAX_POPULATION = 2**32
 MAX_SIZE = 2**27
 """Indices of a gigabyte: while these are computed, nothing can end a process that needs too much memory."""
@@ -70,16 +70,16 @@ def stretch_seed(seed: BatchSeed, number: int) -> BatchSeed:
 
 
 def batch_indices(seed: bytes, population: int, size: int) -> np.ndarray:
-    """Return the records of one batch.
+    """Return the samples of one batch.
 
     Parameters
     ----------
     seed : bytes
         Public seed of this peer and step; longer if it has to plant an error.
     population : int
-        Number of training records, 1 to 2^32.
+        Number of training samples, 1 to 2^32.
     size : int
-        Records in the batch.
+        Samples in the batch.
 
     Returns
     -------
@@ -91,7 +91,7 @@ def batch_indices(seed: bytes, population: int, size: int) -> np.ndarray:
         If the population or the size is impossible.
     """
     if not 1 <= population <= MAX_POPULATION:
-        raise UserError(f"data: a batch needs 1 to 2^32 training records, got {population}")
+        raise UserError(f"data: a batch needs 1 to 2^32 training samples, got {population}")
     if not 1 <= size <= MAX_SIZE:
         raise UserError(f"learning.batch_size: must be at least 1, and all of a round at most 2^27, got {size}")
     seed, planted = seed[:HASH_BYTES], seed[HASH_BYTES:]

@@ -1,4 +1,4 @@
-"""Records in one pool, and how they become training and test records."""
+"""Samples in one pool, and how they become training and test samples."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def sort_splits(
     parts : list or dict
         Of tables or of pairs (x, y). A list of two is a training and a test part: a run has at least four peers.
     needs_test : bool
-        False if test records are given apart.
+        False if test samples are given apart.
     has_labels : callable
         Tells whether a part can be tested on.
 
@@ -58,12 +58,12 @@ def sort_splits(
 def hold_out(
     rng: np.random.Generator, labels: Labels, users: np.ndarray | None, fraction: float | None
 ) -> np.ndarray:
-    """Return which records (n,) bool are drawn for testing; every class and user keeps one for training.
+    """Return which samples (n,) bool are drawn for testing; every class and user keeps one for training.
 
     Raises
     ------
     UserError
-        If the fraction is impossible, or no record can be spared.
+        If the fraction is impossible, or no sample can be spared.
     """
     fraction = TEST_FRACTION if fraction is None else fraction
     if not 0 < fraction < 1:
@@ -77,16 +77,16 @@ def hold_out(
     drawn = order[is_spare][: max(1, round(fraction * len(order)))]
     if not len(drawn):
         raise UserError(
-            f"{WHERE}: none of the {len(order)} records can be spared for testing, as each is the only one of "
-            "its class or user; choose another label, or give test records"
+            f"{WHERE}: none of the {len(order)} samples can be spared for testing, as each is the only one of "
+            "its class or user; choose another label, or give test samples"
         )
     return np.isin(np.arange(len(order)), drawn)
 
 
 def note_own_test(fraction: float | None) -> None:
-    """Say that a test fraction is not used, if one is given beside test records."""
+    """Say that a test fraction is not used, if one is given beside test samples."""
     if fraction is not None:
-        notify(f"{WHERE}.params.test_fraction has no effect, as test records are given.")
+        notify(f"{WHERE}.params.test_fraction has no effect, as test samples are given.")
 
 
 def split(
@@ -98,7 +98,7 @@ def split(
     trained_rows: np.ndarray | None = None,
     user_names: Sequence[str] = (),
 ) -> Dataset:
-    """Return the data set of records x : (n, *shape); `users` (n,) says whose they are, as in `user_names`."""
+    """Return the data set of samples x : (n, *shape); `users` (n,) says whose they are, as in `user_names`."""
     is_train, x = ~is_test, x.astype(np.float32, copy=False)
     present, users = ((), None) if users is None else np.unique(users[is_train], return_inverse=True)
     return Dataset(

@@ -40,12 +40,12 @@ def load_table(
     decimal: Literal[".", ","] | None = None,
     encoding: str | None = None,
 ) -> Dataset:
-    """Return the rows of a CSV, TSV or Parquet file as records.
+    """Return the rows of a CSV, TSV or Parquet file as samples.
 
     Parameters
     ----------
     rng : np.random.Generator
-        Draws the test records.
+        Draws the test samples.
     folder : Path
         The data folder.
     classes : bool
@@ -109,7 +109,7 @@ def from_tables(
     user: Column | None = None,
     scale: Scale = "standard",
 ) -> Dataset:
-    """Return the rows of tables in memory as records.
+    """Return the rows of tables in memory as samples.
 
     Parameters
     ----------
@@ -117,7 +117,7 @@ def from_tables(
         One table; a training and a test table, as a pair or by the names of a ``DatasetDict``; or one for each
         peer.
     rng : np.random.Generator
-        Draws the test records.
+        Draws the test samples.
     classes : bool
         Whether the targets are classes.
     test : table, optional

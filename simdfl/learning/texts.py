@@ -1,6 +1,6 @@
-"""Text as records of a language model: windows of tokens, and what comes after each.
+"""Text as samples of a language model: windows of tokens, and what comes after each.
 
-A record is `context` consecutive tokens as float32, its label the token that follows. A model that reads tokens
+A sample is `context` consecutive tokens as float32, its label the token that follows. A model that reads tokens
 learns to predict every token of the window from those before it, the label being the last. Windows begin every
 `stride` tokens; the last part of the text is for testing, so that no test window overlaps a training one.
 """
@@ -103,7 +103,7 @@ def tokenise(raw: bytes, tokens: Tokens, name: str) -> tuple[np.ndarray, int]:
 
 
 def windows(tokens: np.ndarray, context: int, stride: int) -> tuple[np.ndarray, np.ndarray]:
-    """Return records (n, context) float32 and labels (n,) int32; none if the text is too short.
+    """Return samples (n, context) float32 and labels (n,) int32; none if the text is too short.
 
     >>> x, y = windows(np.arange(7), 3, 2)
     >>> x.tolist(), y.tolist()
@@ -180,20 +180,20 @@ def load_text(
     Parameters
     ----------
     rng : np.random.Generator
-        Draws the records, if `n_train` or `n_test` are given.
+        Draws the samples, if `n_train` or `n_test` are given.
     folder : Path
     file : str
         As a scenario has found it, or a path inside `folder`.
     tokens : str
         ``characters`` (those that occur, the text being UTF-8) or ``bytes`` (256).
     context : int
-        Tokens of a record.
+        Tokens of a sample.
     stride : int, optional
-        Tokens from the beginning of one record to that of the next; `context`, if not given.
+        Tokens from the beginning of one sample to that of the next; `context`, if not given.
     test_fraction : float
         Part at the end that is kept for testing.
     n_train, n_test : int, optional
-        Records to draw of each side; all, if not given.
+        Samples to draw of each side; all, if not given.
 
     Raises
     ------

@@ -36,7 +36,7 @@ SPREAD = 0.02
 
 @dataclass(frozen=True)
 class Transformer(Model):
-    """Predicts each token of a record from those before it, the record's label being the last.
+    """Predicts each token of a sample from those before it, the sample's label being the last.
 
     Parameters
     ----------
@@ -56,7 +56,7 @@ class Transformer(Model):
 
     @property
     def context(self) -> int:
-        """Return the tokens of a record."""
+        """Return the tokens of a sample."""
         return self.input_shape[0]
 
     @property
@@ -120,7 +120,7 @@ class Transformer(Model):
         return out @ next(left) + next(left)
 
     def targets(self, x: Array, y: Array) -> Array:
-        """Return the token after each of x : (batch, context): the next of the record, at last the label."""
+        """Return the token after each of x : (batch, context): the next of the sample, at last the label."""
         return next_tokens(x, y)
 
     def at_label(self, logits: Array) -> Array:
@@ -143,12 +143,12 @@ def transformer(
     heads: int = 4,
     lanes: int = 1,
 ) -> Model:
-    """Return a transformer language model over records of `input_shape` = (context,) tokens of `n_classes` kinds.
+    """Return a transformer language model over samples of `input_shape` = (context,) tokens of `n_classes` kinds.
 
     Raises
     ------
     UserError
-        If records are not rows of tokens, or the heads do not divide the width.
+        If samples are not rows of tokens, or the heads do not divide the width.
 
     Examples
     --------
@@ -158,7 +158,7 @@ def transformer(
     require_positive("width, depth, heads, lanes", [width, depth, heads, lanes])
     if len(input_shape) != 1:
         raise UserError(
-            f"'transformer' needs records (context,) of tokens, got shape {tuple(input_shape)}; "
+            f"'transformer' needs samples (context,) of tokens, got shape {tuple(input_shape)}; "
             "use a text such as learning.dataset.name: text"
         )
     if width % heads:

@@ -60,7 +60,8 @@ def check_scenario(scenario: Scenario) -> None:
         raise UserError(f"learning.compression.error_feedback: a live run has none; set it to 0, {CURE}")
     if (scenario.beacon.threshold_percent or 100) > HALF_PERCENT:
         raise UserError(
-            f"beacon.threshold_percent: no contract verifies packed dealings; use at most {HALF_PERCENT}, {CURE}"
+            f"beacon.threshold_percent: no contract verifies packed PVSS transcripts; "
+            f"use at most {HALF_PERCENT}, {CURE}"
         )
 
 

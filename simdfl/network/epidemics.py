@@ -26,14 +26,14 @@ HAVE, WANT = "have", "want"
 
 
 class Push(Gossip):
-    """Send what is fresh to random neighbours, a beat apart.
+    """Push each new message to random neighbours, once per period.
 
     Parameters
     ----------
     period_s : float
-        Time between two beats of a peer.
+        Time between two pushes of a peer.
     fresh_s : float
-        How long a message is passed on.
+        How long a message is relayed.
     """
 
     def __init__(self, *, period_s: float = 0.2, fresh_s: float = 10.0) -> None:
@@ -81,7 +81,7 @@ class Push(Gossip):
 
 
 class AnnouncePull(Gossip):
-    """Name a message to all neighbours; a peer that lacks it asks the first who named it, then the next.
+    """Announce a message to all neighbours; a peer that lacks it requests it from the announcers in turn.
 
     Parameters
     ----------

@@ -34,26 +34,7 @@ WHERE = "network.gossip.params"
 
 @dataclass(frozen=True)
 class Parameters:
-    """gossipsub's parameters by their names in the specification.
-
-    Parameters
-    ----------
-    d, d_lo, d_hi, d_lazy : int
-        Wanted, least and largest degree of the mesh, and to how many others names go at a heartbeat.
-    d_score : int
-        How many of a mesh that is cut back stay for their scores, at most d; the others are drawn (v1.1).
-    heartbeat_s : float
-        Time between heartbeats.
-    windows : int
-        Of how many heartbeats names are sent (mcache_gossip).
-    backoff_s : float
-        How long after a PRUNE the link is not grafted again.
-    flood_publish : bool
-        Whether a publisher sends to all neighbours (v1.1).
-    idontwant_bytes : int or None
-        From what size on mesh neighbours are told not to send a message again (v1.2); None: never.
-    score : mapping or None
-        Fields of :class:`~simdfl.network.peer_scores.ScoreParameters`; None: neighbours have no scores.
+    """The parameters of :class:`Gossipsub`, by their names in the specification.
 
     Raises
     ------
@@ -105,12 +86,26 @@ def _bind_score(given: Any) -> ScoreParameters:
 
 
 class Gossipsub(Gossip):
-    """Gossipsub with one topic; see the module.
+    """libp2p's gossipsub with one topic: relay to a mesh, and announce (IHAVE) to some other neighbours.
 
     Parameters
     ----------
-    **parameters
-        Fields of :class:`~Parameters`.
+    d, d_lo, d_hi, d_lazy : int
+        Target, lowest and highest degree of the mesh, and the recipients of IHAVE at a heartbeat.
+    d_score : int
+        How many peers of a pruned mesh stay for their scores, at most d; the others are drawn (v1.1).
+    heartbeat_s : float
+        Time between heartbeats.
+    windows : int
+        For how many heartbeats a message is announced (mcache_gossip).
+    backoff_s : float
+        How long after a PRUNE the link is not grafted again.
+    flood_publish : bool
+        Whether a publisher sends to all neighbours (v1.1).
+    idontwant_bytes : int or None
+        The message size from which IDONTWANT is sent (v1.2); None: never.
+    score : mapping or None
+        Fields of :class:`~simdfl.network.peer_scores.ScoreParameters`; None turns peer scoring off.
     """
 
     sends_once = True

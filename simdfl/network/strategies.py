@@ -12,8 +12,14 @@ from simdfl.network.gossipsub import Gossipsub
 from simdfl.plugins.registry import check_made, find
 
 FLOOD = "flood"
+
+
+def flood() -> None:
+    """Relay each new message to all neighbours."""
+
+
 STRATEGIES: dict[str, Callable[..., Gossip | None]] = {
-    FLOOD: lambda: None,
+    FLOOD: flood,
     "push": Push,
     "announce_pull": AnnouncePull,
     "gossipsub": Gossipsub,

@@ -358,7 +358,7 @@ class Behaviour:
         return False
 
     def transcript(self, dealer: Dealer) -> bytes:
-        """Return the dealing to publish for a beacon output."""
+        """Return the PVSS transcript to publish for a beacon output."""
         return dealer.transcript
 
     def learns_secrets(self, peer: int, secrets: dict[int, int]) -> None:
@@ -376,7 +376,7 @@ class Behaviour:
         return frozenset()
 
     def disputes(self, dealer: int) -> bool:
-        """Return whether to submit a fraud proof for an invalid dealing of this dealer."""
+        """Return whether to submit a fraud proof for an invalid transcript of this dealer."""
         return True
 
     def reveals(self, turn: Turn) -> bool:

@@ -1,4 +1,4 @@
-"""What a Byzantine peer can see and do beside its protocol's life: everything but break keys."""
+"""What a Byzantine peer can see and do beside its protocol's process: everything but break keys."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ def _copy(message: Any) -> Any:
 
 
 class Owner(Protocol):
-    """What free acts need of a :class:`~simdfl.peers.peer.Peer`."""
+    """What :class:`Powers` needs of a :class:`~simdfl.peers.peer.Peer`."""
 
     env: Environment
     index: int
@@ -48,7 +48,7 @@ class Owner(Protocol):
 
 
 class Powers:
-    """The free hand of one peer; its behaviour gets it in :meth:`~simdfl.peers.behaviour.Behaviour.acts_freely`.
+    """A peer's unrestricted actions, given to :meth:`~simdfl.peers.behaviour.Behaviour.acts_freely`.
 
     Parameters
     ----------
@@ -64,7 +64,7 @@ class Powers:
 
     @property
     def index(self) -> int:
-        """The own position in the network."""
+        """The peer's index."""
         return self._peer.index
 
     @property
@@ -78,7 +78,7 @@ class Powers:
         return self._peer.env.now
 
     def sleep(self, duration_s: float) -> Event:
-        """Return what to ``yield`` to wait for so many simulated seconds."""
+        """Return what to ``yield`` to wait for `duration_s` simulated seconds."""
         event: Event = self._peer.env.sleep(duration_s)
         return event
 
@@ -112,7 +112,7 @@ class Powers:
         digest, signature : bytes
             What stands where signed messages have their digest and signature.
         size_bytes : int
-            Size of the content on the wire. Gradients, dealings and evidence take at least what they have.
+            Size of the content on the wire. Gradients, transcripts and evidence take at least their true size.
         traffic : Traffic
             The class under which the bytes are counted.
         """
@@ -158,7 +158,7 @@ class Powers:
     def call(self, contract: str, function: str, *args: Any, **more: Any) -> None:
         """Send a call to a contract in a transaction of one's own.
 
-        ``more`` may name ``value_wei``, ``gas_limit`` and ``tips`` (times the usual one).
+        ``more`` may name ``value_wei``, ``gas_limit`` and ``tips`` (a factor on the usual priority fee).
         """
         self._client.submit(contract, function, *args, **more)
 
@@ -170,13 +170,13 @@ class Powers:
             return job.execute(call, int(self.now_s), ALL_GAS)
 
     def waiting_calls(self) -> list[Call]:
-        """Return the calls, of all peers, that no block has included yet."""
+        """Return all peers' transactions in the mempool."""
         return [transaction.call for transaction in self._chain.mempool.pending()]
 
     def blocks(self, after: int = 0) -> list[Block]:
         """Return all blocks so far, or those after the one with this number.
 
-        A block has `events`, and a receipt for each call in `receipts`, whose `reason` says why the call failed.
+        A block has `events`, and a receipt for each transaction in `receipts`, whose `reason` says why it failed.
         """
         return deepcopy(self._chain.blocks[after:])
 
@@ -197,7 +197,7 @@ class Powers:
     def open_secrets(self, output: int) -> dict[int, int]:
         """Return the secrets of a beacon output that are known by now, by dealer.
 
-        These are the coalition's own, those that the chain has, and those in calls that wait for a block.
+        These are the coalition's own, those that the chain has, and those in the mempool.
         """
         known: dict[int, int] = dict(self._peer.behaviour.shared_notes().get(("secrets", output), {}))
         known |= self._chain.history.secrets[output]

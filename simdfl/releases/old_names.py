@@ -217,7 +217,7 @@ ATTRIBUTES["simdfl.testing"] = {"UNPROMISED": "simdfl.testing.rules"} | dict.fro
 
 _OF_BEHAVIOURS = {
     "posted": "transcripts are no longer posted on chain; override transcript",
-    "recomputed": "an accuser shows no gradient, as every voter computes it itself; override accuses or votes",
+    "recomputed": "a challenger discloses no gradient, as every voter recomputes it; override accuses or votes",
     "spam": "junk transactions are sent through Powers; override acts_freely, as the attack block_spam does",
 }
 HOOKS = dict.fromkeys(("Behaviour", "Byzantine", "Fault"), _OF_BEHAVIOURS)
@@ -271,7 +271,9 @@ _DEMAND = "the others' transactions follow from chain.demand.load and cap_wei al
 _NO_POSTING = "transcripts are gossiped, with their commitment on chain; see also beacon.verification"
 
 REMOVED_KEYS = {
-    "beacon.tolerated_percent": OldKey(33, "beacon.threshold_percent decides how many secrets a dealing packs"),
+    "beacon.tolerated_percent": OldKey(
+        33, "beacon.threshold_percent decides how many secrets a transcript packs"
+    ),
     "beacon.transcripts": OldKey("gossip", _NO_POSTING),
     "chain.access_latency_ms": OldKey(50.0, "peers reach the chain with a fixed latency"),
     "chain.base_fee_wei": OldKey(None, "it is part of chain.profile, which may be a ChainProfile of your own"),
@@ -336,7 +338,7 @@ _NO_PULL = "gossip by periodic pulls is no longer simulated"
 _NO_SOURCE = "that block source is no longer simulated, so blocks come at chain.block_time_s"
 
 VALUES = {
-    "beacon.scheme": {"albatross": OldValue("pvss_ldei", "it packs secrets into one dealing in the same way")},
+    "beacon.scheme": {"albatross": OldValue("pvss_ldei", "it packs secrets into one transcript in the same way")},
     "chain.source.name": {"bft": OldValue("slots", _NO_SOURCE), "recorded": OldValue("slots", _NO_SOURCE)},
     "network.bandwidth": {"jabs": OldValue("simblock_2019", _NO_TABLE)},
     "network.fidelity": {"arrival": OldValue("kernel", "it moves every copy, and estimates no arrival")},

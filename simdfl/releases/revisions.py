@@ -45,7 +45,7 @@ CORRECTIONS: tuple[Correction, ...] = (
     ),
     Correction(
         "0.3.0",
-        "a Dirichlet partition acts on public data, and gossip rules test on a peer's own records",
+        "a Dirichlet partition acts on public data, and gossip rules test on a peer's own samples",
         lambda scenario: (
             scenario.learning.privacy.partition != "iid"
             or (scenario.learning.privacy.data == "private" and "gossip" in scenario.protocol.name)

@@ -29,7 +29,7 @@ class Audit:
         ``clean``, ``derived with lies``, ``violation`` or ``not derived``.
     lies : DataFrame
         The wrong gradients that the audit has found: ``step``, ``maker``, ``was_caught`` and ``is_hidden``.
-        The maker is missing where it is not sure, and always if no head was given.
+        The contributor (``maker``) is missing where uncertain, and always if no head was given.
     findings : DataFrame
         The violations, and what was not derived: a stable ``code``, the ``verdict`` that the finding leads to,
         its ``step`` if it has one, and the sentence ``what``.

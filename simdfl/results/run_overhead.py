@@ -107,7 +107,8 @@ def lead_sentence(overhead: Mapping[str, Any], about: Mapping[str, Any], traits:
         taken = _times(overhead, {key: f"{key}_to_target_ratio" for key in WHAT})
         reaching = f"Reaching {target} takes {taken}, set-up included."
     fees = f" The run pays {_fees(overhead)} in fees." if overhead["fees_eth"] else ""
-    return f"Overhead against {twin}. {reaching} A step takes {_times(overhead, PER_STEP)}.{fees}{_scale(about)}"
+    against = f"Overhead against {twin}, the same training without verification or attackers."
+    return f"{against} {reaching} A step takes {_times(overhead, PER_STEP)}.{fees}{_scale(about)}"
 
 
 def _scale(about: Mapping[str, Any]) -> str:

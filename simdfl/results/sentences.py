@@ -198,7 +198,7 @@ def assurance_sentence(tables: RunTables) -> str:
     if real > row["assumed_byzantine"]:
         found.append(
             f"This run has {real} Byzantine peers, which is outside the threat model: neither the protocol nor "
-            "an audit guarantees anything."
+            "an audit guarantees anything. contracts.assumed_byzantine sets the bound."
         )
     if row["breakeven_gain_wei"] is not None and int(row["deposit_wei"]):
         deposit, gain = format_wei(int(row["deposit_wei"])), _rounded(int(row["breakeven_gain_wei"]))

@@ -22,10 +22,10 @@ HALF_PERCENT, PACKED_PERCENT = 50, 66
 LARGEST_PACKED = 200
 """Among more peers, no call has enough gas to recover a secret from two thirds of the shares."""
 WINDOW_STEPS = 8
-"""Steps within which a step can be disputed, and for which a late peer rests."""
+"""Steps within which a step can be disputed, and for which a late peer is suspended."""
 
 USUAL_S = {"register_s": 90, "deal_s": 60, "commit_s": 120, "reveal_s": 90, "recover_s": 90, "vote_s": 90}
-"""How long phases and hearings last at most in a job that declares nothing else."""
+"""Deadlines of a job that needs no longer ones and declares none; `deal_s` shrinks with short epochs."""
 
 
 def name_manifest(manifest: dict[str, Any]) -> bytes:
@@ -76,7 +76,7 @@ def threshold_percent(settings: Any, n_peers: int) -> int:
         return PACKED_PERCENT if can_pack and is_safe else HALF_PERCENT
     if declared > HALF_PERCENT and not can_pack:
         raise UserError(
-            f"beacon.threshold_percent: {declared} puts several secrets into one dealing, which only scheme "
+            f"beacon.threshold_percent: {declared} puts several secrets into one transcript, which only scheme "
             f"pvss_ldei with verification: disputes can do; use at most {HALF_PERCENT}"
         )
     return int(declared)

@@ -16,14 +16,14 @@ COLUMNS = {
     "protocol": "protocol",
     "outcome": "completed, or why the job ended",
     "liars": "Byzantine peers",
-    "removed": "of these, banned or unseated",
+    "removed": "of these, banned or ejected",
     "caught_by": "for what, with the number of peers",
     "last_removed_after": "attacked steps until the last of them was out",
     "honest_banned": "honest peers slashed",
-    "honest_unseated": "honest peers unseated, not slashed",
-    "accuracy": "share of test records classified rightly at the end",
+    "honest_unseated": "honest peers ejected, not slashed",
+    "accuracy": "share of test samples classified rightly at the end",
     "accuracy_loss": "the accuracy without the attack, less this one",
-    "attack_success": "share of the attacker's records that the model labels as it wishes",
+    "attack_success": "share of the attacker's samples that the model labels as it wishes",
     "step_s": "simulated time of a step, s",
     "extra_step_s": "this, less the same without the attack, s",
     "setting": "overrides of the base scenario, also of the run without the attack",
@@ -153,7 +153,7 @@ def _line(row: pd.Series[Any]) -> str:
 
 
 def draw(frame: pd.DataFrame, path: Path) -> None:
-    """Draw the accuracy lost, attacks down and protocols across, with the share of liars removed in the cells."""
+    """Draw the accuracy lost, attacks down and protocols across, with the attackers removed in the cells."""
     import matplotlib
 
     matplotlib.use("Agg")

@@ -43,8 +43,8 @@ class _Question:
 def check_adversary(adversary: str | type[Byzantine], **params: Any) -> None:
     """Check that an adversary keeps the contract of :class:`~simdfl.peers.behaviour.Byzantine`.
 
-    It is built with `params`, and three accomplices among nine peers live through eleven steps, attacking in
-    steps 3, 5 and 7. In all other steps every decision that does not concern accomplices must be the honest one;
+    It is built with `params`, and a coalition of three among nine peers runs eleven steps, attacking in
+    steps 3, 5 and 7. In all other steps every decision that does not concern the coalition must be honest;
     in all steps it must be of the right type, shape and range, and leave its inputs alone; a second coalition
     with the same seed must decide the same.
 

@@ -19,7 +19,7 @@ def check_rule(rule: Callable[[np.ndarray], np.ndarray], n: int, d: int, toleran
     On random rows: the result is finite, does not depend on the order of the rows, and the rows stay as they
     are; identical rows come back; a row of NaN or infinity counts as absent. A rule that has an attribute
     ``breaks`` keeps those of the five promises of :mod:`simdfl.aggregation.contract` that are not in it: order,
-    identical rows, a shift or a scale of all rows, and one huge liar that cannot carry the result away.
+    identical rows, a shift or a scale of all rows, and one huge outlier that cannot carry the result away.
 
     Parameters
     ----------

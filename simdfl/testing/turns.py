@@ -41,7 +41,7 @@ class LeastSquares:
 
     @cached_property
     def data(self) -> Dataset:
-        """Records from which a poison takes its substitutes."""
+        """Samples from which a poison takes its substitutes."""
         return make_synthetic(Rng(self.seed).stream("data"), dim=self.n_features, n_classes=self.n_classes)
 
     def gradient(self, step: int, peer: int, poison: Poison | None = None) -> np.ndarray:

@@ -127,7 +127,7 @@ def test_a_damaged_cifar_is_one_sentence():
 
 def test_labels_and_counts_are_checked(tmp_path):
     write_idx(tmp_path, "mnist")
-    with pytest.raises(UserError, match=r"params.n_train: must be 1 to the 30 records .* got 31"):
+    with pytest.raises(UserError, match=r"params.n_train: must be 1 to the 30 samples .* got 31"):
         load("mnist", tmp_path, n_train=31, **OWN)
     with pytest.raises(UserError, match="did you mean 'n_train'"):
         load("mnist", tmp_path, n_trai=3, **OWN)

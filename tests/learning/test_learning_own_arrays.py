@@ -66,7 +66,7 @@ def test_each_peer_keeps_its_pair():
     pairs = [(X[at : at + 10], Y[at : at + 10]) for at in range(0, 40, 10)]
     data, said = load(pairs)
     assert data.users.tolist() == (data.x_train[:, 0] // 20).tolist()
-    assert "8 of the records are held out" in said
+    assert "8 of the samples are held out" in said
     data, said = load(pairs, test=(X[:3], Y[:3]))
     assert (data.n_train, len(data.y_test), said) == (40, 3, "")
 

@@ -114,7 +114,7 @@ def test_a_function_gets_what_it_asks_for(function):
         ("users", {}, "has no users"),
         ("indices", {}, "one of lists and file"),
         ("indices", {"lists": [[0]]}, "1 lists for 2 peers"),
-        ("indices", {"lists": [[0], []]}, "peer 1 has no training record"),
+        ("indices", {"lists": [[0], []]}, "peer 1 has no training sample"),
         ("indices", {"lists": [[0], [600]]}, "0 to 599"),
         ("indices", {"lists": [[0], [-1]]}, "0 to 599"),
         ("indices", {"lists": [[0], [0.5]]}, "list of integers"),

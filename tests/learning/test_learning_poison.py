@@ -173,7 +173,7 @@ def test_success_is_the_share_labelled_as_wished():
     "poison, sentence",
     [
         (Stamp(3), "trigger: target must be a class 0 to 2 of 'images', got 3"),
-        (Stamp(0, side=5), "trigger: side 5 must fit records of shape"),
+        (Stamp(0, side=5), "trigger: side 5 must fit samples of shape"),
         (Stamp(0, side=1, pieces=2), "give each of 2 colluding peers a cell"),
         (EdgeCase(7, 0), "edge case: source must be a class 0 to 2"),
         (Relabel((0, 1)), "label map: needs 3 labels 0 to 2"),

@@ -88,7 +88,7 @@ def test_models_and_data_must_speak_alike(folder):
     numbers = load_dataset("synthetic", {"dim": 4}, RNG.stream("data"))
     with pytest.raises(UserError, match="'transformer' cannot read 'synthetic', which is no text"):
         GradientEngine(transformer((4,), 4), numbers, 4)
-    with pytest.raises(UserError, match=r"needs records \(context,\) of tokens"):
+    with pytest.raises(UserError, match=r"needs samples \(context,\) of tokens"):
         transformer((8, 8, 1), 10)
     with pytest.raises(UserError, match="3 heads do not divide the width 16"):
         transformer((8,), 10, width=16, heads=3)

@@ -80,7 +80,7 @@ class BlockSource(ABC):
         """Return the seconds within which `blocks` blocks are typically made."""
 
     def params(self) -> dict[str, Any]:
-        """Return the parameters beside the block time, as the deployment declares them: real numbers as such."""
+        """Return the parameters beside the block time, as the deployment declares them: floats stay floats."""
         real = {field.name for field in fields(self) if field.type == "float"}
         own = {key: value for key, value in asdict(self).items() if key != "block_time_s"}
         return {key: float(value) if key in real else value for key, value in own.items()}

@@ -59,7 +59,7 @@ class SharedSequencer(BlockSource):
 
     References
     ----------
-    After the idea of Han et al. (Blockchain: Research and Applications, 2024), whose text was not at hand:
+    After the idea of Han et al. (Blockchain: Research and Applications, 2024); the rules are simdfl's own:
     weighted elections of leaders for several slots, and a market of builders, for sequencers that rollups share.
     """
 

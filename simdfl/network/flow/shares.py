@@ -20,7 +20,7 @@ def slowdown(*divisors: int) -> float:
 # ---- Shares of a link, as divisors of its rate
 
 ANSWERING_SLOWDOWN = 3
-"""Responses with gradients, checkpoints and dealings."""
+"""Responses with gradients, checkpoints and PVSS transcripts."""
 SHOWING_SLOWDOWN = 2
 """Evidence that is disclosed for the first time; it gets more, as there is no other source."""
 SLOWDOWN_WHILE_SHOWING = 10

@@ -1,4 +1,4 @@
-"""The figure of a run's partition: how many training records of each class each peer has."""
+"""The figure of a run's partition: how many training samples of each class each peer has."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ NAME_LENGTH = 24
 
 
 def partition_picture(tables: RunTables) -> Picture | None:
-    """Return the classes by peer as a heat map; None where all peers train on all records."""
+    """Return the classes by peer as a heat map; None where all peers train on all samples."""
     run = tables.main
     rows, peers = tables.of(run, "partition"), tables.of(run, "peers")
     if rows.empty:
@@ -35,8 +35,8 @@ def partition_picture(tables: RunTables) -> Picture | None:
     return Picture(
         "partition",
         "Classes by peer",
-        f"Run {run}: the training records from which each peer draws its batches. B marks Byzantine peers.",
-        f"Heat map: peers have {sizes.min()} to {sizes.max()} records, of {classes.min()} to {classes.max()} "
+        f"Run {run}: the training samples from which each peer draws its batches. B marks Byzantine peers.",
+        f"Heat map: peers have {sizes.min()} to {sizes.max()} samples, of {classes.min()} to {classes.max()} "
         "classes.",
         figure,
         rows[["peer", "label", "name", "records"]],
@@ -44,7 +44,7 @@ def partition_picture(tables: RunTables) -> Picture | None:
 
 
 def _counts(rows: pd.DataFrame) -> pd.DataFrame:
-    """Return the records by class (rows, in the order of the labels) and peer (columns)."""
+    """Return the samples by class (rows, in the order of the labels) and peer (columns)."""
     names = rows["name"].astype(object).fillna("all")
     commonest = rows["records"].groupby(names).sum().nlargest(MOST_CLASSES).index
     named = rows.assign(name=names.where(names.isin(commonest), "all others")).sort_values("label", kind="stable")

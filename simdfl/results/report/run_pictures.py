@@ -286,7 +286,7 @@ def overhead_picture(tables: RunTables) -> Picture:
         "overhead",
         "Overhead by component",
         "What a step costs a peer on average: traffic by class, simulated work by kind, and where the time goes. "
-        "Sharings of the beacon are worked on beside the step, so that their time is not part of it.",
+        "PVSS runs in the background, so its time is not part of the step.",
         f"Stacked bars, per peer and step: {said}.",
         figure,
         data,

@@ -40,7 +40,7 @@ class Beacon(Section):
         ge=1,
         le=100,
         description=(
-            "Shares that reconstruct a secret, % of the receivers, rounded up. Above 50 one dealing of "
+            "Shares that reconstruct a secret, % of the receivers, rounded up. Above 50 one transcript of "
             "pvss_ldei serves several outputs; null: 66 where it can, else 50."
         ),
     )
@@ -52,12 +52,12 @@ class Beacon(Section):
     epoch_outputs: int = Field(
         default=16,
         ge=2,
-        description="Beacon outputs per batch of dealings; with few, all wait for the next batch.",
+        description="Beacon outputs per epoch; with few, all wait for the next epoch's PVSS transcripts.",
     )
     verification: Literal["disputes", "on_chain"] = Field(
         default="disputes",
         description=(
-            "Who verifies PVSS dealings: all peers, optimistically with fraud proofs (disputes); or the "
+            "Who verifies PVSS transcripts: all peers, optimistically with fraud proofs (disputes); or the "
             "contract, before accepting each (on_chain, pvss_ldei only)."
         ),
     )

@@ -80,6 +80,6 @@ def draw(table: pd.DataFrame) -> Figure:
                 curve.index, curve, color=SHADES[style], dashes=DASHES[style] or (None, None), lw=1.4, label=label
             )
         axes.set(title=f"attack: {attack}", xlabel="step", ylim=(0, 1))
-    figure.axes[0].set_ylabel("accuracy on test records")
+    figure.axes[0].set_ylabel("accuracy on test samples")
     figure.axes[1].legend(frameon=False, fontsize=7, loc="lower right")
     return figure

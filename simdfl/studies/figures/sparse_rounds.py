@@ -141,6 +141,6 @@ def draw(table: pd.DataFrame) -> Figure:
             axes.plot(curve.index, curve, color=SHADES[style], dashes=dashes, lw=1.4, label=method)
         axes.set(xlabel=label)
     figure.axes[1].set(xscale="log")
-    figure.axes[0].set_ylabel("loss on test records")
+    figure.axes[0].set_ylabel("loss on test samples")
     figure.axes[0].legend(frameon=False, fontsize=7)
     return figure

@@ -131,8 +131,8 @@ def check_gas(scenario: Scenario, profile: ChainProfile) -> None:
         )
     if proof_gas > LARGEST_GAS:
         raise UserError(
-            f"beacon.scheme: no transaction has enough gas to prove a dealing among {n} peers wrong; use fewer "
-            "peers, pvss_ldei, or ideal"
+            f"beacon.scheme: no transaction has enough gas to prove a transcript among {n} peers invalid; "
+            "use fewer peers, pvss_ldei, or ideal"
         )
 
 
@@ -157,7 +157,7 @@ def check_proofs(scenario: Scenario, profile: ChainProfile, proof_gas: int) -> N
     n, name, threshold = scenario.peers.count, scenario.beacon.scheme, sharing_threshold(scenario)
     if name != PROVEN_SCHEME:
         raise UserError(
-            f"beacon.verification: no contract verifies dealings of {name}; use beacon.scheme {PROVEN_SCHEME} "
+            f"beacon.verification: no contract verifies transcripts of {name}; use beacon.scheme {PROVEN_SCHEME} "
             "with a protocol that deals sharings, or verification: disputes"
         )
     if n > LARGEST_N or threshold > LARGEST_THRESHOLD:

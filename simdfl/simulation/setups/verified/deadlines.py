@@ -1,12 +1,11 @@
-"""How long each phase of the verified protocol needs.
+"""The time that each phase of the verified protocol needs, from which its default deadline follows.
 
-A phase ends as soon as all are ready, so a deadline that is too long costs nearly nothing. One that is too short
-costs honest peers their work, their seats or a part of their deposits, or it ends the job: liars make the last
-blocks before it, or fill blocks and lines.
+A phase ends as soon as all are ready, so a long deadline costs time only when a peer is late. A short one lets
+the adversary get honest peers suspended, ejected or fined, or abort the job: by proposing or filling the last
+blocks before it, or by saturating links.
 
-Where blocks are irregular, the time of so many blocks is a high quantile of it
-(:data:`simdfl.chain.sources.QUANTILE`). Where forks can undo blocks, a call may need as many more, and peers hear
-of it only when as many lie on top.
+With irregular blocks, the time of a number of blocks is a high quantile (:data:`simdfl.chain.sources.QUANTILE`).
+With forks, a transaction may need the fork depth in extra blocks, and as many confirmations.
 """
 
 from __future__ import annotations
@@ -73,9 +72,9 @@ def needs_of(world: World) -> dict[str, Need]:
         "vote_s": hearing(world, main),
     }
     queued = queued_s(world, main)
-    # Dealings travel beside the steps, and in either half of a phase a long call can share a line with them all.
+    # Transcripts travel beside the steps, so in either half of a phase a large transaction can queue behind them.
     # For less than a second, there is spare time.
-    more_s, why = 2 * math.floor(spreading_s(world)), "while dealings travel"
+    more_s, why = 2 * math.floor(spreading_s(world)), "while PVSS transcripts travel"
     return {"register_s": registering(chain, main)} | {
         key: need.behind(queued[key]).beyond_spare(more_s, why) for key, need in needs.items()
     }
@@ -109,9 +108,9 @@ def phase_need(
     spare: int = SPARE_BLOCKS,
     size_bytes: int = CALL_BYTES,
 ) -> Need:
-    """Return the need of a phase with so much work, in which liars may fill so many blocks.
+    """Return the need of a phase with `work_s` of work, in which the adversary can cause `full` full blocks.
 
-    Each half has time for calls, of so many bytes. So who is late in the first one can still act in the second.
+    Each half has time for a transaction of `size_bytes`, so a peer that misses the first can act in the second.
     """
     blocks = CALL_BLOCKS + math.ceil(full / 2)
     bidding = BID_BLOCKS if chain.demand is not None else 0
@@ -122,16 +121,16 @@ def phase_need(
 
 
 def registering(chain: ChainProfile, main: ChainProfile) -> Need:
-    """Return the need of registering: deposits are on the chain, even if steps run in the peers' own channel."""
+    """Return the need of registering: stakes are on the base chain, even if steps run on the sidechain."""
     need = phase_need(chain, "to register")
     return need if main is chain else need.within_spare(2 * main.answer_s(), "also on the sidechain")
 
 
 def dealing(world: World, chain: ChainProfile) -> Need:
-    """Return the need of dealing: posted in the first half, checked and disputed in the second one.
+    """Return the need of dealing: transcripts are posted in the first half, verified and disputed in the second.
 
-    Else a liar deals secrets that nobody can put together, and ends the job when it keeps its own. An epoch
-    begins only when its dealings have been checked.
+    An epoch begins only when its transcripts are verified. An unverified one could hold a secret that nobody can
+    reconstruct, which its dealer withholds to abort the job.
     """
     scenario, n = world.scenario, world.scenario.peers.count
     outputs = count_outputs(scenario)
@@ -141,13 +140,13 @@ def dealing(world: World, chain: ChainProfile) -> Need:
         # A dealer sends a proof when the last one is in a block, and its turn has come again.
         waiting_s = max(0.0, n * proof_turn_s(chain, proof_gas) - chain.block_time_s)
         proving_s = outputs * (waiting_s + chain.answer_s(size_bytes=size_bytes))
-        need = phase_need(chain, f"to verify {outputs * n} sharings on chain", proving_s)
+        need = phase_need(chain, f"to verify {outputs * n} PVSS transcripts on chain", proving_s)
     else:
         arriving_s = sending_s(world, dealt_bytes(world))  # in the first half, or they are void
         disputes = full_blocks(world, chain, proof_gas)
-        what = f"to get and check {n} dealings of {outputs} outputs"
+        what = f"to download and verify {n} PVSS transcripts of {outputs} outputs"
         work_s = 2 * max(arriving_s, checking_s(world))
-        # Peers first wait for the last roots, and then their own calls may have to wait as long.
+        # Peers first wait for the last roots, and then their own transactions may have to wait as long.
         need = phase_need(chain, what, work_s, 2 * (1 + disputes), size_bytes=size_bytes + chain.queued_bytes)
     if outputs > scenario.protocol.steps:  # there is one epoch
         return need
@@ -156,11 +155,11 @@ def dealing(world: World, chain: ChainProfile) -> Need:
 
 
 def committing(world: World, chain: ChainProfile) -> Need:
-    """Return the need of committing to a gradient, or to what one has found on somebody else's.
+    """Return the need of committing to a gradient, or of attesting to another peer's.
 
-    Liars can send theirs to just so many peers that they count. All others must get them before they can go on.
-    They ask one peer after the other, and these use only a part of their lines for answers. A peer that comes
-    back from a rest may still have a gradient of each other peer on its line.
+    A Byzantine contributor can send its gradient to a bare availability quorum. The other peers must fetch it
+    first, from one holder after another, within the holders' budget for responses. A peer that returns from a
+    suspension may still have one gradient of each other peer queued on its link.
     """
     liars = most_liars(world)
     others_s = (world.scenario.peers.count - 1) * sending_s(world)
@@ -168,28 +167,28 @@ def committing(world: World, chain: ChainProfile) -> Need:
     own_s = durations(world).clipping_s(world.scenario.peers.count) + computing_s(world) + binding_s(world)
     work_s = (fetching_s + busy(world) * showing_s(world, 1) + own_s) / WAITING_SHARE
     asking_s, full = min(liars + 2, MOST_ASKED) * chain.pause_s / WAITING_SHARE, full_of_votes(world, chain)
-    # Liars that hold calls up and pay for the rest of the half make peers late. That must be dear, also if all
-    # have waited for a newcomer for a third of it: if they wait longer, nobody is late so soon.
+    # Delaying commitments and buying the half's remaining blocks makes peers late. That must be expensive, also
+    # after all have waited a third of it for a newcomer; after a longer wait, nobody counts as late so soon.
     spare = dear_blocks(chain)
     if world.scenario.contracts.probation_steps:
         spare += (CALL_BLOCKS + spare) // 2
     need = phase_need(chain, "to download missing gradients and compute one", work_s, full, spare)
     need = need.beyond_spare(asking_s, "after requesting these gradients")
-    # What a suspect shows may have to wait behind all weights.
+    # Evidence may queue behind a whole checkpoint.
     weights_s = sending_s(world, world.training.state_bytes(world.training.genesis))
     need = need._replace(ample_s=need.ample_s + weights_s / WAITING_SHARE)
-    # A peer that comes back may also need those of one more step, on which it has hung up.
+    # A returning peer may also need the gradients of one more step, which its admission control rejected.
     more_s = max(0.0, 2 * others_s - fetching_s) / WAITING_SHARE
-    # A validator's line may still carry nonsense from its last suspect, and what it reads as a judge.
+    # A validator's link may still carry junk from its last target, and evidence for a dispute.
     more_s += 2 * showing_s(world, 1) / WAITING_SHARE
     return need.within_spare(more_s, "while older messages saturate a link")
 
 
 def revealing(world: World, chain: ChainProfile) -> Need:
-    """Return the need of sending gradients and opening secrets.
+    """Return the need of sending gradients and revealing secrets.
 
-    Others wait for them only for a part of the phase. A peer that opens its secret too late loses its seat and
-    pays, so liars must not make all blocks that are left then.
+    Peers wait for gradients only for a part of the phase. A late reveal means ejection and a fine, so more blocks
+    must remain than the adversary can propose in a row.
     """
     others = world.scenario.peers.count - 1
     late_s = LATE_LOCK_S[world.scenario.protocol.anchoring.policy]
@@ -200,11 +199,11 @@ def revealing(world: World, chain: ChainProfile) -> Need:
 
 
 def recovering(world: World, chain: ChainProfile) -> Need:
-    """Return the need of recovering secrets: all liars may keep theirs, and one that is left ends the job.
+    """Return the need of reconstructing the secrets of all Byzantine peers; one that is missing aborts the job.
 
-    If a peer is late, too, nobody begins before half of the time is over. One may have to make all these calls,
-    after sending all others its parts. Liars know whose turn it is to make them, and can choose a step in which
-    the first turns are theirs.
+    If an honest peer is late too, reconstruction starts only at half time. One peer may have to send its shares
+    to all, and then submit every transaction. The back-off order is public, so the adversary can choose a step in
+    which it holds the first slots.
     """
     scenario = world.scenario
     _, recovery_gas = sharing_gas(scenario)
@@ -219,23 +218,23 @@ def recovering(world: World, chain: ChainProfile) -> Need:
 
 
 def after_turns(world: World, chain: ChainProfile, need: Need, size_bytes: int = 0) -> Need:
-    """Return a need with time for the turns that liars let pass, if they are the first in line to make a call."""
+    """Return a need with time for the first back-off slots, which Byzantine peers may hold and let pass."""
     first_honest = most_liars(world) + 1
     turns_s = (first_honest.bit_length() - 1) * (TURN_BLOCKS * chain.block_time_s + chain.sending_s(size_bytes))
     return need.within_spare(turns_s, "after back-off slots that Byzantine peers let pass")
 
 
 def hearing(world: World, chain: ChainProfile) -> Need:
-    """Return the need of a hearing: judges are shown what they need, and compute a gradient again.
+    """Return the need of a voting period: voters receive the evidence, and recompute a gradient.
 
-    They wait for it during a part of the hearing, and a liar shows it as late as possible. If time is too short,
-    cases end before anybody is convicted, and honest suspects lose their seats. A suspect uses half of its line
-    for that, but half of the judges are enough.
+    They wait for it during a part of the period, and a Byzantine peer discloses it as late as possible. With too
+    little time, disputes end without a verdict and honest challenged peers are ejected. Disclosure gets half of
+    the link, but half of the voters suffice.
     """
     judges = world.scenario.peers.count - 1
     shown_in_s = showing_s(world, judges) / JUDGES_PATIENCE
     work_s = max(shown_in_s, judging_s(world) / (1.0 - JUDGES_PATIENCE))
-    # The last contributions are paid while one can still accuse somebody.
+    # The last contributions are paid within the last dispute window.
     work_s = max(work_s, valuing_s(world, chain))
     what = f"to disclose evidence to {judges} voters and recompute a gradient"
     need = phase_need(chain, what, work_s, full_of_votes(world, chain), spare_in_hearing(world))
@@ -248,10 +247,11 @@ def hearing(world: World, chain: ChainProfile) -> Need:
 
 
 def spare_in_hearing(world: World) -> int:
-    """Return the spare blocks in each half of a hearing: liars can hold up each message that waits for another.
+    """Return the spare blocks in each half of a voting period: the adversary can delay each sequential message.
 
-    As a rule there are four in the four halves of two hearings: the block with the case, a request, its answer,
-    and the vote. A stretch needs one more request and answer. A lot may be asked for only in the second hearing.
+    Typically there are four in the four halves of two periods: the block with the dispute, a request, its
+    response, and the vote. A segment needs another request and response. A canary's seed may be requested only in
+    the second period.
     """
     if world.scenario.protocol.canary_permille:
         return 2 * SPARE_BLOCKS
@@ -270,7 +270,7 @@ def valuing_s(world: World, chain: ChainProfile) -> float:
     if valuation is None:
         return 0.0
     work_s = valuation.takes(n, engine.records_a_round) * computing_s(world)
-    # Steps are short when liars are quiet or gone, and while the peers with the narrowest lines rest.
+    # Steps are short when Byzantine peers are silent or gone, and while the slowest peers are suspended.
     lines, gradients = world.network.conditions, n - most_liars(world) - world.scenario.protocol.validators
     usual_bps = statistics.median_high(map(min, lines.up_bps[:n], lines.down_bps[:n]))
     exchange_s = (gradients - 1) * 8.0 * world.training.message_bytes() / usual_bps
@@ -285,7 +285,7 @@ def valuing_s(world: World, chain: ChainProfile) -> float:
 
 
 def most_liars(world: World) -> int:
-    """Return for how many liars a deadline leaves time; with latecomers, more than the contracts assume."""
+    """Return how many Byzantine peers deadlines allow for; with latecomers, more than the contracts assume."""
     return assumed_liars(world.scenario, world.scenario.peers.count)
 
 
@@ -295,7 +295,7 @@ def judging_s(world: World) -> float:
 
 
 def checking_s(world: World) -> float:
-    """Return how long a peer needs to verify all dealings of an epoch; 0 where the contract does."""
+    """Return how long a peer needs to verify all transcripts of an epoch; 0 where the contract does."""
     scenario, n = world.scenario, world.scenario.peers.count
     if scenario.beacon.verification == "on_chain":
         return 0.0
@@ -313,7 +313,7 @@ def durations(world: World) -> Durations:
 
 
 def binding_s(world: World) -> float:
-    """Return how long a peer needs to hash what it has computed, as its maker or to check it."""
+    """Return how long a contributor, validator or voter needs to hash what it has computed."""
     return durations(world).binding_s(max(SHOWN_PLACES, world.training.stretches))
 
 
@@ -323,10 +323,10 @@ def count_outputs(scenario: Scenario) -> int:
 
 
 def count_dealings(world: World) -> dict[int, int]:
-    """Return how many dealings all peers make for an epoch, by how many peers are missing.
+    """Return the number of transcripts that all peers deal for an epoch, by the number of missing peers.
 
-    Fewer peers can make many more: a dealing to them holds fewer secrets. Any number can be missing: liars leave
-    or are banned, honest peers fail, and latecomers are not there yet.
+    Fewer peers can need many more, as each transcript then packs fewer secrets. Any number can be missing,
+    through bans, departures, crashes and late joins.
     """
     scenario, n = world.scenario, world.scenario.peers.count
     return {
@@ -336,12 +336,12 @@ def count_dealings(world: World) -> dict[int, int]:
 
 
 def dealt_bytes(world: World) -> int:
-    """Return how long all dealings of an epoch are together, at most."""
+    """Return the largest total size of an epoch's transcripts."""
     return max(count * sharing_bytes(world.scenario, gone) for gone, count in count_dealings(world).items())
 
 
 def spreading_s(world: World) -> float:
-    """Return how long a peer's line may need for all copies of the dealings of an epoch.
+    """Return how long a peer's link may need for all copies of an epoch's transcripts.
 
     Where they are proven on chain, it must get the blocks with all proofs instead.
     """
@@ -352,23 +352,23 @@ def spreading_s(world: World) -> float:
 
 
 def showing_s(world: World, judges: int) -> float:
-    """Return how long a peer needs to show so many others what they lack to compute its gradient again.
+    """Return how long a peer needs to disclose its evidence to `judges` others.
 
-    Their own lines can be the narrower ones, and as many suspects can show them something at the same time.
+    The slowest link counts: it can be a receiver's, and as many challenged peers can send to that one at once.
     """
     size_bytes = world.training.shown_bytes(world.scenario.protocol.arithmetic.name == "tolerant")
     return 8.0 * size_bytes * judges / world.network.conditions.narrowest_bps(world.scenario.peers.count)
 
 
 def full_blocks(world: World, chain: ChainProfile, gas: int) -> int:
-    """Return how many blocks are full if a call of so much gas is needed for each liar that a job withstands."""
+    """Return how many blocks are filled by one transaction of `gas` for each tolerated Byzantine peer."""
     return most_liars(world) // (chain.gas_limit // gas) if gas else 0
 
 
 def full_of_votes(world: World, chain: ChainProfile) -> int:
-    """Return how many blocks votes fill if all liars accuse somebody at once: all peers judge all these cases.
+    """Return how many blocks the votes fill if every Byzantine peer opens a dispute at once.
 
-    What else they have to do waits for these votes.
+    All peers vote in every dispute, and their other transactions wait behind these votes.
     """
     n = world.scenario.peers.count
     return most_liars(world) * n * MOST_VOTE_GAS // chain.gas_limit

@@ -76,7 +76,7 @@ SLOW_LINES = ("peers.count=20", "learning.nominal_parameters=10000")
 def test_how_many_steps_liars_stop_that_send_nothing(
     name: str, more: tuple[str, ...], liars: int, stopped: int
 ) -> None:
-    """Some of these figures stand in ``docs/security.md``. When slow honest peers had to rest, six stopped 35."""
+    """Attackers that send nothing force skipped updates only above the default b."""
     job = ("beacon.group=ideal", "protocol.steps=60", f"contracts.assumed_byzantine={liars}")
     world: Any = build(load(name, [*more, *job, playing(Mute, liars)]).scenario)
     assert world.run().removals == []

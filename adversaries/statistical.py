@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import math
 from statistics import NormalDist
 from typing import Any
 
 import numpy as np
 
-from adversaries.checks import require_positive
+from adversaries.checks import require, require_positive
 from adversaries.crowd import CrowdAttack, mean_of, members, moments
 from simdfl.peers.behaviour import Turn
 
@@ -54,7 +55,7 @@ class LittleIsEnough(CrowdAttack):
     ----------
     z : float or None
         Standard deviations; None is the paper's ``Phi^-1((n - b - s) / (n - b))``, for the step's n
-        contributors and ``s = floor(n / 2 + 1) - b``.
+        contributors and ``s = floor(n / 2 + 1) - b``. A negative z adds them, as ByzFL does.
     knowledge : str
         See :class:`~adversaries.crowd.CrowdAttack`.
 
@@ -67,7 +68,7 @@ class LittleIsEnough(CrowdAttack):
     def __init__(self, *, z: float | None = None, **base: Any) -> None:
         super().__init__(**base)
         if z is not None:
-            require_positive("alie.z", z)
+            require(math.isfinite(z), "alie.z", z, "a finite number")
         self.z = z
 
     def vector(self, rows: np.ndarray, turn: Turn) -> np.ndarray:

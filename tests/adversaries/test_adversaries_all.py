@@ -104,7 +104,7 @@ def test_every_attack_overrides_a_decision(name):
         ("random_direction", {"scale": float("inf")}, "must be a positive finite number, got inf"),
         ("ipm", {"epsilon": float("nan")}, "ipm.epsilon must be a positive finite number, got nan"),
         ("alie", {"z": "x"}, "adversary.params.z: must be a number or null, got 'x'"),
-        ("alie", {"z": -1.0}, "alie.z must be a positive finite number, got -1.0"),
+        ("alie", {"z": float("inf")}, "alie.z must be a finite number, got inf"),
         ("ipm", {"knowledge": "all"}, "knowledge must be omniscient or coalition, got 'all'"),
         ("label_flip", {"source": 1}, "label_flip.target must be given if and only if source is"),
         ("label_flip", {"source": 1, "target": 3}, "label_flip.target must be a class 0 to 2, got 3"),

@@ -21,6 +21,7 @@ def test_vector_attacks_are_what_their_papers_write() -> None:
     mean, std = ROWS.mean(axis=0), ROWS.std(axis=0)
     for attack, wanted in (
         (make_attack("alie", z=1.5), mean - 1.5 * std),
+        (make_attack("alie", z=-1.5 * (7 / 6) ** 0.5), mean + 1.5 * ROWS.std(axis=0, ddof=1)),  # ByzFL's
         (make_attack("ipm", epsilon=0.5), -0.5 * mean),
         (make_attack("sign_flip", scale=2.0, of="mean"), -2.0 * mean),
         (make_attack("inverse"), -(10 + 7) / 3 * mean),

@@ -30,7 +30,8 @@ from simdfl.learning.partitioners import PARTITIONS
 from simdfl.learning.schedules import SCHEDULES
 from simdfl.network.strategies import STRATEGIES
 from simdfl.plugins.registry import parameters_of
-from simdfl.results.columns import TABLES
+from simdfl.plugins.spelling import match
+from simdfl.results.columns import SWEEP_TABLES, TABLES
 from simdfl.results.plain_text import INDENT, beside, entries, section_lines, sections, without_markup, wrapped
 from simdfl.scenario.load import SHIPPED
 from simdfl.scenario.schema import json_schema
@@ -44,6 +45,11 @@ def _described(folder: Path) -> dict[str, str]:
     return {name: content["description"] for name, content in read.items()}
 
 
+_COLUMNS = {
+    f"Table {table} of a {owner}": {f"{table}.{name}": about for name, about in names.items()}
+    for owner, tables in (("run", TABLES), ("sweep", SWEEP_TABLES))
+    for table, names in tables.items()
+}
 KINDS: Mapping[str, Mapping[str, Any]] = {
     "scenarios": _described(SHIPPED),
     "sweeps": _described(SHIPPED / "sweeps"),
@@ -63,7 +69,7 @@ KINDS: Mapping[str, Mapping[str, Any]] = {
     "gossip": STRATEGIES,
     "chains": PROFILES,
     "block_sources": SOURCES,
-    "columns": {f"{table}.{name}": about for table, names in TABLES.items() for name, about in names.items()},
+    "columns": {name: about for table in _COLUMNS.values() for name, about in table.items()},
 }
 NOT_THE_USERS = {*ALWAYS, "rng", "n", "input_shape", "n_classes", "lanes", "learning_rate", "steps"}
 NOT_THE_USERS |= {"labels", "n_peers", "dataset", "classes", "folder"}
@@ -83,8 +89,7 @@ def listing(what: str | None, width: int | None = None) -> Iterator[str]:
         If there is nothing of this name.
     """
     width = width or shutil.get_terminal_size().columns
-    what = "rules" if what == "aggregators" else what
-    found = [(kind, known[what]) for kind, known in KINDS.items() if what and what in known]
+    what = "rules" if what in ("aggregators", "pre_aggregators") else what
     every_key = [row for section in json_schema()["properties"] for row in keys(section)]
     if what is None:
         yield from _usage(width)
@@ -93,14 +98,21 @@ def listing(what: str | None, width: int | None = None) -> Iterator[str]:
     elif settings := [row for row in every_key if what == "keys" or f"{row[0]}.".startswith(f"{what}.")]:
         for key, *about in settings:
             yield from wrapped(without_markup(" ".join([f"{key}:", *about])), width, "", 2 * INDENT)
-    elif found:
-        for place, (kind, thing) in enumerate(found):
+    elif found := _meanings(what):
+        for place, (kind, name) in enumerate(found):
             yield from [""] * bool(place)
-            yield from _one(kind, what, thing, width)
+            yield from _one(kind, name, KINDS[kind][name], width)
     else:
         every = [*KINDS, *json_schema()["properties"], *(name for known in KINDS.values() for name in known)]
         every += [key for key, *_ in every_key]
         raise UserError(f"list: there is no {what!r}{nearest(what, every)}; see what there is with: simdfl list")
+
+
+def _meanings(what: str) -> list[tuple[str, str]]:
+    """Return kind and name of all that `what` means: as written, else as a scenario reads it, or as a column."""
+    exact = [(kind, what) for kind, known in KINDS.items() if what in known]
+    respelled = [(kind, name) for kind, known in KINDS.items() if (name := match(what, known))]
+    return exact or respelled + [("columns", name) for name in KINDS["columns"] if name.endswith(f".{what}")]
 
 
 def _usage(width: int) -> Iterator[str]:
@@ -122,7 +134,7 @@ def _groups(kind: str) -> dict[str, list[str]]:
     groups: dict[str, list[str]] = {
         "attacks": FAMILIES,
         "rules": {"Aggregators": [*RULES], "Pre-aggregators, followed by protocol.rule.then": [*PRE_AGGREGATORS]},
-        "columns": {f"Table {table}": [f"{table}.{name}" for name in names] for table, names in TABLES.items()},
+        "columns": {heading: [*table] for heading, table in _COLUMNS.items()},
     }.get(kind, {})
     grouped = {name for names in groups.values() for name in names}
     others = [name for name in known if name not in grouped]

@@ -256,6 +256,12 @@ POINT_COLUMNS = {
 }
 """Behind them follow means over completed seeds, each with ``_low`` and ``_high`` by Student's t at 95 %."""
 
+SWEEP_TABLES = {
+    "runs": SWEEP_COLUMNS | OUTCOME_COLUMNS | FIGURES | OVERHEAD_COLUMNS | RATIO_COLUMNS,
+    "points": POINT_COLUMNS,
+}
+"""The tables that only a sweep has."""
+
 UNITS = {
     "_per_step": "1",
     "_bytes": "byte",

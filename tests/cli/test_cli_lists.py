@@ -81,7 +81,31 @@ def test_inherited_parameters_are_explained_in_place() -> None:
 
 
 def test_aggregators_are_the_rules() -> None:
-    assert listed("aggregators") == listed("rules")
+    assert listed("aggregators") == listed("pre_aggregators") == listed("rules")
+
+
+@pytest.mark.parametrize(
+    ("typed", "name"), [("TrMean", "trimmed_mean"), ("ALIE", "alie"), ("assurance_bytes", "runs.assurance_bytes")]
+)
+def test_a_name_is_found_as_scenarios_and_tables_spell_it(typed: str, name: str) -> None:
+    assert listed(typed) == listed(name)
+
+
+def test_an_exact_name_hides_synonyms() -> None:
+    assert "weighted_mean" in " ".join(listed("FedAvg"))
+    assert "weighted_mean" not in " ".join(listed("fedavg"))
+
+
+def test_a_column_is_found_in_every_table_that_has_it() -> None:
+    assert [line for line in listed("accuracy") if re.fullmatch(r"\w+\.\w+", line)] == [
+        "steps.accuracy",
+        "runs.accuracy",
+    ]
+
+
+@pytest.mark.parametrize("kind", names.KINDS)
+def test_every_name_has_a_description(kind: str) -> None:
+    assert [name for name, thing in names.KINDS[kind].items() if not names.documentation(thing)] == []
 
 
 def test_formulas_keep_their_stars_and_lists_their_items() -> None:

@@ -55,6 +55,8 @@ def setting_sentence(tables: RunTables) -> str:
         f"The peers have {overlay['links']} links ({setting['topology']}, diameter {overlay['diameter']}, "
         f"spectral gap {overlay['spectral_gap']:.3f})."
     )
+    if tables.traits(tables.main).uses("protocol.rule"):
+        sentence += f" Aggregation uses {', then '.join([setting['rule'], *setting.get('then', ())])}."
     if not tables.rows(tables.main, "calls"):
         return sentence
     beacon = f", and their beacon {setting['beacon']}" * tables.traits(tables.main).uses("beacon")

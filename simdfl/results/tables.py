@@ -266,6 +266,10 @@ def run_identity(scenarios: Mapping[str, Scenario]) -> str:
 def setting_of(scenario: Scenario) -> dict[str, Any]:
     """Return what a reader has to know of a scenario to understand its results."""
     n, protocol = scenario.peers.count, scenario.protocol.name
+    rule, then = scenario.protocol.rule, []
+    while rule.then is not None:
+        rule = rule.then
+        then.append(short_name(rule.name))
     return {
         **({"traits": traits_of(protocol).to_store()} if is_own(protocol) else {}),
         "steps": scenario.protocol.steps,
@@ -276,6 +280,7 @@ def setting_of(scenario: Scenario) -> dict[str, Any]:
         ],
         "local_steps": 1 if scenario.learning.local_steps is None else scenario.learning.local_steps.count,
         "rule": short_name(scenario.protocol.rule.name),
+        **({"then": then} if then else {}),
         "turns": [
             {"peer": turn.peer, "step": turn.step, "becomes": short_name(turn.becomes)} for turn in scenario.turns
         ],

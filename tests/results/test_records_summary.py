@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import io
+import re
 from dataclasses import replace
 from typing import Any
 
@@ -12,7 +13,7 @@ import pytest
 from recorded_run import TEXT, small_run, small_tables
 from rich.console import Console
 
-from simdfl.results.sentences import assurance_sentence, overhead_sentence, sentences
+from simdfl.results.sentences import assurance_sentence, overhead_sentence, sentences, setting_sentence
 from simdfl.results.sheets import Sheet, cost_sheet, outcome_sheet, summary_sheets
 from simdfl.results.summary import MOST_ROWS, print_sheet, print_summary, shortened, summary_html, summary_text
 from simdfl.results.tables import RunTables, collect, setting_of
@@ -56,6 +57,26 @@ def test_a_run_says_who_has_left_and_whether_an_attack_comes_too_late(start_step
     assert "1 peer chose to leave" in said
     assert "stake of 12300000 ETH" in said
     assert ("after all 3 steps" in said) == (start_step == 3)
+
+
+@pytest.mark.parametrize(
+    ("changes", "named"),
+    [
+        ([], []),
+        (["protocol.name=all_reduce"], ["mean"]),
+        (
+            [
+                "protocol.name=parameter_server",
+                "protocol.rule={name: arc, then: {name: nnm, then: {name: krum}}}",
+            ],
+            ["arc", "nnm", "krum"],
+        ),
+    ],
+)
+def test_a_run_names_its_aggregators_if_its_protocol_uses_them(changes: list[str], named: list[str]) -> None:
+    loaded = load("quick", [*changes, "protocol.steps=1"])
+    said = setting_sentence(collect(loaded, {"main": build(loaded.scenario).run()}, 1.0))
+    assert re.findall(r"\b(mean|arc|nnm|krum)\b", said) == named
 
 
 def test_main_facts_are_told() -> None:

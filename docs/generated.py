@@ -11,7 +11,10 @@ import re
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import fields, is_dataclass
 from functools import partial
+from importlib import import_module
+from itertools import pairwise
 from pathlib import Path
+from types import ModuleType
 from typing import Any
 
 import yaml
@@ -48,6 +51,17 @@ from simdfl.scenario.sentences import schema_at
 
 SCENARIOS = Path(__file__).parents[1] / "scenarios"
 CONTRACTS = {"registry": Registry, "beacon": Beacon, "ledger": StepLedger, "court": Court, "treasury": Treasury}
+CONTRACT_PARAMETERS = {
+    "simdfl.scenario.terms": ("WINDOW_STEPS", "USUAL_S"),
+    "contracts_model.terms": ("PATIENCE",),
+    "contracts_model.registry": ("SECRET_SHARE",),
+    "contracts_model.beacon": ("MOST_CHANCES",),
+    "contracts_model.court": ("HEARINGS",),
+    "contracts_model.draw": ("LOT_DELAY",),
+    "contracts_model.anchor": ("SLOWEST_CLOCK",),
+    "simdfl.chain.profiles": ("NATURAL_DEPTH",),
+}
+"""The constants of contracts and chain, by the module that enforces them."""
 
 
 def fill(text: str) -> str:
@@ -157,16 +171,28 @@ def _events(contract: type) -> dict[str, list[str]]:
 
 
 def parameters() -> Iterator[str]:
-    """Yield a table for each section of the modules that hold the protocol's parameters."""
+    """Yield a table for each section of the peers' parameters, and one for those of the contracts."""
+    head = "| name | value | meaning |\n| --- | --- | --- |"
     for module in (simdfl.parameters, shares):
         for section in inspect.getsource(module).split("\n# ---- ")[1:]:
             title, _, code = section.partition("\n")
-            yield f"## {title}\n\n| name | value | meaning |\n| --- | --- | --- |"
-            statements: list[Any] = ast.parse(code).body
-            for assignment, text in zip(statements[::2], statements[1::2], strict=True):
-                name = assignment.targets[0].id
-                yield f"| `{name}` | {_short(getattr(module, name))} | {' '.join(text.value.value.split())} |"
-            yield ""
+            yield from (f"## {title}\n", head, *_constants(module, code).values(), "")
+    yield from ("## Contracts and chain\n", head)
+    for path, wanted in CONTRACT_PARAMETERS.items():
+        module = import_module(path)
+        rows = _constants(module, inspect.getsource(module))
+        yield from (rows[name] for name in wanted)
+    yield ""
+
+
+def _constants(module: ModuleType, code: str) -> dict[str, str]:
+    """Return a table's row for each documented constant in a part of a module's source, by name."""
+    rows = {}
+    for statements in pairwise(ast.parse(code).body):
+        match statements:
+            case ast.Assign(targets=[ast.Name(id=name)]), ast.Expr(value=ast.Constant(value=str(text))):
+                rows[name] = f"| `{name}` | {_short(getattr(module, name))} | {' '.join(text.split())} |"
+    return rows
 
 
 def run_columns() -> Iterator[str]:
@@ -178,10 +204,9 @@ def run_columns() -> Iterator[str]:
 
 def sweep_columns() -> Iterator[str]:
     """Yield the tables of a sweep's folder."""
-    figures = {**columns.OUTCOME_COLUMNS, **columns.FIGURES, **columns.OVERHEAD_COLUMNS, **columns.RATIO_COLUMNS}
-    yield from _columns("`runs`", columns.SWEEP_COLUMNS | figures)
+    yield from _columns("`runs`", columns.SWEEP_TABLES["runs"])
     yield from _columns("`steps` of a sweep", columns.SWEEP_COLUMNS | columns.TABLES["steps"])
-    yield from _columns("`points`", columns.POINT_COLUMNS)
+    yield from _columns("`points`", columns.SWEEP_TABLES["points"])
 
 
 def _columns(title: str, meanings: Mapping[str, str]) -> Iterator[str]:

@@ -1,4 +1,4 @@
-"""What the manual names exists: paths, scenario keys, scenarios, constants, headings and pages."""
+"""What the manual names exists: paths, scenario keys, scenarios, headings and pages."""
 
 from __future__ import annotations
 
@@ -50,15 +50,6 @@ def test_commands_name_shipped_scenarios(command: str, folder: str) -> None:
     found = named(rf"simdfl {command} ([a-z]\w*)(?![\w./])")
     assert found
     assert [(page, name) for page, name in sorted(found) if not (ROOT / folder / f"{name}.yaml").exists()] == []
-
-
-def test_constants_exist() -> None:
-    code = "".join(file.read_text("utf-8") for package in PACKAGES for file in (ROOT / package).rglob("*.py"))
-    words = set(re.findall(r"[A-Z][A-Z_]+", code))
-    pages = ("protocol.md", "flow-control.md", "sidechain.md", "chain.md")
-    found = {name for page, name in named(r"`([A-Z][A-Z_]+)`") if page in pages}
-    assert "SPARE_BLOCKS" in found
-    assert found - words == set()
 
 
 def test_links_lead_to_headings() -> None:

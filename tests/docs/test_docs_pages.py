@@ -50,7 +50,12 @@ def test_every_protocol_parameter_has_a_row_with_its_value_and_meaning(generated
     found = re.findall(r"^\| `(\w+)` \| (.+) \| (.+) \|$", "\n".join(generated.parameters()), flags=re.M)
     rows = {name: (value, meaning) for name, value, meaning in found}
     defined = [name for module in (simdfl.parameters, shares) for name in vars(module) if name.isupper()]
-    assert [name for name, _, _ in found] == defined
+    assert [name for name, _, _ in found][: len(defined)] == defined
+    pages = "".join(
+        (DOCS / f"{page}.md").read_text("utf-8") for page in ("protocol", "flow-control", "sidechain", "chain")
+    )
+    assert set(re.findall(r"`([A-Z][A-Z_]+)`", pages)) <= set(rows)
+    assert [rows[name][0] for name in ("WINDOW_STEPS", "PATIENCE")] == ["8", "3"]
     assert [rows[name][0] for name in ("STEP_GAS", "BID_BLOCKS", "QUEUE_SHARE")] == ["150,000", "6", "0.125"]
     assert rows["BUSY"][0] == "step: 1.5, epoch: 2.25"
     assert "timestamps" in rows["TICK_S"][1]
@@ -110,6 +115,6 @@ def test_the_command_line_lists_names_and_keys(capsys: pytest.CaptureFixture[str
 @pytest.mark.parametrize("page", [page for page in PAGES if "generated:" in page.read_text(encoding="utf-8")])
 def test_pages_that_are_filled_in_name_commands_that_work(page: Path) -> None:
     """On a website of repositories these pages are nearly empty."""
-    [hint] = [line for line in page.read_text(encoding="utf-8").splitlines() if line.startswith("% You read")]
+    [hint] = [line for line in page.read_text(encoding="utf-8").splitlines() if line.startswith("% ")]
     for what in re.findall(r"`simdfl list (\w+)`", hint):
         assert main(["list", what]) == 0

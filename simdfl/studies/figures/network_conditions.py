@@ -12,12 +12,11 @@ from matplotlib.figure import Figure
 from rich.console import Console
 
 from simdfl.execution.sweep import run_sweep
-from simdfl.results.conditions import RATIO, break_sentences, broken_seeds, condition_cells
+from simdfl.results.conditions import break_sentences, broken_seeds, condition_cells
 from simdfl.results.report.condition_pictures import draw_conditions
 from simdfl.results.report.drawing import report_style
 from simdfl.results.sweep_tables import collect_sweep, write_sweep
-from simdfl.scenario.sweep import BASE, CONDITION
-from simdfl.studies.figures.claim import markdown, plan, times
+from simdfl.studies.figures.claim import plan
 
 NAME = "network_conditions"
 TRIALS = 1
@@ -40,20 +39,7 @@ def draw(table: pd.DataFrame) -> Figure:
 
 def tables(table: pd.DataFrame) -> dict[str, str]:
     """Return what stands between the markers of ``docs/network_conditions.md``, by name."""
-    return {"costs": costs_table(table), "breaks": breaks_list(table), "removals": removal_sentence(table)}
-
-
-def costs_table(table: pd.DataFrame) -> str:
-    """Return what the first protocol costs without attackers, as bandwidth falls, and at the base with them."""
-    own = table[table["subject"] == table["subject"].iloc[0]]
-    is_calm = own["level"] == own["level"].iloc[0]
-    shown = own[(own[CONDITION] == BASE) | (is_calm & (own["factor"] == "bandwidth"))]
-    columns = (RATIO, "work_to_target_ratio", "bytes_to_target_ratio")
-    lines = [
-        [row[CONDITION], row["level"], *(times(row[column]) for column in columns)]
-        for row in shown.to_dict("records")
-    ]
-    return markdown(["condition", "Byzantine", "time", "busy machine-hours", "bytes"], lines)
+    return {"breaks": breaks_list(table), "removals": removal_sentence(table)}
 
 
 def breaks_list(table: pd.DataFrame) -> str:

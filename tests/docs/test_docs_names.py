@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import re
+import shlex
 from functools import cache
 from pathlib import Path
 
 import pytest
 
+from simdfl.cli import make_parser
 from simdfl.names import keys
 from simdfl.scenario.schema import json_schema
 
@@ -50,6 +52,14 @@ def test_commands_name_shipped_scenarios(command: str, folder: str) -> None:
     found = named(rf"simdfl {command} ([a-z]\w*)(?![\w./])")
     assert found
     assert [(page, name) for page, name in sorted(found) if not (ROOT / folder / f"{name}.yaml").exists()] == []
+
+
+def test_the_commands_in_code_blocks_parse() -> None:
+    blocks = [block for _, block in named(r"(?s)```(?:sh|bash)\n(.*?)```")]
+    lines = sorted({line for block in blocks for line in re.findall(r"^simdfl ([^>\n]*)", block, flags=re.M)})
+    assert len(lines) > 30
+    parser = make_parser()
+    assert [line for line in lines if parser.parse_known_args(shlex.split(line, comments=True))[1]] == []
 
 
 def test_links_lead_to_headings() -> None:

@@ -253,7 +253,7 @@ def test_sizes_and_names_are_checked_with_one_sentence():
         (("trimmed_mean", {"f": 1.5}, 11, 4), "f: must be a whole number, got 1.5"),
         (("krum", {"neighbours": "n-f-3"}, 11, 4), "did you mean 'n-f-2'"),
         (("krum", {"squared": 1}, 11, 4), "squared: must be true or false, got 1"),
-        (("nnm", {}, 11, 4), "name the rule, for instance then"),
+        (("nnm", {}, 11, 4), "name what follows it, for instance then"),
         (("centered_clip", {"tau": 0.0}, 11, 4), "tau > 0"),
         (("geometric_median", {"nu": 0.0}, 11, 4), "nu > 0"),
     ]

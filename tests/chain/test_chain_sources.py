@@ -175,7 +175,9 @@ def test_nor_does_one_with_proven_dealings_or_with_few_founders(settings):
 def test_no_job_begins_in_which_no_call_could_prove_a_dealing_wrong():
     """Peers made a call that no block takes, and none of their later calls got into one."""
     text = "name: x\npeers: {count: 230}\nbeacon: {scheme: pvss_scrape, threshold_percent: 50}"
-    with pytest.raises(UserError, match="no transaction has enough gas to prove a dealing among 230 peers wrong"):
+    with pytest.raises(
+        UserError, match="no transaction has enough gas to prove a transcript among 230 peers invalid"
+    ):
         chain_profile(loads(text, "x").scenario)
 
 

@@ -132,7 +132,7 @@ def test_own_data_are_learned() -> None:
         ),
         (
             {"learning__dataset": (X, Y, X, Y[:-1])},
-            r"learning.dataset: x_test must be records .* \(90, 3\) and \(89,\)",
+            r"learning.dataset: x_test must be samples .* \(90, 3\) and \(89,\)",
         ),
     ],
 )

@@ -119,7 +119,7 @@ def _join(parts: Parts, where: str) -> tuple[np.ndarray, np.ndarray, np.ndarray]
     read = {suffix: _read_pair(pair, suffix, where) for suffix, pair in parts.items()}
     first, *others = read
     for suffix in others:
-        for what, name, one, other in zip(("records", "targets"), "xy", read[first], read[suffix]):
+        for what, name, one, other in zip(("samples", "targets"), "xy", read[first], read[suffix]):
             if one.shape[1:] != other.shape[1:]:
                 raise UserError(
                     f"{where}: {what} have shape {one.shape[1:]} in {name}{first} and {other.shape[1:]} in "

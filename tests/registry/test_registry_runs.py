@@ -148,7 +148,7 @@ def test_a_wrong_piece_is_the_users_mistake(changes: dict[str, Any], sentence: s
         (([[1, 2], [3]], [0, 1], [[1, 2]], [0]), "give every row the same length"),
         ((X, Y, X, Y + 0.5), r"y holds numbers such as 0.5.*learning\.loss"),
         ((X * np.nan, Y, X, Y), "x_train must hold finite numbers"),
-        ((X, Y, X[:, :2], Y), r"records have shape \(3,\) in x_train and \(2,\) in x_test"),
+        ((X, Y, X[:, :2], Y), r"samples have shape \(3,\) in x_train and \(2,\) in x_test"),
         ((X, 0 * Y, X, 0 * Y), "at least two classes"),
     ],
 )

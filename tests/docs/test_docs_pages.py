@@ -50,11 +50,14 @@ def test_every_protocol_parameter_has_a_row_with_its_value_and_meaning(generated
     found = re.findall(r"^\| `(\w+)` \| (.+) \| (.+) \|$", "\n".join(generated.parameters()), flags=re.M)
     rows = {name: (value, meaning) for name, value, meaning in found}
     defined = [name for module in (simdfl.parameters, shares) for name in vars(module) if name.isupper()]
-    assert [name for name, _, _ in found][: len(defined)] == defined
+    defined += [name for names in generated.CONTRACT_PARAMETERS.values() for name in names]
+    assert [name for name, _, _ in found] == defined
     pages = "".join(
         (DOCS / f"{page}.md").read_text("utf-8") for page in ("protocol", "flow-control", "sidechain", "chain")
     )
-    assert set(re.findall(r"`([A-Z][A-Z_]+)`", pages)) <= set(rows)
+    cited = set(re.findall(r"`([A-Z][A-Z_]+)`", pages))
+    assert "SPARE_BLOCKS" in cited
+    assert cited <= set(rows)
     assert [rows[name][0] for name in ("WINDOW_STEPS", "PATIENCE")] == ["8", "3"]
     assert [rows[name][0] for name in ("STEP_GAS", "BID_BLOCKS", "QUEUE_SHARE")] == ["150,000", "6", "0.125"]
     assert rows["BUSY"][0] == "step: 1.5, epoch: 2.25"

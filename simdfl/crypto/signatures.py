@@ -13,13 +13,11 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from functools import cached_property
 
-import coincurve
-
 from simdfl.crypto.hashing import keccak256, xof
+from simdfl.crypto.secp256k1 import ORDER, Key, NativeKey, PythonKey
 from simdfl.support.memo import Memo
 from simdfl.units import SIGNATURE_BYTES
 
-ORDER = 0xFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFEBAAEDCE6AF48A03BBFD25E8CD0364141
 ADDRESS_BYTES = 20
 _DIGEST_BYTES = 32
 _signers = Memo(1 << 14)
@@ -62,13 +60,13 @@ class Keypair:
         return cls((1 + wide % (ORDER - 1)).to_bytes(32, "big"))
 
     @cached_property
-    def _key(self) -> coincurve.PrivateKey:
-        return coincurve.PrivateKey(self.secret)
+    def _key(self) -> NativeKey | PythonKey:
+        return Key(self.secret)
 
     @cached_property
     def public_key(self) -> bytes:
         """The uncompressed public key, 65 bytes."""
-        return self._key.public_key.format(compressed=False)
+        return self._key.public_key()
 
     @cached_property
     def address(self) -> bytes:
@@ -85,7 +83,7 @@ class Keypair:
         """
         if len(digest) != _DIGEST_BYTES:
             raise ValueError(f"sign: a digest has 32 bytes, got {len(digest)}")
-        signature: bytes = self._key.sign_recoverable(digest, hasher=None)
+        signature = self._key.sign(digest)
         _signers.get((digest, signature), lambda: self.address)
         return signature
 
@@ -103,11 +101,8 @@ def recover(digest: bytes, signature: bytes) -> bytes | None:
 
 
 def _recover(digest: bytes, signature: bytes) -> bytes | None:
-    try:
-        key = coincurve.PublicKey.from_signature_and_message(signature, digest, hasher=None)
-    except Exception:  # coincurve raises a bare Exception on malformed or unrecoverable signatures
-        return None
-    return address_of(key.format(compressed=False))
+    key = Key.recover(digest, signature)
+    return None if key is None else address_of(key)
 
 
 def verify(digest: bytes, signature: bytes, address: bytes) -> bool:

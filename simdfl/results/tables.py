@@ -15,7 +15,8 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from functools import cached_property
-from importlib.metadata import version
+from importlib.metadata import distributions
+from itertools import islice
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -235,7 +236,7 @@ def _provenance(loaded: Loaded, results: dict[str, RunResult], wall_s: float) ->
         "sources": {path: source for result in results.values() for path, source in result.sources.items()},
         "python": sys.version.split()[0],
         "platform": platform.platform(),
-        "libraries": {library: version(library) for library in LIBRARIES},
+        "libraries": {name: found.version for name in LIBRARIES for found in islice(distributions(name=name), 1)},
         "wall_s": round(wall_s, 2),
     }
     main = next(iter(provenance["runs"].values()))["figures"]

@@ -14,6 +14,7 @@ from simdfl.errors import UserError
 from simdfl.learning.portable import autodiff, compiling, sums
 from simdfl.learning.portable.compiling import Program, portable
 from simdfl.learning.portable.form import Form, default_form
+from simdfl.learning.portable.rules import RULES
 
 NUMBERS = np.random.default_rng(0)
 X = NUMBERS.normal(size=(4, 6)).astype(np.float32)
@@ -179,6 +180,22 @@ def test_frozen_matrices_are_rounded_once_and_to_the_same_bits(monkeypatch):
 def test_what_has_no_rule_is_refused_by_name(function, named):
     with pytest.raises(UserError, match=named):
         portable(function).trace(X)
+
+
+def test_a_primitive_in_an_unknown_form_is_refused_in_one_sentence(monkeypatch):
+    monkeypatch.setitem(RULES, "cumprod", lambda ops, x, *, former_parameter: x)
+    with pytest.raises(UserError, match=f"'cumprod' as jax {jax.__version__}") as refusal:
+        portable(jnp.cumprod).trace(X)
+    assert "\n" not in str(refusal.value)
+
+
+@pytest.mark.parametrize(
+    "inside", [partial(lax.map, jnp.tanh), lambda x: lax.cond(x[0, 0] < 9, jnp.tanh, jnp.negative, x)]
+)
+def test_tanh_in_a_loop_or_branch_has_one_derivative_with_every_jax(inside):
+    y = np.asarray(portable(jnp.tanh)(X))
+    _, gradient = portable(autodiff.value_and_grad(lambda x: (inside(x) * X).sum()))(X)
+    np.testing.assert_array_equal(gradient, X * (1 - y) + X * (1 - y) * y)
 
 
 def test_what_no_result_depends_on_needs_no_rule():

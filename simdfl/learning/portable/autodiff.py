@@ -20,6 +20,7 @@ from jax import Array, lax
 from jax.extend.core import JaxprEqn
 
 from simdfl.learning.portable.jaxprs import CALLS, bind, called, is_float, name_of, trace, walk
+from simdfl.learning.portable.pinned import pin_derivatives
 
 TWO_BY_ROOT_PI = 1.1283791670955126
 
@@ -121,7 +122,7 @@ def _by_formula(eqn: JaxprEqn, values: list[Any], places: list[int]) -> tuple[li
 def _by_jax(eqn: JaxprEqn, values: list[Any], places: list[int]) -> tuple[list[Any], Pullback]:
     def of_active(*active: Any) -> list[Any]:
         given = dict(zip(places, active))
-        return bind(eqn, *(given.get(place, value) for place, value in enumerate(values)))
+        return bind(pin_derivatives(eqn), *(given.get(place, value) for place, value in enumerate(values)))
 
     outputs, pullback = jax.vjp(of_active, *(values[place] for place in places))
     return outputs, pullback

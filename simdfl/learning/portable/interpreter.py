@@ -15,17 +15,19 @@ import numpy as np
 from jax import Array, lax
 from jax.extend.core import ClosedJaxpr, JaxprEqn
 
-from simdfl.errors import UserError
 from simdfl.learning.portable import products
 from simdfl.learning.portable.basic import SMALLEST, Ops, to_bfloat16
 from simdfl.learning.portable.functions import fixed_formulas
 from simdfl.learning.portable.jaxprs import (
     CALLS,
     CUSTOM_DERIVATIVES,
+    NoPortableRule,
     bind,
     called,
+    in_a_known_form,
     is_float,
     name_of,
+    scan_counts,
     trace,
     walk,
 )
@@ -35,6 +37,8 @@ from simdfl.learning.portable.sums import Rounded
 FLOATS = (np.float32, jnp.bfloat16)
 READS_TWICE = frozenset({"dot_general", "conv_general_dilated", "reduce_sum", "reduce_max"})
 """Primitives whose rules pass over their operands more than once."""
+UNINITIALISED = frozenset({"empty", "empty2"})
+"""Primitives whose results may hold anything, such as the residuals of a branch that is not taken."""
 CONVOLUTION = (
     *("window_strides", "padding", "lhs_dilation", "rhs_dilation"),
     *("dimension_numbers", "feature_group_count", "batch_group_count"),
@@ -44,10 +48,6 @@ USED_BY = {
     "rem": " (of % and // on floats)",
 }
 """Where primitives without a rule come from that users do not write themselves."""
-
-
-class NoPortableRule(UserError):
-    """A program uses a primitive, a type or a random generator that has no portable definition."""
 
 
 def _no_rule(what: str) -> NoPortableRule:
@@ -105,6 +105,10 @@ class Interpreter:
         return walk(closed, operands, self._enter, self._apply)
 
     def _apply(self, eqn: JaxprEqn, operands: list[Any]) -> Sequence[Any]:
+        with in_a_known_form(eqn):
+            return self._by_rule(eqn, operands)
+
+    def _by_rule(self, eqn: JaxprEqn, operands: list[Any]) -> Sequence[Any]:
         name, types = name_of(eqn), _types(eqn)
         if name in READS_TWICE:
             for x in operands:
@@ -114,6 +118,8 @@ class Interpreter:
             return self._run(called(eqn), operands)
         if name in CONTROL_FLOW:
             return CONTROL_FLOW[name](partial(_in_own_scope, self.ops), *operands, **eqn.params)
+        if name in UNINITIALISED:
+            return [jnp.zeros_like(result) for result in bind(eqn, *operands)]
         has_floats = any(jnp.issubdtype(dtype, jnp.inexact) for dtype in types)
         if name in EXACT or (name in EXACT_ON_INTEGERS and not has_floats):
             return bind(eqn, *operands)
@@ -183,9 +189,8 @@ def _in_own_scope(ops: Ops, closed: ClosedJaxpr, *operands: Any) -> list[Any]:
     return Interpreter(ops, settles=False)._run(closed, operands)
 
 
-def _scan(
-    run: Run, *operands: Any, jaxpr: ClosedJaxpr, num_consts: int, num_carry: int, **params: Any
-) -> list[Any]:
+def _scan(run: Run, *operands: Any, jaxpr: ClosedJaxpr, **params: Any) -> list[Any]:
+    num_consts, num_carry = scan_counts(params)
     consts, rest = operands[:num_consts], list(operands[num_consts:])
 
     def step(carry: list[Any], xs: list[Any]) -> tuple[list[Any], list[Any]]:

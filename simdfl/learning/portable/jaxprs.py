@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from typing import Any
 
 import jax
@@ -10,12 +11,18 @@ import jax.numpy as jnp
 import numpy as np
 from jax.extend.core import ClosedJaxpr, Jaxpr, JaxprEqn, Literal
 
+from simdfl.errors import UserError
+
 CALLS = frozenset({"jit", "pjit", "closed_call", "core_call", "remat", "remat2", "checkpoint"})
 """Primitives that only call a program."""
 CUSTOM_DERIVATIVES = frozenset(
     {"custom_jvp_call", "custom_vjp_call", "custom_vjp_call_jaxpr", "custom_vmap_call"}
 )
 """Primitives that call a program, and have a rule of their own for a transformation."""
+
+
+class NoPortableRule(UserError):
+    """A program uses a primitive, a type or a random generator that has no portable definition."""
 
 
 def name_of(eqn: JaxprEqn) -> str:
@@ -37,8 +44,19 @@ def trace(function: Callable[..., Any], *arguments: Any) -> tuple[ClosedJaxpr, l
 
 def called(eqn: JaxprEqn) -> ClosedJaxpr:
     """Return the program that an equation of :data:`CALLS` or :data:`CUSTOM_DERIVATIVES` calls."""
-    inner = next(eqn.params[name] for name in ("jaxpr", "call_jaxpr", "fun_jaxpr", "call") if name in eqn.params)
+    with in_a_known_form(eqn):
+        inner = next(
+            eqn.params[name] for name in ("jaxpr", "call_jaxpr", "fun_jaxpr", "call") if name in eqn.params
+        )
     return inner if isinstance(inner, ClosedJaxpr) else ClosedJaxpr(inner, ())
+
+
+def scan_counts(params: Mapping[str, Any]) -> tuple[int, int]:
+    """Return how many of a scan's operands are constants, and how many are carried."""
+    if "ft_in" not in params:
+        return params["num_consts"], params["num_carry"]
+    consts, carry, _ = params["ft_in"].unpack()
+    return len(consts), len(carry)
 
 
 def live_equations(jaxpr: Jaxpr) -> list[JaxprEqn]:
@@ -49,6 +67,21 @@ def live_equations(jaxpr: Jaxpr) -> list[JaxprEqn]:
             live.append(eqn)
             needed.update(var for var in eqn.invars if not isinstance(var, Literal))
     return live[::-1]
+
+
+@contextmanager
+def in_a_known_form(eqn: JaxprEqn) -> Iterator[None]:
+    """Refuse an equation whose parameters or results are not those that its rule was written for."""
+    try:
+        yield
+    except (TypeError, ValueError, LookupError, AttributeError, AssertionError, StopIteration) as error:
+        if isinstance(error, UserError):
+            raise
+        reason = str(error).partition("\n")[0] or type(error).__name__
+        raise NoPortableRule(
+            f"protocol.arithmetic.name: portable arithmetic cannot read the primitive {eqn.primitive.name!r} as "
+            f"jax {jax.__version__} writes it ({reason}); install the jax of constraints.txt, or use exact"
+        ) from error
 
 
 def walk(

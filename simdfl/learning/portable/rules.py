@@ -174,6 +174,7 @@ RULES: dict[str, Rule] = {
     "div": _elementwise(Ops.div),
     "sqrt": _elementwise(Ops.sqrt),
     "square": lambda ops, x: ops.mul(x, x),
+    "one_minus_square": lambda ops, x: ops.mul(ops.add(np.float32(1), x), ops.sub(np.float32(1), x)),
     "max": lambda ops, a, b: maximum(a, b),
     "min": lambda ops, a, b: minimum(a, b),
     "clamp": lambda ops, low, x, high: minimum(maximum(x, low), high),

@@ -7,6 +7,7 @@ the run: a module may import others at any time. So what a process has loaded is
 
 from __future__ import annotations
 
+import csv
 import hashlib
 import importlib.util
 import linecache
@@ -15,7 +16,7 @@ import sys
 import sysconfig
 import time
 from collections.abc import Iterable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from functools import cache
 from importlib.machinery import PathFinder
 from pathlib import Path
@@ -56,7 +57,27 @@ def is_own_file(path: str | None) -> bool:
     """Return whether a file of code is a user's: neither Python's, nor installed, nor ours."""
     if path is None or path.startswith(("<frozen", *_PYTHON, *_OURS)):
         return False
-    return not any(folder in path for folder in _INSTALLED)
+    return not any(folder in path for folder in _INSTALLED) and not _is_recorded(Path(path))
+
+
+def _is_recorded(path: Path) -> bool:
+    """Return whether an installer has put this file or folder in its place, as ``pip install --target`` does."""
+    return path.is_absolute() and any(
+        path.relative_to(folder).as_posix() in _recorded_in(folder) for folder in path.parents
+    )
+
+
+@cache
+def _recorded_in(folder: Path) -> frozenset[str]:
+    """Return the files and packages that the distributions in a folder have installed there.
+
+    An editable install records only its link to the sources, which therefore stay the user's.
+    """
+    files: set[str] = set()
+    with suppress(OSError, csv.Error):
+        for record in folder.glob("*.dist-info/RECORD"):
+            files.update(row[0] for row in csv.reader(record.read_text("utf-8", "replace").splitlines()) if row)
+    return frozenset(files | {file.removesuffix("/__init__.py") for file in files})
 
 
 def own_modules() -> list[ModuleType]:
@@ -161,7 +182,7 @@ def sources_of(name: str) -> dict[str, str]:
 @cache
 def checkout_digest() -> str | None:
     """Return the SHA-256 of simdfl's own source as this process has loaded it, or None if it is installed."""
-    if f"{ROOT}/".endswith(_INSTALLED):
+    if f"{ROOT}/".endswith(_INSTALLED) or _is_recorded(ROOT / "simdfl"):
         return None
     files = sorted(path for package in PACKAGES for path in (ROOT / package).rglob("*.py"))
     digests = [_digest_of(path, _STARTED_S) for path in files]

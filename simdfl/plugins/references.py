@@ -6,6 +6,7 @@ import hashlib
 import os
 import pickle
 import re
+import sys
 from collections.abc import Iterator, Mapping, Set
 from functools import cached_property
 from numbers import Integral
@@ -92,9 +93,9 @@ def _pickled(target: Any) -> bytes:
     """Return an object's bytes, with all of the user's code that it needs as this process has it."""
     import cloudpickle
 
-    modules = [
-        module for module in own_modules() if module.__name__ not in cloudpickle.list_registry_pickle_by_value()
-    ]
+    # By name, each once: a module may be loaded under a second name, or only under another than its own.
+    names = {module.__name__ for module in own_modules()} - cloudpickle.list_registry_pickle_by_value()
+    modules = [sys.modules[name] for name in names if getattr(sys.modules.get(name), "__name__", None) == name]
     try:
         for module in modules:
             cloudpickle.register_pickle_by_value(module)

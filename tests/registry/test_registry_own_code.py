@@ -86,6 +86,17 @@ def test_packages_of_another_environment_are_installed_ones(
     assert "somebodys_package" not in own
 
 
+def test_a_library_that_pip_has_put_into_any_folder_is_not_the_users(tmp_path: Path) -> None:
+    for name, files in {
+        "library": ["library/__init__.py", "single.py"],
+        "mine": ["__editable__.mine.pth"],
+    }.items():
+        (tmp_path / f"{name}-1.dist-info").mkdir()
+        (tmp_path / f"{name}-1.dist-info/RECORD").write_text("".join(f"{file},,\n" for file in files))
+    names = ("library/__init__.py", "library/", "single.py", "mine/__init__.py", "beside.py")
+    assert [own_code.is_own_file(f"{tmp_path}/{name}") for name in names] == [False, False, False, True, True]
+
+
 def test_a_missing_module_makes_results_stale(write: Write, tmp_path: Path) -> None:
     write("mine", "def rule(rows):\n    return rows[0]\n")
     find("rule.name", "mine:rule", {})

@@ -32,6 +32,8 @@ LONGEST_S = 60.0
 START_S = 120.0
 """Time that a process may take until it is warm, on a machine that has much else to do."""
 RETRY_S = 1.0
+WATCH_S = 0.1
+"""How often the size of a busy process is read: only Linux enforces a limit of memory itself."""
 NICENESS = 5
 MOST_WORKERS = 4
 MOST_BYTES = 2 * 2**30
@@ -70,6 +72,8 @@ class Process:
     def __init__(self, most_bytes: int) -> None:
         self._pipe, theirs = Pipe()
         self._process = start_process(live, theirs, most_bytes)
+        self._most_bytes = most_bytes
+        self._warm_bytes = 0
         theirs.close()
 
     def receive(self) -> bytes:
@@ -83,10 +87,18 @@ class Process:
         return self._pipe.recv_bytes()
 
     def compute(self, settings: Settings, tell: Tell) -> None:
-        """Compute a run."""
+        """Compute a run; raise MemoryError if the process has grown beyond its limit since it was warm."""
+        self._warm_bytes = self._warm_bytes or self._resident_bytes()
         self._pipe.send(settings)
-        while (told := self.receive()) != OVER:
-            tell(told)
+        while self._resident_bytes() - self._warm_bytes <= self._most_bytes:
+            if self._pipe.poll(WATCH_S):
+                if (told := self.receive()) == OVER:
+                    return
+                tell(told)
+        raise MemoryError
+
+    def _resident_bytes(self) -> int:
+        return int(psutil.Process(self._process.pid).memory_info().rss)
 
     def is_alive(self) -> bool:
         """Return whether it can still compute."""
@@ -158,7 +170,7 @@ class Workers:
         work = loop.run_in_executor(self._threads, process.compute, settings, tell_here)
         try:
             await asyncio.wait_for(asyncio.shield(work), LONGEST_S)
-        except (TimeoutError, EOFError, OSError):
+        except (TimeoutError, EOFError, OSError, MemoryError, psutil.Error):
             self._replace(process)
             await asyncio.gather(work, return_exceptions=True)
             tell(line(sorry="This run took too long or too much memory and was ended; try fewer peers or steps."))

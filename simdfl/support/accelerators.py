@@ -22,7 +22,7 @@ NVIDIA_FILES = (Path("/dev/nvidiactl"), Path("/usr/lib/wsl/lib/libcuda.so.1"))
 """Signs of an NVIDIA GPU where the driver lists none: in some containers, and on WSL2."""
 PCI_DEVICES = Path("/sys/bus/pci/devices")
 TPU_VENDOR = "0x1ae0"
-TPU_CHIPS = ("0x0027", "0x0056", "0x005e", "0x0062", "0x0063", "0x006f", "0x0076")
+TPU_CHIPS = ("0x0027", "0x0056", "0x005e", "0x0062", "0x0063", "0x006f", "0x0076", "0x007c", "0x0083")
 """PCI identifiers of TPUs; Google's network cards and disks have the same vendor."""
 
 

@@ -52,3 +52,18 @@ def test_a_run_that_needs_too_much_memory_is_told_so(monkeypatch):
             workers.end()
 
     asyncio.run(play())
+
+
+def test_a_process_that_grows_is_ended_where_the_system_sets_no_limit(monkeypatch):
+    sizes = iter([2**28, 2**28, 2**28 + module.MOST_BYTES + 1])
+    monkeypatch.setattr(module.Process, "_resident_bytes", lambda self: next(sizes))
+
+    async def play() -> None:
+        workers, told = Workers(1), list[bytes]()
+        try:
+            assert not await workers.compute(Settings(steps=40, defence="check"), told.append)
+            assert "memory" in json.loads(told[-1])["sorry"]
+        finally:
+            workers.end()
+
+    asyncio.run(play())

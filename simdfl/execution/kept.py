@@ -54,7 +54,7 @@ class Kept:
         try:
             if path is not None:
                 path.parent.mkdir(parents=True, exist_ok=True)
-            self._base = sqlite3.connect(":memory:" if path is None else path, PATIENCE_S, isolation_level=None)
+            self._base = sqlite3.connect(path or ":memory:", timeout=PATIENCE_S, isolation_level=None)
             columns = "key TEXT PRIMARY KEY, result TEXT NOT NULL, sources TEXT NOT NULL"
             self._base.execute(f"CREATE TABLE IF NOT EXISTS finished ({columns})")
         except (OSError, sqlite3.Error) as error:

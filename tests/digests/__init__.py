@@ -1,1 +1,1 @@
-"""Trace digests of the shipped scenarios that run in seconds."""
+"""Results of shipped scenarios, compared with recorded ones (`record`) or with another commit's (`compare`)."""

@@ -101,6 +101,12 @@ def test_a_certificate_is_verified_against_its_folder(stored, capsys):
     assert main(["verify-certificate", "run.certificate.json", "--folder", "eventful"]) == 1
 
 
+def test_a_portable_run_is_derived_on_any_machine_and_matches_its_certificate(stored):
+    head = (stored("29b95c51") / "head.txt").read_text().strip()
+    assert inspect(Request(Path("run"), 2, head=head)).verdict == "derived with lies"
+    assert main(["verify-certificate", "run.certificate.json", "--folder", "run"]) == 3
+
+
 @pytest.mark.parametrize(
     "words",
     [["audit", "run"], ["replay", "run"], ["replay", "attacked"], ["verify-certificate", "run.certificate.json"]],

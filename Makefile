@@ -1,20 +1,26 @@
 PYTHON ?= python3
 VENV := .venv
 BIN := $(VENV)/bin
-INSTALL := PYTHONWARNINGS=ignore $(BIN)/python -m pip install --quiet --no-compile
+INSTALL := PYTHONWARNINGS=ignore $(BIN)/python -m pip install --quiet --no-compile --constraint constraints.txt
 # pip would compile the libraries on one core. Like pip, this passes over the few files that are no valid Python.
 COMPILE := PYTHONWARNINGS=ignore $(BIN)/python -m compileall -qq -j 0 $(VENV)/lib || true
+
+# Live peers keep real deadlines, so their tests run alone. Status 5 means that a share has none of them.
+define slow_tier
+	$(BIN)/python -m pytest -n 2 -m "slow and not real and not extended" --ignore=tests/live $(1)
+	$(BIN)/python -m pytest -m slow tests/live $(1) || test $$? = 5
+endef
 
 # Python keeps what it has compiled, also where the environment, as in many containers, says that it should not:
 # reading all tests takes half as long then.
 export PYTHONDONTWRITEBYTECODE :=
 
-.PHONY: demo test extended attacks slow machines real live lint bench docs clean
+.PHONY: demo test extended attacks slow slow-share release-check compare machines real live lint bench docs constraints clean
 
-# The stamps make both targets idempotent: nothing is installed twice unless pyproject.toml changes.
-$(VENV)/.installed: pyproject.toml
-	test -x $(BIN)/python || $(PYTHON) -c 'import sys; sys.exit(0 if (3, 11) <= sys.version_info < (3, 14) else \
-		"simdfl needs Python 3.11, 3.12 or 3.13; name one, as in: make demo PYTHON=python3.13")'
+# The stamps make both targets idempotent: nothing is installed twice unless the requirements change.
+$(VENV)/.installed: pyproject.toml constraints.txt
+	test -x $(BIN)/python || $(PYTHON) -c 'import sys; sys.exit(0 if (3, 11) <= sys.version_info < (3, 15) else \
+		"simdfl is tested with Python 3.11 to 3.14; name one, as in: make demo PYTHON=python3.13")'
 	test -x $(BIN)/python || $(PYTHON) -m venv $(VENV)
 	$(INSTALL) --upgrade pip
 	$(INSTALL) -e .
@@ -56,6 +62,21 @@ slow: $(VENV)/.installed-dev
 	$(BIN)/python -m pytest -n 2 -m "slow and not real"
 	$(MAKE) docs
 
+# The part of the slow tier that the commit chooses.
+slow-share: $(VENV)/.installed-dev
+	$(call slow_tier,--share=$$(git rev-parse HEAD))
+
+# All that CI leaves out. Started again, it skips the tests that have passed on the same code.
+release-check: $(VENV)/.installed-dev $(VENV)/.installed-docs
+	@command -v chromium >/dev/null || { echo "the tests of pages need chromium: apt-get install chromium"; exit 2; }
+	$(BIN)/python -m simdfl.live.requirements
+	$(call slow_tier,--passed=build/release-check.txt)
+	$(MAKE) docs
+
+# The results of this working tree against those of a commit, both computed here: make compare WITH=main
+compare: $(VENV)/.installed
+	$(BIN)/python -m tests.digests.compare $(or $(WITH),HEAD)
+
 # The run and the test vectors in spec/, with other settings and libraries, and on an emulated arm64.
 machines: $(VENV)/.installed-dev
 	$(BIN)/python -m pytest -n 2 -m "" tests/machines
@@ -85,6 +106,13 @@ docs: $(VENV)/.installed-docs
 	rm -rf build/docs
 	$(BIN)/sphinx-build --jobs auto --fresh-env --fail-on-warning --builder html docs build/docs
 	@echo "Open build/docs/index.html"
+
+# The newest versions that pyproject.toml allows, for every Python and platform. Run .ci/run before you commit them.
+constraints:
+	$(PYTHON) -m venv build/uv
+	build/uv/bin/python -m pip install --quiet --upgrade uv
+	build/uv/bin/uv pip compile pyproject.toml --quiet --upgrade --universal --python-version 3.11 --no-annotate \
+		--extra dev --extra docs --extra evm --custom-compile-command "make constraints" --output-file constraints.txt
 
 clean:
 	rm -rf $(VENV) runs build *.egg-info

@@ -1,0 +1,48 @@
+"""Shares meet every slow test over time, and a release check goes on where it was."""
+
+import os
+import subprocess
+import sys
+
+import pytest
+
+from tests.support.selection import SHARES, share_of
+from tests.support.tiers import TESTS
+
+SUITE = """
+import pathlib, pytest
+
+@pytest.fixture
+def untidy():
+    yield
+    assert pathlib.Path("mended").exists()
+
+def test_good(): pass
+def test_bad(): assert pathlib.Path("mended").exists()
+def test_untidy(untidy): pass
+"""
+
+
+def test_the_shares_of_many_commits_hold_every_test_once():
+    shares = {tuple(share_of(range(100), f"commit {number}")) for number in range(200)}
+    assert len(shares) == SHARES
+    assert sorted(test for share in shares for test in share) == list(range(100))
+
+
+@pytest.mark.extended
+def test_only_tests_that_passed_on_the_same_code_are_left_out(tmp_path):
+    def check():
+        command = [sys.executable, "-m", "pytest", "-v", "-p", "tests.support.selection", "--passed=noted"]
+        variables = os.environ | {"PYTHONPATH": str(TESTS.parent), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
+        done = subprocess.run(command, cwd=tmp_path, env=variables, capture_output=True, text=True)
+        return done.returncode, [name for name in ("good", "bad", "untidy") if f"::test_{name}" in done.stdout]
+
+    (tmp_path / "test_suite.py").write_text(SUITE)
+    assert check() == (1, ["good", "bad", "untidy"])
+    (tmp_path / "mended").touch()
+    assert check() == (0, ["bad", "untidy"])
+    assert check() == (0, [])
+    (tmp_path / "simdfl").mkdir()
+    for changed in ("simdfl/code.py", "test_suite.py"):
+        (tmp_path / changed).write_text(f"{SUITE}# changed")
+        assert check() == (0, ["good", "bad", "untidy"])

@@ -1,0 +1,84 @@
+"""Two options of pytest that run a long tier in parts: ``--share`` and ``--passed``."""
+
+import hashlib
+import sys
+from functools import cache
+from importlib.metadata import distributions
+from pathlib import Path
+
+import pytest
+
+SHARES = 16
+SOURCES = ("simdfl", "adversaries", "topologies", "contracts_model", "scenarios", "spec", "tests", "docs")
+
+
+def pytest_addoption(parser):
+    parser.addoption("--share", metavar="COMMIT", help=f"run one of {SHARES} shares, chosen by this text")
+    parser.addoption(
+        "--passed", metavar="FILE", type=Path, help="note passed tests here, and leave out noted ones"
+    )
+
+
+def pytest_configure(config):
+    if config.getoption("passed"):
+        config.pluginmanager.register(Progress(config))
+
+
+@pytest.hookimpl(trylast=True)
+def pytest_collection_modifyitems(config, items):
+    if commit := config.getoption("share"):
+        keep(config, items, share_of(items, commit))
+
+
+def share_of(tests, commit):
+    """Return every `SHARES`-th test, so that each share has its part of the long ones, which are neighbours."""
+    return tests[int(digest([commit.encode()]), 16) % SHARES :: SHARES]
+
+
+def keep(config, items, kept):
+    config.hook.pytest_deselected(items=list(set(items) - set(kept)))
+    items[:] = kept
+
+
+def digest(parts):
+    return hashlib.sha256(b"\0".join(parts)).hexdigest()[:16]
+
+
+def shared_state(root):
+    """Return a digest of what any test may depend on: Python, the libraries, and all sources but test files."""
+    files = sorted(file for folder in SOURCES for file in (root / folder).rglob("*") if file.is_file())
+    shared = [file for file in files if "__pycache__" not in file.parts and not file.match("test_*.py")]
+    libraries = sorted({f"{found.name} {found.version}" for found in distributions()})
+    return digest([*map(str.encode, [sys.version, *libraries]), *(file.read_bytes() for file in shared)])
+
+
+class Progress:
+    """The tests that have passed, each noted at once, with the state of the code on which it did."""
+
+    def __init__(self, config):
+        self.file, self.is_worker = config.getoption("passed").absolute(), hasattr(config, "workerinput")
+        self.file.parent.mkdir(parents=True, exist_ok=True)
+        self.file.touch()
+        self.noted = set(self.file.read_text("utf-8").splitlines())
+        self.called = set()
+        self.state = shared_state(config.rootpath)
+        self.digest_of = cache(lambda file: digest([(config.rootpath / file).read_bytes()]))
+
+    def line(self, test):
+        return f"{self.state} {self.digest_of(test.partition('::')[0])} {test}"
+
+    @pytest.hookimpl(trylast=True)
+    def pytest_collection_modifyitems(self, config, items):
+        keep(config, items, [item for item in items if self.line(item.nodeid) not in self.noted])
+
+    def pytest_runtest_logreport(self, report):
+        if report.when == "call" and report.passed:
+            self.called.add(report.nodeid)
+        if report.when == "teardown" and report.passed and report.nodeid in self.called and not self.is_worker:
+            with self.file.open("a", encoding="utf-8") as file:
+                print(self.line(report.nodeid), file=file)
+
+    def pytest_sessionfinish(self, session, exitstatus):
+        has_begun = any(line.startswith(self.state) for line in self.noted)
+        if exitstatus == pytest.ExitCode.NO_TESTS_COLLECTED and has_begun:
+            session.exitstatus = pytest.ExitCode.OK

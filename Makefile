@@ -1,6 +1,14 @@
 PYTHON ?= python3
 VENV := .venv
 BIN := $(VENV)/bin
+
+version_of = $(shell $(1) -c 'import sys; print("%d.%d" % sys.version_info[:2])')
+ifeq ($(origin PYTHON) $(wildcard $(BIN)/python),command line $(BIN)/python)
+ifneq ($(call version_of,$(PYTHON)),$(call version_of,$(BIN)/python))
+$(error $(VENV) has another Python than $(PYTHON); delete that folder, or name a second one with VENV=)
+endif
+endif
+
 INSTALL := PYTHONWARNINGS=ignore $(BIN)/python -m pip install --quiet --no-compile --constraint constraints.txt
 # pip would compile the libraries on one core. Like pip, this passes over the few files that are no valid Python.
 COMPILE := PYTHONWARNINGS=ignore $(BIN)/python -m compileall -qq -j 0 $(VENV)/lib || true
@@ -62,9 +70,9 @@ slow: $(VENV)/.installed-dev
 	$(BIN)/python -m pytest -n 2 -m "slow and not real"
 	$(MAKE) docs
 
-# The part of the slow tier that the commit chooses.
+# The part of the slow tier that the commit chooses. The other machines install untested versions: not here.
 slow-share: $(VENV)/.installed-dev
-	$(call slow_tier,--share=$$(git rev-parse HEAD))
+	$(call slow_tier,--share=$$(git rev-parse HEAD) --ignore=tests/machines)
 
 # All that CI leaves out. Started again, it skips the tests that have passed on the same code.
 release-check: $(VENV)/.installed-dev $(VENV)/.installed-docs

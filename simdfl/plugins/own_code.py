@@ -62,8 +62,9 @@ def is_own_file(path: str | None) -> bool:
 
 def _is_recorded(path: Path) -> bool:
     """Return whether an installer has put this file or folder in its place, as ``pip install --target`` does."""
+    places = ((_recorded_in(folder), path.relative_to(folder)) for folder in path.parents)
     return path.is_absolute() and any(
-        path.relative_to(folder).as_posix() in _recorded_in(folder) for folder in path.parents
+        below.as_posix() in known or f"{below.parts[0]}/" in known for known, below in places
     )
 
 
@@ -71,12 +72,17 @@ def _is_recorded(path: Path) -> bool:
 def _recorded_in(folder: Path) -> frozenset[str]:
     """Return the files and packages that the distributions in a folder have installed there.
 
-    An editable install records only its link to the sources, which therefore stay the user's.
+    An editable install records only its link to the sources, which therefore stay the user's. setuptools' older
+    ``egg-info`` lists whole packages, here with a final slash; in a source tree its name has no version.
     """
     files: set[str] = set()
     with suppress(OSError, csv.Error):
         for record in folder.glob("*.dist-info/RECORD"):
             files.update(row[0] for row in csv.reader(record.read_text("utf-8", "replace").splitlines()) if row)
+        for listed in folder.glob("*-*.egg-info/top_level.txt"):
+            files.update(
+                name + end for name in listed.read_text("utf-8", "replace").split() for end in ("/", ".py")
+            )
     return frozenset(files | {file.removesuffix("/__init__.py") for file in files})
 
 

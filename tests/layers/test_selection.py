@@ -6,7 +6,7 @@ import sys
 
 import pytest
 
-from tests.support.selection import SHARES, share_of
+from tests.support.selection import SHARES, share_of, shared_state
 from tests.support.tiers import TESTS
 
 SUITE = """
@@ -27,6 +27,15 @@ def test_the_shares_of_many_commits_hold_every_test_once():
     shares = {tuple(share_of(range(100), f"commit {number}")) for number in range(200)}
     assert len(shares) == SHARES
     assert sorted(test for share in shares for test in share) == list(range(100))
+
+
+def test_a_test_file_that_another_imports_counts_for_all(tmp_path):
+    (tmp_path / "tests").mkdir()
+    states = []
+    for name, text in (("a", "from test_b import x"), ("c", "x = 1"), ("b", "x = 1")):
+        (tmp_path / f"tests/test_{name}.py").write_text(text)
+        states.append(shared_state(tmp_path))
+    assert states[0] == states[1] != states[2]
 
 
 @pytest.mark.extended

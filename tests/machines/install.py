@@ -12,6 +12,7 @@ import shutil
 import subprocess
 import sys
 import tomllib
+from datetime import date
 from pathlib import Path
 
 ROOT = Path(__file__).parents[2]
@@ -33,13 +34,22 @@ def call(*command, cwd=None):
     done = subprocess.run([*map(str, command)], cwd=cwd, capture_output=True, text=True)
     if done.returncode:
         reason = (done.stderr.strip().splitlines() or [f"status {done.returncode}"])[-1]
-        raise Missing(f"the package sources do not have what is needed ({reason})")
+        raise RuntimeError(f"the package sources do not have what is needed ({reason})")
     return done.stdout
 
 
-def pip(target, *arguments):
+def newest_python():
+    """Return the newest supported Python on the PATH: the newest jax does not install on older ones."""
+    for version in reversed(re.findall(r"Python :: (3\.\d+)", " ".join(PROJECT["classifiers"]))):
+        found = shutil.which(f"python{version}")
+        if found and subprocess.run([found, "-m", "pip", "--version"], capture_output=True).returncode == 0:
+            return found
+    return sys.executable
+
+
+def pip(target, *arguments, python=sys.executable):
     options = ["--quiet", "--no-compile", "--upgrade", "--only-binary", ":all:", "--target", target]
-    call(sys.executable, "-m", "pip", "install", *options, *arguments)
+    call(python, "-m", "pip", "install", *options, *arguments)
 
 
 def oldest(requirement):
@@ -76,15 +86,16 @@ def install_arm64(folder):
 def machine(name):
     """Return the command that starts Python on this machine, and its variables; install it on first use."""
     folder = Path(os.environ.get("SIMDFL_MACHINES", ROOT / "build" / "machines")).resolve() / name
-    if not (folder / "installed").exists():
+    python = [newest_python() if name == "newest" else sys.executable]
+    stamp, wanted = folder / "installed", f"{python} {LIBRARIES} {date.today() if name == 'newest' else ''}"
+    if not stamp.exists() or stamp.read_text() != wanted:
         shutil.rmtree(folder, ignore_errors=True)
         folder.mkdir(parents=True)
         if name == "arm64":
             install_arm64(folder)
         else:
-            pip(folder / "site", *(map(oldest, LIBRARIES) if name == "oldest" else LIBRARIES))
-        (folder / "installed").touch()
-    python = [sys.executable]
+            pip(folder / "site", *(map(oldest, LIBRARIES) if name == "oldest" else LIBRARIES), python=python[0])
+        stamp.write_text(wanted)
     if name == "arm64":
         qemu = folder / "qemu/usr/bin/qemu-aarch64-static"
         python = [str(qemu), "-L", str(folder / "root"), str((folder / "python").resolve())]
@@ -98,5 +109,5 @@ if __name__ == "__main__":
             sys.exit(f"{chosen!r} is no machine: choose from {', '.join(MACHINES)}")
         try:
             print(chosen, "runs as:", *machine(chosen)[0])
-        except Missing as lack:
+        except (Missing, RuntimeError) as lack:
             sys.exit(f"{chosen}: {lack}")

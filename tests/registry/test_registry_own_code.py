@@ -97,6 +97,13 @@ def test_a_library_that_pip_has_put_into_any_folder_is_not_the_users(tmp_path: P
     assert [own_code.is_own_file(f"{tmp_path}/{name}") for name in names] == [False, False, False, True, True]
 
 
+@pytest.mark.parametrize(("info", "is_own"), [("code-1.0-py3.11.egg-info", False), ("code.egg-info", True)])
+def test_an_installed_egg_is_a_library_and_a_source_tree_is_not(info: str, is_own: bool, tmp_path: Path) -> None:
+    (tmp_path / info).mkdir()
+    (tmp_path / info / "top_level.txt").write_text("code\n")
+    assert own_code.is_own_file(f"{tmp_path}/code/inner/module.py") is is_own
+
+
 def test_a_missing_module_makes_results_stale(write: Write, tmp_path: Path) -> None:
     write("mine", "def rule(rows):\n    return rows[0]\n")
     find("rule.name", "mine:rule", {})

@@ -1,6 +1,7 @@
 """Two options of pytest that run a long tier in parts: ``--share`` and ``--passed``."""
 
 import hashlib
+import re
 import sys
 from functools import cache
 from importlib.metadata import distributions
@@ -9,6 +10,7 @@ from pathlib import Path
 import pytest
 
 SHARES = 16
+IMPORT = re.compile(rb"^ *(?:from|import) [^(\n]*(?:\([^)]*)?", re.MULTILINE)
 SOURCES = ("simdfl", "adversaries", "topologies", "contracts_model", "scenarios", "spec", "tests", "docs")
 
 
@@ -45,11 +47,22 @@ def digest(parts):
 
 
 def shared_state(root):
-    """Return a digest of what any test may depend on: Python, the libraries, and all sources but test files."""
-    files = sorted(file for folder in SOURCES for file in (root / folder).rglob("*") if file.is_file())
-    shared = [file for file in files if "__pycache__" not in file.parts and not file.match("test_*.py")]
+    """Return a digest of what any test may depend on: Python, libraries, and sources but for leaf test files."""
+    files = [
+        *root.glob("*.md"),
+        *root.glob("*.toml"),
+        *(file for top in SOURCES for file in (root / top).rglob("*")),
+    ]
+    texts = {
+        file: file.read_bytes() for file in sorted(files) if file.is_file() and "__pycache__" not in file.parts
+    }
+    imports = b" ".join(line for file in texts if file.suffix == ".py" for line in IMPORT.findall(texts[file]))
+    imported = set(re.findall(rb"test_\w+", imports))
+    shared = [
+        text for file, text in texts.items() if not file.match("test_*.py") or file.stem.encode() in imported
+    ]
     libraries = sorted({f"{found.name} {found.version}" for found in distributions()})
-    return digest([*map(str.encode, [sys.version, *libraries]), *(file.read_bytes() for file in shared)])
+    return digest([*map(str.encode, [sys.version, *libraries]), *shared])
 
 
 class Progress:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import gc
 import os
+import signal
 import sys
 import time
 from contextlib import suppress
@@ -21,6 +22,10 @@ from tests.support.tiers import TESTS, assign, read_table
 
 settings.register_profile("simdfl", deadline=None)  # a busy machine is no fault
 settings.load_profile("simdfl")
+
+# A shell starts background jobs with Ctrl-C ignored. Children would inherit that, and tests interrupt some.
+if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
+    signal.signal(signal.SIGINT, signal.default_int_handler)
 
 # Each worker has a folder of its own: JAX does not lock its files.
 worker = os.environ.get("PYTEST_XDIST_WORKER", "alone")

@@ -20,6 +20,9 @@ peers:
 network:
   uplink_mbps: 1000
   downlink_mbps: 1000
+  # Tuned hosts: one stock TCP stream carries about 100 Mbit/s between continents.
+  socket_buffer_mb: 32
+  connections: 8
 
 learning:
   model:

@@ -20,6 +20,7 @@ topology:
 network:
   uplink_mbps: 10000
   downlink_mbps: 10000
+  socket_buffer_mb: 32  # tuned hosts
   latency_ms: 0.25
   access_latency_ms: 0
   jitter: 0.1

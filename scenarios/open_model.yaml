@@ -21,6 +21,9 @@ network:
   shares: bitcoin_2019
   uplink_mbps: 1000
   downlink_mbps: 1000
+  # Tuned hosts: one stock TCP stream carries about 100 Mbit/s between continents.
+  socket_buffer_mb: 32
+  connections: 8
 
 # Two peers save half of the work from the fifth round on.
 adversaries:

@@ -63,6 +63,7 @@ class TcpTransport:
         self._clock, self._index, self._keypair, self._wire = clock, index, keypair, wire
         self._conditions, self._neighbours = conditions, list(neighbours)
         self.up_bps, self.down_bps = float(conditions.up_bps[index]), float(conditions.down_bps[index])
+        self.connection_bps = float("inf")  # these links have no congestion control
         self.slowest_bps = conditions.narrowest_bps(wire.n_peers)
         self.is_offline = False
         self.early = EarlyMessages()
@@ -161,6 +162,10 @@ class TcpTransport:
 
     def _deliver(self, message: Message) -> None:
         self._inbox.deliver(message.topic, message.step, message.sender, message)
+
+    def downloads(self, topic: str, step: int) -> dict[int, float]:
+        """Return none: a frame is decoded only when it is complete."""
+        return {}
 
     def relay_if(self, topic: str, passes_on: Callable[[Message], bool]) -> None:
         self._relays[topic] = passes_on

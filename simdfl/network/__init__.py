@@ -4,7 +4,9 @@ Actors see :class:`~simdfl.network.network.Network` (``broadcast``, ``send``) an
 travel is the business of a :class:`~simdfl.network.transport.Transport`.
 
 ``conditions`` holds what a scenario says of the links, and ``links`` the same in whole numbers. ``event`` moves
-every message by them: delays, shared lines, lost packets. The package ``compiled`` does the same, faster.
+control messages over them, and the package ``compiled`` does the same, faster. The package ``bulk`` moves longer
+messages as flows, at the rates that ``throughput`` and ``tcp`` allow. ``routing`` relays messages where peers
+connect only to their neighbours, and ``pace`` estimates transfer times for deadlines.
 """
 
 from simdfl.network.conditions import Conditions

@@ -15,6 +15,7 @@ import numpy as np
 
 from simdfl.network.routes import Routes
 from simdfl.network.tcp import CONTROLS
+from simdfl.network.throughput import STOCK_BUFFER_BYTES, Goodput, stream_goodput
 
 JITTER_TABLE_SIZE = 1 << 16
 JITTER_ONE = 1 << 20
@@ -50,6 +51,10 @@ class Conditions:
         Latencies of a user's graph, which replace those of regions and access lines, and its bandwidths.
     region_names : tuple of str
         Of the regions, where they have names.
+    socket_buffer_bytes : float
+        The largest send buffer of a TCP stream.
+    connections : int
+        Parallel TCP streams from one host to another.
     """
 
     regions: np.ndarray
@@ -63,6 +68,8 @@ class Conditions:
     transport: str = "ideal"
     routes: Routes | None = None
     region_names: tuple[str, ...] = ()
+    socket_buffer_bytes: float = STOCK_BUFFER_BYTES
+    connections: int = 1
 
     def __post_init__(self) -> None:
         """Refuse conditions that no network can have."""
@@ -91,6 +98,11 @@ class Conditions:
     def link_bps(self, source: int, target: int) -> float:
         """Return the bandwidth from `source` to `target` beside their access lines; infinite unless given."""
         return np.inf if self.routes is None else self.routes.between(source, target)[1]
+
+    def goodput(self, round_trip_s: float, loss: float) -> Goodput:
+        """Return what the streams from one host to another carry together, if no link limits them."""
+        one = stream_goodput(CONTROLS[self.transport], round_trip_s, loss, self.socket_buffer_bytes)
+        return Goodput(self.connections * one.bytes_per_s, one.is_limited_by_loss)
 
     def narrowest_bps(self, n_peers: int) -> float:
         """Return the narrowest uplink, downlink or link of the peers, bits a second; they are the first hosts."""

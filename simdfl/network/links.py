@@ -1,26 +1,32 @@
 """The lines and links of a run as whole numbers: what every fidelity reads.
 
 Latencies are nanoseconds, speeds are picoseconds a byte (0 is unlimited), factors on jitter have 20 binary
-places. So all fidelities do the same integer arithmetic and agree to the bit. The only floating-point arithmetic
-is that of a loss: one multiplication or division.
+places. So all fidelities do the same integer arithmetic and agree to the bit.
+
+Links are numbered: the n uplinks, the n downlinks, then each direction of the graph's links that has a bandwidth.
 """
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import cached_property
-from math import isinf, log1p
+from math import inf, isinf, log1p
 
 import numpy as np
 
 from simdfl.errors import UserError
 from simdfl.network.clock import NEVER_NS, NS, duration_ns
-from simdfl.network.conditions import Conditions, jitter_table, loss_table
-from simdfl.network.tcp import CONTROLS
+from simdfl.network.conditions import JITTER_TABLE_SIZE, Conditions, jitter_table, loss_table
+from simdfl.network.tcp import CONTROLS, MAXIMUM_ROUNDS, PACKET_BYTES, repair
+from simdfl.network.throughput import Goodput
 from simdfl.rng import Rng
 
 BINARY_PLACES = 20
 ONE = 1 << BINARY_PLACES
+MASK = JITTER_TABLE_SIZE - 1
+PACE = 40503
+"""How far a connection walks through the table of jitter from one copy to the next."""
 EVERYWHERE = -1
 """Side of a host that no split cuts off."""
 
@@ -40,6 +46,8 @@ class Links:
     ----------
     up_ps, down_ps : list of int
         Picoseconds that a byte takes on each host's lines.
+    byte_ps : list of int
+        The same for all links, by their numbers.
     side : list of int
         The side of a split each host is on.
     heals_ns : int
@@ -64,12 +72,32 @@ class Links:
         self.loss = self.conditions.loss
         self.side = [EVERYWHERE] * self.n
         self.regions: list[int] = self.conditions.regions.tolist()
+        routes = self.conditions.routes
+        self.graph_links = {
+            ends: 2 * self.n + k for k, ends in enumerate(routes.bandwidths_bps if routes else ())
+        }
+        self.highest_loss, self.highest_latency_factor = self.loss, 1.0
+        self._since_ns, self._mean_bps = 0, [0.0] * (2 * self.n + len(self.graph_links))
         self.refresh()
 
     @cached_property
     def losses(self) -> list[float]:
         """Draws of packet losses; without loss nobody asks for them."""
         return loss_table(self.rng.stream("loss"))
+
+    def change(self, change: Callable[[Links], object], now_ns: int) -> None:
+        """Let `change` set other conditions or factors from now on."""
+        self._since_ns, self._mean_bps = now_ns, self.mean_bps(now_ns)
+        change(self)
+        self.refresh()
+        self.highest_loss = max(self.highest_loss, self.loss)
+        self.highest_latency_factor = max(self.highest_latency_factor, self.latency_factor)
+
+    def mean_bps(self, now_ns: int) -> list[float]:
+        """Return the bandwidth of each link, averaged over the time so far."""
+        before = self._since_ns / max(now_ns, 1)
+        pairs = zip(self._mean_bps, self.byte_ps)
+        return [before * mean_bps + (1 - before) * 8e12 / ps if ps else inf for mean_bps, ps in pairs]
 
     def refresh(self) -> None:
         """Compute the whole numbers again after a factor has changed."""
@@ -80,6 +108,7 @@ class Links:
         self.spread = [[round(entry * ONE) for entry in row] for row in c.region_jitter.tolist()]
         self.up_ps = [_picoseconds(bps * self.bandwidth_factor) for bps in c.up_bps.tolist()]
         self.down_ps = [_picoseconds(bps * self.bandwidth_factor) for bps in c.down_bps.tolist()]
+        self.byte_ps = [*self.up_ps, *self.down_ps, *(self.link_ps(*ends) for ends in self.graph_links)]
         self.loss_rate = -log1p(-self.loss)
         self._check_width()
 
@@ -111,6 +140,36 @@ class Links:
         """Return the picoseconds that a byte takes on a link itself; 0 unless the graph gives a bandwidth."""
         return _picoseconds(self.conditions.link_bps(source, target) * self.bandwidth_factor)
 
+    def path(self, source: int, target: int) -> tuple[int, ...]:
+        """Return the links that a message crosses: an uplink, those of the graph, and a downlink."""
+        routes, numbers = self.conditions.routes, self.graph_links
+        if routes is None:
+            return source, self.n + target
+        return source, *(numbers[hop] for hop in routes.hops(source, target) if hop in numbers), self.n + target
+
+    def goodput(self, source: int, target: int) -> Goodput:
+        """Return what TCP carries from one host to another now, if no link limits it."""
+        round_trip_ns = self.between(source, target)[0] + self.between(target, source)[0]
+        return self.conditions.goodput(round_trip_ns / NS, self.loss)
+
+    def alone_bytes_per_s(self, source: int, target: int) -> float:
+        """Return the goodput of a long message on an idle network."""
+        byte_ps = max(self.byte_ps[link] for link in self.path(source, target))
+        return min(self.goodput(source, target).bytes_per_s, (1 - self.loss) * 1e12 / byte_ps if byte_ps else inf)
+
+    def repair(self, size_bytes: int, span_ns: int, round_trip_ns: int, place: int) -> tuple[int, int, int]:
+        """Draw the losses of a message that leaves in `span_ns`; return its delay, timeouts and resent bytes."""
+        packets, delay_ns, timeouts, resent = -(-size_bytes // PACKET_BYTES), 0, 0, 0
+        for _ in range(MAXIMUM_ROUNDS):
+            place = (place * PACE + 30011) & MASK
+            if self.losses[place] > packets * self.loss_rate:
+                break
+            behind = int(self.losses[place] / self.loss_rate)
+            more_ns, timeouts = repair(behind, packets, span_ns, round_trip_ns, timeouts)
+            packets = max(1, int(packets * self.loss)) if behind else 1
+            delay_ns, resent, span_ns = delay_ns + more_ns, resent + packets, 0
+        return delay_ns, timeouts, resent * PACKET_BYTES
+
     def is_cut(self, source: int, target: int) -> bool:
         """Return whether a split lies between two hosts."""
         here, there = self.side[source], self.side[target]
@@ -123,6 +182,11 @@ class Links:
     def heal(self) -> None:
         """End the split."""
         self.side = [EVERYWHERE] * self.n
+
+
+def first_place(pair: int) -> int:
+    """Return where the connection ``source * n + target`` begins in the tables of jitter and loss."""
+    return pair * 2654435761 & MASK
 
 
 def _picoseconds(bps: float) -> int:

@@ -59,3 +59,40 @@ class Message:
     def size_bytes(self) -> int:
         """Bytes on the wire: header, payload, signature."""
         return HEADER_BYTES + self.payload_bytes + len(self.signature)
+
+
+class Copies:
+    """One message in flight and who has it; it is relayed after `validate_ns`, unless that is negative."""
+
+    __slots__ = ("is_frame", "message", "origin", "seen", "size_bytes", "validate_ns")
+
+    def __init__(self, message: Message, origin: int, validate_ns: int, is_frame: bool) -> None:
+        self.message, self.origin, self.validate_ns, self.is_frame = message, origin, validate_ns, is_frame
+        self.size_bytes = message.size_bytes
+        self.seen = {origin}
+
+    def is_new_to(self, host: int) -> bool:
+        """Return whether a copy is the first one that a host has; it has it from now on."""
+        is_new = host not in self.seen
+        self.seen.add(host)
+        return is_new
+
+
+@dataclass(frozen=True)
+class Copy:
+    """A copy on its way: asked to be sent, on the uplink from start to end, its last bit at the target.
+
+    For a control message, ``arrives_s`` leaves out what waits on the target's downlink before it. A bulk
+    message is reported when it has arrived, is given up, or the run ends.
+    """
+
+    message: Message
+    source: int
+    target: int
+    asked_s: float
+    start_s: float
+    end_s: float
+    arrives_s: float
+    sent_bytes: int = 0
+    """Lost packets included."""
+    has_losses: bool = False

@@ -11,13 +11,15 @@ import networkx as nx
 import numpy as np
 
 from simdfl.kernel import Environment, Inbox
-from simdfl.network.clock import duration_ns, to_seconds
+from simdfl.network.clock import duration_ns, first_ns, to_seconds
 from simdfl.network.conditions import Conditions
 from simdfl.network.event import EventTransport
 from simdfl.network.flow.offers import Offers, Waits
 from simdfl.network.gossip import Gossip
 from simdfl.network.links import Links
 from simdfl.network.message import Message, Traffic
+from simdfl.network.pace import Pace, find_pace
+from simdfl.network.routing import Router
 from simdfl.network.tcp import SHORT_BYTES
 from simdfl.network.transport import NOTICED_S, Transport
 from simdfl.rng import Rng
@@ -48,6 +50,8 @@ class Network:
         How copies are moved: ``event``, or ``kernel``, which does the same in compiled code.
     gossip : Gossip, optional
         How broadcasts spread; flooding by default.
+    routing : str
+        Whether peers connect to each other ``direct``, or only along the ``overlay``.
     """
 
     def __init__(
@@ -62,6 +66,7 @@ class Network:
         host_down_bps: float = 10e9,
         fidelity: str = "event",
         gossip: Gossip | None = None,
+        routing: str = "direct",
     ) -> None:
         self.overlay = overlay
         self.n_peers = overlay.number_of_nodes()
@@ -70,6 +75,8 @@ class Network:
         neighbours = [sorted(overlay.neighbors(peer)) for peer in range(self.n_peers)] + [[]]
         kind = _kind_of(fidelity if conditions.routes is None else "event")  # the compiled one knows no routes
         self.transport: Transport = kind(env, self.conditions, neighbours, rng)
+        self._router = Router(env, overlay, self.transport) if routing == "overlay" else None
+        self._paces: dict[str, Pace] = {}
         self.gossip = gossip
         if gossip is not None:
             gossip.attach(env, self.transport, neighbours[: self.n_peers], rng, validate_s)
@@ -148,6 +155,18 @@ class Network:
             for action in (*self._put_off.pop(peer, ()), *self._returns[peer]):
                 action()
 
+    def retire(self, peer: int) -> None:
+        """Route no more messages through a peer that has fallen silent; what it has sent itself still leaves."""
+        if self._router is not None:
+            self._router.retire(peer)
+
+    def pace(self, pattern: str = "all") -> Pace:
+        """Return the slowest parts of the network as it began: see :func:`~simdfl.network.pace.find_pace`."""
+        if pattern not in self._paces:
+            paths = None if self._router is None else self._router.paths
+            self._paces[pattern] = find_pace(self.conditions, self.overlay, pattern, paths)
+        return self._paces[pattern]
+
     def on_return(self, peer: int, action: Callable[[], object]) -> None:
         """Call ``action()`` whenever a peer comes back to the network."""
         self._returns[peer].append(action)
@@ -163,6 +182,10 @@ class Network:
     def seems_gone(self, peer: int) -> bool:
         """Return whether a peer has been offline for so long that others know it: they notice no short outage."""
         return self.is_down(peer) and self._env.now > to_seconds(self.transport.down_since_ns[peer]) + NOTICED_S
+
+    def incoming(self, peer: int) -> Iterable[tuple[Message, float]]:
+        """Return the bulk messages that a peer is receiving, and the seconds that each still needs."""
+        return self.transport.bulk.incoming(peer, first_ns(self._env.now))
 
     def neighbours(self, peer: int) -> list[int]:
         """Return the overlay neighbours of a peer, ascending."""
@@ -196,8 +219,30 @@ class Network:
             self.when_back(origin, partial(self._spread, message, origin, first_hops))
         elif self.gossip is not None and first_hops is None:
             self.gossip.publish(message, origin)
+        elif self._router is not None and first_hops is None and self._is_plain_update(message, origin):
+            self._router.share(message, is_broadcast=True)
+            self._router.send(message, origin, [peer for peer in range(self.n_peers) if peer != origin])
         else:
             self.transport.flood(message, origin, self._validate_s, first_hops)
+
+    def _is_plain_update(self, message: Message, origin: int) -> bool:
+        """Return whether a broadcast is a bulk update that no relay checks, which the router can spread."""
+        is_update = message.traffic == Traffic.GRADIENT and message.size_bytes > SHORT_BYTES
+        return is_update and not self.transport.is_checked(message, origin)
+
+    def carry(self, message: Message, source: int, targets: Sequence[int]) -> None:
+        """Put copies on their way, past admission control; the infrastructure host is reached directly."""
+        if self._router is None or source == self.host:
+            self.transport.direct(message, source, targets)
+            return
+        if self.host in targets:
+            self.transport.direct(message, source, (self.host,))
+        self._router.send(message, source, [target for target in targets if target != self.host])
+
+    def share(self, message: Message) -> None:
+        """Say that several peers are going to get this very message, so that relays need only one copy."""
+        if self._router is not None and message.sender != self.host:
+            self._router.share(message)
 
     def send(self, message: Message, target: int, source: int | None = None) -> bool:
         """Send a message directly, and return whether its target takes it; to oneself it costs nothing.
@@ -223,7 +268,7 @@ class Network:
             return False
         offers = self._offers.get((target, message.topic))
         if not self._is_looked_at(message, source, target):
-            self.transport.direct(message, source, (target,))
+            self.carry(message, source, (target,))
         elif offers is not None and offers.waits(message, source):
             offers.add(message, source)
         else:
@@ -244,7 +289,7 @@ class Network:
         inbox = self.transport.inboxes[target]
         assert inbox is not None
         inbox.on_taken(message.topic, message.size_bytes)
-        self.transport.direct(message, source, (target,))
+        self.carry(message, source, (target,))
 
     def _is_looked_at(self, message: Message, source: int, target: int) -> bool:
         """Return whether a peer decides by the header of a message whether it reads on."""
@@ -271,18 +316,27 @@ class Network:
         return True
 
     def send_each(self, message: Message, targets: Sequence[int]) -> None:
-        """Send a message directly to each of `targets`, one copy after the other.
+        """Send the same message to each of `targets`.
 
         It is one that they wait for: unlike in :meth:`send`, none of them looks at its header and hangs up.
         """
+        self._send_many(message, targets, is_same=True)
+
+    def scatter(self, message: Message, targets: Sequence[int]) -> None:
+        """Send each of `targets` a part of its own, as :meth:`send_each` does; the size is that of a part."""
+        self._send_many(message, targets, is_same=False)
+
+    def _send_many(self, message: Message, targets: Sequence[int], is_same: bool) -> None:
         source = message.sender
         if source in targets:
             self.send(message, source)
             targets = [target for target in targets if target != source]
         if self.is_down(source):
-            self.when_back(source, partial(self.send_each, message, targets))
+            self.when_back(source, partial(self._send_many, message, targets, is_same))
         elif targets:
-            self.transport.direct(message, source, targets)
+            if is_same and len(targets) > 1:
+                self.share(message)
+            self.carry(message, source, targets)
 
     def bytes_by_class(self) -> dict[str, np.ndarray]:
         """Return the bytes each peer has sent so far, by traffic class."""

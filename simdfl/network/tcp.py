@@ -18,7 +18,7 @@ A lost packet is noticed when three later ones are answered, at the latest a qua
 first answer; it costs nothing if the rest of the message takes longer than that. Behind the last packet nothing
 comes: the sender notices by a time-out, counted from the last answer.
 
-The functions are plain arithmetic on whole numbers. ``event`` calls them as they stand, ``kernel`` compiles them.
+The functions are plain arithmetic on whole numbers. What limits a long message is in ``throughput``.
 
 References
 ----------

@@ -1,10 +1,10 @@
 """What all fidelities share: handing over what actors send, waking up, delivering, counting bytes.
 
-The model: a copy leaves when the sender's uplink is free, holds it for size/bandwidth, travels for the link's
-latency, and enters the receiver's downlink in the order of first bits; it is complete when both the downlink has
-carried it and its last bit has left the sender (cut-through: one megabyte between equal lines takes one
-transmission time, not two). The uplink is free again after transmission, not after arrival. A broadcast is
-relayed once, after validation, to all neighbours but the one it came from, unless the relay's uplink is crowded.
+A *control message* has at most two packets. It leaves when the sender's uplink has carried earlier ones, travels
+for the latency, and enters the receiver's downlink in the order of first bits. It is complete when the downlink
+has carried it and its last bit has left the sender (cut-through). A fidelity moves these. Longer, *bulk* messages
+are flows, which :mod:`simdfl.network.bulk` moves for every fidelity. A broadcast of either kind is relayed once,
+after validation, to all neighbours but the one it came from, unless the relay's uplink is crowded.
 
 What actors send is kept until the instant's other events have run, and then handed over in the order of sending.
 A fidelity keeps copies in a queue of its own and is the engine of the :class:`~simdfl.kernel.Environment`: it
@@ -15,8 +15,9 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections import Counter, defaultdict, deque
-from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Iterable, Sequence
+from heapq import heappop, heappush
+from itertools import count
 from math import inf
 from operator import itemgetter
 from typing import Any, NamedTuple
@@ -24,10 +25,13 @@ from typing import Any, NamedTuple
 import numpy as np
 
 from simdfl.kernel import Environment, Inbox
+from simdfl.network.bulk.connection import Transfer
+from simdfl.network.bulk.transfers import Transfers
 from simdfl.network.clock import NEVER_NS, duration_ns, first_ns, last_ns, to_seconds
 from simdfl.network.conditions import Conditions
 from simdfl.network.links import Links, transmission_ns
-from simdfl.network.message import Message, Traffic
+from simdfl.network.message import Copies, Message, Traffic
+from simdfl.network.message import Copy as Copy
 from simdfl.network.tcp import SHORT_BYTES, resent_at
 from simdfl.rng import Rng
 
@@ -40,20 +44,10 @@ LASTS_S = 60.0
 """So long a connection lasts while one of its ends is offline."""
 
 
-@dataclass(frozen=True)
-class Copy:
-    """A copy on its way: asked to be sent, on the uplink from start to end, its last bit at the target.
+class Hop(NamedTuple):
+    """The content of a frame that calls `arrive` at its target."""
 
-    ``arrives_s`` leaves out what waits on the target's downlink before it.
-    """
-
-    message: Message
-    source: int
-    target: int
-    asked_s: float
-    start_s: float
-    end_s: float
-    arrives_s: float
+    arrive: Callable[[], object]
 
 
 class Sending(NamedTuple):
@@ -68,7 +62,7 @@ class Sending(NamedTuple):
 
 
 class Missed(NamedTuple):
-    """A copy whose end came so long after its target had gone offline; `handle` is what a fidelity has of it."""
+    """A control message that ended `after_ns` into its target's outage; the fidelity knows it by `handle`."""
 
     size_bytes: int
     source: int
@@ -106,8 +100,8 @@ class Transport(ABC):
         """By host, how long its uplink will need for the short frames in the outbox."""
         env.engine = self._run
         self.inboxes: list[Inbox | None] = [None] * self._n
-        self._sent = np.zeros((len(Traffic), self._n), dtype=np.int64)
-        self._received = np.zeros((len(Traffic), self._n), dtype=np.int64)
+        self.sent = np.zeros((len(Traffic), self._n), dtype=np.int64)
+        self.received = np.zeros((len(Traffic), self._n), dtype=np.int64)
         self.down: set[int] = set()
         self.down_since_ns = [0] * self._n
         self.lasts_s = LASTS_S
@@ -124,9 +118,17 @@ class Transport(ABC):
         """By host, for how long short messages may wait on its uplink before it passes nothing on."""
         self.on_delivery: Callable[[float, int, Message], None] | None = None
         self.on_copy: Callable[[Copy], None] | None = None
+        self.on_bulk: Callable[[float, int, int], None] | None = None
+        """Is told the time, a host, and by how much its bulk bytes that are under way have changed."""
         self.on_frame: Receives | None = None
         self._missed: dict[int, deque[tuple[float, Missed]]] = defaultdict(deque)
         """By host that is offline, the copies that wait for it, and until when."""
+        self.on_change: Callable[[], object] = lambda: None
+        """Called when links have changed, or a host has gone or come back."""
+        self.bulk = Transfers(self)
+        self._bulk_relays: list[tuple[int, int, Transfer]] = []
+        """A heap of the bulk broadcasts that their receivers are validating."""
+        self._relay_numbers = count()
 
     # ---- sending
 
@@ -147,6 +149,10 @@ class Transport(ABC):
         if message.size_bytes <= SHORT_BYTES and source not in self.down:
             self._frames_ns[source] += transmission_ns(message.size_bytes, self.links.up_ps[source])
 
+    def cancel(self, message: Message, source: int, target: int) -> int:
+        """Give up a copy of a bulk message; return how many of its bytes have not left."""
+        return self.bulk.cancel(message, source, target, self._interrupt())
+
     def _post(
         self, message: Message, source: int, targets: Sequence[int], validate_ns: int, is_frame: bool = False
     ) -> None:
@@ -163,21 +169,51 @@ class Transport(ABC):
         env = self._env
         while True:
             self._hand_over()
-            head_ns = self._head_ns()
+            control_ns, bulk_ns = self._head_ns(), self.bulk.head_ns()
+            relay_ns = self._bulk_relays[0][0] if self._bulk_relays else NEVER_NS
+            head_ns = min(control_ns, bulk_ns, relay_ns)
             env.engine_s = to_seconds(head_ns) if head_ns < NEVER_NS else inf
             if env.now < env.engine_s >= env.peek():
                 return
-            self._advance(max(last_ns(env.now) + 1, first_ns(env.peek())))
+            if control_ns == head_ns:
+                self._advance(min(max(last_ns(env.now) + 1, first_ns(env.peek())), bulk_ns + 1, relay_ns + 1))
+            elif relay_ns == head_ns:
+                self._relay_bulk(head_ns, heappop(self._bulk_relays)[2])
+            elif (arrived := self.bulk.advance(head_ns)) is not None:
+                self._complete_bulk(head_ns, arrived)
 
     def _hand_over(self) -> None:
-        if self._outbox:
-            sendings, self._outbox = self._outbox, []
-            self._frames_ns.clear()
-            self._accept(sendings)
+        if not self._outbox:
+            return
+        sendings, self._outbox = self._outbox, []
+        self._frames_ns.clear()
+        if control := [sending for sending in sendings if sending.message.size_bytes <= SHORT_BYTES]:
+            self._accept(control)
+        for sending in sendings if len(control) < len(sendings) else ():
+            if sending.message.size_bytes > SHORT_BYTES:
+                self._accept_bulk(sending)
+
+    def _accept_bulk(self, sending: Sending) -> None:
+        copies = Copies(sending.message, sending.source, sending.validate_ns, sending.is_frame)
+        for target in sending.targets:
+            self.bulk.send(copies, sending.source, target, sending.time_ns)
+
+    def _complete_bulk(self, time_ns: int, transfer: Transfer) -> None:
+        copies, connection = transfer.copies, transfer.connection
+        if copies.is_new_to(connection.target):
+            if copies.validate_ns != NOT_RELAYED:
+                heappush(self._bulk_relays, (time_ns + copies.validate_ns, next(self._relay_numbers), transfer))
+            self._deliver(time_ns, connection.source, connection.target, copies.message, copies.is_frame)
+
+    def _relay_bulk(self, time_ns: int, transfer: Transfer) -> None:
+        copies, peer = transfer.copies, transfer.connection.target
+        onward = self._onward(time_ns, transfer.connection.source, peer, copies.message, copies.origin)
+        for neighbour in () if peer in self.down else onward:
+            self.bulk.send(copies, peer, neighbour, time_ns)
 
     @abstractmethod
     def _accept(self, sendings: list[Sending]) -> None:
-        """Put copies on the uplinks of their senders."""
+        """Put control messages on the uplinks of their senders."""
 
     @abstractmethod
     def _head_ns(self) -> int:
@@ -191,7 +227,9 @@ class Transport(ABC):
         time_s = to_seconds(time_ns)
         self._env.move_to(time_s)
         if is_frame:
-            if self.on_frame is not None and target not in self.down:
+            if type(message.content) is Hop:
+                message.content.arrive()
+            elif self.on_frame is not None and target not in self.down:
                 self.on_frame(source, target, message)
             return
         inbox = self.inboxes[target]
@@ -206,12 +244,12 @@ class Transport(ABC):
 
     def is_crowded(self, host: int, time_ns: int) -> bool:
         """Return whether so many short messages wait on a host's uplink that it sends only what it has to say."""
-        waits_ns = max(0, self._short_ends_ns(host) - time_ns) + self._frames_ns[host]
+        waits_ns = max(0, self.control_ns(host)[1] - time_ns) + self._frames_ns[host]
         return waits_ns > self.longest_queue_ns[host]
 
     @abstractmethod
-    def _short_ends_ns(self, host: int) -> int:
-        """Return when the short messages on a host's uplink are through."""
+    def control_ns(self, link: int) -> tuple[int, int]:
+        """Return the time of all control messages that a link has been given, and when they are through."""
 
     def passes_on(self, peer: int, message: Message, origin: int) -> bool:
         """Return whether a broadcast that has just reached a peer passes that peer's check.
@@ -260,11 +298,13 @@ class Transport(ABC):
         self.longest_queue_ns[host] = longest_ns
 
     def set_down(self, host: int, is_down: bool) -> None:
-        """Take a host off the network, or back on it. What it has sent before is on its way."""
-        self._hand_over()
+        """Take a host off the network, or back on it. Its bulk transfers stand still meanwhile."""
+        now_ns = self._interrupt()
         if is_down and host not in self.down:
-            self.down_since_ns[host] = first_ns(self._env.now)
+            self.down_since_ns[host] = now_ns
         (self.down.add if is_down else self.down.discard)(host)
+        self.bulk.check_reach(now_ns)
+        self.on_change()
 
     def resume(self, host: int) -> None:
         """Let a host that is back get what it has missed, if that is not long ago."""
@@ -280,15 +320,15 @@ class Transport(ABC):
         self._catch_up(missed)
 
     def _catch_up(self, missed: list[Missed]) -> None:
-        """Let copies arrive as late as the outage has made them, or sooner if their lines allow.
+        """Let control messages arrive as late as the outage has made them, or sooner if their lines allow.
 
         They take nothing from other messages, as their lines have carried them once. Else a liar could be offline
         whenever messages come, and fill the lines of their senders with them.
         """
         links, now_ns, sent_bytes, got_bytes = self.links, first_ns(self._env.now), Counter[int](), Counter[int]()
-        # Each source sends its short messages first. Sources take turns, by the bytes that they have sent.
+        # Sources take turns, by the bytes that they have sent.
         queue = []
-        for copy in sorted(missed, key=lambda copy: copy.size_bytes > SHORT_BYTES):
+        for copy in missed:
             sent_bytes[copy.source] += copy.size_bytes
             queue.append((sent_bytes[copy.source], copy))
         for sent, (size_bytes, source, target, after_ns, handle) in sorted(queue, key=itemgetter(0)):
@@ -324,26 +364,58 @@ class Transport(ABC):
         """Keep a copy no longer."""
 
     def change_links(self, change: Callable[[Links], object]) -> None:
-        """Change the links from now on; what was sent before left under the old conditions."""
+        """Change the links from now on, also for bulk messages on their way."""
+        with self.bulk.changing_links(now_ns := self._interrupt()):
+            self.links.change(change, now_ns)
+            self._links_changed()
+        self.on_change()
+
+    @abstractmethod
+    def _links_changed(self) -> None:
+        """Read again what was remembered of the links."""
+
+    def _interrupt(self) -> int:
+        """Prepare for a change from outside, after which the engine runs; return the time."""
         self._hand_over()
-        change(self.links)
-        self.links.refresh()
+        self._env.engine_s = self._env.now
+        return first_ns(self._env.now)
 
     # ---- counts
 
+    def count_unfinished(self) -> None:
+        """Count what has left of the bulk messages on their way; otherwise they count when they are through."""
+        self.bulk.count_unfinished(self._interrupt())
+
     @property
     def sent_bytes(self) -> np.ndarray:
-        """Bytes sent so far, (traffic classes, hosts) int64."""
+        """Bytes sent so far, lost packets included, (traffic classes, hosts) int64."""
         self._hand_over()
-        return self._sent
+        return self.sent
 
     @property
     def received_bytes(self) -> np.ndarray:
         """Bytes received so far, (traffic classes, hosts) int64."""
         self._hand_over()
-        return self._received
+        return self.received
 
     @property
-    @abstractmethod
     def transmissions(self) -> int:
         """How many copies were put on links so far."""
+        self._hand_over()
+        return self._control_copies() + self.bulk.started
+
+    def bytes_between(self) -> Counter[tuple[int, int]]:
+        """Return the bytes sent so far by source and target, lost packets included."""
+        self._hand_over()
+        carried = Counter({(source, target): size for source, target, size in self._control_bytes()})
+        for connection in self.bulk.connections:
+            carried[connection.source, connection.target] += connection.carried
+        return carried
+
+    @abstractmethod
+    def _control_copies(self) -> int:
+        """Return how many copies of control messages were sent."""
+
+    @abstractmethod
+    def _control_bytes(self) -> Iterable[Sequence[int]]:
+        """Return source, target and bytes of control messages, for each pair that has sent some."""

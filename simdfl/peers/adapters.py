@@ -28,15 +28,29 @@ class SimulatedTransport:
 
     @property
     def up_bps(self) -> float:
-        return float(self._network.conditions.up_bps[self._index])
+        return self._present * float(self._network.conditions.up_bps[self._index])
 
     @property
     def down_bps(self) -> float:
-        return float(self._network.conditions.down_bps[self._index])
+        return self._present * float(self._network.conditions.down_bps[self._index])
 
     @property
     def slowest_bps(self) -> float:
         return self._network.conditions.narrowest_bps(self._network.n_peers)
+
+    @property
+    def connection_bps(self) -> float:
+        pace, links = self._network.pace(), self._network.transport.links
+        bps = 8.0 * links.conditions.goodput(pace.round_trip_s * links.latency_factor, links.loss).bytes_per_s
+        if links.conditions.routes is not None:
+            bps = min(bps, self._present * links.conditions.routes.narrowest_bps)
+        return bps if pace.hops == 1 else min(bps, links.bandwidth_factor * pace.link_bps) / pace.hops
+
+    @property
+    def _present(self) -> float:
+        """The share of its nominal bandwidth that a link delivers now."""
+        links = self._network.transport.links
+        return links.bandwidth_factor * (1.0 - links.loss)
 
     @property
     def is_offline(self) -> bool:
@@ -59,6 +73,13 @@ class SimulatedTransport:
 
     def broadcast(self, message: Message) -> None:
         self._network.broadcast(message)
+
+    def downloads(self, topic: str, step: int) -> dict[int, float]:
+        needs_s: dict[int, float] = {}
+        for message, left_s in self._network.incoming(self._index):
+            if (message.topic, message.step) == (topic, step):
+                needs_s[message.sender] = min(left_s, needs_s.get(message.sender, left_s))
+        return needs_s
 
     def relay_if(self, topic: str, passes_on: Callable[[Message], bool]) -> None:
         self._network.check_broadcasts(self._index, topic, passes_on)

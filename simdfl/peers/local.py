@@ -78,10 +78,11 @@ class LocalKnowledge:
         links = self.network.conditions
         bps = min(links.up_bps[source], links.down_bps[target], links.link_bps(source, target))
         round_trip_s = links.one_way_s(source, target) + links.one_way_s(target, source)
+        bps = min(bps, 8.0 * links.goodput(round_trip_s, links.loss).bytes_per_s)
         in_flight = bps / 8.0 * round_trip_s if round_trip_s else 0.0
         size_bytes = int(min(message.size_bytes, max(FIRST_WINDOW, in_flight)))
         stub = Message("JUNK", message.step, source, None, size_bytes - HEADER_BYTES, message.traffic)
-        self.network.transport.direct(stub, source, (target,))
+        self.network.carry(stub, source, (target,))
 
 
 class LocalTransport(SimulatedTransport):
@@ -112,6 +113,7 @@ class LocalTransport(SimulatedTransport):
         if message.size_bytes <= SHORT_BYTES:
             super().send_each(message, targets)
         else:
+            self._network.share(message)
             for target in targets:
                 self.send(message, target)
 

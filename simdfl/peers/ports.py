@@ -52,15 +52,19 @@ class Transport(Protocol):
 
     @property
     def up_bps(self) -> float:
-        """Bandwidth of the own uplink."""
+        """Present goodput of the own uplink."""
 
     @property
     def down_bps(self) -> float:
-        """Bandwidth of the own downlink."""
+        """Present goodput of the own downlink."""
 
     @property
     def slowest_bps(self) -> float:
         """The lowest bandwidth among the job's peers; a deployment declares it with the job."""
+
+    @property
+    def connection_bps(self) -> float:
+        """Present goodput of one message from the furthest peer, as far as TCP and relays limit it."""
 
     @property
     def is_offline(self) -> bool:
@@ -83,6 +87,9 @@ class Transport(Protocol):
 
     def broadcast(self, message: Message) -> None:
         """Gossip an own message over the overlay; the own inbox gets it at once."""
+
+    def downloads(self, topic: str, step: int) -> dict[int, float]:
+        """Return by author the seconds that each bulk message under way needs, at its present rate."""
 
     def relay_if(self, topic: str, passes_on: Callable[[Message], bool]) -> None:
         """Relay a broadcast on `topic` only if ``passes_on(message)``, which is asked after its delivery."""

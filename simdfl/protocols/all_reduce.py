@@ -38,6 +38,7 @@ class AllReducePeer(BaselinePeer):
         """Compute, exchange, aggregate one's own part, collect all parts, update."""
         for step in range(self.job.steps):
             if self.has_crashed(step):
+                self.network.retire(self.index)
                 return
             yield from self.during("COMPUTE", self.compute(step))
             yield from self.during("EXCHANGE", self.exchange(step))
@@ -52,7 +53,7 @@ class AllReducePeer(BaselinePeer):
         size = self.job.training.message_bytes(parts.shape[1], n)
         turn, me, sends_part = self.turn(step), self.index, self.behaviour.sends_part
         # Every owner reads its own part of what is sent.
-        self.network.send_each(
+        self.network.scatter(
             Message("PART", step, me, parts, size, Traffic.GRADIENT),
             [owner for owner in own_first(range(n), me) if owner == me or sends_part(turn, owner)],
         )

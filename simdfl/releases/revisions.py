@@ -93,6 +93,11 @@ CORRECTIONS: tuple[Correction, ...] = (
         "an own aggregator keeps its memory from step to step in gossip",
         lambda scenario: "gossip" in scenario.protocol.name and ":" in repr(scenario.protocol.rule),
     ),
+    Correction(
+        "0.5.0.dev0",
+        "bulk messages are flows that share links, limited by socket buffer, round trip and loss",
+        lambda scenario: True,
+    ),
 )
 """Every change of results since :data:`FIRST`, oldest first. In doubt, `affects` says yes."""
 

@@ -154,6 +154,15 @@ TABLES: dict[str, dict[str, str]] = {
         "bandwidth_bps": "bandwidth that the user's graph gives the link, bit/s; else infinite",
         "direction": "both; or, for a one-way link in gossip, to_neighbour or to_peer",
     },
+    "links": {
+        "kind": "uplink or downlink (a host's access link), or graph (a direction of a link of the topology)",
+        "source": "the peer that sends on it, or -1 for a downlink; the server or chain follows the last peer",
+        "target": "the peer that receives on it, or -1 for an uplink",
+        "capacity_bps": "its bandwidth, averaged over the run, bit/s; infinite where none is given",
+        "bytes": "bytes that it carried, lost packets included",
+        "utilisation": "those bytes over what it could have carried in the run, 0 to 1; empty if unlimited",
+        "limiting_s": "time for which it was the bottleneck of bulk transfers, summed over connections, s",
+    },
 }
 
 SWEEP_COLUMNS = {

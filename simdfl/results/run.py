@@ -31,7 +31,7 @@ class Run(TablesByName):
 
     Attributes
     ----------
-    steps, peers, gradients, removals, calls, traffic, assurance, accounts, topology, partition : DataFrame
+    steps, peers, gradients, removals, calls, traffic, assurance, accounts, topology, links, partition : DataFrame
         The tables of the run. Amounts in wei are Python's integers, as they exceed 64 bits.
     figures : dict
         Everything about the run that is a single number, such as ``accuracy`` or ``step_s``.
@@ -60,6 +60,7 @@ class Run(TablesByName):
     assurance: pd.DataFrame
     accounts: pd.DataFrame
     topology: pd.DataFrame
+    links: pd.DataFrame
     partition: pd.DataFrame
     _tables: RunTables
 

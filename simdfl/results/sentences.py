@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from decimal import Context
 
+from simdfl.results.bottleneck import bottleneck_sentence
 from simdfl.results.run_overhead import lead_sentence
 from simdfl.results.sheets import score
 from simdfl.results.tables import RunTables
@@ -35,6 +36,7 @@ def sentences(tables: RunTables) -> list[str]:
     """Return all else that there is to say, the setting first and the notices last."""
     makers = (
         setting_sentence,
+        bottleneck_sentence,
         removal_sentence,
         resting_sentence,
         leaving_sentence,

@@ -55,9 +55,16 @@ LIBRARIES = (
     "py-arkworks-bls12381",
     "coincurve",
 )
-MAYBE_EMPTY = ("attack_success", "accuracy_worst", "consensus_distance", "relative_length", "cosine")
+MAYBE_EMPTY = (
+    "attack_success",
+    "accuracy_worst",
+    "consensus_distance",
+    "relative_length",
+    "cosine",
+    "utilisation",
+)
 """Columns of numbers that may be empty in all rows."""
-LATER_TABLES = ("partition",)
+LATER_TABLES = ("partition", "links")
 """Tables that older folders of the same format lack."""
 CONTROLS = r"[^\PC\n\t]"
 """Characters that would not only be shown."""

@@ -60,6 +60,11 @@ def _has_own_graph(scenario: Scenario) -> bool:
     return scenario.topology.name == "from_file" or ":" in scenario.topology.name
 
 
+def is_routed(scenario: Scenario) -> bool:
+    """Return whether the topology carries the peers' direct messages."""
+    return scenario.network.routing == "overlay" and not _traits(scenario).has_server
+
+
 def _has_unlimited_host(scenario: Scenario) -> bool:
     """Return whether the link of the server, or of the chain's entry, follows ``network.bandwidth``."""
     traits = _traits(scenario)
@@ -73,7 +78,8 @@ def _traits(scenario: Scenario) -> Traits:
 
 CONDITIONS = (
     Condition(
-        "network.latency network.latency_kind network.latency_ms network.jitter network.jitter_tail",
+        "network.latency network.latency_kind network.latency_ms network.jitter network.jitter_tail "
+        "network.routing",
         lambda s: _traits(s).has_server,
         "on messages to and from the server (see network.server)",
     ),
@@ -131,6 +137,16 @@ CONDITIONS = (
         lambda s: s.learning.local_steps and s.learning.local_steps.optimiser.name != "adamw",
         "unless the local optimiser is adamw",
     ),
+    Condition(
+        "network.socket_buffer_mb network.connections",
+        lambda s: s.network.transport == "ideal",
+        "where network.transport is ideal",
+    ),
+    Condition(
+        "network.routing",
+        lambda s: _traits(s).sends == "models" and _traits(s).follows_directions,
+        "where peers send only to their neighbours anyway",
+    ),
     Condition("network.jitter_tail", lambda s: not s.network.jitter, "where network.jitter is 0"),
 )
 
@@ -159,7 +175,7 @@ def inert_keys(scenario: Scenario) -> Iterator[tuple[str, str]]:
     """Yield each key that is set and has no effect, with the words that say why."""
     protocol, traits = scenario.protocol.name, _traits(scenario)
     for key in changed_keys(scenario):
-        if key.startswith("topology.") and _has_own_graph(scenario):
+        if key.startswith("topology.") and (_has_own_graph(scenario) or is_routed(scenario)):
             continue  # it names and counts the peers, and its links can have values: the overlay has the notices
         if not traits.uses(key):
             yield key, f"in the protocol {protocol!r}"

@@ -126,6 +126,7 @@ def _assemble(scenario: Scenario, progress: Progress | None, store: Nothing, not
         *infrastructure_line(scenario),
         fidelity=section.fidelity,
         gossip=make_gossip(section.gossip.name, section.gossip.params),
+        routing=section.routing,
     )
     change_conditions(scenario, env, network)
     slowness = _draw_slowness(scenario, rng) * with_given(np.ones(n), devices, "slowness")
@@ -134,7 +135,7 @@ def _assemble(scenario: Scenario, progress: Progress | None, store: Nothing, not
     world = World(scenario, env, network, training, [], honest, observer, collect_result, notices)
     world.devices, world.slowest = devices, _slowest(world, seats)
     world.needs = setup.needs(world)
-    world.scenario = set_deadlines(world)
+    world.scenario = set_deadlines(world, setup.needs)
     setup.add_peers(world, rng, seats, store)
     schedule_outages(world)
     training.engine.store = store  # only now: a manifest must tell what this machine computes

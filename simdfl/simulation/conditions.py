@@ -14,6 +14,7 @@ from simdfl.network import Conditions, Network
 from simdfl.network.device_tables import Device
 from simdfl.network.routes import Routes
 from simdfl.network.schedule import Schedule, Spell
+from simdfl.network.throughput import MEBIBYTE
 from simdfl.notices import notify
 from simdfl.peers.behaviour import Behaviour
 from simdfl.plugins.protocols import traits_of
@@ -106,6 +107,8 @@ def draw_conditions(
         transport=section.transport,
         routes=routes,
         region_names=latency.regions,
+        socket_buffer_bytes=section.socket_buffer_mb * MEBIBYTE,
+        connections=section.connections,
     )
 
 

@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Callable
+from copy import copy
 from typing import NamedTuple
 
 from simdfl.errors import UserError
 from simdfl.learning.devices import DEVICES, DeviceProfile
 from simdfl.network.flow.shares import BUSY
+from simdfl.network.pace import Pace
 from simdfl.plugins.registry import find_object
 from simdfl.releases.old_modules import moved_from
 from simdfl.scenario import Scenario
@@ -46,11 +49,13 @@ class Need(NamedTuple):
         return self._replace(ample_s=max(self.ample_s, self.least_s + queued_s))
 
 
-def set_deadlines(world: World) -> Scenario:
+def set_deadlines(world: World, find_needs: Callable[[World], dict[str, Need]] | None = None) -> Scenario:
     """Return a run's scenario with deadlines in place of those that the user has left out.
 
     Usual ones stay out, so that a job has the same name, and runs in the same way, whoever has chosen them.
-    The run gets a notice if the user has set some that are shorter than simdfl would make them.
+    The run gets a notice if the user has set some that are shorter than simdfl would make them. With
+    `find_needs`, only those are refused that the narrowest link alone rules out: what TCP, loss and shared paths
+    add is an estimate.
 
     Raises
     ------
@@ -67,6 +72,8 @@ def set_deadlines(world: World) -> Scenario:
         elif seconds < least_s and scenario.contracts.short_deadlines == "lengthen":
             world.notices.append(f"contracts.{name} is {least_s} s, as {seconds} s is too short {need.what}.")
             seconds = least_s
+        elif seconds < least_s and find_needs and seconds >= round(find_needs(_ideal(world))[name].least_s):
+            world.notices.append(f"contracts.{name}: {seconds} s may be too short {need.what}; use {least_s}.")
         elif seconds < least_s:
             refused.append(f"contracts.{name}: {seconds} s is too short {need.what}; use at least {least_s}")
         elif seconds < need.ample_s and world.traits.has_stakes:
@@ -83,10 +90,17 @@ def set_deadlines(world: World) -> Scenario:
     return scenario.model_copy(update={"contracts": contracts})
 
 
-def need_to_send(world: World, size_bytes: int | None = None, copies: int = 1, least_s: float = 0.0) -> Need:
+def _ideal(world: World) -> World:
+    """Return the world as if nothing but its narrowest link limited transfers."""
+    ideal = copy(world)
+    ideal.pace = Pace(world.network.conditions.narrowest_bps(world.scenario.peers.count))
+    return ideal
+
+
+def need_to_send(world: World, size_bytes: float | None = None, copies: int = 1, least_s: float = 0.0) -> Need:
     """Return the need of a wait for `copies` messages, gradients by default; what comes late is left out."""
     size_bytes = world.training.message_bytes() if size_bytes is None else size_bytes
-    seconds = max(copies * sending_s(world, size_bytes), least_s)
+    seconds = max(sending_s(world, size_bytes, copies), least_s)
     what = f"to send {copies * size_bytes / 1e6:,.1f} MB over the slowest link ({seconds:.0f} s)"
     return Need(what, seconds, 2 * (seconds + computing_s(world)))  # some compute for longer than others
 
@@ -117,11 +131,10 @@ def busy(world: World) -> float:
     return BUSY[world.scenario.protocol.anchoring.policy]
 
 
-def sending_s(world: World, size_bytes: int | None = None) -> float:
-    """Return how long a message takes over the slowest line: a gradient, if no size is given."""
+def sending_s(world: World, size_bytes: float | None = None, copies: int = 1) -> float:
+    """Return how long messages to or from `copies` peers take on the slowest path; gradients by default."""
     size_bytes = world.training.message_bytes() if size_bytes is None else size_bytes
-    slowest_bps = world.network.conditions.narrowest_bps(world.scenario.peers.count)
-    return busy(world) * 8.0 * size_bytes / slowest_bps
+    return busy(world) * world.pace.seconds(size_bytes, copies)
 
 
 __getattr__ = moved_from(__name__)

@@ -17,6 +17,7 @@ from simdfl.plugins.registry import bind_rest, find
 from simdfl.rng import Rng
 from simdfl.scenario import Scenario
 from simdfl.scenario.counts import graph_options
+from simdfl.scenario.inert import is_routed
 from topologies.measures import is_honest_connected
 from topologies.overlays import cut_off, listed, names_of, one_way_links
 
@@ -42,7 +43,7 @@ def draw_overlay(scenario: Scenario, byzantine: frozenset[int], rng: Rng) -> nx.
             return _told(overlay, scenario)
         first = overlay if first is None else first
     assert first is not None
-    if not traits_of(scenario.protocol.name).uses("topology"):  # nobody relays, so nobody can cut the overlay
+    if not traits_of(scenario.protocol.name).uses("topology"):  # no Byzantine peer can refuse to relay
         return _told(first, scenario)
     raise _cut(first, scenario, byzantine, is_fixed or nx.utils.edges_equal(first.edges, overlay.edges))
 
@@ -91,7 +92,7 @@ def _told(overlay: nx.Graph, scenario: Scenario) -> nx.Graph:
     one_way, protocol = one_way_links(overlay), scenario.protocol.name
     traits = traits_of(protocol)
     is_own, has_values = "notes" in overlay.graph, any(values for _, _, values in overlay.edges(data=True))
-    if is_own and not traits.uses("topology") and not has_values:
+    if is_own and not (traits.uses("topology") or is_routed(scenario) or has_values):
         notify(f"topology: the graph's links have no effect in {protocol!r}, where no peer relays for another.")
     if one_way and not traits.follows_directions:
         notify(

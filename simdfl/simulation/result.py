@@ -52,6 +52,7 @@ class RunResult:
     timeline: Timeline | None = None
     publication: Publication | None = None
     partition: list[Row] = field(default_factory=list, kw_only=True)
+    links: list[Row] = field(default_factory=list, kw_only=True)
     sources: dict[str, str] = field(default_factory=dict)
     """See :func:`~simdfl.plugins.own_code.loaded_sources`."""
 

@@ -18,6 +18,7 @@ from simdfl.network import Traffic
 from simdfl.plugins.own_code import loaded_sources
 from simdfl.scenario.terms import deadlines
 from simdfl.simulation.cast import roles
+from simdfl.simulation.link_usage import link_rows, network_notices, transfer_limits
 from simdfl.simulation.placement import offline_s
 from simdfl.simulation.quality import quality_figures
 from simdfl.simulation.result import Row, RunResult
@@ -51,6 +52,7 @@ def collect_result(world: World, outcome: str) -> RunResult:
         base = world.chains and world.chains.base
         if base and isinstance(base.job, AnchorJob) and base.job.anchor.is_settled:
             world.publication.last_block = base.history.anchors[max(base.history.anchors)]
+    world.notices += network_notices(world)
     final = observer.outcome()
     steps = observer.step_rows()
     return RunResult(
@@ -72,6 +74,7 @@ def collect_result(world: World, outcome: str) -> RunResult:
         assurance=assurance_rows(world),
         accounts=account_rows(world),
         topology=topology_rows(world),
+        links=link_rows(world),
         partition=count_classes(world.training.engine.dataset, world.training.partition),
         summary=summarise(world, steps) | quality_figures(world, final.params),
         params=final.params,
@@ -248,6 +251,7 @@ def summarise(world: World, steps: list[Row]) -> dict[str, Any]:
         "overlay": asdict(measure(world.network.overlay)),
         "deadlines": deadlines(world.scenario),
         "device": device_name(),
+        "transfer_limits": transfer_limits(world),
         "notices": world.notices,
     }
 

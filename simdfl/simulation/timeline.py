@@ -20,6 +20,7 @@ from simdfl.chain.blockchain import Blockchain
 from simdfl.errors import UserError
 from simdfl.kernel import Environment
 from simdfl.network import Network
+from simdfl.network.tcp import SHORT_BYTES
 from simdfl.network.transport import Copy
 from simdfl.peers.peer import Peer
 
@@ -103,7 +104,7 @@ class Timeline:
         )
         self._sampled_s: dict[tuple[str, str], float] = {}
         self._flying: list[tuple[float, int]] = []
-        self._flying_bytes = 0
+        self._flying_bytes, self._bulk_bytes = 0, [0] * len(names)
 
     def on_peer(self, peer: int, track: str, name: str, begin_s: float, end_s: float) -> None:
         """Take a phase or a piece of work of a peer; what took no time is not drawn."""
@@ -116,13 +117,23 @@ class Timeline:
         source, target, traffic = self.names[copy.source], self.names[copy.target], message.traffic.name.lower()
         times = (copy.start_s, copy.end_s, copy.arrives_s)
         self.flights[traffic].add(Flight(message.topic, message.step, traffic, size, source, target, *times))
-        queue = 0 if isinf(up_bps) else int((copy.end_s - copy.asked_s) * up_bps / 8.0)
-        self._count(copy.asked_s, (source, "uplink queue"), queue)
-        heappush(self._flying, (copy.arrives_s, size))
-        self._flying_bytes += size
-        while self._flying[0][0] <= copy.asked_s:
+        if size <= SHORT_BYTES:
+            heappush(self._flying, (copy.arrives_s, size))
+            self._flying_bytes += size
+            queue = 0 if isinf(up_bps) else int((copy.end_s - copy.asked_s) * up_bps / 8.0)
+            self._sample(copy.asked_s, copy.source, queue)
+
+    def on_bulk(self, now_s: float, source: int, change_bytes: int) -> None:
+        """Take the start or the end of a bulk message, which counts as queued until it has arrived."""
+        self._bulk_bytes[source] += change_bytes
+        self._flying_bytes += change_bytes
+        self._sample(now_s, source, 0)
+
+    def _sample(self, now_s: float, source: int, control_bytes: int) -> None:
+        while self._flying and self._flying[0][0] <= now_s:
             self._flying_bytes -= heappop(self._flying)[1]
-        self._count(copy.asked_s, ("network", "bytes in flight"), self._flying_bytes)
+        self._count(now_s, (self.names[source], "uplink queue"), self._bulk_bytes[source] + control_bytes)
+        self._count(now_s, ("network", "bytes in flight"), self._flying_bytes)
 
     def _count(self, now_s: float, counter: tuple[str, str], value: int) -> None:
         if now_s - self._sampled_s.get(counter, -SAMPLE_S) >= SAMPLE_S:
@@ -170,6 +181,7 @@ def watch_run(
         peer.watch = timeline.on_peer
     up_bps = network.conditions.up_bps.tolist()
     network.transport.on_copy = lambda copy: timeline.on_copy(copy, up_bps[copy.source])
+    network.transport.on_bulk = timeline.on_bulk
     for chain in chains:
         profile = chain.profile
 

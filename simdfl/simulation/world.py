@@ -92,6 +92,8 @@ class World:
 
     def __post_init__(self) -> None:
         self.traits = traits_of(self.scenario.protocol.name)
+        self.pace = self.network.pace(self.traits.pattern)
+        """What deadlines assume of the network."""
         self._given = self.scenario  # which later gets the deadlines that were chosen for it
 
     @property
@@ -124,6 +126,7 @@ class World:
             gc.set_threshold(*thresholds)
         for peer in self.peers:
             peer.processor.report_running()
+        self.network.transport.count_unfinished()
         result = self.collect(self, outcome)
         result.summary["notices"] += unreached(self._given, result)
         if result.completed:

@@ -23,6 +23,7 @@ from topologies.regions import read_table
 ROUNDS = 3
 ROUND_TRIP_MS = 247.0
 """No source gives latencies: the longest round trip between AWS regions of the USA, Europe and Asia."""
+TUNED = {"socket_buffer_mb": 32, "connections": 8}
 STORE = {"access_latency_ms": 0.0, "uplink_mbps": 1e6, "downlink_mbps": 1e6}
 
 
@@ -52,14 +53,18 @@ def read_rounds() -> list[PublishedRound]:
     return [PublishedRound(**{key: kinds.get(key, str)(value) for key, value in row.items()}) for row in rows]
 
 
-def simulate_exchange(published: PublishedRound) -> float:
-    """Return the simulated median of the rounds but the first, without computing, seconds."""
+def simulate_exchange(published: PublishedRound, is_tuned: bool = False) -> float:
+    """Return the simulated median of the rounds but the first, without computing, seconds.
+
+    Hosts are stock Linux with one stream, or with `is_tuned` have the settings of :data:`TUNED`.
+    """
     network: dict[str, Any] = {
         "latency_ms": 0,
         "access_latency_ms": ROUND_TRIP_MS / 4,
         "uplink_mbps": published.up_mbps,
         "downlink_mbps": published.down_mbps,
         "jitter": 0,
+        **(TUNED if is_tuned else {}),
     }
     if known_traits(published.protocol).has_server:
         network["server"] = STORE

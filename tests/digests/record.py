@@ -13,7 +13,14 @@ from pathlib import Path
 from tests.digests.outcome import QUICK, differences, outcome_of
 
 FILE = Path(__file__).with_name("recorded.json")
-PORTABLE = [name for name in QUICK if name != "tolerant_devices"]
+BULK = ("cross_silo", "protocol.name=all_reduce", "protocol.steps=3")
+VARIANTS = {
+    "bulk_stock_hosts": BULK,
+    "bulk_cubic_with_loss": (*BULK, "network.transport=tcp_cubic", "network.loss=0.01"),
+    "bulk_narrow_overlay": (*BULK, "network.routing=overlay", "network.uplink_mbps=50"),
+}
+"""The quick scenarios hardly show transfer times: their models fit two packets, or steps end with blocks."""
+PORTABLE = [*(name for name in QUICK if name != "tolerant_devices"), "cross_silo", *VARIANTS]
 
 
 def recorded():
@@ -21,7 +28,7 @@ def recorded():
 
 
 def portable_outcome(name, *settings):
-    outcome = outcome_of(name, "protocol.arithmetic.name=portable", *settings)
+    outcome = outcome_of(*VARIANTS.get(name, [name]), "protocol.arithmetic.name=portable", *settings)
     del outcome["trace"]  # it covers the chain, whose manifest names the versions of libraries
     return outcome
 

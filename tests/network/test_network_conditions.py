@@ -21,7 +21,7 @@ KB = 1000
 class Line:
     """Peers on one path or another, 10 ms apart, 8 Mbit/s: 1 kB takes 1 ms."""
 
-    def __init__(self, fidelity, graph, **change):
+    def __init__(self, fidelity, graph, routing="direct", **change):
         n = graph.number_of_nodes()
         given = {
             "regions": np.zeros(n, dtype=int),
@@ -33,7 +33,7 @@ class Line:
         }
         self.env = Environment()
         links = Conditions(**{**given, **change})
-        self.network = Network(self.env, graph, links, Rng(1), 0.0, fidelity=fidelity)
+        self.network = Network(self.env, graph, links, Rng(1), 0.0, fidelity=fidelity, routing=routing)
         self.log = []
         self.network.transport.on_delivery = lambda time_s, to, m: self.log.append((round(time_s, 6), to))
 
@@ -150,7 +150,7 @@ def test_what_is_sent_to_or_by_a_peer_that_is_offline_arrives_when_it_is_back(fi
 
 
 @both_engines
-@pytest.mark.parametrize(("outages", "later_s"), [([(9.5, 10.5)], 1.01), ([(9.5, 10.5), (10.9, 11.9)], 2.02)])
+@pytest.mark.parametrize(("outages", "later_s"), [([(9.5, 10.5)], 1.0), ([(9.5, 10.5), (10.9, 11.9)], 2.0)])
 def test_of_a_long_message_only_what_was_missed_is_sent_again(fidelity, outages, later_s):
     """It began anew, so that a second now and then kept ten gigabytes from ever arriving."""
 
@@ -215,15 +215,15 @@ def go_offline(line, host, *spans_s):
 
 
 @both_engines
-def test_what_a_peer_has_missed_comes_as_fast_as_its_line_allows_and_holds_up_nobody(fidelity):
-    """The short message comes first, then two of 100 ms. Their sender's next message does not wait for them."""
+def test_what_a_peer_has_missed_comes_over_links_that_it_shares_with_later_messages(fidelity):
+    """The short message comes first, then two of 100 ms together. One of 50 ms gets half of an uplink."""
     line = Line(fidelity, nx.complete_graph(4))
     go_offline(line, 0, (0.5, 5.0))
     line.send(1.0, 1, 0, size=100 * KB)
     line.send(2.0, 2, 0, size=100 * KB)
     line.send(3.0, 2, 0)
     line.send(5.0, 1, 3, size=50 * KB)
-    assert line.play() == [(5.011, 0), (5.06, 3), (5.111, 0), (5.211, 0)]
+    assert line.play() == [(5.011, 0), (5.11, 3), (5.21, 0), (5.21, 0)]
 
 
 @both_engines

@@ -37,7 +37,7 @@ def test_short_messages_pass_flows_and_flows_pass_longer_ones(fidelity):
     line.send(0.1, 0, 1, size=KB)
     line.send(0.2, 0, 2, size=10 * KB)
     line.send(0.3, 2, 1, size=KB)
-    assert line.play() == [(0.111, 1), (0.23, 2), (0.311, 1), (1.01, 1)]
+    assert line.play() == [(0.111, 1), (0.23, 2), (0.311, 1), (1.021, 1)]
 
 
 @both_engines
@@ -81,31 +81,27 @@ def test_messages_that_are_through_slow_down_nobody(fidelity):
 
 @both_engines
 def test_a_line_carries_no_more_than_it_can(fidelity):
-    """Each second it gets 1 s of upload and five parts of 0.1 s that pass: after 20 of these, 30 s have gone by.
-
-    The last parts came when the last long one was on its way, and do not slow it down.
-    """
+    """Each second it gets 1 s of upload and five parts of 0.1 s: after 20 of these, 30 s have gone by."""
     line = Line(fidelity, nx.complete_graph(3), down_bps=np.full(3, np.inf))
     for k in range(20):
         line.send(k, 0, 1, size=1000 * KB)
         for part in range(5):
             line.send(k + 0.1 + part / 10, 0, 2, size=100 * KB)
-    assert line.play()[-1] == (29.51, 1)
+    assert line.play()[-1] == (30.01, 1)
 
 
 @both_engines
-def test_a_thousand_flows_leave_at_once(fidelity):
-    """With three hosts, each has at least a third of the line when those before it are through."""
+def test_the_messages_of_one_connection_leave_in_turn(fidelity):
     line = Line(fidelity, nx.complete_graph(2), down_bps=np.full(2, np.inf))
     for _ in range(2000):
         line.send(0.0, 0, 1, size=10 * KB)
-    assert line.play() == [(round(0.01 + min(20.0, 0.03 * k), 6), 1) for k in range(1, 2001)]
+    assert line.play() == [(round(0.01 + 0.01 * k, 6), 1) for k in range(1, 2001)]
 
 
 @both_engines
 @pytest.mark.parametrize("narrow", ["up_bps", "down_bps"])
 def test_many_flows_of_one_connection_leave_every_other_one_its_part_of_the_line(fidelity, narrow):
-    """Beside 500 flows between peers 0 and 1, each 10 ms between 0 and 2 take 40, as there are four hosts."""
+    """Beside 500 flows between peers 0 and 1, each 10 ms between 0 and 2 take 20."""
     lines = {
         "up_bps": np.full(3, np.inf),
         "down_bps": np.full(3, np.inf),
@@ -120,16 +116,16 @@ def test_many_flows_of_one_connection_leave_every_other_one_its_part_of_the_line
     ]:
         line.send(at_s, *((0, other) if narrow == "up_bps" else (other, 0)), size=size)
     line.play()
-    assert [time_s for time_s, size in arrivals if size == 10 * KB] == pytest.approx([1.05, 1.09, 2.05])
-    assert arrivals[-1][0] == pytest.approx(50.01)
+    assert [time_s for time_s, size in arrivals if size == 10 * KB] == pytest.approx([1.03, 1.05, 2.03])
+    assert arrivals[-1][0] == pytest.approx(50.04)
 
 
 @both_engines
 def test_a_connection_has_only_one_part_of_a_crowded_line(fidelity):
-    """A flow of 10 ms has passed one of a second. The next one has that part only when both are through."""
+    """Two flows of 10 ms queue behind one of a second, which has half of the link from 0.2 s on."""
     line, arrivals = Line(fidelity, nx.complete_graph(3), down_bps=np.full(3, np.inf)), []
     line.network.transport.on_delivery = lambda time_s, to, sent: to == 2 and arrivals.append(time_s)
     for at_s, target, size in [(0.0, 2, 1000), (0.1, 2, 10), *[(0.2, 1, 100)] * 500, (0.3, 2, 10)]:
         line.send(at_s, 0, target, size=size * KB)
     line.play()
-    assert arrivals == pytest.approx([0.13, 1.01, 1.05])
+    assert arrivals == pytest.approx([1.81, 1.83, 1.85])

@@ -23,8 +23,8 @@ def calculated_s(published: PublishedRound) -> float:
 
 
 @pytest.mark.parametrize("published", read_rounds(), ids=name)
-def test_an_exchange_takes_as_long_as_the_lines_need_for_its_bytes(published: PublishedRound) -> None:
-    assert simulate_exchange(published) == pytest.approx(calculated_s(published), rel=0.05)
+def test_a_tuned_exchange_takes_as_long_as_the_lines_need_for_its_bytes(published: PublishedRound) -> None:
+    assert simulate_exchange(published, is_tuned=True) == pytest.approx(calculated_s(published), rel=0.05)
 
 
 def test_the_published_time_fits_the_stated_lines_within_the_usa_alone() -> None:

@@ -48,6 +48,11 @@ def test_long_messages_queue_on_a_link_and_short_ones_and_other_links_pass():
     assert times_s == pytest.approx([1.1, 2.1, 0.1, 0.11], abs=0.002)
 
 
+def test_control_messages_and_flows_of_several_connections_share_a_link():
+    assert arrivals([(1, MEGABYTE), (2, MEGABYTE)]) == pytest.approx([2.1, 2.3], abs=0.002)
+    assert arrivals([(2, 1976)] * 500 + [(1, MEGABYTE)])[-2:] == pytest.approx([1.3, 2.1], abs=0.005)
+
+
 def test_a_route_has_the_least_sum_of_latencies_and_its_narrowest_bandwidth():
     assert arrivals([(2, MEGABYTE)]) == pytest.approx([1.3], abs=0.002)
 

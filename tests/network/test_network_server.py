@@ -1,9 +1,8 @@
-"""The server of parameter_server has a line of its own; TCP with cubic is refused together with losses."""
+"""The server of parameter_server has a line of its own."""
 
 from __future__ import annotations
 
 import pytest
-from pydantic import ValidationError
 
 from simdfl.errors import UserError
 from simdfl.scenario import Scenario
@@ -26,9 +25,3 @@ def test_the_server_has_the_line_that_the_scenario_describes():
 def test_a_server_is_refused_where_there_is_none():
     with pytest.raises(UserError, match=r"network\.server: 'all_reduce' has no server"):
         line("all_reduce", server=SERVER)
-
-
-@pytest.mark.parametrize("lossy", [{"loss": 0.01}, {"schedule": [{"at_s": 1, "loss": 0.1}]}])
-def test_cubic_is_refused_together_with_losses(lossy):
-    with pytest.raises(ValidationError, match="tcp_cubic does not describe"):
-        line("all_reduce", transport="tcp_cubic", **lossy)

@@ -9,10 +9,11 @@ from test_network_conditions import Line
 
 from simdfl.network.tcp import PACKET_BYTES
 from simdfl.rng import Rng
+from simdfl.studies.measured_flows import read_exchanges, read_flows, simulate_rounds
 from simdfl.studies.measured_steps import read_cells, simulate
 from tests.support.engines import both_engines
 
-FREE = {"up_bps": np.full(2, np.inf), "down_bps": np.full(2, np.inf)}
+FREE = {"up_bps": np.full(2, np.inf), "down_bps": np.full(2, np.inf), "socket_buffer_bytes": 2**31}
 ROUND_TRIP_S = 0.02
 
 
@@ -102,11 +103,11 @@ def test_after_some_losses_bbr_no_longer_sends_faster_than_it_has_measured(fidel
 
 
 @both_engines
-def test_a_loss_early_in_a_long_message_costs_nothing(fidelity):
+def test_a_loss_early_in_a_long_message_costs_only_its_bytes(fidelity):
     line = {"loss": 0.001, "up_bps": np.full(2, 8e6)}
     plain = delays(fidelity, "ideal", (0.0, 1000), up_bps=np.full(2, 8e6))[0]
-    late = np.array(delays(fidelity, "ideal", *[(10.0 * k, 1000) for k in range(200)], **line)) - plain
-    assert np.mean(late > 0.01) < 0.1  # 63 % have lost a packet
+    late = np.array(delays(fidelity, "ideal", *[(10.0 * k, 1000) for k in range(200)], **line)) - plain / 0.999
+    assert np.mean(late > 0.02) < 0.1  # 63 % have lost a packet
 
 
 CELLS = read_cells()
@@ -142,3 +143,19 @@ def test_the_seed_decides_which_packets_are_lost():
     cell = next(cell for cell in TCP if cell.condition == "loss")
     assert len({simulate(cell, seed=seed) for seed in range(4)}) > 1
     assert Rng(1).stream("loss").random() != Rng(2).stream("loss").random()
+
+
+def test_long_flows_carry_what_real_ones_do():
+    """Above 10 % of loss, real runs of one setting differ by a factor of five and more."""
+    for flow, measured_mbps in read_flows().items():
+        mbps = 8 * flow.megabytes / simulate_rounds(flow)
+        if flow.loss <= 0.1:
+            assert mbps == pytest.approx(np.median(measured_mbps), rel=0.2), flow
+        else:
+            assert min(measured_mbps) / 4 < mbps < 4 * max(measured_mbps), flow
+
+
+def test_rounds_of_large_messages_take_as_long_as_real_ones():
+    assert len(read_exchanges()) >= 12
+    for exchange in read_exchanges():
+        assert simulate_rounds(exchange) == pytest.approx(exchange.median_s, rel=exchange.tolerance), exchange

@@ -6,15 +6,18 @@ reaches the common bridge. It needs root; everything lives in namespaces of its 
 
 from __future__ import annotations
 
+import json
 import os
 import re
 import shutil
 import signal
 import subprocess
+import sys
 import tempfile
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
+from pathlib import Path
 
 TOOLS = {"ip": "iproute2", "tc": "iproute2", "vde_switch": "vde2", "wirefilter": "vde2", "ping": "iputils-ping"}
 CORE = "simdfl-core"
@@ -23,11 +26,11 @@ PAYLOAD_SHARE = 1448 / 1514
 """What of a line's rate is left for the payload of full packets."""
 
 
-def why_not() -> str:
+def why_not(tools: dict[str, str] = TOOLS) -> str:
     """Return what is missing for real lines, or nothing."""
     if os.geteuid():
         return "real lines need root: sudo make real"
-    missing = {package for tool, package in TOOLS.items() if shutil.which(tool) is None}
+    missing = {package for tool, package in tools.items() if shutil.which(tool) is None}
     return f"apt-get install {' '.join(sorted(missing))}" if missing else ""
 
 
@@ -117,3 +120,29 @@ def round_trip_ms(host: int, other: int) -> float:
     """Return the shortest of some round trips."""
     answer = shell(f"ip netns exec {name_of(host)} ping -q -i 0.1 -c 8 {address_of(other)}")
     return float(re.search(r"= ([\d.]+)/", answer)[1])
+
+
+@contextmanager
+def real_time() -> Iterator[None]:
+    """Give this process and its children real-time priority, so that other work disturbs them little."""
+    before = os.sched_getscheduler(0), os.sched_getparam(0)
+    os.sched_setscheduler(0, os.SCHED_FIFO, os.sched_param(10))
+    try:
+        yield
+    finally:
+        os.sched_setscheduler(0, *before)
+
+
+def run_hosts(job: dict, opening_s: float = 3.0) -> list[float]:
+    """Run real_peer.py on each host; return when the last peer began, and when it ended each step."""
+    n, has_server = job["n_peers"], job["traffic"] == "parameter_server"
+    hosts, start_s, processes = range(n + has_server), time.monotonic() + opening_s, []
+    for me in hosts:
+        others = [host for host in hosts if host != me and (not has_server or n in (me, host))]
+        own = job | {"me": me, "others": {other: address_of(other) for other in others}, "start_s": start_s}
+        program = [sys.executable, str(Path(__file__).with_name("real_peer.py")), json.dumps(own)]
+        command = ["ip", "netns", "exec", name_of(me), *program]
+        processes.append(subprocess.Popen(command, stdout=subprocess.PIPE, text=True))
+    answers = [process.communicate(timeout=LONGEST_S)[0] for process in processes]
+    assert not any(process.returncode for process in processes)
+    return [max(ends) for ends in zip(*map(json.loads, answers[:n]), strict=True)]

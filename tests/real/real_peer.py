@@ -1,7 +1,7 @@
-"""One peer, or the server, as a process: the bytes of all_reduce or parameter_server over real TCP connections.
+"""One peer, or the server, as a process: all_reduce, parameter_server or an exchange among all, over real TCP.
 
-Run with one argument, a JSON object; writes the moments at which its steps ended. Every pair of hosts has one
-connection with a writer and a reader of its own; a message is 24 bytes of header, as in simdfl, and zeros.
+Run with one argument, a JSON object; writes the moments at which its steps ended. Every pair of hosts has
+`connections` streams, each with a writer and a reader; a message is 24 bytes of header, as in simdfl, and zeros.
 """
 
 from __future__ import annotations
@@ -17,14 +17,16 @@ from collections import Counter
 
 HEADER = struct.Struct("!QQII")
 PORT, PATIENCE_S = 7700, 60
-GRADIENT, PART, VALUE, MODEL = range(4)
+GRADIENT, PART, VALUE, MODEL, DONE = range(5)
+CONTROL = {"tcp": b"bbr", "tcp_cubic": b"cubic"}
+ZEROS = memoryview(bytes(1 << 22))
 
 
 class Peer:
     def __init__(self, job):
         self.job, self.me, self.n = job, job["me"], job["n_peers"]
         self.arrived, self.changed = Counter(), threading.Condition()
-        self.queues = {}
+        self.queues, self.streams = [], job.get("connections", 1)
 
     def connect(self, addresses):
         """Dial those before us, wait for those behind; `addresses` has all that we talk to, by number."""
@@ -32,18 +34,18 @@ class Peer:
         listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         listener.bind(("0.0.0.0", PORT))
         listener.listen(64)
-        for other in sorted(addresses):
+        for other in sorted(addresses) * self.streams:
             if other < self.me:
                 line = self.dial(addresses[other])
                 line.sendall(struct.pack("!I", self.me))
                 self.add(other, line)
-        while len(self.queues) < len(addresses):
+        while len(self.queues) < len(addresses) * self.streams:
             line, _ = listener.accept()
             self.add(struct.unpack("!I", line.recv(4, socket.MSG_WAITALL))[0], line)
 
     def prepare(self, line):
         """Choose what controls congestion before there is a connection: BBR leaves its pacing behind."""
-        line.setsockopt(socket.IPPROTO_TCP, socket.TCP_CONGESTION, self.job["control"].encode())
+        line.setsockopt(socket.IPPROTO_TCP, socket.TCP_CONGESTION, CONTROL[self.job["transport"]])
         return line
 
     def dial(self, address):
@@ -59,14 +61,16 @@ class Peer:
 
     def add(self, other, line):
         line.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        self.queues[other] = queue.SimpleQueue()
-        threading.Thread(target=self.write, args=(line, self.queues[other]), daemon=True).start()
+        self.queues.append((other, jobs := queue.SimpleQueue()))
+        threading.Thread(target=self.write, args=(line, jobs), daemon=True).start()
         threading.Thread(target=self.read, args=(line,), daemon=True).start()
 
     def write(self, line, jobs):
         while True:
             topic, step, size = jobs.get()
-            line.sendall(HEADER.pack(topic, step, self.me, size) + bytes(size))
+            line.sendall(HEADER.pack(topic, step, self.me, size) + ZEROS[:size])
+            for left in range(size - len(ZEROS), 0, -len(ZEROS)):
+                line.sendall(ZEROS[:left])
 
     def read(self, line):
         scratch = bytearray(1 << 16)
@@ -80,10 +84,11 @@ class Peer:
 
     def send(self, topic, step, size):
         """Send one message to each other host, all at once; begin with the next one in the round."""
-        for other in sorted(self.queues, key=lambda other: (other - self.me) % (self.n + 1)):
-            self.queues[other].put((topic, step, size))
+        for _, jobs in sorted(self.queues, key=lambda stream: (stream[0] - self.me) % (self.n + 1)):
+            jobs.put((topic, step, size // self.streams))
 
     def wait(self, topic, step, count):
+        count *= self.streams
         with self.changed:
             if not self.changed.wait_for(lambda: self.arrived[topic, step] >= count, PATIENCE_S):
                 raise SystemExit(f"peer {self.me}: only {self.arrived[topic, step]} of {count} messages came")
@@ -97,6 +102,10 @@ class Peer:
         if self.job["traffic"] == "parameter_server":
             self.send(GRADIENT, step, size)
             self.wait(MODEL, step, 1)
+            return
+        if self.job["traffic"] == "exchange":
+            self.send(GRADIENT, step, size if self.me < self.job["senders"] else 0)
+            self.wait(GRADIENT, step, self.n - 1)
             return
         part = -(-size // self.n)
         for topic in (PART, VALUE):
@@ -112,6 +121,8 @@ def main(job):
     for step in range(job["steps"]):
         (peer.serve if peer.me == peer.n else peer.step)(step, 4 * job["parameters"])
         ends_s.append(time.monotonic())
+    peer.send(DONE, 0, 0)
+    peer.wait(DONE, 0, len(job["others"]))
     time.sleep(1.0)  # what is still on its way arrives
     print(json.dumps(ends_s))
 

@@ -20,7 +20,7 @@ def world_of(protocol):
 def test_the_needs_are_those_of_the_runs_protocol(protocol, keys, copies):
     world = world_of(protocol)
     assert needs_of(world) == dict.fromkeys(keys, need_without_chain(world))
-    assert need_without_chain(world).least_s == copies * sending_s(world)
+    assert need_without_chain(world).least_s == pytest.approx(copies * sending_s(world))
 
 
 def test_unreached_takes_the_peers():

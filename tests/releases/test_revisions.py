@@ -58,11 +58,18 @@ def test_a_stored_sweep_is_done(stored, capsys):
 
 
 def test_verified_runs_from_before_the_queue_on_one_device_are_computed_again(stored, monkeypatch):
-    monkeypatch.setattr(revisions, "CORRECTIONS", SHIPPED)
+    monkeypatch.setattr(revisions, "CORRECTIONS", tuple(one for one in SHIPPED if one.revision <= "0.4.0"))
     folder, plan = stored("b52e0420") / "sweep", load_plan("small.yaml")
     others = {run.key for run in plan.runs if run.scenario.protocol.name != "verified"}
     assert set(finished_runs(folder, plan)) == others != set()
     assert "one device" in reuse_sentences(folder, plan)[0]
+
+
+def test_all_runs_from_before_the_flow_model_are_computed_again(stored, monkeypatch):
+    monkeypatch.setattr(revisions, "CORRECTIONS", SHIPPED)
+    folder, plan = stored("29b95c51") / "sweep", load_plan("small.yaml")
+    assert finished_runs(folder, plan) == {}
+    assert "flows" in reuse_sentences(folder, plan)[0]
 
 
 def test_a_correction_makes_stale_what_it_affects_and_says_why(stored, correct):

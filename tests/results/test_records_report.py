@@ -25,7 +25,7 @@ from simdfl.results.sweep_sheets import points_sheet
 from simdfl.results.tables import RunTables, SweepTables, read_folder
 from simdfl.units import format_wei
 
-PICTURES = ("learning", "overhead", "removals", "topology", "bytes", "gas", "work", "latency")
+PICTURES = ("learning", "overhead", "removals", "topology", "links", "bytes", "gas", "work", "latency")
 SHEETS = ("outcome", "cost", "removals", "traffic", "calls", "assurance", "accounts", "provenance")
 HTML = "{http://www.w3.org/1999/xhtml}"
 

@@ -104,6 +104,7 @@ SPELL = {"network.schedule": [{"at_s": 0, "scale_latency": 20}]}
 FORKS = {"chain.source": "poisson", "chain.reorgs": [{"at_s": 5, "depth": 1}], "chain.finality_blocks": 3}
 OWN_LOSS = {"learning.loss.name": f"{__name__}:own_loss"}
 SILENT = {"faults": [{"name": "crash", "count": 1, "start_step": 1}]}
+BULK = {"learning.nominal_parameters": 1_000_000}
 TRIALS = {
     "protocol.params": Trial({"factor": 2}, {"protocol.name": f"{__name__}:Slowed"}, PROTOCOLS[2:3]),
     "protocol.validators": Trial(1),
@@ -158,6 +159,9 @@ TRIALS = {
     "network.access_latency_ms": Trial(500),
     "network.shares": Trial(list(names_at("network.shares"))[-1], {"peers.count": 9}),
     "network.loss": Trial(0.2),
+    "network.socket_buffer_mb": [Trial(0.05, BULK), Trial(0.05, BULK | {"network.transport": "ideal"})],
+    "network.connections": [Trial(4, BULK | {"network.socket_buffer_mb": 0.05}), Trial(4)],
+    "network.routing": Trial("overlay", BULK | {"topology": {"name": "ring"}}),
     **below(
         "network.server",
         {"network.server.access_latency_ms": 5},

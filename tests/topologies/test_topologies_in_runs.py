@@ -9,7 +9,7 @@ import pytest
 
 import simdfl
 from simdfl.errors import UserError
-from simdfl.releases.revisions import FIRST, revision_of
+from simdfl.releases.revisions import FIRST, corrections_since
 from simdfl.scenario import load
 from simdfl.scenario.given import load_given
 from simdfl.scenario.terms import deadlines
@@ -225,8 +225,8 @@ def test_deadlines_allow_for_the_slowest_device_and_the_narrowest_link():
 
 
 def test_results_that_were_kept_for_a_graph_of_ones_own_are_computed_again():
-    assert revision_of(scenario({"topology": ring(nx.DiGraph)})) != FIRST
-    assert revision_of(scenario({"topology.name": "ring"})) == FIRST
+    own, shipped = scenario({"topology": ring(nx.DiGraph)}), scenario({"topology.name": "ring"})
+    assert set(corrections_since(FIRST, own)) > set(corrections_since(FIRST, shipped))
 
 
 @pytest.mark.parametrize("table", [{}, {"network.latency": np.full((4, 4), 9.0)}])

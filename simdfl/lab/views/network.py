@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections import Counter
 from typing import Any
 
 from simdfl.lab.partition import partitioned
@@ -37,24 +36,16 @@ def show(settings: Settings) -> dict[str, Any]:
 def _observe(scenario: Scenario) -> tuple[RunResult, dict[int, dict[str, Any]]]:
     """Run a scenario; return its result, and its steps by their number."""
     world = build(scenario)
-    transport, counted = world.network.transport, Counter[tuple[int, int]]()
-    copies: list[tuple[Copy, int]] = []
-
-    def on_copy(copy: Copy) -> None:
-        """Take a copy with the bytes that it has added to its sender's count: lost packets are sent again."""
-        account = copy.message.traffic, copy.source
-        before, counted[account] = counted[account], int(transport.sent_bytes[account])
-        copies.append((copy, counted[account] - before))
-
-    transport.on_copy = on_copy
+    copies: list[Copy] = []
+    world.network.transport.on_copy = copies.append
     run = world.run()
     steps = _steps(run)
     numbers, starts_s = list(steps), [step["first_s"] for step in steps.values()]
-    for copy, sent_bytes in copies:
+    for copy in sorted(copies, key=lambda copy: copy.asked_s):
         # Peers drift apart, so a gradient belongs to the step that it names; the others name none.
         is_named = copy.message.traffic == Traffic.GRADIENT and copy.message.step in steps
         step = steps[copy.message.step if is_named else numbers[bisect_right(starts_s, copy.asked_s) - 1]]
-        _add(step, copy, sent_bytes, len(run.peers))
+        _add(step, copy, len(run.peers))
     for step in steps.values():
         step["partition"] = [
             {"from_s": spell.at_s - step["start_s"], "for_s": spell.for_s, "sides": spell.split}
@@ -84,7 +75,7 @@ def _steps(run: RunResult) -> dict[int, dict[str, Any]]:
     return {number: unfinished | step | {"number": number, "kinds": {}} for number, step in steps.items()}
 
 
-def _add(step: dict[str, Any], copy: Copy, sent_bytes: int, host: int) -> None:
+def _add(step: dict[str, Any], copy: Copy, host: int) -> None:
     """Add a copy to its step: source, target, departure, time of flight, and whether packets were lost.
 
     Bytes are those that peers send; what the chain's `host` sends is drawn, but not counted.
@@ -93,6 +84,6 @@ def _add(step: dict[str, Any], copy: Copy, sent_bytes: int, host: int) -> None:
     kind = step["kinds"].setdefault(
         message.topic.partition(":")[0], {"traffic": message.traffic.name.lower(), "bytes": 0, "copies": []}
     )
-    kind["bytes"] += sent_bytes * (copy.source != host)
+    kind["bytes"] += copy.sent_bytes * (copy.source != host)
     times = (round(TICKS * time_s) for time_s in (copy.asked_s - step["start_s"], copy.arrives_s - copy.asked_s))
-    kind["copies"].append([copy.source, copy.target, *times, int(sent_bytes > message.size_bytes)])
+    kind["copies"].append([copy.source, copy.target, *times, int(copy.has_losses)])

@@ -15,19 +15,18 @@ import numpy as np
 from simdfl.network.clock import NEVER_NS
 from simdfl.network.compiled.code import entry_point, machine_code
 from simdfl.network.compiled.kept import is_awaited, keep, release
-from simdfl.network.compiled.lines import arrive, begin, end
-from simdfl.network.compiled.links import depart, ends_of, fan_out, has_room, push, share
+from simdfl.network.compiled.lines import arrive, is_new
+from simdfl.network.compiled.links import depart, ends_of, fan_out, has_room, push
 from simdfl.network.compiled.queue import head_time, settle, take
 from simdfl.network.compiled.rows import (
+    AGAIN,
     ARRIVE,
     ASKS,
-    BEGUN,
     COMPLETE,
     DELIVERED,
     DONE,
     END_LINK,
     FIRST_LINK,
-    FLOW,
     FULL,
     IS_CHECKED,
     IS_DOWN,
@@ -41,8 +40,6 @@ from simdfl.network.compiled.rows import (
     N_KEPT,
     NO_INBOX,
     RELAY,
-    SIZE,
-    SPAN,
     SPLIT,
     STOP_LINK,
     STOP_MESSAGE,
@@ -51,7 +48,6 @@ from simdfl.network.compiled.rows import (
     UP_SHORT,
     VALIDATE,
 )
-from simdfl.network.tcp import SHORT_BYTES
 
 
 @machine_code
@@ -78,14 +74,10 @@ def relay(s, time, link, message):  # type: ignore[no-untyped-def]
     source, host = ends_of(s, link)
     if s.hosts[host, IS_DOWN] or s.hosts[host, UP_SHORT] - time > s.hosts[host, LONGEST_QUEUE]:
         return
-    if s.messages[message, SIZE] <= SHORT_BYTES and not (s.numbers[LOSSY] or s.numbers[SPLIT]):
+    if not (s.numbers[LOSSY] or s.numbers[SPLIT]):
         fan_out(s, time, host, source, message)
         return
-    onward = range(s.hosts[host, FIRST_LINK], s.hosts[host, END_LINK])
-    for other in onward:
-        if s.ends[other, TARGET] != source:
-            share(s, time, other, message)
-    for other in onward:
+    for other in range(s.hosts[host, FIRST_LINK], s.hosts[host, END_LINK]):
         if s.ends[other, TARGET] != source:
             depart(s, time, other, message)
 
@@ -118,13 +110,11 @@ def advance(s, limit, spare):  # type: ignore[no-untyped-def]
         elif what == COMPLETE:
             if complete(s, time, link, message):
                 stop = DELIVERED
-        elif what == FLOW:
-            if s.flows[link, SPAN] != BEGUN:
-                begin(s, time, link)
-            else:
-                link, message, is_first = end(s, link)
-                if is_first and complete(s, time, link, message):
-                    stop = DELIVERED
+        elif what == AGAIN:
+            if not is_new(s, np.int64(s.ends[link, TARGET]), message):
+                release(s, message, 1)
+            elif complete(s, time, link, message):
+                stop = DELIVERED
         elif s.hosts[s.ends[link, TARGET], MAY_REFUSE] or s.messages[message, IS_CHECKED]:
             stop = ASKS
         else:

@@ -12,35 +12,18 @@ from typing import NamedTuple
 
 import numpy as np
 
-from simdfl.network.conditions import JITTER_TABLE_SIZE
-
-MASK = JITTER_TABLE_SIZE - 1
-PACE = 40503
-"""How far a link walks through the table of jitter from one copy to the next."""
-
 # Columns of a host's row: what sending needs, what receiving needs, and the rest; each is a line of the cache.
-# UP_SHORT and UP_FREE are those of an uplink, see :class:`simdfl.network.event.Line`.
+# UP_SHORT and UP_GIVEN are `through_ns` and `given_ns` of an uplink, see :class:`simdfl.network.event.Line`.
 UP_SHORT, UP_PS, FIRST_LINK, END_LINK, SENT = range(5)
-DOWN_SHORT, DOWN_PS, DOWN_FREE, N_KEPT, RECEIVED = range(8, 13)
-IS_DOWN, MAY_REFUSE, SIDE, UP_FREE, LONGEST_QUEUE = range(16, 21)
+DOWN_SHORT, DOWN_PS, DOWN_GIVEN, N_KEPT, RECEIVED = range(8, 13)
+IS_DOWN, MAY_REFUSE, SIDE, UP_GIVEN, LONGEST_QUEUE = range(16, 21)
 HOST_COLUMNS = 24
 TRAFFIC_COLUMNS = 4
 """Bytes by class, from ``SENT`` and ``RECEIVED`` on."""
-# Columns of a flow on its way; SPAN is how long it needs, or BEGUN once it is on the downlink.
-FLOW_LINK, FLOW_MESSAGE, SPAN, LATE, NEXT_FLOW = range(5)
-FLOW_COLUMNS, BEGUN = 5, -1
-# Before them, two rows for each host are its up- and its downlink, see :class:`simdfl.network.event.Line`: each
-# begins a chain of rows with the levels of its flows, ascending. All chains end with the same row.
-N_FLOWS, TOTAL = range(2)
-LEVEL = 0
 # Columns of a link's ends and of its row; PLACE is where it reads the table of jitter next.
 SOURCE, TARGET = range(2)
-LATENCY, SPREAD, PLACE = range(3)
-LINK_COLUMNS = 3
-# Columns of a link's connection: the state that :func:`simdfl.network.tcp.stall` returns, and when all its flows
-# are through the uplink and the downlink.
-WINDOW, TCP_MARK, FLIGHT, FLIGHT_NS, LOSSES, UP_END, DOWN_END = range(7)
-CONNECTION_COLUMNS = 7
+LATENCY, SPREAD, PLACE, CARRIED = range(4)
+LINK_COLUMNS = 4
 # Columns of a message's row: which waits it counts for, whether each delivery is reported, copies and deliveries
 # that are still to come or kept back, whether relays check it.
 SIZE, VALIDATE, SLOT, REPORTED, TRAFFIC, SEEN_ROW, LIVE, IS_CHECKED = range(8)
@@ -50,12 +33,12 @@ FIRST_KEPT, END_KEPT = range(2)
 KEPT_ENTRIES, NEXT_PENDING, PENDING_COLUMNS = 15, 15, 16
 NOTHING_KEPT = KEPT_ENTRIES
 # Entries of the state's numbers.
-TRANSMISSIONS, FREE_PENDING, N_FINISHED, HEALS, CONTROL = range(5)
-STOP_TIME, STOP_LINK, STOP_MESSAGE = range(5, 8)
-LOSSY, SPLIT, PENDING_USED, FREE_FLOW, N_FREE_FLOWS = range(8, 13)
-N_NUMBERS = 13
+TRANSMISSIONS, FREE_PENDING, N_FINISHED, HEALS = range(4)
+STOP_TIME, STOP_LINK, STOP_MESSAGE = range(4, 7)
+LOSSY, SPLIT, PENDING_USED = range(7, 10)
+N_NUMBERS = 10
 # What happens to a copy, and how it is packed beside its link and message.
-ARRIVE, COMPLETE, RELAY, FLOW = range(4)
+ARRIVE, COMPLETE, RELAY, AGAIN = range(4)
 LINK_SHIFT, MESSAGE_SHIFT, LINK_MASK = 2, 34, (1 << 32) - 1
 MESSAGE_MASK = (1 << 29) - 1
 # Why the loop stopped.
@@ -70,7 +53,6 @@ class State(NamedTuple):
     hosts: np.ndarray
     ends: np.ndarray
     links: np.ndarray
-    connections: np.ndarray
     messages: np.ndarray
     seen: np.ndarray
     near: np.ndarray
@@ -89,6 +71,5 @@ class State(NamedTuple):
     losses: np.ndarray
     loss: np.ndarray
     """The lost share of packets, and its rate: see :class:`~simdfl.network.links.Links`."""
-    flows: np.ndarray
     finished: np.ndarray
     numbers: np.ndarray

@@ -12,8 +12,7 @@ from simdfl.network.compiled import queue as q
 from simdfl.network.compiled import rows as c
 from simdfl.network.compiled import sort
 from simdfl.network.conditions import JITTER_TABLE_SIZE
-from simdfl.network.links import BINARY_PLACES, EVERYWHERE, Links, as_array
-from simdfl.network.tcp import FIRST_WINDOW, first_mark
+from simdfl.network.links import BINARY_PLACES, EVERYWHERE, MASK, Links, as_array
 
 START = 1 << 10
 GROWTH = 4
@@ -31,7 +30,6 @@ def make_state(links: Links, neighbours: Sequence[Sequence[int]]) -> tuple[c.Sta
         hosts=_zeros((n, c.HOST_COLUMNS)),
         ends=_zeros((n_links, 2), np.uint32),
         links=_zeros((n_links, c.LINK_COLUMNS)),
-        connections=_zeros((n_links, c.CONNECTION_COLUMNS)),
         messages=_zeros((START, c.MESSAGE_COLUMNS)),
         seen=_zeros((16, (n + 7) // 8), np.uint8),
         near=_zeros((START, 3)),
@@ -49,7 +47,6 @@ def make_state(links: Links, neighbours: Sequence[Sequence[int]]) -> tuple[c.Sta
         jitter=np.fromiter(links.jitter, np.int32, JITTER_TABLE_SIZE),
         losses=np.zeros(JITTER_TABLE_SIZE),
         loss=np.zeros(2),
-        flows=_chain(0, 2 * n + 1 + START, c.FLOW_COLUMNS),
         finished=_zeros((START,)),
         numbers=_zeros((c.N_NUMBERS,)),
     )
@@ -74,14 +71,6 @@ def _zeros(shape: tuple[int, ...], dtype: type = np.int64) -> np.ndarray:
     return memory[first : first + size].view(dtype).reshape(shape)
 
 
-def _chain(first: int, end: int, columns: int) -> np.ndarray:
-    """Return free rows ``first … end - 1``; the last column of each names the next one, of the last none."""
-    rows = np.zeros((end - first, columns), dtype=np.int64)
-    rows[:, -1] = np.arange(first + 1, end + 1)
-    rows[-1, -1] = c.NONE
-    return rows
-
-
 def _empty(state: c.State) -> None:
     """Let nothing be on its way and nothing kept; the first row of a chain of rows means that there is none."""
     state.near[0, 0] = state.run[0, 0] = NEVER_NS
@@ -92,10 +81,6 @@ def _empty(state: c.State) -> None:
     state.hosts[:, c.LONGEST_QUEUE] = NEVER_NS
     state.kept[:, c.END_KEPT] = c.NOTHING_KEPT
     state.numbers[[c.FREE_PENDING, c.PENDING_USED]] = 1
-    last = 2 * len(state.hosts)
-    state.flows[: last + 1, c.NEXT_FLOW] = last
-    state.flows[last, c.LEVEL] = NEVER_NS
-    state.numbers[[c.FREE_FLOW, c.N_FREE_FLOWS]] = last + 1, START
 
 
 def _write_overlay(state: c.State, ends: np.ndarray) -> None:
@@ -109,12 +94,10 @@ def _write_overlay(state: c.State, ends: np.ndarray) -> None:
 
 
 def open_links(state: c.State, rows: range) -> None:
-    """Write where some links begin in the table of jitter, and what their connections are like at first."""
+    """Write where some links begin in the table of jitter."""
     ends = state.ends[rows.start : rows.stop].astype(np.int64)
-    place = (ends[:, c.SOURCE] * len(state.hosts) + ends[:, c.TARGET]) * 2654435761 & c.MASK
+    place = (ends[:, c.SOURCE] * len(state.hosts) + ends[:, c.TARGET]) * 2654435761 & MASK
     state.links[rows.start : rows.stop, c.PLACE] = place
-    state.connections[rows.start : rows.stop, c.WINDOW] = FIRST_WINDOW
-    state.connections[rows.start : rows.stop, c.TCP_MARK] = [first_mark(phase) for phase in place.tolist()]
 
 
 def write_links(state: c.State, links: Links, rows: range) -> None:
@@ -134,9 +117,8 @@ def write_lines(state: c.State, links: Links) -> None:
     if links.is_lossy and not state.losses.any():
         state.losses[:] = links.losses
     state.loss[:] = links.loss, links.loss_rate
-    state.numbers[[c.HEALS, c.CONTROL, c.LOSSY, c.SPLIT]] = (
+    state.numbers[[c.HEALS, c.LOSSY, c.SPLIT]] = (
         links.heals_ns,
-        links.control,
         links.is_lossy,
         any(side != EVERYWHERE for side in links.side),
     )
@@ -167,22 +149,16 @@ def n_due(state: c.State) -> int:
 
 
 def make_room(state: c.State, spare: int) -> c.State:
-    """Return a state in which `spare` more entries and flows fit, and one more delivery is kept back.
+    """Return a state in which `spare` more entries fit, and one more delivery is kept back.
 
     New rows of chains are not written: memory that nobody touches costs neither time nor space.
     """
-    queue, numbers, flows = state.queue, state.numbers, state.flows
+    queue, numbers = state.queue, state.numbers
     due = n_due(state) + 1
     chunks = state.chunks
     if queue[q.N_FREE_CHUNKS] < spare:
         chunks = grown(chunks, GROWTH * len(chunks) + spare)
     queue[q.N_FREE_CHUNKS] += len(chunks) - len(state.chunks)
-    if numbers[c.N_FREE_FLOWS] < 2 * spare:
-        more = _chain(len(flows), 2 * (len(flows) + spare), c.FLOW_COLUMNS)
-        more[-1, c.NEXT_FLOW] = numbers[c.FREE_FLOW]
-        numbers[c.FREE_FLOW] = len(flows)
-        numbers[c.N_FREE_FLOWS] += len(more)
-        flows = np.concatenate([flows, more])
     return state._replace(
         near=grown(state.near, int(queue[q.N_NEAR]) + spare),
         far=grown(state.far, int(queue[q.N_FAR]) + spare),
@@ -190,5 +166,4 @@ def make_room(state: c.State, spare: int) -> c.State:
         half_sorted=grown(state.half_sorted, due),
         chunks=chunks,
         pending=grown(state.pending, int(numbers[c.FREE_PENDING]) + 1),
-        flows=flows,
     )

@@ -7,7 +7,7 @@ belongs to a slot that is filled twice, for relays that may refuse, and for broa
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from functools import partial
 
 import numpy as np
@@ -31,13 +31,12 @@ from simdfl.network.compiled.state import (
     write_links,
 )
 from simdfl.network.conditions import Conditions
-from simdfl.network.links import Links
 from simdfl.network.message import Message
 from simdfl.network.transport import NOT_RELAYED, Relays, Sending, Transport
 from simdfl.rng import Rng
 
 _advance, _accept = Called(compiled.advance), Called(compiled_links.accept)
-_share_all, _end_again = Called(compiled_links.share_all), Called(compiled_lines.end_again)
+_end_again = Called(compiled_lines.end_again)
 _pull, _settle = Called(compiled_kept.pull), Called(q.settle)
 _LATER = [q.N_RING, q.N_FAR]
 Batch = tuple[list[int], list[Message]]
@@ -57,8 +56,8 @@ class CompiledTransport(Transport):
         self._n_links = len(self._link_rows)
         write_links(self._state, self.links, range(self._n_links))
         write_lines(self._state, self.links)
-        self._sent = self._state.hosts[:, c.SENT : c.SENT + c.TRAFFIC_COLUMNS].T
-        self._received = self._state.hosts[:, c.RECEIVED : c.RECEIVED + c.TRAFFIC_COLUMNS].T
+        self.sent = self._state.hosts[:, c.SENT : c.SENT + c.TRAFFIC_COLUMNS].T
+        self.received = self._state.hosts[:, c.RECEIVED : c.RECEIVED + c.TRAFFIC_COLUMNS].T
         self._spare = 2 + max((len(targets) for targets in neighbours), default=0)
         self._messages = np.full(START, None, dtype=object)
         self._senders = np.full(START, None, dtype=object)
@@ -75,13 +74,19 @@ class CompiledTransport(Transport):
         self._slots: dict[tuple[str, int], int] = {}
         self._reports = Reports()
 
-    @property
-    def transmissions(self) -> int:
-        """How many copies were put on links so far."""
-        self._hand_over()
+    def _control_copies(self) -> int:
         return int(self._state.numbers[c.TRANSMISSIONS])
 
+    def _control_bytes(self) -> Iterable[Sequence[int]]:
+        used = np.flatnonzero(self._state.links[:, c.CARRIED])
+        return zip(*self._state.ends[used].T.tolist(), self._state.links[used, c.CARRIED].tolist())
+
     # ---- handing over
+
+    def _accept_bulk(self, sending: Sending) -> None:
+        if not sending.is_frame and self._reports.fills_twice(sending):
+            self._report_all(sending.message)
+        super()._accept_bulk(sending)
 
     def _accept(self, sendings: list[Sending]) -> None:
         self._reclaim()
@@ -112,10 +117,9 @@ class CompiledTransport(Transport):
         """Let copies leave: of each, the time, the link and the place of its message."""
         self._write_new_links()
         table = np.array((times_ns, links, places), dtype=np.int64).T.copy()
-        for put in (_share_all, _accept):
-            done = 0
-            while (done := put(self._state, table, done)) < len(table):
-                self._state = make_room(self._state, self._spare)
+        done = 0
+        while (done := _accept(self._state, table, done)) < len(table):
+            self._state = make_room(self._state, self._spare)
 
     def _register(self, sending: Sending) -> tuple[int, tuple[int, ...]]:
         """Return a place for a message and its row there."""
@@ -142,7 +146,7 @@ class CompiledTransport(Transport):
 
     def _report_all(self, message: Message) -> None:
         """Report all that is in flight of a slot and sender."""
-        self._state.messages[list(self._in_flight[_slot_and_sender(message)]), c.REPORTED] = 1
+        self._state.messages[list(self._in_flight.get(_slot_and_sender(message), ())), c.REPORTED] = 1
 
     def _mark_seen(self, floods: list[tuple[int, int]]) -> None:
         """Note in the given rows that only the source has seen a broadcast."""
@@ -219,7 +223,6 @@ class CompiledTransport(Transport):
         state = self._state = self._state._replace(
             ends=grown(self._state.ends, self._n_links),
             links=grown(self._state.links, self._n_links),
-            connections=grown(self._state.connections, self._n_links),
         )
         state.ends[first : self._n_links] = ends
         open_links(state, range(first, self._n_links))
@@ -234,8 +237,12 @@ class CompiledTransport(Transport):
                 self._state = make_room(self._state, self._spare)
         return head_ns
 
-    def _short_ends_ns(self, host: int) -> int:
-        return int(self._state.hosts.item(host, c.UP_SHORT))
+    def control_ns(self, link: int) -> tuple[int, int]:
+        """Return the time of all control messages that a link has been given, and when they are through."""
+        read = self._state.hosts.item
+        if link < self._n:
+            return read(link, c.UP_GIVEN), read(link, c.UP_SHORT)
+        return read(link - self._n, c.DOWN_GIVEN), read(link - self._n, c.DOWN_SHORT)
 
     def _present_ns(self) -> int:
         """Return what ``compiled_queue.head_time`` does; calling that would take ten times as long."""
@@ -301,12 +308,11 @@ class CompiledTransport(Transport):
 
     def set_down(self, host: int, is_down: bool) -> None:
         """Take a host off the network, or back on it."""
-        super().set_down(host, is_down)
+        self._hand_over()
         self._state.hosts[host, c.IS_DOWN] = is_down
+        super().set_down(host, is_down)
 
-    def change_links(self, change: Callable[[Links], object]) -> None:
-        """Change the links from now on."""
-        super().change_links(change)
+    def _links_changed(self) -> None:
         write_links(self._state, self.links, range(self._n_links))
         write_lines(self._state, self.links)
 

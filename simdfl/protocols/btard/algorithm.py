@@ -135,6 +135,7 @@ class BtardPeer(Speaker):
         for step in range(self.job.steps):
             record = self.begin(step, coin, previous)
             if self.behaviour.has_crashed(self.turn(record)):
+                self.network.retire(self.index)
                 return
             if self.index in record.targets:
                 yield from self.during("CHECK COMPUTATIONS", self.check_computations(record, previous))
@@ -283,7 +284,7 @@ class BtardPeer(Speaker):
         message = Message("PART", record.step, self.index, sent, size, Traffic.GRADIENT)
         me, sends_part = self.index, self.behaviour.sends_part
         around = own_first(record.owners, me)
-        self.network.send_each(message, [peer for peer in around if peer == me or sends_part(turn, peer)])
+        self.network.scatter(message, [peer for peer in around if peer == me or sends_part(turn, peer)])
 
     def aggregate(self, record: StepRecord) -> Life:
         """Aggregate the own part by CenteredClip, tell all its hash, and send it to all; return all hashes."""

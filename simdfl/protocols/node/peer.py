@@ -138,7 +138,7 @@ class NodePeer(Peer):
         UserError
             If it is no generator, yields something else than an event, or ends before the last step.
         """
-        self._is_silent = self.has_crashed(0)
+        self._note_crash()
         life: Any = self._life()
         value, where = None, f"protocol.name: {self.job.name}.run"
         if not hasattr(life, "send"):
@@ -160,6 +160,11 @@ class NodePeer(Peer):
     def has_crashed(self, step: int) -> bool:
         """Return whether this peer falls silent before `step`."""
         return self.behaviour.has_crashed(self.turn(step))
+
+    def _note_crash(self) -> None:
+        self._is_silent = self.step < self.job.steps and self.has_crashed(self.step)
+        if self._is_silent:
+            self.network.retire(self.index)
 
     def expect(self, method: str, wait: Life) -> Life:
         """Return a generator that the user's code must start in this step: without that it does nothing."""
@@ -195,7 +200,7 @@ class NodePeer(Peer):
         self.job.trace(self.env.now, StepFinished(self.step, self.index, self.state.digest))
         self.step += 1
         self._sent.clear()
-        self._is_silent = self.step < self.job.steps and self.has_crashed(self.step)
+        self._note_crash()
 
     # ---- computing
 

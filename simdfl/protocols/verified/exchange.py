@@ -36,6 +36,7 @@ class Search:
     """Number of peers to ask for each gradient in the next attempt."""
     orders: dict[tuple[int, bool], Iterator[int]] = field(default_factory=dict)
     """The peers to ask next, by contributor and by whether the step is over."""
+    until_s: float = inf
 
 
 class Exchange:
@@ -87,7 +88,7 @@ class Exchange:
         peer = self._peer
         if step <= peer.own_step:
             return False
-        weights_s, now_s = peer.receiving_s(peer.job.training.state_bytes(peer.state)), peer.env.now
+        weights_s, now_s = peer.download_s(peer.job.training.state_bytes(peer.state)), peer.env.now
         if peer.skips_steps:  # tolerate the checkpoint's own download, but nothing that delays it
             has_room = peer.free_at_s <= now_s + weights_s
         else:
@@ -148,7 +149,7 @@ class Exchange:
 
         With an earlier timeout, an adversary that delays messages could select which honest gradients are
         included. Once most have arrived, the rest are requested from other peers, in case a contributor withheld
-        its gradient selectively. An early request is cheap: nobody else has a gradient that is still in transit.
+        its gradient selectively.
         """
         peer, makers, liars = self._peer, record.contributors, self._peer.liars
         began_s, latest_s = peer.env.now, peer.latest_s() - peer.durations.hashing_s(len(makers))
@@ -178,7 +179,7 @@ class Exchange:
         return fetch(
             peer.env,
             missing=partial(peer.missing_gradients, step, makers),
-            ask=partial(self._ask, record, Search()),
+            ask=partial(self._ask, record, Search(until_s=until_s)),
             arrival=partial(peer.inbox.collect, TOPIC, step),
             gives_up=lambda: peer.over.triggered or not self._is_kept(step),
             until_s=until_s,
@@ -193,16 +194,29 @@ class Exchange:
         peer, is_over = self._peer, self._peer.newest_step > record.step
         if peer.has_gradients_at_s > peer.env.now and not self._is_awaited(record.step):
             return peer.has_gradients_at_s  # they may be in transit
-        for maker in missing:
+        for maker in self._overdue(record.step, missing, search.until_s):
             if (maker, is_over) not in search.orders:
                 search.orders[maker, is_over] = self._whom_to_ask(record, maker, is_over)
             for holder in islice(search.orders[maker, is_over], search.at_once):
                 self._requests.ask(holder, "WANT", TOPIC, record.step, maker)
         answers_s = len(missing) * peer.receiving_s(self._size_bytes)
-        pause_s = max(peer.chain.pause_s, 2.0 * peer.sending_s(self._size_bytes), answers_s)
+        answer_s = max(peer.sending_s(self._size_bytes), peer.connection_s(self._size_bytes))
+        pause_s = max(peer.chain.pause_s, 2.0 * answer_s, answers_s)
         if is_over and 2 * search.at_once * answers_s <= pause_s / ANSWERING_SLOWDOWN:
             search.at_once = min(2 * search.at_once, peer.liars + 1)
         return peer.env.now + pause_s
+
+    def _overdue(self, step: int, missing: Sequence[int], until_s: float) -> list[int]:
+        """Return the contributors whose gradients will not arrive within the time of one whole exchange.
+
+        A second copy of the others would only slow the first. The bound keeps a sender from stalling a download.
+        """
+        peer, needs_s = self._peer, self._peer.transport.downloads(TOPIC, step)
+        exchange_s = peer.job.terms.n_peers * peer.receiving_s(self._size_bytes) + peer.connection_s(
+            self._size_bytes
+        )
+        patience_s = min(exchange_s + peer.chain.pause_s, (until_s - peer.env.now) / 2.0)
+        return [maker for maker in missing if needs_s.get(maker, inf) > patience_s]
 
     def _whom_to_ask(self, record: StepRecord, maker: int, is_over: bool) -> Iterator[int]:
         """Return the endless sequence of peers to ask for a gradient.

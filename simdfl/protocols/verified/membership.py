@@ -250,7 +250,7 @@ class Membership:
     def _patience_s(self) -> float:
         """Return the timeout of a checkpoint request; it does not grow with a slow chain."""
         peer = self._peer
-        receiving_s = peer.receiving_s(peer.job.training.state_bytes(peer.state))
+        receiving_s = peer.download_s(peer.job.training.state_bytes(peer.state))
         return 2.0 * min(peer.chain.block_time_s, peer.chain.pause_s) + 2.0 * receiving_s
 
     def _is_expected(self, step: int, sender: int, size_bytes: int) -> bool:

@@ -18,6 +18,7 @@ from simdfl.kernel.actor import Life
 from simdfl.learning.poison import Poison
 from simdfl.learning.sampling import batch_seed
 from simdfl.network import Message
+from simdfl.network.flow.backlog import Backlog
 from simdfl.parameters import (
     JOB_SHARE,
     PROOFS_SHARE,
@@ -88,7 +89,7 @@ class Member(Peer):
         """The step that this peer is running: an older one if it lags."""
         self.over: Event = seat.env.event()
         """Succeeds when the job has ended or was aborted."""
-        self._free_at_s = self._has_gradients_at_s = 0.0
+        self._backlog, self._gradient_backlog = Backlog(), Backlog()
         self.inbox.on_taken = self._note_taken
         terms = job.terms
         shortest_s = min(terms.deal_s, terms.commit_s, terms.reveal_s, terms.recover_s, terms.vote_s)
@@ -176,21 +177,30 @@ class Member(Peer):
         """Return the transmission time of `size_bytes` on this peer's downlink."""
         return 8.0 * size_bytes / self.transport.down_bps
 
+    def connection_s(self, size_bytes: int) -> float:
+        """Return the time that the slowest connection needs for `size_bytes`, on any access links."""
+        return 8.0 * size_bytes / self.transport.connection_bps
+
+    def download_s(self, size_bytes: int) -> float:
+        """Return the time to download one message from the furthest peer."""
+        return max(self.receiving_s(size_bytes), self.connection_s(size_bytes))
+
     @property
     def free_at_s(self) -> float:
-        """Earliest time at which the downlink has carried all admitted gradients and checkpoints."""
-        return max(self.env.now, self._free_at_s)
+        """Estimate of when the downlink has carried all admitted gradients and checkpoints."""
+        return self._backlog.through_at_s(self.env.now)
 
     @property
     def has_gradients_at_s(self) -> float:
         """The same for gradients alone, which share the link with checkpoints and do not queue behind them."""
-        return max(self.env.now, self._has_gradients_at_s)
+        return self._gradient_backlog.through_at_s(self.env.now)
 
     def _note_taken(self, topic: str, size_bytes: int) -> None:
+        times_s = self.env.now, self.receiving_s(size_bytes), self.connection_s(size_bytes)
         if topic in ("GRADIENT", "STATE"):
-            self._free_at_s = self.free_at_s + self.receiving_s(size_bytes)
+            self._backlog.add(*times_s)
         if topic == "GRADIENT":
-            self._has_gradients_at_s = self.has_gradients_at_s + self.receiving_s(size_bytes)
+            self._gradient_backlog.add(*times_s)
 
     # ---- the chain
 

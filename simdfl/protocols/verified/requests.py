@@ -190,7 +190,8 @@ class Requests:
                 turns[asker] += 1.0
                 self._last_s[asker, queue] = peer.env.now
                 sending_s = peer.sending_s(message.size_bytes)
-                self._sent_s[asker, name] = peer.env.now + ANSWERING_SLOWDOWN * sending_s
+                in_transit_s = max(ANSWERING_SLOWDOWN * sending_s, peer.connection_s(message.size_bytes))
+                self._sent_s[asker, name] = peer.env.now + in_transit_s
                 self._pauses.begin(queue, sending_s)
                 return
         del self._waiting[queue]

@@ -4,12 +4,9 @@ from __future__ import annotations
 
 from typing import Any
 
-import networkx as nx
 import numpy as np
 import pandas as pd
 from matplotlib.axes import Axes
-from matplotlib.collections import LineCollection
-from matplotlib.lines import Line2D
 from matplotlib.ticker import MaxNLocator
 from matplotlib.transforms import ScaledTranslation
 
@@ -25,6 +22,7 @@ from simdfl.results.report.drawing import (
     number_powers,
     stack,
 )
+from simdfl.results.report.graph_pictures import links_picture, topology_picture
 from simdfl.results.report.partition_picture import partition_picture
 from simdfl.results.sheets import is_regression, score, score_name
 from simdfl.results.tables import RunTables, each
@@ -35,8 +33,6 @@ WORK = ("gradient", "validation", "court", "beacon", "hash", "aggregation", "pro
 TIME = {"compute_s": "computing", "traffic_s": "sending", "chain_s": "chain", "waiting_s": "waiting"}
 """Parts of a step's time; together they are the step."""
 MOST_CALLS = 16
-MOST_LABELS = 64
-SPRING_ROUNDS = 200
 
 REMOVAL_LOOKS = {
     (True, "banned"): ("Byzantine, banned", "X", "#8c2d04"),
@@ -48,19 +44,6 @@ REMOVAL_LOOKS = {
     (False, "unseated"): ("honest, ejected", "o", "#0b4f8a"),
     (False, "fined"): ("honest, fined", "^", "#0b4f8a"),
 }
-
-
-# (Byzantine, fate) -> name, marker, fill: shape and fill tell what colour tells, for print in grey.
-LOOKS = {
-    (False, ""): ("honest", "o", "white", "#0b4f8a"),
-    (False, "out"): ("honest, out", "o", "#c6dbef", "#0b4f8a"),
-    (False, "banned"): ("honest, banned", "o", "#0b4f8a", "black"),
-    (True, ""): ("Byzantine", "s", "white", "#8c2d04"),
-    (True, "out"): ("Byzantine, out", "s", "#fdae6b", "#8c2d04"),
-    (True, "banned"): ("Byzantine, banned", "s", "#8c2d04", "black"),
-}
-FATES = {"banned": "banned", "out": "out", "unseated": "out", "ejected": "out", "left": "out"}
-"""What a standing at the end says of a peer; whoever has another one is still there."""
 
 
 STEP_FIGURES = {
@@ -175,77 +158,6 @@ def _removed_peers(axes: Axes, removals: pd.DataFrame) -> None:
             axes.scatter(rows["step"], rows["peer"], label=name, marker=marker, color=colour, s=48)
     label(axes, "Who was removed when", "step", "peer")
     legend(axes)
-
-
-def topology_picture(tables: RunTables) -> Picture | None:
-    """Return the overlay with every peer's standing at the end; None where no links were recorded."""
-    run = tables.main
-    links, peers = tables.of(run, "topology"), tables.of(run, "peers")
-    if links.empty:
-        return None
-    places = _layout(links, len(peers))
-    figure, [axes] = canvas(1, height=6.2)
-    _draw_links(axes, links, places)
-    _draw_peers(axes, peers, places)
-    axes.set_axis_off()
-    axes.set_aspect("equal")
-    names = axes.get_legend_handles_labels()
-    figure.legend(*names, loc="outside right center", fontsize=9, handlelength=2.6, markerscale=0.6)
-    counts = ", ".join(
-        f"{len(group)} {'Byzantine' if byzantine else 'honest'} {standing}"
-        for (byzantine, standing), group in peers.groupby(["byzantine", "standing"])
-    )
-    return Picture(
-        "topology",
-        "Topology",
-        f"Run {run}, every peer as it stands at the end. Dark lines are short links, light lines long ones; "
-        f"a cross marks a banned peer.",
-        f"Graph of {len(peers)} peers and {len(links)} links: {counts}.",
-        figure,
-        links[["peer", "neighbour", "latency_s"]],
-    )
-
-
-def _layout(links: pd.DataFrame, count: int) -> np.ndarray:
-    """Return places (n, 2): springs that start from a circle, so that equal overlays look equal."""
-    graph: nx.Graph[int] = nx.Graph()
-    graph.add_nodes_from(range(count))
-    graph.add_edges_from(zip(links["peer"], links["neighbour"]))
-    circle = nx.circular_layout(graph)
-    places = nx.spring_layout(graph, pos=circle, iterations=SPRING_ROUNDS, seed=0, k=2.2 / np.sqrt(count))
-    return np.array([places[peer] for peer in range(count)])
-
-
-def _draw_links(axes: Axes, links: pd.DataFrame, places: np.ndarray) -> None:
-    latency = links["latency_s"].to_numpy(dtype=float)
-    reach = max(float(np.ptp(latency)), 1e-9)
-    grey = 0.35 + 0.45 * (latency - latency.min()) / reach
-    ends = np.stack([places[links["peer"]], places[links["neighbour"]]], axis=1)
-    axes.add_collection(
-        LineCollection(list(ends), colors=[str(shade) for shade in grey], linewidths=1.0, zorder=1)
-    )
-    for name, shade, value in (("shortest", "0.35", latency.min()), ("longest", "0.80", latency.max())):
-        axes.add_line(Line2D([], [], color=shade, label=f"{name} link, {1e3 * value:.0f} ms"))
-
-
-def _draw_peers(axes: Axes, peers: pd.DataFrame, places: np.ndarray) -> None:
-    size = 260.0 if len(peers) <= MOST_LABELS else 30.0
-    fates = peers["standing"].map(FATES).fillna("")
-    for look, (name, marker, fill, edge) in LOOKS.items():
-        rows = peers[(peers["byzantine"] == look[0]) & (fates == look[1])]
-        if rows.empty:
-            continue
-        x, y = places[rows["peer"]].T
-        axes.scatter(x, y, s=size, marker=marker, c=fill, edgecolors=edge, linewidths=1.4, label=name, zorder=2)
-        if look[1] == "banned":
-            axes.scatter(x, y, s=2.2 * size, marker="x", c="black", linewidths=1.2, zorder=3)
-        if len(peers) <= MOST_LABELS:
-            dark = look[1] == "banned"
-            for peer, (px, py) in zip(rows["peer"], places[rows["peer"]]):
-                colour = "white" if dark else "black"
-                axes.text(
-                    px, py, str(peer), ha="center", va="center", fontsize=8, color=colour, weight="bold", zorder=4
-                )
 
 
 def cost_data(tables: RunTables) -> pd.DataFrame:
@@ -424,6 +336,7 @@ def run_pictures(tables: RunTables) -> list[Picture]:
         overhead_picture(tables),
         removals_picture(tables),
         topology_picture(tables),
+        links_picture(tables),
         bytes_picture(tables),
         gas_picture(tables),
         work_picture(tables),

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Literal
 
-from pydantic import Field, model_validator
+from pydantic import Field
 
 from simdfl.scenario.fields import (
     PARAMS,
@@ -16,12 +16,11 @@ from simdfl.scenario.fields import (
     Positive,
     Registered,
     Section,
-    mistake,
 )
 
 
 class Topology(Section):
-    """The overlay that carries gossip."""
+    """The overlay that carries gossip, and all messages under ``network.routing: overlay``."""
 
     name: Registered = Field(
         default="random_regular", description="Overlay: a registered name, or your own as module:Name."
@@ -62,7 +61,7 @@ class Network(Section):
 
     fidelity: Literal["event", "kernel"] = Field(
         default="event",
-        description="Network engine: in Python (event), or compiled with the same results (kernel).",
+        description="Engine for control messages: in Python (event), or compiled with the same results (kernel).",
     )
     knowledge: Literal["shared", "local"] = Field(
         default="shared",
@@ -101,19 +100,20 @@ class Network(Section):
             "(tcp_cubic), or at once as fast as the links allow (ideal)."
         ),
     )
+    socket_buffer_mb: float = Field(
+        default=4.0,
+        ge=0.01,
+        le=2048,
+        description="Largest buffer of a TCP stream, MiB; the default is Linux's (net.ipv4.tcp_wmem).",
+    )
+    connections: int = Field(default=1, ge=1, le=1024, description="Parallel TCP streams for each pair of hosts.")
+    routing: Literal["direct", "overlay"] = Field(
+        default="direct",
+        description="Whom a peer connects to: any other (direct), or only its neighbours, who relay (overlay).",
+    )
     loss: float = Field(default=0.0, ge=0, lt=1, description="Probability that a packet is lost and resent.")
     server: ServerConfig | None = Field(
         default=None, description="The access link of parameter_server's server; null: 50 ms and 10 Gbit/s."
     )
     schedule: list[SpellConfig] = Field(default_factory=list, description="Conditions that change in the run.")
     gossip: GossipConfig = Field(default_factory=GossipConfig, description="How broadcasts spread.")
-
-    @model_validator(mode="after")
-    def _check_transport(self) -> Network:
-        is_lossy = self.loss > 0 or any(spell.loss > 0 for spell in self.schedule)
-        if self.transport == "tcp_cubic" and is_lossy:
-            raise mistake(
-                "tcp_cubic does not describe how cubic answers losses; use tcp, or leave the losses out",
-                ("transport",),
-            )
-        return self

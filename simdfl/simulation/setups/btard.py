@@ -41,7 +41,9 @@ class Btard(Setup):
 
     def needs(self, world: World) -> dict[str, Need]:
         """Return, for each wait, the time to send the partitions of a gradient and of an aggregate."""
-        return dict.fromkeys(("commit_s", "reveal_s", "vote_s"), need_to_send(world, copies=2))
+        n = world.scenario.peers.count
+        need = need_to_send(world, 2 * world.training.message_bytes() / n, copies=n)
+        return dict.fromkeys(("commit_s", "reveal_s", "vote_s"), need)
 
     def add_peers(self, world: World, rng: Rng, seats: list[Seat], store: Nothing) -> None:
         """Add the peers."""

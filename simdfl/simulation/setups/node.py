@@ -21,7 +21,7 @@ from simdfl.protocols.node import Node
 from simdfl.protocols.node.peer import NodeJob, NodePeer
 from simdfl.rng import Rng
 from simdfl.scenario import Scenario
-from simdfl.scenario.inert import changed_keys
+from simdfl.scenario.inert import changed_keys, is_routed
 from simdfl.scenario.terms import deadlines
 from simdfl.simulation.chains import given_profile
 from simdfl.simulation.deadlines import Need, need_to_send
@@ -87,7 +87,7 @@ class NodeSetup(Setup):
         if isinstance(world.observer, GossipObserver):
             world.observer.has_crashed = lambda peer, step: job.peers[peer].has_crashed(step)
         # An own graph also counts and names the peers, and its links can have latencies.
-        if world.traits.follows_directions or "notes" in world.network.overlay.graph:
+        if world.traits.follows_directions or is_routed(scenario) or "notes" in world.network.overlay.graph:
             job.used.add("topology")
         world.late_notices.append(lambda: _notices(scenario, world.traits, job))
         world.longest_wait_s = lambda: job.longest_wait_s

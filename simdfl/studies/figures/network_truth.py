@@ -15,6 +15,7 @@ large models: ``topologies/data/published_rounds.csv`` names the sources.
 from __future__ import annotations
 
 from collections.abc import Iterator
+from itertools import product
 from math import log, log2
 from pathlib import Path
 from typing import Any
@@ -32,6 +33,7 @@ from simdfl.rng import Rng
 from simdfl.studies.figures.network_stage import Stage, dialled, equal_links
 from simdfl.studies.figures.simblock_links import arrivals
 from simdfl.studies.figures.style import SHADES
+from simdfl.studies.measured_flows import ENDLESS_MB, read_exchanges, read_flows, simulate_rounds
 from simdfl.studies.measured_steps import read_cells, simulate
 from simdfl.studies.published_rounds import read_rounds, simulate_exchange
 from topologies.bandwidth import sample_bandwidth
@@ -39,7 +41,9 @@ from topologies.regions import assign_regions, load_latency, load_shares, read_t
 
 TRIALS = 3
 STEP = "measured step"
+FLOW, EXCHANGE = "measured flow", "measured exchange"
 ROUND = "published round"
+HOSTS = ("stock hosts", "tuned hosts")
 Row = dict[str, Any]
 MEGABYTES_N, BITCOIN_N = 1500, 6000
 BLOCK_BYTES = 534_000
@@ -72,6 +76,7 @@ def compute(trials: int, seed: int, cache: Path) -> pd.DataFrame:
         *megabytes(trials, rng),
         *rounds(),
         *steps(),
+        *flows(),
     ]
     table = pd.DataFrame(rows)
     table["ratio"] = table["simulated"] / table["known"]
@@ -207,15 +212,21 @@ def steps() -> Iterator[Row]:
         yield _row(what, "s", kind, cell.median_s, simulate(cell))
 
 
+def flows() -> Iterator[Row]:
+    """Yield the goodputs of long flows, and the times of large exchanges, that were measured over real TCP."""
+    for flow, goodputs in read_flows().items():
+        yield _row(str(flow), "Mbit/s", FLOW, float(np.median(goodputs)), 8 * ENDLESS_MB / simulate_rounds(flow))
+    for exchange in read_exchanges():
+        yield _row(str(exchange), "s", EXCHANGE, exchange.median_s, simulate_rounds(exchange))
+
+
 def rounds() -> Iterator[Row]:
     """Yield how long peers need to exchange the updates of a round, at both ends of the stated bandwidths."""
-    for published in read_rounds():
-        simulated_s = simulate_exchange(published)
+    for published, is_tuned in product(read_rounds(), (False, True)):
         lines = sorted({published.up_mbps, published.down_mbps})
         what = f"{published.round}: exchange over {' and '.join(f'{mbps:,.0f}' for mbps in lines)} Mbit/s"
-        needed_mbps = published.down_mbps * simulated_s / published.exchange_s
-        kind = f"{ROUND}; lines would have to carry {needed_mbps:,.0f} Mbit/s"
-        yield _row(what, "s", kind, published.exchange_s, simulated_s)
+        kind = f"{ROUND}; {HOSTS[is_tuned]}"
+        yield _row(what, "s", kind, published.exchange_s, simulate_exchange(published, is_tuned))
 
 
 def megabytes(trials: int, rng: Rng) -> Iterator[Row]:
@@ -237,15 +248,17 @@ def megabytes(trials: int, rng: Rng) -> Iterator[Row]:
 
 
 def draw(table: pd.DataFrame) -> Figure:
-    """Return the figure: simulated over known for each system, seconds of each round, one dot a step over TCP."""
-    is_step, is_round = table["kind"].str.startswith(STEP), table["kind"].str.startswith(ROUND)
-    systems = table[~is_step & ~is_round]
-    heights = [0.24 * len(systems) + 0.5, 0.24 * len(set(_names(table[is_round]))) + 0.5, 2.6]
-    figure = Figure(figsize=(7.0, sum(heights) + 1.6), layout="constrained")
-    above, middle, below = figure.subplots(3, height_ratios=heights)
-    _draw_systems(above, systems)
-    _draw_rounds(middle, table[is_round])
-    _draw_steps(below, table[is_step])
+    """Return the figure: long flows and steps over real TCP, published rounds, and other systems."""
+    is_flow, is_step, is_round = (table["kind"].str.startswith(kind) for kind in (FLOW, (STEP, EXCHANGE), ROUND))
+    systems = table[~is_flow & ~is_step & ~is_round]
+    figure = Figure(figsize=(8.0, 0.2 * len(systems) + 6.0), layout="constrained")
+    grid = figure.add_gridspec(2, height_ratios=[3.0, 0.2 * len(systems) + 3.0])
+    above, below = figure.add_subfigure(grid[0]), figure.add_subfigure(grid[1])
+    panels = *above.subplots(1, 2), *below.subplots(2, height_ratios=[1.6, 0.2 * len(systems)])
+    _draw_flows(panels[0], table[is_flow])
+    _draw_steps(panels[1], table[is_step])
+    _draw_rounds(panels[2], table[is_round])
+    _draw_systems(panels[3], systems)
     return figure
 
 
@@ -266,39 +279,40 @@ def _names(rounds: pd.DataFrame) -> pd.Series:
 
 def _draw_rounds(axes: Axes, rounds: pd.DataFrame) -> None:
     """Draw times over the fastest and the slowest lines that a source states, and the published one."""
-    found = rounds.groupby(_names(rounds), sort=False)
-    ends_s = found["simulated"].agg(["min", "max"]).to_numpy().T
-    known_s = found["known"].first()
+    known_s = rounds.groupby(_names(rounds), sort=False)["known"].first()
     places = np.arange(len(known_s))[::-1]
-    axes.plot(ends_s, [places, places], "o-", color=SHADES[0], ms=4, lw=1.5)
-    axes.plot(known_s, places, "x", color=SHADES[2], ms=6, mew=1.5)
-    lines, published = axes.lines[0], axes.lines[-1]
-    axes.legend(
-        [lines, published],
-        ["simulated, over the stated lines", "published"],
-        loc="lower right",
-        bbox_to_anchor=(1.0, 1.0),
-        ncols=2,
-    )
-    axes.set(xscale="log", xlim=(20, 1200), xlabel="seconds to exchange a round's updates")
+    for hosts, shift, shade in zip(HOSTS, (0.2, -0.2), SHADES):
+        chosen = rounds[rounds["kind"].str.endswith(hosts)]
+        ends_s = chosen.groupby(_names(chosen), sort=False)["simulated"].agg(["min", "max"]).to_numpy().T
+        axes.plot(ends_s, [places + shift] * 2, "o-", color=shade, ms=3, lw=1.5)[0].set_label(hosts)
+    axes.plot(known_s, places, "x", color=SHADES[2], ms=6, mew=1.5, label="published")
+    axes.legend(loc="lower right", bbox_to_anchor=(1.0, 1.0), ncols=3)
+    axes.set(xscale="log", xlim=(20, 3000), xlabel="seconds to exchange a round's updates")
     axes.set_xticks([30, 100, 300, 1000], ["30", "100", "300", "1,000"])
     axes.set_yticks(places, known_s.index)
     axes.minorticks_off()
 
 
+def _draw_by_control(axes: Axes, rows: pd.DataFrame, column: str) -> None:
+    for name, marker, shade in (("BBR", "o", SHADES[0]), ("cubic", "x", SHADES[2])):
+        chosen = rows[rows["quantity"].str.contains(f", {name},")]
+        axes.loglog(chosen["known"], chosen[column], marker, color=shade, ms=4, label=name)
+    axes.xaxis.set_major_formatter("{x:g}")
+    axes.yaxis.set_major_formatter("{x:g}")
+    axes.minorticks_off()
+    axes.legend(loc="upper left")
+
+
+def _draw_flows(axes: Axes, flows: pd.DataFrame) -> None:
+    ends = flows["known"].agg(["min", "max"])
+    axes.plot(ends, ends, color=SHADES[1], lw=0.8)
+    _draw_by_control(axes, flows, "simulated")
+    axes.set(title="Long flows over real TCP", xlabel="measured Mbit/s", ylabel="simulated Mbit/s")
+
+
 def _draw_steps(axes: Axes, steps: pd.DataFrame) -> None:
     axes.axhspan(0.85, 1.15, color=SHADES[1], alpha=0.25, lw=0)
-    for name, marker, shade in (("BBR", "o", SHADES[0]), ("cubic", "x", SHADES[2])):
-        chosen = steps[steps["quantity"].str.contains(f", {name},")]
-        axes.plot(chosen["known"], chosen["ratio"], marker, color=shade, ms=4, label=name)
-    axes.set(
-        xscale="log",
-        yscale="log",
-        ylim=(0.35, 2.8),
-        xlabel="measured seconds a step",
-        ylabel="simulated / measured",
-    )
+    _draw_by_control(axes, steps, "ratio")
+    axes.set(title="Steps and exchanges over real TCP", xlabel="measured seconds", ylabel="simulated / measured")
+    axes.set_ylim(0.35, 2.8)
     axes.set_yticks([0.5, 1, 2], ["1/2", "1", "2"])
-    axes.set_xticks([0.05, 0.1, 0.2, 0.5, 1, 2], ["0.05", "0.1", "0.2", "0.5", "1", "2"])
-    axes.minorticks_off()
-    axes.legend(title="Steps over real TCP", loc="lower left")

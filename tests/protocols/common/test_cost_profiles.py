@@ -45,9 +45,10 @@ def sent(result: RunResult, traffic: str) -> int:
 
 @pytest.mark.parametrize("protocol", PROTOCOLS)
 def test_a_stand_in_sends_the_bytes_of_the_real_model(protocol: str) -> None:
-    real = run(protocol, MLP)
-    profile = run(protocol, LOGISTIC, f"learning.nominal_parameters={MLP_PARAMETERS}")
-    small = run(protocol, LOGISTIC)
+    at_once = "network={uplink_mbps: 1e6, downlink_mbps: 1e6, transport: ideal}"  # async_gossip does not wait
+    real = run(protocol, MLP, at_once)
+    profile = run(protocol, LOGISTIC, f"learning.nominal_parameters={MLP_PARAMETERS}", at_once)
+    small = run(protocol, LOGISTIC, at_once)
     assert profile.outcome == real.outcome == "completed"
     assert sent(profile, "gradient") == sent(real, "gradient") > 5 * sent(small, "gradient")
     assert profile.params.shape == small.params.shape

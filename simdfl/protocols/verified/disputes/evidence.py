@@ -67,8 +67,9 @@ def longest_bytes(training: Training, what: str) -> int:
 
 def showing_all_s(peer: Member) -> float:
     """Return the time to disclose one dispute's evidence to all voters, over the slowest link."""
-    size_bytes = peer.job.terms.n_peers * peer.job.training.shown_bytes(peer.job.arithmetic.shows)
-    return SHOWING_SLOWDOWN * 8.0 * size_bytes / peer.transport.slowest_bps
+    size_bytes = peer.job.training.shown_bytes(peer.job.arithmetic.shows)
+    link_s = SHOWING_SLOWDOWN * 8.0 * peer.job.terms.n_peers * size_bytes / peer.transport.slowest_bps
+    return max(link_s, peer.connection_s(size_bytes))
 
 
 class Evidence:

@@ -162,8 +162,8 @@ def committing(world: World, chain: ChainProfile) -> Need:
     suspension may still have one gradient of each other peer queued on its link.
     """
     liars = most_liars(world)
-    others_s = (world.scenario.peers.count - 1) * sending_s(world)
-    fetching_s = max(CROWDING * ANSWERING_SLOWDOWN * liars * sending_s(world), others_s)
+    others_s = sending_s(world, copies=world.scenario.peers.count - 1)
+    fetching_s = max(CROWDING * ANSWERING_SLOWDOWN * sending_s(world, copies=liars), others_s)
     own_s = durations(world).clipping_s(world.scenario.peers.count) + computing_s(world) + binding_s(world)
     work_s = (fetching_s + busy(world) * showing_s(world, 1) + own_s) / WAITING_SHARE
     asking_s, full = min(liars + 2, MOST_ASKED) * chain.pause_s / WAITING_SHARE, full_of_votes(world, chain)
@@ -192,7 +192,7 @@ def revealing(world: World, chain: ChainProfile) -> Need:
     """
     others = world.scenario.peers.count - 1
     late_s = LATE_LOCK_S[world.scenario.protocol.anchoring.policy]
-    work_s = (late_s + others * sending_s(world) + durations(world).hashing_s(others + 1)) / WAITING_SHARE
+    work_s = (late_s + sending_s(world, copies=others) + durations(world).hashing_s(others + 1)) / WAITING_SHARE
     what = f"to send {others} gradients over the slowest link"
     need = phase_need(chain, what, work_s, full_of_votes(world, chain), dear_blocks(chain))
     return need.within_spare(SPARE_S / WAITING_SHARE, "when peers have heard of the lock")
@@ -348,7 +348,7 @@ def spreading_s(world: World) -> float:
     scenario = world.scenario
     if scenario.beacon.verification == "on_chain":
         return sending_s(world, count_outputs(scenario) * scenario.peers.count * sharing_bytes(scenario))
-    return sending_s(world, world.network.most_copies * dealt_bytes(world))
+    return sending_s(world, dealt_bytes(world), world.network.most_copies)
 
 
 def showing_s(world: World, judges: int) -> float:
@@ -357,7 +357,7 @@ def showing_s(world: World, judges: int) -> float:
     The slowest link counts: it can be a receiver's, and as many challenged peers can send to that one at once.
     """
     size_bytes = world.training.shown_bytes(world.scenario.protocol.arithmetic.name == "tolerant")
-    return 8.0 * size_bytes * judges / world.network.conditions.narrowest_bps(world.scenario.peers.count)
+    return world.pace.seconds(size_bytes, judges)
 
 
 def full_blocks(world: World, chain: ChainProfile, gas: int) -> int:

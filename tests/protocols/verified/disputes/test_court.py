@@ -25,10 +25,12 @@ from simdfl.protocols.verified.arithmetic import Tolerant
 from simdfl.scenario import load
 from simdfl.simulation import World, build
 from tests.support.attackers import ask
+from tests.support.interference import delay_messages
 from tests.support.small_runs import (
     DEVICES_DIFFER,
     LARGE,
     STRETCHES,
+    TUNED,
     attack,
     build_small,
     events,
@@ -247,6 +249,7 @@ def test_who_is_accused_has_time_to_show_all_judges_what_they_need(accused: str)
     """
     larger = (
         *LARGE,
+        *TUNED,
         "peers.device=gpu_h100",
         "learning.nominal_parameters=4000000000",
         "protocol.steps=14",
@@ -591,8 +594,8 @@ def test_who_accuses_a_validator_as_late_as_possible_must_be_right() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", [48, 62, 236])
-def test_a_second_lazy_validator_is_accused_when_the_first_case_is_over(seed: int) -> None:
+@pytest.mark.parametrize(("seed", "delay_s"), [(48, 0), (62, 0), (236, 60)])
+def test_a_second_lazy_validator_is_accused_when_the_first_case_is_over(seed: int, delay_s: int) -> None:
     """Judges must be shown a gigabyte, so a case lasts for steps. Nobody can accuse twice at a time.
 
     With seed 62, the first case ends after the last step. With 236, one peer has to accuse three validators: it
@@ -607,8 +610,15 @@ def test_a_second_lazy_validator_is_accused_when_the_first_case_is_over(seed: in
         "contracts.commit_s=435",  # the draws depend on it
         f"seed={seed}",
     )
-    world = build(load("canaries", [*large, *shown, *job]).scenario)
-    result, history = world.run(), world.chain.history
+    world = build(load("canaries", [*large, *TUNED, *shown, *job]).scenario)
+    history = world.chain.history
+
+    def is_for_first_case(sent: Any, _: int) -> bool:
+        steps = [case["step"] - 1 for case in history.cases.values() if case["kind"] == Kind.CANARY]
+        return bool(delay_s) and sent.topic.startswith("SHOW") and steps[:1] == [sent.step]
+
+    delay_messages(world, delay_s, is_for_first_case)
+    result = world.run()
     lazy = {
         draw.validator
         for step, draws in history.draws.items()

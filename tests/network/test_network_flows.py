@@ -1,0 +1,237 @@
+"""Bulk transfers obey arithmetic, and agree with a plain loop and with SimGrid."""
+
+import json
+import shutil
+import subprocess
+from functools import partial
+from pathlib import Path
+from random import Random
+
+import networkx as nx
+import numpy as np
+import pytest
+from random_flows import Case
+from test_network_conditions import KB, Line, go_offline
+
+from simdfl.network import Message, Traffic
+from simdfl.network.bulk import flows
+from simdfl.network.schedule import Schedule, Spell
+from tests.support.engines import both_engines
+
+MB = 1000 * KB
+
+
+@pytest.mark.parametrize("seed", range(16))
+def test_flows_end_as_when_all_rates_are_solved_at_every_event(seed):
+    case = Case(seed)
+    assert case.largest_error(case.by_plain_loop()) < (0.03 if len(case.flows) > 24 else 1e-5)
+
+
+@pytest.mark.slow
+def test_a_hundred_cases_agree_with_simgrid():
+    python = shutil.which("python3", path="/usr/bin")
+    if not python or subprocess.run([python, "-c", "import simgrid"], capture_output=True).returncode:
+        pytest.skip("needs SimGrid: apt-get install python3-simgrid")
+    errors = []
+    for case in (Case(seed, most_peers=20) for seed in range(1000, 1100)):
+        asked = json.dumps({"links": case.links, "flows": case.flows})
+        told = subprocess.check_output(
+            [python, Path(__file__).with_name("simgrid_peer.py")], input=asked, text=True
+        )
+        errors.append(case.largest_error(json.loads(told)))
+    print(f"largest error of a case: median {np.median(errors):.2%}, at most {max(errors):.2%}")
+    assert max(errors) < 0.03
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("setting", [("WORTH_COMPILING", 100), ("NEAR_FLOWS", 2)])
+def test_what_makes_the_solver_fast_changes_no_bit(setting, monkeypatch):
+    cases = [Case(seed, most_peers=16) for seed in range(6)]
+    plain = [case.simulated() for case in cases]
+    monkeypatch.setattr(flows, *setting)
+    assert [case.simulated("kernel") for case in cases] == plain
+
+
+def test_a_crowded_exchange_needs_few_rates_for_each_flow():
+    n, random = 30, Random(0)
+    line = Line("event", nx.complete_graph(n))
+    for source, target in nx.complete_graph(n, nx.DiGraph).edges:
+        line.send(random.uniform(0, 0.1), source, target, MB)
+    assert line.play()[-1][0] == pytest.approx(n - 1, rel=0.02)
+    assert line.network.transport.bulk.flows.work < 40 * n * n
+
+
+@pytest.mark.parametrize("seed", range(12))
+def test_through_episodes_and_outages_no_link_is_overbooked_and_no_byte_lost(seed):
+    case, random = Case(seed, most_peers=8), Random(seed)
+    loss = random.choice([0.0, 0.05])
+    env, network, ends_s = case.stage(loss=loss)
+    Schedule(env, network, [Spell(4, 4, scale_bandwidth=0.2), Spell(random.uniform(0, 9), 3, split=((0, 1),))])
+    for peer in random.sample(range(case.n), 2):
+        env.at(at_s := random.uniform(0, 15), partial(network.set_down, peer, True))
+        env.at(at_s + random.uniform(0, 9), partial(network.set_down, peer, False))
+    before = {}
+    for second in range(40):
+        env.run(until=second + 1)
+        network.transport.count_unfinished()
+        now = network.transport.bytes_between()
+        for link, capacity in case.links.items():
+            pairs = [pair for pair, flow in zip(case.pairs, case.flows) if link in flow[2]]
+            carried = sum(now[pair] - before.get(pair, 0) for pair in pairs)
+            assert carried <= capacity * (0.2 if 4 <= second < 8 else 1) + 100
+        before = now
+    env.run()
+    total = sum(size for _, size, _ in case.flows)
+    assert None not in ends_s
+    assert network.transport.received_bytes.sum() == total
+    assert network.transport.sent_bytes.sum() == pytest.approx(total / (1 - loss), rel=1e-4)
+
+
+def lone_s(transport, size, mbps, latency_s, loss, buffer, streams):
+    links = {"up_bps": np.full(2, 1e6 * mbps), "down_bps": np.full(2, 1e10), "loss": loss}
+    tcp = {"transport": transport, "socket_buffer_bytes": buffer, "connections": streams}
+    line = Line("event", nx.complete_graph(2), region_latency_s=np.full((1, 1), latency_s), **links, **tcp)
+    line.send(0.0, 0, 1, size)
+    return line.play()[0][0]
+
+
+@pytest.mark.parametrize("transport", ["ideal", "tcp", "tcp_cubic"])
+def test_a_worse_link_never_speeds_up_a_lone_transfer(transport):
+    random = Random(transport)
+    for _ in range(25):
+        good = {"size": int(10 ** random.uniform(4, 9)), "mbps": 10 ** random.uniform(0, 3.5), "streams": 2}
+        good |= {"latency_s": 10 ** random.uniform(-3, -0.5), "buffer": 10 ** random.uniform(5, 8)}
+        good |= {"loss": random.choice([0, 10 ** random.uniform(-4, -1)])}
+        good_s, factor = lone_s(transport, **good), random.uniform(1.05, 3)
+        worse = {"mbps": good["mbps"] / factor, "buffer": good["buffer"] / factor, "streams": 1}
+        worse |= {"latency_s": good["latency_s"] * factor, "loss": good["loss"] * factor or 0.01}
+        for key, value in worse.items():
+            assert lone_s(transport, **good | {key: value}) >= good_s - 1e-5, (good, key, value)
+
+
+@both_engines
+@pytest.mark.parametrize(
+    ("spell", "expected_s"),
+    [
+        (Spell(1, scale_bandwidth=0.1), 1 + 90),
+        (Spell(0, 2, scale_bandwidth=0.1), 2 + 9.8),
+        (Spell(1, 4, loss=0.5), 10 + 2),
+        (Spell(1, 3, split=((0,),)), 10 + 0.22 * (1 + 2 + 4 + 8)),
+    ],
+)
+def test_a_transfer_of_ten_seconds_responds_to_an_episode(fidelity, spell, expected_s):
+    line = Line(fidelity, nx.complete_graph(2))
+    Schedule(line.env, line.network, [spell])
+    line.send(0.0, 0, 1, 10 * MB)
+    assert line.play() == [(pytest.approx(expected_s + 0.01), 1)]
+
+
+def test_a_longer_round_trip_slows_a_transfer_on_its_way():
+    """Two thirds of a buffer of 15 kB in each round trip: 500 kB/s at 20 ms, and 125 kB/s at 80 ms."""
+    line = Line("event", nx.complete_graph(2), transport="tcp_cubic", socket_buffer_bytes=15 * KB)
+    Schedule(line.env, line.network, [Spell(10, scale_latency=4)])
+    line.send(0.0, 0, 1, 10 * MB)
+    assert line.play() == [(pytest.approx(10 + 40, rel=0.01), 1)]
+
+
+@both_engines
+@pytest.mark.parametrize(("host", "for_s", "arrivals_s"), [(0, 500, [510.01]), (1, 65, [75.01]), (1, 75, [])])
+def test_an_outage_halts_a_transfer_and_only_a_receivers_long_one_loses_it(fidelity, host, for_s, arrivals_s):
+    line = Line(fidelity, nx.complete_graph(2))
+    go_offline(line, host, (1, 1 + for_s))
+    line.send(0.0, 0, 1, 10 * MB)
+    assert [time_s for time_s, _ in line.play()] == arrivals_s
+    assert line.network.transport.sent_bytes.sum() == pytest.approx((10 if arrivals_s else 1) * MB, abs=1)
+
+
+def test_a_message_in_slow_start_does_not_cross_a_partition():
+    line = Line("event", nx.complete_graph(2), transport="tcp_cubic", region_latency_s=np.full((1, 1), 0.5))
+    Schedule(line.env, line.network, [Spell(1, 30, split=((0,),))])
+    line.send(0.0, 0, 1, 200 * KB)
+    assert 33 < line.play()[0][0] < 45
+
+
+@both_engines
+@pytest.mark.parametrize(("source", "target"), [(0, 2), (2, 1)], ids=["uplink", "downlink"])
+def test_control_messages_take_their_bytes_from_a_flow(fidelity, source, target):
+    """They need half of the link, so a flow of one second takes two."""
+    line, ends_s = Line(fidelity, nx.complete_graph(3)), {}
+    line.network.transport.on_delivery = lambda time_s, to, sent: ends_s.update({sent.size_bytes: time_s})
+    for k in range(800):
+        line.send(k / 250, source, target, 2 * KB)
+    line.send(0.1, 0, 1, MB)
+    line.play()
+    assert ends_s[MB] == pytest.approx(2.11, rel=0.01)
+
+
+def test_another_class_of_traffic_shares_a_connection_instead_of_queuing():
+    line = Line("event", nx.complete_graph(2))
+    line.send(0.0, 0, 1, MB)
+    line.env.at(0.1, lambda: line.network.send(Message("BLOCK", 0, 0, None, 10 * KB - 24, Traffic.CHAIN), 1))
+    assert line.play() == [(0.13, 1), (1.02, 1)]
+
+
+@pytest.mark.parametrize("transport", ["tcp", "tcp_cubic"])
+def test_a_queued_message_does_not_overtake_one_in_slow_start(transport):
+    line = Line("event", nx.complete_graph(2), transport=transport, region_latency_s=np.full((1, 1), 0.3))
+    for _ in range(3):
+        line.send(0.0, 0, 1, MB)
+    assert np.diff([time_s for time_s, _ in line.play()]).min() >= 1 - 1e-5
+
+
+def far(routing="direct", **more):
+    """Two peers with 1 Gbit/s and a round trip of 200 ms, over which 1 MB spends 1.2 s in slow start."""
+    links = {"up_bps": np.full(2, 1e9), "down_bps": np.full(2, 1e9), "region_latency_s": np.full((1, 1), 0.1)}
+    return Line("event", nx.complete_graph(2), routing, **links | {"transport": "tcp"} | more)
+
+
+@pytest.mark.parametrize("at_s", [0.01, 0.073, 0.5, 1.2])
+def test_an_outage_delays_a_message_in_slow_start_by_its_length(at_s):
+    calm, struck = far(), far()
+    go_offline(struck, 0, (at_s, at_s + 0.001))
+    for line in (calm, struck):
+        line.send(0.0, 0, 1, MB)
+    assert struck.play()[0][0] == pytest.approx(calm.play()[0][0] + 0.001, abs=1e-5)
+
+
+def test_a_message_in_slow_start_feels_a_drop_of_bandwidth():
+    line = far()
+    Schedule(line.env, line.network, [Spell(0.1, scale_bandwidth=1e-4)])
+    line.send(0.0, 0, 1, MB)
+    assert line.play()[0][0] == pytest.approx(80, rel=0.02)
+
+
+@pytest.mark.parametrize("routing", ["direct", "overlay"])
+@pytest.mark.parametrize(
+    ("outage_s", "more"),
+    [*(((k / 20, 9.5), {}) for k in range(160, 185, 2)), ((8, 80), {"transport": "tcp_cubic", "loss": 0.01})],
+)
+def test_a_receivers_outage_neither_loses_nor_doubles_a_download(routing, outage_s, more):
+    line = far(routing, **more)
+    go_offline(line, 1, outage_s)
+    line.send(0.0, 0, 1, 100 * MB)
+    assert len(line.play()) == 1
+    assert line.network.transport.received_bytes.sum() == pytest.approx(100 * MB, abs=100)
+
+
+def test_observers_learn_the_real_arrival_and_all_bytes_of_each_copy():
+    case, copies, changes = Case(2), [], []
+    env, network, ends_s = case.stage(loss=0.05)
+    network.transport.on_copy, network.transport.on_bulk = copies.append, lambda *told: changes.append(told)
+    Schedule(env, network, [Spell(0.5, 4, scale_bandwidth=0.2)])
+    env.run()
+    assert sorted(copy.arrives_s for copy in copies) == sorted(ends_s)
+    assert sum(copy.sent_bytes for copy in copies) == network.transport.sent_bytes.sum()
+    for at_s in ends_s:
+        under_way = sum(size for (start_s, size, _), end_s in zip(case.flows, ends_s) if start_s <= at_s < end_s)
+        assert sum(change for time_s, _, change in changes if time_s <= at_s) == under_way
+
+
+def test_a_receiver_foresees_its_downloads_from_queues_and_present_rates():
+    line, seen = Line("event", nx.complete_graph(3)), []
+    for source in (1, 1, 2):
+        line.send(0, source, 0, MB)
+    for at_s in (1, 9):
+        line.env.at(at_s, lambda: seen.append([needs_s for _, needs_s in line.network.incoming(0)]))
+    line.play()
+    assert seen == [pytest.approx([1, 3, 1]), []]

@@ -11,12 +11,14 @@ Nothing heavy is imported before it is needed, and signals wait while it is (:mo
 from __future__ import annotations
 
 import argparse
+import atexit
 import errno
 import io
 import os
 import signal
 import sys
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Any, NoReturn
 
 from simdfl import __version__
@@ -100,6 +102,8 @@ def _main(argv: list[str] | None) -> int:
         return MISTAKE
     except KeyboardInterrupt:
         print(f"simdfl: interrupted{interrupted}", file=sys.stderr)
+        if argv is None:
+            atexit.register(_exit_interrupted)
         return INTERRUPTED
     except BrokenPipeError:
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
@@ -112,6 +116,15 @@ def _main(argv: list[str] | None) -> int:
         return MISTAKE
     finally:
         signal.signal(signal.SIGTERM, previous)
+
+
+def _exit_interrupted() -> NoReturn:
+    """Exit without unloading libraries: a compilation that JAX has abandoned still runs, and would crash."""
+    atexit.unregister(_exit_interrupted)
+    atexit._run_exitfuncs()
+    with suppress(OSError):
+        sys.stdout.flush()
+    os._exit(INTERRUPTED)
 
 
 def _interrupt(number: int, frame: Any) -> NoReturn:

@@ -15,12 +15,17 @@ from math import inf
 from typing import Any
 
 import simpy
-from simpy.events import NORMAL, Event
+from simpy.events import NORMAL, Event, ProcessGenerator
 
 DEADLINE = 2
 """Priority of deadlines: after everything else that happens at the same instant."""
 ENGINE = 1.5
 """Priority of an engine: what happens at an instant may make it act, and what it delivers is in time."""
+
+
+def _raise_interrupt(ended: Event) -> None:
+    if isinstance(ended.value, KeyboardInterrupt):
+        raise ended.value
 
 
 class Environment(simpy.Environment):
@@ -39,6 +44,12 @@ class Environment(simpy.Environment):
             self.move_to(self.engine_s)
             self.engine()
         super().step()
+
+    def process(self, generator: ProcessGenerator) -> simpy.Process:
+        """Start a process. Ctrl-C in it ends the run, before any error of others that meet its half-done work."""
+        process = simpy.Process(self, generator)
+        process.callbacks.append(_raise_interrupt)
+        return process
 
     def move_to(self, time_s: float) -> None:
         """Move the clock: for an engine, which knows that no event comes before `time_s`."""

@@ -23,14 +23,25 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
-from spec.encoding import Stream, beacon_output, canonical_json, integers, merkle, tagged, vector, words
+from spec.encoding import (
+    Stream,
+    beacon_output,
+    canonical_json,
+    integers,
+    merkle,
+    recovered_point,
+    secret_point,
+    tagged,
+    vector,
+    words,
+)
 from spec.operations import F, add, div, exp, flush, mul, product, sqrt, sub, total
 from spec.updates import State, centered_clip, compress, decompress, left_to_right
 
 COMMIT, ATTEST, REVEAL, RECOVER = (
     bytes.fromhex(text) for text in ("1cd98bce", "fc83ad07", "4ef47be8", "38e145ec")
 )
-MOST_EXCLUDED = 3
+MOST_EXCLUDED = 5
 DEFAULTS: dict[str, Any] = {
     "seed": 1,
     "protocol.steps": 100,
@@ -197,6 +208,14 @@ def calls(folder: Path) -> Iterator[tuple[bytes, list[bytes]]]:
             yield data[:4], [data[at : at + 32] for at in range(4, len(data), 32)]
 
 
+def shares_in(arguments: list[bytes]) -> dict[int, bytes]:
+    """Return the beginnings of the shares in the words of a ``recover``, by receiver."""
+    numbers = list(map(int.from_bytes, arguments))
+    receivers, shares = numbers[5] // 32 + 1, numbers[6] // 32 + 1
+    starts = (shares + offset // 32 + 1 for offset in numbers[shares : shares + numbers[shares - 1]])
+    return {numbers[receivers + k]: arguments[at] + arguments[at + 1] for k, at in enumerate(starts)}
+
+
 def records(path: Path, size: int) -> dict[tuple[int, ...], bytes]:
     """Return the records of a file by step and peer."""
     raw = path.read_bytes() if path.exists() else b""
@@ -218,8 +237,12 @@ def derive(folder: Path) -> Derived:
     job = Job(manifest)
     run = name_run(manifest, deployment, job["chain.profile"])
     roots, named, secrets = defaultdict(set), defaultdict[int, Counter[bytes]](Counter), defaultdict(set)
+    group, recovered = job["beacon.group"], defaultdict(set)
+    is_unpacked = job["contracts.absence"] == "pause" or (job["beacon.threshold_percent"] or 100) <= 50
     for selector, arguments in calls(folder):
-        require(selector != RECOVER, "this checker does not cover secrets that are recovered from shares")
+        if selector == RECOVER:
+            require(is_unpacked, "this checker does not cover packed secrets that are recovered from shares")
+            recovered[int.from_bytes(arguments[0])].add(recovered_point(group, shares_in(arguments)))
         if selector in (COMMIT, ATTEST):
             named[int.from_bytes(arguments[0])][arguments[2]] += 1
         if selector == COMMIT:
@@ -236,28 +259,28 @@ def derive(folder: Path) -> Derived:
     message, residual = compress(x, b"", feedback, **how)  # for their lengths
     exceptions = records(folder / "exceptions.bin", len(message) + 32 * bool(residual))
     published = records(folder / "remainders.bin", 32 + len(residual))
-    residuals, met = defaultdict[int, bytes](bytes), Counter[str]()
+    residuals, met = defaultdict[int, list[bytes]](lambda: [b""]), Counter[str]()
 
     for step in range(job["protocol.steps"]):
         require(named[step + 1], f"the chain ends in step {step}")
-        output, rows = beacon_output(job["beacon.group"], run, step, sum(secrets[step])), []
+        # A dealer that comes back may reveal a secret that has been recovered.
+        points = recovered[step] and recovered[step] - {secret_point(group, secret) for secret in secrets[step]}
+        output, rows = beacon_output(group, run, step, sum(secrets[step]), points), []
         for peer in range(len(deployment["members"])):
             place = pack("<Q", step), pack("<I", peer)
             update = job.update(state.x, tagged("seed", output, *place))
-            candidates = {"valid": compress(update, residuals[peer], feedback, **how)}
+            candidates = [("valid", old, *compress(update, old, feedback, **how)) for old in residuals[peer]]
             if (step, peer) in exceptions:
-                candidates["invalid"] = (
-                    exceptions[step, peer][: len(message)],
-                    published.get((step, peer), b"")[32:],
-                )
-            for kind, (sent, left) in candidates.items():
+                invalid = exceptions[step, peer][: len(message)], published.get((step, peer), b"")[32:]
+                candidates.append(("invalid", residuals[peer][0], *invalid))
+            for kind, before, sent, left in candidates:
                 pieces = [left[at : at + 2**20] for at in range(0, len(left), 2**20)]
                 parts = [sent, merkle(pieces)] if left else [sent]
                 root = merkle([b"".join([run, b"part", *place, pack("<I", k), p]) for k, p in enumerate(parts)])
                 if root in roots[step]:
                     roots[step].remove(root)
                     rows.append(decompress(sent, len(x), **how))
-                    residuals[peer] = left
+                    residuals[peer] = [left, before]  # the commitment may have come too late to count
                     met[kind] += 1
         met["unmet"] += len(roots[step])
         [(wanted, _)] = named[step + 1].most_common(1)

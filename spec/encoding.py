@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Iterable, Mapping
 from hashlib import sha256, shake_128
 from math import factorial, prod
 from struct import pack
@@ -11,8 +12,9 @@ from typing import Any
 import numpy as np
 
 IDEAL_ORDER, IDEAL_H = 2**31 - 1, 0x77847A6A
-# The field of BLS12-381, and the second generator h of its group G1.
+# The field of BLS12-381, and the order and the second generator h of its group G1.
 P = 0x1A0111EA397FE69A4B1BA7B6434BACD764774B84F38512BF6730D2A0F6B0F6241EABFFFEB153FFFFB9FEFFFFFFFFAAAB
+ORDER = 0x73EDA753299D7D483339D80809A1D80553BDA402FFFE5BFEFFFFFFFF00000001
 H = (
     0x151726270C6987F5067D9693498890CC0FC1E7CAAFB250969D58B18B2770FA304A0922C85E70CAF9432194261C008569,
     0x0D0D8702CFB5BDF721A4293D01FA7D80D3442B5457C8A9E4D2520AB1F4D6BF28D6D2704312587208FD09D4AD29285480,
@@ -58,17 +60,42 @@ def merkle(leaves: list[bytes]) -> bytes:
     return sha256(b"\2" + pack("<Q", len(leaves)) + level[0]).digest()
 
 
-def beacon_output(group: str, run: bytes, number: int, secret: int) -> bytes:
-    """Return an output from the sum of the secrets that were revealed for it."""
+def beacon_output(group: str, run: bytes, number: int, secret: int, recovered: Iterable[bytes] = ()) -> bytes:
+    """Return an output from the sum of the secrets that were revealed for it, and the recovered points."""
+    terms = [(1, point) for point in (secret_point(group, secret), *recovered)]
+    return tagged("BEACON", run, pack("<Q", number), _combine(group, terms))
+
+
+def secret_point(group: str, secret: int) -> bytes:
+    """Return secret · h."""
+    return _combine(group, [(secret, IDEAL_H.to_bytes(4) if group == "ideal" else _compressed(H))])
+
+
+def recovered_point(group: str, shares: Mapping[int, bytes]) -> bytes:
+    """Return the point of an unpacked secret: the interpolation at 0 of its shares, given by receiver."""
+    order = IDEAL_ORDER if group == "ideal" else ORDER
+    weights = (prod(j * pow(j - i, -1, order) for j in shares if j != i) % order for i in shares)
+    return _combine(group, zip(weights, shares.values(), strict=True))
+
+
+def _combine(group: str, terms: Iterable[tuple[int, bytes]]) -> bytes:
+    """Return the sum of multiples of encoded points."""
     if group == "ideal":
-        point = (secret * IDEAL_H % IDEAL_ORDER).to_bytes(4) * 12
-    else:
-        x, y = H
-        for bit in f"{secret:b}"[1:]:  # double and add
-            x, y = _add_points(x, y, x, y)
-            x, y = _add_points(x, y, *H) if bit == "1" else (x, y)
-        point = (1 << 383 | (2 * y > P) << 381 | x).to_bytes(48)
-    return tagged("BEACON", run, pack("<Q", number), point)
+        return (sum(factor * int.from_bytes(raw[:4]) for factor, raw in terms) % IDEAL_ORDER).to_bytes(4) * 12
+    total = None
+    for factor, raw in terms:
+        x = int.from_bytes(raw[:48]) % (1 << 381)
+        y = pow(x**3 + 4, (P + 1) // 4, P)
+        point = x, y if (2 * y > P) == bool(raw[0] & 32) else P - y
+        for bit in reversed(f"{factor:b}" if x else ""):  # double and add
+            if bit == "1":
+                total = _add_points(*total, *point) if total else point
+            point = _add_points(*point, *point)
+    return _compressed(total)
+
+
+def _compressed(point: tuple[int, int] | None) -> bytes:
+    return (3 << 382 if point is None else 1 << 383 | (2 * point[1] > P) << 381 | point[0]).to_bytes(48)
 
 
 def _add_points(x: int, y: int, u: int, v: int) -> tuple[int, int]:

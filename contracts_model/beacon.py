@@ -15,6 +15,7 @@ from __future__ import annotations
 from typing import Protocol
 
 from contracts_model.abi import Bytes, Bytes32, Bytes32s, BytesList, Uint, Uints
+from contracts_model.absence import Absence
 from contracts_model.formats import WORD_BITS, WORD_BYTES, dealing_context, dealing_leaf, mask_bytes, read_words
 from contracts_model.host import Host
 from contracts_model.merkle import verify_path
@@ -59,6 +60,7 @@ class Beacon(Contract):
     recovered = Variable()  # how many secrets were recovered
     secrets = Mapping(keys=2, empty=b"")  # position, half -> recovered secret
     outputs = Mapping(empty=b"")
+    absence: Absence
     ledger: _Ledger
 
     def __init__(self, name: str, machine: Machine, terms: Terms, registry: Registry) -> None:
@@ -198,7 +200,7 @@ class Beacon(Contract):
             are_too_few = dealers.bit_count() <= 2 * liars or missing.bit_count() > self.terms.byzantine
             chances = self.chances[epoch]
             is_missing = not chances and (missing or self._lacks_newcomer(epoch, dealers))
-            if (are_too_few or is_missing) and chances < MOST_CHANCES:
+            if (are_too_few or is_missing) and chances < self.absence.dealing_chances(dealers, liars):
                 self.chances[epoch] = chances + 1
                 self.since_s = now_s
                 self.log(ctx, "DealingReopened", epoch=epoch, until=now_s + deal_s // 2)
@@ -284,7 +286,7 @@ class Beacon(Contract):
     def _end_withholding(self, ctx: Context, dealer: int, gas: int) -> None:
         """Fine a dealer whose secret is finally known, and end the recovery if it was the last one."""
         if dealer in self.blamed:
-            self.registry.withheld(ctx, dealer)
+            self.registry.withheld(ctx, dealer, gas)
         self.registry.treasury.refund(ctx, gas)
         if not self.awaited.mask():
             self.ledger.end_recovery(ctx)
@@ -298,14 +300,11 @@ class Beacon(Contract):
 
     @linked
     def end_reveal(self, ctx: Context, liars: int) -> Phase:
-        """End the reveal phase; return the next phase, which is COMMIT if the output is complete.
-
-        If more than `liars` dealers are silent, some of them are honest, and nobody is fined.
-        """
+        """End the reveal phase; return the next phase, which is COMMIT if the output is complete."""
         withheld = self.awaited.mask()
         if not withheld:
             return Phase.COMMIT
-        self.blamed.write(withheld if withheld.bit_count() <= liars else 0)
+        self.blamed.write(self.absence.blamed(withheld, liars))
         self.log(ctx, "Withheld", output=self.next - 1, dealers=mask_bytes(withheld))
         return Phase.RECOVER
 
@@ -323,7 +322,7 @@ class Beacon(Contract):
     ) -> None:
         """Reconstruct a withheld secret from t proven shares; `receivers` are their indices 1..n.
 
-        The output is unchanged. The withholder's fine pays for the gas.
+        The output is unchanged. The withholder pays for the gas.
         """
         self.registry.member(ctx)
         require(self.ledger.phase() == Phase.RECOVER, "not in the recover phase")

@@ -13,6 +13,9 @@ disclosed the evidence to enough voters. A peer that hides incriminating evidenc
 
 A dispute is also adjourned if more than b voted guilty, so at least one honest peer did, and the undecided voters
 could still complete a majority. They may be offline, or the adversary may be stalling their state sync.
+
+That describes ``penalise``. Under :mod:`~contracts_model.absence.pause`, an adjournment only suspends, and a
+dispute that lacks votes gets further voting periods.
 """
 
 from __future__ import annotations
@@ -21,6 +24,7 @@ from enum import IntEnum
 from typing import NamedTuple
 
 from contracts_model.abi import Uint
+from contracts_model.absence import Absence, Undecided
 from contracts_model.beacon import Beacon
 from contracts_model.draw import lot_output
 from contracts_model.formats import mask_bytes
@@ -51,6 +55,7 @@ class Kind(IntEnum):
 
 REASONS = {Kind.GRADIENT: "wrong gradient", Kind.CANARY: "did not look"}
 UNSHOWN, DOUBTED = "it showed its judges nothing", "many judges found it guilty"
+UNDECIDED = "too few judges came back"
 HELD_BACK = (UNSHOWN, DOUBTED)
 """Reasons for ejection under which the stake stays frozen until the dispute is decided."""
 
@@ -64,7 +69,7 @@ class Case(NamedTuple):
     accuser: int
     """-1 for none: the validator reported unavailable evidence, or did not attest."""
     hearing: int = 0
-    """The voting period, 1 or 2."""
+    """The voting period, from 1."""
     deadline_s: int = 0
     """End of the voting period; 0 if the dispute is adjourned, for evidence or for votes."""
 
@@ -80,6 +85,7 @@ class Court(Contract):
     votes = PeerSets(keys=2)  # dispute, finding -> who voted for it
     open_cases = Mapping()  # peer -> number of disputes in which it is a party
     accuses = Mapping()  # peer -> the open dispute that it began without being sampled
+    absence: Absence
 
     def __init__(
         self, name: str, machine: Machine, terms: Terms, registry: Registry, ledger: StepLedger, beacon: Beacon
@@ -197,9 +203,9 @@ class Court(Contract):
         """Close the dispute if a majority of all voters agrees.
 
         At the deadline it is adjourned for evidence if a majority voted ``GUILTY`` or ``NOT_SHOWN``. It is
-        adjourned for votes if more than b voted ``GUILTY`` and the undecided could complete a majority. Otherwise
-        it ends without slashing. An adjourned dispute also ends once all have voted, or a majority clears the
-        challenged peer but disagrees about the challenger.
+        adjourned for votes if more than b voted ``GUILTY`` and the undecided could complete a majority. From then
+        on it ends without slashing if all have voted, or a majority clears the challenged peer but disagrees
+        about the challenger. The rest is up to the policy on absence.
         """
         banned = self.registry.banned_peers()
         in_all = (self.electorate[number].mask() & ~banned).bit_count()
@@ -209,25 +215,33 @@ class Court(Contract):
         guilty, undecided = found[Finding.GUILTY], self.judges[number].mask() & ~banned
         against = guilty + (votes[Finding.NOT_SHOWN] & undecided).bit_count()
         can_convict = 2 * (guilty + undecided.bit_count()) > in_all
-        is_cleared = 2 * (found[Finding.NOT_GUILTY] + found[Finding.NEITHER]) > in_all
+        cleared_by = found[Finding.NOT_GUILTY] + found[Finding.NEITHER]
         if 2 * agree > in_all:
             self._pass_verdict(ctx, number, case, finding)
         elif is_over and 2 * against > in_all:
             self._adjourn(ctx, number, case, UNSHOWN)
         elif is_over and can_convict and guilty > self.registry.liars():
             self._adjourn(ctx, number, case, DOUBTED)
-        elif is_over or (not case.deadline_s and (is_cleared or not undecided)):
+        elif (is_over or not case.deadline_s) and (2 * cleared_by > in_all or not undecided):
             self._end(ctx, number, case, NO_VERDICT)
+        elif is_over:
+            match self.absence.undecided(ctx, guilty > 0 or case.accuser >= 0, cleared_by):
+                case Undecided.DISMISS:
+                    self._end(ctx, number, case, NO_VERDICT)
+                case Undecided.HEAR_AGAIN:
+                    self._hear(ctx, number, case)
+                case Undecided.ADJOURN:
+                    self._adjourn(ctx, number, case, UNDECIDED)
 
     def _adjourn(self, ctx: Context, number: int, case: Case, reason: str) -> None:
-        """Adjourn a dispute: eject the challenged peer and freeze its stake; nobody else has to wait.
+        """Adjourn a dispute: stop the challenged peer and freeze its stake; nobody else has to wait.
 
         The challenger may withdraw. If it has not when the voters find against it, it is slashed.
         """
         self._let_go(number, case)
         self.cases[number] = case._replace(deadline_s=0)
         self.log(ctx, "Adjourned", case=number)
-        self.registry.unseat(ctx, case.suspect, reason)
+        self.absence.adjourned(ctx, case.suspect, reason)
 
     # ---- verdicts
 

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from contracts_model.absence.pause import Pause
+from contracts_model.absence.penalise import Penalise
 from contracts_model.beacon import Beacon
 from contracts_model.court import Court
 from contracts_model.deployment import Call, Deployment, Outcome
@@ -79,6 +81,8 @@ class Job(Deployment):
         registry.ledger = beacon.ledger = ledger
         registry.court = ledger.court = court
         contracts = (registry, beacon, ledger, court)
+        absence = Pause(ledger) if self.terms.pause_s else Penalise(ledger)
+        registry.absence = beacon.absence = ledger.absence = court.absence = absence
         if not self.terms.contribution_percent:
             return contracts
         self.rewards = Rewards("rewards", *shared, registry, ledger, self.treasury)

@@ -14,6 +14,7 @@ from __future__ import annotations
 from typing import NamedTuple, Protocol
 
 from contracts_model.abi import Bytes32, Uint
+from contracts_model.absence import Absence
 from contracts_model.beacon import Beacon
 from contracts_model.draw import Draw, count_checks, draw_validators, drawing_gas, write_draws
 from contracts_model.formats import mask_bytes
@@ -54,6 +55,10 @@ class Clock(NamedTuple):
         """
         return 2 * took_s > self.deadline_s - self.began_s and took_s > PATIENCE * self.pace_s
 
+    def is_majority(self, peers: int) -> bool:
+        """Return whether a number of peers is over half of those that act in this phase, and over b."""
+        return 2 * peers > max(self.workers, 2 * self.liars)
+
 
 class Work(NamedTuple):
     """What a peer has done: its last step, and in how many it worked."""
@@ -86,6 +91,9 @@ class StepLedger(Contract):
     unchecked = PeerSets()  # step -> sampled contributors whose validator did not attest
     states = Mapping(keys=2)  # step, digest of weights -> votes
     work = Mapping(empty=None)  # peer -> Work
+    paused_s = Mapping()  # stage -> the missed deadline with which its pause began
+    agreed = Variable()  # where phases wait for that: the last round whose weights are confirmed
+    absence: Absence
     court: _Court
 
     def __init__(
@@ -111,6 +119,12 @@ class StepLedger(Contract):
     def step(self) -> int:
         """Return the present step; 0 also before the first one."""
         return max(0, self.clock.round - 1)
+
+    @linked
+    def ended_s(self) -> int:
+        """Return when the job has ended, or 0."""
+        clock = self.clock
+        return clock.began_s if clock.phase >= Phase.DONE else 0
 
     @linked
     def electorate(self, ctx: Context, step: int) -> int:
@@ -248,6 +262,7 @@ class StepLedger(Contract):
         self.states[step, state] = votes
         if votes == workers // 2 + 1:
             self.log(ctx, "StateAgreed", step=step, state=state)
+            self.absence.state_agreed(step)
 
     @external
     def probe(self, ctx: Context, step: Uint, root: Bytes32) -> None:
@@ -265,6 +280,8 @@ class StepLedger(Contract):
     def _end_commit_if_complete(self, ctx: Context) -> None:
         if not self.awaited.mask():
             self._end_commit(ctx)
+        else:
+            self.absence.after_act(ctx)
 
     def _end_commit(self, ctx: Context) -> None:
         clock = self.clock
@@ -345,6 +362,8 @@ class StepLedger(Contract):
             self.doubted.add(contributor)
         if not left:
             self._end_reveal(ctx)
+        else:
+            self.absence.after_act(ctx)
 
     def _end_reveal(self, ctx: Context) -> None:
         self._go_on(ctx, self.beacon.end_reveal(ctx, self.clock.liars))
@@ -403,15 +422,20 @@ class StepLedger(Contract):
         2b + 1 included gradients the update is skipped.
         """
         contributors, openers = self.contributors.mask(), clock.workers - clock.silent
-        doubted, needed = members(self.doubted.mask()), max(clock.workers, 2 * clock.liars)
-        unseen = mask_of(peer for peer in doubted if 2 * (openers - self.missed_by[clock.round, peer]) <= needed)
-        can_tell = 2 * openers > needed  # otherwise too few have reported
+        unseen, can_tell = self.unavailable(clock, openers), clock.is_majority(openers)
         counted = contributors & ~unseen if can_tell else 0
         if counted.bit_count() <= 2 * clock.liars:
             counted = 0
         self.log(ctx, "Counted", step=clock.round - 1, counted=mask_bytes(counted))
         if unseen and can_tell:
             self._rest(ctx, unseen, "its gradient did not arrive")
+
+    def unavailable(self, clock: Clock, reports: int) -> int:
+        """Return whose gradients too many peers lack, if a majority of `reports` dealers reveal."""
+        doubted = members(self.doubted.mask())
+        return mask_of(
+            peer for peer in doubted if not clock.is_majority(reports - self.missed_by[clock.round, peer])
+        )
 
     def _draw(self, ctx: Context, clock: Clock, randomness: bytes, at_work: int) -> list[Draw]:
         """Sample the validators for the gradients of the step that ends."""
@@ -429,11 +453,13 @@ class StepLedger(Contract):
 
     @external
     def advance(self, ctx: Context) -> None:
-        """End the present phase, if its deadline has passed; any member may call."""
+        """End or pause the present phase, if its deadline has passed; any member may call."""
         self.registry.member(ctx)
         clock = self.clock
         require(clock.phase < Phase.DONE and ctx.timestamp_s > clock.deadline_s, "nothing is overdue")
         self.treasury.refund(ctx, ADVANCE_GAS)
+        if self.absence.prolongs(ctx):
+            return
         if clock.phase == Phase.REGISTER:
             self.end_registration(ctx)
         elif clock.phase == Phase.DEAL:
@@ -445,6 +471,27 @@ class StepLedger(Contract):
             self._end_reveal(ctx)
         else:
             self.end_recovery(ctx)
+
+    def move_deadline(self, ctx: Context, deadline_s: int) -> None:
+        """Give the present phase another deadline."""
+        self.clock = self.clock._replace(deadline_s=deadline_s)
+        self._tell_deadline(ctx)
+
+    def recall(self) -> int:
+        """Let the suspended peers contribute to the present step, and return them. They stay suspended."""
+        at_work, clock = self.at_work.mask(), self.clock
+        recalled = self.registry.seated_peers() & ~at_work
+        self.at_work.write(at_work | recalled)
+        self.awaited.write(self.awaited.mask() | recalled)
+        self.clock = clock._replace(workers=clock.workers + recalled.bit_count())
+        return recalled
+
+    def give_up(self, ctx: Context, reason: str) -> None:
+        """End a paused job. Sampled gradients that are in its last agreed weights can still be checked."""
+        clock = self.clock
+        if clock.phase == Phase.COMMIT and self.agreed == clock.round:
+            self._note_unchecked(ctx, clock, self.awaited.mask())
+        self._abort(ctx, reason)
 
     def _rest(self, ctx: Context, peers: int, reason: str) -> None:
         """Suspend peers for one dispute window, starting at the next lock."""
@@ -461,6 +508,8 @@ class StepLedger(Contract):
             if not self.awaited.mask():
                 self.clock = clock._replace(deadline_s=ctx.timestamp_s)
                 self._tell_deadline(ctx)
+        if clock.phase == Phase.COMMIT:
+            self.absence.after_act(ctx)
 
     # ---- the end
 
@@ -476,7 +525,8 @@ class StepLedger(Contract):
         self._require_undisputed(ctx, peer, work)
         require(self.court.is_free(peer), "a case of the sender is open")
         self.work[peer] = Work(work.last, 0)
-        amount = self.treasury.pay_out(peer, ctx.sender, work.steps * self.terms.reward_wei)
+        reward_wei = self.absence.reward(peer, work.steps * self.terms.reward_wei)
+        amount = self.treasury.pay_out(peer, ctx.sender, reward_wei)
         require(amount, "nothing to take")
         self.log(ctx, "Withdrawn", peer=peer, amount=amount)
 

@@ -15,6 +15,7 @@ from enum import IntEnum
 from typing import NamedTuple, Protocol
 
 from contracts_model.abi import Bytes, Bytes32
+from contracts_model.absence import Absence
 from contracts_model.formats import mask_bytes
 from contracts_model.gas import KECCAK_BASE_GAS, KECCAK_WORD_GAS
 from contracts_model.runtime import Context, Contract, external, linked, payable, require
@@ -24,6 +25,7 @@ from contracts_model.treasury import Treasury
 
 SECRET_SHARE = 8
 """The fine for not revealing a secret in time is the stake divided by this."""
+WITHHELD = "withheld its secret"
 
 
 class Standing(IntEnum):
@@ -83,6 +85,9 @@ class Registry(Contract):
     absent = PeerSet()  # those banned for not revealing, who may only have been offline
     known = PeerSet()  # who is, or was, in the active set
     newcomers = Variable()  # how many of them are not founders
+    returns_from = Mapping()  # peer -> the first step in which it can end another suspension
+    debts = Mapping()  # peer -> what its late secrets have cost, wei
+    absence: Absence
     ledger: _Ledger
     court: _Court
 
@@ -228,35 +233,26 @@ class Registry(Contract):
 
     @linked
     def rest(self, ctx: Context, peers: int, until: int, reason: str) -> None:
-        """Suspend peers until step `until`; also one that has just left, as it may rejoin."""
+        """Suspend peers, usually until step `until`; also one that has just left, as it may rejoin."""
         tired = peers & ~self.banned.mask() & ~self.resting.mask()
         if tired:
+            until = self.absence.suspension_end(until)
             self.resting.write(self.resting.mask() | tired)
             self.rested[until].write(self.rested[until].mask() | tired)
             self.log(ctx, "Rests", peers=mask_bytes(tired), until=until, reason=reason)
 
     @linked
     def miss_deadline(self, ctx: Context, peers: int, step: int, reason: str) -> None:
-        """Suspend peers that missed a deadline from `step` on; eject one that just came off suspension.
-
-        If more than b miss it together, some are honest and were censored, so nobody is ejected.
-        """
+        """Suspend peers that missed a deadline from `step` on."""
         missed = peers & self.seated.mask() & ~self.resting.mask()
-        if step and missed.bit_count() <= self.liars():
-            for peer in members(missed & self.rested[step - 1].mask()):
-                self.unseat(ctx, peer, reason)
+        self.absence.missed_deadline(ctx, missed, step, reason)
         self.rest(ctx, missed, step + self.terms.window, reason)
 
     @external
     def keep_seat(self, ctx: Context) -> None:
-        """Prove liveness after a suspension: missing this deadline then only suspends the caller again.
-
-        Nobody waits for a suspended peer, so the adversary can make it lag. Ejection is meant for peers that are
-        gone.
-        """
-        peer, back = self.member(ctx), self.rested[self.ledger.step()]
-        require(peer in back and peer in self.seated, "not just back from a rest")
-        back.discard(peer)
+        """Prove liveness: under ``pause`` to end a suspension, under ``penalise`` not to be ejected after one."""
+        peer = self.member(ctx)
+        self.absence.keep_seat(peer)
         self.log(ctx, "SeatKept", peer=peer)
 
     # ---- ejection and slashing
@@ -275,11 +271,16 @@ class Registry(Contract):
             self.log(ctx, "Unseated", peer=peer, reason=reason)
 
     @linked
-    def withheld(self, ctx: Context, peer: int) -> None:
-        """Eject a peer that did not reveal in time, and fine it an eighth of its stake."""
-        self.unseat(ctx, peer, "withheld its secret")
-        amount = self.treasury.slash(peer, SECRET_SHARE, b"")
-        self.log(ctx, "Fined", peer=peer, amount=amount)
+    def withheld(self, ctx: Context, peer: int, gas: int = 0) -> None:
+        """Let a peer pay that did not reveal in time; recovering its secret has cost `gas`."""
+        self.absence.withheld(ctx, peer, gas)
+
+    @linked
+    def settle_debts(self, peer: int, earned_wei: int) -> int:
+        """Pay a peer's debts from its rewards, as far as these go; return the rest of them."""
+        paid_wei = min(earned_wei, int(self.debts[peer]))
+        self.debts[peer] -= paid_wei
+        return earned_wei - paid_wei
 
     @linked
     def ban(self, ctx: Context, peer: int, reason: str, reporter: int) -> None:

@@ -88,6 +88,8 @@ class Terms:
         Contribution rewards as a percentage of step rewards, and the number of steps per reward round.
     proves_dealings : bool
         Whether every sharing is verified on chain before it counts.
+    pause_s : int
+        How long the job waits for a quorum; with 0, it penalises absence (:mod:`contracts_model.absence`).
     """
 
     run: bytes
@@ -117,6 +119,7 @@ class Terms:
     contribution_percent: int = 0
     contribution_every: int = 0
     proves_dealings: bool = False
+    pause_s: int = 0
 
     @property
     def n_peers(self) -> int:
@@ -134,6 +137,13 @@ class Terms:
         That is 2b + 1 contributors for an honest majority, plus one validator if the job has any.
         """
         return 2 * liars + 1 + (self.validators > 0)
+
+    @property
+    def most_absent(self) -> int:
+        """How many founders can be away while the others make steps, recover secrets and decide disputes."""
+        n = self.n_founders
+        shares = self.threshold(n) if self.withheld == Withheld.RECOVER else 0
+        return n - max(self.fewest(self.byzantine), shares, n // 2 + 1)
 
     @property
     def court_s(self) -> int:
@@ -208,6 +218,8 @@ class Terms:
             (not 0 <= self.contribution_percent <= 1000, "contribution_percent must lie in 0..1000"),
             (not 0 <= self.contribution_every <= self.steps, "contribution_every must lie in 0..steps"),
             (self.proves_dealings and not self.has_proofs, "only unpacked sharings can be proven on chain"),
+            (self.pause_s < 0, "pause_s must not be negative"),
+            (self.pause_s > 0 and not self.has_proofs, "only a job with unpacked sharings can pause"),
             (not 0 <= self.canary_permille <= 1000, "canary_permille must lie in 0..1000"),
         ]
         for wrong, message in problems:

@@ -22,6 +22,8 @@ import yaml
 import simdfl.parameters
 import topologies
 from adversaries import ADVERSARIES, FAULTS
+from contracts_model.absence.pause import Pause
+from contracts_model.absence.penalise import Penalise
 from contracts_model.beacon import Beacon
 from contracts_model.court import Court
 from contracts_model.ledger import StepLedger
@@ -159,14 +161,17 @@ def contracts() -> Iterator[str]:
                 money = " It takes money: `value_wei`." * hasattr(function, "is_payable")
                 yield f"`{label}({arguments})`\n: {inspect.getdoc(function).splitlines()[0]}{money}\n"
         yield "| event | its fields |\n| --- | --- |"
-        yield from (f"| `{event}` | {', '.join(keys)} |" for event, keys in sorted(_events(contract).items()))
+        yield from (
+            f"| `{event}` | {', '.join(keys)} |" for event, keys in sorted(_events(name, contract).items())
+        )
         yield ""
 
 
-def _events(contract: type) -> dict[str, list[str]]:
-    """Return the names of the fields of each event, from the calls of ``self.log`` in a contract's source."""
-    calls = [node for node in ast.walk(ast.parse(inspect.getsource(contract))) if isinstance(node, ast.Call)]
-    logs = [call for call in calls if ast.unparse(call.func) == "self.log"]
+def _events(name: str, contract: type) -> dict[str, list[str]]:
+    """Return the names of the fields of each event, from the source of a contract and of the policies."""
+    source = "".join(map(inspect.getsource, (contract, Penalise, Pause)))
+    calls = [node for node in ast.walk(ast.parse(source)) if isinstance(node, ast.Call)]
+    logs = [call for call in calls if ast.unparse(call.func).endswith(("self.log", f"{name}.log"))]
     return {ast.literal_eval(call.args[1]): [str(field.arg) for field in call.keywords] for call in logs}
 
 

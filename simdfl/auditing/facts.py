@@ -35,6 +35,8 @@ class Step:
     """The hash of the block that opened it."""
     randomness: bytes = b""
     at_work: list[int] = field(default_factory=list)
+    recalled: list[int] = field(default_factory=list)
+    """Suspended peers that a pause has let contribute, after the draw."""
     draws: list[Draw] = field(default_factory=list)
     validators: int = 0
     """How many were drawn. The `draws` are fewer if too few makers were left for them to check."""
@@ -44,6 +46,11 @@ class Step:
     counted: list[int] | None = None
     agreed: bytes = b""
     """Digest of the weights at its beginning, for which a majority vouches."""
+
+    @property
+    def workers(self) -> set[int]:
+        """Who had to act in it, and the recalled peers that did."""
+        return {*self.at_work, *self.roots.keys() & self.recalled}
 
 
 class Facts:
@@ -102,6 +109,8 @@ class Facts:
                 step.randomness, step.at_work = f["randomness"], read_mask(f["at_work"])
                 step.draws = read_draws(f["draws"])
                 self._cases_of_newest_step = []
+            case "Paused" if f["phase"] == Phase.COMMIT:
+                self.steps[f["round"] - 1].recalled = read_mask(f["peers"])
             case "Committed" | "Probed":
                 self.steps[f["step"]].roots[f["peer"]] = f["root"]
                 self.steps[f["step"]].named[f["peer"]] = f.get("state", b"")
@@ -185,7 +194,7 @@ class Facts:
         last = next(
             (k for k in range(step - 1, -1, -1) if k in self.steps and maker in self.steps[k].roots), None
         )
-        return last if last is not None and maker in self.steps[last].at_work else None
+        return last if last is not None and maker in self.steps[last].workers else None
 
     def has_dealt_before(self, step: int, epoch: int, dealer: int) -> bool:
         """Return whether a peer has dealt for an epoch before anybody could know the examples of a step."""
@@ -223,7 +232,7 @@ class Facts:
         """
         found = self.steps[step]
         validators = {draw.validator for draw in found.draws}
-        return len(set(found.at_work) - validators - set(found.counted or ()))
+        return len(found.workers - validators - set(found.counted or ()))
 
     def was_accused(self, step: int, maker: int) -> bool:
         """Return whether a validator found fault with a gradient, or has left it to the court."""
@@ -246,7 +255,7 @@ class Facts:
     @property
     def voters(self) -> set[int]:
         """Who has had a seat, but not those that gave it up and have neither worked nor judged."""
-        workers = {peer for step in self.steps.values() for peer in step.at_work}
+        workers = {peer for step in self.steps.values() for peer in step.workers}
         return (self.ever_seated - self._left) | workers | self._judges
 
     @property

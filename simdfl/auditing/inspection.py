@@ -324,7 +324,7 @@ def _is_signed_by_many(terms: Terms, facts: Facts) -> bool:
     Other calls of honest peers fit into many stories: liars can deal other secrets there, or change places.
     """
     closing = facts.steps[terms.steps]
-    return sum(closing.roots.get(peer) == closing.opened_in for peer in closing.at_work) > terms.byzantine
+    return sum(closing.roots.get(peer) == closing.opened_in for peer in closing.workers) > terms.byzantine
 
 
 def _execute_in_time(chain: Chain, request: Request) -> Iterator[list[Executed]]:

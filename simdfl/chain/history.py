@@ -207,6 +207,12 @@ class ChainHistory:
         validators = {draw.validator for draw in self.draws[step]}
         self.expected[step] = [peer for peer in self.at_work[step] if peer not in validators]
 
+    def _on_paused(self, fields: dict[str, Any]) -> None:
+        if recalled := read_mask(fields["peers"]):
+            step = fields["round"] - 1
+            self.at_work[step] = sorted([*self.at_work[step], *recalled])
+            self.expected[step] = sorted([*self.expected[step], *recalled])
+
     def _on_epochopened(self, fields: dict[str, Any]) -> None:
         self.receivers[fields["epoch"]] = read_mask(fields["receivers"])
         self.dealing_ends[fields["epoch"]] = fields["until"]

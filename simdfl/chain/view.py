@@ -45,6 +45,13 @@ class ContractStorage:
     def has_rested(self, peer: int, step: int) -> bool:
         return peer in self._contracts["registry"].rested[step]
 
+    def may_return(self, peer: int, step: int) -> bool:
+        return bool(self._contracts["registry"].absence.may_return(peer, step))
+
+    def has_quorum(self) -> bool:
+        ledger = self._contracts["ledger"]
+        return bool(ledger.absence.has_quorum(ledger.clock))
+
     def beacon_keys(self, peers: Sequence[int]) -> list[bytes]:
         return list(self._contracts["registry"].keys_of(mask_of(peers)))
 

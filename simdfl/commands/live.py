@@ -41,7 +41,7 @@ def run_and_write(scenario: str, overrides: Sequence[str], seed: int | None, out
     check_target(folder, identity)
     started = time.perf_counter()
     result = run_live(loaded.scenario, anvil, lambda line: print(line, flush=True)).result
-    if is_packed:
+    if is_packed and loaded.scenario.contracts.absence != "pause":
         result.summary["notices"].append(
             f"beacon.threshold_percent is {HALF_PERCENT}, as no contract verifies packed PVSS transcripts."
         )

@@ -50,39 +50,40 @@ def constructor_arguments(terms: Terms, addresses: Mapping[str, bytes]) -> dict[
             ],
         ),
         "registry": (
-            ["(bytes32,uint256,uint256,uint256,uint256,uint256,uint256)", "address[]"] + ["address"] * 5,
+            ["(bytes32" + ",uint256" * 8 + ",bool)", "address[]"] + ["address"] * 5,
             [
                 (
                     *(terms.run, terms.n_founders, mask_of(terms.latecomers), terms.byzantine, terms.window),
                     *(terms.probation_steps, int(terms.validators > 0)),
+                    *(terms.steps, terms.reward_wei, terms.pause_s > 0),
                 ),
                 list(terms.members),
                 *(treasury, beacon, ledger, court, verifier),
             ],
         ),
         "beacon": (
-            ["(bytes32,uint256,uint256,uint256,uint256,uint256,uint256,uint256)"] + ["address"] * 4,
+            ["(bytes32" + ",uint256" * 8 + ")"] + ["address"] * 4,
             [
                 (
                     *(terms.run, terms.n_peers, terms.steps, terms.epoch_outputs, terms.threshold_percent),
-                    *(terms.byzantine, terms.deal_s, curve.ORDER),
+                    *(terms.byzantine, terms.deal_s, curve.ORDER, terms.pause_s),
                 ),
                 *(treasury, registry, ledger, verifier),
             ],
         ),
         "ledger": (
-            ["(" + ",".join(["uint256"] * 7 + ["bool"] + ["uint256"] * 6) + ")"] + ["address"] * 4,
+            ["(" + ",".join(["uint256"] * 7 + ["bool"] + ["uint256"] * 7) + ")"] + ["address"] * 4,
             [
                 (
                     *(terms.n_peers, terms.n_founders, terms.steps, terms.validators, terms.window),
-                    *(terms.epoch_outputs, terms.reward_wei, terms.shows, *seconds),
+                    *(terms.epoch_outputs, terms.reward_wei, terms.shows, *seconds, terms.pause_s),
                 ),
                 *(treasury, registry, beacon, court),
             ],
         ),
         "court": (
-            ["(uint256,uint256)"] + ["address"] * 4,
-            [(terms.n_peers, terms.vote_s), *(treasury, registry, ledger, beacon)],
+            ["(uint256,uint256,uint256)"] + ["address"] * 4,
+            [(terms.n_peers, terms.vote_s, terms.pause_s), *(treasury, registry, ledger, beacon)],
         ),
         "rewards": (
             ["(uint256,uint256,uint256,uint256)"] + ["address"] * 3,

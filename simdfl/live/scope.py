@@ -29,7 +29,7 @@ FREE = {
     "learning.privacy": "partition alpha",
     "beacon": "epoch_outputs threshold_percent",
     "contracts": "deposit_wei reward_wei reporter_percent assumed_byzantine register_s deal_s commit_s reveal_s "
-    "recover_s vote_s short_deadlines",
+    "recover_s vote_s short_deadlines absence pause_s",
     "chain": "profile block_time_s gas_limit",
     "output": "folder trace audit",
 }

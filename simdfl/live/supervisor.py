@@ -163,7 +163,7 @@ class _Supervisor:
                 return
             if now_s > limit_s:
                 raise ProtocolAborted(f"not done after {limit_s:.0f} seconds", self._steps)
-            if now_s - active_s > 2 * all_deadlines_s:
+            if now_s - active_s > 2 * all_deadlines_s + self._chain.job.terms.pause_s:
                 raise ProtocolAborted(f"no progress for {now_s - active_s:.0f} seconds", self._steps)
 
     def _watch(self, now_s: float) -> None:

@@ -101,6 +101,9 @@ class TcpTransport:
         while self._put_off and not self.is_offline:
             self._put_off.pop(0)()
 
+    def on_reconnect(self, handler: Callable[[], object]) -> None:
+        """Do nothing: these connections outlast any outage."""
+
     def when_online(self, action: Callable[[], object]) -> None:
         """Call ``action()`` now or, during an outage, when it ends."""
         if self.is_offline:

@@ -171,6 +171,15 @@ class Network:
         """Call ``action()`` whenever a peer comes back to the network."""
         self._returns[peer].append(action)
 
+    def on_reconnect(self, peer: int, action: Callable[[], object]) -> None:
+        """Call ``action()`` whenever a peer comes back from an outage long enough to lose messages."""
+
+        def act_if_long() -> None:
+            if self._env.now > to_seconds(self.transport.down_since_ns[peer]) + self.transport.lasts_s:
+                action()
+
+        self.on_return(peer, act_if_long)
+
     def when_back(self, peer: int, action: Callable[[], object]) -> None:
         """Call ``action()`` once, when a peer that is offline has come back."""
         self._put_off[peer].append(action)

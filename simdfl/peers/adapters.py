@@ -59,6 +59,9 @@ class SimulatedTransport:
     def set_offline(self, is_offline: bool) -> None:
         self._network.set_down(self._index, is_offline)
 
+    def on_reconnect(self, handler: Callable[[], object]) -> None:
+        self._network.on_reconnect(self._index, handler)
+
     def attach(self, inbox: Inbox) -> None:
         self._network.attach(self._index, inbox)
 

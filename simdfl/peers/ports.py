@@ -73,6 +73,9 @@ class Transport(Protocol):
     def set_offline(self, is_offline: bool) -> None:
         """Take the own link down, or up again; messages that are sent meanwhile leave afterwards."""
 
+    def on_reconnect(self, handler: Callable[[], object]) -> None:
+        """Call ``handler()`` after each outage that has broken the connections, so that messages may be lost."""
+
     def attach(self, inbox: Inbox) -> None:
         """Deliver incoming messages to `inbox`, subject to its admission control."""
 
@@ -152,6 +155,14 @@ class Storage(Protocol):
 
     def is_paid(self, round_: int) -> bool:
         """Return whether the rewards of a contribution round have been paid."""
+
+    # ---- only in a job that can pause
+
+    def may_return(self, peer: int, step: int) -> bool:
+        """Return whether a peer is suspended, and can end that in a step."""
+
+    def has_quorum(self) -> bool:
+        """Return whether the present phase will end at its deadline."""
 
     # ---- only with a sidechain: read there
 

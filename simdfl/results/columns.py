@@ -112,6 +112,7 @@ TABLES: dict[str, dict[str, str]] = {
     },
     "assurance": {
         "assumed_byzantine": "Byzantine peers (b) that this row assumes: declared, or the largest minority",
+        "most_absent": "peers that can be away or silent at once while the job goes on",
         "detection_probability": "probability that an honest validator detects one invalid gradient or segment",
         "deposit_wei": "stake of each peer, wei",
         "breakeven_gain_wei": "gain per invalid gradient up to which this stake makes cheating a loss, wei",
@@ -224,6 +225,7 @@ FIGURES = {
     "honest_unseated": "honest peers that were ejected, but not banned",
     "honest_suspended": "honest peers that were suspended at least once",
     "skipped_steps": "steps whose update was skipped, as too few gradients were included (verified)",
+    "paused_s": "time past their deadlines of phases that waited for a quorum, s (contracts.absence: pause)",
     "last_ban_s": "simulated time of the last ban, s; empty if nobody was banned",
     "last_ban_step": "training step of the last ban; empty if nobody was banned",
     "distinct_models": "most different states among honest peers after any step; 1 unless they diverge",

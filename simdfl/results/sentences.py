@@ -40,6 +40,7 @@ def sentences(tables: RunTables) -> list[str]:
         removal_sentence,
         resting_sentence,
         leaving_sentence,
+        absence_sentence,
         gossip_sentence,
         overhead_sentence,
         sequencer_sentence,
@@ -91,6 +92,17 @@ def leaving_sentence(tables: RunTables) -> str:
     out = {row["peer"] for row in tables.rows(tables.main, "peers") if row["standing"] == "out"}
     left = len(out - {row["peer"] for row in tables.rows(tables.main, "removals") if row["kind"] != "fined"})
     return f"{left} {'peer' if left == 1 else 'peers'} chose to leave." if left else ""
+
+
+def absence_sentence(tables: RunTables) -> str:
+    """Return how many absent peers a verified job survives, and for how long it has paused."""
+    rows, paused_s = tables.rows(tables.main, "assurance"), tables.figures(tables.main).get("paused_s")
+    if not rows or (most := rows[0].get("most_absent")) is None:
+        return ""
+    paused = f" It paused for {paused_s:,.0f} s in all." if paused_s else ""
+    return (
+        f"The job survives {most} absent {'peer' if most == 1 else 'peers'}, silent attackers included.{paused}"
+    )
 
 
 def gossip_sentence(tables: RunTables) -> str:

@@ -147,6 +147,7 @@ CONDITIONS = (
         lambda s: _traits(s).sends == "models" and _traits(s).follows_directions,
         "where peers send only to their neighbours anyway",
     ),
+    Condition("contracts.pause_s", lambda s: s.contracts.absence != "pause", "unless contracts.absence is pause"),
     Condition("network.jitter_tail", lambda s: not s.network.jitter, "where network.jitter is 0"),
 )
 

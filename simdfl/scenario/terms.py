@@ -73,7 +73,7 @@ def threshold_percent(settings: Any, n_peers: int) -> int:
     can_pack = beacon.scheme == "pvss_ldei" and beacon.verification == "disputes"
     if declared is None:
         is_safe = 3 * assumed_liars(settings, n_peers) <= n_peers <= LARGEST_PACKED
-        return PACKED_PERCENT if can_pack and is_safe else HALF_PERCENT
+        return PACKED_PERCENT if can_pack and is_safe and not pause_s(settings) else HALF_PERCENT
     if declared > HALF_PERCENT and not can_pack:
         raise UserError(
             f"beacon.threshold_percent: {declared} puts several secrets into one transcript, which only scheme "
@@ -85,6 +85,31 @@ def threshold_percent(settings: Any, n_peers: int) -> int:
 def deadlines(settings: Any) -> dict[str, int]:
     """Return how long each phase and a hearing may last, by key: as declared, or as usual."""
     return {name: getattr(settings.contracts, name) or usual_s for name, usual_s in USUAL_S.items()}
+
+
+def pause_s(settings: Any) -> int:
+    """Return how long the job waits for a quorum; 0 where it penalises absence.
+
+    Raises
+    ------
+    UserError
+        If it is to pause, and cannot.
+    """
+    if settings.contracts.absence != "pause":
+        return 0
+    beacon = settings.beacon
+    if settings.protocol.anchoring.policy == "epoch":
+        why = "the sidechain cannot pause, as its peers make its blocks; use protocol.anchoring.policy: step"
+    elif beacon.scheme in WITHHELD:
+        why = f"pause recovers absent peers' secrets, which {beacon.scheme} cannot; use beacon.scheme: pvss_ldei"
+    elif (beacon.threshold_percent or 0) > HALF_PERCENT:
+        why = (
+            "under pause, recovering a packed secret would expose its dealer's next ones; use a "
+            f"beacon.threshold_percent of at most {HALF_PERCENT}"
+        )
+    else:
+        return int(settings.contracts.pause_s)
+    raise UserError(f"contracts.absence: {why}, or contracts.absence: penalise")
 
 
 def beacon_terms(settings: Any, n_peers: int) -> dict[str, Any]:
@@ -182,6 +207,7 @@ def make_terms(settings: Any, run: bytes, owner: bytes, members: Sequence[bytes]
             canary_permille=p.canary_permille,
             shows=_shows(settings),
             probation_steps=c.probation_steps,
+            pause_s=pause_s(settings),
             **longest_s,
             **beacon_terms(settings, len(members)),
             **contribution_terms(settings),

@@ -19,6 +19,7 @@ from simdfl.plugins.own_code import loaded_sources
 from simdfl.scenario.terms import deadlines
 from simdfl.simulation.cast import roles
 from simdfl.simulation.link_usage import link_rows, network_notices, transfer_limits
+from simdfl.simulation.liveness import liveness_notices, paused_s, skipped_steps
 from simdfl.simulation.placement import offline_s
 from simdfl.simulation.quality import quality_figures
 from simdfl.simulation.result import Row, RunResult
@@ -52,7 +53,7 @@ def collect_result(world: World, outcome: str) -> RunResult:
         base = world.chains and world.chains.base
         if base and isinstance(base.job, AnchorJob) and base.job.anchor.is_settled:
             world.publication.last_block = base.history.anchors[max(base.history.anchors)]
-    world.notices += network_notices(world)
+    world.notices += [*network_notices(world), *liveness_notices(world, outcome)]
     final = observer.outcome()
     steps = observer.step_rows()
     return RunResult(
@@ -229,6 +230,7 @@ def summarise(world: World, steps: list[Row]) -> dict[str, Any]:
     return {
         "steps": len(steps),
         "skipped_steps": skipped_steps(world),
+        "paused_s": paused_s(world),
         "step_s": step_s,
         **time_split(world, steps, step_s),
         "gradients_per_step": gradients / done,
@@ -254,14 +256,6 @@ def summarise(world: World, steps: list[Row]) -> dict[str, Any]:
         "transfer_limits": transfer_limits(world),
         "notices": world.notices,
     }
-
-
-def skipped_steps(world: World) -> int | None:
-    """Return how many steps included too few gradients for an update; None where no contract decides that."""
-    if world.chain is None:
-        return None
-    counted = world.chain.history.counted
-    return sum(not counted[step] for step in world.observer.steps if step in counted)
 
 
 def raised_bids(chain: Blockchain, peers: list[Any]) -> int:

@@ -178,6 +178,8 @@ class World:
         patience_s = 5.0 * (self._deadlines_s + computing_s)
         if self.chains is not None and self.chains.base is not None:  # without an anchor, stakes are paid back
             patience_s += anchor_window_s(self.chains.base.job.terms)
+        if self.job is not None:
+            patience_s += self.job.terms.pause_s
         idle_s = 0.0
         while idle_s < patience_s + 5.0 * self.longest_wait_s():
             count = self.observer.recorder.count

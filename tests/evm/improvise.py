@@ -24,6 +24,8 @@ SETTINGS: tuple[dict[str, Any], ...] = (
     {"n": 7, "contribution_percent": 50, "contribution_every": 1, "steps": 4},
     {"n": 6, "proves_dealings": True, "steps": 4},
     {"n": 10, "shows": True, "steps": 6, "window": 3},
+    {"n": 7, "byzantine": 2, "steps": 6, "window": 2, "pause_s": 1003},
+    {"n": 8, "validators": 2, "shows": True, "steps": 5, "pause_s": 450},
 )
 """Jobs of all kinds that have compiled twins."""
 
@@ -107,6 +109,8 @@ class Play:
             d.call(peer, "ledger.attest", step, self.random.choice([1, 2, 2, 2, 2, 3, 4]), state)
         else:
             d.call(peer, "ledger.commit", step, d.root(step, peer), state)
+        if d.terms.pause_s and self.random.random() < 0.3:
+            d.call(self.peer(), "registry.keep_seat")
         if self.random.random() < 0.2:
             d.call(self.peer(), "ledger.probe", step, h("probe"))
 

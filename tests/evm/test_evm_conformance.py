@@ -21,6 +21,7 @@ from tests.evm.double import STRANGER, Double, EelsEvm, Revm
 from tests.evm.eels import compile_vyper
 from tests.evm.improvise import SETTINGS, Play
 from tests.evm.twins import ANCHORED, NAMES, SOURCES
+from tests.support.pause_plays import PLAYS
 
 CALLS = 250
 CODE_BYTES_CAP = 24_576
@@ -46,6 +47,11 @@ def play_anchor(seed: int, calls: int = CALLS) -> Counter[str]:
 @pytest.mark.parametrize("kind", range(len(SETTINGS)))
 def test_jobs_of_all_kinds_run_alike(kind: int) -> None:
     assert play(kind).total() > 40
+
+
+@pytest.mark.parametrize("scene", PLAYS)
+def test_pauses_run_alike(scene) -> None:
+    scene(lambda **terms: Double(Revm(), **terms))
 
 
 def test_anchors_run_alike() -> None:

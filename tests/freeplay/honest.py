@@ -8,7 +8,7 @@ when they are drawn to check, or judge.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from functools import cache
+from functools import cache, partial
 from hashlib import sha256
 from typing import Any, NamedTuple
 
@@ -93,7 +93,7 @@ class HonestSide:
         Its tape says what kind of job is played.
     """
 
-    def __init__(self, player: Player) -> None:
+    def __init__(self, player: Player, pause_s: int = 0) -> None:
         self.tape = player.tape
         world = self.tape.at("world")
         n, m = 5 + world.pick(5), 1 + world.pick(2)
@@ -112,7 +112,8 @@ class HonestSide:
             validators=m,
             byzantine=b,
             epoch_outputs=outputs,
-            threshold_percent=(50, 66)[outputs > 2],
+            threshold_percent=(50, 66)[outputs > 2 and not pause_s],
+            pause_s=pause_s,
             window=window,
             shows=shows,
             probation_steps=int(has_probation),
@@ -229,6 +230,9 @@ class HonestSide:
         yield from self.comings.duties(step)
         yield from self.planted.accusations(step)
         registry, ledger = self.job.registry, self.job.ledger
+        for peer in members(registry.resting.mask() & registry.seated.mask()) if self.terms.pause_s else ():
+            if registry.absence.may_return(peer, step):
+                yield Duty(peer, "report back", "registry", "keep_seat", (), 0, deadline)
         for peer in [*self.comings.peers, *range(self.n, self.terms.n_peers)]:
             can_probe = peer in registry.candidates and peer not in ledger.probes and peer not in ledger.at_work
             if not registry.keys[peer, 0]:
@@ -463,6 +467,8 @@ class HonestSide:
         if sum(wealth[peer] - self.owed_wei[peer] - extra[peer] for peer in self.liars) > 0:
             raise Violation("M3", "the coalition has more than it earned")
         for peer in self.honest:
+            if self.terms.pause_s and frozen_wei[peer] and not is_judged:
+                continue  # it was accused, and the voters never came back
             if wealth[peer] + self.witness.fines_wei[peer] < self.owed_wei[peer] + extra[peer] or held[peer]:
                 raise Violation("M2", "an honest peer did not get all of its deposit and rewards")
 
@@ -473,10 +479,13 @@ def decided(events: tuple[Event, ...]) -> dict[str, Any]:
     return {name: fields.get(name) for name in ("randomness", "at_work", "draws")}
 
 
-def contracts_alone(player: Player) -> None:
+def contracts_alone(player: Player, pause_s: int = 0) -> None:
     """Play a job on the contracts."""
     if player.rng is not None and "world" not in player.tape.rows:
         player.tape.put("world", tuple(int(x) for x in player.rng.integers(0, 120, 12)))
-    side = HonestSide(player)
+    side = HonestSide(player, pause_s)
     ContractPlay(side, player).run()
     side.at_the_end()
+
+
+pausing_contracts = partial(contracts_alone, pause_s=8 * PHASE_S)

@@ -89,16 +89,16 @@ def choose(player: Player, setting: str, *choices: Choice) -> Choice:
     return choices[tape.at(moment).pick(len(choices))]
 
 
-def make_kind(player: Player) -> Kind:
-    """Return the kind of run that the tape names."""
+def make_kind(player: Player, pauses: bool = False) -> Kind:
+    """Return the kind of run that the tape names. In a job that `pauses`, all honest peers may be away."""
     n = choose(player, "peers", 5, 6, 7, 8, 9, 10)
     m = choose(player, "validators", 1, 2)
     steps = choose(player, "steps", 4, 5, 6, 7, 11)
     block_s = choose(player, "seconds between blocks", 1, 4)
     finality = choose(player, "blocks until peers hear of one", 0, 1, 3)
     deepest_fork = choose(player, "blocks that a fork can undo", 0, 1, 3)
-    beacon = choose(player, "beacon", *BEACONS)
-    in_channel = choose(player, "contracts run among the peers", False, True)
+    beacon = choose(player, "beacon", *(BEACONS[:5] if pauses else BEACONS))
+    in_channel = choose(player, "contracts run among the peers", False, True) and not pauses
     outputs = choose(player, "outputs of an epoch", 16, 8) * (1 + in_channel)  # there, steps are short
     waits = deepest_fork + max(deepest_fork, finality)
     chain = choose(player, "chain", *CHAINS) or (
@@ -115,7 +115,7 @@ def make_kind(player: Player) -> Kind:
     n_moving = sum(member.count("_step") for member in members)
     b = most_liars(n, m)
     n_weak = choose(player, "honest peers that may be offline for long", 0, 1)
-    if "beacon.scheme=commit_reveal" in beacon:
+    if pauses or "beacon.scheme=commit_reveal" in beacon:
         n_weak = 0  # there, who is offline at the wrong time loses its deposit
     liars = range(n - b + n_weak, n)
     n += n_moving  # the job must stand its liars without them
@@ -140,6 +140,8 @@ def make_kind(player: Player) -> Kind:
         *members,
         *choose(player, "rewards", *REWARDS),
     ]
+    if pauses:
+        changes += ["contracts.absence=pause", "contracts.pause_s=4000"]
     if liars:
         changes.append(f"adversaries=[{{name: 'tests.freeplay.free_peer:FreePeer', peers: {list(liars)}}}]")
     if deepest_fork:  # forks are the player's; this one never comes, and says how deep they are at most
@@ -148,4 +150,4 @@ def make_kind(player: Player) -> Kind:
     changes.append(f"topology={overlay}")
     seed = choose(player, "seed", *range(100))
     scenario = loads(RUN, "free_world", changes, seed=seed).scenario
-    return Kind(scenario, frozenset(liars), frozenset(range(n_weak)), deepest_fork, late_blocks)
+    return Kind(scenario, frozenset(liars), frozenset(range(n if pauses else n_weak)), deepest_fork, late_blocks)

@@ -54,6 +54,8 @@ class Surroundings:
         self._moments: Counter[str] = Counter()
         self._works_from_s = dict.fromkeys(sorted(world.honest), 0.0)
         self._freedom = 0.0 if player.rng is None else float(player.rng.choice([0, 0.01, 0.05]))
+        if kind.weak >= world.honest:
+            self._freedom = 0.05 + 2 * self._freedom
         self.away: set[int] = set()
         """Honest peers that were offline for more than a second."""
         self._way = ""
@@ -80,7 +82,12 @@ class Surroundings:
         choice = row.pick(5)
         if choice == 1:
             peers = list(self._works_from_s)
-            for peer in {peers[row.pick(len(peers))], peers[row.pick(len(peers))]}:
+            hit = {peers[row.pick(len(peers))], peers[row.pick(len(peers))]}
+            if self._kind.weak >= set(peers):  # a blackout of the first ones
+                length = 1 + row.pick(len(LONG_S) - 1)
+                for peer in peers[: row.pick(len(peers) + 1)]:
+                    self._lose_line(peer, SOON_S[peer % len(SOON_S)], length, moment)
+            for peer in hit:
                 self._lose_line(peer, SOON_S[row.pick(len(SOON_S))], row.pick(len(LONG_S)), moment)
         elif choice == 2 and self._kind.deepest_fork:
             self._fork(1 + row.pick(self._kind.deepest_fork), moment)

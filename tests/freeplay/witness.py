@@ -68,6 +68,8 @@ class Witness:
         if event.name in LOSSES:
             may_lose_it = self.liars if event.name == "Banned" else self.liars | self.away
             is_gone = self.is_deserted and event.name != "Banned"
+            if self.terms.pause_s:
+                may_lose_it, is_gone = self.liars, False
             if fields["peer"] not in may_lose_it and not is_gone:
                 raise Violation("S1", f"an honest peer: {event.name} {fields.get('reason', '')}".rstrip())
             if event.name == "Fined":
@@ -77,6 +79,8 @@ class Witness:
                 if fields["reporter"] >= 0:
                     share = fields["slashed"] * self.terms.reporter_percent // 100
                     self.shares_wei[fields["reporter"]] += share
+        elif event.name == "Charged":
+            self.fines_wei[fields["peer"]] += fields["amount"]
         elif event.name == "Rests" and not self.is_deserted:
             honest = set(read_mask(fields["peers"])) - self.liars - self.away
             if honest and fields["reason"] not in HARMLESS_RESTS:
@@ -97,7 +101,8 @@ class Witness:
             if is_unchecked and liars_may_be_left and not self.is_deserted:
                 raise Violation("S2", "nobody checks the gradients of a step")
             for draw in draws:
-                if draw.validator not in self.liars | self.away and (draw.step, draw.suspect) in self.wrong:
+                excused = self.liars if self.terms.pause_s else self.liars | self.away
+                if draw.validator not in excused and (draw.step, draw.suspect) in self.wrong:
                     self.met.add(draw.suspect)
         elif event.name == "Unchecked":
             self.met |= {peer for peer in read_mask(fields["suspects"]) if (fields["step"], peer) in self.wrong}
@@ -115,6 +120,7 @@ class Witness:
                 raise Violation("S5", "half or more of the gradients that count are liars'")
             can_stop = 3 * self.terms.byzantine >= len(self.at_work) - self.n_validators
             lost = self.committed[fields["step"]] - counted - self.liars - self.away
+            can_stop |= bool(self.terms.pause_s and self.away)
             if lost and is_as_assumed and not can_stop and not self.is_deserted:
                 raise Violation("L4", "an honest gradient does not count")
         elif event.name == "Aborted" and not self.is_deserted:

@@ -84,9 +84,10 @@ def is_looked_at(world: World, step: int, maker: int) -> bool:
 
 def due_gradients(result: RunResult) -> set[tuple[int, int]]:
     """Return steps and makers of the gradients that were owed, also by a peer that was banned in that step."""
-    events = (event for block in result.blocks for event in block.events)
+    events = [event for block in result.blocks for event in block.events]
     steps = [event.fields for event in events if event.name == "StepOpened"]
-    return {
+    made = {(event.fields["step"], event.fields["peer"]) for event in events if event.name == "Committed"}
+    return {slot for slot in made if slot[0] < steps[-1]["step"]} | {
         (opened["step"], peer)
         for opened in steps[:-1]  # nobody makes a gradient in the closing step
         for peer in set(read_mask(opened["at_work"])) - {draw.validator for draw in read_draws(opened["draws"])}
@@ -113,15 +114,15 @@ def check_audit(result: RunResult, is_derivable: bool, lies: set[tuple[int, int]
         raise Violation("U2", f"an honest run is not {expected} for an audit", "; ".join(reasons))
 
 
-def whole_world(player: Player) -> None:
+def whole_world(player: Player, pauses: bool = False) -> None:
     """Live through a whole job."""
-    kind = make_kind(player)
+    kind = make_kind(player, pauses)
     world = make_world(player, kind)
     surroundings = Surroundings(player, world, kind)
     assert world.chains is not None
     assert world.job is not None
     chain, terms = world.chains.main, world.job.terms
-    world.env.process(end_at(world, LONGEST_S))
+    world.env.process(end_at(world, LONGEST_S + terms.steps * terms.pause_s))
     try:
         result = world.run()
     except Violation:
@@ -143,7 +144,8 @@ def whole_world(player: Player) -> None:
             if event.name == "Committed" and (event.fields["step"], event.fields["peer"]) in lied:
                 witness.wrong.add((event.fields["step"], event.fields["peer"]))
             witness.see(event)
-            pace.see(event, block.timestamp_s)
+            if not pauses:
+                pace.see(event, block.timestamp_s)
     witness.at_the_end()
     check_aggregates(world, kind.liars)
     for each in world.chains.all:
@@ -162,3 +164,6 @@ def whole_world(player: Player) -> None:
         raise Violation("M2", "an honest peer has not got its deposit back")
     is_private = kind.scenario.learning.privacy.data == "private"
     check_audit(result, not is_private and kind.scenario.protocol.arithmetic.name == "exact", witness.wrong)
+
+
+pausing_world = partial(whole_world, pauses=True)

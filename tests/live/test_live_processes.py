@@ -6,6 +6,7 @@ import os
 import signal
 import subprocess
 import sys
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
@@ -98,3 +99,29 @@ def test_portable_compressed_rounds_with_a_peer_that_sends_another_gradient(tmp_
     assert (run.outcome, len(run.steps), run.figures["distinct_models"]) == ("completed", 2, 1)
     assert all(any(key in notice for notice in run.notices) for key in ("knowledge", "threshold_percent"))
     assert simdfl.audit(tmp_path / "run", level=2, head=run.head).verdict in ("clean", "derived with lies")
+
+
+def test_a_job_pauses_for_a_peer_that_is_stopped_for_a_minute(tmp_path: Path) -> None:
+    changes = *SHORT, "contracts.absence=pause", "adversaries=[]", "peers.count=4", "protocol.validators=1"
+    assert stop_for_a_minute(tmp_path / "run", *changes).figures["paused_s"] > 20
+
+
+def test_a_job_goes_on_without_a_stopped_peer_which_then_works_again(tmp_path: Path) -> None:
+    changes = *SHORT, "contracts.absence=pause", "adversaries=[]", "protocol.steps=30"
+    assert stop_for_a_minute(tmp_path / "run", *changes).peers["rests"][2]
+
+
+def stop_for_a_minute(folder: Path, *changes: str):
+    with live(folder, "step 2 of", *changes) as (command, _):
+        pid = int(command.said.partition("processes ")[2].split(", ")[2])
+        os.kill(pid, signal.SIGSTOP)
+        try:
+            time.sleep(60)
+        finally:
+            os.kill(pid, signal.SIGCONT)
+        assert command.communicate(timeout=PATIENCE_S)[1] == ""
+    run = simdfl.load(folder)
+    assert (run.outcome, run.figures["skipped_steps"], len(run.removals)) == ("completed", 0, 0)
+    assert run.gradients.query("peer == 2")["step"].max() >= len(run.steps) - 4
+    assert simdfl.audit(folder, level=2, head=run.head).verdict == "clean"
+    return run

@@ -197,6 +197,8 @@ TRIALS = {
     "learning.loss.task": Trial("regression", OWN_LOSS),
     "learning.initial_weights": Trial("weights.npy"),
     "contracts.short_deadlines": [Trial("lengthen"), Trial("lengthen", {"contracts.commit_s": 1}, ("verified",))],
+    "contracts.absence": Trial("pause"),
+    "contracts.pause_s": [Trial(60), Trial(60, {"contracts.absence": "pause"}, ("verified",))],
     "learning.worker_momentum": Trial(0.9),
     **below("learning.local_steps", ROUNDS, count=3),
     **below("learning.local_steps.optimiser", ROUNDS, name="sgd", learning_rate=0.01, params={"beta": 0.1}),

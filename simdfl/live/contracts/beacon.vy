@@ -16,7 +16,7 @@ interface Registry:
     def keys_digest(mask: uint256) -> (uint256, bytes32): view
     def receivers() -> uint256: nonpayable
     def begin_epoch(dealt: uint256, step: uint256): nonpayable
-    def withheld(peer: uint256): nonpayable
+    def withheld(peer: uint256, units: uint256): nonpayable
     def ban(peer: uint256, reason: bytes32, reporter: uint256): nonpayable
 
 interface Treasury:
@@ -98,6 +98,7 @@ struct Terms:
     byzantine: uint256
     deal_s: uint256
     order: uint256
+    pause_s: uint256
 
 COMMIT: constant(uint256) = 2
 REVEAL: constant(uint256) = 3
@@ -360,7 +361,8 @@ def _end_dealing(epoch: uint256, dealers: uint256, liars: uint256):
     missing: uint256 = staticcall Registry(REGISTRY).seated() & ~dealers
     are_too_few: bool = bits.count(dealers) <= 2 * liars or bits.count(missing) > TERMS.byzantine
     is_missing: bool = chances == 0 and (missing != 0 or self._lacks_newcomer(epoch, dealers))
-    if (are_too_few or is_missing) and chances < MOST_CHANCES:
+    is_paused: bool = chances < TERMS.pause_s // TERMS.deal_s and bits.count(dealers) <= 2 * liars
+    if (are_too_few or is_missing) and (chances < MOST_CHANCES or is_paused):
         self.chances[epoch] = chances + 1
         self.since_s = block.timestamp
         log DealingReopened(epoch=epoch, until=block.timestamp + TERMS.deal_s // 2)
@@ -427,7 +429,7 @@ def reveal(
 def _end_withholding(dealer: uint256, units: uint256):
     """Let a dealer pay whose secret is open at last, and go on if it was the last one."""
     if self.blamed & (1 << dealer) != 0:
-        extcall Registry(REGISTRY).withheld(dealer, skip_contract_check=True)
+        extcall Registry(REGISTRY).withheld(dealer, units, skip_contract_check=True)
     extcall Treasury(TREASURY).refund(units, skip_contract_check=True)
     if self.awaited == 0:
         extcall Ledger(LEDGER).end_recovery(skip_contract_check=True)
@@ -451,7 +453,7 @@ def end_reveal(liars: uint256) -> uint256:
     if withheld == 0:
         return COMMIT
     blamed: uint256 = 0
-    if bits.count(withheld) <= liars:
+    if TERMS.pause_s != 0 or bits.count(withheld) <= liars:
         blamed = withheld
     self.blamed = blamed
     log Withheld(output=self.next - 1, dealers=withheld)
@@ -523,7 +525,7 @@ def end_recovery() -> uint256:
             break
         low: uint256 = rest & unsafe_sub(0, rest)
         rest ^= low
-        extcall Registry(REGISTRY).withheld(bits.position(low), skip_contract_check=True)
+        extcall Registry(REGISTRY).withheld(bits.position(low), 0, skip_contract_check=True)
     return ABORTED
 
 

@@ -14,9 +14,11 @@ interface Registry:
     def banned_peers() -> uint256: view
     def liars() -> uint256: view
     def ban(peer: uint256, reason: bytes32, reporter: uint256): nonpayable
+    def rest(peers: uint256, until: uint256, reason: bytes32): nonpayable
     def unseat(peer: uint256, reason: bytes32): nonpayable
 
 interface Ledger:
+    def ended_s() -> uint256: view
     def phase() -> uint256: view
     def electorate(step: uint256) -> uint256: view
     def made_gradient(step: uint256, peer: uint256) -> bool: view
@@ -53,6 +55,7 @@ event Closed:
 struct Terms:
     n_peers: uint256
     vote_s: uint256
+    pause_s: uint256
 
 struct Case:
     kind: uint256
@@ -79,6 +82,7 @@ WRONG_GRADIENT: constant(bytes32) = 0x77726f6e67206772616469656e7400000000000000
 LOOKED_AWAY: constant(bytes32) = 0x646964206e6f74206c6f6f6b0000000000000000000000000000000000000000
 FALSE_ACCUSATION: constant(bytes32) = 0x66616c73652061636375736174696f6e00000000000000000000000000000000
 DOUBTED: constant(bytes32) = 0x6d616e79206a756467657320666f756e64206974206775696c74790000000000
+UNDECIDED: constant(bytes32) = 0x746f6f20666577206a75646765732063616d65206261636b0000000000000000
 UNSHOWN: constant(bytes32) = 0x69742073686f77656420697473206a7564676573206e6f7468696e6700000000
 
 TERMS: immutable(Terms)
@@ -253,19 +257,38 @@ def _decide(number: uint256, c: Case, is_over: bool):
         self._adjourn(number, c, UNSHOWN)
     elif is_over and can_convict and guilty > staticcall Registry(REGISTRY).liars():
         self._adjourn(number, c, DOUBTED)
-    elif is_over or (c.deadline == 0 and (2 * (not_guilty + neither) > in_all or undecided == 0)):
+    elif (is_over or c.deadline == 0) and (2 * (not_guilty + neither) > in_all or undecided == 0):
+        self._end(number, c, 0)
+    elif is_over and TERMS.pause_s != 0:
+        self._await_votes(number, c, guilty != 0 or c.accuser != 0, not_guilty + neither)
+    elif is_over:
+        self._end(number, c, 0)
+
+
+@internal
+def _await_votes(number: uint256, c: Case, is_accused: bool, cleared_by: uint256):
+    """The policy `pause`: twin of `undecided` in contracts_model/absence/pause.py."""
+    ended: uint256 = staticcall Ledger(LEDGER).ended_s()
+    if ended == 0 or block.timestamp <= ended + TERMS.pause_s:
+        self._hear(number, c)
+    elif is_accused and cleared_by <= staticcall Registry(REGISTRY).liars():
+        self._adjourn(number, c, UNDECIDED)
+    else:
         self._end(number, c, 0)
 
 
 @internal
 def _adjourn(number: uint256, case: Case, reason: bytes32):
-    """Let the case wait with the deposit of its suspect, which loses its seat; nobody else has to wait."""
+    """Let the case wait with the deposit of its suspect, which stops working; nobody else has to wait."""
     self._let_go(number, case)
     c: Case = case
     c.deadline = 0
     self._keep(number, c)
     log Adjourned(case=number)
-    extcall Registry(REGISTRY).unseat(c.suspect, reason, skip_contract_check=True)
+    if TERMS.pause_s != 0:
+        extcall Registry(REGISTRY).rest(1 << c.suspect, 0, reason, skip_contract_check=True)
+    else:
+        extcall Registry(REGISTRY).unseat(c.suspect, reason, skip_contract_check=True)
 
 
 # ---- verdicts

@@ -16,6 +16,9 @@ interface Registry:
     def member(account: address) -> uint256: view
     def is_there(peer: uint256) -> bool: view
     def banned_peers() -> uint256: view
+    def seated() -> uint256: view
+    def liars() -> uint256: view
+    def settle_debts(peer: uint256, earned: uint256) -> uint256: nonpayable
     def count_probe(account: address) -> uint256: nonpayable
     def call_to_work(step: uint256) -> (uint256, uint256, uint256, uint256): nonpayable
     def rest(peers: uint256, until: uint256, reason: bytes32): nonpayable
@@ -84,6 +87,12 @@ event StepOpened:
     at_work: uint256
     draws: DynArray[uint256, 64]
 
+event Paused:
+    phase: uint256
+    round: uint256
+    since: uint256
+    peers: uint256
+
 event Aborted:
     reason: String[64]
 
@@ -109,6 +118,7 @@ struct Terms:
     reveal_s: uint256
     recover_s: uint256
     vote_s: uint256
+    pause_s: uint256
 
 struct Clock:
     phase: uint256
@@ -133,6 +143,7 @@ NOT_GUILTY: constant(uint256) = 2
 NOT_SHOWN: constant(uint256) = 4
 
 COURT_TAKES: constant(uint256) = 4
+QUARTERS: constant(uint256) = 4
 PATIENCE: constant(uint256) = 3
 ADVANCE_GAS: constant(uint256) = 50_000
 LOCK_GAS: constant(uint256) = 70_000
@@ -167,6 +178,8 @@ missed_by: HashMap[uint256, HashMap[uint256, uint256]]
 unchecked: HashMap[uint256, uint256]
 states: HashMap[uint256, HashMap[bytes32, uint256]]
 work: HashMap[uint256, uint256]
+paused_s: HashMap[uint256, uint256]
+agreed: uint256
 
 
 @deploy
@@ -241,6 +254,14 @@ def step() -> uint256:
 
 @external
 @view
+def ended_s() -> uint256:
+    """When the job has ended, or 0."""
+    c: Clock = self._clock()
+    return c.began if c.phase >= DONE else 0
+
+
+@external
+@view
 def electorate(step: uint256) -> uint256:
     """Who decides on matters of a step: who had a seat then. Reverts if it is not recent."""
     c: Clock = self._clock()
@@ -308,6 +329,8 @@ def commit(step: uint256, root: bytes32, state: bytes32):
     log Committed(step=step, peer=peer, root=root, state=state)
     if self.awaited == 0:
         self._end_commit()
+    elif TERMS.pause_s != 0:
+        self._after_act()
 
 
 @external
@@ -328,6 +351,8 @@ def attest(step: uint256, finding: uint256, state: bytes32):
         self._rest(self._rest_together(validator), UNSEEN)
     if self.awaited == 0:
         self._end_commit()
+    elif TERMS.pause_s != 0:
+        self._after_act()
 
 
 @internal
@@ -356,6 +381,8 @@ def _act(account: address, step: uint256, state: bytes32) -> uint256:
     self.states[step][state] = votes
     if votes == c.workers // 2 + 1:
         log StateAgreed(step=step, state=state)
+        if TERMS.pause_s != 0:
+            self.agreed = c.round
     self._keep_time(c, peer, c.workers - bits.count(awaited))
     return peer
 
@@ -487,6 +514,8 @@ def after_opening(missing: uint256, left: uint256):
             self.doubted |= low
     if left == 0:
         self._end_reveal()
+    elif TERMS.pause_s != 0:
+        self._after_act()
 
 
 @internal
@@ -547,17 +576,8 @@ def _count_gradients(c: Clock):
     """Say which gradients count: those that more than half of the dealers have got, and an honest one."""
     counted: uint256 = self.contributors
     openers: uint256 = c.workers - c.silent
-    needed: uint256 = max(c.workers, 2 * c.liars)
-    unseen: uint256 = 0
-    rest: uint256 = self.doubted
-    for _: uint256 in range(256):
-        if rest == 0:
-            break
-        low: uint256 = rest & unsafe_sub(0, rest)
-        rest ^= low
-        if 2 * (openers - self.missed_by[c.round][bits.position(low)]) <= needed:
-            unseen |= low
-    if 2 * openers <= needed:
+    unseen: uint256 = self._unavailable(c, openers)
+    if 2 * openers <= max(c.workers, 2 * c.liars):
         counted = 0
         unseen = 0
     if bits.count(counted & ~unseen) <= 2 * c.liars:
@@ -565,6 +585,22 @@ def _count_gradients(c: Clock):
     log Counted(step=c.round - 1, counted=counted & ~unseen)
     if unseen != 0:
         self._rest(unseen, NOT_ARRIVED)
+
+
+@internal
+@view
+def _unavailable(c: Clock, reports: uint256) -> uint256:
+    """Whose gradients too many peers lack, if a majority of `reports` dealers reveal."""
+    unseen: uint256 = 0
+    rest: uint256 = self.doubted
+    for _: uint256 in range(256):
+        if rest == 0:
+            break
+        low: uint256 = rest & unsafe_sub(0, rest)
+        rest ^= low
+        if 2 * (reports - self.missed_by[c.round][bits.position(low)]) <= max(c.workers, 2 * c.liars):
+            unseen |= low
+    return unseen
 
 
 @internal
@@ -634,11 +670,13 @@ def _draw(c: Clock, randomness: bytes32, at_work: uint256) -> DynArray[uint256, 
 
 @external
 def advance():
-    """End the present phase, if its deadline has passed; any member may call."""
+    """End or pause the present phase, if its deadline has passed; any member may call."""
     caller: uint256 = staticcall Registry(REGISTRY).member(msg.sender)
     c: Clock = self._clock()
     assert c.phase < DONE and block.timestamp > c.deadline, "nothing is overdue"
     extcall Treasury(TREASURY).refund(ADVANCE_GAS, skip_contract_check=True)
+    if TERMS.pause_s != 0 and self._prolongs(c):
+        return
     if c.phase == REGISTER:
         self._end_registration()
     elif c.phase == DEAL:
@@ -690,6 +728,117 @@ def after_ban(peer: uint256):
             c.deadline = block.timestamp
             self._set_clock(c)
             log Phase(phase=c.phase, round=c.round, deadline=c.deadline)
+    if TERMS.pause_s != 0 and c.phase == COMMIT:
+        self._after_act()
+
+
+# ---- the policy `pause`: twin of contracts_model/absence/pause.py
+
+
+@internal
+@pure
+def _stage(c: Clock) -> uint256:
+    return 2 * c.round + convert(c.phase >= REVEAL, uint256)
+
+
+@internal
+def _move_deadline(deadline: uint256):
+    c: Clock = self._clock()
+    c.deadline = deadline
+    self._set_clock(c)
+    log Phase(phase=c.phase, round=c.round, deadline=deadline)
+
+
+@internal
+def _prolongs(c: Clock) -> bool:
+    """Begin or continue a pause if the phase lacks its quorum; end the job if the pause is over."""
+    paused: uint256 = self.paused_s[self._stage(c)]
+    since: uint256 = paused if paused != 0 else c.deadline
+    waited: uint256 = block.timestamp - since
+    if self._has_quorum(c, waited):
+        return False
+    if paused == 0:
+        self.paused_s[self._stage(c)] = since
+        recalled: uint256 = 0
+        if c.phase == COMMIT:
+            recalled = self._recall()
+        log Paused(phase=c.phase, round=c.round, since=since, peers=recalled)
+    if waited > TERMS.pause_s:
+        if c.phase == COMMIT and self.agreed == c.round:
+            self._note_unchecked(c.round, self.awaited)
+        self._abort("too few peers came back in time")
+    else:
+        quarters: uint256 = (QUARTERS * waited + TERMS.pause_s - 1) // TERMS.pause_s
+        self._move_deadline(since + quarters * TERMS.pause_s // QUARTERS)
+    return True
+
+
+@internal
+def _recall() -> uint256:
+    """Let the suspended peers contribute to the present step, and return them."""
+    recalled: uint256 = staticcall Registry(REGISTRY).seated() & ~self.at_work
+    self.at_work |= recalled
+    self.awaited |= recalled
+    c: Clock = self._clock()
+    c.workers += bits.count(recalled)
+    self._set_clock(c)
+    return recalled
+
+
+@internal
+def _after_act():
+    """Give the other peers a last `reveal_s` once a paused phase has its quorum."""
+    c: Clock = self._clock()
+    usual: uint256 = TERMS.commit_s if c.phase == COMMIT else TERMS.reveal_s
+    if c.began + usual < block.timestamp and block.timestamp + TERMS.reveal_s < c.deadline:
+        since: uint256 = self.paused_s[self._stage(c)]
+        if since != 0 and self._has_quorum(c, block.timestamp - since):
+            self._move_deadline(block.timestamp + TERMS.reveal_s)
+
+
+@internal
+@view
+def _has_quorum(c: Clock, waited: uint256) -> bool:
+    """Whether a phase may end so far into its pause."""
+    settles: bool = QUARTERS * waited > TERMS.pause_s
+    if c.phase == REGISTER:
+        needed: uint256 = self._fewest(staticcall Registry(REGISTRY).liars()) if settles else TERMS.n_founders
+        return bits.count(staticcall Registry(REGISTRY).seated()) >= needed
+    if c.phase == COMMIT:
+        return self._has_commitments(c, settles)
+    if c.phase == REVEAL:
+        return 2 * waited > TERMS.pause_s or self._has_reports(c)
+    return c.phase == DEAL
+
+
+@internal
+@view
+def _fewest(liars: uint256) -> uint256:
+    return 2 * liars + 1 + convert(TERMS.validators != 0, uint256)
+
+
+@internal
+@view
+def _has_commitments(c: Clock, settles: bool) -> bool:
+    if self.awaited == 0:
+        return True
+    acted: uint256 = self.at_work & ~self.awaited & ~(staticcall Registry(REGISTRY).banned_peers())
+    liars: uint256 = staticcall Registry(REGISTRY).liars()
+    if bits.count(acted) < self._fewest(liars) or self.agreed != c.round:
+        return False
+    return settles or c.round > TERMS.steps or bits.count(acted & ~self.validators) > 2 * liars
+
+
+@internal
+@view
+def _has_reports(c: Clock) -> bool:
+    openers: uint256 = c.workers - staticcall Beacon(BEACON).closed()
+    contributors: uint256 = self.contributors
+    if 2 * openers <= max(c.workers, 2 * c.liars):
+        return False
+    if bits.count(contributors & ~self._unavailable(c, openers)) > 2 * c.liars:
+        return True
+    return bits.count(contributors & ~self._unavailable(c, c.workers)) <= 2 * c.liars
 
 
 # ---- the end
@@ -717,7 +866,10 @@ def withdraw():
         assert not staticcall Beacon(BEACON).is_dealing(peer), "its last dealing can still be disputed"
     assert staticcall Court(COURT).is_free(peer), "a case of the sender is open"
     self.work[peer] = work & M40
-    amount: uint256 = extcall Treasury(TREASURY).pay_out(peer, caller, (work >> 40) * TERMS.reward)
+    reward: uint256 = (work >> 40) * TERMS.reward
+    if TERMS.pause_s != 0:
+        reward = extcall Registry(REGISTRY).settle_debts(peer, reward)
+    amount: uint256 = extcall Treasury(TREASURY).pay_out(peer, caller, reward)
     assert amount != 0, "nothing to take"
     log Withdrawn(peer=peer, amount=amount)
 

@@ -11,6 +11,7 @@ initializes: beacon
 exports: (
     beacon.open_epoch,
     beacon.deal,
+    beacon.is_dealing,
     beacon.confirm,
     beacon.dispute,
     beacon.begin_epoch,

@@ -58,6 +58,10 @@ event Fined:
     peer: uint256
     amount: uint256
 
+event Charged:
+    peer: uint256
+    amount: uint256
+
 event Banned:
     peer: uint256
     reason: bytes32
@@ -72,6 +76,9 @@ struct Terms:
     window: uint256
     probation_steps: uint256
     is_checked: uint256
+    steps: uint256
+    reward: uint256
+    pauses: bool
 
 REGISTER: constant(uint256) = 0
 SECRET_SHARE: constant(uint256) = 8
@@ -97,6 +104,8 @@ admitted: uint256
 banned: public(uint256)
 known: uint256
 newcomers: uint256
+returns_from: HashMap[uint256, uint256]
+debts: HashMap[uint256, uint256]
 
 
 @deploy
@@ -283,7 +292,7 @@ def _liars() -> uint256:
 @external
 def rest(peers: uint256, until: uint256, reason: bytes32):
     """Send peers to rest; they work again in a later step."""
-    assert msg.sender == LEDGER
+    assert msg.sender == LEDGER or msg.sender == COURT
     self._rest(peers, until, reason)
 
 
@@ -292,8 +301,9 @@ def _rest(peers: uint256, until: uint256, reason: bytes32):
     tired: uint256 = peers & ~self.banned & ~self.resting
     if tired != 0:
         self.resting |= tired
-        self.rested[until] |= tired
-        log Rests(peers=tired, until=until, reason=reason)
+        end: uint256 = TERMS.steps + 1 if TERMS.pauses else until
+        self.rested[end] |= tired
+        log Rests(peers=tired, until=end, reason=reason)
 
 
 @external
@@ -306,7 +316,7 @@ def miss_deadline(peers: uint256, step: uint256, reason: bytes32):
 @internal
 def _miss_deadline(peers: uint256, step: uint256, reason: bytes32):
     missed: uint256 = peers & self.seated & ~self.resting
-    if step != 0 and bits.count(missed) <= self._liars():
+    if not TERMS.pauses and step != 0 and bits.count(missed) <= self._liars():
         rest: uint256 = missed & self.rested[unsafe_sub(step, 1)]
         for _: uint256 in range(256):
             if rest == 0:
@@ -319,11 +329,14 @@ def _miss_deadline(peers: uint256, step: uint256, reason: bytes32):
 
 @external
 def keep_seat():
-    """Say that one is back from a rest, but not ready: to miss this deadline then costs only another rest."""
+    """Prove liveness: under `pause` to end a suspension, under `penalise` not to be ejected after one."""
     peer: uint256 = self._member(msg.sender)
     step: uint256 = staticcall Ledger(LEDGER).step()
-    assert self.rested[step] & (1 << peer) != 0 and self.seated & (1 << peer) != 0, "not just back from a rest"
-    self.rested[step] ^= 1 << peer
+    if TERMS.pauses:
+        self._end_suspension(peer, step)
+    else:
+        assert self.rested[step] & (1 << peer) != 0 and self.seated & (1 << peer) != 0, "not just back from a rest"
+        self.rested[step] ^= 1 << peer
     log SeatKept(peer=peer)
 
 
@@ -356,9 +369,12 @@ def unseat(peer: uint256, reason: bytes32):
 
 
 @external
-def withheld(peer: uint256):
-    """Take the seat and an eighth of the deposit of a peer whose secret had to be recovered."""
+def withheld(peer: uint256, units: uint256):
+    """Let a peer pay that did not reveal in time; recovering its secret has cost `units` of gas."""
     assert msg.sender == BEACON
+    if TERMS.pauses:
+        self._charge(peer, units)
+        return
     self._unseat(peer, WITHHELD)
     amount: uint256 = extcall Treasury(TREASURY).slash(peer, SECRET_SHARE, empty(address))
     log Fined(peer=peer, amount=amount)
@@ -379,6 +395,34 @@ def ban(peer: uint256, reason: bytes32, reporter: uint256):
     amount: uint256 = extcall Treasury(TREASURY).slash(peer, 1, account)
     log Banned(peer=peer, reason=reason, slashed=amount, reporter=convert(reporter, int256) - 1)
     extcall Ledger(LEDGER).after_ban(peer, skip_contract_check=True)
+
+
+# ---- the policy `pause`: twin of contracts_model/absence/pause.py
+
+
+@internal
+def _end_suspension(peer: uint256, step: uint256):
+    is_due: bool = self.resting & (1 << peer) != 0 and step >= self.returns_from[peer]
+    assert is_due and staticcall Court(COURT).is_free(peer), "not resting, or it cannot return yet"
+    self.returns_from[peer] = step + TERMS.window
+    self.resting ^= 1 << peer
+
+
+@internal
+def _charge(peer: uint256, units: uint256):
+    amount: uint256 = TERMS.reward + units * block.basefee
+    self.debts[peer] += amount
+    log Charged(peer=peer, amount=amount)
+    self._rest(1 << peer, 0, WITHHELD)
+
+
+@external
+def settle_debts(peer: uint256, earned: uint256) -> uint256:
+    """Pay a peer's debts from its rewards, as far as these go; return the rest of them."""
+    assert msg.sender == LEDGER
+    paid: uint256 = min(earned, self.debts[peer])
+    self.debts[peer] -= paid
+    return earned - paid
 
 
 # ---- who is who

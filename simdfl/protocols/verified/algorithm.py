@@ -26,6 +26,7 @@ This file says what happens in a step. These modules say how:
 * :mod:`~simdfl.protocols.verified.disputes.evidence`: what a challenged peer must disclose to them.
 * :mod:`~simdfl.protocols.verified.disputes.court`: challenges and votes in disputes.
 * :mod:`~simdfl.protocols.verified.membership`: joining, state sync, leaving and rejoining.
+* :mod:`~simdfl.protocols.verified.attendance`: returning to work in a job that can pause.
 * :mod:`~simdfl.protocols.verified.anchoring`: checkpoints of the peers' sidechain on a base chain.
 
 A first reading needs none of them. ``arithmetic`` and ``stretches`` handle non-reproducible floating point,
@@ -55,6 +56,7 @@ from simdfl.peers.behaviour import Behaviour
 from simdfl.peers.peer import Seat
 from simdfl.protocols.events import PeerLeft, StepFinished
 from simdfl.protocols.verified.anchoring import Anchoring
+from simdfl.protocols.verified.attendance import Attendance
 from simdfl.protocols.verified.beacon.recovery import Recovery
 from simdfl.protocols.verified.beacon.state import Beacon, DealtEpoch
 from simdfl.protocols.verified.choice import Choice
@@ -102,6 +104,7 @@ class VerifiedPeer(Member):
         evidence = ObservedEvidence(self, self.beacon, requests)
         self.checks = ObservedChecks(self, evidence, self.membership)
         self.court = DeviantCourt(self, self.checks, evidence)
+        self.attendance = Attendance(self)
         self.payout = Payout(self)
         self.anchoring = None if base is None else Anchoring(self, base)
 
@@ -137,7 +140,7 @@ class VerifiedPeer(Member):
             while record.step < self.job.terms.steps:
                 yield from self.make_step(record)
                 record = yield from self.during("BEGIN", self.begin(record.step + 1))
-            yield from self.close(record)
+            yield from self.attendance.attend(record, self.close(record))
         except (Removed, ProtocolAborted) as end:
             self.job.trace(self.env.now, PeerLeft(max(self.newest_step, 0), self.index, str(end)))
             if isinstance(end, Removed) and (yield from self.membership.come_back()):
@@ -146,9 +149,10 @@ class VerifiedPeer(Member):
     def make_step(self, record: StepRecord) -> Life:
         """Run one step that has opened."""
         if record.suspect is not None:
-            yield from self.during("VALIDATE", self.validate(record))
+            work = self.during("VALIDATE", self.validate(record))
         else:
-            yield from self.during("COMPUTE and COMMIT", self.compute_and_commit(record))
+            work = self.during("COMPUTE and COMMIT", self.compute_and_commit(record))
+        yield from self.attendance.attend(record, work)
         self.ahead_s = 0.0  # none of the following work was precomputed
         yield from self.during("LOCK", self.until("Locked", record.step + 1))  # the lock before output step + 1
         missing = yield from self.during("EXCHANGE", self.exchange_gradients(record))
@@ -218,6 +222,7 @@ class VerifiedPeer(Member):
 
     def exchange_gradients(self, record: StepRecord) -> Life:
         """EXCHANGE: send the own gradient to all and collect theirs; return the missing contributors."""
+        record.at_work = self.history.at_work[record.step]  # a pause may have recalled more
         record.contributors = list(self.history.posted[record.step])
         own = self.own_gradients.get(record.step)
         if own is not None:

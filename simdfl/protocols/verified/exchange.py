@@ -14,18 +14,22 @@ from math import inf
 
 from simpy.events import Event
 
+from contracts_model import Phase
+from contracts_model.absence.pause import QUARTERS
 from simdfl.kernel.actor import Life
 from simdfl.kernel.inbox import IsPast
 from simdfl.network import Message, Traffic
 from simdfl.network.flow.shares import ANSWERING_SLOWDOWN
 from simdfl.parameters import BACKLOG_SHARE, FIRST_REQUEST_PAUSES, STRAGGLER_FACTOR
-from simdfl.peers.fetch import fetch
+from simdfl.peers.fetch import backoff, fetch
 from simdfl.protocols.parts import own_first
 from simdfl.protocols.verified.job import Gradient, StepRecord
 from simdfl.protocols.verified.peer import Member
 from simdfl.protocols.verified.requests import Requests
 
 TOPIC = "GRADIENT"
+LOOKS = 16
+"""How often in ``reveal_s`` a peer that holds its reveal back checks whether the phase has its quorum."""
 
 
 @dataclass
@@ -37,6 +41,8 @@ class Search:
     orders: dict[tuple[int, bool], Iterator[int]] = field(default_factory=dict)
     """The peers to ask next, by contributor and by whether the step is over."""
     until_s: float = inf
+    was_offline: bool = False
+    """Whether the last attempt's requests are still waiting for the own link."""
 
 
 class Exchange:
@@ -59,6 +65,21 @@ class Exchange:
         peer.inbox.admit(TOPIC, self._fits, self._is_expected)
         peer.inbox.on_forget.append(self._forget)
         requests.pass_on("WANT", TOPIC)
+        self._reconnected_s = -inf
+        peer.transport.on_reconnect(self._reconnect)
+
+    def _reconnect(self) -> None:
+        self._reconnected_s = self._peer.env.now
+        if record := self._peer.records.get(self._peer.newest_step):
+            self._ask_contributors(record)
+
+    def _ask_contributors(self, record: StepRecord) -> None:
+        """Request the gradients that an outage has lost from their contributors, who may be the only holders."""
+        peer, step = self._peer, record.step
+        under_way = peer.transport.downloads(TOPIC, step)
+        for maker in peer.missing_gradients(step, record.contributors):
+            if maker not in under_way:
+                self._requests.ask(maker, "WANT", TOPIC, step, maker)
 
     def _forget(self, is_past: IsPast) -> None:
         self._has_room = {step: room for step, room in self._has_room.items() if not is_past(TOPIC, step)}
@@ -153,15 +174,41 @@ class Exchange:
         """
         peer, makers, liars = self._peer, record.contributors, self._peer.liars
         began_s, latest_s = peer.env.now, peer.latest_s() - peer.durations.hashing_s(len(makers))
+        if began_s < self._reconnected_s + peer.chain.pause_s:  # it has missed the lock
+            self._ask_contributors(record)
         yield self._wait(record.step, min(2 * liars + 1, len(makers) - liars), latest_s)
         asks_s = began_s + max(
             STRAGGLER_FACTOR * (peer.env.now - began_s), FIRST_REQUEST_PAUSES * peer.chain.pause_s
         )
         yield self._wait(record.step, makers, min(asks_s, latest_s))
         yield from self.fetch(record, makers, latest_s)
+        if peer.job.terms.pause_s:
+            yield from self._await_enough(record)
         missing = peer.missing_gradients(record.step, makers)
         yield peer.spend("hash", peer.durations.hashing_s(len(makers) - len(missing)))
         return missing
+
+    def _await_enough(self, record: StepRecord) -> Life:
+        """Hold the own reveal back while that saves the update, for a quarter of a pause at most.
+
+        If the phase has its quorum without this peer, its deadline holds.
+        """
+        peer, step, makers, terms = self._peer, record.step, record.contributors, self._peer.job.terms
+        search, asks_s, pauses = Search(), 0.0, backoff(peer.chain.pause_s, terms.reveal_s)
+        until_s = peer.env.now + terms.pause_s / QUARTERS
+        while peer.phase[:2] == (Phase.REVEAL, step + 1) and (missing := peer.missing_gradients(step, makers)):
+            now_s, look_s = peer.env.now, max(peer.chain.pause_s, terms.reveal_s / LOOKS)
+            if peer.transport.is_offline:
+                until_s += look_s
+            else:
+                is_short = len(makers) - len(missing) <= 2 * peer.liars < len(makers)
+                is_due = now_s >= until_s or (now_s >= peer.latest_s() and peer.chain.storage.has_quorum())
+                if is_due or not (is_short or self._overdue(step, missing, inf) != missing):
+                    return
+                if now_s >= asks_s:
+                    self._ask_contributors(record)
+                    asks_s = max(self._ask(record, search, missing), now_s + next(pauses))
+            yield self._wait(step, makers, now_s + look_s)
 
     def _wait(self, step: int, need: int | Sequence[int], until_s: float) -> Event:
         """Wait for gradients; stop if the step ends without this peer, which may have rejected them."""
@@ -192,6 +239,9 @@ class Exchange:
         downlink has room for all responses, up to b + 1 peers, of which one is honest.
         """
         peer, is_over = self._peer, self._peer.newest_step > record.step
+        was_offline, search.was_offline = search.was_offline, peer.transport.is_offline
+        if was_offline and search.was_offline:  # more requests would all leave together, and bring as many copies
+            return peer.env.now + peer.chain.pause_s
         if peer.has_gradients_at_s > peer.env.now and not self._is_awaited(record.step):
             return peer.has_gradients_at_s  # they may be in transit
         for maker in self._overdue(record.step, missing, search.until_s):

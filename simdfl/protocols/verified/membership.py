@@ -146,6 +146,8 @@ class Membership:
         Nobody waits for a suspended peer and the adversary can stall its sync, so no deadline is sure to suffice.
         """
         peer = self._peer
+        if peer.job.terms.pause_s:  # nobody is ejected
+            return
 
         def call_if_behind(step: int) -> None:
             is_validator = any(draw.validator == peer.index for draw in peer.history.draws[step])
@@ -168,7 +170,7 @@ class Membership:
         """
         peer = self._peer
         agreed = peer.inbox.collect("chain:StateAgreed", step, 1)
-        ends = [agreed, peer.over, peer.inbox.collect("chain:StepOpened", step + 1, 1)]
+        ends = [agreed, peer.over, peer.inbox.collect("chain:StepOpened", step + 1, 1), peer.recalled(step)]
         is_awaited = peer.index in peer.history.candidates and self._awaits_newcomers(step)
         if is_awaited or peer.index in peer.history.at_work[step]:
             ends.append(peer.env.sleep(peer.gradient_s(peer.job.training.engine) + peer.chain.answer_s))

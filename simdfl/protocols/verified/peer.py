@@ -114,7 +114,7 @@ class Member(Peer):
             self.rounds.pop(step, None)
         before = {history.posted_before(self.index, step) for step in (oldest, *disputed)}
         self.left_out = {step: rest for step, rest in self.left_out.items() if step >= oldest or step in before}
-        of_chain = ("Locked", "StepOpened", "Phase", "StateAgreed", "Withheld")
+        of_chain = ("Locked", "StepOpened", "Phase", "StateAgreed", "Withheld", "Paused")
         by_step = ("GRADIENT", "SHOWN", "STATE", *(f"chain:{event}" for event in of_chain))
         self.inbox.forget(by_step, oldest, disputed)
 
@@ -342,6 +342,10 @@ class Member(Peer):
         if not (yield from self.happens(event, slot)):
             raise ProtocolAborted(self.history.abort_reason or "the job is over", max(self.newest_step, 0))
 
+    def recalled(self, step: int) -> Event:
+        """Return the event that a step's COMMIT pauses, so that suspended peers must contribute."""
+        return self.inbox.collect("chain:Paused", step + 1, {int(Phase.COMMIT)})
+
     def latest_s(self) -> float:
         """Return until when this peer can wait for others and still get its transaction in this phase.
 
@@ -350,6 +354,8 @@ class Member(Peer):
         """
         (phase, _, deadline_s), terms = self.phase, self.job.terms
         lasts_s = {Phase.COMMIT: terms.commit_s, Phase.REVEAL: terms.reveal_s}.get(Phase(phase), terms.recover_s)
+        if terms.pause_s:  # a pause is no reason to wait longer than usual
+            deadline_s = min(deadline_s, self.env.now + lasts_s)
         return self.chain.when_s(deadline_s) - (1.0 - WAITING_SHARE) * lasts_s - self.chain.inclusion_s
 
     def leave_room_in_blocks(self, step: int) -> Life:

@@ -11,7 +11,7 @@ from typing import Any
 
 from contracts_model.terms import Finding, Phase, Terms
 from simdfl.results.replay.calls import Block, Call
-from simdfl.results.replay.story import SETUP, Case, Removal, Step, Window
+from simdfl.results.replay.story import SETUP, Case, Pause, Removal, Step, Window
 
 ANY = "any"
 PHASE_OF_CALL = {
@@ -75,10 +75,13 @@ class Chronicle:
         window.last = block.number
         window.calls += 1
         window.gas += call.gas
+        during = self._phase
         for event in call.events:
             handler = getattr(self, f"_on_{event.name.lower()}", None)
             if handler is not None:
                 handler(event.fields)
+        if during in step.pauses:
+            step.pauses[during].until_s = block.time_s
 
     def _phase_of(self, call: Call) -> str:
         phase = PHASE_OF_CALL.get(call.function, ANY)
@@ -115,6 +118,10 @@ class Chronicle:
         for pair in pairs:
             (step.void if pair[0] in self._removed else step.pairs).append(pair)
         self.steps.append(step)
+
+    def _on_paused(self, f: dict[str, Any]) -> None:
+        self._step.pauses[self._phase] = Pause(f["since"], f["since"], f["peers"])
+        self._step.roster = sorted([*self._step.roster, *f["peers"]])
 
     def _on_committed(self, f: dict[str, Any]) -> None:
         self._step.roots[f["peer"]] = f["root"]
@@ -155,6 +162,8 @@ class Chronicle:
 
     def _on_fined(self, f: dict[str, Any]) -> None:
         self._step.fined_wei += f["amount"]
+
+    _on_charged = _on_fined
 
     def _on_output(self, f: dict[str, Any]) -> None:
         self._step.output = f["value"]

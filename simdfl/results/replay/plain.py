@@ -7,7 +7,7 @@ validator a checker, and the beacon's output is a draw.
 from __future__ import annotations
 
 from contracts_model.terms import Terms, Withheld
-from simdfl.results.replay.sentences import comings_and_goings, opinions, void_checks
+from simdfl.results.replay.sentences import comings_and_goings, opinions, pause_sentence, void_checks
 from simdfl.results.replay.story import Step
 from simdfl.results.replay.verdicts import court_sentence
 from simdfl.results.replay.words import FEW, is_or_are, listed, opened, peers_named
@@ -16,7 +16,7 @@ from simdfl.units import format_wei
 
 def plain_sentence(phase: str, step: Step, terms: Terms) -> str:
     """Return what happens in a phase of `step`."""
-    return TELLERS[phase](step, terms)
+    return TELLERS[phase](step, terms) + pause_sentence(phase, step)
 
 
 def plainly_written(phase: str, step: Step) -> str:
@@ -125,6 +125,8 @@ def _recover(step: Step, terms: Terms) -> str:
             f"{silent} kept silent, and the draw is made without that secret. So a silent peer can choose "
             "between two results."
         )
+    if not step.recovered and step.output:
+        return f"{silent} answered late, and the result stays the same."
     if not step.recovered:
         return f"{silent} kept silent, and too few others could help to open the secret."
     price = f" Silence costs {format_wei(step.fined_wei)}." if step.fined_wei else ""

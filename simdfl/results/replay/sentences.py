@@ -16,7 +16,15 @@ from simdfl.units import format_wei
 
 def sentence(phase: str, step: Step, terms: Terms) -> str:
     """Return what happens in a phase of `step`."""
-    return TELLERS[phase](step, terms)
+    return TELLERS[phase](step, terms) + pause_sentence(phase, step)
+
+
+def pause_sentence(phase: str, step: Step) -> str:
+    """Return for how long a phase has paused, with a space in front; empty if it has not."""
+    if (pause := step.pauses.get(phase)) is None:
+        return ""
+    recalled = f", and calls {peers_named(pause.recalled)} back to work" if pause.recalled else ""
+    return f" Too few peers are in time, so the job pauses for {pause.until_s - pause.since_s:,} s{recalled}."
 
 
 def event_label(phase: str, step: Step) -> str:
@@ -29,7 +37,7 @@ def event_label(phase: str, step: Step) -> str:
         "recover": f"{peers_named(step.withheld)} silent" if step.withheld else "",
         "end": "the end",
     }
-    return opened(labels.get(phase, ""))
+    return opened("the job pauses" if phase in step.pauses else labels.get(phase, ""))
 
 
 def written(phase: str, step: Step) -> str:
@@ -164,6 +172,8 @@ def _recover(step: Step, terms: Terms) -> str:
     silent, name = opened(peers_named(step.withheld)), f"r{raised(step.number)}"
     if terms.withheld == Withheld.SKIP:
         return f"{silent} kept silent, and {name} = {short(step.output)} is made without: silence was a choice."
+    if not step.recovered and step.output:
+        return f"{silent} revealed late, and {name} = {short(step.output)} is what it would have been."
     if not step.recovered:
         return f"{silent} kept silent, and too few shares arrived to recover the secret."
     price = f" Silence costs {format_wei(step.fined_wei)}." if step.fined_wei else ""

@@ -64,6 +64,15 @@ class Removal:
 
 
 @dataclass
+class Pause:
+    """A phase that has waited for its quorum: from its missed deadline to its last call."""
+
+    since_s: int
+    until_s: int
+    recalled: list[int]
+
+
+@dataclass
 class Step:
     """One step as the chain has it; hashes are hexadecimal."""
 
@@ -123,3 +132,5 @@ class Step:
     """How many steps a peer makes on its own before it sends their sum; one is the gradient itself."""
     sent: dict[int, tuple[float | None, float | None]] = field(default_factory=dict)
     """By peer, how its gradient compares with the others': relative length and cosine."""
+    pauses: dict[str, Pause] = field(default_factory=dict)
+    """By phase."""

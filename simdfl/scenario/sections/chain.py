@@ -100,6 +100,17 @@ class Contracts(Section):
     contribution: Contribution | None = Field(
         default=None, description="Rewards for contributions; null: steps alone are rewarded."
     )
+    absence: Literal["penalise", "pause"] = Field(
+        default="penalise",
+        description=(
+            "What outages and churn cost. penalise: phases end on time, and absent peers are fined or ejected. "
+            "pause: the job waits for a quorum, and absent peers lose only rewards."
+        ),
+    )
+    pause_s: Count = Field(
+        default=14_400,
+        description="Longest wait for a quorum after a missed deadline, seconds; then the job ends.",
+    )
     register_s: Count | None = Field(default=None, description=f"Time for registering, {CHOSEN}.")
     deal_s: Count | None = Field(
         default=None, description=f"Time for dealing secrets, half of it to post and half to check, {CHOSEN}."

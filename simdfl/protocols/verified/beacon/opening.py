@@ -32,7 +32,12 @@ class Opening:
 
     def open_first(self) -> Life:
         """Reveal the own secret for output 0, which seeds the batches of step 0."""
-        if (yield from self._peer.happens("Locked", 0)) and self._peer.newest_step < 0:
+        peer = self._peer
+        if (
+            (yield from peer.happens("Locked", 0))
+            and peer.newest_step < 0
+            and peer.index in peer.history.dealers[0]
+        ):
             self._open(0, [])
 
     def reveal(self, record: StepRecord, missing: list[int]) -> None:

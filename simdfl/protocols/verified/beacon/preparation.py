@@ -49,7 +49,7 @@ class Preparation:
         """(epoch, receiver, dealer) of each confirmation that has triggered a request for dealings."""
         peer.inbox.listen("chain:Confirmed", self._get_confirmed)
         peer.inbox.listen("chain:Dealt", lambda epoch, dealer, event: self._send(epoch, dealer))
-        peer.inbox.listen("chain:DealingReopened", lambda epoch, source, event: self._check_again(epoch))
+        peer.inbox.listen("chain:DealingReopened", self._check_again)
 
     def run(self) -> Life:
         """Deal for every epoch in which this peer is a receiver, and verify the dealings of others."""
@@ -66,9 +66,10 @@ class Preparation:
                 yield from self._deal(epoch, receivers)
             epoch += 1
 
-    def _check_again(self, epoch: int) -> None:
+    def _check_again(self, epoch: int, source: int, event: Event) -> None:
         """Verify again when the dealing phase is reopened: more dealings may have arrived."""
-        if epoch in self._beacon.dealt and self._peers_check:
+        is_newest = event.fields["until"] == self._peer.history.dealing_ends[epoch]
+        if is_newest and epoch in self._beacon.dealt and self._peers_check:
             self._peer.also(self._confirm_late_dealings(epoch))
             self._peer.also(self._check(epoch, self._peer.history.receivers[epoch]))
 

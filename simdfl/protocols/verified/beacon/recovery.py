@@ -11,6 +11,7 @@ shares of other dealers, and decrypting it would leak their secrets.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from functools import partial
 
 from contracts_model.formats import read_mask
@@ -76,7 +77,7 @@ class Recovery:
         receivers = peer.history.receivers[epoch]
         if peer.index not in receivers or peer.index == dealer or not is_kept():
             return
-        yield from beacon.get(epoch, dealer, peer.chain.when_s(peer.phase.deadline_s))
+        yield from beacon.get(epoch, dealer, peer.chain.when_s(peer.phase.deadline_s) + job.terms.pause_s)
         setting, dealt = beacon.setting(output, dealer), beacon.dealt_by(dealer, epoch)
         if setting is None or dealt is None:
             return
@@ -89,6 +90,8 @@ class Recovery:
         if share is not None and HEADER_BYTES + len(share) <= SHORT_BYTES:  # all would reject a larger one
             message = Message("SHARE", slot, peer.index, share, len(share), Traffic.BEACON)
             peer.transport.send_each(message, receivers)  # directly: Byzantine peers would not relay it
+            if job.terms.pause_s:
+                peer.also(self._repeat(message, receivers, is_kept))
         got = yield peer.inbox.collect("SHARE", slot, threshold)
         yield peer.spend("beacon", job.scheme.recover_exponentiations(threshold) * peer.device.group_exp_s)
         if is_kept():
@@ -97,3 +100,13 @@ class Recovery:
             call = (output, dealer, *dealt.proof(position), places, [shares[place] for place in places])
             own_gas = self._prices.recovery_gas_limit(len(keys), threshold, len(transcript))
             yield from peer.call_for_all(number, is_kept, peer.chain.gas_limit(more=own_gas), "recover", *call)
+
+    def _repeat(self, share: Message, receivers: list[int], is_kept: Callable[[], bool]) -> Life:
+        """Send a share again while its secret is missing: receivers that were offline have lost it."""
+        peer = self._peer
+        while True:
+            yield peer.env.sleep(peer.job.terms.recover_s / 2.0)
+            if peer.over.triggered or not is_kept():
+                return
+            if not peer.transport.is_offline:
+                peer.transport.send_each(share, receivers)

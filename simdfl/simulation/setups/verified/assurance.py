@@ -45,6 +45,7 @@ def assurance_rows(world: World) -> list[Row]:
     gain = breakeven_gain(job.terms.deposit_wei, probability, scenario.contracts.reporter_percent)
     row: Row = {
         "assumed_byzantine": b,
+        "most_absent": job.terms.most_absent,
         "detection_probability": float(probability),
         "deposit_wei": str(job.terms.deposit_wei),
         "breakeven_gain_wei": None if gain is None else str(gain),

@@ -38,7 +38,7 @@ from simdfl.protocols.verified.beacon.preparation import proof_turn_s
 from simdfl.protocols.verified.disputes.court import between_votes_s
 from simdfl.protocols.verified.durations import Durations
 from simdfl.scenario import Scenario
-from simdfl.scenario.terms import WINDOW_STEPS, assumed_liars
+from simdfl.scenario.terms import WINDOW_STEPS, assumed_liars, pause_s
 from simdfl.simulation.deadlines import (
     Need,
     busy,
@@ -72,6 +72,8 @@ def needs_of(world: World) -> dict[str, Need]:
         "vote_s": hearing(world, main),
     }
     queued = queued_s(world, main)
+    if pause_s(world.scenario):
+        needs["commit_s"], queued["commit_s"] = committing_or_pausing(world, main), judging_s(world)
     # Transcripts travel beside the steps, so in either half of a phase a large transaction can queue behind them.
     # For less than a second, there is spare time.
     more_s, why = 2 * math.floor(spreading_s(world)), "while PVSS transcripts travel"
@@ -166,14 +168,9 @@ def committing(world: World, chain: ChainProfile) -> Need:
     fetching_s = max(CROWDING * ANSWERING_SLOWDOWN * sending_s(world, copies=liars), others_s)
     own_s = durations(world).clipping_s(world.scenario.peers.count) + computing_s(world) + binding_s(world)
     work_s = (fetching_s + busy(world) * showing_s(world, 1) + own_s) / WAITING_SHARE
-    asking_s, full = min(liars + 2, MOST_ASKED) * chain.pause_s / WAITING_SHARE, full_of_votes(world, chain)
-    # Delaying commitments and buying the half's remaining blocks makes peers late. That must be expensive, also
-    # after all have waited a third of it for a newcomer; after a longer wait, nobody counts as late so soon.
-    spare = dear_blocks(chain)
-    if world.scenario.contracts.probation_steps:
-        spare += (CALL_BLOCKS + spare) // 2
+    full, spare = full_of_votes(world, chain), spare_in_commit(world, chain)
     need = phase_need(chain, "to download missing gradients and compute one", work_s, full, spare)
-    need = need.beyond_spare(asking_s, "after requesting these gradients")
+    need = need.beyond_spare(asking_s(world, chain), "after requesting these gradients")
     # Evidence may queue behind a whole checkpoint.
     weights_s = sending_s(world, world.training.state_bytes(world.training.genesis))
     need = need._replace(ample_s=need.ample_s + weights_s / WAITING_SHARE)
@@ -182,6 +179,35 @@ def committing(world: World, chain: ChainProfile) -> Need:
     # A validator's link may still carry junk from its last target, and evidence for a dispute.
     more_s += 2 * showing_s(world, 1) / WAITING_SHARE
     return need.within_spare(more_s, "while older messages saturate a link")
+
+
+def committing_or_pausing(world: World, chain: ChainProfile) -> Need:
+    """Return the need of committing in a job that can pause: each half covers an undisturbed step.
+
+    All wait out this deadline for each peer that goes away. It need not cover the worst case, as the phase waits
+    for its quorum anyway, and a peer that misses it loses only rewards.
+    """
+    n = world.scenario.peers.count
+    own_s = durations(world).clipping_s(n) + computing_s(world) + binding_s(world)
+    work_s = sending_s(world, copies=n - 1) + (2 + busy(world)) * showing_s(world, 1) + own_s
+    what = "to download missing gradients and compute one"
+    need = phase_need(chain, what, work_s, full_of_votes(world, chain), spare_in_commit(world, chain))
+    return need.beyond_spare(asking_s(world, chain), "after requesting these gradients")
+
+
+def asking_s(world: World, chain: ChainProfile) -> float:
+    """Return the part of COMMIT for asking one peer after another for a gradient."""
+    return min(most_liars(world) + 2, MOST_ASKED) * chain.pause_s / WAITING_SHARE
+
+
+def spare_in_commit(world: World, chain: ChainProfile) -> int:
+    """Return the spare blocks in each half of COMMIT.
+
+    Delaying commitments and buying the half's remaining blocks makes peers late. That must be expensive, also
+    after all have waited a third of it for a newcomer; after a longer wait, nobody counts as late so soon.
+    """
+    spare = dear_blocks(chain)
+    return spare + (CALL_BLOCKS + spare) // 2 if world.scenario.contracts.probation_steps else spare
 
 
 def revealing(world: World, chain: ChainProfile) -> Need:

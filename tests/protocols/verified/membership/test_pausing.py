@@ -1,0 +1,143 @@
+"""Outages, churn and slow links under ``contracts.absence``: what they cost, and what a run says of it."""
+
+import pytest
+
+import simdfl
+from simdfl.errors import UserError
+from simdfl.results.publication import write_publication
+from simdfl.scenario import load
+from simdfl.simulation import build
+from spec import checker
+from tests.portable.vectors import SPEC
+from tests.support.audited_run import audit
+from tests.support.interference import stay_offline_at
+from tests.support.small_runs import build_small, events
+
+PAUSE = {"contracts.absence": "pause"}
+NARROW = {"network.schedule": [{"at_s": 100, "scale_bandwidth": 0.05}]}
+STEP_S = 76
+
+
+def silo(*changes):
+    """Run 13 peers, of which three can be away. They lock their first gradients at about 134 s."""
+    merged = {key: value for change in changes for key, value in change.items()}
+    return simdfl.simulate("cross_silo", {"protocol.steps": 4, **merged}, baselines=False)
+
+
+def away(*spans):
+    return {"peers.table": {"peer": list(range(len(spans))), "offline": list(spans)}}
+
+
+def is_unharmed(run):
+    figures = run.figures
+    return (run.outcome, figures["skipped_steps"], figures["distinct_models"], len(run.removals)) == (
+        "completed",
+        0,
+        1,
+        0,
+    )
+
+
+def names(run, key):
+    return sum(key in notice for notice in run.notices)
+
+
+def test_a_calm_job_takes_the_same_time_and_little_more_gas():
+    usual, pausing = (silo({"peers.speed_spread": 0}, policy) for policy in ({}, PAUSE))
+    assert pausing.figures["step_s"] == pytest.approx(usual.figures["step_s"], rel=0.01)
+    assert pausing.figures["gas"] < 1.1 * usual.figures["gas"]
+    assert (usual.figures["paused_s"], pausing.figures["paused_s"]) == (None, 0)
+    assert not names(usual, "contracts.") + names(pausing, "contracts.")
+
+
+@pytest.mark.parametrize("span", ["137-237", "133-237"])
+def test_in_any_job_a_returning_peer_requests_what_it_has_lost(span):
+    run = silo(away(span), {"contracts.reveal_s": 3600})
+    assert 237 < run.steps.finished_s[0] < 237 + 20
+
+
+@pytest.mark.parametrize(
+    "weather",
+    [away("137-400"), away("137-400", *["137-900"] * 12), NARROW],
+    ids=["outage", "blackout", "bandwidth"],
+)
+def test_what_harms_a_penalising_job_is_said_and_does_not_harm_a_pausing_one(weather):
+    harmed, run = silo(weather), silo(weather, PAUSE)
+    assert not is_unharmed(harmed)
+    assert names(harmed, "contracts.absence: pause")
+    assert is_unharmed(run)
+    assert min(run.accounts.reward_wei) > 2.9e15  # of five steps' rewards
+
+
+def test_on_narrow_links_a_step_takes_as_long_as_its_bytes():
+    run = silo(NARROW, PAUSE)
+    assert run.figures["step_s"] == pytest.approx(64 + 12 * 800 / 50, rel=0.05)
+
+
+def test_a_job_survives_as_many_absent_peers_as_it_says_and_else_ends_in_time():
+    enough, too_few = (silo(away(*["100-"] * gone), PAUSE, {"contracts.pause_s": 900}) for gone in (3, 4))
+    assert enough.assurance.most_absent[0] == 3
+    assert is_unharmed(enough)
+    assert too_few.outcome.startswith("aborted")
+    assert names(too_few, "contracts.pause_s")
+    assert 900 < too_few.figures["paused_s"] < 930
+    assert list(too_few.accounts.deposit_out_wei[4:]) == [32e18] * 9
+    assert not any(too_few.accounts.slashed_wei)
+
+
+def test_a_straggler_keeps_its_seat_and_is_awaited_once_in_a_window():
+    slow = {"faults": [{"name": "straggler", "peers": [0], "params": {"factor": 8}}], "protocol.steps": 12}
+    run = silo(slow, PAUSE)
+    assert is_unharmed(run)
+    assert sum(run.steps.first_finished_s.diff() > 2 * STEP_S) == 1
+
+
+def test_a_secret_is_recovered_although_the_first_shares_were_lost():
+    world = build_small("contracts.absence=pause")
+    stay_offline_at(world, [9], 3000, "Locked", output=2)
+    stay_offline_at(world, range(4, 8), 1000, "Withheld", output=2)
+    stay_offline_at(world, [8], 3000, "Withheld", output=2)
+    stay_offline_at(world, range(3), 2000, "Paused")
+    result = world.run()
+    assert result.completed
+    assert events(world, "Recovered")
+    assert result.steps[1]["first_finished_s"] < 1400
+
+
+@pytest.mark.parametrize("group", ["ideal", pytest.param("bls12_381", marks=pytest.mark.slow)])
+def test_a_paused_run_is_derived_by_the_audit_and_by_the_checker(group, tmp_path):
+    """Peer 0's secret is recovered. It is suspended twice, and then recalled while three others are away."""
+    job = "contracts.absence=pause", "adversaries=[]", "protocol.steps=8", f"beacon.group={group}"
+    feedback = "learning.compression={name: top_k, params: {chunk: 16, keep: 4}}"
+    world = build(load(SPEC / "run.yaml", [*job, feedback]).scenario)
+    stay_offline_at(world, [0], 110, "Locked", output=1)
+    stay_offline_at(world, [0], 130, "StepOpened", step=3)
+    stay_offline_at(world, [1, 2, 3], 600, "StepOpened", step=6)
+    result = world.run()
+    assert events(world, "Recovered")
+    assert [paused["peers"] for paused in events(world, "Paused")] == [b"\1"]
+    assert 0 in world.chain.history.counted[6]
+    write_publication(folder := tmp_path, result)
+    assert audit(folder, 2, head=result.blocks[-1].hash.hex()).verdict == "clean"
+    assert checker.derive(folder).weights.tobytes() == result.params.tobytes()
+
+
+def test_summary_and_replay_show_a_pause(tmp_path):
+    run = silo(away(*["100-2000"] * 4), PAUSE)
+    said = f"for {run.figures['paused_s']:,.0f} s"
+    assert said in " ".join(repr(run).split())
+    assert said in run.replay().save(tmp_path / "replay.html").read_text("utf-8")
+
+
+@pytest.mark.parametrize(
+    "setting",
+    [
+        "protocol.anchoring.policy=epoch",
+        "beacon.threshold_percent=60",
+        "beacon.scheme=commit_reveal",
+        "beacon.scheme=ideal",
+    ],
+)
+def test_what_cannot_pause_is_refused(setting):
+    with pytest.raises(UserError, match=f"contracts.absence: .*{setting.partition('=')[0]}"):
+        build_small("contracts.absence=pause", setting)

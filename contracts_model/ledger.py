@@ -91,7 +91,7 @@ class StepLedger(Contract):
     unchecked = PeerSets()  # step -> sampled contributors whose validator did not attest
     states = Mapping(keys=2)  # step, digest of weights -> votes
     work = Mapping(empty=None)  # peer -> Work
-    paused_s = Mapping()  # stage -> the missed deadline with which its pause began
+    paused_since_s = Mapping()  # stage -> the missed deadline with which its pause began
     agreed = Variable()  # where phases wait for that: the last round whose weights are confirmed
     absence: Absence
     court: _Court

@@ -81,13 +81,13 @@ class Pause:
         """Begin or continue a pause if the phase lacks its quorum; end the job if the pause is over."""
         ledger, clock, pause_s = self._ledger, self._ledger.clock, self._terms.pause_s
         stage = stage_of(clock.phase, clock.round)
-        paused_s = ledger.paused_s[stage]
-        since_s = paused_s or clock.deadline_s
+        noted_s = ledger.paused_since_s[stage]
+        since_s = noted_s or clock.deadline_s
         waited_s = ctx.timestamp_s - since_s
-        if self.has_quorum(clock, waited_s):
+        if self.has_quorum(clock, waited_s if noted_s else 0):  # after a blackout, the others get time to return
             return False
-        if not paused_s:
-            ledger.paused_s[stage] = since_s
+        if not noted_s:
+            ledger.paused_since_s[stage] = since_s
             recalled = ledger.recall() if clock.phase == Phase.COMMIT else 0
             ledger.log(
                 ctx, "Paused", phase=clock.phase, round=clock.round, since=since_s, peers=mask_bytes(recalled)
@@ -95,7 +95,8 @@ class Pause:
         if waited_s > pause_s:
             ledger.give_up(ctx, NO_QUORUM)
         else:
-            ledger.move_deadline(ctx, since_s + -(-QUARTERS * waited_s // pause_s) * pause_s // QUARTERS)
+            quarters_begun = (QUARTERS * waited_s + pause_s - 1) // pause_s
+            ledger.move_deadline(ctx, since_s + quarters_begun * pause_s // QUARTERS)
         return True
 
     def after_act(self, ctx: Context) -> None:
@@ -103,7 +104,7 @@ class Pause:
         clock, terms, now_s = self._ledger.clock, self._terms, ctx.timestamp_s
         usual_s = terms.commit_s if clock.phase == Phase.COMMIT else terms.reveal_s
         if clock.began_s + usual_s < now_s < clock.deadline_s - terms.reveal_s:
-            since_s = self._ledger.paused_s[stage_of(clock.phase, clock.round)]
+            since_s = self._ledger.paused_since_s[stage_of(clock.phase, clock.round)]
             if since_s and self.has_quorum(clock, now_s - since_s):
                 self._ledger.move_deadline(ctx, now_s + terms.reveal_s)
 
@@ -128,7 +129,11 @@ class Pause:
         if acted.bit_count() < self._terms.fewest(liars) or ledger.agreed != clock.round:
             return False
         is_closing = clock.round > self._terms.steps
-        return settles or is_closing or (acted & ~ledger.validators.mask()).bit_count() > 2 * liars
+        if settles or is_closing or (acted & ~ledger.validators.mask()).bit_count() > 2 * liars:
+            return True
+        # This step's roster was locked before the last REVEAL. If that has waited in vain, this one need not.
+        before_s = ledger.paused_since_s[stage_of(Phase.REVEAL, clock.round - 1)]
+        return bool(before_s) and QUARTERS * (clock.began_s - before_s) >= self._terms.pause_s
 
     def _has_reports(self, clock: Clock) -> bool:
         """Return whether most dealers have revealed, and the others cannot decide whether there is an update."""
@@ -143,7 +148,7 @@ class Pause:
     # ---- disputes wait for votes
 
     def undecided(self, ctx: Context, is_accused: bool, cleared_by: int) -> Undecided:
-        """Wait until one pause after the job. Then an accused peer gets its stake if an honest one clears it."""
+        """Wait until one pause after the job. Then an accused peer gets its stake if over b voters clear it."""
         ended_s = self._ledger.ended_s()
         if not ended_s or ctx.timestamp_s <= ended_s + self._terms.pause_s:
             return Undecided.HEAR_AGAIN

@@ -100,9 +100,7 @@ def absence_sentence(tables: RunTables) -> str:
     if not rows or (most := rows[0].get("most_absent")) is None:
         return ""
     paused = f" It paused for {paused_s:,.0f} s in all." if paused_s else ""
-    return (
-        f"The job survives {most} absent {'peer' if most == 1 else 'peers'}, silent attackers included.{paused}"
-    )
+    return f"The job survives at most {most} absent or silent {'peer' if most == 1 else 'peers'}.{paused}"
 
 
 def gossip_sentence(tables: RunTables) -> str:

@@ -97,19 +97,22 @@ def pause_s(settings: Any) -> int:
     """
     if settings.contracts.absence != "pause":
         return 0
+    if obstacle := obstacle_to_pausing(settings):
+        raise UserError("contracts.absence: {}; use {}, or contracts.absence: penalise".format(*obstacle))
+    return int(settings.contracts.pause_s)
+
+
+def obstacle_to_pausing(settings: Any) -> tuple[str, str] | None:
+    """Return why a job could not pause, and the setting that removes this obstacle."""
     beacon = settings.beacon
     if settings.protocol.anchoring.policy == "epoch":
-        why = "the sidechain cannot pause, as its peers make its blocks; use protocol.anchoring.policy: step"
-    elif beacon.scheme in WITHHELD:
-        why = f"pause recovers absent peers' secrets, which {beacon.scheme} cannot; use beacon.scheme: pvss_ldei"
-    elif (beacon.threshold_percent or 0) > HALF_PERCENT:
-        why = (
-            "under pause, recovering a packed secret would expose its dealer's next ones; use a "
-            f"beacon.threshold_percent of at most {HALF_PERCENT}"
-        )
-    else:
-        return int(settings.contracts.pause_s)
-    raise UserError(f"contracts.absence: {why}, or contracts.absence: penalise")
+        return "the sidechain cannot pause, as its peers make its blocks", "protocol.anchoring.policy: step"
+    if beacon.scheme in WITHHELD:
+        return f"pause recovers absent peers' secrets, which {beacon.scheme} cannot", "beacon.scheme: pvss_ldei"
+    if (beacon.threshold_percent or 0) > HALF_PERCENT:
+        why = "under pause, recovering a packed secret would expose its dealer's next ones"
+        return why, f"beacon.threshold_percent: {HALF_PERCENT}"
+    return None
 
 
 def beacon_terms(settings: Any, n_peers: int) -> dict[str, Any]:

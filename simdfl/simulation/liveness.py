@@ -5,11 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from contracts_model import Phase
-from contracts_model.absence.pause import NO_QUORUM, stage_of
 from contracts_model.other_beacons import KEPT_SECRET
+from simdfl.scenario.terms import obstacle_to_pausing
 from simdfl.simulation.world import World
-
-CURE = "with contracts.absence: pause, the job waits for a quorum, and absence costs only rewards"
 
 
 def skipped_steps(world: World) -> int | None:
@@ -21,40 +19,54 @@ def skipped_steps(world: World) -> int | None:
 
 
 def paused_s(world: World) -> float | None:
-    """Return the time from missed deadlines to the ends of their paused phases; None if the job cannot pause."""
+    """Return for how long phases have waited for a quorum past their deadlines; None if the job cannot pause.
+
+    The contracts log no pause in a total blackout, or while dealing is reopened. So any long overrun counts too.
+    """
     if world.job is None or world.chain is None or not world.job.terms.pause_s:
         return None
-    total_s, since_s, stage = 0.0, 0, 0
+    terms, paused = world.job.terms, set()
+    begun: dict[tuple[int, int], tuple[float, int]] = {(Phase.REGISTER, 0): (0, terms.register_s)}
     for block in world.chain.blocks:
         for _, name, fields in block.events:
             if name == "Paused":
-                since_s, stage = fields["since"], stage_of(fields["phase"], fields["round"])
-            elif name == "Phase" and since_s:
-                phase = fields["phase"]
-                if phase == Phase.DEAL or phase >= Phase.DONE or stage_of(phase, fields["round"]) != stage:
-                    total_s, since_s = total_s + block.timestamp_s - since_s, 0
-    return total_s + (world.env.now - since_s if since_s else 0.0)
+                paused.add((fields["phase"], fields["round"]))
+            elif name == "Phase":
+                begun.setdefault((fields["phase"], fields["round"]), (block.timestamp_s, fields["deadline"]))
+    ends_s = [*(began_s for began_s, _ in begun.values()), world.env.now][1:]
+    overruns_s = {phase: end_s - begun[phase][1] for phase, end_s in zip(begun, ends_s) if phase[0] < Phase.DONE}
+    long_s = terms.recover_s + 2 * terms.deal_s
+    return float(sum(over_s for phase, over_s in overruns_s.items() if phase in paused or over_s > long_s))
 
 
 def liveness_notices(world: World, outcome: str) -> Iterator[str]:
-    """Yield a sentence each if updates were skipped, if absence was punished, and if it ended the job."""
+    """Yield a sentence for each harm that absence has done, with its cure."""
     if world.job is None or world.chain is None:
         return
-    terms, reason = world.job.terms, world.chain.history.abort_reason
+    terms, history, cure = world.job.terms, world.chain.history, _cure(world)
     if skipped := skipped_steps(world):
-        cure = "the job waits for them during a quarter of contracts.pause_s" if terms.pause_s else CURE
-        yield (
-            f"{skipped} of {len(world.observer.steps)} updates were skipped, as too few gradients arrived in "
-            f"time; {cure}."
-        )
+        yield f"{skipped} of {len(world.observer.steps)} updates were skipped for lack of gradients; {cure}."
     lost = (row for row in world.observer.removals if row["kind"] != "banned" or row["reason"] == KEPT_SECRET)
     if punished := len({row["peer"] for row in lost} & world.honest):
-        yield f"absence cost {punished} of the honest peers membership or stake; {CURE}."
-    if (reason and "pot" not in reason.split()) or "no progress" in outcome:
-        if not terms.pause_s:
-            cure = CURE
-        elif reason == NO_QUORUM:
-            cure = "raise contracts.pause_s, lower contracts.assumed_byzantine, or add peers"
-        else:
-            cure = "lower contracts.assumed_byzantine, or add peers"
-        yield f"the job lacked peers: it survives {terms.most_absent} absent of {terms.n_founders}; {cure}."
+        yield f"absence cost {punished} of the honest peers membership or stake; {cure}."
+    adjourned = {history.cases[case]["suspect"] for case in history.waiting - history.closed.keys()}
+    if frozen := len(adjourned - history.unseated.keys()):  # the table of removals tells of the others
+        yield f"{frozen} of the stakes stayed frozen in disputes that lack evidence or votes."
+    strangers = world.honest - history.followers - history.unseated.keys() - set(terms.latecomers)
+    if strangers and history.randomness:
+        yield (
+            f"{len(strangers)} of the honest peers missed registration and took no part; raise "
+            "contracts.register_s, or admit late ones with contracts.probation_steps."
+        )
+    if (history.abort_reason and "pot" not in history.abort_reason.split()) or "no progress" in outcome:
+        yield f"too few peers were left to go on; {cure}."
+
+
+def _cure(world: World) -> str:
+    """Return what would make a job survive more."""
+    scenario = world.scenario
+    if scenario.contracts.absence == "pause":
+        return "raise contracts.pause_s, lower contracts.assumed_byzantine, or add peers"
+    _, change = obstacle_to_pausing(scenario) or ("", "")
+    also = f" and {change}" if change else ""
+    return f"with contracts.absence: pause{also}, the job waits, and absence costs only rewards"

@@ -16,6 +16,7 @@ from simdfl.plugins.protocols import SHIPPED
 from simdfl.plugins.registry import find
 from simdfl.protocols import PROTOCOLS
 from simdfl.scenario import Scenario, load, scenario_digest
+from simdfl.scenario.terms import obstacle_to_pausing, pause_s
 from simdfl.simulation import RunResult, build
 from simdfl.simulation.effects import concerns
 from simdfl.studies.cells import pace_of, setting_of
@@ -128,6 +129,8 @@ def run_matrix(
 ) -> list[Row]:
     """Run all cells that are not done yet; return the rows of all, in their order.
 
+    If the base scenario pauses, cells are left out whose settings cannot.
+
     Parameters
     ----------
     cells : sequence of Cell
@@ -140,8 +143,13 @@ def run_matrix(
         See :func:`~simdfl.execution.jobs.run_jobs`.
     """
     jobs = {}
+    pause_s(load(path).scenario)  # it refuses a base that cannot pause
     for cell in cells:
         scenario = load(path, cell.overrides, seed=seed).scenario
+        if scenario.contracts.absence == "pause" and (obstacle := obstacle_to_pausing(scenario)):
+            if console is not None and cell.attack != "none":
+                console.print(f"{cell.attack} is left out: {obstacle[0]}.", markup=False)
+            continue
         jobs[f"{scenario_digest(scenario)}-{cell.attack}-{cell.protocol}"] = (cell, scenario)
     with Kept(folder / "finished.sqlite") as kept:
         rows = run_jobs(run_cell, jobs, title="cells", kept=kept, workers=workers, console=console)

@@ -213,3 +213,21 @@ def a_peer_whose_evidence_is_late_keeps_its_seat(make):
     stage.vote(1, Finding.NEITHER)
     stage.do(suspect, "registry.keep_seat")
     assert stage.standing(suspect) == "seated"
+
+
+@play
+def peers_for_which_a_reveal_has_waited_in_vain_cause_no_second_pause(make):
+    stage = make(**JOB).until_step(0).until_opening()
+    assert "Paused" in stage.deadline()
+    stage.deadline()
+    stage.reveal()
+    contributors, validators = roles(stage)
+    stage.commit(*validators, *contributors[:4])
+    assert "Locked" in stage.deadline()
+
+
+@play
+def the_first_peer_back_from_a_long_blackout_cannot_skip_the_update(make):
+    stage = make(**JOB).until_step(0).until_opening()
+    stage.now += PHASE_S + PAUSE_S // 2 + 50
+    assert "Paused" in stage.deadline()

@@ -178,7 +178,7 @@ missed_by: HashMap[uint256, HashMap[uint256, uint256]]
 unchecked: HashMap[uint256, uint256]
 states: HashMap[uint256, HashMap[bytes32, uint256]]
 work: HashMap[uint256, uint256]
-paused_s: HashMap[uint256, uint256]
+paused_since_s: HashMap[uint256, uint256]
 agreed: uint256
 
 
@@ -752,13 +752,13 @@ def _move_deadline(deadline: uint256):
 @internal
 def _prolongs(c: Clock) -> bool:
     """Begin or continue a pause if the phase lacks its quorum; end the job if the pause is over."""
-    paused: uint256 = self.paused_s[self._stage(c)]
+    paused: uint256 = self.paused_since_s[self._stage(c)]
     since: uint256 = paused if paused != 0 else c.deadline
     waited: uint256 = block.timestamp - since
-    if self._has_quorum(c, waited):
+    if self._has_quorum(c, waited if paused != 0 else 0):
         return False
     if paused == 0:
-        self.paused_s[self._stage(c)] = since
+        self.paused_since_s[self._stage(c)] = since
         recalled: uint256 = 0
         if c.phase == COMMIT:
             recalled = self._recall()
@@ -791,7 +791,7 @@ def _after_act():
     c: Clock = self._clock()
     usual: uint256 = TERMS.commit_s if c.phase == COMMIT else TERMS.reveal_s
     if c.began + usual < block.timestamp and block.timestamp + TERMS.reveal_s < c.deadline:
-        since: uint256 = self.paused_s[self._stage(c)]
+        since: uint256 = self.paused_since_s[self._stage(c)]
         if since != 0 and self._has_quorum(c, block.timestamp - since):
             self._move_deadline(block.timestamp + TERMS.reveal_s)
 
@@ -826,7 +826,10 @@ def _has_commitments(c: Clock, settles: bool) -> bool:
     liars: uint256 = staticcall Registry(REGISTRY).liars()
     if bits.count(acted) < self._fewest(liars) or self.agreed != c.round:
         return False
-    return settles or c.round > TERMS.steps or bits.count(acted & ~self.validators) > 2 * liars
+    if settles or c.round > TERMS.steps or bits.count(acted & ~self.validators) > 2 * liars:
+        return True
+    before: uint256 = self.paused_since_s[self._stage(c) - 1]
+    return before != 0 and QUARTERS * (c.began - before) >= TERMS.pause_s
 
 
 @internal

@@ -195,7 +195,7 @@ class Exchange:
         """
         peer, step, makers, terms = self._peer, record.step, record.contributors, self._peer.job.terms
         search, asks_s, pauses = Search(), 0.0, backoff(peer.chain.pause_s, terms.reveal_s)
-        until_s = peer.env.now + terms.pause_s / QUARTERS
+        until_s = peer.env.now + terms.reveal_s + terms.pause_s / QUARTERS
         while peer.phase[:2] == (Phase.REVEAL, step + 1) and (missing := peer.missing_gradients(step, makers)):
             now_s, look_s = peer.env.now, max(peer.chain.pause_s, terms.reveal_s / LOOKS)
             if peer.transport.is_offline:

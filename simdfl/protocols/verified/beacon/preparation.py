@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections import defaultdict
 from math import ceil, inf
 
+from contracts_model.beacon import MOST_CHANCES
 from contracts_model.formats import mask_words, read_mask
 from contracts_model.runtime import Event
 from contracts_model.storage import mask_of
@@ -47,6 +48,8 @@ class Preparation:
         """By epoch, the dealers whose dealings this peer has verified."""
         self._asked: set[tuple[int, int, int]] = set()
         """(epoch, receiver, dealer) of each confirmation that has triggered a request for dealings."""
+        self._quiet = 0
+        """Reopenings since the last dealing or confirmation on chain."""
         peer.inbox.listen("chain:Confirmed", self._get_confirmed)
         peer.inbox.listen("chain:Dealt", lambda epoch, dealer, event: self._send(epoch, dealer))
         peer.inbox.listen("chain:DealingReopened", self._check_again)
@@ -69,9 +72,14 @@ class Preparation:
     def _check_again(self, epoch: int, source: int, event: Event) -> None:
         """Verify again when the dealing phase is reopened: more dealings may have arrived."""
         is_newest = event.fields["until"] == self._peer.history.dealing_ends[epoch]
-        if is_newest and epoch in self._beacon.dealt and self._peers_check:
+        if is_newest and self._is_worth_checking() and epoch in self._beacon.dealt and self._peers_check:
             self._peer.also(self._confirm_late_dealings(epoch))
             self._peer.also(self._check(epoch, self._peer.history.receivers[epoch]))
+
+    def _is_worth_checking(self) -> bool:
+        """Return whether to verify in this reopening: in a long pause with nothing new, only now and then."""
+        self._quiet += 1
+        return self._quiet <= MOST_CHANCES or self._quiet % MOST_CHANCES == 0
 
     @property
     def _peers_check(self) -> bool:
@@ -119,7 +127,7 @@ class Preparation:
 
     def _send(self, epoch: int, dealer: int) -> None:
         """Gossip the own dealings once their root is on chain."""
-        peer, dealt = self._peer, self._beacon.dealt.get(epoch)
+        peer, dealt, self._quiet = self._peer, self._beacon.dealt.get(epoch), 0
         if dealer == peer.index and dealt is not None and self._peers_check:
             message = Message("DEALING", epoch, dealer, dealt, dealt.size_bytes, Traffic.BEACON)
             peer.broadcast(message)
@@ -217,6 +225,8 @@ class Preparation:
     def _confirm(self, epoch: int, right: set[int]) -> None:
         """Confirm these dealers on chain, together with all that this peer has confirmed before."""
         peer = self._peer
+        if peer.job.terms.pause_s and right <= self._confirmed[epoch]:  # a pause reopens the phase many times
+            return
         self._confirmed[epoch] |= right
         if peer.index in peer.history.seated:  # only confirmations of the active set count
             peer.chain.submit("beacon", "confirm", epoch, mask_words(mask_of(self._confirmed[epoch])))
@@ -227,7 +237,7 @@ class Preparation:
         One honest confirmation plus b Byzantine ones get a dealing accepted. That honest peer must therefore not
         remain its only holder, whenever and however it received it.
         """
-        peer, beacon = self._peer, self._beacon
+        peer, beacon, self._quiet = self._peer, self._beacon, 0
         if not self._peers_check or epoch not in beacon.dealt or receiver == peer.index:
             return
         missing = peer.history.dealing_roots[epoch].keys() - peer.inbox.peek("DEALING", epoch).keys()

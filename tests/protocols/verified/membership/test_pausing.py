@@ -7,11 +7,12 @@ from simdfl.errors import UserError
 from simdfl.results.publication import write_publication
 from simdfl.scenario import load
 from simdfl.simulation import build
+from simdfl.studies.matrix import all_cells, run_matrix
 from spec import checker
 from tests.portable.vectors import SPEC
 from tests.support.audited_run import audit
 from tests.support.interference import stay_offline_at
-from tests.support.small_runs import build_small, events
+from tests.support.small_runs import SMALL, build_small, events
 
 PAUSE = {"contracts.absence": "pause"}
 NARROW = {"network.schedule": [{"at_s": 100, "scale_bandwidth": 0.05}]}
@@ -141,3 +142,30 @@ def test_summary_and_replay_show_a_pause(tmp_path):
 def test_what_cannot_pause_is_refused(setting):
     with pytest.raises(UserError, match=f"contracts.absence: .*{setting.partition('=')[0]}"):
         build_small("contracts.absence=pause", setting)
+
+
+def test_needed_peers_that_leave_after_their_commitments_cost_one_quarter_of_a_pause():
+    run = silo(away(*["215-"] * 3), PAUSE)
+    assert run.outcome == "completed"
+    assert run.figures["paused_s"] < 1.1 * 3600
+
+
+@pytest.mark.parametrize("spans", [["200-2000"] * 13, ["3-2000"] * 6], ids=["blackout", "dealing"])
+def test_a_standstill_counts_as_a_pause_although_no_contract_logs_one(spans):
+    run = silo(away(*spans), PAUSE)
+    assert is_unharmed(run)
+    assert 1500 < run.figures["paused_s"] < 2200
+
+
+def test_a_run_tells_of_a_peer_that_missed_registration():
+    assert names(silo(away("0-400"), PAUSE, {"contracts.pause_s": 400}), "contracts.register_s")
+
+
+def test_the_advice_to_pause_names_what_else_must_change():
+    assert names(silo(away("137-900"), {"beacon.scheme": "commit_reveal"}), "beacon.scheme: pvss_ldei")
+
+
+def test_the_attack_matrix_runs_on_a_job_that_pauses(tmp_path):
+    (base := tmp_path / "base.yaml").write_text(SMALL.replace("contracts: {", "contracts: {absence: pause, "))
+    rows = run_matrix(all_cells(["bias_beacon", "withhold_reveal"], ["verified"]), base, 1, tmp_path, workers=1)
+    assert [(row["attack"], row["removed"]) for row in rows] == [("none", 0), ("withhold_reveal", 0)]

@@ -98,17 +98,17 @@ def test_a_secret_is_recovered_although_the_first_shares_were_lost():
     stay_offline_at(world, [9], 3000, "Locked", output=2)
     stay_offline_at(world, range(4, 8), 1000, "Withheld", output=2)
     stay_offline_at(world, [8], 3000, "Withheld", output=2)
-    stay_offline_at(world, range(3), 2000, "Paused")
+    stay_offline_at(world, range(4), 1200, "Paused")
     result = world.run()
     assert result.completed
     assert events(world, "Recovered")
-    assert result.steps[1]["first_finished_s"] < 1400
+    assert result.steps[1]["first_finished_s"] < 1700
 
 
 @pytest.mark.parametrize("group", ["ideal", pytest.param("bls12_381", marks=pytest.mark.slow)])
 def test_a_paused_run_is_derived_by_the_audit_and_by_the_checker(group, tmp_path):
     """Peer 0's secret is recovered. It is suspended twice, and then recalled while three others are away."""
-    job = "contracts.absence=pause", "adversaries=[]", "protocol.steps=8", f"beacon.group={group}"
+    job = "contracts.absence=pause", "adversaries=[]", "protocol.steps=14", f"beacon.group={group}"
     feedback = "learning.compression={name: top_k, params: {chunk: 16, keep: 4}}"
     world = build(load(SPEC / "run.yaml", [*job, feedback]).scenario)
     stay_offline_at(world, [0], 110, "Locked", output=1)
@@ -118,6 +118,7 @@ def test_a_paused_run_is_derived_by_the_audit_and_by_the_checker(group, tmp_path
     assert events(world, "Recovered")
     assert [paused["peers"] for paused in events(world, "Paused")] == [b"\1"]
     assert 0 in world.chain.history.counted[6]
+    assert any(0 in world.chain.history.counted[step] for step in range(7, 14))  # with that residual
     write_publication(folder := tmp_path, result)
     assert audit(folder, 2, head=result.blocks[-1].hash.hex()).verdict == "clean"
     assert checker.derive(folder).weights.tobytes() == result.params.tobytes()

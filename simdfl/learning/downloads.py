@@ -73,7 +73,7 @@ def _partial_file(target: Path) -> Iterator[IO[bytes]]:
         with open(path, "a+b", opener=lambda name, flags: os.open(name, flags | os.O_NOFOLLOW, 0o666)) as file:
             with suppress(OSError):  # some network file systems have no locks
                 fcntl.flock(file, fcntl.LOCK_EX)
-            if not (path.exists() and os.path.samestat(path.stat(), os.fstat(file.fileno()))):
+            if not _is_at(path, file):
                 continue  # whoever held the lock has moved it
             try:
                 yield file
@@ -84,6 +84,14 @@ def _partial_file(target: Path) -> Iterator[IO[bytes]]:
                         for folder in made:
                             folder.rmdir()
             return
+
+
+def _is_at(path: Path, file: IO[bytes]) -> bool:
+    """Return whether an open file still has this path; another process may remove that at any moment."""
+    try:
+        return os.path.samestat(path.stat(), os.fstat(file.fileno()))
+    except FileNotFoundError:
+        return False
 
 
 def _rest(url: str, partial: IO[bytes], name: str) -> Iterator[bytes]:

@@ -12,6 +12,7 @@ from __future__ import annotations
 import hashlib
 import os
 import platform
+import sys
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from functools import cache
@@ -42,7 +43,9 @@ def use_compilation_cache() -> None:
     chosen = os.environ.get("SIMDFL_COMPILATION_CACHE", "on")
     if chosen == "off" or "JAX_COMPILATION_CACHE_DIR" in os.environ:
         return
-    folder = (cache_folder("compiled") if chosen == "on" else Path(chosen)) / processor_kind()
+    # From Python 3.14 on, JAX compresses its entries otherwise, under the same keys.
+    name = f"{processor_kind()}-{sys.implementation.cache_tag}"
+    folder = (cache_folder("compiled") if chosen == "on" else Path(chosen)) / name
     try:
         folder.mkdir(parents=True, exist_ok=True)
     except OSError:  # a read-only home is no reason not to run

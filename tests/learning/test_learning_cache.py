@@ -67,3 +67,14 @@ def test_where_there_is_no_folder_there_is_no_cache(monkeypatch, tmp_path, block
     use_compilation_cache()
     assert os.environ.get("JAX_COMPILATION_CACHE_DIR") == ("mine" if blocked == "own" else None)
     assert not (tmp_path / "none").exists()
+
+
+def test_two_pythons_do_not_read_each_other_s_entries(monkeypatch, tmp_path):
+    from simdfl.support.folders import use_compilation_cache
+
+    for tag in ("cpython-312", "cpython-314"):
+        monkeypatch.setattr(os, "environ", {"SIMDFL_COMPILATION_CACHE": str(tmp_path)})
+        monkeypatch.setattr("sys.implementation.cache_tag", tag)
+        use_compilation_cache()
+        monkeypatch.undo()
+    assert len(list(tmp_path.iterdir())) == 2

@@ -32,7 +32,7 @@ from simdfl.units import format_wei
 
 NAMED = {"phase": Phase, "finding": Finding, "kind": Kind}
 """Fields, arguments and slots whose numbers have names."""
-IN_WEI = {"amount", "slashed", "pot", "paid", "kept", "deposits"}
+IN_WEI = {"amount", "slashed", "pot", "paid", "kept", "deposits", "debts"}
 UNUSUAL = {"Accused", "Banned", "Unseated", "Withheld", "Skipped", "Recovered", "Rests", "Aborted"}
 """Events that do not happen in every step."""
 

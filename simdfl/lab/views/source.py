@@ -32,8 +32,9 @@ def _classes(contract: Contract) -> list[type]:
 
 
 def functions_of(contracts: Iterable[Contract]) -> frozenset[CodeType]:
-    """Return the code of all methods of some contracts."""
-    methods = (method for contract in contracts for kind in _classes(contract) for method in vars(kind).values())
+    """Return the code of all methods of some contracts, and of their policy on absence."""
+    kinds = [kind for each in contracts for kind in (*_classes(each), type(getattr(each, "absence", None)))]
+    methods = (method for kind in kinds for method in vars(kind).values())
     return frozenset(inspect.unwrap(method).__code__ for method in methods if inspect.isfunction(method))
 
 

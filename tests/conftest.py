@@ -20,8 +20,8 @@ from hypothesis import settings
 
 from tests.support.tiers import TESTS, assign, read_table
 
-settings.register_profile("simdfl", deadline=None)  # a busy machine is no fault
-settings.load_profile("simdfl")
+# Seeded and without deadlines. Hypothesis picks this profile by itself only where the variable CI is set.
+settings.load_profile("ci")
 
 # A shell starts background jobs with Ctrl-C ignored. Children would inherit that, and tests interrupt some.
 if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:

@@ -35,6 +35,7 @@ from simdfl.learning.states import shared_states
 from simdfl.learning.streams import is_portable, learning_rng
 from simdfl.learning.task import first_weights, load_task
 from simdfl.notices import collecting
+from simdfl.releases.revisions import following
 from simdfl.scenario.declared import learning_rate
 
 
@@ -143,7 +144,7 @@ def rebuild(
     """
     manifest, settings = published.manifest, published.settings
     hashes = manifest.get("code", None if by_name else {})
-    with _setting_up():
+    with _setting_up(), following(manifest["version"]):
         section = with_provided(settings.learning, published.folder, provided, hashes)
         data, partition, model = load_task(section, published.terms.n_peers, learning_rng(settings))
     if model.base_hashes != manifest.get("base", {}):
@@ -191,7 +192,7 @@ def set_up(published: Published, findings: Findings, provided: Provided | None =
             code=Code.OTHER_ARITHMETIC,
         )
     section, data, partition, model = rebuild(published, provided or Provided())
-    with _setting_up():
+    with _setting_up(), following(manifest["version"]):
         is_tolerant, kind = settings.protocol.arithmetic.name == "tolerant", section.optimiser
         rate = learning_rate(settings)
         optimiser = make_optimiser(

@@ -6,20 +6,47 @@ revision is named after the release that introduced it.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
+from contextvars import ContextVar
 from dataclasses import dataclass
 from typing import Any
 
 FIRST = "0.2.0.dev0"
 """The revision of commit b52e0420, and of everything stored without one."""
 
-RULES = FIRST
+AS_LIBRARIES_DO = "0.5.0.dev1"
+"""The revision from which optimisers, modules, files and names mean what they do in their own libraries."""
+
+RULES = AS_LIBRARIES_DO
 """The revision of contracts, draws and defaults that new runs follow; a manifest signs it as its ``version``."""
-AUDITED_RULES = (FIRST,)
+AUDITED_RULES = (FIRST, AS_LIBRARIES_DO)
 """Those that an audit can execute. A change of the rules adds one, and keeps the others executable."""
 
 COMMITS = {"v1": "42a25db"}
 """By the version of a format that is no longer executed: the commit that audits and replays it."""
+
+_followed = ContextVar("rules", default=RULES)
+
+
+@contextmanager
+def following(rules: str) -> Iterator[None]:
+    """Set up data, models and optimisers as under one of :data:`AUDITED_RULES`, to rebuild a stored run."""
+    token = _followed.set(rules)
+    try:
+        yield
+    finally:
+        _followed.reset(token)
+
+
+def follows(rules: str) -> bool:
+    """Return whether a revision of the rules holds here: always, unless an earlier run is being rebuilt.
+
+    >>> with following(FIRST):
+    ...     follows(FIRST), follows(RULES)
+    (True, False)
+    """
+    return AUDITED_RULES.index(_followed.get()) >= AUDITED_RULES.index(rules)
 
 
 @dataclass(frozen=True)

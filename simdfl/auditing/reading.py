@@ -102,6 +102,12 @@ def read_json(folder: Path, name: str, kind: str) -> dict[str, Any]:
     return value
 
 
+def read_provenance(folder: Path) -> dict[str, Any]:
+    """Return what a run says of itself, which no chain binds; nothing if the folder has no such file."""
+    name = "provenance.json"
+    return parse_json(name, read_bytes(folder, name, MAX_JSON_BYTES)) if os.path.lexists(folder / name) else {}
+
+
 def require_usual_layout(place: str, data: bytes, value: dict[str, Any]) -> None:
     """Refuse a file that holds this JSON object, but not as simdfl writes it.
 

@@ -125,6 +125,11 @@ CORRECTIONS: tuple[Correction, ...] = (
         "bulk messages are flows that share links, limited by socket buffer, round trip and loss",
         lambda scenario: True,
     ),
+    Correction(
+        AS_LIBRARIES_DO,
+        "a module's fields follow the mode, and Equinox's BatchNorm is calibrated in both its modes",
+        lambda scenario: ":" in scenario.learning.model.name,
+    ),
 )
 """Every change of results since :data:`FIRST`, oldest first. In doubt, `affects` says yes."""
 

@@ -27,7 +27,7 @@ from simdfl import __version__
 from simdfl.errors import SimdflError, UserError, on_one_line, printable
 from simdfl.plugins.protocols import Traits, known_traits, traits_of
 from simdfl.plugins.registry import is_own, load_named
-from simdfl.releases.revisions import revision_of
+from simdfl.releases.revisions import RULES, revision_of
 from simdfl.results.arrays import make_array
 from simdfl.results.columns import RUN_COLUMNS, TABLES
 from simdfl.results.figures import run_figures
@@ -224,6 +224,7 @@ def _provenance(loaded: Loaded, results: dict[str, RunResult], wall_s: float) ->
     provenance: dict[str, Any] = {
         "format": FORMAT,
         "simdfl": __version__,
+        "rules": RULES,
         "scenario": str(loaded.scenario.name),
         "scenario_digest": loaded.digest,
         "identity": _identity_as_run(scenarios, results),

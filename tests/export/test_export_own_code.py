@@ -20,6 +20,8 @@ from simdfl.auditing.published import open_published
 from simdfl.auditing.resolving import with_provided
 from simdfl.cli import main
 from simdfl.errors import UserError
+from simdfl.releases.revisions import RULES, follows
+from simdfl.results.export import trained
 from simdfl.scenario.declared import complete
 
 SOURCE = """
@@ -156,3 +158,15 @@ def test_a_run_without_a_chain_is_exported_as_not_audited(code, tmp_path):
     assert "not audited" in (tmp_path / "out" / "README.md").read_text("utf-8")
     tensors = load_file(tmp_path / "out" / "model.safetensors")
     assert np.array_equal(tensors["layers.0.weight"], run.weights["layers.0.weight"])
+
+
+def test_a_run_without_a_chain_is_rebuilt_by_its_own_rules(tmp_path, monkeypatch):
+    folder = simdfl.simulate({"protocol": {"name": "parameter_server", "steps": 1}}).save(tmp_path / "run")
+    seen, load_task = [], trained.load_task
+    monkeypatch.setattr(trained, "load_task", lambda *given: seen.append(follows(RULES)) or load_task(*given))
+    trained.open_trained(folder, Provided())
+    provenance = json.loads((folder / "provenance.json").read_text())
+    del provenance["rules"]
+    (folder / "provenance.json").write_text(json.dumps(provenance))
+    trained.open_trained(folder, Provided())
+    assert seen == [True, False]

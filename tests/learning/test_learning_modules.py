@@ -20,6 +20,7 @@ from simdfl.learning.models import make_model
 from simdfl.learning.optimisers import Optimiser
 from simdfl.learning.sampling import dropout_keys
 from simdfl.plugins.references import Reference
+from simdfl.releases.revisions import FIRST, following
 from simdfl.rng import Rng
 from tests.support.own_modules import Equinox, Linen, Nnx, infer
 
@@ -168,3 +169,89 @@ def test_a_module_that_does_not_fit_is_refused_in_the_users_terms(module, named)
 def test_half_precision_is_refused():
     with pytest.raises(UserError, match="bfloat16"):
         replace(model_of(Nnx), precision="bfloat16")
+
+
+def normalised(key, mode):
+    return eqx.nn.Sequential([eqx.nn.Linear(6, 3, key=key), eqx.nn.BatchNorm(3, "batch", mode=mode)])
+
+
+def variance_in_inference(model):
+    params = first(model)
+    return np.var(for_inference(model, params, DATA).apply(params, DATA.x_train), axis=0)
+
+
+@pytest.mark.parametrize("mode", ["ema", "batch"])
+def test_both_modes_of_equinox_normalise_the_calibration_samples(mode):
+    model = make_model(normalised, {"mode": mode}, (6,), 3)
+    np.testing.assert_allclose(variance_in_inference(model), 1, rtol=1e-3)
+
+
+class LinenField(linen.Module):
+    train: bool | None
+
+    @linen.compact
+    def __call__(self, x):
+        return linen.Dense(3)(linen.Dropout(0.5, deterministic=not self.train)(x))
+
+
+class LinenMerged(linen.Module):
+    train: bool | None = None
+
+    @linen.compact
+    def __call__(self, x, train=None):
+        return LinenField(linen.merge_param("train", self.train, train))(x)
+
+
+class NnxField(nnx.Module):
+    def __init__(self, rngs):
+        self.dense, self.dropout, self.train = nnx.Linear(6, 3, rngs=rngs), nnx.Dropout(0.5, rngs=rngs), False
+
+    def __call__(self, x):
+        return self.dense(self.dropout(x, deterministic=not self.train))
+
+
+class EquinoxField(eqx.Module):
+    dense: eqx.nn.Linear
+    training: bool = eqx.field(static=True, default=False)
+
+    def __call__(self, x, key):
+        return self.dense(eqx.nn.Dropout(0.5)(x, key=key, inference=not self.training))
+
+
+def drops_out(model):
+    pieces = model.unflatten(positive(model))
+    one, other = (model.apply_training(pieces, ONE.x_test, jax.random.key(seed)) for seed in (1, 2))
+    return not np.allclose(one, other)
+
+
+WITH_FIELDS = {
+    "false": LinenField(False),
+    "true": LinenField(True),
+    "none": LinenField(None),
+    "class": LinenField,
+    "and argument": LinenMerged(False),
+    "nested": linen.Sequential([LinenField(False)]),
+    "nnx": NnxField,
+    "equinox": lambda key: eqx.nn.Sequential([EquinoxField(eqx.nn.Linear(6, 3, key=key))]),
+}
+
+
+@pytest.mark.parametrize("case", WITH_FIELDS)
+def test_a_field_is_set_by_the_mode(case):
+    model = make_model(WITH_FIELDS[case], {}, (6,), 3)
+    assert drops_out(model)
+    params = np.ones(model.n_parameters, np.float32)
+    np.testing.assert_allclose(model.apply(params, ONE.x_test)[:, 0], ONE.x_test.sum(axis=1) + 1, atol=1e-5)
+
+
+def test_a_submodule_with_a_mode_field_still_shares_its_weights():
+    shared = LinenField(False)
+    assert make_model(linen.Sequential([shared, shared]), {}, (3,), 3).n_parameters == 3 * 3 + 3
+
+
+def test_modules_of_runs_under_the_first_rules_compute_as_they_did():
+    with following(FIRST):
+        fixed = make_model(LinenField(False), {}, (6,), 3)
+        biased = make_model(normalised, {"mode": "batch"}, (6,), 3)
+    assert not drops_out(fixed)
+    assert variance_in_inference(biased).max() < 0.5

@@ -59,3 +59,9 @@ def arguments_for(function: Callable[..., Any], is_training: bool, **offered: An
     flags = {name: value == is_training for name, value in MODE_FLAGS.items()}
     named = inspect.signature(function).parameters
     return {name: value for name, value in (flags | offered).items() if name in named}
+
+
+def mode_fields(module: Any, is_training: bool) -> dict[str, bool]:
+    """Return the values in a mode of those attributes of a module that are mode flags."""
+    held = vars(module)
+    return {name: value == is_training for name, value in MODE_FLAGS.items() if isinstance(held.get(name), bool)}

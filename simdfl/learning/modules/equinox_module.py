@@ -8,7 +8,8 @@ import equinox
 import jax
 from jax import Array
 
-from simdfl.learning.modules.adapter import Adapter, arguments_for
+from simdfl.learning.modules.adapter import Adapter, arguments_for, mode_fields
+from simdfl.releases.revisions import AS_LIBRARIES_DO, follows
 
 
 class EquinoxAdapter(Adapter):
@@ -20,9 +21,15 @@ class EquinoxAdapter(Adapter):
         self.has_statistics = bool(jax.tree.leaves(self.buffers))
         layers = jax.tree.leaves(module, is_leaf=lambda node: isinstance(node, equinox.nn.BatchNorm))
         self._axis = next((layer.axis_name for layer in layers if hasattr(layer, "axis_name")), "batch")
+        self._sets_fields = follows(AS_LIBRARIES_DO)
+        indices = [getattr(layer, "batch_state_index", None) for layer in layers]
+        self._debiased = [index for index in indices if index is not None and follows(AS_LIBRARIES_DO)]
 
     def _module(self, params: Any, is_training: bool) -> Any:
-        return equinox.nn.inference_mode(equinox.combine(params, self._rest), not is_training)
+        module = equinox.nn.inference_mode(equinox.combine(params, self._rest), not is_training)
+        if self._sets_fields:
+            _set_mode(module, is_training)
+        return module
 
     def _apply(self, params: Any, buffers: Any, x: Array, key: Array | None) -> tuple[Any, Any]:
         module = self._module(params, key is not None)
@@ -42,7 +49,14 @@ class EquinoxAdapter(Adapter):
         return self._apply(params, buffers, x, key)[0]
 
     def calibrate(self, params: Any, buffers: Any, x: Array, key: Array) -> Any:
-        """Return the state after its first batch, whose statistics Equinox's BatchNorm takes as they are."""
+        """Return the state after its first batch.
+
+        BatchNorm's mode ``ema`` takes that batch's statistics as they are. Its mode ``batch`` debiases moving
+        averages as if they began at zero, although the variance begins at one; here both begin at zero.
+        """
+        buffers = jax.tree.map(lambda leaf: leaf, buffers)  # a State is used once
+        for index in self._debiased:
+            buffers = buffers.set(index, jax.tree.map(jax.numpy.zeros_like, buffers.get(index)))
         return self._apply(params, buffers, x, key)[1]
 
     def merge(self, params: Any, buffers: Any) -> Any:
@@ -53,3 +67,12 @@ class EquinoxAdapter(Adapter):
     def stored(self, params: Any, buffers: Any) -> Any:
         """Return the trained arrays, and the leaves of the state in their order."""
         return {"module": params, "state": jax.tree.leaves(buffers)} if self.has_statistics else params
+
+
+def _set_mode(copy: Any, is_training: bool) -> None:
+    """Set the mode flags of a fresh copy and its submodules in place: ``tree_at`` reaches no static field."""
+    for name, value in mode_fields(copy, is_training).items():
+        object.__setattr__(copy, name, value)
+    for node in jax.tree.leaves(copy, is_leaf=lambda node: node is not copy and isinstance(node, equinox.Module)):
+        if isinstance(node, equinox.Module):
+            _set_mode(node, is_training)

@@ -3,29 +3,36 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import fields, replace
+from inspect import signature
 from typing import Any
 
 import jax
 from flax import linen
 from jax import Array
 
-from simdfl.learning.modules.adapter import Adapter, arguments_for
+from simdfl.learning.modules.adapter import MODE_FLAGS, Adapter, arguments_for, mode_fields
+from simdfl.releases.revisions import AS_LIBRARIES_DO, follows
 
 
 class LinenAdapter(Adapter):
     """A module whose collection ``params`` is trained; it is initialised on the batch `example` with `key`."""
 
     def __init__(self, module: Any, example: Array, key: Array) -> None:
-        self._module = module
+        self._modes = {
+            mode: _in_mode(module, mode) if follows(AS_LIBRARIES_DO) else module for mode in (False, True)
+        }
+        module = self._modes[True]
         flags = arguments_for(module.__call__, True)
         self.buffers = dict(jax.jit(lambda key, x: module.init(_streams(key), x, **flags))(key, example))
         self.params = self.buffers.pop("params", {})
         self.has_statistics = "batch_stats" in self.buffers
 
     def _apply(self, params: Any, buffers: Any, x: Array, key: Array | None) -> tuple[Any, Any]:
-        flags = arguments_for(self._module.__call__, key is not None)
+        module = self._modes[key is not None]
+        flags = arguments_for(module.__call__, key is not None)
         rngs, mutable = (None, []) if key is None else (_streams(key), list(buffers))
-        outputs, changed = self._module.apply(self.merge(params, buffers), x, rngs=rngs, mutable=mutable, **flags)
+        outputs, changed = module.apply(self.merge(params, buffers), x, rngs=rngs, mutable=mutable, **flags)
         return outputs, buffers | dict(changed)
 
     def call(self, params: Any, buffers: Any, x: Array, key: Array | None) -> Any:
@@ -40,6 +47,29 @@ class LinenAdapter(Adapter):
     def merge(self, params: Any, buffers: Any) -> Any:
         """Return the variables that the module's ``apply`` takes."""
         return {"params": params, **buffers}
+
+
+def _in_mode(module: Any, is_training: bool) -> Any:
+    """Return a module whose mode flags are set, in its own fields and in those of the submodules there."""
+    clones: dict[int, Any] = {}  # a submodule that is used twice shares its weights
+
+    def cloned(node: Any) -> Any:
+        if isinstance(node, linen.Module) and id(node) not in clones:
+            changes = mode_fields(node, is_training)
+            for name in {field.name for field in fields(node) if field.init} - {"parent"}:
+                held = getattr(node, name)
+                if any(cloned(leaf) is not leaf for leaf in jax.tree.leaves(held)):
+                    changes[name] = jax.tree.map(cloned, held)
+            clones[id(node)] = replace(node, **changes) if changes else node
+        return clones.get(id(node), node)
+
+    passed, own = signature(module.__call__).parameters, dict[str, bool | None]()
+    for name in MODE_FLAGS.keys() & {field.name for field in fields(module)}:
+        if name in passed and passed[name].default is None:  # merge_param takes field or argument, never both
+            own[name] = None
+        elif name not in passed and getattr(module, name) is None:
+            own[name] = MODE_FLAGS[name] == is_training
+    return replace(cloned(module), **own) if own else cloned(module)
 
 
 def _streams(key: Array) -> dict[str, Array]:

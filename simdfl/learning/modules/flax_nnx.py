@@ -8,7 +8,8 @@ import jax
 from flax import nnx
 from jax import Array
 
-from simdfl.learning.modules.adapter import Adapter, arguments_for
+from simdfl.learning.modules.adapter import Adapter, arguments_for, mode_fields
+from simdfl.releases.revisions import AS_LIBRARIES_DO, follows
 
 
 class NnxAdapter(Adapter):
@@ -18,6 +19,7 @@ class NnxAdapter(Adapter):
         parts: Any = nnx.split(nnx.clone(module), nnx.Param, nnx.RngKey, nnx.RngCount, ...)
         self._graph, self.params, self._keys, self._counts, self.buffers = parts
         self.has_statistics = bool(jax.tree.leaves(nnx.state(module, nnx.BatchStat)))
+        self._sets_fields = follows(AS_LIBRARIES_DO)
 
     def _module(self, params: Any, buffers: Any, key: Array | None) -> Any:
         """Return a copy in the mode of a key; each of its random streams begins anew from that key."""
@@ -25,7 +27,11 @@ class NnxAdapter(Adapter):
         if key is not None:
             keys = [jax.random.split(jax.random.fold_in(key, at), old.shape) for at, old in enumerate(keys)]
         module = nnx.merge(self._graph, params, jax.tree.unflatten(tree, keys), self._counts, buffers, copy=True)
-        (module.eval if key is None else module.train)()
+        (type(module).eval if key is None else type(module).train)(module)  # a flag can hide the method
+        for _, node in nnx.iter_graph(module) if self._sets_fields else ():
+            if isinstance(node, nnx.Module):
+                for name, value in mode_fields(node, key is not None).items():
+                    setattr(node, name, value)
         return module
 
     def _call(self, module: Any, x: Array, key: Array | None) -> Any:

@@ -13,7 +13,7 @@ import numpy as np
 
 from simdfl.errors import UserError, on_one_line
 from simdfl.learning.model import Model
-from simdfl.learning.modules.adapter import Adapter
+from simdfl.learning.modules.adapter import MODE_FLAGS, Adapter
 from simdfl.learning.modules.flops import count_flops
 from simdfl.learning.modules.model import ModuleModel
 from simdfl.plugins.own_code import explain
@@ -97,6 +97,9 @@ def _construct(where: str, factory: Any, params: Mapping[str, Any], shape: Shape
     named = parameters_of(factory).keys() - params.keys()
     offered: dict[str, Any] = {"input_shape": shape.input_shape, "key": _key(seed)}
     offered |= dict.fromkeys(("n_classes", "num_classes"), shape.n_classes)
+    required = [name for name, one in parameters_of(factory).items() if one.default is one.empty]
+    if framework_of(factory) == LINEN:  # each call sets these fields anew
+        offered |= {name: MODE_FLAGS[name] for name in required if name in MODE_FLAGS}
     if "rngs" in named:
         from flax import nnx
 

@@ -12,7 +12,7 @@ import numpy as np
 from simdfl.auditing.learning import rebuild
 from simdfl.auditing.provided import Provided
 from simdfl.auditing.published import open_published
-from simdfl.auditing.reading import read_weights
+from simdfl.auditing.reading import read_provenance, read_weights
 from simdfl.auditing.resolving import with_provided
 from simdfl.errors import UserError
 from simdfl.learning.data import Dataset
@@ -21,6 +21,7 @@ from simdfl.learning.model import Model
 from simdfl.learning.streams import learning_rng
 from simdfl.learning.task import load_task
 from simdfl.notices import collecting
+from simdfl.releases.revisions import AUDITED_RULES, FIRST, following
 from simdfl.scenario import Scenario, load
 from simdfl.scenario.declared import declare
 
@@ -65,11 +66,19 @@ def open_trained(folder: Path, provided: Provided) -> Trained:
         settings = load(folder / "scenario.yaml").scenario
         declared = {"configuration": declare(settings)}
         section = with_provided(settings.learning, folder, provided, hashes=None)
-        with collecting():  # the run has told its user
+        with following(_rules_of(folder)), collecting():  # the run has told its user
             data, _, model = load_task(section, settings.peers.count, learning_rng(settings))
     else:
         raise UserError(f"{folder}: holds no run; give a folder that 'simdfl run' has written")
     return Trained(settings, declared, data, model, read_weights(folder, "model.npy", model.n_parameters))
+
+
+def _rules_of(folder: Path) -> str:
+    """Return the revision of the rules that a run without a manifest has followed."""
+    rules = read_provenance(folder).get("rules", FIRST)
+    if rules not in AUDITED_RULES:
+        raise UserError(f"{folder}: another version of simdfl made this run, by other rules; use that one")
+    return str(rules)
 
 
 def own_tree(scenario: Scenario, weights: np.ndarray) -> Any:

@@ -9,7 +9,7 @@ import hashlib
 import json
 import os
 import sys
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from pathlib import Path, PurePosixPath
 from types import ModuleType
 from typing import Any
@@ -17,14 +17,13 @@ from typing import Any
 from simdfl.auditing.codes import Code
 from simdfl.auditing.findings import Unusable
 from simdfl.auditing.provided import Provided
+from simdfl.auditing.reading import read_provenance
 from simdfl.errors import on_one_line
 from simdfl.inputs.named_files import data_folder, with_copies
 from simdfl.learning.modules.making import framework_of
 from simdfl.learning.own_sources import Keys, own_names
-from simdfl.learning.pretrained.hub import Repository
+from simdfl.learning.pretrained.hub import BASES, COMMIT, Repository
 
-BASES = {"model": ("pretrained", "base"), "dataset": ("tokens", "tokenizer")}
-"""By section of ``learning``: the name with which it reads a repository, and the parameter that names that."""
 PLAIN_TEXT = {"dataset": ("tokens", "table", "leaf"), "partition": ("column",)}
 """Names whose parameters are prompts and column names: a colon in them names no code."""
 
@@ -67,7 +66,11 @@ def with_provided(section: Any, folder: Path, provided: Provided, hashes: Mappin
     for key, (name, parameter) in BASES.items():
         chosen = getattr(section, key)
         if chosen.name == name:
-            changes[key, "params", parameter] = _base(chosen.params.get(parameter), chosen.params, provided)
+            named, commit = str(chosen.params.get(parameter)), recorded_commits(folder).get(key)
+            revisions = [commit, str(chosen.params.get("revision") or "main")]
+            changes[key, "params", parameter] = _base(named, filter(None, revisions), provided)
+            if commit is not None and provided.base == named:
+                changes[key, "params", "revision"] = commit
     for keys, value in changes.items():
         section = _changed(section, keys, value)
     return section
@@ -82,14 +85,27 @@ def _changed(holder: Any, keys: Keys, value: Any) -> Any:
     return holder.model_copy(update={keys[0]: _changed(getattr(holder, keys[0]), keys[1:], value)})
 
 
-def _base(name: Any, params: Mapping[str, Any], provided: Provided) -> str:
+def recorded_commits(folder: Path) -> dict[str, str | None]:
+    """Return the commits on the Hub that a run says it has read, by section; None for a folder.
+
+    They only tell where to look: a manifest binds the files themselves.
+    """
+    try:
+        said = read_provenance(folder).get("commits")
+    except Unusable:
+        return {}
+    pairs = said.items() if isinstance(said, dict) else ()
+    return {key: str(commit) if COMMIT.fullmatch(str(commit)) else None for key, commit in pairs}
+
+
+def _base(name: str, revisions: Iterable[str], provided: Provided) -> str:
     """Return the auditor's base; else the folder of that name in the data folder, or in Hugging Face's cache."""
     if provided.base is not None:
         return provided.base
-    last = PurePosixPath(str(name)).name
+    last = PurePosixPath(name).name
     if last not in ("", "..") and os.path.isdir(data_folder() / last):
         return str(data_folder() / last)
-    cached = Repository(str(name), str(params.get("revision") or "main")).cached_folder()
+    cached = next(filter(None, (Repository(name, revision).cached_folder() for revision in revisions)), None)
     if cached is None:
         raise Unusable(
             "the run's pretrained model is not on this machine, and nothing is downloaded unasked; give its "

@@ -130,6 +130,11 @@ CORRECTIONS: tuple[Correction, ...] = (
         "a module's fields follow the mode, and Equinox's BatchNorm is calibrated in both its modes",
         lambda scenario: ":" in scenario.learning.model.name,
     ),
+    Correction(
+        AS_LIBRARIES_DO,
+        "a stored output matrix that differs from the tied embedding is used",
+        lambda scenario: scenario.learning.model.name == "pretrained",
+    ),
 )
 """Every change of results since :data:`FIRST`, oldest first. In doubt, `affects` says yes."""
 

@@ -247,6 +247,10 @@ def _provenance(loaded: Loaded, results: dict[str, RunResult], wall_s: float) ->
         "libraries": {name: found.version for name in LIBRARIES for found in islice(distributions(name=name), 1)},
         "wall_s": round(wall_s, 2),
     }
+    if loaded.scenario.learning.model.name == "pretrained":
+        from simdfl.learning.pretrained.hub import commits_of  # imports JAX
+
+        provenance["commits"] = commits_of(loaded.scenario.learning)
     main = next(iter(provenance["runs"].values()))["figures"]
     main["notices"] = [*loaded.notices, *main["notices"]]
     for name, about in list(provenance["runs"].items())[1:]:

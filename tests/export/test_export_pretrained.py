@@ -4,7 +4,10 @@ from __future__ import annotations
 
 import hashlib
 import json
+import os
 import shutil
+import subprocess
+import sys
 from pathlib import Path
 
 import numpy as np
@@ -165,3 +168,43 @@ def test_training_goes_on_from_an_exported_adapter(place, base, run, export):
     changes = {"learning.dataset.params.file": place / "own.txt", "learning.initial_weights": export / ADAPTER}
     again = simdfl.simulate(fine_tuning(base), changes | {"protocol.steps": 1})
     assert again.figures["initial_loss"] == run.figures["loss"]
+
+
+def tuned_at_a_server(base, folder, revision=None):
+    changes = {f"learning.{key}.params.revision": revision for key in ("model", "dataset") if revision}
+    scenario = fine_tuning(base, protocol={"name": "parameter_server", "steps": 1})
+    (folder / "tuned.yaml").write_text(yaml.safe_dump(scenario | changes))
+    command = [sys.executable, "-m", "simdfl", "run", "tuned.yaml", "--out", "run"]
+    offline = os.environ | {"HF_HUB_CACHE": str(folder), "HF_HUB_OFFLINE": "1"}  # read at import, by workers too
+    subprocess.run(command, cwd=folder, env=offline, check=True, capture_output=True)
+    return simdfl.load(folder / "run")
+
+
+def card_of(folder, *options):
+    assert main(["export", str(folder / "run"), str(folder / "out"), *options]) == 0
+    _, metadata, card = (folder / "out" / "README.md").read_text("utf-8").split("---\n", 2)
+    return yaml.safe_load(metadata), card
+
+
+@pytest.mark.parametrize("revision", [None, "refs/pr/1"])
+def test_an_export_keeps_to_the_trained_commit_when_the_branch_has_moved(revision, tmp_path, monkeypatch):
+    monkeypatch.setattr("huggingface_hub.constants.HF_HUB_CACHE", str(tmp_path))
+    cache, trained, later = tmp_path / "models--some--model", "a" * 40, "b" * 40
+    for seed, commit in enumerate((trained, later)):
+        write_base(cache / "snapshots" / commit, seed=seed)
+    branch = cache / "refs" / (revision or "main")
+    branch.parent.mkdir(parents=True)
+    branch.write_text(trained)
+    run = tuned_at_a_server("some/model", tmp_path, revision)
+    branch.write_text(later)
+    metadata, card = card_of(tmp_path)
+    assert metadata["base_model"] == "some/model"
+    assert f'"some/model", revision="{trained}"' in card
+    assert f"{run.figures['loss']:.6g}" in card
+
+
+def test_a_card_does_not_take_a_folder_for_a_repository(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    write_base(tmp_path / "m" / "gpt2")
+    tuned_at_a_server("m/gpt2", tmp_path)
+    assert "base_model" not in card_of(tmp_path, "--base", "m/gpt2")[0]

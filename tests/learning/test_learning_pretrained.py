@@ -24,6 +24,7 @@ from simdfl.learning.pretrained.generation import continue_prompts
 from simdfl.learning.pretrained.hub import Repository
 from simdfl.learning.pretrained.tokens import SAMPLE
 from simdfl.notices import collecting
+from simdfl.releases.revisions import FIRST, following
 from simdfl.rng import Rng
 from tests.support.tiny_bases import CONFIGS, VARIANTS, random_tensors, write_base
 
@@ -190,7 +191,8 @@ def test_impossible_parameters_are_refused(base, params, named):
 
 def test_targets_are_ends_of_names_as_in_peft(base):
     assert [dense.name for dense in lora(base, targets=["c_proj"]).adapted] == ["attn.c_proj", "mlp.c_proj"]
-    assert len(lora(base, targets=["all-linear"]).adapted) == 4
+    assert len(lora(base, targets=["all-linear"]).adapted) == len(lora(base, targets="all-linear").adapted) == 4
+    assert lora(base, targets="c_proj").adapted == lora(base, targets=["c_proj"]).adapted
 
 
 def test_half_precision_and_other_tokens_are_refused(base, tmp_path):
@@ -210,13 +212,14 @@ def test_a_missing_library_names_the_extra(base, monkeypatch):
         tokens(base)
 
 
-def test_a_name_is_found_in_the_cache_and_a_failed_download_is_one_sentence(tmp_path, monkeypatch):
+@pytest.mark.parametrize("failure", [OSError, type("RemoteProtocolError", (Exception,), {})])
+def test_a_name_is_found_in_the_cache_and_a_failed_download_is_one_sentence(failure, tmp_path, monkeypatch):
     commit = "a" * 40
     folder = write_base(tmp_path / "models--some--model" / "snapshots" / commit)
     monkeypatch.setattr("huggingface_hub.constants.HF_HUB_CACHE", str(tmp_path))
 
     def unreachable(*arguments, **options):
-        raise OSError("no route\nand more")
+        raise failure("no route\nand more")
 
     monkeypatch.setattr("huggingface_hub.hf_hub_download", unreachable)
     assert lora("some/model", revision=commit).base_hashes == lora(folder).base_hashes
@@ -267,3 +270,34 @@ def test_large_vocabularies_are_scored_in_pieces(base, monkeypatch):
     monkeypatch.setattr("simdfl.learning.model.LOGITS_BYTES", 3 * 4 * 16 * 256)
     assert model.scored_together == 3
     assert GradientEngine(model, data, 2).evaluate(first(model)).loss == pytest.approx(whole.loss, rel=1e-5)
+
+
+def test_an_output_matrix_that_differs_from_the_tied_embedding_is_used(tmp_path):
+    base = write_base(tmp_path, tie_word_embeddings=False, activation_function="gelu", n_inner=20)
+    config = json.loads((tmp_path / "config.json").read_text())
+    (tmp_path / "config.json").write_text(json.dumps(config | {"tie_word_embeddings": True}))
+    with collecting() as notices:
+        np.testing.assert_allclose(logits(lora(base))[1, :3], OF_TRANSFORMERS["gpt2, untied"], atol=1e-4)
+    assert len(notices) == 1
+    with following(FIRST):
+        assert lora(base).architecture.is_tied
+
+
+@pytest.mark.parametrize("take", [dict.pop, dict.get])
+def test_tied_matrices_may_be_stored_under_the_name_of_the_output(take, tmp_path):
+    base, tensors = write_base(tmp_path), random_tensors(CONFIGS["gpt2"])
+    tensors["lm_head.weight"] = take(tensors, "transformer.wte.weight")
+    save_file(tensors, tmp_path / "model.safetensors")
+    with collecting() as notices:
+        np.testing.assert_allclose(logits(lora(base))[1, :3], OF_TRANSFORMERS["gpt2"], atol=1e-4)
+    assert not notices
+
+
+def test_a_revision_may_have_slashes_but_not_leave_the_cache(tmp_path, monkeypatch):
+    monkeypatch.setattr("huggingface_hub.constants.HF_HUB_CACHE", str(tmp_path))
+    cache = tmp_path / "models--some--model"
+    folder = write_base(cache / "snapshots" / ("a" * 40))
+    (cache / "refs/refs/pr").mkdir(parents=True)
+    (cache / "refs/refs/pr/1").write_text("a" * 40)
+    assert Repository("some/model", "refs/pr/1").cached_folder() == Path(folder)
+    assert Repository("some/model", "refs/../refs/pr/1").cached_folder() is None

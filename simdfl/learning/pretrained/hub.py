@@ -20,6 +20,11 @@ from simdfl.learning.pretrained.architectures import read_architecture
 CONFIG, TOKENIZER, WEIGHTS = "config.json", "tokenizer.json", "model.safetensors"
 INDEX = f"{WEIGHTS}.index.json"
 HUB_NAME = re.compile(r"(\w[\w.-]*/)?\w[\w.-]*", re.ASCII)
+REVISION = re.compile(r"\w[\w.+@-]*(/\w[\w.+@-]*)*")
+"""No part of it begins with a dot, so it names no path outside the cache."""
+COMMIT = re.compile(r"[0-9a-f]{40}")
+BASES = {"model": ("pretrained", "base"), "dataset": ("tokens", "tokenizer")}
+"""By section of ``learning``: the name with which it reads a repository, and the parameter that names that."""
 SHARD = re.compile(r"\w[\w.-]*\.safetensors", re.ASCII)
 
 
@@ -84,11 +89,12 @@ class Repository:
             return Path(hub.hf_hub_download(self.name, file, revision=self.revision))
         except errors.RemoteEntryNotFoundError:
             return None
-        except (OSError, ValueError, errors.HfHubHTTPError, errors.EntryNotFoundError) as error:
-            reason = on_one_line(str(error).strip().partition("\n")[0])[:120]
+        except Exception as error:  # the library passes on the errors of its HTTP client and of Xet
+            reason = on_one_line(str(error).strip().partition("\n")[0])[:120] or type(error).__name__
             raise UserError(
-                f"{self.name!r} is no folder, and its {file} cannot be downloaded ({reason}); check name and "
-                "revision, log in with 'hf auth login' if the model is gated, or give a folder"
+                f"{self.name!r} is no folder, and its {file} cannot be downloaded ({reason}); check the "
+                "connection, name and revision, log in with 'hf auth login' if the model is gated, or "
+                "give a folder"
             ) from error
 
     def need(self, file: str) -> Path:
@@ -118,7 +124,7 @@ class Repository:
 
     def cached_folder(self) -> Path | None:
         """Return where Hugging Face's cache has the repository of this name; nothing is downloaded."""
-        if not all(HUB_NAME.fullmatch(word) for word in (self.name, self.revision or "main")):
+        if not (HUB_NAME.fullmatch(self.name) and REVISION.fullmatch(self.revision or "main")):
             return None
         look: Callable[..., object] = library("huggingface_hub").try_to_load_from_cache
         try:
@@ -126,6 +132,19 @@ class Repository:
         except (OSError, ValueError):
             return None
         return Path(known).parent if isinstance(known, str) else None
+
+
+def commits_of(section: Any) -> dict[str, str | None]:
+    """Return the cached commits that the settings ``learning`` read, by section; None for a folder."""
+    commits: dict[str, str | None] = {}
+    for key, (name, parameter) in BASES.items():
+        if (chosen := getattr(section, key)).name == name:
+            base = chosen.params.get(parameter)
+            repository = Repository(str(base), chosen.params.get("revision"))
+            is_folder = type(base) is not str or repository.is_folder  # a folder that was found is a NamedFile
+            cached = None if is_folder else repository.cached_folder()
+            commits[key] = None if cached is None else cached.name
+    return commits
 
 
 def download_base(params: Mapping[str, Any]) -> None:

@@ -22,7 +22,7 @@ from simdfl.errors import UserError, unknown_name
 from simdfl.learning.data import Dataset
 from simdfl.learning.model import Model, as_tokens, next_tokens, require_float32, require_positive
 from simdfl.learning.pretrained.architectures import Architecture, Projection, read_architecture
-from simdfl.learning.pretrained.checkpoints import read_weights
+from simdfl.learning.pretrained.checkpoints import HEAD, read_weights
 from simdfl.learning.pretrained.decoder import Decoder
 from simdfl.learning.pretrained.hub import CONFIG, TOKENIZER, Repository, hashes_of, read_json
 from simdfl.learning.pretrained.tokens import Subwords
@@ -174,7 +174,7 @@ def pretrained(
     revision: str | None = None,
     rank: int = 8,
     alpha: float = 16.0,
-    targets: list[str] | None = None,
+    targets: list[str] | str | None = None,
     lanes: int = 1,
 ) -> Model:
     """Return a pretrained GPT-2 or Llama model from Hugging Face, fine-tuned with LoRA.
@@ -188,7 +188,7 @@ def pretrained(
     rank : int
     alpha : float
         An adapter's output is scaled by alpha / rank.
-    targets : list of str, optional
+    targets : str or list of str, optional
         The projections to adapt, by the ends of their names as in PEFT (``q_proj``), or ``all-linear``.
         Unless given, ``c_attn`` of GPT-2, and ``q_proj`` and ``v_proj`` of Llama.
 
@@ -216,7 +216,10 @@ def pretrained(
     files = repository.weight_files()
     hashes = tuple(hashes_of([config, repository.need(TOKENIZER), *files]).items())
     common = ("pretrained", tuple(input_shape), architecture.vocabulary, lanes, "float32")
-    return Lora(*common, architecture, adapted, rank, alpha, hashes, read_weights(architecture, files))
+    weights = read_weights(architecture, files)
+    return Lora(
+        *common, replace(architecture, is_tied=HEAD not in weights), adapted, rank, alpha, hashes, weights
+    )
 
 
 def _choose(architecture: Architecture, targets: Sequence[str]) -> tuple[Projection, ...]:
@@ -224,7 +227,7 @@ def _choose(architecture: Architecture, targets: Sequence[str]) -> tuple[Project
     known, chosen = architecture.projections, set[Projection]()
     if not targets:
         raise UserError("targets: is empty, so nothing would be trained; name a projection, or leave it out")
-    for target in targets:
+    for target in [targets] if isinstance(targets, str) else targets:
         found = {dense for dense in known if target == "all-linear" or f".{dense.name}".endswith(f".{target}")}
         if not found:
             raise unknown_name("targets", target, ["all-linear", *(dense.name for dense in known)])

@@ -22,9 +22,11 @@ SIMULATED = (
     "parties agreed on them."
 )
 NOT_AUDITED = "Verdict: **not audited**. The run has published no chain, so nothing binds these weights."
-LOAD_ADAPTER = """from transformers import AutoModelForCausalLM  # with peft installed
+LOAD_ADAPTER = """from peft import PeftModel
+from transformers import AutoModelForCausalLM
 
-model = AutoModelForCausalLM.from_pretrained("THIS_FOLDER", dtype="float32")"""
+base = AutoModelForCausalLM.from_pretrained({base}, dtype="float32")
+model = PeftModel.from_pretrained(base, "THIS_FOLDER")"""
 LOAD_TENSORS = """from safetensors.numpy import load_file
 
 tensors = load_file("THIS_FOLDER/model.safetensors")"""
@@ -34,13 +36,15 @@ def make_card(trained: Trained, export: Exported, outcome: Outcome | None) -> st
     """Return the text of ``README.md``."""
     is_adapter = export.adapter_config is not None
     what = "A LoRA adapter" if is_adapter else "A model"
+    base = _base_on_hub(trained, export)
+    source = '"FOLDER_OF_THE_BASE"' if base is None else f'"{base}", revision="{trained.base_commit}"'
     parts = [
-        f"---\n{yaml.safe_dump(_metadata(export), sort_keys=False)}---",
+        f"---\n{yaml.safe_dump(_metadata(export, base), sort_keys=False)}---",
         f"# {what} from a simulated federated training run",
         f"It has {trained.model.n_parameters:,} trained parameters, and was exported by simdfl {__version__}.",
         SIMULATED,
         "## Use",
-        _block("python", LOAD_ADAPTER if is_adapter else LOAD_TENSORS),
+        _block("python", LOAD_ADAPTER.format(base=source) if is_adapter else LOAD_TENSORS),
         "## Evaluation",
         _evaluation(trained),
         "## Audit",
@@ -52,14 +56,17 @@ def make_card(trained: Trained, export: Exported, outcome: Outcome | None) -> st
     return "\n\n".join(parts) + "\n"
 
 
-def _metadata(export: Exported) -> dict[str, Any]:
+def _base_on_hub(trained: Trained, export: Exported) -> str | None:
+    name = str((export.adapter_config or {}).get("base_model_name_or_path", ""))
+    return name if trained.base_commit is not None and HUB_NAME.fullmatch(name) else None
+
+
+def _metadata(export: Exported, base: str | None) -> dict[str, Any]:
     metadata: dict[str, Any] = {"tags": ["simdfl", "federated-learning"]}
     if export.adapter_config is None:
         return metadata
     metadata |= {"library_name": "peft", "pipeline_tag": "text-generation", "tags": [*metadata["tags"], "lora"]}
-    base = str(export.adapter_config["base_model_name_or_path"])
-    is_on_hub = "/" in base and HUB_NAME.fullmatch(base)
-    return metadata | ({"base_model": base, "base_model_relation": "adapter"} if is_on_hub else {})
+    return metadata | ({"base_model": base, "base_model_relation": "adapter"} if base else {})
 
 
 def _block(language: str, text: str) -> str:

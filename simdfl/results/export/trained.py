@@ -13,11 +13,12 @@ from simdfl.auditing.learning import rebuild
 from simdfl.auditing.provided import Provided
 from simdfl.auditing.published import open_published
 from simdfl.auditing.reading import read_provenance, read_weights
-from simdfl.auditing.resolving import with_provided
+from simdfl.auditing.resolving import recorded_commits, with_provided
 from simdfl.errors import UserError
 from simdfl.learning.data import Dataset
 from simdfl.learning.gradients import for_inference
 from simdfl.learning.model import Model
+from simdfl.learning.pretrained.hub import commits_of
 from simdfl.learning.streams import learning_rng
 from simdfl.learning.task import load_task
 from simdfl.notices import collecting
@@ -31,7 +32,7 @@ class Trained:
     """A model with its data and final weights (d,).
 
     ``declared`` is the run's manifest, or for a run without a chain just its ``configuration``; ``settings`` are
-    that configuration with all defaults.
+    that configuration with all defaults. ``base_commit`` is that of a pretrained base from the Hub.
     """
 
     settings: Any
@@ -39,6 +40,7 @@ class Trained:
     data: Dataset
     model: Model
     weights: np.ndarray
+    base_commit: str | None = None
 
     def as_tree(self) -> Any:
         """Return the weights in the form in which the model's user knows them."""
@@ -70,7 +72,9 @@ def open_trained(folder: Path, provided: Provided) -> Trained:
             data, _, model = load_task(section, settings.peers.count, learning_rng(settings))
     else:
         raise UserError(f"{folder}: holds no run; give a folder that 'simdfl run' has written")
-    return Trained(settings, declared, data, model, read_weights(folder, "model.npy", model.n_parameters))
+    weights = read_weights(folder, "model.npy", model.n_parameters)
+    commits = recorded_commits(folder) or commits_of(settings.learning)  # earlier releases recorded none
+    return Trained(settings, declared, data, model, weights, commits.get("model"))
 
 
 def _rules_of(folder: Path) -> str:

@@ -6,7 +6,7 @@ Published codes call several rules Krum. The paper's is the default here; the pa
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 import numpy as np
 
@@ -140,8 +140,8 @@ class MultiKrum(RowRule):
     """Return the mean of the `m` updates with the least Krum scores.
 
     ``m = 1`` is Krum; resilience is proved for m up to n - f - 2. All are scored once; choosing them one by one
-    with new scores is Bulyan's first stage. If fewer updates are present, all of them are averaged. Input weights
-    must be equal or zero.
+    with new scores is Bulyan's first stage. The default m is n - f - 2, where n counts the present updates. A
+    stated m stays, and if fewer are present, all are averaged. Input weights must be equal or zero.
 
     Parameters
     ----------
@@ -151,6 +151,8 @@ class MultiKrum(RowRule):
         Updates averaged; other codes average n - f.
     neighbours, counts_self, squared
         Other libraries' variants: ``n-f-1`` or ``n-f`` neighbours, oneself among them, unsquared distances.
+    out_of : int, optional
+        The number of updates for which `m` is meant; each one that is absent then lowers m by one, down to 1.
 
     References
     ----------
@@ -162,11 +164,14 @@ class MultiKrum(RowRule):
     neighbours: str = "n-f-2"
     counts_self: bool = False
     squared: bool = True
+    out_of: int | None = field(default=None, compare=False)
 
     def __post_init__(self) -> None:
         self.score()
         if not isinstance(self.m, int) or self.m < 1:
             raise UserError(f"multi_krum needs m >= 1, got {self.m}")
+        if self.out_of is not None and self.out_of < self.m:
+            raise UserError(f"multi_krum needs out_of >= m = {self.m}, got {self.out_of}")
 
     def score(self) -> KrumScore:
         """Return how this rule scores rows."""
@@ -174,4 +179,5 @@ class MultiKrum(RowRule):
 
     def combine(self, rows: np.ndarray) -> np.ndarray:
         """Map the present rows (m, d) to (d,)."""
-        return mean_of_rows(rows, np.array(self.score().best(rows, self.m)))
+        absent = 0 if self.out_of is None else self.out_of - len(rows)
+        return mean_of_rows(rows, np.array(self.score().best(rows, max(1, self.m - absent))))

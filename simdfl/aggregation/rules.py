@@ -163,7 +163,7 @@ def make_rule(
         subclass of RowRule, ContextRule or PreAggregator, or a function ``rule(rows)``. A function with a
         parameter ``context`` gets the :class:`RuleContext` of its rows; one with a `then` is a pre-aggregator.
     params : mapping
-        The rule's parameters; ``f`` defaults to b, and ``m`` of ``multi_krum`` to n - f - 2.
+        The rule's parameters; ``f`` defaults to b, and ``m`` of ``multi_krum`` to the present rows less f + 2.
     n, b : int
         Peers and Byzantine peers.
     then : object, optional
@@ -233,6 +233,8 @@ def _make(name: Any, rule_class: type, params: Mapping[str, Any], n: int, b: int
     full = read_parameters(f"{where}.params", offered, params)
     if "f" in offered:
         _check_sizes(name, n, full.setdefault("f", b), where)
+    if name == "multi_krum" and "m" not in full:
+        full["out_of"] = n
     for key in sorted(offered):
         if (name, key) in OF_SIZES:
             full.setdefault(key, OF_SIZES[name, key](n, full.get("f", b)))

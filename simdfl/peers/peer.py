@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 from functools import cached_property
 from typing import Any
@@ -26,6 +26,7 @@ from simdfl.peers.behaviour import Behaviour, Turn
 from simdfl.peers.ports import Chain, Secrets, Transport
 from simdfl.peers.powers import Powers
 from simdfl.peers.processor import Processor
+from simdfl.peers.tally import UpdateTally
 from simdfl.support.memo import Memo
 
 Watch = Callable[[int, str, str, float, float], None]
@@ -102,6 +103,7 @@ class Peer(Actor):
         """When it goes offline for good; the run does not wait for it after that."""
         self.watch: Watch | None = None
         self.watch_gradient: WatchGradient | None = None
+        self.tally: UpdateTally | None = None
         self.transport.attach(self.inbox)
         self.inbox.reserve("JUNK")
 
@@ -186,6 +188,14 @@ class Peer(Actor):
         """Let those who watch the run see the gradient (d,) that this peer sends in a step."""
         if self.watch_gradient is not None:
             self.watch_gradient(step, self.index, gradient)
+        if self.tally is not None:
+            self.tally.sent(step, self.index, gradient)
+
+    def show_inputs(self, step: int, inputs: Collection[int], due: Collection[int] = ()) -> None:
+        """Let those who watch the run see whose `inputs` this peer aggregates, and whose it has waited for."""
+        if self.tally is not None:
+            self.tally.aggregated(step, inputs)
+            self.tally.collected(step, due, inputs)
 
     def charge(self, work: str, duration_s: float) -> None:
         """Book work that is done, without occupying the device."""

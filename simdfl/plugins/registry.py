@@ -312,6 +312,11 @@ def parameters_of(factory: Callable[..., Any]) -> dict[str, inspect.Parameter]:
     return found
 
 
+def defaults_of(factory: Callable[..., Any]) -> dict[str, Any]:
+    """Return the defaults of a class's or function's parameters, by name."""
+    return {key: one.default for key, one in parameters_of(factory).items() if one.default is not one.empty}
+
+
 def _constructors(factory: Any) -> Iterator[tuple[Any, int]]:
     """Yield what is called with the parameters, from the class itself upwards, and how many come before them."""
     if not isinstance(factory, type):

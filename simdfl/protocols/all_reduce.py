@@ -33,6 +33,8 @@ class AllReducePeer(BaselinePeer):
     def __init__(self, seat: Seat, job: BaselineJob) -> None:
         super().__init__(seat, job)
         self._session = job.session(seat.index)
+        self.incomplete_steps = 0
+        """Steps in which a partition of the aggregate did not arrive."""
 
     def run(self) -> Life:
         """Compute, exchange, aggregate one's own part, collect all parts, update."""
@@ -63,6 +65,7 @@ class AllReducePeer(BaselinePeer):
         """AGGREGATE one's own part over whatever arrived and send it to all."""
         n = self.job.n_peers
         arrived = {peer: message.content[self.index] for peer, message in self.inbox.peek("PART", step).items()}
+        self.show_inputs(step, arrived, range(n))
         sizes = self.job.training.sizes
         added = sum(sizes.part_entries(n, part.size) for part in arrived.values())
         yield self.spend("aggregation", self.device.work_s(added))
@@ -82,6 +85,7 @@ class AllReducePeer(BaselinePeer):
         """Collect the aggregated parts and update; a part that does not come counts as zero."""
         n = self.job.n_peers
         got = yield self.inbox.collect("VALUE", step, n, self.env.now + self.job.wait_s)
+        self.incomplete_steps += len(got.messages) < n
         vector = np.zeros((n, part_size(self.job.training.n_parameters, n)), dtype=np.float32)
         for owner, message in got.messages.items():
             vector[owner] = message.content.values

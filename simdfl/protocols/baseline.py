@@ -13,6 +13,7 @@ from simdfl.learning.poison import Poison
 from simdfl.learning.sampling import batch_seed
 from simdfl.peers.behaviour import Turn
 from simdfl.peers.peer import Peer, Seat
+from simdfl.peers.tally import UpdateTally
 from simdfl.protocols.events import StepFinished
 from simdfl.protocols.training import ModelState, Training
 from simdfl.rng import Rng
@@ -35,6 +36,7 @@ class BaselineJob:
     rng: Rng
     trace: Tracer
     n_sampled: int | None = None
+    tally: UpdateTally = field(default_factory=UpdateTally, repr=False, compare=False, kw_only=True)
     _samples: Memo = field(default_factory=lambda: Memo(8), repr=False, compare=False)
 
     def contributors(self, step: int) -> Sequence[int]:

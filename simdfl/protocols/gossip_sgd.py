@@ -79,6 +79,8 @@ class GossipSgdPeer(GossipPeer):
         for neighbour in self.job.partners.targets(step, self.index):
             if self.behaviour.sends_part(turn, neighbour):
                 vector = self.tell(turn, neighbour)
+                if self.tally is not None:
+                    self.tally.sent(step, self.index, None if self._is_frank else read(vector))
                 size = self.job.training.message_bytes(vector.size)
                 message = Message("MODEL", step, self.index, vector, size, Traffic.GRADIENT)
                 self.network.send(message, neighbour)
@@ -88,6 +90,7 @@ class GossipSgdPeer(GossipPeer):
         deadline_s = self.env.now + self.job.wait_s
         sources = self.job.partners.sources(step, self.index)
         got = yield self.inbox.collect("MODEL", step, sources, deadline_s)
+        self.show_inputs(step, [self.index, *got.messages], sources)
         weights = self.job.partners.weights(self.index, list(got.messages))
         vectors = [read(message.content) for message in got.messages.values()]
         mixed, duration_s = self.mix(step, read(own), vectors, weights, list(got.messages))

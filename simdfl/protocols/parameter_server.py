@@ -76,6 +76,8 @@ class ParameterServer(Actor):
         sizes = self._job.training.sizes
         for step in range(self._job.steps):
             arrived = yield from self._collect(step)
+            self._job.tally.collected(step, self._job.contributors(step), arrived)
+            self._job.tally.aggregated(step, arrived)
             size = sum(sizes.vector_entries(gradient.size) for gradient in arrived.values())
             yield self.env.sleep(self._device.work_s(2.0 * size * len(arrived)))
             root = self._job.root(self._state, step)

@@ -135,6 +135,15 @@ CORRECTIONS: tuple[Correction, ...] = (
         "a stored output matrix that differs from the tied embedding is used",
         lambda scenario: scenario.learning.model.name == "pretrained",
     ),
+    Correction(
+        AS_LIBRARIES_DO,
+        "an aggregator's defaults follow the inputs present, and the reported model is that of most honest peers",
+        lambda scenario: scenario.protocol.participation < 1 or "multi_krum" in repr(scenario.protocol.rule),
+        lambda result: (
+            "gossip" not in result.get("protocol", "")
+            and (result.get("figures", {}).get("distinct_models") or 0) > 1
+        ),
+    ),
 )
 """Every change of results since :data:`FIRST`, oldest first. In doubt, `affects` says yes."""
 

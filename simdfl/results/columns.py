@@ -8,6 +8,13 @@ RUN_COLUMNS = {
     "seed": "root seed",
 }
 
+UPDATES = {
+    "updates_used": "updates that reached their aggregator in time, or at least half of several; empty, like the "
+    "next two, in async_gossip and own protocols",
+    "updates_late": "updates that were sent and did not",
+    "updates_skipped": "updates that were due and never sent, not finite, or not included by the contracts",
+}
+
 TABLES: dict[str, dict[str, str]] = {
     "steps": {
         "step": "training step, from 0",
@@ -28,9 +35,10 @@ TABLES: dict[str, dict[str, str]] = {
             "label, 0 to 1; empty where not evaluated, or without a targeted attack"
         ),
         "removed": "peers banned or ejected so far",
-        "state": "digest of the model and optimiser state after the step; in gossip of the first honest peer's "
-        "parameters",
+        "state": "digest of the model and optimiser state that most honest peers hold after the step; in gossip "
+        "of the first honest peer's parameters",
         "distinct_models": "different states among honest peers after the step; 1 unless they diverge",
+        **UPDATES,
     },
     "peers": {
         "peer": "index of the peer",
@@ -71,6 +79,7 @@ TABLES: dict[str, dict[str, str]] = {
         ),
         "deposit_wei": "stake still held by the treasury at the end, wei",
         "balance_wei": "account balance at the end, wei",
+        **UPDATES,
     },
     "partition": {
         "peer": "index of the peer; the table is empty where all peers train on all samples",
@@ -225,6 +234,7 @@ FIGURES = {
     "honest_unseated": "honest peers that were ejected, but not banned",
     "honest_suspended": "honest peers that were suspended at least once",
     "skipped_steps": "steps whose update was skipped, as too few gradients were included (verified)",
+    **UPDATES,
     "paused_s": "time past their deadlines of phases that waited for a quorum, s (contracts.absence: pause)",
     "last_ban_s": "simulated time of the last ban, s; empty if nobody was banned",
     "last_ban_step": "training step of the last ban; empty if nobody was banned",

@@ -22,6 +22,7 @@ from simdfl.results.columns import (
     RATIO_COLUMNS,
     SWEEP_COLUMNS,
     TABLES,
+    UPDATES,
 )
 from simdfl.results.figures import overhead
 from simdfl.results.intervals import mean_interval, proportion_interval
@@ -41,7 +42,7 @@ if TYPE_CHECKING:
 TEXTS = {"fees_wei", "trace_digest"}
 COUNTS = {
     *("steps", "byzantine", "byzantine_removed", "honest_banned", "honest_unseated", "honest_suspended"),
-    *("skipped_steps", "failed_transactions"),
+    *("skipped_steps", "failed_transactions", *UPDATES),
 }
 MEASURED = (*FIGURES, *OVERHEAD_COLUMNS, *RATIO_COLUMNS)
 DIGITS = 6

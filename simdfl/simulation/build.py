@@ -146,7 +146,7 @@ def _assemble(scenario: Scenario, progress: Progress | None, store: Nothing, not
     peers: Any = world.peers
     observer.peer_states = lambda peer: peers[peer].state
     for peer in world.peers:
-        peer.watch_gradient = observer.gradients.note
+        peer.watch_gradient, peer.tally = observer.gradients.note, observer.tally
     if changes:
         observer.step_begins = Turns(world, coalition, changes).step_begins
     return world

@@ -87,7 +87,7 @@ class GossipObserver(Observer):
             row = self.steps[event.step] = self._row(event.step, now_s, state, event.state)
             self.gradients.close(event.step)
         row["finished_s"] = now_s
-        row["models"].add(event.state)
+        row["models"][event.state] += not is_first
         if event.step % self._every == 0 or event.step == self._last:
             row |= self._figures(event, state)
         if event.step == self._last:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
@@ -13,6 +14,7 @@ from simdfl.chain.block import ContractEvent
 from simdfl.errors import SimdflError
 from simdfl.learning.gradients import TrainingDivergedError
 from simdfl.learning.poison import Records
+from simdfl.peers.tally import UpdateTally
 from simdfl.protocols.events import PeerRemoved, StepFinished
 from simdfl.protocols.training import ModelState, Training
 from simdfl.simulation.result import Row
@@ -68,6 +70,7 @@ class Observer:
         self.removals: list[Row] = []
         self.steps: dict[int, Row] = {}
         self.gradients = SentGradients(training.n_parameters)
+        self.tally = UpdateTally()
         self.final_state: ModelState = training.genesis
         self.peer_states: Callable[[int], ModelState] | None = None
         self.goal: Records | None = None
@@ -83,6 +86,9 @@ class Observer:
         self._last = steps - 1
         self._every = every
         self._progress = progress
+        self._has_split = False
+        self._untold: int | None = None
+        """An evaluated step that the callback has not seen, as most peers may end it with another model."""
         self._current_step = 0
         self._event_before = ContractEvent("", "{}")
         self._cases: dict[int, Row] = {}
@@ -104,30 +110,61 @@ class Observer:
         """Count a peer as Byzantine from now on."""
         self._liars.add(peer)
 
+    @property
+    def honest(self) -> frozenset[int]:
+        """Who has been honest so far."""
+        return self._honest - self._liars
+
     def _on_step(self, now_s: float, event: StepFinished) -> None:
-        if event.peer not in self._honest - self._liars or self.peer_states is None:
+        """Count a peer for its model; a step's row shows the one that most hold, and of equals the first."""
+        if event.peer not in self._honest or event.peer in self._liars or self.peer_states is None:
             return
         row = self.steps.get(event.step)
-        if row is not None:
-            row["finished_s"] = now_s
-            row["models"].add(event.state)
+        if row is None:
+            self._on_first(now_s, event, self.peer_states(event.peer))
             return
-        state = self.peer_states(event.peer)
-        accuracy = loss = success = None
-        if event.step % self._every == 0 or event.step == self._last:
-            evaluation = self._training.evaluate(state)
-            accuracy, loss = evaluation.accuracy, evaluation.loss
-            success = self.attack_success(state)
-        figures = {"accuracy": accuracy, "loss": loss, "attack_success": success}
-        self.steps[event.step] = self._row(event.step, now_s, state, event.state) | figures
-        self.final_state = state
+        row["finished_s"] = now_s
+        holders = row["models"]
+        holders[event.state] += 1
+        self._has_split |= len(holders) > 1
+        if holders[event.state] > holders[bytes.fromhex(row["state"])]:
+            self._report(event.step, self.peer_states(event.peer))
+        if self._untold == event.step and 2 * holders[event.state] > len(self._honest):
+            self._tell_untold()
+
+    def _on_first(self, now_s: float, event: StepFinished, state: ModelState) -> None:
+        self._tell_untold()
+        row = self._row(event.step, now_s, state, event.state) | self._evaluated(event.step, state)
+        self.steps[event.step], self.final_state = row, state
         self.gradients.close(event.step)
         if self.publish is not None:
             self.publish(event.step, event.peer, state)
         if self._progress is not None:
-            self._progress(event.step, now_s, accuracy, self.removed_count)
-        if accuracy is not None:
-            self._tell_evaluation(event.step)
+            self._progress(event.step, now_s, row["accuracy"], self.removed_count)
+        self._untold = None if row["accuracy"] is None else event.step
+        if not (self._has_split or self.tally.has_gaps(event.step)):  # else the first may be the odd one out
+            self._tell_untold()
+
+    def _report(self, step: int, state: ModelState) -> None:
+        """Make another model that of a step."""
+        self.steps[step] |= {"state": state.digest.hex(), **self._evaluated(step, state)}
+        if step == max(self.steps):
+            self.final_state = state
+
+    def _evaluated(self, step: int, state: ModelState) -> Row:
+        if step % self._every and step != self._last:
+            return {}
+        found = self._training.evaluate(state)
+        return {"accuracy": found.accuracy, "loss": found.loss, "attack_success": self.attack_success(state)}
+
+    def _tell_untold(self) -> None:
+        step, self._untold = self._untold, None
+        if step is not None:
+            self._tell_evaluation(step)
+
+    def close(self) -> None:
+        """Show the callback an evaluation that still waits for a majority, as the run is over."""
+        self._tell_untold()
 
     def _tell_evaluation(self, step: int) -> None:
         """Show the callback a step whose evaluation is complete; after the last one there is nothing to stop."""
@@ -144,7 +181,7 @@ class Observer:
             **dict.fromkeys(EVALUATED),
             "removed": self.removed_count,
             "state": state.digest.hex(),
-            "models": {model},
+            "models": Counter([model]),
         }
 
     def outcome(self) -> FinalModel:

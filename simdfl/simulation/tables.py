@@ -24,6 +24,7 @@ from simdfl.simulation.placement import offline_s
 from simdfl.simulation.quality import quality_figures
 from simdfl.simulation.result import Row, RunResult
 from simdfl.simulation.setups.verified.assurance import assurance_rows
+from simdfl.simulation.updates import add_counts, fates_of, update_notices
 from simdfl.simulation.world import World
 from simdfl.trace import trace_line
 from topologies.measures import measure
@@ -53,9 +54,11 @@ def collect_result(world: World, outcome: str) -> RunResult:
         base = world.chains and world.chains.base
         if base and isinstance(base.job, AnchorJob) and base.job.anchor.is_settled:
             world.publication.last_block = base.history.anchors[max(base.history.anchors)]
-    world.notices += [*network_notices(world), *liveness_notices(world, outcome)]
+    fates = fates_of(world)
+    world.notices += [*network_notices(world), *liveness_notices(world, outcome), *update_notices(world, fates)]
     final = observer.outcome()
-    steps = observer.step_rows()
+    steps, peers = observer.step_rows(), peer_rows(world)
+    updates = add_counts(fates, steps, peers)
     return RunResult(
         name=scenario.name,
         protocol=str(scenario.protocol.name),
@@ -67,7 +70,7 @@ def collect_result(world: World, outcome: str) -> RunResult:
         loss=final.loss,
         attack_success=final.attack_success,
         steps=steps,
-        peers=peer_rows(world),
+        peers=peers,
         gradients=observer.gradients.rows,
         removals=observer.removals,
         calls=call_rows(world),
@@ -77,7 +80,7 @@ def collect_result(world: World, outcome: str) -> RunResult:
         topology=topology_rows(world),
         links=link_rows(world),
         partition=count_classes(world.training.engine.dataset, world.training.partition),
-        summary=summarise(world, steps) | quality_figures(world, final.params),
+        summary=summarise(world, steps) | updates | quality_figures(world, final.params),
         params=final.params,
         terms=None if world.job is None else world.job.terms,
         manifest=world.manifest,

@@ -89,6 +89,8 @@ class World:
     """Called after a completed run; each gives notices about settings that the protocol has not used."""
     longest_wait_s: Callable[[], float] = field(default=lambda: 0.0)
     """Returns the longest wait that the protocol has chosen itself, beside the scenario's deadlines."""
+    rule: Any = None
+    """What ``protocol.rule`` has become, if it is used; in gossip, at the peer with the most neighbours."""
 
     def __post_init__(self) -> None:
         self.traits = traits_of(self.scenario.protocol.name)
@@ -110,6 +112,7 @@ class World:
         try:
             with collecting(self.notices):
                 self._run()
+                self.observer.close()
             if self.chain is not None and self.chain.history.abort_reason:
                 outcome = f"aborted: {self.chain.history.abort_reason} (step {self.chain.history.open_step})"
             elif self._lacks_anchor():

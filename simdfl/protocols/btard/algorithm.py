@@ -614,6 +614,7 @@ class BtardPeer(Speaker):
         for position, (owner, aggregate) in enumerate(zip(record.owners, record.aggregates)):
             if aggregate is not None and owner not in record.wrong_owners:
                 vector[position], hashes[position] = aggregate.values, aggregate.hash
+        self.show_inputs(record.step, record.contributors, set(record.owners).difference(record.targets))
         aggregate_digest = digest("simdfl/aggregate", *hashes)
         self.state = self.job.training.update(record.state, vector.reshape(-1)[:n_parameters], aggregate_digest)
         self.inbox.forget(("",), record.step)

@@ -286,6 +286,7 @@ class NodePeer(Peer):
         if needs_root(self._session.rule) and self.index not in vectors:
             raise ValueError("this protocol.rule trusts the peer's own vector; give it under self.index")
         rows = {places[peer]: vector for peer, vector in vectors.items()}
+        self.show_inputs(self.step, vectors)
         value = self._session.aggregate(self.step, rows, len(places), vectors.get(self.index))
         yield self.spend("aggregation", self.device.work_s(2.0 * self.job.training.sizes.nominal * len(rows)))
         return np.array(value)

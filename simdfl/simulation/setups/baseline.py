@@ -2,7 +2,12 @@
 
 from __future__ import annotations
 
-from simdfl.aggregation import GOSSIP_RULES, make_rule
+from collections.abc import Iterator
+from contextlib import suppress
+from functools import partial
+
+from simdfl.aggregation import GOSSIP_RULES, Rule, make_rule
+from simdfl.aggregation.tolerance import byzantine_in_sample
 from simdfl.errors import UserError
 from simdfl.peers.peer import Seat
 from simdfl.plugins.protocols import SHIPPED, shipped_with
@@ -10,6 +15,7 @@ from simdfl.protocols.all_reduce import AllReducePeer
 from simdfl.protocols.baseline import BaselineJob
 from simdfl.protocols.parameter_server import ParameterServer, ServerPeer
 from simdfl.rng import Rng
+from simdfl.scenario.sections import RuleConfig
 from simdfl.scenario.terms import deadlines
 from simdfl.simulation.conditions import infrastructure_line
 from simdfl.simulation.deadlines import Need, busy, device, need_to_send
@@ -32,7 +38,9 @@ class AllReduce(Setup):
     def add_peers(self, world: World, rng: Rng, seats: list[Seat], store: Nothing) -> None:
         """Add the peers."""
         job = _make_job(world, rng)
-        world.peers.extend(AllReducePeer(seat, job) for seat in seats)
+        peers = [AllReducePeer(seat, job) for seat in seats]
+        world.peers.extend(peers)
+        world.late_notices.append(partial(_frozen_partitions, [peers[index] for index in world.honest]))
 
 
 class ParameterServerSetup(Setup):
@@ -64,7 +72,31 @@ def _make_job(world: World, rng: Rng, n_sampled: int | None = None) -> BaselineJ
             "neighbourhoods; use a rule such as centered_clip, or one of "
             + ", ".join(shipped_with("has_own_models"))
         )
-    b = scenario.byzantine_count
-    rule = make_rule(section.name, section.params, n_sampled or n, b, section.then, "protocol.rule")
+    world.rule = rule = _make_rule(section, n, scenario.byzantine_count, n_sampled)
     wait_s = float(deadlines(scenario)["reveal_s"])
-    return BaselineJob(world.training, rule, scenario.protocol.steps, n, wait_s, rng, world.observer, n_sampled)
+    steps, observer = scenario.protocol.steps, world.observer
+    return BaselineJob(world.training, rule, steps, n, wait_s, rng, observer, n_sampled, tally=observer.tally)
+
+
+def _make_rule(section: RuleConfig, n: int, b: int, n_sampled: int | None) -> Rule:
+    """Return the aggregator; with client sampling, f defaults to what a round may hold and the rule can bear."""
+    make = partial(make_rule, section.name, section.params, then=section.then, where="protocol.rule")
+    if n_sampled is None:
+        return make(n, b)
+    for f in range(byzantine_in_sample(n, b, n_sampled), 0, -1):
+        with suppress(UserError):
+            return make(n_sampled, f)
+    make(n, 0)  # what is wrong without sampling too is refused in its own words
+    try:
+        return make(n_sampled, min(b, 1))
+    except UserError as error:
+        raise UserError(f"{error} (protocol.participation samples {n_sampled} of the {n} peers)") from error
+
+
+def _frozen_partitions(peers: list[AllReducePeer]) -> Iterator[str]:
+    """Yield a notice if honest peers have missed partitions."""
+    if steps := max((peer.incomplete_steps for peer in peers), default=0):
+        yield (
+            f"In {steps} steps a part of the weights got no gradient, as all_reduce does not replace an absent "
+            "peer as the aggregator of its partition; parameter_server has no such gap."
+        )

@@ -104,10 +104,12 @@ def make_rules(world: World, partners: Partners) -> list[GossipRule]:
     around = [list(heard.predecessors(peer)) for peer in range(network.n_peers)]
     liars = max(sum(other not in world.honest for other in around[peer]) for peer in world.honest)
     sizes = [partners.most(peer) for peer in range(network.n_peers)]
-    return [
+    rules = [
         make_gossip_rule(name, config.params, size, min(liars, size), config.then, "protocol.rule")
         for size in sizes
     ]
+    world.rule = rules[sizes.index(max(sizes))]
+    return rules
 
 
 def _check_rule(config: RuleConfig, is_synchronous: bool) -> None:

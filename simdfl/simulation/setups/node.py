@@ -70,7 +70,10 @@ class NodeSetup(Setup):
 
         def rule_for(size: int) -> Rule:
             section = scenario.protocol.rule
-            return make_rule(section.name, section.params, size, liars, section.then, "protocol.rule")
+            world.rule = rule = make_rule(
+                section.name, section.params, size, liars, section.then, "protocol.rule"
+            )
+            return rule
 
         wait_s, steps = float(deadlines(scenario)["reveal_s"]), scenario.protocol.steps
         job = NodeJob(self._kind.__name__, world.training, steps, wait_s, rule_for, rng, world.observer)

@@ -1,0 +1,60 @@
+"""The counts of used, late and skipped updates of a finished run, and the notices that follow from them."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator
+
+from simdfl.aggregation.tolerance import has_enough_inputs, tolerated
+from simdfl.peers.tally import FATES, LATE, USED
+from simdfl.simulation.result import Row
+from simdfl.simulation.world import World
+
+Fates = list[tuple[int, int, str]]
+
+
+def fates_of(world: World) -> Fates:
+    """Return the step, the peer and the fate of each update that was due in a finished step."""
+    tally, steps = world.observer.tally, world.observer.steps
+    if world.job is not None and world.chain is not None:  # here the contracts decide for all aggregators
+        history = world.chain.history
+        for step in steps.keys() & history.counted.keys():
+            posted = set(history.posted[step])
+            tally.collected(step, posted.union(history.expected[step]), posted)
+            tally.dropped(step, posted.difference(history.counted[step]))
+    return [fate for fate in tally.fates() if fate[0] in steps]
+
+
+def add_counts(fates: Fates, steps: list[Row], peers: list[Row]) -> Row:
+    """Add the counts to the rows of steps and of peers, and return the totals; None where nothing was due."""
+    for place, (column, rows) in enumerate((("step", steps), ("peer", peers))):
+        counts = Counter((fate[place], fate[2]) for fate in fates)
+        for row in rows:
+            row.update({name: counts[row[column], name] if fates else None for name in FATES})
+    return {name: sum(row[name] for row in steps) if fates else None for name in FATES}
+
+
+def update_notices(world: World, fates: Fates) -> Iterator[str]:
+    """Yield a sentence for each way in which absent or sampled inputs have changed what an aggregator does."""
+    if world.rule is None:  # a checked protocol tells of absence by its removals and suspensions
+        return
+    steps, honest = len(world.observer.steps), world.observer.honest
+    late = Counter(peer for _, peer, fate in fates if fate == LATE and peer in honest)
+    if late:
+        yield (
+            f"{late.total()} updates from {len(late)} of the honest peers did not arrive in time and were left "
+            f"out (column {LATE}); raise contracts.reveal_s to wait longer."
+        )
+    f, inputs = tolerated(world.rule), Counter(world.observer.tally.fewest_inputs.values())
+    if few := [count for count in inputs if not has_enough_inputs(world.rule, count)]:
+        yield (
+            f"In {sum(inputs[count] for count in few)} steps an aggregator had as few as {min(few)} inputs, "
+            f"among which protocol.rule cannot tolerate f = {f}; add peers, or lower its parameters."
+        )
+    if f is not None and world.traits.has_server and world.scenario.protocol.participation < 1:
+        byzantine = Counter(step for step, peer, fate in fates if fate == USED and peer not in honest)
+        if over := [count for count in byzantine.values() if count > f]:
+            yield (
+                f"{len(over)} of {steps} rounds sampled more Byzantine clients than f = {f}, up to {max(over)}; "
+                "raise protocol.participation or protocol.rule.params.f."
+            )

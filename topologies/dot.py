@@ -11,6 +11,7 @@ from itertools import pairwise, product
 import networkx as nx
 
 from topologies.errors import TopologyError
+from topologies.sizes import check_links
 
 TOKEN = re.compile(
     r"""(?:\s+|/\*.*?\*/|(?://|\#)[^\n]*)*+
@@ -26,7 +27,7 @@ Attributes = dict[str, str]
 
 
 def read_dot(text: str, name: str) -> nx.MultiDiGraph:
-    """Return the links of a DOT file as they are written; the attribute ``is_directed`` tells a digraph.
+    """Return the links of a DOT file as Graphviz draws them; ``is_directed`` tells whether it has arrows.
 
     >>> list(read_dot("graph { a -- {b c} [ms=5] }", "x.dot").edges(data=True))
     [('a', 'b', {'ms': '5'}), ('a', 'c', {'ms': '5'})]
@@ -46,17 +47,31 @@ class _Parser:
         self._text, self._name, self._place = text, name, 0
         self._graph: nx.MultiDiGraph = nx.MultiDiGraph()
         self._kind = self._value = ""
+        self._links: dict[object, tuple[str, str, Attributes]] = {}
+        self._node_defaults: Attributes = {}
         self._advance()
+        self._is_strict = self._skip("strict")
+        self._is_digraph = self._kind == "digraph"
 
     def read(self) -> nx.MultiDiGraph:
-        self._skip("strict")
-        self._graph.graph["is_directed"] = self._kind == "digraph"
-        self._take("digraph" if self._kind == "digraph" else "graph")
+        self._take("digraph" if self._is_digraph else "graph")
         self._skip(NAME)
         self._block({})
         self._skip(";")
         self._take(END)
+        links = self._links.values()
+        arrows = [own.get("dir") or ("forward" if self._is_digraph else "none") for _, _, own in links]
+        is_directed = self._graph.graph["is_directed"] = self._is_digraph or bool({"forward", "back"} & {*arrows})
+        for (a, b, own), arrow in zip(links, arrows):
+            self._graph.add_edges_from([(b, a, own) if arrow == "back" else (a, b, own)])
+            if is_directed and arrow in ("both", "none") and a != b:
+                self._graph.add_edges_from([(b, a, own)])
         return self._graph
+
+    def _link(self, a: str, b: str, defaults: Attributes, attributes: Attributes) -> None:
+        """Note a link; in a strict graph, one that stands again changes the attributes of the first."""
+        key = len(self._links) if not self._is_strict else (a, b) if self._is_digraph else frozenset((a, b))
+        self._links.setdefault(key, (a, b, dict(defaults)))[2].update(attributes)
 
     def _advance(self) -> None:
         token = TOKEN.match(self._text, self._place)
@@ -89,14 +104,18 @@ class _Parser:
     def _block(self, defaults: Attributes) -> list[str]:
         """Read statements in braces, with the default attributes of links; return their nodes."""
         self._take("{")
-        nodes, defaults = [], dict(defaults)
+        nodes, defaults, outer = [], dict(defaults), self._node_defaults
         while not self._skip("}"):
             if self._skip("edge"):
                 defaults |= self._attributes()
-            elif self._skip("node", "graph"):
+            elif self._skip("node"):
+                self._node_defaults = self._node_defaults | self._attributes()
+                self._node_defaults.pop("label", None)  # one for all names none
+            elif self._skip("graph"):
                 self._attributes()
             elif not self._skip(";"):
                 nodes += self._statement(defaults)
+        self._node_defaults = outer
         return list(dict.fromkeys(nodes))
 
     def _statement(self, defaults: Attributes) -> list[str]:
@@ -107,9 +126,12 @@ class _Parser:
         while self._skip("--", "->"):
             ends.append(self._end(defaults))
         attributes, nodes = self._attributes(), [node for end in ends for node in end]
+        self._graph.add_nodes_from([(node, self._node_defaults) for node in nodes if node not in self._graph])
         self._graph.add_nodes_from((node, attributes if len(ends) == 1 else {}) for node in nodes)
         for tails, heads in pairwise(ends):
-            self._graph.add_edges_from((a, b, defaults | attributes) for a, b in product(tails, heads))
+            check_links(len(self._links) + len(tails) * len(heads), self._name)
+            for a, b in product(tails, heads):
+                self._link(a, b, defaults, attributes)
         return nodes
 
     def _end(self, defaults: Attributes) -> list[str]:

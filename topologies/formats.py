@@ -19,13 +19,17 @@ from simdfl.tabular import decode, read_matrix, read_table, unpack
 from topologies.dot import read_dot
 from topologies.edge_lists import from_matrix, is_adjacency, read_adjacency_list, read_edge_list
 from topologies.errors import TopologyError, require, too_large
+from topologies.matrix_market import read_matrix_market
+from topologies.pajek import read_pajek
+from topologies.sizes import FILE_BYTES, QUICK_LINKS, check_links
+from topologies.sizes import MOST_LINKS as MOST_LINKS
 
-Format = Literal["edge_list", "adjacency_list", "matrix", "graphml", "gexf", "gml", "json", "dot", "pajek"]
+Format = Literal[
+    "edge_list", "adjacency_list", "matrix", "graphml", "gexf", "gml", "json", "dot", "pajek", "matrix_market"
+]
 
-FILE_BYTES = 200_000_000
-MOST_LINKS = 2_000_000
-QUICK_LINKS = 20_000
-"""Up to this many links a file is parsed before its size is compared with the number of peers."""
+STRIPE = 256
+"""Rows of a matrix that are looked at together, so that counting its links takes little memory."""
 COMMENT = r"(?:\s+|/\*.*?\*/|(?://|#)[^\n]*\n|```\w*)*+"
 BEGINNINGS = {
     "graphml": re.compile(r"\s*(```\w*\s*)?<.*?<?(\w+:)?graphml[\s>]", re.DOTALL),
@@ -33,7 +37,8 @@ BEGINNINGS = {
     "dot": re.compile(rf"{COMMENT}(strict\s+)?(di)?graph\b\s*(\"[^\"]*\"|[\w.]*){COMMENT}\{{", re.DOTALL | re.I),
     "gml": re.compile(rf"{COMMENT}(\w+[ \t]+(\"[^\"]*\"|[\d.]+)\s+){{0,9}}graph\s*\[", re.DOTALL),
     "json": re.compile(rf"{COMMENT}(\{{\s*[\"}}]|\[\s*[\[{{\]])", re.DOTALL),
-    "pajek": re.compile(r"(\s+|%[^\n]*\n)*+\*(vertices|network)\s", re.IGNORECASE),
+    "matrix_market": re.compile(r"\s*%%?MatrixMarket\s", re.IGNORECASE),
+    "pajek": re.compile(r"(\s+|[%#][^\n]*\n)*+\*(vertices|network)\s", re.IGNORECASE),
 }
 LINK_MARKS = {
     "graphml": ("<edge ",),
@@ -102,9 +107,12 @@ def _read(raw: bytes, name: str, form: str | None, most_nodes: int | None) -> nx
         form is not None or not text.lstrip().startswith("<"),
         f"{name} is XML or HTML, but neither GraphML nor GEXF; give the graph itself",
     )
+    if form == "matrix_market":
+        return read_matrix_market(text, name, most_nodes)
     if form in LINK_MARKS:
-        _check_size(max(map(text.count, LINK_MARKS[form])), name, most_nodes)
-        return PARSERS[form](re.sub(r"(?m)^```\w*$", "", text), name)
+        check_links(max(map(text.count, LINK_MARKS[form])), name, most_nodes)
+        text = re.sub(r"(?m)^```\w*$", "", text)
+        return read_pajek(text, name, most_nodes) if form == "pajek" else PARSERS[form](text, name)
     lines = text.count("\n")
     if form != "edge_list" and most_nodes is not None and most_nodes + 100 < lines:
         last = text.rstrip().rpartition("\n")[2]
@@ -117,7 +125,7 @@ def _read(raw: bytes, name: str, form: str | None, most_nodes: int | None) -> nx
         graph.graph["notes"] = matrix.notes
         return graph
     require(form != "matrix", f"{name} is no square matrix of numbers; give as many rows as columns")
-    _check_size(lines, name, None)
+    check_links(lines, name, None)
     if lines > QUICK_LINKS and most_nodes is not None and 2 * most_nodes**2 < lines:
         # So many links are repeats or have too many nodes, which the beginning nearly always shows.
         head = "\n".join(text[:2_000_000].split("\n", QUICK_LINKS // 10)[:-1])
@@ -129,17 +137,21 @@ def _read(raw: bytes, name: str, form: str | None, most_nodes: int | None) -> nx
 def _as_matrix(
     values: np.ndarray, labels: list[str] | None, name: str, most_nodes: int | None = None
 ) -> nx.Graph:
-    _check_size(int(np.count_nonzero(values)), name, most_nodes)
+    check_links(_links_in(values), name, most_nodes)
     return from_matrix(values, labels, name)
 
 
-def _check_size(links: int, name: str, most_nodes: int | None) -> None:
-    if links > QUICK_LINKS and most_nodes is not None and links > 2 * most_nodes**2:
-        raise too_large(name, f"about {links:_} links, far more than {most_nodes:_} nodes can have")
-    require(
-        links <= MOST_LINKS,
-        f"{name} holds about {links:_} links, and the limit is {MOST_LINKS:_}; use a smaller graph",
-    )
+def _links_in(values: np.ndarray) -> int:
+    """Return how many links a matrix has; a symmetric one states each twice, and an empty cell none."""
+    if values.ndim != 2 or values.shape[0] != values.shape[1] or values.dtype.kind not in "biuf":
+        return 0
+    links, is_symmetric = 0, True
+    for first in range(0, len(values), STRIPE):
+        rows, columns = values[first : first + STRIPE], values[:, first : first + STRIPE]
+        linked = np.isfinite(rows) & (rows != 0)
+        links += int(np.count_nonzero(linked) - np.count_nonzero(linked.diagonal(first)))
+        is_symmetric = is_symmetric and np.array_equal(rows, columns.T, equal_nan=True)
+    return links // 2 if is_symmetric else links
 
 
 def _xml(text: str) -> str:
@@ -153,15 +165,21 @@ def _graphml(text: str, name: str) -> nx.Graph:
     )
     require(len(re.findall(r"</graph>\s*<graph[\s>]", text)) == 0, f"{name} holds several graphs; keep one")
     graph: nx.Graph = nx.parse_graphml(text, force_multigraph=True)
+    return _with_defaults(graph)
+
+
+def _with_defaults(graph: nx.Graph) -> nx.Graph:
+    """Give links and nodes the default attributes that networkx only notes."""
     defaults = graph.graph.get("edge_default", {})
     for _, _, attributes in graph.edges(data=True):
         attributes.update(defaults | attributes)
+    for _, attributes in graph.nodes(data=True):
+        attributes.update(graph.graph.get("node_default", {}) | attributes)
     return graph
 
 
 def _gexf(text: str, name: str) -> nx.Graph:
-    graph: nx.Graph = nx.read_gexf(io.BytesIO(_xml(text).encode()))
-    return graph
+    return _with_defaults(nx.read_gexf(io.BytesIO(_xml(text).encode())))
 
 
 def _gml(text: str, name: str) -> nx.Graph:
@@ -232,17 +250,13 @@ def _key(node: Any) -> str:
     return str(int(node) if isinstance(node, float) and node.is_integer() else node).strip()
 
 
-def _pajek(text: str, name: str) -> nx.Graph:
-    graph: nx.Graph = nx.parse_pajek([line for line in text.split("\n") if line.strip() and line[0] != "%"])
-    return graph
-
-
 PARSERS: dict[str, Callable[[str, str], nx.Graph]] = {
     "graphml": _graphml,
     "gexf": _gexf,
     "gml": _gml,
     "json": _json,
     "dot": read_dot,
-    "pajek": _pajek,
+    "pajek": read_pajek,
+    "matrix_market": read_matrix_market,
     "adjacency_list": read_adjacency_list,
 }

@@ -10,14 +10,15 @@ from typing import Any
 from simdfl.tabular import numerals
 from simdfl.tabular.units import BITS_PER_SECOND, SECONDS, scale, split_unit
 from topologies.errors import require, unknown
+from topologies.latency_names import is_latency, kind_in, preference
 
 LATENCY, BANDWIDTH = "latency_s", "bandwidth_bps"
 """The attributes of an overlay's links: one-way latency in seconds, and bits per second in each direction."""
-ONE_WAY = {"latency", "delay", "lat", "oneway", "onewaylatency", "onewaydelay", "owd", "linklatency", "linkdelay"}
-ROUND_TRIP = {"rtt", "ping", "roundtrip", "roundtriptime", "avgrtt", "rttavg"}
 RATES = {"bandwidth", "bw", "capacity", "throughput", "linkspeed", "linkspeedraw", "linkbandwidth", "datarate"}
 UNTOLD = {"id", "key", "LinkSpeed", "LinkLabel"}
 """Attributes that number links, or that repeat the Internet Topology Zoo's ``LinkSpeedRaw``."""
+FOR_ALL_LINKS = {"loss": "network.loss", "jitter": "network.jitter"}
+"""By a word in an attribute's name, the key that sets it; no link has a value of its own."""
 LONGEST_S, NARROWEST_BPS = 60.0, 1e3
 """The bounds of ``network.latency_ms`` and ``network.uplink_mbps``."""
 BITS_FROM = 1e6
@@ -48,9 +49,10 @@ def meaning_of(attribute: str) -> Meaning | None:
         return Meaning(BANDWIDTH, 1.0)
     if (base in RATES and (factor or base != "linkspeed")) or (factor and base in ("", "rate", "speed")):
         return Meaning(BANDWIDTH, factor)
-    base, factor = split_unit(attribute, SECONDS)
-    if base in ONE_WAY | ROUND_TRIP or (base == "" and factor == 1e-3):
-        return Meaning(LATENCY, factor, 0.5 if base in ROUND_TRIP else 1.0)
+    if is_latency(attribute):
+        return Meaning(
+            LATENCY, split_unit(attribute, SECONDS)[1], 0.5 if kind_in(attribute) == "round_trip" else 1.0
+        )
     return None
 
 
@@ -87,7 +89,7 @@ def link_values(
     notes, unused = [], []
     # What the user has named comes first, then what has a unit.
     for attribute in sorted(
-        meanings, key=lambda key: (key not in renames, not getattr(meanings[key], "factor", 0))
+        meanings, key=lambda key: (key not in renames, not getattr(meanings[key], "factor", 0), preference(key))
     ):
         cells = ["" if (cell := link[2].get(attribute)) is None else str(cell).strip() for link in links]
         meaning = meanings[attribute]
@@ -111,12 +113,20 @@ def link_values(
                 f"{where}: the links' {attribute!r} has no unit and is taken as {unit}; otherwise say so as in "
                 f"topology.params.attributes: {{{attribute}: {other}}}, or null to ignore it."
             )
-    if unused:
+    return values, notes + _about_unused(unused, where)
+
+
+def _about_unused(unused: list[str], where: str) -> list[str]:
+    keys = {name: key for name in unused for word, key in FOR_ALL_LINKS.items() if word in name.lower()}
+    notes = [
+        f"{where}: no use is made of the links' {name!r}; {key} sets it for all." for name, key in keys.items()
+    ]
+    if unused := [name for name in unused if name not in keys]:
         notes.append(
             f"{where}: no use is made of the links' {', '.join(map(repr, unused[:5]))}; for a latency or "
             f"bandwidth, say so as in topology.params.attributes: {{{unused[0]}: latency_ms}}."
         )
-    return values, notes
+    return notes
 
 
 def _says_something(cells: set[str]) -> bool:
@@ -132,16 +142,16 @@ def _read(cells: list[str], links: Sequence[Link], meaning: Meaning, separator: 
     ValueError
         That names the first link whose value is impossible.
     """
-    is_latency, distinct = meaning.quantity == LATENCY, list(dict.fromkeys(cells))
+    is_time, distinct = meaning.quantity == LATENCY, list(dict.fromkeys(cells))
     mark, numbers, cell = numerals.decimal_mark(distinct, separator), {}, ""
     try:
         bare = [numerals.read(cell := text, lambda: mark) for text in distinct if numerals.is_number(text)]
-        factor = meaning.factor or (1e-3 if is_latency else 1.0 if max(bare, default=0) >= BITS_FROM else 1e6)
-        to_unit = scale(SECONDS if is_latency else BITS_PER_SECOND, factor)
+        factor = meaning.factor or (1e-3 if is_time else 1.0 if max(bare, default=0) >= BITS_FROM else 1e6)
+        to_unit = scale(SECONDS if is_time else BITS_PER_SECOND, factor)
         for cell in distinct:
             number = numbers[cell] = numerals.read(cell, lambda: mark, to_unit) * meaning.share
-            if (number < 0 or number > LONGEST_S) if is_latency else number < NARROWEST_BPS:
-                raise ValueError(f"is impossible; use {'0 to 60 s' if is_latency else 'at least 1 kbit/s'}")
+            if (number < 0 or number > LONGEST_S) if is_time else number < NARROWEST_BPS:
+                raise ValueError(f"is impossible; use {'0 to 60 s' if is_time else 'at least 1 kbit/s'}")
     except ValueError as error:
         a, b, _ = links[cells.index(cell)]
         raise ValueError(f"{cell[:40]!r} of the link from {a} to {b} {error}") from None

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import io
 import math
 import re
 from collections.abc import Mapping, Sequence
@@ -14,6 +15,7 @@ from simdfl.errors import UserError
 from simdfl.tabular import Table, from_columns, key_of, read_table
 from simdfl.tabular.numerals import is_missing
 from simdfl.tabular.units import BITS_PER_SECOND, SECONDS, scale, split_unit
+from topologies.objects import as_content
 from topologies.overlays import listed
 
 PEER = ("peer", "peer_id", "id", "client", "client_id", "node", "node_id", "device_id", "name", "host", "index")
@@ -82,6 +84,9 @@ class Device:
 
 def as_table(given: Any, name: str) -> Table:
     """Return the table of a file's bytes, a DataFrame, a mapping of columns or a list of rows."""
+    if isinstance(given, (io.StringIO, io.BytesIO)):
+        given = as_content(given, "")
+    given = given.to_pandas() if hasattr(given, "to_pandas") else given
     if isinstance(given, bytes):
         return read_table(given, name, expect=EXPECTED)
     if isinstance(given, (list, tuple)):
@@ -135,15 +140,46 @@ def read_devices(table: Table) -> tuple[list[Device], list[str]]:
     return list(devices.values()), notes
 
 
+def devices_of_nodes(nodes: Mapping[int, Mapping[Any, Any]]) -> tuple[dict[int, Device], list[str]]:
+    """Return the access links that the attributes of a graph's nodes state, by peer, and notes.
+
+    >>> devices_of_nodes({3: {"host_bandwidth_up": "2 Mbit"}})[0][3].up_bps
+    2000000.0
+    """
+    meant = {
+        name: _quantity_of(str(name)) for name in dict.fromkeys(key for own in nodes.values() for key in own)
+    }
+    unused = [repr(name) for name, key in meant.items() if key and not key.endswith("_bps")]
+    notes = [f"topology: no use is made of the nodes' {listed(unused)}; peers.table takes such values."] * bool(
+        unused
+    )
+    rates = [name for name, key in meant.items() if key and key.endswith("_bps")]
+    if not rates:
+        return {}, notes
+    columns = {"peer": list(nodes)} | {name: [own.get(name) for own in nodes.values()] for name in rates}
+    try:
+        devices, told = read_devices(as_table(columns, "the graph's nodes"))
+    except UserError as error:
+        return {}, [*notes, f"topology: no node's bandwidth is used ({error})."]
+    return dict(zip(nodes, devices, strict=True)), notes + told
+
+
+def _quantity_of(name: str) -> str | None:
+    """Return the key in ``QUANTITIES`` that a column's name means; Shadow's names begin with ``host``."""
+    bare = re.sub(r"\.\d+$", "", name)  # a name that stood twice
+    for key, quantity in QUANTITIES.items():
+        base = key_of(bare) if quantity.kind is None else split_unit(bare, quantity.kind)[0]
+        if re.fullmatch(quantity.names, base.removeprefix("host")):
+            return key
+    return None
+
+
 def _numeric_columns(table: Table) -> dict[str, int]:
     found: dict[str, int] = {}
     for column, name in enumerate(table.columns):
-        for key, quantity in QUANTITIES.items():
-            bare = re.sub(r"\.\d+$", "", name)  # a name that stood twice
-            base = key_of(bare) if quantity.kind is None else split_unit(bare, quantity.kind)[0]
-            if re.fullmatch(quantity.names, base) and found.setdefault(key, column) != column:
-                other = table.columns[found[key]]
-                raise UserError(f"{table.name}: the columns {other!r} and {name!r} mean the same; keep one")
+        if (key := _quantity_of(name)) and found.setdefault(key, column) != column:
+            other = table.columns[found[key]]
+            raise UserError(f"{table.name}: the columns {other!r} and {name!r} mean the same; keep one")
     for one, other in (("slowness", "speed"), ("to_s", "for_s")):
         if one in found and other in found:
             names = " and ".join(repr(table.columns[found[key]]) for key in (one, other))

@@ -6,7 +6,7 @@ import re
 import unicodedata
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Literal
+from typing import Any
 
 import numpy as np
 
@@ -15,17 +15,15 @@ from simdfl.tabular import Table, decode, key_of, read_matrix, read_table, unpac
 from simdfl.tabular.numerals import is_missing, is_quantity
 from simdfl.tabular.units import SECONDS, scale, split_unit
 from topologies.edge_lists import named_ends, names_ends
+from topologies.latency_names import EXTREME, TYPICAL, Kind, is_latency, kind_in, preference
 from topologies.link_values import LONGEST_S
+from topologies.objects import as_content
 from topologies.overlays import listed, natural_order
 from topologies.regions import DEFAULT_JITTER, RegionLatency
 
-Kind = Literal["round_trip", "one_way"]
-
 MOST_SITES = 2_000
-ROUND_TRIP = re.compile(r"(?<![a-z])(rtt|ping|round.?trip)", re.IGNORECASE)
-ONE_WAY = re.compile(r"(?<![a-z])(one.?way|owd)", re.IGNORECASE)
 MEASURE = re.compile(r"rtt|ping|roundtrip|oneway|owd|latenc|delay|^(avg|average|mean|median|p50|value|time|)$")
-TYPICAL, EXTREME = re.compile(r"avg|average|mean|median|p50"), re.compile(r"min|max|dev|std|jitter|p\d\d|loss")
+"""Vague names, which do in a file that is known to hold latencies."""
 UNIT = re.compile(r"(?:[(\[_]|\bin )(\w+)\b|\b(ms|milliseconds|seconds)\b", re.IGNORECASE)
 HEADER = ("from", "to", "source", "target", "src", "dst", "destination")
 
@@ -121,6 +119,17 @@ def from_array(values_ms: object, name: str, has_unit: bool = True) -> Measured:
     return Measured(name, [str(site) for site in range(len(seconds))], seconds, has_unit=has_unit)
 
 
+def from_object(given: Any, name: str) -> Measured:
+    """Return the latencies of a DataFrame, a matrix, rows, or milliseconds by pair or by site and site.
+
+    >>> from_object({"a": {"b": 90}}, "it").seconds[0, 1] == from_object([("a", "b", 90)], "it").seconds[0, 1]
+    np.True_
+    """
+    if (content := as_content(given, "ms")) is None:
+        return from_array(given, name)
+    return read_latencies(content, name)
+
+
 def _check_sites(count: int, name: str) -> None:
     if count > MOST_SITES:
         raise UserError(f"{name}: has {count:_} sites, and the limit is {MOST_SITES:_}; group them into regions")
@@ -167,7 +176,7 @@ def _from_pairs(table: Table) -> Measured:
         seconds[pair] = taken[0] if len(taken) == 1 else np.median(taken)
     if any(len(set(taken)) > 1 for taken in samples.values()):
         notes.append(f"{table.name}: where a pair has several values, their median is used.")
-    label = table.columns[column] if _kind_in(table.columns[column]) else table.title
+    label = table.columns[column] if kind_in(table.columns[column]) else table.title
     return Measured(
         table.name, sites, seconds, label, factor is not None or _have_units(table.cells[column]), notes
     )
@@ -198,8 +207,10 @@ def _latency_column(table: Table, ends: tuple[int, int]) -> int:
     named = [column for column in others if MEASURE.search(keys[column]) and table.columns[column]]
     named = [column for column in named if not EXTREME.search(keys[column].replace("p50", ""))]
     typical = [column for column in named if TYPICAL.search(keys[column])]
-    stated = [column for column in named if _kind_in(table.columns[column])]
-    for chosen in (named, stated, typical, others if not table.has_header else []):
+    stated = [column for column in named if kind_in(table.columns[column])]
+    clear = {column: preference(table.columns[column]) for column in others if is_latency(table.columns[column])}
+    best = [column for column in clear if clear[column] == min(clear.values())]
+    for chosen in (best, named, stated, typical, others if not table.has_header else []):
         if len(chosen) == 1:
             return chosen[0]
     found = listed(repr(table.columns[column]) for column in named or others) or "no column has numbers"
@@ -207,12 +218,6 @@ def _latency_column(table: Table, ends: tuple[int, int]) -> int:
         f"{table.name}: does not say which column is the latency ({found}); call it rtt_ms or one_way_ms, and no "
         "other"
     )
-
-
-def _kind_in(label: str) -> Kind | None:
-    """Return whether a label speaks of round trips or of one way; None if of neither or both."""
-    is_round_trip, is_one_way = bool(ROUND_TRIP.search(label)), bool(ONE_WAY.search(label))
-    return None if is_round_trip == is_one_way else "round_trip" if is_round_trip else "one_way"
 
 
 def one_way(measured: Measured, kind: Kind | None) -> tuple[RegionLatency, list[str]]:
@@ -232,8 +237,8 @@ def one_way(measured: Measured, kind: Kind | None) -> tuple[RegionLatency, list[
     UserError
         If a pair of sites has no latency in either direction.
     """
-    name, sites, notes, said = measured.name, measured.sites, list(measured.notes), _kind_in(measured.label)
-    chosen = kind or said or _kind_in(name.rpartition("/")[2]) or "one_way"
+    name, sites, notes, said = measured.name, measured.sites, list(measured.notes), kind_in(measured.label)
+    chosen = kind or said or kind_in(name.rpartition("/")[2]) or "one_way"
     words = "round trips" if chosen == "round_trip" else "one-way latencies"
     if kind is None and said is None:
         notes.append(

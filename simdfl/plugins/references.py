@@ -3,17 +3,19 @@
 from __future__ import annotations
 
 import hashlib
+import io
 import os
 import pickle
 import re
 import sys
-from collections.abc import Iterator, Mapping, Set
+from collections.abc import Collection, Iterator, Mapping, Set
 from functools import cached_property
 from numbers import Integral
 from typing import Any
 
 from simdfl.errors import UserError
 from simdfl.plugins.own_code import own_modules
+from simdfl.plugins.spelling import match
 
 NAMELESS = "object"
 """Stands before the type of an object that no module names."""
@@ -35,6 +37,8 @@ SECTIONS = dict.fromkeys(
     "name",
 ) | {"chain": "profile"}
 """Sections of a scenario that an object may stand for, and the key that then names it."""
+NETWORK_INPUTS = ("topology", "latency", "table")
+"""Keys at which an open file stands for its path."""
 VARYING = ("grid", "zip")
 """Keys of a sweep under which each list holds alternatives."""
 CLASS_TRACKER = re.compile(rb"\x8c\x20[0-9a-f]{32}(?=\x94Nt\x94R)")
@@ -139,7 +143,13 @@ def name_objects(value: Any, key: str = "") -> Any:
     if section in ("partition", "lists") and _is_index_lists(value):
         parts = [value[peer] for peer in sorted(value)] if isinstance(value, Mapping) else value
         return [[plain(index) for index in (sorted(part) if isinstance(part, Set) else part)] for part in parts]
-    if not _is_data(value, section):
+    if (
+        section in NETWORK_INPUTS
+        and isinstance(value, io.IOBase)
+        and os.path.isfile(str(getattr(value, "name", "")))
+    ):
+        return str(value.name)  # type: ignore[attr-defined]
+    if not _is_data(value, section) and not _is_links(value, section):
         if isinstance(value, Mapping):
             name = _name_options if key in VARYING else name_objects
             return {inner: name(item, str(inner)) for inner, item in value.items()}
@@ -179,6 +189,24 @@ def _is_data(value: Any, section: str) -> bool:
         return False
     parts = value.values() if isinstance(value, Mapping) else value
     return all(_is_array(part) or isinstance(part, (list, tuple)) for part in parts)
+
+
+def _is_links(value: Any, section: str) -> bool:
+    """Return whether a container holds a graph or latencies by site, which stay one object."""
+    if section not in ("topology", "latency") or isinstance(value, str) or not isinstance(value, Collection):
+        return False
+    if isinstance(value, Mapping):
+        is_section = any(match(str(key).partition(".")[0], ("name", "params")) for key in value)
+        are_links = (
+            isinstance(key, tuple) or isinstance(near, (Mapping, list, tuple, Set)) for key, near in value.items()
+        )
+        return bool(value) and not is_section and all(are_links)
+    rows = value if isinstance(value, (list, tuple)) else ()
+    if section == "topology":
+        return _is_array(value) or any(isinstance(row, (list, tuple)) for row in rows)
+    return any(
+        isinstance(row, (Mapping, list, tuple)) and any(isinstance(cell, str) for cell in row) for row in rows
+    )
 
 
 def _is_index_lists(value: Any) -> bool:

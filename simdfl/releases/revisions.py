@@ -132,6 +132,17 @@ CORRECTIONS: tuple[Correction, ...] = (
     ),
     Correction(
         AS_LIBRARIES_DO,
+        "graphs are read as their own tools read them, with nodes' bandwidths, and latencies have one vocabulary",
+        lambda scenario: (
+            scenario.topology.name == "from_file"
+            or ":" in scenario.topology.name
+            or type(scenario.network.latency) is not str
+            or ":" in scenario.network.latency
+            or scenario.peers.table is not None
+        ),
+    ),
+    Correction(
+        AS_LIBRARIES_DO,
         "a stored output matrix that differs from the tied embedding is used",
         lambda scenario: scenario.learning.model.name == "pretrained",
     ),

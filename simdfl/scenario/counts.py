@@ -5,7 +5,7 @@ networkx and NumPy are imported only for a scenario that names one of them.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import TYPE_CHECKING, Any
 
 from simdfl.errors import UserError
@@ -38,13 +38,15 @@ def with_own_peers(tree: Tree) -> dict[str, Any]:
     if isinstance(topology, list):
         raise UserError(
             f"{tree.origin(('topology',)).at(('topology',))}: got a list; save the links or the matrix as a file "
-            "and name that, or in Python give nx.Graph(links) or nx.from_numpy_array(matrix)"
+            "and name that"
         )
     topology = {"name": topology} if isinstance(topology, NamedFile) else topology
     if isinstance(topology, dict) and isinstance(topology.get("name"), NamedFile):
         params = topology.get("params", {})
         params = {**params, "path": topology["name"]} if isinstance(params, dict) else params
         topology = value["topology"] = topology | {"name": "from_file", "params": params}
+    if isinstance(topology, dict) and isinstance(topology.get("name"), Reference):
+        topology = value["topology"] = topology | {"name": _as_graph(tree, topology["name"])}
     if not isinstance(peers, dict):
         return value
     peers = dict(peers)
@@ -57,6 +59,22 @@ def with_own_peers(tree: Tree) -> dict[str, Any]:
     if given is None and count is not None:
         peers["count"] = count
     return value | {"peers": peers} if peers else value
+
+
+def _as_graph(tree: Tree, name: Reference) -> Reference:
+    """Return a networkx graph in place of a container of links, and a graph or function as it is."""
+    import networkx as nx
+
+    from topologies import TopologyError
+    from topologies.objects import as_graph
+
+    given = name.target
+    if isinstance(given, nx.Graph) or (callable(given) and not isinstance(given, Collection)):
+        return name
+    try:
+        return Reference(as_graph(given, "the graph"))
+    except TopologyError as error:
+        raise UserError(f"{tree.origin(('topology',)).at(('topology',))}: {error}") from error
 
 
 def _nodes(tree: Tree, topology: dict[str, Any], given: Any) -> int | None:

@@ -51,7 +51,13 @@ from simdfl.simulation.gossip_observer import GossipObserver
 from simdfl.simulation.naming import name_peers, with_users_at_their_peers
 from simdfl.simulation.observer import Observer, Progress
 from simdfl.simulation.overlay import draw_overlay, make_routes
-from simdfl.simulation.placement import device_profiles, read_devices_of, schedule_outages, with_given
+from simdfl.simulation.placement import (
+    device_profiles,
+    read_devices_of,
+    schedule_outages,
+    with_given,
+    with_node_bandwidths,
+)
 from simdfl.simulation.setups.registry import make_setup
 from simdfl.simulation.tables import collect_result
 from simdfl.simulation.timeline import watch_run
@@ -105,7 +111,7 @@ def _assemble(scenario: Scenario, progress: Progress | None, store: Nothing, not
     names = name_peers(scenario, overlay, training.engine.dataset)
     if (placed := with_users_at_their_peers(scenario, training.engine.dataset, names)) is not scenario:
         scenario, (training, _) = placed, _make_training(placed, rng)
-    devices = read_devices_of(scenario, names)
+    devices = with_node_bandwidths(read_devices_of(scenario, names), overlay, scenario.network)
     profiles = device_profiles(scenario, devices)
     observer = _make_observer(scenario, training, honest, progress, rng)
     coalition = make_coalition(scenario, rng, byzantine, training.engine.dataset.n_classes)

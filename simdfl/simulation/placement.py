@@ -5,16 +5,18 @@ from __future__ import annotations
 import math
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from dataclasses import replace
 from functools import partial
 from typing import Any
 
+import networkx as nx
 import numpy as np
 
 from simdfl.errors import UserError, unknown_name
 from simdfl.inputs.named_files import NamedFile, named_file
 from simdfl.learning.devices import DEVICES, DeviceProfile
-from simdfl.network.device_tables import Device, by_peer, merged
-from simdfl.network.latency_tables import from_array, one_way, read_latencies, site_named
+from simdfl.network.device_tables import Device, by_peer, devices_of_nodes, merged
+from simdfl.network.latency_tables import from_object, one_way, read_latencies, site_named
 from simdfl.notices import notify
 from simdfl.plugins.registry import find, find_object, is_own
 from simdfl.scenario import Scenario
@@ -65,18 +67,11 @@ def latency_table(section: NetworkSection) -> tuple[RegionLatency, bool]:
             found = found() if callable(found) else found
             if isinstance(found, RegionLatency):
                 return found, True
-            is_frame = hasattr(found, "to_csv")
-            measured = read_latencies(_as_csv(found), WHERE) if is_frame else from_array(found, WHERE)
+            measured = from_object(found, WHERE)
         table, notes = one_way(measured, section.latency_kind)
     for note in notes:
         notify(note)
     return table, True
-
-
-def _as_csv(frame: Any) -> bytes:
-    """Return a DataFrame as a file has it; its index counts if it is named or labels a matrix."""
-    is_matrix = sorted(map(str, frame.index)) == sorted(map(str, frame.columns))
-    return bytes(frame.to_csv(index=is_matrix or any(frame.index.names)).encode())
 
 
 def coarse_or_none(region: str) -> str | None:
@@ -128,6 +123,25 @@ def read_devices_of(scenario: Scenario, names: Sequence[str]) -> dict[int, Devic
         name, devices, notes = devices_in(scenario.peers.table)
         found, more = by_peer(devices, names, name)
     for note in (*notes, *more):
+        notify(note)
+    return found
+
+
+def with_node_bandwidths(
+    devices: Mapping[int, Device], overlay: nx.Graph, section: NetworkSection
+) -> dict[int, Device]:
+    """Return the devices with the bandwidths of the graph's nodes, where neither table nor scenario gives one."""
+    of_nodes, notes = devices_of_nodes(overlay.nodes)
+    found = dict(devices)
+    for field, key in (("up_bps", "uplink_mbps"), ("down_bps", "downlink_mbps")):
+        stated = {peer: bps for peer, node in of_nodes.items() if (bps := getattr(node, field)) is not None}
+        if stated and getattr(section, key) is not None:
+            notes.append(f"network.{key} replaces that of the graph's nodes; leave it out to use theirs.")
+            continue
+        for peer, bps in stated.items():
+            device = found.get(peer, Device(None, 0))
+            found[peer] = replace(device, **{field: getattr(device, field) or bps})
+    for note in notes:
         notify(note)
     return found
 

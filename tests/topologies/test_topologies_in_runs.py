@@ -1,5 +1,6 @@
 """A user's graph, latencies and devices have their effect in a run."""
 
+import io
 from pathlib import Path
 
 import networkx as nx
@@ -9,11 +10,15 @@ import pytest
 
 import simdfl
 from simdfl.errors import UserError
+from simdfl.notices import collecting
 from simdfl.releases.revisions import FIRST, corrections_since
+from simdfl.rng import Rng
 from simdfl.scenario import load
 from simdfl.scenario.given import load_given
 from simdfl.scenario.terms import deadlines
 from simdfl.simulation import build
+from simdfl.simulation.overlay import draw_overlay
+from simdfl.simulation.placement import latency_table
 from tests.support.gossip_runs import give_models, models, stop_learning
 from topologies import RegionLatency
 
@@ -240,9 +245,68 @@ def test_one_latency_for_all_says_that_it_replaces_a_chosen_table(table):
     [
         ({"network.latency": "50ms"}, "network.latency_ms"),
         ({"network.bandwidth": "10 Mbit/s"}, "network.uplink_mbps"),
-        ({"topology": np.ones((4, 4))}, "from_numpy_array"),
+        ({"topology": np.ones((4, 5))}, "square matrix"),
     ],
 )
 def test_numbers_in_place_of_a_name_are_refused_with_the_way_in(changes, cure):
     with pytest.raises(UserError, match=cure):
         world(changes)
+
+
+def test_nodes_state_access_links_unless_the_scenario_or_the_table_does():
+    graph = ring(packet_loss=0.01)
+    nx.set_node_attributes(graph, {node: f"{node + 1} Mbit" for node in graph}, "host_bandwidth_up")
+    nx.set_node_attributes(graph, "9 Mbit", "host_bandwidth_down")
+    built = world({"topology": graph, "peers.table": {"uplink_mbps": [None, 7, None, None]}})
+    assert list(built.network.conditions.up_bps[:4]) == [1e6, 7e6, 3e6, 4e6]
+    assert list(built.network.conditions.down_bps[:4]) == [9e6] * 4
+    assert any("network.loss" in notice for notice in built.notices)
+    built = world({"topology": graph, "network.downlink_mbps": 5})
+    assert list(built.network.conditions.down_bps[:4]) == [5e6] * 4
+    assert any("network.downlink_mbps" in notice for notice in built.notices)
+
+
+CONTAINERS = {
+    "pairs": lambda graph: list(graph.edges),
+    "set": lambda graph: set(graph.edges),
+    "view": lambda graph: graph.edges,
+    "triples": lambda graph: list(graph.edges(data=True)),
+    "array of pairs": lambda graph: np.array(graph.edges),
+    "neighbours": nx.to_dict_of_lists,
+    "by name": lambda graph: nx.to_dict_of_dicts(nx.relabel_nodes(graph, "abcd".__getitem__)),
+    "matrix": nx.to_numpy_array,
+    "sparse": nx.to_scipy_sparse_array,
+    "frame": nx.to_pandas_edgelist,
+    "columns": lambda graph: nx.to_pandas_edgelist(graph).to_dict("list"),
+    "labelled matrix": nx.to_pandas_adjacency,
+    "file in memory": lambda graph: io.StringIO("\n".join(nx.generate_gml(graph))),
+}
+
+
+@pytest.mark.parametrize("form", CONTAINERS)
+def test_any_container_of_links_is_a_graph(form):
+    loaded = scenario({"topology": CONTAINERS[form](ring())})
+    assert list(draw_overlay(loaded, frozenset(), Rng(1)).edges) == sorted(ring().edges)
+
+
+def test_an_open_file_stands_for_its_path(tmp_path):
+    (tmp_path / "ring.txt").write_text(RING)
+    with (tmp_path / "ring.txt").open("rb") as file:
+        assert scenario({"topology": file}) == scenario({"topology": tmp_path / "ring.txt"})
+
+
+@pytest.mark.parametrize(
+    "given",
+    [
+        {"a": {"b": 45}},
+        {("a", "b"): 45},
+        [("a", "b", 45)],
+        [{"from": "a", "to": "b", "rtt_ms": 90}],
+        {"from": ["a"], "to": ["b"], "rtt_ms": [90]},
+        io.BytesIO(b"from,to,rtt_ms\na,b,90\n"),
+    ],
+)
+def test_any_container_of_latencies_is_a_table(given):
+    with collecting():
+        table, _ = latency_table(scenario({"network.latency": given}).network)
+    assert (table.regions, table.one_way_s[1][0]) == (("a", "b"), pytest.approx(0.045))

@@ -1,0 +1,95 @@
+"""Links and latencies in Python's containers, which are read as the file that would hold them."""
+
+from __future__ import annotations
+
+import csv
+import io
+from collections.abc import Collection, Mapping
+from typing import Any
+
+import networkx as nx
+import numpy as np
+
+from topologies.edge_lists import from_matrix, names_ends
+from topologies.errors import TopologyError
+from topologies.formats import read_graph
+
+
+def as_content(given: Any, value: str) -> bytes | None:
+    r"""Return a file in memory, a table, rows or a mapping as a file's bytes; None for a matrix or anything else.
+
+    `value` names the column of a bare number beside two ends.
+
+    >>> as_content({"a": ["b", "c"]}, "ms"), as_content({("a", "b"): 5}, "ms")
+    (b'from,to\na,b\na,c\n', b'from,to,ms\na,b,5\n')
+    """
+    if isinstance(given, (io.StringIO, io.BytesIO)):
+        content = given.getvalue()
+        return content.encode() if isinstance(content, str) else content
+    frame = given.to_pandas() if hasattr(given, "to_pandas") else given
+    if not (hasattr(frame, "to_csv") and hasattr(frame, "columns")):
+        if not (rows := _rows(given, value)):
+            return None
+        text, columns = io.StringIO(), dict.fromkeys(key for row in rows for key in row)
+        writer = csv.DictWriter(text, list(columns), lineterminator="\n")
+        writer.writeheader()
+        writer.writerows(rows)
+        return text.getvalue().encode()
+    is_matrix = sorted(map(str, frame.index)) == sorted(map(str, frame.columns))
+    return bytes(frame.to_csv(index=is_matrix or any(frame.index.names), lineterminator="\n").encode())
+
+
+def _is_collection(value: Any) -> bool:
+    return isinstance(value, Collection) and not isinstance(value, (str, bytes))
+
+
+def _rows(given: Any, value: str) -> list[dict[Any, Any]]:
+    def row(a: Any, b: Any, more: Any = None) -> dict[Any, Any]:
+        return {
+            "from": a,
+            "to": b,
+            **(more if isinstance(more, Mapping) else {} if more is None else {value: more}),
+        }
+
+    if hasattr(given, "items"):
+        held = dict(given.items())
+        if all(isinstance(key, tuple) and len(key) == 2 for key in held):
+            return [row(a, b, more) for (a, b), more in held.items()]
+        if not all(map(_is_collection, held.values())):
+            return []
+        if names_ends(list(map(str, held))) and len(set(map(len, held.values()))) == 1:
+            return [dict(zip(held, cells)) for cells in zip(*held.values())]
+        by_end = {a: near if isinstance(near, Mapping) else dict.fromkeys(near) for a, near in held.items()}
+        return [row(a, b, more) for a, near in by_end.items() for b, more in near.items()]
+    if not _is_collection(given) or not all(map(_is_collection, given)):
+        return []
+    if all(isinstance(one, Mapping) for one in given):
+        return list(map(dict, given))
+    is_matrix = all(len(one) == len(given) and not isinstance(next(iter(one)), str) for one in given)
+    return [] if is_matrix or any(len(one) not in (2, 3) for one in given) else [row(*one) for one in given]
+
+
+def as_graph(given: Any, name: str) -> nx.Graph:
+    """Return the graph of links, of neighbours by node, of a table, or of a dense or sparse adjacency matrix.
+
+    Raises
+    ------
+    TopologyError
+        If it is none of these.
+    """
+    try:
+        if hasattr(given, "tocoo"):
+            kind = nx.DiGraph if (given != given.T).nnz else nx.Graph
+            graph: nx.Graph = nx.from_scipy_sparse_array(given, create_using=kind)
+            return graph
+        if (content := as_content(given, "weight")) is None:
+            return from_matrix(np.asarray(given, dtype=float), None, name)
+    except (TypeError, ValueError, AttributeError, nx.NetworkXError) as error:
+        raise TopologyError(
+            f"this {type(given).__name__} is no graph; give pairs of nodes, neighbours by node, a square matrix "
+            "or a networkx graph"
+        ) from error
+    graph = read_graph(content, name)
+    if isinstance(given, Mapping):  # a node without neighbours stands in no row
+        graph.add_nodes_from(str(a) for a in given if not isinstance(a, tuple) and not len(given[a]))
+    return graph

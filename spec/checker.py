@@ -73,6 +73,8 @@ COVERED: dict[str, tuple[Any, ...]] = {
     "learning.compression.name": ("none", "float16", "int8", "top_k"),
     **dict.fromkeys(("learning.partition", "learning.privacy", "learning.loss"), (None,)),
     **dict.fromkeys(("learning.precision", "learning.initial_weights"), (None,)),
+    **{f"learning.optimiser.params.{key}": (None,) for key in ("momentum", "weight_decay")},
+    **{f"learning.local_steps.optimiser.params.{key}": (None,) for key in ("momentum", "nesterov", "decay")},
 }
 
 
@@ -168,6 +170,10 @@ class Job:
         s = before = np.zeros_like(weights)
         for number, batch in enumerate(batches, 1):
             g = self.gradient(y, batch)
+            if mu := self["learning.local_steps.proximal"]:
+                g = add(g, mul(mu, sub(y, flush(weights))))
+            if decay and self[f"{key}.name"] != "adamw":
+                g = add(g, mul(decay, y))
             if self[f"{key}.name"] == "momentum":
                 g = m = add(mul(beta, m), g)
             elif self[f"{key}.name"] == "adamw":

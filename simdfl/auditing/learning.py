@@ -196,10 +196,10 @@ def set_up(published: Published, findings: Findings, provided: Provided | None =
         is_tolerant, kind = settings.protocol.arithmetic.name == "tolerant", section.optimiser
         rate = learning_rate(settings)
         optimiser = make_optimiser(
-            kind.name, kind.params, rate, is_portable=is_tolerant, is_interpreted=model.is_portable
+            kind.name, kind.params, rate, is_portable=is_tolerant, is_interpreted=model.is_portable, model=model
         )
         local_steps = make_local_steps(
-            section.local_steps, by_stretches=is_tolerant, is_interpreted=model.is_portable
+            section.local_steps, by_stretches=is_tolerant, is_interpreted=model.is_portable, model=model
         )
         states = shared_states(model.n_parameters)
         engine = GradientEngine(model, data, section.batch_size, states=states, local_steps=local_steps)

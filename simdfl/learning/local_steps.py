@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass
-from functools import cache, partial
+from functools import cache, lru_cache, partial
 from typing import Any, NamedTuple
 
 import jax
@@ -21,9 +21,10 @@ import jax.numpy as jnp
 import optax
 from jax import Array
 
-from simdfl.learning.optimisers import Optimiser, fraction
+from simdfl.learning.model import Model
+from simdfl.learning.optimisers import Optimiser, fraction, is_plain_sgd, make_transformation
 from simdfl.learning.portable.compiling import Program
-from simdfl.plugins.registry import bind, check_made, find
+from simdfl.plugins.registry import bind, find
 
 
 @dataclass(frozen=True)
@@ -51,8 +52,12 @@ def times(one: Any, other: Any) -> Any:
 
 
 @cache
-def sgd(learning_rate: float) -> optax.GradientTransformation:
-    """Return plain stochastic gradient descent: ``y = y + (-rate) g``."""
+def sgd(
+    learning_rate: float, *, momentum: float = 0.0, nesterov: bool = False, weight_decay: float = 0.0
+) -> optax.GradientTransformation:
+    """Return stochastic gradient descent: plain, ``y = y + (-rate) g``, or with the parameters of PyTorch's."""
+    if not is_plain_sgd(momentum, nesterov, weight_decay):
+        return _with_l2(_heavy_ball(learning_rate, momentum, nesterov), weight_decay)
 
     def update(gradient: Array, state: None, params: Array | None = None) -> tuple[Array, None]:
         return times(-learning_rate, gradient), None
@@ -61,15 +66,52 @@ def sgd(learning_rate: float) -> optax.GradientTransformation:
 
 
 @cache
-def momentum(learning_rate: float, *, beta: float = 0.9) -> optax.GradientTransformation:
-    """Return heavy-ball momentum: ``m = beta m + g; y = y + (-rate) m``."""
-    fraction("beta", beta)
+def momentum(
+    learning_rate: float, *, beta: float = 0.9, nesterov: bool = False, decay: float = 0.0
+) -> optax.GradientTransformation:
+    """Return heavy-ball momentum: ``g = g + decay y; m = beta m + g; y = y + (-rate) m``.
 
+    Nesterov's steps along ``beta m + g`` in place of m.
+    """
+    return _with_l2(_heavy_ball(learning_rate, fraction("beta", beta), nesterov), fraction("decay", decay))
+
+
+def _heavy_ball(learning_rate: float, beta: float, nesterov: bool) -> optax.GradientTransformation:
     def update(gradient: Array, moment: Array, params: Array | None = None) -> tuple[Array, Array]:
         moment = times(beta, moment) + gradient
-        return times(-learning_rate, moment), moment
+        return times(-learning_rate, times(beta, moment) + gradient if nesterov else moment), moment
 
     return optax.GradientTransformation(jnp.zeros_like, update)
+
+
+def _with_l2(rule: optax.GradientTransformation, decay: float) -> optax.GradientTransformation:
+    def update(gradient: Array, state: Any, params: Array) -> Any:
+        return rule.update(gradient + times(decay, params), state, params)
+
+    return optax.GradientTransformation(rule.init, update) if decay else rule
+
+
+@lru_cache(maxsize=64)
+def with_proximal_term(rule: optax.GradientTransformation, mu: float, count: int) -> optax.GradientTransformation:
+    """Return FedProx: `rule` steps along ``g + mu (y - x)``, where x began the round of `count` steps.
+
+    It counts the steps itself, so x is renewed in each round even where the moments of `rule` are kept.
+
+    References
+    ----------
+    Li et al., "Federated optimization in heterogeneous networks", MLSys 2020.
+    """
+
+    def init(params: Array) -> Any:
+        return jnp.zeros((), jnp.int32), jnp.zeros_like(params), rule.init(params)
+
+    def update(gradient: Array, state: Any, params: Array) -> tuple[Array, Any]:
+        made, anchor, inner = state
+        anchor = jnp.where(made == 0, params, anchor)
+        change, inner = rule.update(gradient + times(mu, params - anchor), inner, params)
+        return change, (jnp.where(made + 1 == count, 0, made + 1), anchor, inner)
+
+    return optax.GradientTransformation(init, update)
 
 
 class Moments(NamedTuple):
@@ -112,6 +154,14 @@ def adamw(
         return times(-learning_rate, direction + times(weight_decay, params)), state
 
     return optax.GradientTransformation(init, update)
+
+
+@cache
+def adam(
+    learning_rate: float, *, b1: float = 0.9, b2: float = 0.999, eps: float = 1e-8, weight_decay: float = 0.0
+) -> optax.GradientTransformation:
+    """Return Adam: ``adamw`` without its decay, along ``g + weight_decay y`` as in PyTorch."""
+    return _with_l2(adamw(learning_rate, b1=b1, b2=b2, eps=eps), fraction("weight_decay", weight_decay))
 
 
 SHARED_SQUARE = 0.1
@@ -173,30 +223,39 @@ def rescaled_adamw(
 LOCAL_OPTIMISERS: dict[str, Callable[..., optax.GradientTransformation]] = {
     "sgd": sgd,
     "momentum": momentum,
+    "adam": adam,
     "adamw": adamw,
 }
 
 
 def make_local_steps(
-    section: Any, *, keeps_moments: bool = False, by_stretches: bool = False, is_interpreted: bool = False
+    section: Any,
+    *,
+    keeps_moments: bool = False,
+    by_stretches: bool = False,
+    is_interpreted: bool = False,
+    model: Model | None = None,
 ) -> LocalSteps | None:
     """Return what the settings ``learning.local_steps`` ask for; None is one gradient.
 
     Rounds go `by_stretches` where devices differ and somebody checks; ``keeps_moments`` is for where nobody does.
-    With `is_interpreted`, the optimiser computes in portable arithmetic.
+    With `is_interpreted`, the optimiser computes in portable arithmetic. One's own sees the tree of `model`.
     """
     if section is None:
         return None
     where, chosen = "learning.local_steps.optimiser", section.optimiser
     factory: Any = find(f"{where}.name", chosen.name, LOCAL_OPTIMISERS)
     stretches = section.stretches if by_stretches else 1
-    given = {"learning_rate": chosen.learning_rate}
+    count, rate = section.count // stretches, chosen.learning_rate
     if section.moments == "rescaled" and factory is adamw and not keeps_moments:
-        factory, given = rescaled_adamw, given | {"count": section.count // stretches}
-    rule = bind(f"{where}.params", factory, chosen.params, given)
-    check_made(where, chosen.name, rule, optax.GradientTransformation, "an optax transformation")
+        rule = bind(f"{where}.params", rescaled_adamw, chosen.params, {"learning_rate": rate, "count": count})
+    else:
+        rates = rate, optax.constant_schedule(rate)
+        rule = make_transformation(chosen.name, factory, chosen.params, rates, model, where)
+    if mu := getattr(section, "proximal", 0.0):
+        rule = with_proximal_term(rule, mu, count)
     optimiser = Optimiser(str(chosen.name), rule, is_interpreted=is_interpreted)
-    return LocalSteps(section.count // stretches, optimiser, keeps_moments, stretches)
+    return LocalSteps(count, optimiser, keeps_moments, stretches)
 
 
 @partial(jax.jit, static_argnames="optimiser")

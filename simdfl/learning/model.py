@@ -145,6 +145,10 @@ class Model(ABC):
         """Return the names of all pieces in the order of the flat vector."""
         return tuple(f"pieces.{number}" for number in range(len(self.shapes)))
 
+    def parameter_tree(self, pieces: Sequence[Any]) -> Any:
+        """Return the trained pieces as the pytree that an optimiser sees: here, a dict by their names."""
+        return dict(zip(self.piece_names, pieces, strict=True))
+
     def tensors(self, flat: np.ndarray) -> dict[str, np.ndarray]:
         """Return what an export holds of parameters (d,), by name."""
         return dict(zip(self.piece_names, map(np.asarray, self.unflatten(flat)), strict=True))  # type: ignore[arg-type]

@@ -7,7 +7,7 @@ the state digest of a run and must serialise to the same bytes everywhere.
 from __future__ import annotations
 
 import struct
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cache
 from typing import Any
@@ -18,6 +18,8 @@ import optax
 
 from simdfl.crypto.encoding import canonical_float32
 from simdfl.errors import UserError
+from simdfl.learning.model import Model
+from simdfl.learning.own_optimisers import cannot_step, fitted
 from simdfl.learning.portable import updates
 from simdfl.learning.portable.compiling import portable
 from simdfl.learning.schedules import Schedule, make_schedule
@@ -92,8 +94,12 @@ def encode_leaf(leaf: jax.Array) -> bytes:
 
 
 @cache
-def sgd(learning_rate: Schedule) -> optax.GradientTransformation:
-    """Return plain stochastic gradient descent."""
+def sgd(
+    learning_rate: Schedule, *, momentum: float = 0.0, nesterov: bool = False, weight_decay: float = 0.0
+) -> optax.GradientTransformation:
+    """Return stochastic gradient descent: plain, or with the parameters of PyTorch's SGD."""
+    if not is_plain_sgd(momentum, nesterov, weight_decay):
+        return updates.momentum(learning_rate, momentum, nesterov, weight_decay)
     return updates.sgd(learning_rate)
 
 
@@ -111,9 +117,9 @@ def momentum(
 
 @cache
 def adam(
-    learning_rate: Schedule, *, b1: float = 0.9, b2: float = 0.999, eps: float = 1e-3
+    learning_rate: Schedule, *, b1: float = 0.9, b2: float = 0.999, eps: float = 1e-3, weight_decay: float = 0.0
 ) -> optax.GradientTransformation:
-    """Return Adam with bias correction.
+    """Return Adam with bias correction; ``weight_decay x`` is added to the gradient, as in PyTorch.
 
     Gradients that are small beside `eps` make small steps. With the usual 10^-8, a Byzantine peer's tiny
     gradient causes a full step in coordinates where all honest ones are zero, and clipping does not help.
@@ -122,9 +128,35 @@ def adam(
     ----------
     Kingma and Ba, "Adam: a method for stochastic optimization", ICLR 2015, algorithm 1.
     """
+    return updates.adam(learning_rate, *_checked(b1, b2, eps), l2=fraction("weight_decay", weight_decay))
+
+
+@cache
+def adamw(
+    learning_rate: Schedule, *, b1: float = 0.9, b2: float = 0.999, eps: float = 1e-3, weight_decay: float = 0.0
+) -> optax.GradientTransformation:
+    """Return ``adam`` with decoupled weight decay: each step also takes away ``lr weight_decay x``.
+
+    References
+    ----------
+    Loshchilov and Hutter, "Decoupled weight decay regularization", ICLR 2019, algorithm 2.
+    """
+    if weight_decay < 0:
+        raise UserError(f"weight_decay: must be at least 0, got {weight_decay}")
+    return updates.adam(learning_rate, *_checked(b1, b2, eps), decay=weight_decay)
+
+
+def _checked(b1: float, b2: float, eps: float) -> tuple[float, float, float]:
     if not (eps == 0.0 or eps >= 1e-30):
         raise UserError(f"eps: must be 0 or at least 1e-30, got {eps}")
-    return updates.adam(learning_rate, fraction("b1", b1), fraction("b2", b2), eps)
+    return fraction("b1", b1), fraction("b2", b2), eps
+
+
+def is_plain_sgd(momentum: float, nesterov: bool, weight_decay: float) -> bool:
+    """Return whether SGD has neither momentum nor weight decay, and refuse impossible values."""
+    if nesterov and not momentum:
+        raise UserError("nesterov: needs a momentum above 0; set one, such as momentum: 0.9")
+    return fraction("momentum", momentum) + fraction("weight_decay", weight_decay) == 0
 
 
 def fraction(name: str, value: float) -> float:
@@ -138,6 +170,7 @@ OPTIMISERS: dict[str, Callable[..., optax.GradientTransformation]] = {
     "sgd": sgd,
     "momentum": momentum,
     "adam": adam,
+    "adamw": adamw,
 }
 
 
@@ -148,6 +181,8 @@ def make_optimiser(
     where: str = "optimiser",
     is_portable: bool = False,
     is_interpreted: bool = False,
+    *,
+    model: Model | None = None,
 ) -> Optimiser:
     """Return an optimiser.
 
@@ -164,6 +199,8 @@ def make_optimiser(
         Key path for messages.
     is_portable, is_interpreted : bool
         See :class:`Optimiser`.
+    model : Model, optional
+        An optimiser of one's own sees the parameters as this model's tree; else as one flat vector.
 
     Raises
     ------
@@ -171,20 +208,33 @@ def make_optimiser(
         If the name or a parameter is unknown, or a value impossible.
     """
     factory: Any = find(f"{where}.name", name, OPTIMISERS)
-    given = {"learning_rate": make_schedule(rate, f"{where}.schedule")}
-    try:
-        rule = bind(f"{where}.params", factory, params, given)
-    except (AssertionError, TypeError) as error:
-        raise explain(error) or UserError(
-            f"{where}.name: {name} refuses its parameters, or a learning rate that is a schedule ({error}); "
-            "correct these, or wrap it in a function that gives it learning_rate(0)"
-        ) from error
-    check_made(where, name, rule, optax.GradientTransformation, "an optax transformation")
+    rates: list[Any] = [make_schedule(rate, f"{where}.schedule")]
+    if not isinstance(rate, Mapping) or rate.get("name") == "constant":
+        rates.append(rates[0](0))
+    rule = make_transformation(name, factory, params, rates, model, where)
     return Optimiser(str(name), rule, is_portable, is_interpreted)
 
 
+def make_transformation(
+    name: Any, factory: Any, params: Mapping[str, Any], rates: Sequence[Any], model: Model | None, where: str
+) -> optax.GradientTransformation:
+    """Return an outer or local optimiser's rule for flat vectors; see :func:`~.own_optimisers.fitted`."""
+
+    def make(rate: Any) -> optax.GradientTransformation:
+        try:
+            rule = bind(f"{where}.params", factory, params, {"learning_rate": rate})
+        except (AssertionError, TypeError) as error:
+            raise explain(error) or UserError(
+                f"{where}.name: {name} refuses its parameters, or a learning rate that is a schedule ({error}); "
+                "correct these, or keep the rate constant"
+            ) from error
+        return check_made(where, name, rule, optax.GradientTransformation, "an optax transformation")
+
+    return fitted(make, rates, model, f"{where}.name: {name}") if is_own(name) else make(rates[0])
+
+
 def check_steps(optimiser: Optimiser, n_parameters: int, where: str) -> None:
-    """Refuse an optimiser of one's own that cannot step from a gradient and one flat vector of parameters.
+    """Refuse an optimiser of one's own that cannot step, in its arithmetic, from a gradient and parameters (d,).
 
     Raises
     ------
@@ -198,11 +248,7 @@ def check_steps(optimiser: Optimiser, n_parameters: int, where: str) -> None:
     try:
         jax.eval_shape(lambda flat: _make_step(optimiser, flat, optimiser.rule.init(flat), flat), vector)
     except Exception as error:  # whatever the transformation does
-        reason = explain(error) or f"{type(error).__name__}: {error}".partition("\n")[0]
-        raise UserError(
-            f"{where}.name: {optimiser.name} cannot step from a gradient and one flat vector of parameters "
-            f"({reason}); use one that takes a schedule, and needs no loss, line search or tree of layers"
-        ) from error
+        raise cannot_step(f"{where}.name: {optimiser.name}", error) from error
     if optimiser.is_interpreted:
         flat = np.zeros(n_parameters, np.float32)
         _make_portable_step.trace(optimiser, flat, optimiser.init(flat), flat)

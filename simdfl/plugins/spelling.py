@@ -35,6 +35,8 @@ SYNONYMS: Mapping[str, str] = {
     "b1": "beta1",
     "b2": "beta2",
     "beta": "momentum",
+    "decay": "weight_decay",
+    "proximal": "proximal_mu fedprox",
     "eps": "epsilon",
     "epsilon": "eps",
     "seed": "random_seed random_state",

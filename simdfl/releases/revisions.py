@@ -155,6 +155,19 @@ CORRECTIONS: tuple[Correction, ...] = (
             and (result.get("figures", {}).get("distinct_models") or 0) > 1
         ),
     ),
+    Correction(
+        AS_LIBRARIES_DO,
+        "an optimiser of one's own sees the model's tree",
+        lambda scenario: any(
+            section is not None and ":" in section.optimiser.name
+            for section in (scenario.learning, scenario.learning.local_steps)
+        ),
+    ),
+    Correction(
+        AS_LIBRARIES_DO,
+        "moments: reset is obeyed in every protocol",
+        lambda scenario: getattr(scenario.learning.local_steps, "moments", None) == "reset",
+    ),
 )
 """Every change of results since :data:`FIRST`, oldest first. In doubt, `affects` says yes."""
 

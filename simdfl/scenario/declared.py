@@ -32,6 +32,8 @@ def declare(scenario: Any) -> dict[str, Any]:
         scenario = scenario.model_copy(update={"learning": learning})
         excluded["learning"] = excluded["learning"] | {"privacy"}
     settings = scenario.model_dump(mode="json", exclude=excluded, exclude_defaults=True)
+    if (rounds := settings.get("learning", {}).get("local_steps")) and rounds.get("moments") == "reset":
+        del rounds["moments"]  # a job's rounds are recomputed, so that is its default
     return {key: value for key, value in settings.items() if value != {}}
 
 

@@ -19,9 +19,9 @@ ALWAYS_PORTABLE = {
     "partition": "iid dirichlet classes gamma_similarity users column indices",
     "model": "logistic mlp cnn lenet resnet18 transformer pretrained",
     "loss": "cross_entropy squared_error multi_label",
-    "optimiser": "sgd momentum adam",
+    "optimiser": "sgd momentum adam adamw",
     "optimiser.schedule": "constant cosine step",
-    "local_steps.optimiser": "sgd momentum adamw",
+    "local_steps.optimiser": "sgd momentum adam adamw",
     "compression": "none float16 int8 top_k",
 }
 """By part of ``learning``, the names that ``portable`` never refuses. A table can hold JPEG images."""

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
+from operator import attrgetter
 from typing import Any
 
 from pydantic import BaseModel
@@ -138,6 +139,11 @@ CONDITIONS = (
         "unless the local optimiser is adamw",
     ),
     Condition(
+        "learning.local_steps.proximal",
+        lambda s: s.learning.local_steps and s.learning.local_steps.count == 1,
+        "with one local step",
+    ),
+    Condition(
         "network.socket_buffer_mb network.connections",
         lambda s: s.network.transport == "ideal",
         "where network.transport is ideal",
@@ -178,6 +184,8 @@ def inert_keys(scenario: Scenario) -> Iterator[tuple[str, str]]:
     for key in changed_keys(scenario):
         if key.startswith("topology.") and (_has_own_graph(scenario) or is_routed(scenario)):
             continue  # it names and counts the peers, and its links can have values: the overlay has the notices
+        if key == "learning.local_steps.moments" and attrgetter(key)(scenario) == "reset":
+            continue  # every protocol and optimiser obeys it; only rescaling depends on them
         if not traits.uses(key):
             yield key, f"in the protocol {protocol!r}"
         elif found := next((c for c in CONDITIONS if key in c.keys.split() and c.holds(scenario)), None):

@@ -192,14 +192,14 @@ def _make_training(scenario: Scenario, rng: Rng) -> tuple[Training, list[str]]:
         states=states,
         own_states=own_states,
         sizes=sizes,
-        local_steps=_make_local_steps(scenario),
+        local_steps=_make_local_steps(scenario, model),
     )
     engine.charges_portable &= traits.is_checked  # so the unverified twin learns the same, at the ordinary cost
     notice = engine.test_devices(rng.stream("self-test"))
     kind, rate = section.optimiser, learning_rate(scenario)
     devices_differ = scenario.protocol.arithmetic.name == "tolerant"
     optimiser = make_optimiser(
-        kind.name, kind.params, rate, "learning.optimiser", devices_differ, model.is_portable
+        kind.name, kind.params, rate, "learning.optimiser", devices_differ, model.is_portable, model=model
     )
     params = first_weights(section, model, learning_rng(scenario))
     check_steps(optimiser, len(params), "learning.optimiser")
@@ -217,13 +217,14 @@ def _make_training(scenario: Scenario, rng: Rng) -> tuple[Training, list[str]]:
     return Training(engine, optimiser, params, shards, packing, partition, momentum), notices
 
 
-def _make_local_steps(scenario: Scenario) -> LocalSteps | None:
+def _make_local_steps(scenario: Scenario, model: Model) -> LocalSteps | None:
     protocol, section = scenario.protocol, scenario.learning.local_steps
     traits = traits_of(protocol.name)
     by_stretches = traits.uses("learning.local_steps.stretches") and protocol.arithmetic.name == "tolerant"
     return make_local_steps(
         section,
-        keeps_moments=not traits.is_checked,
+        model=model,
+        keeps_moments=not traits.is_checked and section is not None and section.moments != "reset",
         by_stretches=by_stretches,
         is_interpreted=protocol.arithmetic.name == "portable",
     )

@@ -167,7 +167,8 @@ def test_an_optimiser_that_needs_the_loss_is_one_sentence(key):
 
 def test_an_optimiser_that_takes_no_schedule_is_one_sentence_whose_cure_works():
     with pytest.raises(UserError, match="schedule"):
-        world({"learning.optimiser": {"name": "optax:sm3"}})
+        world({"learning.optimiser": {"name": "optax:sm3", "schedule": "cosine"}})
+    assert world({"learning.optimiser": {"name": "optax:sm3"}}).run().completed
     assert world({"learning.optimiser": lambda learning_rate: optax.sm3(learning_rate(0))}).run().completed
 
 

@@ -31,7 +31,7 @@ def test_the_twin_differs_only_in_being_unverified():
     ours, twin = (equal_loss.plan_run(equal_loss.Point(16, method, 0.01, 3)) for method in ("rescaled", "twin"))
     assert (ours.protocol.name, twin.protocol.name, twin.seed) == ("verified", "all_reduce", 3)
     assert ours.learning.local_steps.moments == "rescaled"
-    plain = ours.learning.local_steps.model_copy(update={"moments": "reset"})
+    plain = ours.learning.local_steps.model_copy(update={"moments": "auto"})
     assert ours.learning.model_copy(update={"local_steps": plain}) == twin.learning
 
 

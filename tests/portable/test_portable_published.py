@@ -128,7 +128,7 @@ def test_the_checker_says_what_it_does_not_cover_or_lacks(copy, capsys):
             "learning.compression={name: int8, error_feedback: 0.5}",
         ],
         ROUNDS,
-        [*ROUNDS, "learning.local_steps.moments=rescaled"],
+        [*ROUNDS, "learning.local_steps.moments=rescaled", "learning.local_steps.proximal=0.5"],
     ],
     ids=["digits and defaults", "adam and int8", "adamw and top_k", "rescaled"],
 )

@@ -30,6 +30,8 @@ OPTIMISERS = [
     ("sgd", {}, STAIRS),
     ("momentum", {"nesterov": True, "decay": 0.1}, COSINE),
     ("adam", {"b1": 0.0}, 0.1),
+    ("adam", {"weight_decay": 0.2}, 0.1),
+    ("adamw", {"weight_decay": 0.2}, COSINE),
     ("optax:adamw", {}, COSINE),
     ("optax:lamb", {}, 0.1),
 ]
@@ -51,6 +53,7 @@ def walk(optimiser):
 
 
 @pytest.mark.parametrize("name, params, rate", OPTIMISERS)
+@pytest.mark.filterwarnings("ignore::simdfl.notices.SimdflNotice")  # LAMB without a model
 def test_an_optimiser_steps_as_in_optax_and_is_lowered(name, params, rate):
     plain = make_optimiser(name, params, rate)
     interpreted = replace(plain, is_interpreted=True)
@@ -71,6 +74,7 @@ def test_a_staircase_drops_exactly_at_its_steps(every):
     np.testing.assert_allclose(portable(rate)(steps), 0.5 ** (steps // every), rtol=1e-6)
 
 
+@pytest.mark.filterwarnings("ignore::simdfl.notices.SimdflNotice")  # LAMB without a model
 def test_steps_in_lanes_have_the_bits_of_a_single_step():
     optimiser = make_optimiser("optax:lamb", {}, 0.1, is_interpreted=True)
     state, engine = optimiser.init(START), StepEngine(optimiser, 3)

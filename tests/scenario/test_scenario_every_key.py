@@ -200,7 +200,7 @@ TRIALS = {
     "contracts.absence": Trial("pause"),
     "contracts.pause_s": [Trial(60), Trial(60, {"contracts.absence": "pause"}, ("verified",))],
     "learning.worker_momentum": Trial(0.9),
-    **below("learning.local_steps", ROUNDS, count=3),
+    **below("learning.local_steps", ROUNDS, count=3, proximal=0.5),
     **below("learning.local_steps.optimiser", ROUNDS, name="sgd", learning_rate=0.01, params={"beta": 0.1}),
     "learning.local_steps.moments": [
         Trial("rescaled", ROUNDS),

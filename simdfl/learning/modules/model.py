@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any
@@ -78,9 +78,7 @@ class ModuleModel(Model):
     def piece_names(self) -> tuple[str, ...]:
         """Return the names that :meth:`tensors` gives to the trained arrays."""
         marks = [np.empty(0) for _ in self.shapes]
-        stored = self.adapter.stored(
-            jax.tree.unflatten(jax.tree.structure(self.adapter.params), marks), self.buffers
-        )
+        stored = self.adapter.stored(self.parameter_tree(marks), self.buffers)
         names = {id(leaf): name for name, leaf in _by_path(stored).items()}
         return tuple(names[id(mark)] for mark in marks)
 
@@ -105,6 +103,10 @@ class ModuleModel(Model):
         if self.make_buffers is None or not jax.tree.leaves(self.buffers):
             return super().as_portable()
         return replace(self, is_portable=True, buffers=_portably(self.make_buffers))
+
+    def parameter_tree(self, pieces: Sequence[Any]) -> Any:
+        """Return the pieces as the framework's tree: NNX's state, linen's ``params``, or an Equinox module."""
+        return jax.tree.unflatten(jax.tree.structure(self.adapter.params), pieces)
 
     def _params(self, pieces: tuple[Array, ...]) -> Any:
         leaves, tree = jax.tree.flatten(self.adapter.params)

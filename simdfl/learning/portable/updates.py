@@ -71,15 +71,20 @@ def momentum(rate: Schedule, beta: float, nesterov: bool, decay: float) -> optax
     return _with_step(optax.chain(optax.add_decayed_weights(decay), rule) if decay else rule, step)
 
 
-def adam(rate: Schedule, b1: float, b2: float, eps: float) -> optax.GradientTransformation:
+def adam(
+    rate: Schedule, b1: float, b2: float, eps: float, l2: float = 0.0, decay: float = 0.0
+) -> optax.GradientTransformation:
     """Return ``m = b1 m + (1 - b1) g; v = b2 v + (1 - b2) (g g)``.
 
-    The change is ``(-rate(t)) ((m / (1 - pow(b1, t + 1))) / (sqrt(v / (1 - pow(b2, t + 1))) + eps))``.
+    The change is ``(-rate(t)) ((m / (1 - pow(b1, t + 1))) / (sqrt(v / (1 - pow(b2, t + 1))) + eps))``. With `l2`,
+    ``g = g + l2 x`` comes first; with `decay`, ``decay x`` is added to the quotient.
     """
 
     def step(g: Array, x: Array, count: Array, m: Array, v: Array, t: Array) -> tuple[Array, ...]:
+        g = g + l2 * x if l2 else g
         m, v, made = b1 * m + (1 - b1) * g, b2 * v + (1 - b2) * (g * g), (count + 1).astype(jnp.float32)
         direction = (m / (1 - lax.pow(b1, made))) / (lax.sqrt(v / (1 - lax.pow(b2, made))) + eps)
-        return -rate(t) * direction, count + 1, m, v, t + 1
+        return -rate(t) * (direction + decay * x if decay else direction), count + 1, m, v, t + 1
 
-    return _with_step(optax.adam(rate, b1=b1, b2=b2, eps=eps), step)
+    rule = optax.adamw(rate, b1, b2, eps, weight_decay=decay) if decay else optax.adam(rate, b1, b2, eps)
+    return _with_step(optax.chain(optax.add_decayed_weights(l2), rule) if l2 else rule, step)

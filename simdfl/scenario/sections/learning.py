@@ -91,7 +91,7 @@ class OptimiserConfig(Section):
 
 
 class LocalOptimiserConfig(Section):
-    """How a peer makes its own steps; moments begin at zero in every round."""
+    """How a peer makes its own steps."""
 
     name: Registered = Field(
         default="adamw", description="Optimiser: a registered name, or your own as module:Name."
@@ -110,18 +110,28 @@ class LocalStepsConfig(Section):
     stretches: Count = Field(
         default=1, description="Segments of a round, of which a validator recomputes one (tolerant arithmetic)."
     )
-    moments: Literal["reset", "rescaled"] = Field(
-        default="reset",
+    moments: Literal["auto", "reset", "rescaled"] = Field(
+        default="auto",
         description=(
-            "Where rounds are recomputed, moments begin at zero. reset: the optimiser runs as it is; rescaled: "
-            "adamw rescales the whole round by its newest second moment, and learns faster."
+            "auto: the local optimiser restarts in each round where rounds are recomputed, and else keeps its "
+            "state; reset: it restarts in every protocol; rescaled: as auto, but a restarted adamw rescales the "
+            "whole round by its newest second moment, and learns faster."
         ),
+    )
+    proximal: float = Field(
+        default=0.0,
+        ge=0,
+        description="FedProx's mu: the local loss gains mu/2 times the squared distance to the round's start.",
     )
 
     @model_validator(mode="after")
     def _check(self) -> LocalStepsConfig:
         if self.count % self.stretches:
             raise mistake(f"must divide the {self.count} steps of a round, got {self.stretches}", ("stretches",))
+        if self.proximal and self.stretches > 1:
+            raise mistake(
+                "needs whole rounds, as a segment does not know their start; set stretches: 1", ("proximal",)
+            )
         return self
 
 

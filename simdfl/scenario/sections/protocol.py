@@ -100,7 +100,9 @@ class Protocol(Section):
         default=2, description="Validators sampled per step (m); each recomputes one gradient."
     )
     clip_radius: Radius = Field(
-        default=1.0, description="Radius of CenteredClip, units of the gradient's norm (tau); inf is the mean."
+        default=1.0,
+        description="Radius of CenteredClip, units of the gradient's norm (tau); inf is the mean. "
+        "btard clips each of n partitions at tau / sqrt(n).",
     )
     max_deviation: Positive = Field(
         default=10.0, description="Distance from the aggregate, in gradient units, above which a peer complains."

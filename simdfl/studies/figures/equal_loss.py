@@ -84,7 +84,7 @@ def plan_run(point: Point) -> Scenario:
         "learning.dataset.params": "{context: 16, n_test: 512}",
         "learning.model.params.width": point.width,
         "learning.local_steps.optimiser.learning_rate": point.rate,
-        "learning.local_steps.moments": "reset" if point.method == TWIN else point.method,
+        "learning.local_steps.moments": "auto" if point.method == TWIN else point.method,
         "learning.evaluate_every": 2,
     }
     scenario = load("open_model", [f"{key}={value}" for key, value in changes.items()], seed=point.seed).scenario

@@ -1,0 +1,110 @@
+"""Fits an optax transformation to peers that hold flat vectors: it sees the model's own tree of parameters.
+
+Layer-wise norms, matrix updates and masks depend on that tree. The shipped optimisers treat each entry alone, and
+need none of this.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import Any
+
+import jax
+import jax.numpy as jnp
+import numpy as np
+import optax
+from jax import Array
+
+from simdfl.errors import UserError
+from simdfl.learning.model import Model
+from simdfl.notices import notify
+from simdfl.plugins.own_code import explain
+from simdfl.releases.revisions import AS_LIBRARIES_DO, follows
+
+Rule = optax.GradientTransformation
+
+
+def fitted(make: Callable[[Any], Rule], rates: Sequence[Any], model: Model | None, label: str) -> Rule:
+    """Return a transformation of flat vectors, in the first form in which the user's own can make a step.
+
+    Parameters
+    ----------
+    make : callable
+        Returns the user's transformation for a learning rate.
+    rates : sequence
+        One rate in the forms to try: some optimisers take only a number, others only a schedule.
+    model : Model, optional
+        Whose tree it gets. One that was written for a flat vector gets that, with a notice.
+    label : str
+        Its key and name, for messages.
+
+    Raises
+    ------
+    UserError
+        If it can step in no form, as a line search that needs the loss.
+    """
+    if not follows(AS_LIBRARIES_DO):
+        return make(rates[0])
+    if model is None:
+        if _tells_layers_apart(rule := make(rates[0])):
+            notify(f"{label} takes the whole flat vector for one layer; give it the model, as model=.")
+        return rule
+    errors: list[Exception] = []
+    for is_flat in (False, True):
+        for rate in rates:
+            try:
+                rule = make(rate) if is_flat else on_tree(make(rate), model)
+                jax.eval_shape(_first_step(rule), jax.ShapeDtypeStruct((model.n_parameters,), np.float32))
+            except Exception as error:  # whatever the transformation does
+                errors.append(error)
+                continue
+            if is_flat:
+                notify(
+                    f"{label} fails on the model's tree ({type(errors[0]).__name__}), so it gets one flat "
+                    "vector, without shapes or names; for these, write it with jax.tree.map."
+                )
+            return rule
+    if isinstance(errors[0], UserError):
+        raise errors[0]
+    raise cannot_step(label, errors[0]) from errors[0]
+
+
+def cannot_step(label: str, error: Exception) -> UserError:
+    """Return the refusal of an optimiser whose step has raised an error."""
+    reason = explain(error) or f"{type(error).__name__}: {error}".partition("\n")[0]
+    return UserError(
+        f"{label} cannot step from a gradient and the model's parameters ({reason}); use one that needs no "
+        "loss or line search, and whose masks fit the model"
+    )
+
+
+def on_tree(rule: Rule, model: Model) -> Rule:
+    """Return `rule` for flat vectors (d,), which it sees as the model's tree; its state stays a tree."""
+    model = model.with_frozen(None)  # caches of compiled steps keep it alive
+    order, structure = jax.tree.flatten(model.parameter_tree(range(len(model.shapes))))
+
+    def as_tree(flat: Array | None) -> Any:
+        return None if flat is None else model.parameter_tree(model.unflatten(flat))
+
+    def update(gradient: Array, state: Any, params: Array | None = None) -> tuple[Array, Any]:
+        changes, state = rule.update(as_tree(gradient), state, as_tree(params))
+        pieces = dict(zip(order, structure.flatten_up_to(changes), strict=True))
+        flat = [jnp.broadcast_to(pieces[at], shape).ravel() for at, shape in enumerate(model.shapes)]
+        return jnp.concatenate(flat, dtype=np.float32), state
+
+    return Rule(lambda params: rule.init(as_tree(params)), update)
+
+
+def _first_step(rule: Rule) -> Callable[[Any], Any]:
+    """Return the function from parameters to where one step leads if they are their own gradient."""
+    return lambda params: optax.apply_updates(params, rule.update(params, rule.init(params), params)[0])
+
+
+def _tells_layers_apart(rule: Rule) -> bool:
+    """Return whether a step on a matrix and a vector differs from that on their entries in one row."""
+    flat, step = np.arange(1, 7, dtype=np.float32), jax.jit(_first_step(rule))
+    try:
+        apart = step({"a": flat[:4].reshape(2, 2), "b": flat[4:]})
+        return not np.allclose(np.append(apart["a"], apart["b"]), step(flat))
+    except Exception:  # it knows no trees, or only that of some model
+        return False

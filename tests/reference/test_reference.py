@@ -1,0 +1,161 @@
+"""A run equals the plain loop, which gets only its data, first weights, batch indices, and who took part."""
+
+from functools import cache
+from types import SimpleNamespace
+
+import numpy as np
+import optax
+import pytest
+from scipy.stats import hypergeom
+
+from simdfl.learning.sampling import batch_indices, batch_seed
+from simdfl.protocols.btard.algorithm import BtardPeer
+from simdfl.rng import Rng
+from simdfl.scenario.given import load_given
+from simdfl.simulation import build
+from tests.reference import models, optimisers, plain_loop
+
+STEPS, BATCH, TESTED, CRASH_STEP = 4, 8, 200, 1
+CHECKED = ("verified", "btard")
+AGGREGATORS = ["mean", "median", "trimmed_mean", "krum", "multi_krum", "multi_krum", "centered_clip", "nnm"]
+ATTACKS = {"sign_flip": {"scale": 3}, "ipm": {"epsilon": 2}, "alie": {"z": 1.5}, "label_flip": {}}
+UNEVEN = {"name": "dirichlet", "params": {"alpha": 3}}
+"""A smaller alpha leaves clients with one sample, whose variance of zero makes BatchNorm amplify rounding."""
+kind_of = cache(models.make_kind)
+
+
+def draw(seed):
+    rng = Rng(seed).stream("reference")
+
+    def one(*choices):
+        return choices[rng.integers(len(choices))]
+
+    d = SimpleNamespace(seed=seed)
+    d.protocol = one(*["parameter_server"] * 3, "all_reduce", "all_reduce", "gossip_sgd", "gossip_sgd", *CHECKED)
+    is_gossip = d.protocol == "gossip_sgd"
+    d.model, d.partition = one("mlp", "mlp", "nnx", "linen", "equinox"), one(None, "iid", "dirichlet")
+    d.outer, d.is_cosine = one(*optimisers.OPTIMISERS), one(False, False, True)
+    d.inner = one(None, one(*optimisers.OPTIMISERS))
+    d.moments, d.proximal = one("auto", "reset"), one(0.0, 0.0, 2.0)
+    is_sampled = d.protocol == "parameter_server" and one(False, True)
+    d.n, d.cohort, b = (80, 16, 8) if is_sampled else (10, 10, 2)
+    d.attack = one(None, "sign_flip") if is_gossip else one(None, *ATTACKS)
+    order = rng.permutation(d.n).tolist()
+    d.attackers = order[:b] if d.attack else []
+    d.absent = order[b : b + (one(0, 1) if d.protocol in CHECKED else one(0, 1, 3))]
+    d.is_offline = d.protocol == "all_reduce" and bool(d.absent) and one(False, True)
+    d.aggregator = one(*AGGREGATORS, "mean" if is_gossip else "weighted_mean")
+    d.aggregator = "centered_clip" if d.protocol in CHECKED else d.aggregator
+    d.topology = one("ring", "complete") if d.aggregator in ("mean", "median") else "complete"
+    return d
+
+
+def settings_of(d):
+    data = {"dim": models.FEATURES, "n_classes": models.CLASSES, "n_train": 960, "n_test": TESTED}
+    learning = {
+        "dataset": {"name": "synthetic", "params": data},
+        "model": kind_of(d.model).setting,
+        "partition": UNEVEN if d.partition == "dirichlet" else d.partition,
+        "batch_size": BATCH,
+        "optimiser": optimisers.setting(d.outer) | {"schedule": "cosine" if d.is_cosine else "constant"},
+    }
+    if d.inner:
+        rounds = {"count": 3, "moments": d.moments, "proximal": d.proximal}
+        learning["local_steps"] = rounds | {"optimiser": optimisers.setting(d.inner)}
+    protocol = {"name": d.protocol, "steps": STEPS, "participation": d.cohort / d.n, "clip_radius": 1}
+    protocol["rule"] = {"name": d.aggregator, "then": "median" if d.aggregator == "nnm" else None}
+    protocol["gossip"] = {"order": "adapt_then_combine"}
+    settings = {"seed": d.seed, "protocol": protocol, "learning": learning, "peers": {"count": d.n}}
+    if d.attack:
+        settings["adversaries"] = [{"name": d.attack, "params": ATTACKS[d.attack], "peers": d.attackers}]
+    if d.is_offline:
+        settings["peers"]["table"] = {"offline": ["0-" * (peer in d.absent) for peer in range(d.n)]}
+    elif d.absent:
+        settings["faults"] = [{"name": "crash", "peers": d.absent, "start_step": CRASH_STEP}]
+    return settings | {"topology": d.topology, "beacon.group": "ideal", "contracts.assumed_byzantine": 2}
+
+
+def who_took_part(d, world, step, records):
+    """Return a step's randomness, who was asked for an update, whose counted, and which partitions came."""
+    if d.protocol == "verified":
+        history = world.chain.history
+        return history.randomness[step], history.expected[step], history.counted[step], [True]
+    if d.protocol == "btard":
+        record = records[step]
+        asked = [peer for peer in record.owners if peer not in record.targets]
+        return record.randomness, asked, record.contributors, [part is not None for part in record.aggregates]
+    rng, away = Rng(d.seed), d.absent if d.is_offline or step >= CRASH_STEP else []
+    asked = world.peers[0].job.contributors(step) if d.cohort < d.n else range(d.n)
+    partitions = [peer not in away for peer in asked] if d.protocol == "all_reduce" else [True]
+    return rng.key("baseline-batches", step), asked, [peer for peer in asked if peer not in away], partitions
+
+
+def plain_models(d, world, records):
+    data, kind, rounds = world.training.engine.dataset, kind_of(d.model), []
+    shards = world.training.partition or [np.arange(data.n_train)] * d.n
+    for step in range(STEPS):
+        randomness, asked, present, partitions = who_took_part(d, world, step, records)
+        size = BATCH * (3 if d.inner else 1)
+        places = {
+            peer: batch_indices(batch_seed(randomness, step, peer), len(shards[peer]), size) for peer in asked
+        }
+        batches = {peer: shards[peer][each].reshape(-1, BATCH) for peer, each in places.items()}
+        rounds.append(plain_loop.Round(batches, present, partitions))
+    job = plain_loop.Job(
+        kind.forward,
+        data.x_train,
+        data.y_train,
+        outer=optimisers.in_optax(d.outer, STEPS if d.is_cosine else None),
+        inner=d.inner and optimisers.in_optax(d.inner),
+        keeps_moments=d.moments == "auto" and d.protocol not in CHECKED,
+        proximal=d.proximal,
+        aggregator=d.aggregator,
+        f=int(hypergeom(d.n, len(d.attackers), d.cohort).ppf(0.999)),
+        radius=d.n**-0.5 if d.protocol == "btard" else 1.0,
+        sizes=np.array([len(shard) for shard in shards]),
+        attack=d.attack,
+        attackers=set(d.attackers),
+    )
+    first = plain_loop.like(kind.tree, world.training.genesis.params)
+    if d.protocol != "gossip_sgd":
+        return plain_loop.train_shared(job, first, rounds)
+    hops = (1, -1) if d.topology == "ring" else range(1, d.n)
+    neighbours = {peer: sorted((peer + hop) % d.n for hop in hops) for peer in range(d.n)}
+    return plain_loop.train_gossip(job, first, rounds, neighbours)
+
+
+def quality(kind, params, data):
+    logits = kind.infer(params, data.x_test, data.x_train) if kind.infer else kind.forward(params, data.x_test)
+    losses = optax.softmax_cross_entropy_with_integer_labels(logits, data.y_test)
+    return np.mean(np.argmax(logits, axis=1) == data.y_test), np.mean(losses)
+
+
+def compare(seed, monkeypatch):
+    d, records, update = draw(seed), {}, BtardPeer.update
+    print(d)
+    monkeypatch.setattr(
+        BtardPeer, "update", lambda peer, one: (records.update({one.step: one}), update(peer, one))
+    )
+    world = build(load_given(settings_of(d), {}, None, ()).scenario)
+    result = world.run()
+    assert result.completed
+    trained = plain_models(d, world, records)
+    weights = np.mean([plain_loop.flat(params) for params in trained], axis=0)
+    moved = np.linalg.norm(weights - world.training.genesis.params)
+    assert moved > 1e-3
+    assert np.linalg.norm(result.params - weights) < 1e-3 * moved
+    data = world.training.engine.dataset
+    accuracy, loss = np.mean([quality(kind_of(d.model), params, data) for params in trained], axis=0)
+    assert result.accuracy == pytest.approx(accuracy, abs=1.5 / TESTED)
+    assert result.loss == pytest.approx(loss, rel=1e-3)
+
+
+@pytest.mark.parametrize("seed", range(30))
+def test_a_run_equals_the_plain_loop(seed, monkeypatch):
+    compare(seed, monkeypatch)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", range(30, 1030))
+def test_a_thousand_more_do(seed, monkeypatch):
+    compare(seed, monkeypatch)

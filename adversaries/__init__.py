@@ -71,7 +71,8 @@ from adversaries.validation import (
 )
 from simdfl.errors import UserError
 from simdfl.peers.behaviour import Behaviour, Byzantine, Turn
-from simdfl.plugins.registry import bind, bind_rest, find, parameters_of, spelled
+from simdfl.plugins.foreign import in_our_terms
+from simdfl.plugins.registry import bind, bind_rest, find, parameters_of
 
 __all__ = ["ADVERSARIES", "FAULTS", "make_adversary", "make_attack", "make_fault"]
 
@@ -232,7 +233,8 @@ def make_adversary(name: Any, params: Mapping[str, Any], where: str = "adversary
     UserError
         If the name or a parameter is unknown, or a value impossible.
     """
-    attack: Any = find(f"{where}.name", spelled(name, ADVERSARIES), ADVERSARIES, Byzantine)
+    name, params = in_our_terms(name, params, ADVERSARIES, f"{where}.params")
+    attack: Any = find(f"{where}.name", name, ADVERSARIES, Byzantine)
     if isinstance(attack, type):
         if ALWAYS.keys() <= parameters_of(attack).keys():
             made: Byzantine = bind(f"{where}.params", attack, params, ALWAYS | base)
@@ -257,7 +259,8 @@ def make_attack(name: Any, /, **params: Any) -> ArrayAttack:
     UserError
         If the name or a parameter is unknown, or the attack does not change gradients.
     """
-    attack: Any = find("adversary", spelled(name, ADVERSARIES), ADVERSARIES, Byzantine)
+    name, params = in_our_terms(name, params, ADVERSARIES, "adversary.params")
+    attack: Any = find("adversary", name, ADVERSARIES, Byzantine)
     if isinstance(attack, type) and not overrides(attack, "gradient"):
         raise UserError(f"adversary: {name} changes no gradient; use it in a scenario")
     return on_arrays(lambda **base: make_adversary(attack, params, **base))

@@ -82,6 +82,8 @@ class Mimic(Byzantine):
         ``fixed``, ``heuristic`` or ``adaptive``.
     warmup : int
         Attacking steps in which ``heuristic`` learns, while it mimics the best target so far.
+    index : int, optional
+        In place of a `choice`: its position among the honest contributors, or the last if they are fewer.
 
     References
     ----------
@@ -89,13 +91,18 @@ class Mimic(Byzantine):
     section 3.2 and appendix (choice of the mimicked peer).
     """
 
-    def __init__(self, *, choice: str = "heuristic", warmup: int = 10, **base: Any) -> None:
+    def __init__(
+        self, *, choice: str = "heuristic", warmup: int = 10, index: int | None = None, **base: Any
+    ) -> None:
         super().__init__(**base)
         allowed = ("fixed", "heuristic", "adaptive")
         require(choice in allowed, "mimic.choice", choice, "fixed, heuristic or adaptive")
         require_count("mimic.warmup", warmup)
         self.choice = choice
         self.warmup = warmup
+        is_clear = index is None or (index >= 0 and choice == "heuristic")
+        require(is_clear, "mimic.index", index, "at least 0, and given without a choice")
+        self.index = index
 
     def craft(self, turn: Turn) -> np.ndarray:
         """Return the gradient (d,) of the mimicked peer."""
@@ -106,6 +113,8 @@ class Mimic(Byzantine):
         return shared(self.coalition, key, lambda: turn.gradient_of(self._choose(turn, honest)))
 
     def _choose(self, turn: Turn, honest: list[int]) -> int:
+        if self.index is not None:
+            return honest[min(self.index, len(honest) - 1)]
         if self.choice == "fixed":
             order = self.coalition.rng.stream("mimic").permutation(self.coalition.n_peers).tolist()
             return min(honest, key=order.index)

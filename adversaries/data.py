@@ -15,7 +15,7 @@ from typing import Any
 import numpy as np
 
 from adversaries.checks import require, require_positive, require_share
-from adversaries.crowd import settings
+from adversaries.crowd import mean_of, settings, shared
 from simdfl.learning.poison import Noise, Poison, RandomLabels, Relabel
 from simdfl.peers.behaviour import Byzantine, Coalition, Turn
 
@@ -71,6 +71,8 @@ class LabelFlip(DataAttack):
     source, target : int or None
         If both are given, only samples of class `source` are relabelled, as `target`. The attack success rate is
         then the fraction of the source's test samples that are classified as the target.
+    of : str
+        Whose batches: the ``own``, or as in ByzFL all honest peers', of whose gradients the ``mean`` is sent.
 
     References
     ----------
@@ -78,7 +80,9 @@ class LabelFlip(DataAttack):
     learning systems", ESORICS 2020, section 3 (source and target class).
     """
 
-    def __init__(self, *, source: int | None = None, target: int | None = None, **base: Any) -> None:
+    def __init__(
+        self, *, source: int | None = None, target: int | None = None, of: str = "own", **base: Any
+    ) -> None:
         super().__init__(**base)
         together = (source is None) == (target is None)
         require(together, "label_flip.target", target, "given if and only if source is")
@@ -92,6 +96,20 @@ class LabelFlip(DataAttack):
             labels[source] = target
         self.is_targeted = source is not None
         self.label_map = tuple(labels)
+        require(of in ("own", "mean"), "label_flip.of", of, "own or mean")
+        self.of = of
+
+    def private_poison(self, peer: int) -> Poison | None:
+        """Return the label map if the peer trains on its own data."""
+        return super().private_poison(peer) if self.of == "own" else None
+
+    def craft(self, turn: Turn) -> np.ndarray:
+        """Return the gradient (d,) with flipped labels: the own one, or the honest peers' mean."""
+        if self.of == "own":
+            return self.poisoned(turn)
+        honest = [peer for peer in turn.contributors if peer not in self.coalition.members] or [turn.peer]
+        flipped = (turn.gradient_of(peer, self.poison(peer)) for peer in honest)
+        return shared(self.coalition, (*settings(self), turn.step), lambda: mean_of(np.stack(list(flipped))))
 
     def poison(self, peer: int) -> Poison:
         """Return the label map."""

@@ -12,14 +12,21 @@ All b colluding peers send ``mean + factor * p``, with the smallest factor that 
 
 from __future__ import annotations
 
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
+from functools import partial
 from typing import Any
 
 import numpy as np
 
 from adversaries.checks import require
 from adversaries.crowd import CrowdAttack, gram_of, mean_of, members, moments, products
+from adversaries.line_search import LineSearch
 from simdfl.aggregation import RULES, Rule, make_rule
+from simdfl.errors import UserError
 from simdfl.peers.behaviour import Coalition, Turn
+from simdfl.plugins.foreign import in_our_terms
+from simdfl.plugins.registry import bind
 
 BY_DISTANCES = frozenset({"mean", "centered_clip", "krum", "multi_krum", "geometric_median"})
 COORDINATES = 1024
@@ -83,6 +90,15 @@ def isometric(rows: np.ndarray, mean: np.ndarray, p: np.ndarray) -> tuple[np.nda
     return found[:-1], found[-1]
 
 
+@dataclass(frozen=True)
+class Stage:
+    """A pre-aggregator with what follows it, or an aggregator."""
+
+    name: str
+    params: dict[str, Any] = field(default_factory=dict)
+    then: Stage | None = None
+
+
 class OptimisedAttack(CrowdAttack):
     """Base of the optimised attacks.
 
@@ -92,16 +108,55 @@ class OptimisedAttack(CrowdAttack):
         Name of the attacked aggregator.
     rule_params : dict or None
         Its parameters; ``f`` defaults to the number of colluding peers, capped at what it tolerates.
+    line_search : dict or None
+        With this, the factor is searched as in ByzFL, on whole vectors and with its signs. It may be empty, or
+        set ``evals``, ``start``, ``delta`` and ``ratio``.
+    before : list or None
+        For `line_search`: the pre-aggregators of the attacked aggregator, each a ``name`` with ``params``.
     knowledge : str
         See :class:`~adversaries.crowd.CrowdAttack`.
     """
 
-    def __init__(self, *, rule: str = "krum", rule_params: dict[str, Any] | None = None, **base: Any) -> None:
+    def __init__(
+        self,
+        *,
+        rule: str = "krum",
+        rule_params: dict[str, Any] | None = None,
+        line_search: dict[str, Any] | None = None,
+        before: list[dict[str, Any]] | None = None,
+        **base: Any,
+    ) -> None:
         super().__init__(**base)
+        rule, rule_params = in_our_terms(rule, rule_params or {}, RULES, "rule_params")
         require(rule in RULES, "rule", rule, f"one of {', '.join(sorted(RULES))}")
         self.rule = rule
-        self.rule_params = dict(rule_params or {})
-        make_rule(rule, self.rule_params, n=100, b=1)
+        self.rule_params = rule_params
+        require(not before or line_search is not None, "before", before, "given with line_search only")
+        self.line_search = None if line_search is None else bind("line_search", LineSearch, line_search)
+        self.before = [bind("before", Stage, stage, {"then": None}) for stage in before or ()]
+        self._attacked(n=100, b=1)
+
+    def _attacked(self, n: int, b: int) -> Rule:
+        first = Stage(self.rule, self.rule_params)
+        for stage in reversed(self.before):
+            first = replace(stage, then=first)
+        return make_rule(first.name, first.params, n, b, first.then)
+
+    def searched(
+        self, search: LineSearch, rows: np.ndarray, origin: np.ndarray, p: np.ndarray, turn: Turn
+    ) -> np.ndarray:
+        """Return origin + factor p (d,) with the factor that the line search finds."""
+        n_liars, mean = len(members(self.coalition, turn)), mean_of(rows)
+        inputs = np.concatenate([rows, np.zeros((n_liars, rows.shape[1]))], dtype=np.float32)
+
+        def deviation(rule: Rule, factor: float) -> float:
+            inputs[len(rows) :] = origin + factor * p
+            return float(np.linalg.norm(rule(inputs) - mean))
+
+        for tolerated in range(n_liars, -1, -1):
+            with suppress(UserError):  # too few contributors for this f
+                return origin + search.best(partial(deviation, self._attacked(len(inputs), tolerated))) * p
+        return origin + p
 
     def send(self, rows: np.ndarray, mean: np.ndarray, p: np.ndarray, turn: Turn) -> np.ndarray:
         """Return mean + factor p (d,) with the best factor against the rule."""
@@ -109,7 +164,7 @@ class OptimisedAttack(CrowdAttack):
         n = len(rows) + n_liars
         if n < SMALLEST_CROWD:
             return mean + p
-        rule = make_rule(self.rule, self.rule_params, n, min(n_liars, (n - 3) // 2))
+        rule = self._attacked(n, min(n_liars, (n - 3) // 2))
         columns = draw_columns(self.coalition, rows.shape[1])
         return mean + SmallCopy(rows, mean, p, self.rule, columns).best_factor(rule, n_liars) * p
 
@@ -130,7 +185,7 @@ class OptimisedLittleIsEnough(OptimisedAttack):
 
     Parameters
     ----------
-    rule, rule_params, knowledge
+    rule, rule_params, line_search, before, knowledge
         See :class:`OptimisedAttack`.
 
     References
@@ -142,6 +197,10 @@ class OptimisedLittleIsEnough(OptimisedAttack):
     def vector(self, rows: np.ndarray, turn: Turn) -> np.ndarray:
         """Return the mean less the best number of standard deviations (d,)."""
         mean, std = moments(rows)
+        if self.line_search is not None:
+            return self.searched(
+                self.line_search, rows, mean, std * np.sqrt(len(rows) / max(1, len(rows) - 1)), turn
+            )
         return self.send(rows, mean, -std, turn)
 
 
@@ -153,7 +212,7 @@ class OptimisedInnerProduct(OptimisedAttack):
 
     Parameters
     ----------
-    rule, rule_params, knowledge
+    rule, rule_params, line_search, before, knowledge
         See :class:`OptimisedAttack`.
 
     References
@@ -165,4 +224,6 @@ class OptimisedInnerProduct(OptimisedAttack):
     def vector(self, rows: np.ndarray, turn: Turn) -> np.ndarray:
         """Return the honest mean, shrunk or negated (d,)."""
         mean = mean_of(rows)
+        if self.line_search is not None:
+            return self.searched(self.line_search, rows, np.zeros_like(mean), -mean, turn)
         return self.send(rows, mean, -mean, turn)

@@ -48,7 +48,7 @@ class LittleIsEnough(CrowdAttack):
 
     The update is ``mean - z * std``. It stays within the honest spread, so that enough honest updates lie beyond
     it for an aggregator to accept it. The sign follows Baruch et al.'s code (their algorithm 3 writes a plus; for
-    symmetric noise both are the same attack). ``std`` is the population's, without Bessel's correction. Detected
+    symmetric noise both are the same attack). By default ``std`` is the population's. Detected
     by a validator's recomputation, not by statistics.
 
     Parameters
@@ -56,6 +56,8 @@ class LittleIsEnough(CrowdAttack):
     z : float or None
         Standard deviations; None is the paper's ``Phi^-1((n - b - s) / (n - b))``, for the step's n
         contributors and ``s = floor(n / 2 + 1) - b``. A negative z adds them, as ByzFL does.
+    ddof : int
+        1 applies Bessel's correction to ``std``, as ByzFL does.
     knowledge : str
         See :class:`~adversaries.crowd.CrowdAttack`.
 
@@ -65,16 +67,18 @@ class LittleIsEnough(CrowdAttack):
     NeurIPS 2019, algorithm 3.
     """
 
-    def __init__(self, *, z: float | None = None, **base: Any) -> None:
+    def __init__(self, *, z: float | None = None, ddof: int = 0, **base: Any) -> None:
         super().__init__(**base)
         if z is not None:
             require(math.isfinite(z), "alie.z", z, "a finite number")
+        require(ddof in (0, 1), "alie.ddof", ddof, "0 or 1")
         self.z = z
+        self.ddof = ddof
 
     def vector(self, rows: np.ndarray, turn: Turn) -> np.ndarray:
         """Return the mean less z standard deviations (d,)."""
         mean, std = moments(rows)
-        return mean - self._deviations(turn) * std
+        return mean - self._deviations(turn) * math.sqrt(len(rows) / max(1, len(rows) - self.ddof)) * std
 
     def _deviations(self, turn: Turn) -> float:
         if self.z is not None:

@@ -31,7 +31,7 @@ REGISTRIES: Mapping[str, Mapping[str, Any]] = {
     "losses": dict.fromkeys(LOSSES),
     **KINDS,
 }
-WORDS = {"activation", "choice", "direction", "knowledge", "neighbours", "of", "rule"}
+WORDS = {"activation", "choice", "direction", "knowledge", "of", "rule"}
 """Parameters annotated as texts that take one of a few lower-case words."""
 GIVEN = {*ALWAYS, "rng", "n", "input_shape", "n_classes", "learning_rate", "folder"}
 """Parameters that a run gives itself."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from dataclasses import dataclass
+from typing import Literal
 
 import numpy as np
 
@@ -68,6 +69,8 @@ class MomentumClip(ContextRule):
     tau : float
     iterations : int
         The paper runs 1 or 3.
+    start : str
+        Where the first step begins: at the ``median``, or at ``zero`` as in ByzFL.
 
     References
     ----------
@@ -78,6 +81,7 @@ class MomentumClip(ContextRule):
 
     tau: float = 1.0
     iterations: int = 1
+    start: Literal["median", "zero"] = "median"
 
     def __post_init__(self) -> None:
         _check_radius("centered_clip_momentum", self.tau)
@@ -87,7 +91,8 @@ class MomentumClip(ContextRule):
     def in_context(self, x: np.ndarray, weights: np.ndarray | None, context: RuleContext) -> Outcome:
         """Aggregate x : (n, d) float32, starting from `context.previous`."""
         rows = present_rows(x, weights)
-        v = start_of(rows, context)
+        is_from_zero = self.start == "zero" and context.previous is None
+        v = np.zeros_like(rows[0]) if is_from_zero else start_of(rows, context)
         for _ in range(self.iterations):
             v = v + clipped_step(rows, v, self.tau)
         return Outcome(v)

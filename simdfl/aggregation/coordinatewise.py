@@ -68,6 +68,8 @@ class TrimmedMean(RowRule):
     ----------
     f : int
         Values trimmed on *each* side.
+    fraction : float, optional
+        In place of `f`: this fraction of the present updates on each side, rounded down.
 
     References
     ----------
@@ -75,13 +77,18 @@ class TrimmedMean(RowRule):
     """
 
     f: int
+    fraction: float | None = None
 
     def __post_init__(self) -> None:
         check_liars(self.f)
+        if self.fraction is not None and (self.f or not 0 <= self.fraction < 0.5):
+            raise UserError(
+                f"trimmed_mean takes either f or a fraction below 0.5, got {self.f} and {self.fraction}"
+            )
 
     def combine(self, rows: np.ndarray) -> np.ndarray:
         """Map the present rows (m, d) to (d,)."""
-        return _trimmed(sort_columns(rows), self.f)
+        return _trimmed(sort_columns(rows), self.f if self.fraction is None else int(self.fraction * len(rows)))
 
 
 @dataclass(frozen=True)

@@ -7,6 +7,7 @@ Published codes call several rules Krum. The paper's is the default here; the pa
 from __future__ import annotations
 
 from dataclasses import dataclass, field
+from typing import Literal
 
 import numpy as np
 
@@ -15,6 +16,7 @@ from simdfl.aggregation.coordinatewise import check_liars
 from simdfl.aggregation.span import centred_gram, distances_of, mean_of_rows
 from simdfl.errors import UserError, unknown_name
 
+Neighbours = Literal["n-f-2", "n-f-1", "n-f"]
 NEIGHBOURS = {"n-f-2": 2, "n-f-1": 1, "n-f": 0}
 """How many neighbours a row's score counts: n - f less this number."""
 
@@ -55,7 +57,7 @@ class KrumScore:
     """
 
     f: int
-    neighbours: str = "n-f-2"
+    neighbours: Neighbours = "n-f-2"
     counts_self: bool = False
     squared: bool = True
 
@@ -119,7 +121,7 @@ class Krum(RowRule):
     """
 
     f: int
-    neighbours: str = "n-f-2"
+    neighbours: Neighbours = "n-f-2"
     counts_self: bool = False
     squared: bool = True
 
@@ -161,7 +163,7 @@ class MultiKrum(RowRule):
 
     f: int
     m: int
-    neighbours: str = "n-f-2"
+    neighbours: Neighbours = "n-f-2"
     counts_self: bool = False
     squared: bool = True
     out_of: int | None = field(default=None, compare=False)

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import math
 from dataclasses import dataclass
-from typing import ClassVar
+from typing import ClassVar, Literal
 
 import numpy as np
 
 from simdfl.aggregation.clipping import centered_clip
 from simdfl.aggregation.contract import ContextRule, Outcome, RowRule, RuleContext
 from simdfl.aggregation.rows import present_rows, row_weights
-from simdfl.aggregation.span import apply_gram, centred_gram, combine_rows, group_means
+from simdfl.aggregation.span import apply_gram, centred_gram, combine_rows, group_means, row_norms
 from simdfl.errors import UserError
 
 
@@ -66,6 +66,8 @@ class RFA:
     iterations : int
         The paper's budget is 3.
     nu : float
+    start : str
+        Where the steps begin: at the ``mean``, or at ``zero`` as in ByzFL.
 
     References
     ----------
@@ -76,6 +78,7 @@ class RFA:
 
     iterations: int = 3
     nu: float = 1e-6
+    start: Literal["mean", "zero"] = "mean"
 
     def __post_init__(self) -> None:
         if self.iterations < 1 or not 0 < self.nu < math.inf:
@@ -87,8 +90,9 @@ class RFA:
         w = row_weights(x, weights)
         rows, w = (x, w) if (w > 0).all() else (x[w > 0], w[w > 0])
         gram, beta = centred_gram(rows), w / w.sum(dtype=np.float64)
-        for _ in range(self.iterations):
-            pull = w / np.maximum(self.nu, distances_to(gram, beta))
+        for step in range(self.iterations):
+            is_at_zero = step == 0 and self.start == "zero"
+            pull = w / np.maximum(self.nu, row_norms(rows) if is_at_zero else distances_to(gram, beta))
             beta = pull / pull.sum()
         return combine_rows(beta, rows)
 

@@ -48,6 +48,7 @@ from simdfl.aggregation.subsets import (
 )
 from simdfl.aggregation.trust import AdaptiveAveraging, FLTrust, FoolsGold
 from simdfl.errors import UserError
+from simdfl.plugins.foreign import in_our_terms
 from simdfl.plugins.registry import (
     bind,
     check_methods,
@@ -55,7 +56,6 @@ from simdfl.plugins.registry import (
     is_own,
     parameters_of,
     read_parameters,
-    spelled,
 )
 
 
@@ -181,7 +181,7 @@ def make_rule(
     >>> make_rule("multi_krum", {}, n=16, b=3).m
     11
     """
-    name = spelled(name, {**RULES, **PRE_AGGREGATORS})
+    name, params = in_our_terms(name, params, {**RULES, **PRE_AGGREGATORS}, f"{where}.params")
     found: Any = find(f"{where}.name", name, {**RULES, **PRE_AGGREGATORS}, ready=BASES)
     is_function = not isinstance(found, (type, *BASES))
     if issubclass(found if isinstance(found, type) else type(found), PreAggregator) or (is_function and then):
@@ -231,6 +231,8 @@ def _make(name: Any, rule_class: type, params: Mapping[str, Any], n: int, b: int
         check_methods(f"{where}.name", rule_class, base)
     offered = parameters_of(rule_class)
     full = read_parameters(f"{where}.params", offered, params)
+    if name == "trimmed_mean" and full.get("fraction") is not None:
+        full.setdefault("f", 0)
     if "f" in offered:
         _check_sizes(name, n, full.setdefault("f", b), where)
     if name == "multi_krum" and "m" not in full:

@@ -13,7 +13,7 @@ Karimireddy et al., "SCAFFOLD", ICML 2020, section 7 (similarity); ByzFL calls i
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import Any
+from typing import Any, Literal
 
 import numpy as np
 
@@ -23,30 +23,59 @@ from simdfl.learning.files import data_folder
 from simdfl.learning.labels import listed, natural_key
 from simdfl.learning.leaf import read_json
 from simdfl.learning.partition import partition_dirichlet, partition_iid
-from simdfl.notices import notify
+from simdfl.notices import collecting, notify
 from simdfl.plugins.registry import bind, find, parameters_of
 
 WHERE = "learning.partition"
 Partition = list[np.ndarray]
+Assignment = Literal["balanced", "random", "deterministic", "first-deterministic"]
+REDRAWS = 10
 
 
-def dirichlet(labels: np.ndarray, n_peers: int, rng: np.random.Generator, *, alpha: float = 0.5) -> Partition:
-    """Split every class in proportions drawn from Dir(alpha): 100 is nearly IID, 0.1 very skewed."""
+def dirichlet(
+    labels: np.ndarray, n_peers: int, rng: np.random.Generator, *, alpha: float = 0.5, min_samples: int = 0
+) -> Partition:
+    """Split every class in proportions drawn from Dir(alpha): 100 is nearly IID, 0.1 very skewed.
+
+    As in Flower, a split that leaves a peer fewer than `min_samples` is drawn again, up to ten times.
+    """
     if not 0 < alpha < float("inf"):
         raise UserError(f"{WHERE}.params.alpha: must be above 0 and finite, got {alpha}")
     _require_classes(labels)
-    return partition_dirichlet(labels, n_peers, alpha, rng)
+    if min_samples <= 1:
+        return partition_dirichlet(labels, n_peers, alpha, rng)
+    for _ in range(1 + REDRAWS):
+        with collecting():  # a notice of peers without samples is about a draw that is dropped
+            partition = partition_dirichlet(labels, n_peers, alpha, rng)
+        if min(map(len, partition)) >= min_samples:
+            return partition
+    raise UserError(
+        f"{WHERE}.params.min_samples: no draw gives each peer {min_samples} samples; lower it, or raise alpha"
+    )
 
 
-def few_classes(labels: np.ndarray, n_peers: int, rng: np.random.Generator, *, per_peer: int = 2) -> Partition:
-    """Give each peer `per_peer` classes, and split every class evenly among those who have it."""
+def few_classes(
+    labels: np.ndarray,
+    n_peers: int,
+    rng: np.random.Generator,
+    *,
+    per_peer: int = 2,
+    assignment: Assignment = "balanced",
+) -> Partition:
+    """Give each peer `per_peer` classes, and split every class evenly among those who have it.
+
+    The `assignment` ``balanced`` gives all classes to equally many peers. The others are Flower's: ``random``
+    classes, ``deterministic`` ones from the peer's number on, or the first of these and random others.
+    """
     _require_classes(labels)
     classes, sizes = np.unique(labels, return_counts=True)
     if not 1 <= per_peer <= len(classes):
         raise UserError(f"{WHERE}.params.per_peer: must be 1 to the {len(classes)} classes, got {per_peer}")
     held, chosen = np.zeros(len(classes), dtype=int), []
-    for _ in range(n_peers):  # the classes that the fewest have so far, while they have samples to give
-        ranks = np.where(held < sizes, held + rng.random(len(classes)), np.inf)
+    for peer in range(n_peers):  # the first classes by rank, while they have samples to give
+        ahead = (np.arange(len(classes)) - peer) % len(classes)
+        by_assignment = {"balanced": held, "deterministic": ahead, "first-deterministic": np.sign(ahead)}
+        ranks = np.where(held < sizes, by_assignment.get(assignment, 0) + rng.random(len(classes)), np.inf)
         mine = np.argsort(ranks, kind="stable")[:per_peer]
         held[mine] += 1
         chosen.append(mine)

@@ -55,7 +55,8 @@ SYNONYMS: Mapping[str, str] = {
     "weighted_mean": "FedAvg weighted_average",
     "trimmed_mean": "TrMean FedTrimmedAvg CWTM",
     "median": "FedMedian CWMed coordinate_wise_median",
-    "centered_clip": "CenteredClipping CClip",
+    "centered_clip": "CClip",
+    "centered_clip_momentum": "CenteredClipping",
     "norm_clip": "NormClipping",
     "geometric_median": "GeoMed GeoMedian",
     "meamed": "MeanAroundMedian",
@@ -81,7 +82,7 @@ SYNONYMS: Mapping[str, str] = {
     "fashion_mnist": "FMNIST",
     "iid": "IidPartitioner",
     "dirichlet": "DirichletPartitioner dirichlet_niid",
-    "gamma_similarity": "gamma gamma_similarity_niid",
+    "gamma_similarity": "gamma gamma_similarity_niid extreme_niid",
     "classes": "pathological PathologicalPartitioner",
     "users": "natural leaf NaturalIdPartitioner",
     "squared_error": "MSE MSELoss mean_squared_error",
@@ -90,7 +91,10 @@ SYNONYMS: Mapping[str, str] = {
     "float32": "fp32 f32",
     "bfloat16": "bf16",
 }
-"""What others call the same thing, by our name. A synonym counts only where our name is one of the choices."""
+"""What others call the same thing, by our name. A synonym counts only where our name is one of the choices.
+
+Some bring other defaults, see :mod:`~simdfl.plugins.foreign`.
+"""
 
 HINTS = {"noniid": "dirichlet", "niid": "dirichlet", "heterogeneous": "dirichlet", "fedavg": "parameter_server"}
 """What is near in meaning, by folded name, but too vague to be taken without asking."""

@@ -143,6 +143,11 @@ CORRECTIONS: tuple[Correction, ...] = (
     ),
     Correction(
         AS_LIBRARIES_DO,
+        "names that only another library uses have its meaning; a scenario with one has a new digest",
+        lambda scenario: False,
+    ),
+    Correction(
+        AS_LIBRARIES_DO,
         "a stored output matrix that differs from the tied embedding is used",
         lambda scenario: scenario.learning.model.name == "pretrained",
     ),

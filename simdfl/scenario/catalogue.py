@@ -55,3 +55,8 @@ def names_at(key: str) -> dict[str, Parameters]:
     ({...}, {})
     """
     return {name: params for kind in KINDS_AT.get(key, ()) for name, params in _catalogue()[kind].items()}
+
+
+def names_of_kind(kind: str) -> dict[str, Parameters]:
+    """Return the registered names of one kind, such as ``rules``, with their parameters."""
+    return _catalogue()[kind]

@@ -16,6 +16,7 @@ from simdfl.plugins.spelling import match
 from simdfl.scenario.counts import with_own_peers
 from simdfl.scenario.fallback import ARITHMETIC, fall_back, is_inherited
 from simdfl.scenario.files import find_files
+from simdfl.scenario.foreign import written_out
 from simdfl.scenario.locate import Tree, read_tree
 from simdfl.scenario.overrides import apply, block_changes, option, parse_override
 from simdfl.scenario.schema import Scenario, scenario_digest
@@ -160,7 +161,7 @@ def _validate(tree: Tree) -> Scenario:
     tidy_or_refuse(tree)
     find_files(tree)
     try:
-        return Scenario.model_validate(with_own_peers(tree))
+        return Scenario.model_validate(with_own_peers(written_out(tree)))
     except ValidationError as error:
         raise to_user_error(error, tree) from None
 

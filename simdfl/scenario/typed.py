@@ -16,6 +16,7 @@ from typing import Any
 from simdfl.errors import UserError
 from simdfl.inputs.quantities import QuantityError
 from simdfl.inputs.typed_values import NOTHING, check_share, read_typed
+from simdfl.plugins.foreign import PARAMETERS, foreign_name
 from simdfl.plugins.references import Reference
 from simdfl.plugins.spelling import match
 from simdfl.scenario.catalogue import names_at
@@ -63,9 +64,20 @@ def respelled(scenario: Any, path: Path, value: Any = None, parameters: bool = T
         if "items" in schema and str(part).isdecimal() and len(str(part)) < 10:
             done = (*done, int(part))
         else:
-            done = (*done, match(str(part), schema.get("properties", ())) or part)
+            ours = _parameter_meant(scenario, done, str(part)) if parameters else None
+            done = (*done, ours or match(str(part), schema.get("properties", ())) or part)
     short = _short_key(scenario, done, value)
     return done if short is None else (*done, short)
+
+
+def _parameter_meant(scenario: Any, path: Path, key: str) -> str | None:
+    """Return our name for another library's parameter, if `path` leads to ``params``."""
+    ours = (
+        PARAMETERS.get(_chosen(scenario, path[:-1])[0], {}).get(key)
+        if path[-1:] == ("params",) and "params" not in path[:-1]
+        else None
+    )
+    return None if ours is None or "." in ours else ours
 
 
 def canonical(scenario: Any, path: Path, value: Any) -> Any:
@@ -97,7 +109,7 @@ def respell_keys(tree: Tree, mapping: dict[str, Any], path: Path, known: Collect
     written = dict(mapping)
     mapping.clear()
     for key, value in written.items():
-        meant = match(key, known) if isinstance(key, str) else None
+        meant = _parameter_meant(tree.value, path, key) or match(key, known) if isinstance(key, str) else None
         if meant not in (None, key) and (meant in written or meant in mapping):
             mistakes.append(((*path, key), f"means {meant}, which stands here too; keep one"))
             meant = None
@@ -135,8 +147,8 @@ def _tidy_value(tree: Tree, holder: Any, path: Path, mistakes: Mistakes) -> None
 def _scalar(scenario: Any, path: Path, value: Any, mistakes: Mistakes) -> Any:
     """Return a value that is no section in its canonical form, or as it is if it has none."""
     schema = _schema(scenario, path)
-    if type(value) is str and (names := names_at(_key(path))):
-        return match(value, names) or value
+    if type(value) is str and (names := names_at(catalogue_key(path))):
+        return foreign_name(value, names) or match(value, names) or value
     if type(value) is str and schema.get("format") == "word" and ":" not in value:
         return value.strip().lower().replace("-", "_")
     try:
@@ -180,7 +192,7 @@ def _schema(scenario: Any, path: Path) -> Schema:
     if "params" not in path:
         return _section_schema(path)
     owner, inside = path[: path.index("params")], path[path.index("params") + 1 :]
-    schema: Schema = {"properties": _parameters(scenario, owner)}
+    schema: Schema = {"properties": _chosen(scenario, owner)[1]}
     for part in inside:
         choices = schema.get("anyOf", [schema])
         items: Schema = next((one["items"] for one in choices if "items" in one), {})
@@ -188,13 +200,15 @@ def _schema(scenario: Any, path: Path) -> Schema:
     return schema
 
 
-def _parameters(scenario: Any, owner: Path) -> Schema:
+def _chosen(scenario: Any, owner: Path) -> tuple[str, Schema]:
+    """Return the registered name that a section has, with its parameters."""
     for key in NAME_KEYS:
         name = _at(scenario, (*owner, key)) or _section_schema((*owner, key)).get("default")
         if type(name) is str:
-            names = names_at(_key((*owner, key)))
-            return names.get(match(name, names) or "", {})
-    return {}
+            names = names_at(catalogue_key((*owner, key)))
+            ours = match(name, names) or ""
+            return ours, names.get(ours, {})
+    return "", {}
 
 
 @lru_cache(maxsize=4096)
@@ -202,7 +216,7 @@ def _section_schema(path: Path) -> Schema:
     return schema_at(path)
 
 
-def _key(path: Path) -> str:
+def catalogue_key(path: Path) -> str:
     """Return a path as the catalogue has it; what follows a pre-aggregator is an aggregator again."""
     return ".".join(part for part in path if isinstance(part, str) and part != "then")
 

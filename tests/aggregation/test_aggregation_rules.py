@@ -251,7 +251,7 @@ def test_sizes_and_names_are_checked_with_one_sentence():
         (("bulyan", {}, 16, 4), r"needs n > 4f \+ 2, got n=16, f=4; use at least 19 peers or f <= 3"),
         (("trimmed_mean", {"f": -1}, 11, 4), "whole number >= 0"),
         (("trimmed_mean", {"f": 1.5}, 11, 4), "f: must be a whole number, got 1.5"),
-        (("krum", {"neighbours": "n-f-3"}, 11, 4), "did you mean 'n-f-2'"),
+        (("krum", {"neighbours": "n-f-3"}, 11, 4), "'n-f-2'"),
         (("krum", {"squared": 1}, 11, 4), "squared: must be true or false, got 1"),
         (("nnm", {}, 11, 4), "name what follows it, for instance then"),
         (("centered_clip", {"tau": 0.0}, 11, 4), "tau > 0"),

@@ -58,12 +58,12 @@ SAME = [
     ("protocol=BTARD", "protocol.name=btard"),
     ("protocol.aggregator=TrMean", "protocol.rule.name=trimmed_mean"),
     (
-        "protocol.rule={name: NNM, then: CenteredClipping}",
+        "protocol.rule={name: NNM, then: CClip}",
         "protocol.rule={name: nnm, then: {name: centered_clip}}",
     ),
     ("protocol.rule=self_centered_clip", "protocol.rule.name=self_centred_clip"),
     ("attacks.0.name=ALIE", "adversaries.0.name=alie"),
-    ("adversaries.0.name=SignFlipping", "adversaries.0.name=sign_flip"),
+    ("adversaries.0.name=SignFlip", "adversaries.0.name=sign_flip"),
     ("adversaries.0.params.Scale=4", "adversaries.0.params.scale=4"),
     (
         "faults=[{name: Late, count: 1, params: {Delay-S: 1500ms}}]",

@@ -14,7 +14,7 @@ from contracts_model.draw import lot_output
 from contracts_model.formats import gradient_root, part_leaf, remainder_hash
 from contracts_model.merkle import merkle_path, verify_path
 from simdfl.auditing.facts import Facts
-from simdfl.auditing.findings import Unusable
+from simdfl.auditing.findings import Damaged
 from simdfl.auditing.judging import LIES, Is, Slot
 from simdfl.auditing.learning import Learning, State
 from simdfl.auditing.published import Published
@@ -50,7 +50,7 @@ class Records:
         self.places: dict[Slot, int] = {}
         total, record = size_of(folder, name), HEAD_BYTES + size
         if total % record or total > record * most:
-            raise Unusable(f"{name}: truncated, or longer than all gradients")
+            raise Damaged(f"{name}: truncated, or longer than all gradients")
         with open_file(folder, name) as file:
             for at in range(0, total, record):
                 file.seek(at)

@@ -27,7 +27,7 @@ from simdfl.auditing.judging import TOO_MANY_LIARS, Quality, WrongGradient, chan
 from simdfl.auditing.lots import read_lots
 from simdfl.auditing.provided import Provided
 from simdfl.auditing.published import Published, open_published, state_digest
-from simdfl.auditing.reading import read_bytes, read_weights
+from simdfl.auditing.reading import read_bytes, read_weights, require_whole_state
 from simdfl.crypto.encoding import canonical_float32
 from simdfl.rng import Rng
 
@@ -158,6 +158,8 @@ def _inspect(outcome: Outcome, progress: Progress) -> None:
     optimiser = read_bytes(request.folder, "optimiser.bin", limit)
     outcome.weights = state_digest(canonical_float32(weights), optimiser).hex()
     agreed = facts.steps[newest].agreed.hex() if newest >= 0 else published.manifest["genesis"]
+    if outcome.weights != agreed:
+        require_whole_state("optimiser.bin", optimiser, published.settings.learning.optimiser.name)
     otherwise = "model.npy and optimiser.bin do not hold the state that the last majority committed to"
     findings.require("final weights", outcome.weights == agreed, otherwise, code=Code.FINAL_WEIGHTS)
     _take_the_word_of_peers(published, facts, outcome)

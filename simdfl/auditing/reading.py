@@ -12,6 +12,7 @@ import json
 import os
 import re
 import stat
+import struct
 import zlib
 from collections.abc import Iterator
 from pathlib import Path
@@ -28,6 +29,8 @@ MAX_JSON_BYTES = 1 << 24
 MAX_DEPTH = 40
 FEW, LEAST_CALL = 100, 100
 """A line of a chain holds few values beside its calls, each of which has at least so many characters."""
+STATE_MAGIC, ARRAY_HEAD = b"simdfl.opt.v1", struct.Struct("<cBQ")
+"""How ``optimiser.bin`` begins, and each of its arrays: kind, bytes per number, and length."""
 TEXT = re.compile(rb'"(?:[^"\\]++|\\.)*+"?', re.DOTALL)
 """In JSON; brackets in it nest nothing. One without an end counts too: else each quote in it is tried in turn."""
 
@@ -133,6 +136,8 @@ def read_lines(folder: Path, name: str) -> Iterator[dict[str, Any]]:
                 line = file.readline()
             except (EOFError, OSError, zlib.error) as error:
                 raise Damaged(f"{name}: damaged or truncated after line {number - 1}") from error
+            if not line and not size_of(folder, name):
+                raise Damaged(f"{name}: is empty")
             if not line:
                 return
             if not line.endswith(b"\n"):
@@ -163,4 +168,21 @@ def read_weights(folder: Path, name: str, n_parameters: int) -> np.ndarray:
     limit = len(expected) + 4 * n_parameters
     if size_of(folder, name) > limit or not (data := read_bytes(folder, name, limit)).startswith(expected):
         raise Damaged(f"{name}: not a NumPy file of {n_parameters} little-endian float32 numbers")
+    if len(data) < limit:
+        raise Damaged(f"{name}: truncated after {len(data)} of {limit} bytes")
     return as_vector(name, data[len(expected) :], n_parameters)
+
+
+def require_whole_state(place: str, data: bytes, optimiser: str) -> None:
+    """Refuse the state of the optimiser of this name if it ends too early.
+
+    A shipped optimiser's ends with its count of steps, which only ``sgd`` holds alone. Of any other, a cut
+    between two arrays cannot be told from another state.
+    """
+    at, kinds = len(STATE_MAGIC), b""
+    while at + ARRAY_HEAD.size <= len(data):
+        kind, width, length = ARRAY_HEAD.unpack_from(data, at)
+        at, kinds = at + ARRAY_HEAD.size + width * length, kinds[-1:] + kind
+    has_all = ":" in optimiser or (kinds.endswith(b"i") and (len(kinds) > 1 or optimiser == "sgd"))
+    if at != len(data) or not has_all:
+        raise Damaged(f"{place}: truncated, or no optimiser's state")

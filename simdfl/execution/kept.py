@@ -5,11 +5,12 @@ from __future__ import annotations
 import json
 import sqlite3
 from collections.abc import Iterable, Iterator, Mapping
+from contextlib import ExitStack, contextmanager
 from functools import cache
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from simdfl.errors import WrongPlace, cannot_write
+from simdfl.errors import WrongPlace, cannot_write, on_one_line
 from simdfl.plugins.own_code import changed_sources, checkout_digest
 from simdfl.releases.revisions import FIRST, corrections_since, revisions
 from simdfl.scenario import Scenario
@@ -56,7 +57,10 @@ class Kept:
                 path.parent.mkdir(parents=True, exist_ok=True)
             self._base = sqlite3.connect(path or ":memory:", timeout=PATIENCE_S, isolation_level=None)
             columns = "key TEXT PRIMARY KEY, result TEXT NOT NULL, sources TEXT NOT NULL"
-            self._base.execute(f"CREATE TABLE IF NOT EXISTS finished ({columns})")
+            with ExitStack() as unless_made:
+                unless_made.callback(self.close)
+                self._base.execute(f"CREATE TABLE IF NOT EXISTS finished ({columns})")
+                unless_made.pop_all()
         except (OSError, sqlite3.Error) as error:
             raise WrongPlace(f"{path}: cannot hold results ({error}); choose another folder") from error
 
@@ -71,18 +75,31 @@ class Kept:
         """
         judged = cache(_judge_sources)  # most results have the same
         for key in keys:
-            row = self._base.execute("SELECT result, sources FROM finished WHERE key = ?", (key,)).fetchone()
-            if row is None or has_failed(result := json.loads(row[0])):
-                continue
+            with self._reading():
+                row = self._base.execute("SELECT result, sources FROM finished WHERE key = ?", (key,)).fetchone()
+                if row is None or has_failed(result := json.loads(row[0])):
+                    continue
+                revision, theirs, is_edited = judged(row[1])
             job = keys[key] if isinstance(keys, Mapping) else None
-            revision, theirs, is_edited = judged(row[1])
             ours = _why_outdated(revision, job if isinstance(job, Scenario) else None, result)
             yield key, Entry(result, ours or theirs, bool(ours), is_edited)
 
     def keys(self) -> set[str]:
         """Return all keys under which a result is kept; a run that has failed left none."""
-        rows = self._base.execute("SELECT key, result FROM finished")
-        return {key for key, result in rows if not has_failed(json.loads(result))}
+        with self._reading():
+            rows = self._base.execute("SELECT key, result FROM finished")
+            return {key for key, result in rows if not has_failed(json.loads(result))}
+
+    @contextmanager
+    def _reading(self) -> Iterator[None]:
+        """Report damage that shows only in a row: SQLite fills a page that is cut short with zeros."""
+        try:
+            yield
+        except (sqlite3.Error, ValueError, TypeError) as error:
+            raise WrongPlace(
+                f"{self._path}: cannot be read ({on_one_line(str(error)):.60}); delete it to compute its runs "
+                "again, or choose another folder"
+            ) from error
 
     def keep(self, key: str, result: Result, sources: Mapping[str, str]) -> Result:
         """Keep a result with the sources of the code behind it; return it as a later reader will find it.

@@ -70,6 +70,11 @@ def run_scenarios(
     UserError
         The first mistake that is found in any of them, or if the system ended one of them.
     """
+    with held(signal.SIGINT, signal.SIGTERM):
+        from simdfl.simulation.bounds import check_peers
+
+    for scenario in scenarios.values():  # before a baseline begins to build its network
+        check_peers(scenario)
     prepare(scenarios.values())
     with _progress(console, scenarios) as show:
         if is_owned_here() or (len(scenarios) == 1 and simdfl.SETTINGS_HOLD and not has_one_owner()):

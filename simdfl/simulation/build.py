@@ -33,6 +33,7 @@ from simdfl.protocols.training import Training
 from simdfl.rng import Rng
 from simdfl.scenario import Scenario
 from simdfl.scenario.declared import learning_rate
+from simdfl.simulation.bounds import check_peers
 from simdfl.simulation.cast import (
     attack_goal,
     draw_byzantine,
@@ -97,6 +98,7 @@ def build(scenario: Scenario, progress: Progress | None = None, store: Nothing =
 
 
 def _assemble(scenario: Scenario, progress: Progress | None, store: Nothing, notices: list[str]) -> World:
+    check_peers(scenario)
     setup = make_setup(scenario.protocol.name, scenario.protocol.params)
     rng = Rng(scenario.seed)
     n = scenario.peers.count

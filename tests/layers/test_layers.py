@@ -63,7 +63,7 @@ ALLOWED = {
             "simdfl.learning.poison",
             "simdfl.aggregation",
         ),
-        *("simdfl.plugins.registry", "simdfl.rng"),
+        *("simdfl.plugins.foreign", "simdfl.plugins.registry", "simdfl.rng"),
         *("numpy", "jax"),
     },
 }

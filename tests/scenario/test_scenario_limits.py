@@ -8,11 +8,13 @@ from pathlib import Path
 
 import pytest
 
+import simdfl
 from simdfl import limits
 from simdfl.errors import UserError
-from simdfl.scenario import loads
+from simdfl.scenario import load, loads
 from simdfl.scenario.given import plan_given
 from simdfl.simulation import build
+from simdfl.simulation.bounds import check_peers
 
 PAGE = (Path(__file__).parents[2] / "docs" / "limits.md").read_text(encoding="utf-8")
 SCALES = {"kB": 10**3, "MB": 10**6, "GB": 10**9, "KiB": 2**10, "MiB": 2**20, "GiB": 2**30}
@@ -69,3 +71,16 @@ def test_a_model_beyond_the_memory_is_refused_before_it_is_made(monkeypatch):
     limits.check_memory(100, 10)
     with pytest.raises(UserError, match="11 peers"):
         limits.check_memory(100, 11)
+
+
+def test_too_many_peers_for_the_gas_are_refused_at_once_with_the_number_that_fits(monkeypatch):
+    def among(count):
+        return load("quick", [f"peers.count={count}"]).scenario
+
+    monkeypatch.setattr("simdfl.execution.scenarios.prepare", lambda scenarios: pytest.fail("too late"))
+    with pytest.raises(UserError, match="gas") as refusal:
+        simdfl.simulate("quick", {"peers.count": 9000})
+    most = int(re.search(r"at most (\d+) peers", str(refusal.value))[1])
+    check_peers(among(most))
+    with pytest.raises(UserError, match="gas"):
+        check_peers(among(most + 1))

@@ -247,3 +247,15 @@ def test_any_bytes_give_an_overlay_or_one_sentence(raw):
     else:
         assert list(found) == list(range(len(found)))
         assert nx.number_of_selfloops(found) == 0
+
+
+@pytest.mark.parametrize("form", FORMS)
+def test_a_cut_file_is_a_smaller_graph_or_gets_one_sentence(form):
+    content, sentences = FORMS[form], []
+    for end in range(0, len(content), 1 + len(content) // 40):
+        try:
+            assert overlay(content[:end]).number_of_edges() <= len(LINKS)
+        except TopologyError as error:
+            sentences.append(str(error))
+    assert sentences
+    assert all(sentence.startswith("net.txt") and "\n" not in sentence for sentence in sentences)

@@ -66,6 +66,8 @@ def open_trained(folder: Path, provided: Provided) -> Trained:
         _, data, _, model = rebuild(published, provided, by_name=True)
     elif os.path.isfile(folder / "scenario.yaml"):
         settings = load(folder / "scenario.yaml").scenario
+        if "output" not in settings.model_fields_set:  # it follows all that describes the model
+            raise UserError(f"{folder / 'scenario.yaml'}: is cut short; run the scenario again")
         declared = {"configuration": declare(settings)}
         section = with_provided(settings.learning, folder, provided, hashes=None)
         with following(_rules_of(folder)), collecting():  # the run has told its user

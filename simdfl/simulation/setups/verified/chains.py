@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from dataclasses import replace
 
 from contracts_model import Job, threshold_for
@@ -113,15 +114,16 @@ def check_gas(scenario: Scenario, profile: ChainProfile) -> None:
         )
     if scenario.protocol.anchoring.policy == "epoch" and anchor_gas_limit(n) > LARGEST_GAS:
         raise UserError(
-            f"protocol.anchoring.policy: no transaction has enough gas to pay {n} peers; use fewer peers, or "
-            "policy: step"
+            f"protocol.anchoring.policy: no transaction has enough gas to pay {n} peers; use "
+            f"{_fewer_peers(scenario)}, or policy: step"
         )
     if scenario.beacon.verification == "on_chain":
         check_proofs(scenario, profile, proof_gas)
     if recovery_gas > LARGEST_GAS:
         raise UserError(
             "beacon.threshold_percent: no transaction has enough gas to recover a secret from "
-            f"{sharing_threshold(scenario)} shares; use a lower percentage, fewer peers, or beacon.scheme: ideal"
+            f"{sharing_threshold(scenario)} shares; use a lower percentage, {_fewer_peers(scenario)}, or "
+            "beacon.scheme: ideal"
         )
     if recovery_gas + _gas_of_more_validators(scenario) > LARGEST_GAS:
         raise UserError(
@@ -132,8 +134,24 @@ def check_gas(scenario: Scenario, profile: ChainProfile) -> None:
     if proof_gas > LARGEST_GAS:
         raise UserError(
             f"beacon.scheme: no transaction has enough gas to prove a transcript among {n} peers invalid; "
-            "use fewer peers, pvss_ldei, or ideal"
+            f"use {_fewer_peers(scenario)}, pvss_ldei, or ideal"
         )
+
+
+def _fewer_peers(scenario: Scenario) -> str:
+    """Return the words for the number of peers up to which all transactions have enough gas."""
+
+    def most_gas(n: int) -> int:
+        smaller = scenario.model_copy(update={"peers": scenario.peers.model_copy(update={"count": n})})
+        try:
+            proof_gas, recovery_gas = sharing_gas(smaller)
+        except UserError:  # too few for the scenario's other settings
+            return -1
+        anchor_gas = anchor_gas_limit(n) if scenario.protocol.anchoring.policy == "epoch" else 0
+        return max(proof_gas, anchor_gas, recovery_gas + _gas_of_more_validators(smaller))
+
+    most = bisect_right(range(scenario.peers.count), LARGEST_GAS, lo=4, key=most_gas) - 1
+    return f"at most {most} peers" if most >= 4 and most_gas(most) >= 0 else "fewer peers"
 
 
 def _gas_of_more_validators(scenario: Scenario) -> int:

@@ -16,6 +16,12 @@ from typing import Any
 from simdfl.errors import on_one_line
 from simdfl.releases.old_names import OldNameWarning
 
+EXPLODED_UNDER_ATTACK = (
+    "The test loss exploded to over ten times its start; a run without adversaries shows whether the attack or "
+    "the learning rate has done it."
+)
+"""Not repeated for a baseline: to show an attack's damage is what most are for."""
+
 _collected: ContextVar[list[str] | None] = ContextVar("notices", default=None)
 
 

@@ -7,7 +7,7 @@ need none of this.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import Any
+from typing import Any, TypeAlias
 
 import jax
 import jax.numpy as jnp
@@ -21,7 +21,7 @@ from simdfl.notices import notify
 from simdfl.plugins.own_code import explain
 from simdfl.releases.revisions import AS_LIBRARIES_DO, follows
 
-Rule = optax.GradientTransformation
+Rule: TypeAlias = optax.GradientTransformation
 
 
 def fitted(make: Callable[[Any], Rule], rates: Sequence[Any], model: Model | None, label: str) -> Rule:
@@ -81,14 +81,15 @@ def cannot_step(label: str, error: Exception) -> UserError:
 def on_tree(rule: Rule, model: Model) -> Rule:
     """Return `rule` for flat vectors (d,), which it sees as the model's tree; its state stays a tree."""
     model = model.with_frozen(None)  # caches of compiled steps keep it alive
-    order, structure = jax.tree.flatten(model.parameter_tree(range(len(model.shapes))))
+    places = model.parameter_tree(range(len(model.shapes)))
 
     def as_tree(flat: Array | None) -> Any:
         return None if flat is None else model.parameter_tree(model.unflatten(flat))
 
     def update(gradient: Array, state: Any, params: Array | None = None) -> tuple[Array, Any]:
         changes, state = rule.update(as_tree(gradient), state, as_tree(params))
-        pieces = dict(zip(order, structure.flatten_up_to(changes), strict=True))
+        pieces: dict[int, Array] = {}
+        jax.tree.map(pieces.setdefault, places, changes)
         flat = [jnp.broadcast_to(pieces[at], shape).ravel() for at, shape in enumerate(model.shapes)]
         return jnp.concatenate(flat, dtype=np.float32), state
 

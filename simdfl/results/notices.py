@@ -6,6 +6,7 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
+from simdfl.notices import EXPLODED_UNDER_ATTACK
 from simdfl.scenario import Scenario
 from simdfl.scenario.inert import inert_notices
 
@@ -18,7 +19,7 @@ MOST_SHOWN = 20
 
 def own_notices(scenario: Scenario, notices: Sequence[str], main: Scenario, of_main: Sequence[str]) -> list[str]:
     """Return those `notices` of a baseline that say something new beside the scenario `main` and its notices."""
-    told = {*of_main, *inert_notices(scenario)}
+    told = {*of_main, *inert_notices(scenario), EXPLODED_UNDER_ATTACK}
     about_own_keys = [notice for notice in inert_notices(scenario, main) if notice not in of_main]
     return [*about_own_keys, *(notice for notice in notices if notice not in told)]
 

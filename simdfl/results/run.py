@@ -35,6 +35,9 @@ class Run(TablesByName):
         The tables of the run. Amounts in wei are Python's integers, as they exceed 64 bits.
     figures : dict
         Everything about the run that is a single number, such as ``accuracy`` or ``step_s``.
+    settings : dict
+        The values in effect by their keys, defaults and derived ones included, such as ``protocol.rule.params.f``
+        and ``contracts.reveal_s``. Empty for a folder that does not record them.
     overhead : dict
         Ratios to the unverified twin, such as ``time_to_target_ratio`` and ``bytes_ratio``; None where a target
         is unreached. Empty if no twin was run.
@@ -71,6 +74,7 @@ class Run(TablesByName):
             setattr(self, name, _with_amounts(tables.of(tables.main, name)))
         self.name: str = tables.title
         self.figures: dict[str, Any] = tables.figures(tables.main)
+        self.settings: dict[str, Any] = tables.settings(tables.main)
         self.overhead: dict[str, Any] = tables.overhead
         self.digest: str = about["trace_digest"]
         self.head: str | None = about.get("head") or None

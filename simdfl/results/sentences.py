@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from decimal import Context
 
 from simdfl.results.bottleneck import bottleneck_sentence
@@ -59,11 +60,20 @@ def setting_sentence(tables: RunTables) -> str:
         f"spectral gap {overlay['spectral_gap']:.3f})."
     )
     if tables.traits(tables.main).uses("protocol.rule"):
-        sentence += f" Aggregation uses {', then '.join([setting['rule'], *setting.get('then', ())])}."
+        sentence += f" Aggregation uses {', then '.join(_aggregators(tables))}."
     if not tables.rows(tables.main, "calls"):
         return sentence
     beacon = f", and their beacon {setting['beacon']}" * tables.traits(tables.main).uses("beacon")
     return f"{sentence} Their chain is {setting['chain']}{beacon}."
+
+
+def _aggregators(tables: RunTables) -> Iterator[str]:
+    """Yield the stages of the main run's aggregator, each with the f and m that it has had."""
+    setting, values = tables.about(tables.main)["setting"], tables.settings(tables.main)
+    for depth, name in enumerate([setting["rule"], *setting.get("then", ())]):
+        below = f"protocol.rule{'.then' * depth}.params."
+        sizes = [f"{key} = {values[below + key]}" for key in ("f", "m") if below + key in values]
+        yield f"{name} ({', '.join(sizes)})" if sizes else name
 
 
 def removal_sentence(tables: RunTables) -> str:

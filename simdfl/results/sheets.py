@@ -12,7 +12,7 @@ from typing import Any
 
 from contracts_model.court import HELD_BACK
 from simdfl.errors import on_one_line
-from simdfl.results.columns import RUN_COLUMNS, TABLES
+from simdfl.results.columns import RUN_COLUMNS, TABLES, UPDATES
 from simdfl.results.run_overhead import overhead_tiles
 from simdfl.results.tables import RunTables, short_name
 from simdfl.units import format_bytes, format_wei
@@ -311,6 +311,31 @@ def accounts_sheet(tables: RunTables) -> Sheet:
     return Sheet("accounts", "Who earned and lost what", headings, rows, numeric, note)
 
 
+def settings_sheet(tables: RunTables) -> Sheet | None:
+    """Return the main run's settings in effect, and where its baselines have others."""
+    main, *others = (tables.settings(run) for run in tables.runs)
+    rows = []
+    for key in sorted(set(main).union(*others)):
+        differing = [
+            f"{run}: {own[key]}"
+            for run, own in zip(tables.runs[1:], others)
+            if key in own and own[key] != main.get(key)
+        ]
+        rows.append((key, str(main.get(key, NONE)), "; ".join(differing)))
+    note = "Stated, default and derived values. A key that a run does not use is left out for it."
+    sheet = Sheet("settings", "Settings in effect", ("key", "value", "in baselines"), rows, (False,) * 3, note)
+    return sheet.without(set() if others else {"in baselines"}) if rows else None
+
+
+def updates_sheet(tables: RunTables) -> Sheet | None:
+    """Return how many updates were used, late and skipped in each run that counts them."""
+    counts = {run: [tables.figures(run).get(name) for name in UPDATES] for run in tables.runs}
+    rows = [(run, *(f"{count:,}" for count in each)) for run, each in counts.items() if None not in each]
+    note = "A late update missed its deadline. A skipped one was never sent, not finite, or not included."
+    headings = ("run", "used", "late", "skipped")
+    return Sheet("updates", "Updates", headings, rows, (False, True, True, True), note) if rows else None
+
+
 def provenance_sheet(tables: RunTables) -> Sheet:
     """Return what ties the results to code, scenario and machine."""
     about = tables.provenance
@@ -422,6 +447,6 @@ def all_sheets(tables: RunTables) -> list[Sheet]:
     """Return all tables of the report, those of the summary first."""
     makers = (
         *(outcome_sheet, *TASK_SHEETS, cost_sheet, removals_sheet, accounts_sheet, assurance_sheet, calls_sheet),
-        *(traffic_sheet, provenance_sheet),
+        *(traffic_sheet, updates_sheet, settings_sheet, provenance_sheet),
     )
     return [sheet for sheet in (make(tables) for make in makers) if sheet is not None] + former_sheets(tables)

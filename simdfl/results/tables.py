@@ -132,6 +132,10 @@ class RunTables:
         found: dict[str, Any] = self.about(run)["figures"]
         return found
 
+    def settings(self, run: str) -> dict[str, Any]:
+        """Return a run's settings in effect by their keys; empty if an earlier release has stored it."""
+        return dict(self.about(run).get("in_effect", {}))
+
     @property
     def notices(self) -> list[str]:
         """The notices of the main run, and what its baselines add to them."""
@@ -237,6 +241,7 @@ def _provenance(loaded: Loaded, results: dict[str, RunResult], wall_s: float) ->
                 "head": "".join(block.hash.hex() for block in (result.base_blocks or result.blocks)[-1:]),
                 "trace_events": result.trace_events,
                 "setting": setting_of(scenarios[name]),
+                "in_effect": result.settings,
                 "figures": {key: _plain(value) for key, value in (result.summary | run_figures(result)).items()},
             }
             for name, result in results.items()

@@ -53,6 +53,8 @@ class RunResult:
     publication: Publication | None = None
     partition: list[Row] = field(default_factory=list, kw_only=True)
     links: list[Row] = field(default_factory=list, kw_only=True)
+    settings: dict[str, Any] = field(default_factory=dict, kw_only=True)
+    """See :func:`~simdfl.simulation.in_effect.settings_in_effect`."""
     sources: dict[str, str] = field(default_factory=dict)
     """See :func:`~simdfl.plugins.own_code.loaded_sources`."""
 

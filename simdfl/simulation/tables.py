@@ -18,6 +18,8 @@ from simdfl.network import Traffic
 from simdfl.plugins.own_code import loaded_sources
 from simdfl.scenario.terms import deadlines
 from simdfl.simulation.cast import roles
+from simdfl.simulation.health import health_notices
+from simdfl.simulation.in_effect import settings_in_effect
 from simdfl.simulation.link_usage import link_rows, network_notices, transfer_limits
 from simdfl.simulation.liveness import liveness_notices, paused_s, skipped_steps
 from simdfl.simulation.placement import offline_s
@@ -57,6 +59,7 @@ def collect_result(world: World, outcome: str) -> RunResult:
     fates = fates_of(world)
     world.notices += [*network_notices(world), *liveness_notices(world, outcome), *update_notices(world, fates)]
     final = observer.outcome()
+    world.notices += health_notices(world, final)
     steps, peers = observer.step_rows(), peer_rows(world)
     updates = add_counts(fates, steps, peers)
     return RunResult(
@@ -89,6 +92,7 @@ def collect_result(world: World, outcome: str) -> RunResult:
         trace_lines=[trace_line(*pair) for pair in observer.recorder.events],
         timeline=world.timeline,
         publication=world.publication,
+        settings=settings_in_effect(world),
         sources=loaded_sources(),
     )
 

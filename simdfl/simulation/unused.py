@@ -1,4 +1,4 @@
-"""Notices about settings that a run has not used: by its scenario alone, or as the run turned out."""
+"""Notices about settings that a run has not used, or not as their author may expect."""
 
 from __future__ import annotations
 
@@ -16,8 +16,20 @@ from simdfl.simulation.result import RunResult
 
 def foreseen(scenario: Scenario) -> list[str]:
     """Return the notices that follow from a scenario alone."""
-    makers = (inert_notices, _idle_behaviours, too_late, _after_end, _idle_splits)
+    makers = (inert_notices, _idle_behaviours, too_late, _after_end, _idle_splits, _unstated_outer_rate)
     return [notice for make in makers for notice in make(scenario)]
+
+
+def _unstated_outer_rate(scenario: Scenario) -> Iterator[str]:
+    outer, rounds = scenario.learning.optimiser, scenario.learning.local_steps
+    if rounds is not None and "learning_rate" not in outer.model_fields_set:
+        is_stated = "optimiser" in rounds.model_fields_set
+        local = "" if is_stated else " and learning.local_steps.optimiser: {name: sgd, learning_rate: 0.1}"
+        yield (
+            f"With local steps ({rounds.optimiser.name} at {rounds.optimiser.learning_rate:g}), "
+            f"learning.optimiser is the outer optimiser, and its default rate of {outer.learning_rate:g} shrinks "
+            f"each round's update; FedAvg is learning.optimiser: {{name: sgd, learning_rate: 1}}{local}."
+        )
 
 
 def _idle_splits(scenario: Scenario) -> Iterator[str]:

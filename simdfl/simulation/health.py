@@ -1,0 +1,52 @@
+"""The check after each run: notices about training that has ended without an error, and gone wrong."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator
+
+from simdfl.learning.gradients import Evaluation
+from simdfl.notices import EXPLODED_UNDER_ATTACK
+from simdfl.simulation.observer import FinalModel
+from simdfl.simulation.world import World
+
+EXPLOSION = 10.0
+"""Factor on the first test loss, or on that of guessing if it is higher."""
+LEAST_GAIN = 1e-3
+"""Share of the loss by which it must fall."""
+SETTLED_STEPS = 10
+"""After so many steps, a classifier must also be better than guessing, which random weights are not."""
+CURE = "check the learning rates and the scale of the data"
+
+
+def health_notices(world: World, final: FinalModel) -> Iterator[str]:
+    """Yield a sentence if honest peers disagree, and one if the loss exploded or nothing was learned."""
+    observer, training = world.observer, world.training
+    if not observer.steps:
+        return
+    holders = observer.steps[max(observer.steps)]["models"]
+    if len(holders) > 1 and not world.traits.has_own_models:
+        yield (
+            f"The honest peers ended with {len(holders)} different models, as some have missed aggregates; the "
+            f"one reported is held by {max(holders.values())} of {holders.total()}."
+        )
+    if not math.isfinite(final.loss):  # the outcome says so
+        return
+    first, is_attacked = training.evaluate(training.genesis), len(observer.honest) < world.scenario.peers.count
+    model = training.engine.model
+    guessing = math.log(model.n_classes) if world.scenario.learning.loss.name == "cross_entropy" else first.loss
+    if final.loss > EXPLOSION * max(abs(first.loss), guessing):
+        yield (
+            EXPLODED_UNDER_ATTACK
+            if is_attacked
+            else f"The test loss exploded to over ten times its start; {CURE}."
+        )
+    elif not is_attacked and not _has_learned(world, first, final, guessing):
+        yield f"The model ended no better than it began, without any attack; {CURE}, or make more steps."
+
+
+def _has_learned(world: World, first: Evaluation, final: FinalModel, guessing: float) -> bool:
+    """Return whether the loss has fallen, or the accuracy has risen by more than chance explains."""
+    bar = min(first.loss, guessing) if len(world.observer.steps) >= SETTLED_STEPS else first.loss
+    two_errors = len(world.training.engine.dataset.y_test) ** -0.5  # a share's standard error is half at most
+    return bool(final.loss < bar - LEAST_GAIN * abs(bar) or final.accuracy > first.accuracy + two_errors)

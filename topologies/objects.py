@@ -79,7 +79,7 @@ def as_graph(given: Any, name: str) -> nx.Graph:
     """
     try:
         if hasattr(given, "tocoo"):
-            kind = nx.DiGraph if (given != given.T).nnz else nx.Graph
+            kind: Any = nx.DiGraph if (given != given.T).nnz else nx.Graph
             graph: nx.Graph = nx.from_scipy_sparse_array(given, create_using=kind)
             return graph
         if (content := as_content(given, "weight")) is None:

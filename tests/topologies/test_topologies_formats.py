@@ -84,7 +84,9 @@ def test_matrix_market_gives_the_matrix_that_scipy_wrote(layout, kind, alone):
         ("*Vertices 2\n*Matrix\n0 1\n1", "net:2"),
         ("*Vertices 9000000000\n*Edges\n1 2", "9_000_000_000 nodes"),
         ("%%MatrixMarket matrix coordinate pattern general\n2 3 1\n1 2", "square"),
-        ("%%MatrixMarket matrix coordinate real general\n2 2 1\n1 2 1,5", "commas"),
+        ("%%MatrixMarket matrix array real general\n0 0", "0 by 0"),
+        ("%%MatrixMarket matrix coordinate real general\n2 2 1\n1 2 1,5", "net:3"),
+        ("%%MatrixMarket matrix coordinate real general\n% a, b\n2 2 1\n1 2 1\0\n", "net:4"),
         ("%%MatrixMarket matrix coordinate pattern general\n9000 9000 3000000\n1 2", "2_000_000"),
     ],
 )

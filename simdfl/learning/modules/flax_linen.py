@@ -55,7 +55,7 @@ def _in_mode(module: Any, is_training: bool) -> Any:
 
     def cloned(node: Any) -> Any:
         if isinstance(node, linen.Module) and id(node) not in clones:
-            changes = mode_fields(node, is_training)
+            changes: dict[str, Any] = mode_fields(node, is_training)
             for name in {field.name for field in fields(node) if field.init} - {"parent"}:
                 held = getattr(node, name)
                 if any(cloned(leaf) is not leaf for leaf in jax.tree.leaves(held)):

@@ -14,7 +14,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import cached_property, lru_cache
 from pathlib import Path, PurePosixPath
-from typing import Any
+from typing import Any, BinaryIO
 
 from simdfl.errors import UserError, nearest
 from simdfl.plugins.references import Reference, references_in
@@ -159,7 +159,12 @@ def is_file(path: Path) -> bool:
     return os.path.isfile(path)
 
 
-def look_for(written: str, folders: Sequence[Path], data: Path | None = None) -> NamedFile:
+def look_for(
+    written: str,
+    folders: Sequence[Path],
+    data: Path | None = None,
+    check: Callable[[BinaryIO, str], None] | None = None,
+) -> NamedFile:
     """Return the first file of this name in some folders; one that is nowhere says so when it is read.
 
     Parameters
@@ -169,6 +174,8 @@ def look_for(written: str, folders: Sequence[Path], data: Path | None = None) ->
     folders : sequence of Path
     data : Path, optional
         The data folder, which comes last.
+    check : callable, optional
+        Gets the open file and its name, and may refuse it before it is read.
     """
     spellings = dict.fromkeys(os.path.expanduser(text) for text in (written, written.replace("\\", "/")))
     places = [*folders, *([] if data is None else [data])]
@@ -178,6 +185,9 @@ def look_for(written: str, folders: Sequence[Path], data: Path | None = None) ->
         return NamedFile(Found(written, written, remark=_not_found([path for _, path in paths])))
     (place, path), remark = existing[0], ""
     try:
+        if check is not None:
+            with path.open("rb") as file:
+                check(file, written)
         digest, size_bytes, content = _identify(path)
     except OSError as error:
         return NamedFile(Found(written, written, remark=f"cannot be read ({error.strerror}); make it readable"))

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from functools import cache, cached_property
 from importlib.util import find_spec
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import numpy as np
 
@@ -22,6 +22,13 @@ from simdfl.learning import host_math
 from simdfl.learning.streams import is_portable
 
 DIGITS_PIXEL_MAX = 16.0
+
+
+class TargetScale(NamedTuple):
+    """Mean and standard deviation of each target: an output stands for ``mean + deviation * output``."""
+
+    mean: tuple[float, ...]
+    deviation: tuple[float, ...]
 
 
 @dataclass(frozen=True, eq=False)
@@ -48,6 +55,8 @@ class Dataset:
         What the users are called, by their numbers.
     trained_rows : (n_rows,) bool array, optional
         Which rows of the source are the training samples, if some were held out or dropped.
+    target_scale : TargetScale, optional
+        By which the targets of a regression have been standardised.
     """
 
     name: str
@@ -61,6 +70,7 @@ class Dataset:
     users: np.ndarray | None = field(default=None, kw_only=True)
     user_names: tuple[str, ...] = field(default=(), kw_only=True)
     trained_rows: np.ndarray | None = field(default=None, kw_only=True)
+    target_scale: TargetScale | None = field(default=None, kw_only=True)
 
     def __post_init__(self) -> None:
         for array in (self.x_train, self.y_train, self.x_test, self.y_test):
@@ -75,6 +85,11 @@ class Dataset:
     def n_train(self) -> int:
         """Return the number of training samples: the population of ``batch_indices``."""
         return len(self.y_train)
+
+    def in_own_unit(self, values: np.ndarray) -> np.ndarray:
+        """Return targets or a model's outputs, (n,) or (n, k), in the unit in which the targets were given."""
+        scale = self.target_scale
+        return values if scale is None else values * np.array(scale.deviation) + np.array(scale.mean)
 
     def merkle_root(self) -> bytes:
         """Return the 32-byte root over all samples, training samples first, so that leaf i is sample i.

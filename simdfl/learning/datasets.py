@@ -8,6 +8,7 @@ from typing import Any
 import numpy as np
 
 from simdfl.errors import UserError
+from simdfl.learning.containers import in_usual_form
 from simdfl.learning.data import Dataset, load_digits, make_synthetic
 from simdfl.learning.files import PublishedFile, data_folder, provide
 from simdfl.learning.images import (
@@ -59,6 +60,8 @@ def load_dataset(
     *,
     classes: bool = True,
     user: str | None = None,
+    n_peers: int | None = None,
+    scale_target: bool = False,
 ) -> Dataset:
     """Return a data set.
 
@@ -78,6 +81,10 @@ def load_dataset(
         False keeps the targets of one's own data as float32, (n,) or (n, k); ``n_classes`` is then k, or 1.
     user : str, optional
         The column of a table by which it is split among the peers.
+    n_peers : int, optional
+        With two peers, a list of two tables or pairs is one for each; otherwise its second is the test set.
+    scale_target : bool
+        Whether a table's targets are standardised with its features, unless `params` say.
 
     Raises
     ------
@@ -87,15 +94,17 @@ def load_dataset(
     found: Any = find(f"{where}.name", name, DATASETS, ready=object)
     keys = f"{where}.params"
     if found is load_table:
-        params = _with_user(params, user)
+        params = _for_table(params, user, scale_target)
     if callable(found):
         offered: dict[str, Any] = {"rng": rng, "folder": data_folder()}
         if found in (load_table, load_leaf):
             offered["classes"] = classes
         given = {key: offered[key] for key in offered if key in parameters_of(found)}
         found, params = bind(keys, found, params, given), {}
+    found = _as_sites(in_usual_form(found), params, n_peers)
     if is_tables(found):
-        return bind(keys, from_tables, _with_user(params, user), {"data": found, "rng": rng, "classes": classes})
+        params = _for_table(params, user, scale_target)
+        return bind(keys, from_tables, params, {"data": found, "rng": rng, "classes": classes})
     if is_pairs(found):
         return bind(keys, from_pairs, params, {"data": found, "rng": rng, "classes": classes})
     if params:
@@ -103,7 +112,26 @@ def load_dataset(
     return found if isinstance(found, Dataset) else from_arrays(found, where, classes)
 
 
-def _with_user(params: Mapping[str, Any], user: str | None) -> Mapping[str, Any]:
+def _as_sites(data: Any, params: Mapping[str, Any], n_peers: int | None) -> Any:
+    """Return a list of two parts as two sites if there are two peers; else say that one is the test set."""
+    if not isinstance(data, (list, tuple)) or len(data) != 2 or params.get("test") is not None:
+        return data
+    if is_tables(data) or (
+        isinstance(data, list) and all(isinstance(part, tuple) for part in data) and is_pairs(data)
+    ):
+        if n_peers == 2 and isinstance(data, list):
+            return dict(enumerate(data))
+        notify(
+            "learning.dataset: the second of its two parts is the test set; for two sites, give a dict by their "
+            "names, or a list with peers.count: 2."
+        )
+    return data
+
+
+def _for_table(params: Mapping[str, Any], user: str | None, scale_target: bool) -> Mapping[str, Any]:
+    """Return a table's parameters with those that follow from the partition and the loss."""
+    if scale_target and params.get("scale_target") is None and params.get("scale") != "none":
+        params = {**params, "scale_target": True}
     if user is None:
         return params
     if params.get("user") not in (None, user):

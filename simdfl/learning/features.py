@@ -34,6 +34,8 @@ ROW_NUMBERS = {"", "id", "index", "unnamed: 0", "__index_level_0__"}
 """Names of columns that may only number the rows, which tells the label if the table is sorted."""
 MISSING = NEVER_VALUES
 LARGEST = float(np.finfo(np.float32).max)
+JOINED_ROWS = 2048
+"""Columns are joined in pieces that stay in the processor's cache."""
 PIXEL_MAX = 255.0
 LOSSY_FORMATS = ("JPEG", "MPO", "WEBP")
 """Image formats whose pixels can depend on the decoder."""
@@ -47,6 +49,7 @@ def make_features(
     chosen: Collection[str],
     place: Place,
     is_portable: bool = False,
+    counters: Collection[str] = (),
 ) -> np.ndarray:
     """Return the samples (n, d) float32, or (n, *shape) of a single column of images or arrays.
 
@@ -62,6 +65,8 @@ def make_features(
     place : callable
     is_portable : bool
         Whether the samples must have the same bits on every machine.
+    counters : collection of str
+        Columns that number the rows.
 
     Raises
     ------
@@ -70,48 +75,77 @@ def make_features(
     """
     images = [name for name in frame if _is_image(_first(frame[name]))]
     blocks, left_out, filled = [], defaultdict[str, list[Any]](list), []
+    rows = np.flatnonzero(is_train)
     for name, column in frame.items():
         if images and name not in images and name not in chosen:
             left_out["stand beside images"].append(name)
+        elif name in counters:
+            left_out["number the rows"].append(name)
         elif _is_array(_first(column)):
             blocks.append(stack(column, place, is_portable))
         else:
             numbers = as_numbers(column, place, is_portable)
             values = as_texts(column) if numbers is None else numbers
-            reason = _useless(str(name), values[is_train], name in chosen)
+            trained = values.take(rows)
+            reason = _useless(str(name), trained, name in chosen)
             if reason:
                 left_out[reason].append(name)
             elif numbers is None:
-                categories = np.unique(values[is_train & (values != "")])
+                categories = np.unique(trained[trained != ""])
                 blocks.append(values[:, None] == categories)
                 note_near_misses(name, categories)
                 if name not in chosen and all(re.search(r"^\W*\d", category) for category in categories):
                     notify(f"{WHERE}: the texts in {name!r}, such as {str(categories[0])!r:.40}, are categories.")
             else:
                 filled += [name] * bool(np.isnan(numbers).any())
-                blocks.append(_scaled(numbers, is_train, scale, is_portable)[:, None])
+                blocks.append(_scaled(numbers, _known(trained), scale, is_portable).astype(np.float32)[:, None])
     for reason, names in left_out.items():
-        notify(f"{WHERE}: columns that {reason} are left out: {listed(names)}.")
+        cure = "; params.features lists the columns to learn from" * (reason == "number the rows")
+        notify(f"{WHERE}: columns that {reason} are left out: {listed(names)}{cure}.")
     if filled:
         notify(f"{WHERE}: missing values are replaced by the column's mean in {listed(filled)}.")
     if not blocks:
         reasons = " or ".join(left_out) or "hold the label"
         raise UserError(f"{WHERE}: no column is left to learn from, as all {reasons}; add columns of numbers")
-    blocks = [block.astype(np.float32) for block in blocks]
-    return blocks[0] if len(blocks) == 1 else np.hstack([block.reshape(len(frame), -1) for block in blocks])
+    if len(blocks) == 1:
+        return blocks[0].astype(np.float32)
+    blocks = [block.reshape(len(frame), -1) for block in blocks]
+    x = np.empty((len(frame), sum(block.shape[1] for block in blocks)), np.float32)
+    for at in range(0, len(x), JOINED_ROWS):
+        np.concatenate([block[at : at + JOINED_ROWS] for block in blocks], axis=1, out=x[at : at + JOINED_ROWS])
+    return x
 
 
 def as_texts(column: pd.Series) -> np.ndarray:
     """Return a column as texts (n,) in one Unicode form, empty where a value is missing."""
+    codes: Any = slice(None)
+    if pd.api.types.infer_dtype(column) in ("string", "categorical"):  # each different text is converted once
+        codes, different = pd.factorize(column, use_na_sentinel=False)
+        column = pd.Series(different)
     cells = zip(column, column.isna())
-    return np.array(["" if absent else normalize("NFKC", str(value)).strip() for value, absent in cells], str)
+    texts = ["" if absent else normalize("NFKC", str(value)).strip() for value, absent in cells]
+    return np.array(texts, str)[codes]
+
+
+def are_missing(texts: np.ndarray) -> np.ndarray:
+    """Return which texts (n,) say that there is no value."""
+    return np.isin(texts, [text for text in set(texts.tolist()) if text.lower() in MISSING])
+
+
+def spelling_key(text: str) -> str:
+    """Return what the spellings of one value share.
+
+    >>> spelling_key(">50K."), spelling_key("3.0")
+    ('>50k', '3')
+    """
+    return text.casefold().rstrip(".").removesuffix(".0")
 
 
 def note_near_misses(name: object, values: Iterable[str]) -> None:
     """Give a notice if two of a column's different values look like one that was typed in two ways."""
     seen: dict[str, str] = {}
     for value in map(str, values):
-        other = seen.setdefault(value.casefold().rstrip("."), value)
+        other = seen.setdefault(spelling_key(value), value)
         if other != value and len(value) > 1:
             notify(f"{WHERE}: in the column {name!r}, {listed([other, value])} count as two different values.")
             return
@@ -135,8 +169,9 @@ def as_numbers(column: pd.Series, place: Place, is_portable: bool = False) -> np
         numbers = column.to_numpy(float, na_value=np.nan)
     else:
         texts = as_texts(column)
-        numbers = np.asarray(pd.to_numeric(texts.astype(object), errors="coerce"), float)
-        is_word = np.isnan(numbers) & ~np.isin(np.char.lower(texts), list(MISSING))
+        codes, different = pd.factorize(texts.astype(object))
+        numbers = np.asarray(pd.to_numeric(different, errors="coerce"), float)[codes]
+        is_word = np.isnan(numbers) & ~are_missing(texts)
         if np.count_nonzero(~np.isnan(numbers)) <= is_word.sum():
             return None
         _refuse(is_word, column, place, f"among numbers; correct it, {OTHER_CURES}")
@@ -157,26 +192,31 @@ def _refuse(is_wrong: np.ndarray, column: pd.Series, place: Place, why: str) -> 
 def _useless(name: str, trained: np.ndarray, is_chosen: bool) -> str:
     """Return why nothing can be learned from a column's training values, or an empty text."""
     is_text = trained.dtype.kind == "U"
-    different = len(np.unique(trained if is_text else trained[~np.isnan(trained)]))
-    if different < 2:
+    known = trained if is_text else _known(trained)
+    if (known == known[:1]).all():
         return "are constant or empty"
-    if is_chosen:
+    if is_chosen or not (is_text or name.lower() in ROW_NUMBERS):
         return ""
+    different = len(np.unique(known))
     if is_text and different > min(MOST_CATEGORIES, max(FEW_CATEGORIES, len(trained) / 2)):
         return "have too many different texts"
     return "number the rows" if name.lower() in ROW_NUMBERS and different == len(trained) else ""
 
 
-def _scaled(numbers: np.ndarray, is_train: np.ndarray, scale: str, is_portable: bool) -> np.ndarray:
-    known = numbers[is_train & ~np.isnan(numbers)]
+def _known(numbers: np.ndarray) -> np.ndarray:
+    is_missing = np.isnan(numbers)
+    return numbers[~is_missing] if is_missing.any() else numbers
+
+
+def _scaled(numbers: np.ndarray, known: np.ndarray, scale: str, is_portable: bool) -> np.ndarray:
     mean, deviation = mean_and_deviation(known) if is_portable else (known.mean(), known.std())
-    numbers = np.where(np.isnan(numbers), mean, numbers)
-    shift, unit = {
-        "standard": (mean, deviation),
-        "min_max": (known.min(), np.ptp(known)),
-        "none": (0.0, 1.0),
-    }[scale]
-    return np.asarray(np.clip((numbers - shift) / max(unit, 1 / LARGEST), -LARGEST, LARGEST))
+    shift, unit = (mean, deviation) if scale == "standard" else (0.0, 1.0)
+    if scale == "min_max":
+        shift, unit = known.min(), np.ptp(known)
+    numbers = numbers - shift
+    numbers[np.isnan(numbers)] = mean - shift
+    numbers /= max(unit, 1 / LARGEST)
+    return np.asarray(np.clip(numbers, -LARGEST, LARGEST, out=numbers))
 
 
 def _first(column: pd.Series) -> Any:

@@ -243,7 +243,7 @@ class GradientEngine:
         if measure is not None:
             model = for_inference(self.model, params, self.dataset)
             outputs = np.concatenate([kernels.predict(model, params, x) for x, _ in self._test])
-            metrics = measure(outputs, self.dataset.y_test)
+            metrics = measure(self.dataset.in_own_unit(outputs), self.dataset.in_own_unit(self.dataset.y_test))
             return Evaluation(next(iter(metrics.values())), _score(model, params, self._test)[1], metrics)
 
         def score() -> bytes:

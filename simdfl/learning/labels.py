@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
 from typing import NamedTuple
 
 import numpy as np
 
 from simdfl.errors import UserError
+from simdfl.inputs.sites import natural_key as natural_key
 from simdfl.notices import notify
 
 MOST_EMPTY_CLASSES = 100
@@ -34,11 +34,6 @@ def listed(items: Sequence[object], most: int = LISTED) -> str:
     """
     more = f" and {len(items) - most} more" if len(items) > most else ""
     return ", ".join(f"{item!r:.40}" for item in items[:most]) + more
-
-
-def natural_key(name: object) -> str:
-    """Return a key by which ``site2`` comes before ``site10``."""
-    return re.sub(r"\d+", lambda digits: digits[0].zfill(20), str(name))
 
 
 def read_labels(y: np.ndarray, what: str, classes: bool, keeps_numbers: bool = False) -> Labels:

@@ -88,7 +88,7 @@ def _read_users(files: str | list[str], key: str, folder: Path) -> dict[str, tup
         if not isinstance(data, dict) or not isinstance(order, list):
             raise UserError(
                 f"{name}: is no LEAF file, which has 'users' and 'user_data'; give index lists as "
-                "learning.partition, and a table as CSV, TSV or Parquet"
+                "learning.partition, and a table as CSV, TSV, JSON Lines or Parquet"
             )
         for user in dict.fromkeys([*map(str, order), *data]):
             for column, more in zip(users.setdefault(user, ([], [])), _read_user(name, user, data.get(user))):

@@ -63,7 +63,7 @@ def from_pairs(
     Parameters
     ----------
     data : pair, or list or dict of pairs
-        Two pairs are training and test samples, as Keras returns them: a run has at least four peers.
+        Two pairs are training and test samples, as Keras returns them.
     rng : np.random.Generator
         Draws the test samples.
     classes : bool

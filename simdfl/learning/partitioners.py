@@ -117,7 +117,7 @@ def by_user(
         )
     n_users = int(dataset.users.max()) + 1
     if n_users < n_peers:
-        cure = f"set peers.count to {n_users}" if n_users >= 4 else "a run needs four, so split them further"
+        cure = f"set peers.count to {n_users}" if n_users >= 2 else "a run needs two, so split them further"
         raise UserError(f"peers.count: is {n_peers}, but the data are those of {n_users} users; {cure}")
     holders = dataset.users
     if order is not None:

@@ -9,7 +9,9 @@ import numpy as np
 
 from simdfl.learning.data import Dataset
 from simdfl.learning.datasets import load_dataset
+from simdfl.learning.losses import LOSSES, make_loss
 from simdfl.learning.partitioners import Partition, make_partition
+from simdfl.releases.revisions import AS_LIBRARIES_DO, follows
 from simdfl.rng import Rng
 
 
@@ -23,7 +25,17 @@ def load_data(section: Any, n_peers: int, rng: Rng, classes: bool = True) -> tup
     """
     chosen, data = section.chosen_partition, section.dataset
     column = chosen.params.get("column") if chosen is not None and chosen.name == "column" else None
-    dataset = load_dataset(data.name, data.params, rng.stream("dataset"), classes=classes, user=column)
+    # Another loss may need the targets as they are, as a Poisson loss needs counts.
+    scale_target = not classes and make_loss(section.loss) is LOSSES["squared_error"] and follows(AS_LIBRARIES_DO)
+    dataset = load_dataset(
+        data.name,
+        data.params,
+        rng.stream("dataset"),
+        classes=classes,
+        user=column,
+        n_peers=n_peers,
+        scale_target=scale_target,
+    )
     return dataset, split_data(section, dataset, n_peers, rng)
 
 

@@ -8,14 +8,15 @@ from typing import Any
 import numpy as np
 
 from simdfl.errors import UserError
+from simdfl.inputs.sites import TEST_SPLITS as TEST_SPLITS
+from simdfl.inputs.sites import split_keys
 from simdfl.learning.data import Dataset
 from simdfl.learning.labels import Labels, listed
 from simdfl.notices import notify
+from simdfl.releases.revisions import AS_LIBRARIES_DO, follows
 
 WHERE = "learning.dataset"
 TEST_FRACTION = 0.2
-TEST_SPLITS = ("test", "validation", "valid", "val", "dev")
-"""Names of parts that are never trained on; the first that has labels is tested on."""
 
 
 def sort_splits(
@@ -26,7 +27,7 @@ def sort_splits(
     Parameters
     ----------
     parts : list or dict
-        Of tables or of pairs (x, y). A list of two is a training and a test part: a run has at least four peers.
+        Of tables or of pairs (x, y). A list of two is a training and a test part.
     needs_test : bool
         False if test samples are given apart.
     has_labels : callable
@@ -44,9 +45,7 @@ def sort_splits(
     """
     if not isinstance(parts, Mapping):
         parts = dict(zip(("train", "test"), parts) if len(parts) == 2 and needs_test else enumerate(parts))
-    by_word = {str(key).lower(): key for key in parts}
-    held = [by_word[word] for word in TEST_SPLITS if word in by_word]
-    trained = [by_word["train"]] if "train" in by_word else [key for key in parts if key not in held]
+    trained, held = split_keys(parts)
     if not trained:
         raise UserError(f"{WHERE}: has only the splits {listed(held)}; add 'train', or give one of them alone")
     tested = ([key for key in held if has_labels(parts[key])] or held)[:needs_test]
@@ -80,7 +79,7 @@ def hold_out(
             f"{WHERE}: none of the {len(order)} samples can be spared for testing, as each is the only one of "
             "its class or user; choose another label, or give test samples"
         )
-    return np.isin(np.arange(len(order)), drawn)
+    return np.bincount(drawn, minlength=len(order)) > 0
 
 
 def note_own_test(fraction: float | None) -> None:
@@ -100,16 +99,36 @@ def split(
 ) -> Dataset:
     """Return the data set of samples x : (n, *shape); `users` (n,) says whose they are, as in `user_names`."""
     is_train, x = ~is_test, x.astype(np.float32, copy=False)
+    if labels.y.dtype.kind == "i" and follows(AS_LIBRARIES_DO):
+        _check_test_labels(labels, is_test)
     present, users = ((), None) if users is None else np.unique(users[is_train], return_inverse=True)
     return Dataset(
         name,
-        x[is_train],
+        x.compress(is_train, axis=0),
         labels.y[is_train],
-        x[is_test],
+        x.compress(is_test, axis=0),
         labels.y[is_test],
         labels.n_classes,
         class_names=labels.names,
         users=users,
         user_names=tuple(user_names[user] for user in present),
         trained_rows=trained_rows,
+    )
+
+
+def _check_test_labels(labels: Labels, is_test: np.ndarray) -> None:
+    """Refuse test samples none of whose classes is trained on; give a notice if some are not."""
+    trained, tested = np.unique(labels.y[~is_test]), labels.y[is_test]
+    unseen = tested[~np.isin(tested, trained)]
+    if not len(unseen):
+        return
+    names = labels.names or range(labels.n_classes)
+    known, unknown = (listed([names[label] for label in some]) for some in (trained, np.unique(unseen)))
+    if len(unseen) == len(tested):
+        raise UserError(
+            f"{WHERE}: the test samples have the labels {unknown}, and the training samples {known}; write the "
+            "labels alike in both"
+        )
+    notify(
+        f"{WHERE}: {len(unseen)} of {len(tested)} test samples have labels that are not trained on: {unknown}."
     )

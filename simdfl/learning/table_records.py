@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 
 import numpy as np
 import pandas as pd
 
 from simdfl.errors import UserError
-from simdfl.learning.data import Dataset
+from simdfl.learning.counters import row_counters
+from simdfl.learning.data import Dataset, TargetScale
 from simdfl.learning.features import (
-    MISSING,
     Place,
+    are_missing,
     as_numbers,
     as_texts,
     holds_arrays,
@@ -20,10 +22,14 @@ from simdfl.learning.features import (
     stack,
 )
 from simdfl.learning.frames import Roles, Source
+from simdfl.learning.host_math import mean_and_deviation
 from simdfl.learning.labels import Labels, listed, natural_key, read_labels
+from simdfl.learning.spellings import spelt_alike
 from simdfl.learning.splitting import WHERE, hold_out, note_own_test, split
 from simdfl.learning.streams import is_portable
 from simdfl.notices import notify
+from simdfl.releases.revisions import AS_LIBRARIES_DO, follows
+from simdfl.tabular import key_of
 
 
 def make_dataset(
@@ -34,6 +40,7 @@ def make_dataset(
     classes: bool,
     test_fraction: float | None,
     scale: str,
+    scale_target: bool | None = None,
 ) -> Dataset:
     """Return the data set of training tables, by their users' names if there are several, and of test tables.
 
@@ -49,9 +56,14 @@ def make_dataset(
     ]
     features = [name for name in features if name not in roles.ignore]
     frames = [_columns(source, [*roles.label, *features], roles.user, source in trained) for source in sources]
+    chosen, counters = {*roles.features, *roles.categorical}, []
+    if follows(AS_LIBRARIES_DO):
+        frames = spelt_alike(frames, [source.name for source in sources], [*roles.label, *features])
+        counters = row_counters(frames[: len(trained)], features, chosen)
+    _note_further_columns(trained, roles)
     frame = pd.concat(frames, keys=range(len(sources)))
     has_label = _has_label(frame, roles.label, sources)
-    frame = frame[has_label]
+    frame = frame if has_label.all() else frame[has_label]
     part, place = frame.index.get_level_values(0).to_numpy(), _place(frame, sources)
     is_test = part >= len(trained)
     for given, rows, what in ((trained, ~is_test, "training"), (tests, is_test, "test")):
@@ -68,12 +80,38 @@ def make_dataset(
         note_own_test(test_fraction)
     else:
         is_test = hold_out(rng, labels, users, test_fraction)
-    chosen = {*roles.features, *roles.categorical}
-    x = make_features(frame[features], ~is_test, scale, chosen, place, is_portable(rng))
+    x = make_features(frame[features], ~is_test, scale, chosen, place, is_portable(rng), counters)
+    target_scale = None
+    if scale_target and classes:
+        notify(f"{WHERE}.params.scale_target has no effect, as the targets are classes.")
+    elif scale_target:
+        labels, target_scale = _standardised(labels, ~is_test, roles.label)
     trained_rows = has_label.copy()
     trained_rows[has_label] = ~is_test
     n_rows = sum(len(one.frame) for one in trained)
-    return split("table", x, labels, is_test, users, trained_rows[:n_rows], names)
+    dataset = split("table", x, labels, is_test, users, trained_rows[:n_rows], names)
+    return replace(dataset, target_scale=target_scale)
+
+
+def _standardised(labels: Labels, is_train: np.ndarray, names: list[str]) -> tuple[Labels, TargetScale]:
+    """Return targets with mean 0 and deviation 1 in the training rows, to the same bits on every machine."""
+    y = labels.y.astype(np.float64)
+    means, deviations = zip(*map(mean_and_deviation, y.reshape(len(y), -1)[is_train].T))
+    scale = TargetScale(means, tuple(deviation or 1.0 for deviation in deviations))
+    notify(
+        f"{WHERE}: the target {listed(names)} is standardised for training and in the loss; rmse and mae are in "
+        "its own unit."
+    )
+    return labels._replace(y=((y - scale.mean) / scale.deviation).astype(np.float32)), scale
+
+
+def _note_further_columns(trained: Sequence[Source], roles: Roles) -> None:
+    """Give a notice for the first site that has columns which the first table lacks."""
+    known = set(map(key_of, trained[0].frame.columns))
+    for source in () if roles.features else trained[1:]:
+        if further := [name for name in source.frame.columns if key_of(name) not in known]:
+            notify(f"{WHERE}: {listed(further)} of {source.name} is not in {trained[0].name}, and is left out.")
+            return
 
 
 def _columns(source: Source, needed: list[str], user: list[str], is_trained: bool) -> pd.DataFrame:
@@ -92,7 +130,7 @@ def _has_label(frame: pd.DataFrame, label: list[str], sources: Sequence[Source])
     lacks = frame[label].isna().any(axis=1).to_numpy().copy()
     for name in label:
         if frame[name].dtype.kind == "O" and frame[name].dtype != "category" and not holds_arrays(frame[name]):
-            lacks |= np.isin(np.char.lower(as_texts(frame[name])), list(MISSING))
+            lacks |= are_missing(as_texts(frame[name]))
     if lacks.any():
         first = _place(frame, sources)(int(lacks.argmax()))
         notify(f"{first} has no label; it is left out, with all such rows ({lacks.sum()} of {len(frame)}).")
@@ -111,6 +149,8 @@ def _labels(frame: pd.DataFrame, label: list[str], classes: bool, place: Place, 
         used = column.cat.remove_unused_categories().cat
         labels = read_labels(used.codes.to_numpy(), what, True, keeps_numbers=True)
         return labels._replace(names=tuple(map(str, used.categories)))
+    if column.dtype == np.float64:
+        return read_labels(column.to_numpy(), what, True)
     is_number = column.infer_objects().dtype.kind in "biuf"
     return read_labels(np.array(column.tolist()) if is_number else as_texts(column), what, True)
 

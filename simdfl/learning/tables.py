@@ -1,4 +1,4 @@
-"""Data sets from tables: CSV, TSV and Parquet files, DataFrames, and Hugging Face's datasets.
+"""Data sets from tables: CSV, TSV, JSON Lines and Parquet files, DataFrames, and Hugging Face's datasets.
 
 pandas is imported only when a table is used, by :mod:`simdfl.learning.frames`.
 """
@@ -13,6 +13,7 @@ import numpy as np
 
 from simdfl.errors import UserError
 from simdfl.inputs.named_files import named_file
+from simdfl.inputs.sites import by_site
 from simdfl.learning.data import Dataset
 from simdfl.learning.splitting import WHERE, sort_splits
 
@@ -35,12 +36,13 @@ def load_table(
     categorical: Columns = None,
     user: Column | None = None,
     scale: Scale = "standard",
+    scale_target: bool | None = None,
     header: bool | None = None,
     separator: str | None = None,
     decimal: Literal[".", ","] | None = None,
     encoding: str | None = None,
 ) -> Dataset:
-    """Return the rows of a CSV, TSV or Parquet file as samples.
+    """Return the rows of a CSV, TSV, JSON Lines or Parquet file as samples.
 
     Parameters
     ----------
@@ -50,8 +52,8 @@ def load_table(
         The data folder.
     classes : bool
         Whether the targets are classes.
-    file, test_file : str
-        Training and test rows.
+    file, test_file : str, or list or dict of str
+        Training and test rows. Several training files, as from ``sites/*.csv``, are one for each peer.
     header, separator, decimal, encoding : optional
         Found from the content unless given. Without a header, columns are numbered from 0; -1 is the last.
     label : str, optional
@@ -66,22 +68,31 @@ def load_table(
         The column that says whose a row is. Each value's rows go to one peer unless another partition is chosen.
     scale : str
         Of numeric columns: ``standard`` (mean 0, deviation 1), ``min_max`` (0 to 1) or ``none``.
+    scale_target : bool, optional
+        Whether the targets of a regression are standardised. Unless given, they are with the loss
+        ``squared_error``, if `scale` is not ``none``.
     """
-    from simdfl.learning.frames import Roles, as_source, read_source
+    from simdfl.learning.frames import Roles, as_source, read_sources
     from simdfl.learning.table_records import make_dataset
 
     roles = Roles.of(label, features, ignore, categorical, user)
     layout = {"header": header, "separator": separator, "decimal": decimal, "encoding": encoding}
 
-    def source(key: str, given: Any) -> Any:
-        if isinstance(given, str):
-            return read_source(named_file(given, f"{WHERE}.params.{key}", folder), roles, layout)
-        if not _is_table(given):
-            raise UserError(f"{WHERE}.params.{key}: must name a file, got a {type(given).__name__}")
-        return as_source(given, "the table" if key == "file" else "the test table")
+    def sources(key: str, given: Any) -> dict[str, Any]:
+        if _is_table(given):
+            return {"": as_source(given, "the table" if key == "file" else "the test table", roles)}
+        where, named = f"{WHERE}.params.{key}", by_site(given)
+        if not named:
+            raise UserError(f"{where}: must name a file or list some, got a {type(given).__name__}")
+        files = [named_file(name, where, folder) for name in named.values()]
+        return dict(zip(named, read_sources(files, roles, layout)))
 
-    tests = [] if test_file is None else [source("test_file", test_file)]
-    return make_dataset({"": source("file", file)}, tests, roles, rng, classes, test_fraction, scale)
+    tests = {} if test_file is None else sources("test_file", test_file)
+    trained = sources("file", file)
+    if len(trained) > 1:
+        trained, held = sort_splits(trained, not tests, lambda source: source.is_filled())
+        tests |= held
+    return make_dataset(trained, list(tests.values()), roles, rng, classes, test_fraction, scale, scale_target)
 
 
 def _is_table(data: Any) -> bool:
@@ -108,6 +119,7 @@ def from_tables(
     categorical: Columns = None,
     user: Column | None = None,
     scale: Scale = "standard",
+    scale_target: bool | None = None,
 ) -> Dataset:
     """Return the rows of tables in memory as samples.
 
@@ -122,21 +134,21 @@ def from_tables(
         Whether the targets are classes.
     test : table, optional
         Test rows.
-    label, test_fraction, features, ignore, categorical, user, scale : optional
+    label, test_fraction, features, ignore, categorical, user, scale, scale_target : optional
         See :func:`load_table`.
     """
     from simdfl.learning.frames import Roles, as_source
     from simdfl.learning.table_records import make_dataset
 
+    roles = Roles.of(label, features, ignore, categorical, user)
     if _is_table(data):
-        trained, tests = {"": as_source(data, "the table")}, []
+        trained, tests = {"": as_source(data, "the table", roles)}, []
     else:
         parts, held = sort_splits(data, test is None, lambda part: as_source(part, "a split").is_filled())
-        trained = {str(key): as_source(part, f"the table {key!r}") for key, part in parts.items()}
-        tests = [as_source(part, f"the table {key!r}") for key, part in held.items()]
+        trained = {str(key): as_source(part, f"the table {key!r}", roles) for key, part in parts.items()}
+        tests = [as_source(part, f"the table {key!r}", roles) for key, part in held.items()]
     if test is not None:
         if not _is_table(test):
             raise UserError(f"{WHERE}.params.test: must be a table, got a {type(test).__name__}")
-        tests = [as_source(test, "the test table")]
-    roles = Roles.of(label, features, ignore, categorical, user)
-    return make_dataset(trained, tests, roles, rng, classes, test_fraction, scale)
+        tests = [as_source(test, "the test table", roles)]
+    return make_dataset(trained, tests, roles, rng, classes, test_fraction, scale, scale_target)

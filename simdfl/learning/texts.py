@@ -7,18 +7,20 @@ learns to predict every token of the window from those before it, the label bein
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Literal, Protocol
+from typing import Any, Literal, Protocol
 
 import numpy as np
 
 from simdfl.errors import UserError
-from simdfl.inputs.named_files import named_file
 from simdfl.learning.data import Dataset, choose
 from simdfl.learning.files import Checking, PublishedFile, name_data, obtain
+from simdfl.learning.splitting import sort_splits
 from simdfl.learning.streams import is_portable, not_portable
+from simdfl.learning.text_files import read_texts
+from simdfl.notices import notify
 
 WHERE = "learning.dataset.params"
 BYTES = 256
@@ -117,7 +119,7 @@ def windows(tokens: np.ndarray, context: int, stride: int) -> tuple[np.ndarray, 
 
 def _as_dataset(
     name: str,
-    raw: bytes,
+    texts: Mapping[str, bytes],
     rng: np.random.Generator,
     tokens: Tokens,
     context: int,
@@ -126,10 +128,13 @@ def _as_dataset(
     n_train: int | None,
     n_test: int | None,
 ) -> Dataset:
-    numbers, n_tokens = tokenise(raw, tokens, name)
-    arrays = split_windows(name, numbers, rng, context, stride, test_fraction, n_train, n_test)
+    raw = b"".join(texts.values())
+    lengths = [len(tokenise(text, tokens, site)[0]) for site, text in texts.items()] if len(texts) > 1 else []
+    numbers, n_tokens = tokenise(raw, tokens, next(iter(texts)))
+    parts = dict(zip(texts, np.split(numbers, np.cumsum(lengths[:-1], dtype=int))))
+    samples = windows_by_site(parts, rng, context, stride, test_fraction, n_train, n_test)
     letters = None if tokens == "bytes" else "".join(sorted(set(raw.decode())))
-    return Text(name, *arrays, n_tokens, is_text=True, vocabulary=Alphabet(letters))
+    return Text(name, **samples, n_classes=n_tokens, is_text=True, vocabulary=Alphabet(letters))
 
 
 def split_windows(
@@ -143,31 +148,68 @@ def split_windows(
     n_test: int | None,
 ) -> tuple[np.ndarray, np.ndarray, np.ndarray, np.ndarray]:
     """Return x_train, y_train, x_test and y_test of tokens (n,); parameters as in :func:`load_text`."""
+    samples = windows_by_site({name: numbers}, rng, context, stride, test_fraction, n_train, n_test)
+    return samples["x_train"], samples["y_train"], samples["x_test"], samples["y_test"]
+
+
+def windows_by_site(
+    parts: Mapping[str, np.ndarray],
+    rng: np.random.Generator,
+    context: int,
+    stride: int | None,
+    test_fraction: float,
+    n_train: int | None,
+    n_test: int | None,
+) -> dict[str, Any]:
+    """Return the samples and users of a :class:`Dataset`, by field, for the tokens (n,) of one or more sites.
+
+    The end of each site's text is for testing, unless one part is called ``test``.
+    """
     stride = context if stride is None else stride
     if context < 1 or stride < 1 or not 0 < test_fraction < 1:
         raise UserError(
             f"{WHERE}: context and stride must be at least 1 and test_fraction between 0 and 1, "
             f"got {context}, {stride}, {test_fraction}"
         )
-    cut = len(numbers) - round(len(numbers) * test_fraction)
-    sides: list[Arrays] = []
-    for key, part, count in (("n_train", numbers[:cut], n_train), ("n_test", numbers[cut:], n_test)):
-        x, y = windows(part, context, stride)
-        if not len(y):
+    trained, tested = sort_splits(parts, True) if len(parts) > 1 else (dict(parts), {})
+    if tested:
+        notify(f"{WHERE}.file: {next(iter(tested))!r} is the test text, so test_fraction has no effect.")
+    else:
+        for site, numbers in trained.items():
+            trained[site], tested[site] = np.split(numbers, [len(numbers) - round(len(numbers) * test_fraction)])
+    samples: dict[str, Any] = {}
+    for side, texts, count in (("train", trained, n_train), ("test", tested, n_test)):
+        x, y, sites = _joined_windows(texts, context, stride)
+        if count is not None and count > len(y):
+            notify(f"{WHERE}.n_{side}: is {count}, but the text has only {len(y)} such samples; all are used.")
+            count = None
+        chosen = choose(rng, len(y), count, f"{WHERE}.n_{side}")
+        samples |= {f"x_{side}": x[chosen], f"y_{side}": y[chosen]}
+        if side == "train" and len(texts) > 1:
+            if len(np.unique(sites[chosen])) < len(texts):
+                raise UserError(f"{WHERE}.n_train: {count} samples leave a file without any; draw more")
+            samples |= {"users": sites[chosen], "user_names": tuple(texts)}
+    return samples
+
+
+def _joined_windows(texts: Mapping[str, np.ndarray], context: int, stride: int) -> tuple[np.ndarray, ...]:
+    """Return the samples of some texts, their labels, and the number of the text that each is from."""
+    for name, numbers in texts.items():
+        if len(numbers) <= context:
             raise UserError(
-                f"{WHERE}.context: {name} gives no window of {context} + 1 tokens in {len(part)}; "
+                f"{WHERE}.context: {name} gives no window of {context} + 1 tokens in {len(numbers)}; "
                 "use a smaller context, another test_fraction or a longer text"
             )
-        chosen = choose(rng, len(y), count, f"{WHERE}.{key}")
-        sides.append((x[chosen], y[chosen]))
-    return (*sides[0], *sides[1])
+    xs, ys = zip(*(windows(numbers, context, stride) for numbers in texts.values()))
+    return np.concatenate(xs), np.concatenate(ys), np.repeat(np.arange(len(ys)), list(map(len, ys)))
 
 
 def load_text(
     rng: np.random.Generator,
     folder: Path,
     *,
-    file: str,
+    file: str | list[str],
+    fields: str | list[str] | None = None,
     tokens: Tokens = "characters",
     context: int = 64,
     stride: int | None = None,
@@ -182,8 +224,10 @@ def load_text(
     rng : np.random.Generator
         Draws the samples, if `n_train` or `n_test` are given.
     folder : Path
-    file : str
-        As a scenario has found it, or a path inside `folder`.
+    file : str or list of str
+        Plain text, or records in JSON Lines, JSON or Parquet. Several files are one for each peer.
+    fields : str or list of str, optional
+        The fields of a record that make its text; by default text, messages, or instruction, input and output.
     tokens : str
         ``characters`` (those that occur, the text being UTF-8) or ``bytes`` (256).
     context : int
@@ -200,8 +244,8 @@ def load_text(
     UserError
         If the file cannot be read, lies outside the folder or is too short, or a number is impossible.
     """
-    raw = named_file(file, f"{WHERE}.file", folder).read()
-    return _as_dataset("text", raw, rng, tokens, context, stride, test_fraction, n_train, n_test)
+    texts = read_texts(file, fields, folder)
+    return _as_dataset("text", texts, rng, tokens, context, stride, test_fraction, n_train, n_test)
 
 
 def load_tiny_shakespeare(
@@ -224,7 +268,7 @@ def load_tiny_shakespeare(
     """
     raw = obtain("learning.dataset", SHAKESPEARE, folder, checksum)
     name = name_data("tiny_shakespeare", checksum)
-    return _as_dataset(name, raw, rng, tokens, context, stride, test_fraction, n_train, n_test)
+    return _as_dataset(name, {name: raw}, rng, tokens, context, stride, test_fraction, n_train, n_test)
 
 
 def load_python_reference(
@@ -247,4 +291,14 @@ def load_python_reference(
     if is_portable(rng):
         raise not_portable("the data set python_reference, which changes with Python,", "give a text file")
     raw = "\n".join(topics[name] for name in sorted(topics)).encode()
-    return _as_dataset("python_reference", raw, rng, tokens, context, stride, test_fraction, n_train, n_test)
+    return _as_dataset(
+        "python_reference",
+        {"python_reference": raw},
+        rng,
+        tokens,
+        context,
+        stride,
+        test_fraction,
+        n_train,
+        n_test,
+    )

@@ -12,7 +12,9 @@ import numpy as np
 
 from simdfl.errors import UserError
 from simdfl.tabular import Table, decode, key_of, read_matrix, read_table, unpack
+from simdfl.tabular.matrix import matrix_in
 from simdfl.tabular.numerals import is_missing, is_quantity
+from simdfl.tabular.parquet import is_parquet
 from simdfl.tabular.units import SECONDS, scale, split_unit
 from topologies.edge_lists import named_ends, names_ends
 from topologies.latency_names import EXTREME, TYPICAL, Kind, is_latency, kind_in, preference
@@ -68,7 +70,7 @@ def read_latencies(raw: bytes, name: str) -> Measured:
     raw = unpack(raw, name)
     if raw.startswith(b"\x93NUMPY"):
         return _from_npy(raw, name)
-    matrix = None if raw.startswith(b"PAR1") else read_matrix(decode(raw, name), name)
+    matrix = matrix_in(read_table(raw, name)) if is_parquet(raw) else read_matrix(decode(raw, name), name)
     if matrix is None or _are_pairs(matrix):
         return _from_pairs(read_table(raw, name, expect=HEADER))
     _check_sites(len(matrix), name)

@@ -8,12 +8,14 @@ import os
 import pickle
 import re
 import sys
-from collections.abc import Collection, Iterator, Mapping, Set
+from collections.abc import Collection, Iterator, Mapping, Sequence, Set, ValuesView
 from functools import cached_property
 from numbers import Integral
 from typing import Any
 
 from simdfl.errors import UserError
+from simdfl.inputs.open_files import is_file_like, path_of
+from simdfl.inputs.sites import natural_key
 from simdfl.plugins.own_code import own_modules
 from simdfl.plugins.spelling import match
 
@@ -39,6 +41,8 @@ SECTIONS = dict.fromkeys(
 """Sections of a scenario that an object may stand for, and the key that then names it."""
 NETWORK_INPUTS = ("topology", "latency", "table")
 """Keys at which an open file stands for its path."""
+DATA_KEYS = ("dataset", "name", "file", "test_file")
+"""Keys that take data, or their files, in any sequence or mapping."""
 VARYING = ("grid", "zip")
 """Keys of a sweep under which each list holds alternatives."""
 CLASS_TRACKER = re.compile(rb"\x8c\x20[0-9a-f]{32}(?=\x94Nt\x94R)")
@@ -140,6 +144,16 @@ def name_objects(value: Any, key: str = "") -> Any:
     {'learning.model': {'name': 'builtins:dict'}, 'peers.count': 8}
     """
     section = key.rpartition(".")[2]
+    if isinstance(value, os.PathLike) or (
+        is_file_like(value) and section in (*DATA_KEYS, "partition", "initial_weights")
+    ):
+        return path_of(value, key)
+    if section in DATA_KEYS:
+        value = _as_builtin(value)
+    if section == "dataset" and _are_files_by_site(value):
+        value = {"name": "table", "params": {"file": value}}
+    if section in ("file", "test_file") and _are_files_by_site(value):
+        return {str(site): name_objects(file, key) for site, file in value.items()}
     if section in ("partition", "lists") and _is_index_lists(value):
         parts = [value[peer] for peer in sorted(value)] if isinstance(value, Mapping) else value
         return [[plain(index) for index in (sorted(part) if isinstance(part, Set) else part)] for part in parts]
@@ -155,11 +169,38 @@ def name_objects(value: Any, key: str = "") -> Any:
             return {inner: name(item, str(inner)) for inner, item in value.items()}
         if isinstance(value, (list, tuple)) and not _is_record_of_functions(value):
             return [name_objects(item, key) for item in value]
-        value = str(value) if isinstance(value, os.PathLike) else plain(value)
+        value = plain(value)
         if value is None or isinstance(value, (bool, int, float, str, list)):
             return value
     reference = Reference(value)
     return {SECTIONS[section]: reference} if section in SECTIONS else reference
+
+
+def _as_builtin(value: Any) -> Any:
+    """Return a sequence, or an iterator of parts, as a list, and a mapping that is no dict as one.
+
+    Paths from a set or from ``Path.glob`` come in no fixed order, so they are sorted.
+    """
+    if isinstance(value, (str, bytes, list, tuple, dict)) or _is_array(value):
+        return value
+    if isinstance(value, Mapping):
+        return dict(value)
+    if not isinstance(value, (Sequence, Iterator, ValuesView, Set)):
+        return value
+    items = list(value)
+    are_paths = all(isinstance(item, (str, os.PathLike)) for item in items)
+    return sorted(items, key=natural_key) if are_paths and isinstance(value, (Iterator, Set)) else items
+
+
+def _are_files_by_site(value: Any) -> bool:
+    if not isinstance(value, dict) or len(value) < 2 or _is_section(value):
+        return False
+    return all(is_file_like(file) or (isinstance(file, str) and "." in file) for file in value.values())
+
+
+def _is_section(value: Mapping[Any, Any]) -> bool:
+    """Return whether a mapping has the keys of ``learning.dataset``, rather than those of sites or columns."""
+    return any(str(key).lower().partition(".")[0] in ("name", "params", "file") for key in value)
 
 
 def _name_options(values: Any, key: str) -> Any:
@@ -185,10 +226,12 @@ def _is_data(value: Any, section: str) -> bool:
         return True
     if section not in ("dataset", "name") or not isinstance(value, (Mapping, list, tuple)) or not value:
         return False
-    if isinstance(value, Mapping) and (section, "name" in value) == ("dataset", True):
+    if isinstance(value, Mapping) and section == "dataset" and _is_section(value):
         return False
+    if isinstance(value, Mapping) and _is_array(value.get("data")):  # scikit-learn's, with a description
+        return True
     parts = value.values() if isinstance(value, Mapping) else value
-    return all(_is_array(part) or isinstance(part, (list, tuple)) for part in parts)
+    return all(_is_array(part) or (hasattr(part, "__getitem__") and not isinstance(part, str)) for part in parts)
 
 
 def _is_links(value: Any, section: str) -> bool:

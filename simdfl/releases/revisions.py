@@ -173,6 +173,11 @@ CORRECTIONS: tuple[Correction, ...] = (
         "moments: reset is obeyed in every protocol",
         lambda scenario: getattr(scenario.learning.local_steps, "moments", None) == "reset",
     ),
+    Correction(
+        AS_LIBRARIES_DO,
+        "row counters and indices are no features, records are read as such, and a table's targets are scaled",
+        lambda scenario: "file" in scenario.learning.dataset.params or ":" in scenario.learning.dataset.name,
+    ),
 )
 """Every change of results since :data:`FIRST`, oldest first. In doubt, `affects` says yes."""
 

@@ -1,4 +1,4 @@
-"""What follows from a user's graph or table of devices when a scenario is read: the number of peers.
+"""What follows from a user's graph, table of devices or sites' data when a scenario is read: the number of peers.
 
 networkx and NumPy are imported only for a scenario that names one of them.
 """
@@ -10,15 +10,20 @@ from typing import TYPE_CHECKING, Any
 
 from simdfl.errors import UserError
 from simdfl.inputs.named_files import NamedFile, named_file
+from simdfl.inputs.sites import by_site, split_keys
 from simdfl.plugins.references import Reference
 from simdfl.plugins.registry import bind_rest, find, is_own, parameters_of, read_parameters
+from simdfl.scenario.data_forms import dataset_of_file
 from simdfl.scenario.locate import Tree
+from simdfl.scenario.sections import Peers
 
 if TYPE_CHECKING:
     from simdfl.network.device_tables import Device
 
-FEWEST, MOST = 4, 100_000
+FEWEST, MOST = 2, 100_000
 """The bounds of ``peers.count``."""
+FEWEST_NUMBERED = 4
+"""A table of fewer numbered devices is about some of the peers, and does not give their number."""
 LARGE_BYTES = 500_000
 """A graph file of more is compared with the number of peers at once, before anything else is set up."""
 
@@ -56,6 +61,8 @@ def with_own_peers(tree: Tree) -> dict[str, Any]:
     count = _nodes(tree, topology, given) if isinstance(topology, dict) else None
     if given is None and count is None and _is_table(peers.get("table")):
         count = _rows(tree, peers["table"])
+    if given is None and count is None and (sites := _sites(value.get("learning"))) >= FEWEST:
+        count = min(sites, MOST)
     if given is None and count is not None:
         peers["count"] = count
     return value | {"peers": peers} if peers else value
@@ -75,6 +82,27 @@ def _as_graph(tree: Tree, name: Reference) -> Reference:
         return Reference(as_graph(given, "the graph"))
     except TopologyError as error:
         raise UserError(f"{tree.origin(('topology',)).at(('topology',))}: {error}") from error
+
+
+def _sites(learning: Any) -> int:
+    """Return for how many peers the data come in parts; 0 if they do not, or are partitioned anew."""
+    section = dataset_of_file(learning.get("dataset")) if isinstance(learning, dict) else None
+    if not isinstance(section, dict) or not isinstance(params := section.get("params", {}), dict):
+        return 0
+    partition, privacy, name = learning.get("partition"), learning.get("privacy"), section.get("name")
+    if partition is None and isinstance(privacy, dict) and privacy.get("partition", "iid") != "iid":
+        return 0
+    is_by_site = partition is None or (isinstance(partition, dict) and partition.get("name") == "users")
+    if not is_by_site or params.get("user") is not None:
+        return 0
+    if name in ("table", "text", "tokens"):
+        return len(split_keys(by_site(params.get("file")))[0])
+    if not isinstance(name, Reference) or callable(name.target):
+        return 0
+    from simdfl.learning.containers import count_sites
+
+    # More users than the default number of peers are drawn to these.
+    return min(count_sites(name.target, params.get("test") is not None), int(Peers.model_fields["count"].default))
 
 
 def _nodes(tree: Tree, topology: dict[str, Any], given: Any) -> int | None:
@@ -139,7 +167,7 @@ def _rows(tree: Tree, table: Any) -> int | None:
     labels = sorted(device.label or "" for device in devices)
     count = len(labels)
     is_whole = any(labels == sorted(map(str, range(first, first + count))) for first in (0, 1))
-    if all(label.isdecimal() for label in labels) and (count < FEWEST or not is_whole):
+    if all(label.isdecimal() for label in labels) and (count < FEWEST_NUMBERED or not is_whole):
         return None
     return _within_bounds(count, f"{where}: {name} lists {count:_} peers")
 

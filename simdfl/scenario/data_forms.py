@@ -2,9 +2,15 @@
 
 from __future__ import annotations
 
+import io
+from contextlib import suppress
 from typing import Any
 
+from simdfl.errors import UserError
 from simdfl.inputs.named_files import NamedFile
+
+FILE_DATASETS = ("table", "text", "tokens", "leaf")
+"""The data sets that read a user's files."""
 
 
 def _with_file(section: Any, name: str) -> Any:
@@ -16,12 +22,34 @@ def _with_file(section: Any, name: str) -> Any:
 
 
 def dataset_of_file(section: Any) -> Any:
-    """Return a data set that is named by its file as ``leaf`` if that is JSON, else as ``table``."""
-    if isinstance(section, NamedFile):
-        section = {"name": section}
-    if not isinstance(section, dict) or not isinstance(section.get("name"), NamedFile):
+    """Return a data set that is named by its file, or by a list of files, as ``table``, ``text`` or ``leaf``."""
+    written = section if isinstance(section, dict) else {"name": section}
+    files: list[Any] = written["name"] if isinstance(written.get("name"), list) else [written.get("name")]
+    if not files or not all(isinstance(file, NamedFile) for file in files):
         return section
-    return _with_file(section, "leaf" if ".json" in section["name"].lower() else "table")
+    params = written.get("params")
+    return _with_file(written, _reader_of(files[0], params if isinstance(params, dict) else {}))
+
+
+def _reader_of(file: NamedFile, params: dict[str, Any]) -> str:
+    """Return the data set that reads a file: records with a text and no label are for a language model."""
+    from simdfl.tabular.documents import text_fields
+    from simdfl.tabular.records import is_named_lines, read_records
+    from simdfl.tabular.rows import beginning_of
+    from simdfl.tabular.table import USUAL_LABELS, key_of
+
+    if "label" in params or "fields" in params:
+        return "table" if "label" in params else "text"
+    content = file.found.content
+    with suppress(OSError, UserError):  # its reader tells what is wrong
+        with open(file.target, "rb") if content is None else io.BytesIO(content) as opened:
+            _, record = next(read_records(beginning_of(opened, file.name), file.name))
+        if "user_data" in record:
+            return "leaf"
+        if not all(isinstance(value, (list, dict)) for value in record.values()) or text_fields(record):
+            has_text = any(isinstance(record[field], (str, list)) for field in text_fields(record))
+            return "text" if has_text and set(USUAL_LABELS).isdisjoint(map(key_of, record)) else "table"
+    return "leaf" if ".json" in file.lower() and not is_named_lines(file) else "table"
 
 
 def partition_of_lists(section: Any) -> Any:

@@ -28,6 +28,7 @@ def widened(schema: dict[str, Any]) -> dict[str, Any]:
         short = next((key for key in SHORT_KEYS if key in section.get("properties", ())), None)
         if short is not None:
             section["type"] = ["object", "string", *["number"] * (short == "count")]
+    schema["$defs"]["DatasetConfig"]["type"].append("array")  # a file for each site
     _admit_units(schema)
     return schema
 

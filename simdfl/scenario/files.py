@@ -9,12 +9,15 @@ from __future__ import annotations
 
 import re
 from pathlib import Path as FilePath
-from typing import Any
+from typing import Any, BinaryIO
 
+from simdfl.errors import UserError
 from simdfl.inputs.named_files import NamedFile, data_folder, files_in, look_for, look_for_folder, renamed
 from simdfl.plugins.references import Reference
+from simdfl.scenario.data_forms import FILE_DATASETS
 from simdfl.scenario.fields import Path
 from simdfl.scenario.locate import Origin, Tree
+from simdfl.scenario.site_files import matching, told_apart
 
 FILE_KEYS = {"peers.table", "learning.initial_weights"}
 """Keys outside ``params`` whose text always names a file."""
@@ -26,12 +29,17 @@ NAME_OR_FILE_KEYS = {
     "learning.privacy.partition",
 }
 """Keys whose text is a registered name, ``module:Name`` or a file."""
+DATA_KEY = re.compile(r"learning\.dataset(\.name|(?P<parameter>\.params\.(test_)?file(\..*)?))?")
+"""Keys that take data files, also as a list or a pattern."""
+TABLE_KEY = re.compile(r"peers\.(table|device)|network\.latency|learning\.(privacy\.)?partition(\.name)?")
+"""Other keys whose files have the limit of data files."""
 FILE_PARAMETER = re.compile(r"(.*_)?(file|path)s?")
 """Parameters that name a file. Others do if their text has an ending and there is such a file."""
 NO_INPUT = re.compile(r"(.*_)?(secret|password|credentials?|token|key|log|out|output)(_.*)?")
 """Parameters of a user's own code whose files are written, or must not be published: they stay plain texts."""
 ENDINGS = {
-    *(".csv", ".tsv", ".txt", ".parquet", ".xlsx", ".json", ".npy", ".gz", ".bz2", ".xz", ".zip"),
+    *(".csv", ".tsv", ".txt", ".parquet", ".xlsx", ".json", ".jsonl", ".ndjson", ".npy"),
+    *(".gz", ".bz2", ".xz", ".zip"),
     *(".edges", ".edgelist", ".adjlist", ".graphml", ".gml", ".gexf", ".dot", ".gv", ".mtx", ".net"),
 }
 """With these, a name is meant as a file even if there is none."""
@@ -44,8 +52,14 @@ def find_files(tree: Tree) -> None:
 
 def _visit(tree: Tree, holder: Any, path: Path, known: list[NamedFile]) -> None:
     for key, value in list(holder.items() if isinstance(holder, dict) else enumerate(holder)):
+        names_data = isinstance(value, (str, list)) and _names_data(tree, (*path, key))
+        if names_data and isinstance(holder, dict):
+            value = holder[key] = _expanded(tree, (*path, key), value)
         if isinstance(value, (dict, list)):
             _visit(tree, value, (*path, key), known)
+            if names_data and isinstance(value, list) and (apart := told_apart(value)) is not value:
+                holder[key] = [renamed(file, known) for file in apart]
+                known += holder[key]
         elif isinstance(value, str) and not isinstance(value, Reference):
             file = _file_at(tree, (*path, key), value)
             if file is not None:
@@ -53,24 +67,68 @@ def _visit(tree: Tree, holder: Any, path: Path, known: list[NamedFile]) -> None:
                 known.append(holder[key])
 
 
+def _words(path: Path) -> list[str]:
+    """Return the parts of a key, without a baseline's name and places in lists."""
+    written = path[2:] if path[0] == "baselines" else path
+    return [word for part in written for word in str(part).lower().split(".") if not word.isdecimal()]
+
+
+def _names_data(tree: Tree, path: Path) -> bool:
+    """Return whether a key takes files that simdfl's own readers get; a user's code gets what is written."""
+    key = DATA_KEY.fullmatch(".".join(_words(path)))
+    if key is None or not key["parameter"]:
+        return key is not None
+    name = tree.value
+    for part in ("learning", "dataset", "name"):
+        name = name.get(part) if isinstance(name, dict) else None
+    return isinstance(name, (NamedFile, list)) or name in FILE_DATASETS or FilePath(str(name)).suffix in ENDINGS
+
+
+def _expanded(tree: Tree, path: Path, value: Any) -> Any:
+    """Return a value with the names of the files that match in place of each pattern."""
+    if isinstance(value, list):
+        parts = [_expanded(tree, path, item) for item in value]
+        return [name for item, part in zip(value, parts) for name in ([item] if part == item else part)]
+    if isinstance(value, NamedFile) and value.path is None:
+        value = value.written
+    if type(value) is not str or "\0" in value or not {".", "/"} & set(value):
+        return value
+    try:
+        return matching(value, [*_folders(tree, path), data_folder()]) or value
+    except UserError as error:
+        raise UserError(f"{tree.origin(path).at(path)}: {error}") from error
+
+
+def _check_size(file: BinaryIO, name: str) -> None:
+    from simdfl.tabular.sizes import check_size  # the package imports NumPy
+
+    check_size(file, name)
+
+
 def _file_at(tree: Tree, path: Path, text: str) -> NamedFile | None:
     """Return the file that a text names, or None if it names none."""
-    written = path[2:] if path[0] == "baselines" else path
-    words = [word for part in written for word in str(part).lower().split(".") if not word.isdecimal()]
+    words, names_data = _words(path), _names_data(tree, path)
     key, ending = ".".join(words), FilePath(text).suffix.lower()
     is_parameter = "params" in words[:-1] and not NO_INPUT.fullmatch(words[-1])
     if key in NAME_OR_FILE_KEYS:
         is_meant = ending in ENDINGS
     else:
-        is_meant = key in FILE_KEYS or (is_parameter and FILE_PARAMETER.fullmatch(words[-1]) is not None)
+        is_meant = (
+            names_data or key in FILE_KEYS or (is_parameter and FILE_PARAMETER.fullmatch(words[-1]) is not None)
+        )
     may_be = bool(ending) and (is_parameter or key in NAME_OR_FILE_KEYS)
     if not (is_meant or may_be or key in FOLDER_KEYS) or not text.strip() or "\0" in text:
         return None
-    folders = list(dict.fromkeys([_folder(tree.origin(path)), FilePath(), _folder(tree.origin(()))]))
+    folders = _folders(tree, path)
     if key in FOLDER_KEYS and (folder := look_for_folder(text, folders)) is not None:
         return folder
-    file = look_for(text, folders, data_folder() if words[0] == "learning" else None)
+    check = _check_size if names_data or TABLE_KEY.fullmatch(key) else None
+    file = look_for(text, folders, data_folder() if words[0] == "learning" else None, check)
     return file if is_meant or file.path is not None else None
+
+
+def _folders(tree: Tree, path: Path) -> list[FilePath]:
+    return list(dict.fromkeys([_folder(tree.origin(path)), FilePath(), _folder(tree.origin(()))]))
 
 
 def _folder(origin: Origin) -> FilePath:

@@ -105,7 +105,7 @@ def loads(
     >>> loads("name: tiny\npeers: {count: six}", "x.yaml")
     Traceback (most recent call last):
     ...
-    simdfl.errors.UserError: x.yaml:2 peers.count: got 'six'; allowed is a whole number of at least 4 and at
+    simdfl.errors.UserError: x.yaml:2 peers.count: got 'six'; allowed is a whole number of at least 2 and at
     most 100_000
     """
     tree = read_tree(text, str(path))

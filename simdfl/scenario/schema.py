@@ -36,6 +36,7 @@ from simdfl.scenario.sections import (
 
 # They do not change a run: the words about it, where it goes, and what runs beside it.
 NOT_DIGESTED = {"description", "baselines", "output"}
+FEWEST_VOTERS = 4
 RESERVED_BASELINE = "main"
 SCHEMA_FILE = pathlib.Path(__file__).parents[2] / "scenarios" / "scenario.schema.json"
 
@@ -49,7 +50,7 @@ class Scenario(Section):
     protocol: Protocol = Field(default_factory=Protocol, description="What the peers run.")
     peers: Peers = Field(default_factory=Peers, description="Who takes part.")
     adversaries: tuple[AdversaryGroup, ...] = Field(
-        default=(), strict=False, description="Groups of Byzantine peers; less than half of all peers."
+        default=(), strict=False, description="Groups of Byzantine peers; less than half, if peers vote."
     )
     membership: tuple[MembershipGroup, ...] = Field(
         default=(), strict=False, description="Honest peers that join late or leave (verified protocol)."
@@ -85,6 +86,7 @@ class Scenario(Section):
     @model_validator(mode="after")
     def _check(self) -> Scenario:
         check_limits(self)
+        check_voters(self)
         check_groups(self)
         check_majority(self)
         check_turns(self)
@@ -111,6 +113,17 @@ def check_limits(scenario: Scenario) -> None:
         raise mistake(
             f"the topology complete has a limit of {COMPLETE_PEERS:_} peers; use random_regular",
             ("topology", "name"),
+        )
+
+
+def check_voters(scenario: Scenario) -> None:
+    """Refuse two or three peers in a protocol whose peers validate each other and vote."""
+    n, name = scenario.peers.count, scenario.protocol.name
+    if n < FEWEST_VOTERS and known_traits(name).is_checked:
+        raise mistake(
+            f"got {n}; allowed is a whole number of at least {FEWEST_VOTERS} in {name!r}, whose peers vote; for "
+            "fewer, use protocol.name: parameter_server",
+            ("peers", "count"),
         )
 
 
@@ -151,19 +164,20 @@ def _check_group(group: PeerGroup, where: Path, n: int, named: list[int]) -> Non
 
 
 def check_majority(scenario: Scenario) -> None:
-    """Refuse Byzantine peers in such numbers that half of all peers or fewer are honest."""
+    """Refuse Byzantine peers that leave no honest peer, or no honest majority in a protocol whose peers vote."""
     n, b = scenario.peers.count, scenario.byzantine_count
-    if 2 * b < n:
+    votes = known_traits(scenario.protocol.name).is_checked
+    most, bound = ((n - 1) // 2, 0.5) if votes else (n - 1, 1)
+    if b <= most:
         return
-    most = (n - 1) // 2
-    leaves = f"leaves no honest majority (b={b} of n={n})"
+    leaves = f"leaves no honest {'majority' if votes else 'peer'} (b={b} of n={n})"
     if len(scenario.adversaries) > 1:
         raise mistake(f"the sum of all groups {leaves}; use at most {most} peers", ("adversaries",))
     group = scenario.adversaries[0]
     where = ("adversaries", 0, group.size_key)
     if group.fraction is None:
         raise mistake(f"{b} {leaves}; use at most {most}", where, ("peers", "count"))
-    cure = "less than 0.5" if group.fraction >= 0.5 else f"at most {most / n:.4g}"
+    cure = f"less than {bound}" if group.fraction >= bound else f"at most {most / n:.4g}"
     raise mistake(f"{group.fraction:g} {leaves}; use {cure}", where, ("peers", "count"))
 
 

@@ -161,6 +161,8 @@ def _scalar(scenario: Any, path: Path, value: Any, mistakes: Mistakes) -> Any:
 
 def _short_key(scenario: Any, path: Path, value: Any) -> str | None:
     """Return the key for which a value stands that is given in place of a whole section."""
+    if path == ("learning", "dataset") and isinstance(value, list):  # a file for each site
+        return "name"
     if not path or "params" in path or not isinstance(value, (str, int, float)) or isinstance(value, bool):
         return None
     schema = _section_schema(path)

@@ -19,7 +19,8 @@ def quality_figures(world: World, params: np.ndarray) -> dict[str, Any]:
     """Return those figures of the final parameters (d,) that the run's task has.
 
     ``initial_loss`` is the test loss of the first weights, where these were trained before; ``samples`` are
-    prompts with their continuations; ``metrics`` are those of a loss whose targets are no class labels.
+    prompts with their continuations; ``metrics`` are those of a loss whose targets are no class labels;
+    ``target_scale`` turns outputs into the unit of standardised targets.
     """
     training, engine = world.training, world.training.engine
     figures: dict[str, Any] = {}
@@ -33,6 +34,8 @@ def quality_figures(world: World, params: np.ndarray) -> dict[str, Any]:
         ]
     if not engine.model.objective.has_classes:
         figures["metrics"] = {name: _finite(value) for name, value in engine.evaluate(params).metrics.items()}
+    if (scale := engine.dataset.target_scale) is not None:
+        figures["target_scale"] = {"mean": list(scale.mean), "deviation": list(scale.deviation)}
     return figures
 
 

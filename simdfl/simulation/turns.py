@@ -14,6 +14,7 @@ from adversaries.faults import Crash, Fault
 from simdfl.errors import UserError
 from simdfl.peers.behaviour import Behaviour, Byzantine, Coalition
 from simdfl.peers.own_decisions import check_decisions
+from simdfl.plugins.protocols import traits_of
 from simdfl.plugins.registry import find, is_own
 from simdfl.scenario import Scenario
 from simdfl.scenario.sections import PeerTurn
@@ -78,7 +79,8 @@ def _make(turn: PeerTurn, where: str, coalition: Coalition) -> Behaviour:
 
 
 def _check_majority(scenario: Scenario, liars: frozenset[int], changes: Sequence[tuple[int, Changed]]) -> None:
-    """Refuse the first turn after which half of the contributors lie."""
+    """Refuse the first turn after which half of the contributors lie, or all of them where peers do not vote."""
+    weight = 2 if traits_of(scenario.protocol.name).is_checked else 1
     present, lying, validators = set(range(scenario.peers.count)), set(liars), scenario.validators
     for index, change in changes:
         was_lying = change.peer in lying
@@ -89,7 +91,7 @@ def _check_majority(scenario: Scenario, liars: frozenset[int], changes: Sequence
             lying.discard(change.peer)
         else:
             continue
-        if not was_lying and 2 * len(lying) >= len(present) - validators:
+        if not was_lying and weight * len(lying) >= len(present) - validators:
             raise UserError(
                 f"turns.{index}: {len(lying)} Byzantine peers of {len(present)}, of whom {validators} validate, "
                 "could steer the job; leave this turn out, or use more peers"

@@ -32,8 +32,13 @@ def decode(raw: bytes) -> str:
         except UnicodeDecodeError:
             continue
         if encoding != "cp1252" or "\0" not in text:
-            return text.replace("\r\n", "\n").replace("\r", "\n")
+            return with_line_feeds(text)
     raise ValueError("the file is not UTF-8, UTF-16 or Windows-1252 text; save it as UTF-8")
+
+
+def with_line_feeds(text: str) -> str:
+    """Return a text with a line feed for every line end."""
+    return text.replace("\r\n", "\n").replace("\r", "\n") if "\r" in text else text
 
 
 def _guesses(raw: bytes) -> tuple[str, ...]:

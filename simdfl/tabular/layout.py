@@ -5,11 +5,13 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Iterable, Sequence
+from functools import partial
 from statistics import median_high
 
 from simdfl.errors import UserError
+from simdfl.releases.revisions import AS_LIBRARIES_DO, follows
 from simdfl.tabular.numerals import is_missing, is_quantity
-from simdfl.tabular.parquet import PARQUET, read_parquet
+from simdfl.tabular.parquet import is_parquet, labelled_columns, read_parquet
 from simdfl.tabular.rows import (
     COMMENTS,
     SAMPLE_ROWS,
@@ -25,6 +27,8 @@ from simdfl.tabular.table import Table, from_columns, key_of
 
 TITLE_ROWS = 30
 """The header is looked for among this many rows."""
+LONG_CHARACTERS = 200_000
+"""A longer text is read with pyarrow."""
 TOTALS = {"total", "totals", "sum", "grandtotal", "subtotal"}
 """First cells of a last row that sums up the others."""
 RULE = re.compile(r"(?=.*(---|===))[-=:+|]+")
@@ -50,7 +54,7 @@ def read_table(
         Of the file, for messages.
     header : bool, optional
         Whether the first row names the columns. Unless given, it does if it has a word above a column of
-        numbers, one of the names in `expect`, or only words.
+        numbers, one of the names in `expect`, or only words of which most do not recur below.
     separator, encoding, decimal : str, optional
         Found from the content unless given.
     expect : iterable of str
@@ -68,16 +72,31 @@ def read_table(
     (['to', 'RTT'], [1.5, nan], [4, 5])
     """
     raw = unpack(raw, name)
-    if raw.startswith(PARQUET) and raw.endswith(PARQUET):
-        return from_columns(name, read_parquet(raw, name, lambda table: table.to_pydict()).items())
+    if is_parquet(raw):
+        return from_columns(name, read_parquet(raw, name, labelled_columns))
     stated, text = stated_separator(decode(raw, name, encoding))
     if separator is not None and len(separator) != 1:
         raise UserError(f"{name}: the separator {separator!r} is not one character; give one such as ';'")
     separator = separator or stated or find_separator(text, name)
-    rows = [row for row in split_rows(text, separator, name) if not is_rule(row[1])]
+    expected = {key_of(word) for word in expect} - {""}
+    lay_out = partial(_lay_out, name, header, expected, separator, decimal)
+    if len(text) <= LONG_CHARACTERS:
+        return lay_out(split_rows(text, separator, name))
+    from simdfl.tabular.bulk import read_long
+
+    is_unchanged = encoding is None and text.isascii() and len(text) == len(raw) and b"\r" not in raw
+    raw = raw if is_unchanged else text.encode(errors="replace")
+    del text  # its memory serves the columns
+    return read_long(raw, separator, name, lay_out)
+
+
+def _lay_out(
+    name: str, header: bool | None, expected: set[str], separator: str, decimal: str | None, split: Iterable[Row]
+) -> Table:
+    """Return the table in the rows of a file."""
+    rows = [row for row in split if not is_rule(row[1])]
     if all(is_comment(cells) for _, cells in rows):
         raise UserError(f"{name}: is empty; give a table with a header and rows")
-    expected = {key_of(word) for word in expect} - {""}
     width = _usual_width(rows)
     first = _first_row([cells for _, cells in rows[:SAMPLE_ROWS]], width, expected)
     title = "\n".join(" ".join(cells).strip() for _, cells in rows[:first])
@@ -175,15 +194,28 @@ def with_units(names: list[str], units: list[str]) -> list[str]:
 
 
 def _is_header(top: list[str], body: list[Row], expected: set[str]) -> bool:
-    if not _has_numbers(top) or any(key_of(cell) in expected and not is_quantity(cell) for cell in top):
+    if any(key_of(cell) in expected and not is_quantity(cell) for cell in top):
         return True
     below = [cells for _, cells in body[:SAMPLE_ROWS] if len(cells) >= len(top)]
     for column, cell in enumerate(top):
         present = [cells[column] for cells in below if not is_missing(cells[column])]
         if not is_quantity(cell) and not is_missing(cell) and present and all(map(is_quantity, present)):
             return True
+    if not _has_numbers(top):
+        return not (follows(AS_LIBRARIES_DO) and _recurs(top, below))
     numbered = [cell for cell in top if cell]  # as pandas names columns that have no names
     return numbered == [str(number) for number in range(len(numbered))] and (len(numbered) > 3 or not top[0])
+
+
+def _recurs(top: list[str], below: list[list[str]]) -> bool:
+    """Return whether a row of words is one of the data: most of them stand again in their columns.
+
+    A few exact copies do not count, since files that were joined repeat their header.
+    """
+    others = [cells for cells in below if cells != top]
+    recurring = sum(any(cells[column] == cell for cells in others) for column, cell in enumerate(top) if cell)
+    is_frequent = len(below) - len(others) > max(2, len(below) // 10) and not any(map(_has_numbers, others))
+    return 2 * recurring > filled(top) or is_frequent
 
 
 def _take_header(top: Row, body: list[Row], name: str, notes: list[str]) -> tuple[list[str], list[Row]]:

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import csv
+import io
+from dataclasses import replace
 from itertools import islice
 
 from simdfl.errors import UserError
@@ -51,6 +54,16 @@ def read_matrix(text: str, name: str) -> Table | None:
     cells = list(zip(*(cells for _, cells in body)))
     title = "\n".join([*above, corner]).strip()
     return Table(name, columns, list(cells), [line for line, _ in body], bool(labels), title, notes, separator)
+
+
+def matrix_in(table: Table) -> Table | None:
+    """Return the square matrix that a table of typed columns holds, as that of a Parquet file; else None."""
+    if len(table) > len(table.columns):
+        return None
+    text = io.StringIO()
+    csv.writer(text, delimiter="\t", lineterminator="\n").writerows([table.columns, *zip(*table.cells)])
+    matrix = read_matrix(text.getvalue(), table.name)
+    return matrix and replace(matrix, lines=[line - 1 for line in matrix.lines], decimal=".")
 
 
 def _has_all(line: str, labels: list[str]) -> bool:

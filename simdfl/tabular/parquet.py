@@ -1,16 +1,25 @@
-"""The one reader of users' Parquet files."""
+"""The one reader of users' Parquet files, and of what pandas and Hugging Face note in their metadata."""
 
 from __future__ import annotations
 
+import json
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Any, TypeVar
 
 from simdfl.errors import UserError
+from simdfl.tabular.sizes import PARQUET as PARQUET
+from simdfl.tabular.sizes import UNPACKED_BYTES, column_chunks, too_large
 
 T = TypeVar("T")
 
-PARQUET = b"PAR1"
-"""The first and the last bytes of such a file."""
+MALFORMED = (LookupError, TypeError, ValueError, AttributeError, RecursionError)
+"""What reading metadata that are absent, or have another form, raises."""
+
+
+def is_parquet(raw: bytes) -> bool:
+    """Return whether bytes are a Parquet file, whole or cut, and no text whose first word is ``PAR1``."""
+    return raw.startswith(PARQUET) and (raw.endswith(PARQUET) or raw[4:5] == b"\x15" or b"\0" in raw[:1000])
 
 
 def read_parquet(raw: bytes, name: str, convert: Callable[[Any], T]) -> T:
@@ -19,12 +28,64 @@ def read_parquet(raw: bytes, name: str, convert: Callable[[Any], T]) -> T:
     Raises
     ------
     UserError
-        If the file is damaged, which may show only when its values are converted.
+        If the file is too large, or damaged, which may show only when its values are converted.
     """
     import pyarrow as pa
     from pyarrow import parquet
 
     try:
+        if _repeated_bytes(raw) > UNPACKED_BYTES:
+            raise too_large(name)
         return convert(parquet.ParquetFile(pa.BufferReader(raw)).read())
-    except (pa.ArrowException, OSError, ValueError) as error:
-        raise UserError(f"{name}: is a damaged Parquet file; write it again") from error
+    except (pa.ArrowException, OSError, ValueError, OverflowError) as error:
+        raise UserError(f"{name}: is a damaged Parquet file, or is cut short; write it again") from error
+
+
+def _repeated_bytes(raw: bytes) -> int:
+    """Return the size of the texts that a file stores once and refers to by number; its metadata omit that."""
+    import pyarrow as pa
+    import pyarrow.compute as pc
+    from pyarrow import parquet
+
+    chunks = column_chunks(parquet.read_metadata(pa.BufferReader(raw)))
+    texts = {
+        one.path_in_schema for one in chunks if one.physical_type == "BYTE_ARRAY" and one.has_dictionary_page
+    }
+    names = [name for name in parquet.read_schema(pa.BufferReader(raw)).names if name in texts]
+    batches = parquet.ParquetFile(pa.BufferReader(raw), read_dictionary=names).iter_batches(columns=names)
+    return sum(
+        pc.sum(pc.binary_length(column.dictionary).take(column.indices)).as_py() or 0
+        for batch in (batches if names else ())
+        for column in batch.columns
+        if pa.types.is_dictionary(column.type)
+    )
+
+
+def index_columns(table: Any) -> list[str]:
+    """Return the columns of an Arrow table in which pandas has stored its index."""
+    with suppress(*MALFORMED):
+        return [name for name in table.schema.pandas_metadata["index_columns"] if name in table.column_names]
+    return []
+
+
+def class_names(table: Any) -> dict[str, list[str]]:
+    """Return the names of the classes by column, for each ``ClassLabel`` of Hugging Face in an Arrow table."""
+    with suppress(*MALFORMED):
+        kinds = json.loads(table.schema.metadata[b"huggingface"])["info"]["features"]
+        return {
+            column: list(map(str, kind["names"]))
+            for column, kind in kinds.items()
+            if isinstance(kind, dict) and kind.get("_type") == "ClassLabel" and column in table.column_names
+        }
+    return {}
+
+
+def labelled_columns(table: Any) -> list[tuple[str, list[Any]]]:
+    """Return the columns of an Arrow table with pandas' index first; mere row numbers are left out."""
+    columns, index = table.to_pydict(), []
+    for name in index_columns(table):
+        labels, is_named = columns.pop(name), not name.startswith("__index_level_")
+        is_matrix = set(map(str, labels)) == columns.keys()
+        if is_named or is_matrix or not all(isinstance(label, int) for label in labels):
+            index.append((name if is_named else "", labels))
+    return [*index, *columns.items()]

@@ -12,18 +12,23 @@ import zipfile
 import zlib
 from collections import Counter
 from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from itertools import islice
-from typing import Any
+from typing import Any, BinaryIO
 
 from simdfl.errors import UserError
+from simdfl.releases.revisions import AS_LIBRARIES_DO, follows
 from simdfl.support import decoding
+from simdfl.tabular.sizes import GZIP, XZ, ZIP, check_size, too_large
+from simdfl.tabular.sizes import UNPACKED_BYTES as UNPACKED_BYTES
 
 SEPARATORS = ("\t", ";", "|", ",", " ")
 """In the order in which they are preferred; the blank stands for any run of white space."""
 COMMENTS = ("#", "%", "//", "```")
 SAMPLE_ROWS = 200
-UNPACKED_BYTES = 2_000_000_000
-"""Bound on what a compressed file may grow to."""
+KEPT_BYTES = 100_000_000
+"""Longer content is measured before it is kept, so that refusing it takes little memory."""
+PIECE_BYTES = 1 << 20
 SEPARATOR_LINE = re.compile(r'"?sep=(.)"?[ \t]*\n')
 QUOTED_WORD = re.compile(r'"([^"]*)"(?!\S)|(\S+)')
 
@@ -39,25 +44,47 @@ def unpack(raw: bytes, name: str, most_bytes: int = UNPACKED_BYTES) -> bytes:
     UserError
         If it is damaged, a workbook, an archive of several files, or grows beyond `most_bytes`.
     """
-    openers: dict[bytes, Callable[[io.BytesIO], Any]] = {
-        b"\x1f\x8b": gzip.open,
-        b"\xfd7zXZ": lzma.open,
-        b"PK\x03\x04": lambda packed: _only_member(zipfile.ZipFile(packed), name),
+    packed = io.BytesIO(raw)
+    check_size(packed, name, most_bytes)
+    with unpacking(packed, name) as file:
+        if file is packed:
+            return raw
+        content = file.read(min(KEPT_BYTES, most_bytes))
+        while file.read(PIECE_BYTES):
+            if file.tell() > most_bytes:
+                raise too_large(name, most_bytes)
+        if file.tell() == len(content):
+            return content
+        file.seek(0)
+        return file.read()
+
+
+@contextmanager
+def unpacking(file: BinaryIO, name: str) -> Iterator[BinaryIO]:
+    """Open the content of a compressed file; any other file is its own content. Errors are :func:`unpack`'s."""
+    openers: dict[bytes, Callable[[BinaryIO], Any]] = {
+        GZIP: gzip.open,
+        XZ: lzma.open,
+        ZIP: lambda packed: _only_member(zipfile.ZipFile(packed), name),
         **{b"BZh%d1AY" % level: bz2.open for level in range(1, 10)},
     }
-    if raw.startswith(b"\xd0\xcf\x11\xe0"):
+    file.seek(0)
+    first = file.read(8)
+    file.seek(0)
+    if first.startswith(b"\xd0\xcf\x11\xe0"):
         raise UserError(f"{name}: is a workbook; save the sheet as CSV")
-    opener = next((opener for magic, opener in openers.items() if raw.startswith(magic)), None)
-    if opener is None:
-        return raw
+    opener = next((opener for magic, opener in openers.items() if first.startswith(magic)), None)
     try:
-        with opener(io.BytesIO(raw)) as file:
-            content: bytes = file.read(most_bytes + 1)
+        with file if opener is None else opener(file) as content:
+            yield content
     except (OSError, EOFError, ValueError, RuntimeError, zlib.error, lzma.LZMAError, zipfile.BadZipFile) as error:
         raise UserError(f"{name}: cannot be unpacked ({error}); get the whole file again") from error
-    if len(content) > most_bytes:
-        raise UserError(f"{name}: unpacks to more than {most_bytes:_} bytes; give a part of it")
-    return content
+
+
+def beginning_of(file: BinaryIO, name: str) -> str:
+    """Return the ASCII characters at the beginning of a file in any packing and encoding, to tell its format."""
+    with unpacking(file, name) as content:
+        return content.read(PIECE_BYTES).replace(b"\0", b"").decode("ascii", errors="ignore")
 
 
 def _only_member(archive: zipfile.ZipFile, name: str) -> Any:
@@ -81,14 +108,26 @@ def decode(raw: bytes, name: str, encoding: str | None = None) -> str:
         If it is no text, or not in the `encoding` that is given.
     """
     raw = unpack(raw, name)
+    if encoding is None and _ends_within_a_character(raw) and follows(AS_LIBRARIES_DO):
+        raise UserError(f"{name}: is cut short within a character; get the whole file again")
     try:
         text = decoding.decode(raw) if encoding is None else raw.decode(encoding)
     except (ValueError, LookupError) as error:
         what = "no text" if encoding is None else f"no text in the encoding {encoding}"
         raise UserError(f"{name}: is {what}; save it as UTF-8 text") from error
-    if text.count("\0") > 2 + len(text) // 1000:
+    if "\0" in text and text.count("\0") > 2 + len(text) // 1000:
         raise UserError(f"{name}: is no text; save it as UTF-8 text")
-    return text.lstrip("\ufeff").rstrip("\x1a").replace("\r\n", "\n").replace("\r", "\n")
+    return decoding.with_line_feeds(text.lstrip("\ufeff").rstrip("\x1a"))
+
+
+def _ends_within_a_character(raw: bytes) -> bool:
+    """Return whether evident UTF-8 is cut, which would otherwise be taken for Windows-1252."""
+    try:
+        if not raw[-1:].isascii():
+            raw.decode()
+    except UnicodeDecodeError as error:
+        return error.reason == "unexpected end of data" and not raw[: error.start].isascii()
+    return False
 
 
 def split_rows(text: str, separator: str, name: str) -> Iterator[Row]:

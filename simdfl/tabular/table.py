@@ -18,6 +18,9 @@ from simdfl.tabular import numerals
 if TYPE_CHECKING:
     import pandas as pd
 
+USUAL_LABELS = ("label", "labels", "target", "class", "y")
+"""Names of the column that is to be predicted."""
+
 
 def key_of(name: str) -> str:
     """Return what all spellings of a column's name share.
@@ -81,10 +84,19 @@ class Table:
 
     def is_numeric(self, column: int) -> bool:
         """Return whether most of the cells that are not missing are numbers; :meth:`numbers` refuses the rest."""
-        counts = Counter(self.cells[column])
-        present = [cell for cell in counts if not numerals.is_missing(cell)]
-        numbers = sum(counts[cell] for cell in present if numerals.is_number(cell))
-        return 2 * numbers > sum(counts[cell] for cell in present) or not present
+        counts = self._unread(column)
+        present = len(self) - sum(count for cell, count in counts.items() if numerals.is_missing(cell))
+        return 2 * sum(counts[word] for word in self.words(column)) < present or not present
+
+    def words(self, column: int) -> set[str]:
+        """Return the cells of a column that are neither numbers nor missing."""
+        return {
+            cell for cell in self._unread(column) if not (numerals.is_missing(cell) or numerals.is_number(cell))
+        }
+
+    def _unread(self, column: int) -> Counter[str]:
+        """Count the cells of a column, but for those that are known to be numbers."""
+        return Counter(self.cells[column])
 
     def numbers(self, column: int, scale: Callable[[str], float] | None = None) -> np.ndarray:
         """Return a column as float64, with NaN for missing values.
@@ -101,12 +113,15 @@ class Table:
         UserError
             For the first cell that is no number, or could be two.
         """
-        cells, values = self.cells[column], {}
+        return self._read(self.cells[column], column, scale)
+
+    def _read(self, cells: Sequence[str], column: int, scale: Callable[[str], float] | None) -> np.ndarray:
+        values = {}
         for cell in dict.fromkeys(cells):
             try:
                 values[cell] = numerals.read(cell, lambda: self._decimal_mark, scale)
             except ValueError as error:
-                raise self.mistake(cells.index(cell), column, str(error)) from None
+                raise self.mistake(self.texts(column).index(cell), column, str(error)) from None
         return np.fromiter(map(values.__getitem__, cells), np.float64, len(cells))
 
     def mistake(self, row: int, column: int, sentence: str) -> UserError:
@@ -118,7 +133,11 @@ class Table:
     def _decimal_mark(self) -> str | None:
         if self.decimal is not None:
             return self.decimal
-        return numerals.decimal_mark((cell for cells in self.cells for cell in set(cells)), self.separator)
+        return numerals.decimal_mark(self._telling_cells(), self.separator)
+
+    def _telling_cells(self) -> Iterable[str]:
+        """Return cells that show every decimal mark of the table."""
+        return (cell for cells in self.cells for cell in set(cells))
 
     def frame(self) -> pd.DataFrame:
         """Return the table with lines as its index: numeric columns as float64, others as texts or None."""

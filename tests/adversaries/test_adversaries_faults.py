@@ -139,7 +139,7 @@ def test_misfortune_is_drawn_among_the_honest_and_not_slashed():
         ("faults=[{name: late, fraction: 0.01}]", "is no peer at all"),
         ("faults=[{name: late, peers: [9]}]", "peer 9 does not exist; use 0 to 5"),
         ("faults=[{name: late, count: 7}]", "7 failing peers beside 0 Byzantine ones are more than all 6"),
-        ("adversaries=[{name: zero, count: 7}]", "adversaries.0.count: 7 leaves no honest majority"),
+        ("adversaries=[{name: zero, count: 7}]", "adversaries.0.count: 7 leaves no honest peer"),
     ],
 )
 def test_groups_that_cannot_be_are_one_sentence(override, sentence):

@@ -6,7 +6,7 @@ import pytest
 from simdfl.errors import UserError
 from simdfl.learning.tables import load_table
 
-ROWS = "".join(f"{row},{row % 2},{row % 3}\n" for row in range(12))
+ROWS = "".join(f"{row / 2},{row % 2},{row % 3}\n" for row in range(12))
 
 
 def classes(folder, header, label):

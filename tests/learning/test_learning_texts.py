@@ -63,7 +63,7 @@ def test_windows_and_what_follows(folder):
         ({"stride": 0}, "context and stride must be at least 1"),
         ({"test_fraction": 1.0}, "test_fraction between 0 and 1"),
         ({"context": 50}, r"gives no window of 50 \+ 1 tokens in 30"),
-        ({"n_test": 99, "context": 4}, "n_test: must be 1 to the"),
+        ({"n_test": 0, "context": 4}, "n_test: must be 1 to the"),
         ({"tokens": "words"}, "tokens: must be .* or .*, got 'words'"),
     ],
 )

@@ -29,7 +29,7 @@ CONSTANTS = {
     "graph file": "topologies.formats:FILE_BYTES",
     "links in a graph file": "topologies.formats:MOST_LINKS",
     "sites in a table of latencies": "simdfl.network.latency_tables:MOST_SITES",
-    "table, unpacked": "simdfl.tabular.rows:UNPACKED_BYTES",
+    "table or text, unpacked": "simdfl.tabular.rows:UNPACKED_BYTES",
     "named file that is copied into the run folder": "simdfl.inputs.named_files:COPIED_BYTES",
     "answers for `simdfl lab --mark`": "simdfl.lab.marking:MOST_BYTES",
     "lab: waiting runs": "simdfl.lab.queue:MOST_WAITING",

@@ -89,7 +89,7 @@ WRONG_VALUES = [
         "x.yaml:5 protocol.rule.params.radius.1: got inf; allowed are finite numbers",
     ),
     (
-        "name: x\nseed: -1\npeers: {count: 2}\n",
+        "name: x\nseed: -1\npeers: {count: 1}\n",
         "x.yaml:2 seed: got -1; allowed is a whole number of at least 0 (and 1",
     ),
 ]
@@ -109,7 +109,7 @@ IMPOSSIBLE = [
     ),
     (
         ONE_GROUP + "fraction: -1\n",
-        "adversaries.0.fraction: got -1; allowed is a number of at least 0 and below 0.5",
+        "adversaries.0.fraction: got -1; allowed is a number of at least 0 and below 1",
     ),
     (
         ONE_GROUP + "count: 8\n",

@@ -76,7 +76,7 @@ def test_twins_inherit_the_point_and_follow_their_run(tmp_path: Path) -> None:
     ("old", "new", "sentence"),
     [
         ("peers.count", "peers.cout", "s.yaml:5 grid.peers.cout: unknown key (did you mean 'count'?)"),
-        ("[8, 16]", "[8, no]", "s.yaml:5 grid.peers.count: got 'no'; allowed is a whole number of at least 4"),
+        ("[8, 16]", "[8, no]", "s.yaml:5 grid.peers.count: got 'no'; allowed is a whole number of at least 2"),
         ("[8, 16]", "8", "s.yaml:5 grid.peers.count: got 8; allowed is a list"),
         ("[3, 4]", "[3]", "s.yaml:7 zip.0: the lists must be equally long, but protocol.validators has 2, "),
         ("seeds: [3, 4]", "seeds: 0", "s.yaml:9 seeds: allowed is a list of whole numbers, how many seeds"),

@@ -9,10 +9,10 @@ from pathlib import Path
 import numpy as np
 
 from simdfl.errors import UserError
-from simdfl.inputs.named_files import named_file
 from simdfl.learning.data import Dataset
 from simdfl.learning.pretrained.hub import TOKENIZER, Repository, hashes_of, library, read_json
-from simdfl.learning.texts import WHERE, Text, split_windows
+from simdfl.learning.text_files import read_texts
+from simdfl.learning.texts import WHERE, Text, windows_by_site
 from simdfl.notices import notify
 from simdfl.tabular import decode
 
@@ -57,21 +57,14 @@ class Subwords:
         return str(self._tokenizer.decode(list(tokens), skip_special_tokens=False))
 
 
-def _read(folder: Path, file: str | None) -> tuple[str, str]:
-    """Return what messages call a text, and the text."""
-    if file is None:
-        return "the sample text", SAMPLE.read_text(encoding="utf-8")
-    found = named_file(file, f"{WHERE}.file", folder)
-    return found.written, decode(found.read(), found.written)
-
-
 def load_tokens(
     rng: np.random.Generator,
     folder: Path,
     *,
     tokenizer: str,
     revision: str | None = None,
-    file: str | None = None,
+    file: str | list[str] | None = None,
+    fields: str | list[str] | None = None,
     context: int = 64,
     stride: int | None = None,
     test_fraction: float = 0.1,
@@ -87,9 +80,9 @@ def load_tokens(
         A name on the Hub, or a folder with a ``tokenizer.json``: the base of the model.
     revision : str, optional
         A commit, tag or branch on the Hub.
-    file : str, optional
-        A plain text; unless given, a sample of prose about this simulator.
-    context, stride, test_fraction, n_train, n_test
+    file : str or list of str, optional
+        Plain text or records, as in the data set ``text``; unless given, a sample of prose about this simulator.
+    fields, context, stride, test_fraction, n_train, n_test
         As in the data set ``text``.
     prompts : list of str, optional
         What the trained model continues in the summary; the beginnings of three test samples unless given.
@@ -103,13 +96,22 @@ def load_tokens(
     if revision is not None and repository.is_folder:
         notify(f"{WHERE}.revision has no effect: the tokenizer is a folder.")
     vocabulary = Subwords(repository.need(TOKENIZER))
-    name, text = _read(folder, file)
-    numbers = np.array(vocabulary.encode(text), dtype=np.int32)
-    arrays = split_windows(name, numbers, rng, context, stride, test_fraction, n_train, n_test)
+    if file is None and fields is not None:
+        notify(f"{WHERE}.fields has no effect without a file.")
+    texts = {"the sample text": SAMPLE.read_bytes()} if file is None else read_texts(file, fields, folder)
+    parts = {name: np.array(vocabulary.encode(decode(raw, name)), np.int32) for name, raw in texts.items()}
+    samples = windows_by_site(parts, rng, context, stride, test_fraction, n_train, n_test)
     for prompt in prompts or ():
         if not 0 < len(vocabulary.encode(prompt)) <= context:
             raise UserError(f"{WHERE}.prompts: {prompt!r:.60} must have 1 to {context} tokens, the context")
     if prompts is None:
-        beginnings = arrays[2][:PROMPTS, :PROMPT_TOKENS].astype(int).tolist()
+        beginnings = samples["x_test"][:PROMPTS, :PROMPT_TOKENS].astype(int).tolist()
         prompts = [prompt for prompt in map(vocabulary.decode, beginnings) if vocabulary.encode(prompt)]
-    return Text("tokens", *arrays, vocabulary.size, is_text=True, vocabulary=vocabulary, prompts=tuple(prompts))
+    return Text(
+        "tokens",
+        **samples,
+        n_classes=vocabulary.size,
+        is_text=True,
+        vocabulary=vocabulary,
+        prompts=tuple(prompts),
+    )

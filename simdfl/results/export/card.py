@@ -45,6 +45,7 @@ def make_card(trained: Trained, export: Exported, outcome: Outcome | None) -> st
         SIMULATED,
         "## Use",
         _block("python", LOAD_ADAPTER.format(base=source) if is_adapter else LOAD_TENSORS),
+        *_target_scale(trained),
         "## Evaluation",
         _evaluation(trained),
         "## Audit",
@@ -71,6 +72,14 @@ def _metadata(export: Exported, base: str | None) -> dict[str, Any]:
 
 def _block(language: str, text: str) -> str:
     return f"```{language}\n{text.rstrip()}\n```"
+
+
+def _target_scale(trained: Trained) -> list[str]:
+    if (scale := trained.data.target_scale) is None:
+        return []
+    return [
+        f"In the targets' own unit, predictions are `{list(scale.mean)} + {list(scale.deviation)} * outputs`."
+    ]
 
 
 def _evaluation(trained: Trained) -> str:

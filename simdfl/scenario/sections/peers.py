@@ -23,9 +23,9 @@ class Peers(Section):
 
     count: int = Field(
         default=16,
-        ge=4,
+        ge=2,
         le=100_000,
-        description="Peers at the start (n); if left out, as many as your graph or peers.table has.",
+        description="Peers at the start (n); if left out, as many as your graph, peers.table or data have.",
     )
     device: Registered = Field(
         default="laptop_cpu",
@@ -47,8 +47,8 @@ class PeerGroup(Section):
     fraction: float | None = Field(
         default=None,
         ge=0,
-        json_schema_extra={"exclusiveMaximum": 0.5},
-        description="Fraction of all peers, below 0.5; rounded to whole peers, chosen at random.",
+        json_schema_extra={"exclusiveMaximum": 1},
+        description="Fraction of all peers; rounded to whole peers, chosen at random.",
     )
     count: Whole | None = Field(default=None, description="Number of peers, chosen at random.")
     peers: tuple[Whole, ...] | None = Field(

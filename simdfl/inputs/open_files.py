@@ -1,0 +1,56 @@
+"""Paths for what Python takes as a file: path-like objects, open files and buffers."""
+
+from __future__ import annotations
+
+import hashlib
+import io
+import os
+from contextlib import suppress
+from pathlib import PurePath
+from typing import Any
+
+from simdfl.errors import UserError
+from simdfl.support.folders import cache_folder, write_whole
+
+
+def is_file_like(value: Any) -> bool:
+    """Return whether a value is a path-like object, or an open file or its wrapper, as `tempfile` makes them."""
+    return isinstance(value, (os.PathLike, io.IOBase)) or (
+        type(value).__module__ == "tempfile" and hasattr(value, "read")
+    )
+
+
+def path_of(file: Any, where: str) -> str:
+    """Return a path to the whole content of a file. What is only in memory is written to the cache folder.
+
+    Raises
+    ------
+    UserError
+        If it cannot be read; `where` is the key that the sentence begins with.
+    """
+    if isinstance(file, os.PathLike):
+        return os.fsdecode(file)
+    name = getattr(file, "name", None)
+    name = os.fsdecode(name) if isinstance(name, (str, bytes, os.PathLike)) else ""
+    with suppress(OSError, ValueError, AttributeError):
+        is_that_file = os.path.samestat(os.fstat(file.fileno()), os.stat(name))
+        is_as_stored = str(getattr(file, "encoding", "utf")).lower().startswith("utf")
+        if is_that_file and is_as_stored and file.readable() and PurePath(name).suffix:
+            file.flush()
+            return name
+    try:
+        if file.seekable():
+            file.seek(0)
+        content = file.read()
+        raw = content.encode() if isinstance(content, str) else content
+        digest = hashlib.sha256(raw).hexdigest()
+        copy = (
+            cache_folder("inputs")
+            / digest
+            / (PurePath(name).name if PurePath(name).suffix else f"{digest[:8]}.dat")
+        )
+        copy.parent.mkdir(parents=True, exist_ok=True)
+        write_whole(copy, raw)
+    except (OSError, ValueError, EOFError) as error:
+        raise UserError(f"{where}: the open file cannot be read and kept ({error}); give its path") from error
+    return str(copy)

@@ -1,0 +1,44 @@
+"""One data file for each site: patterns become lists, and files of one name are told apart by their folders."""
+
+from __future__ import annotations
+
+import glob
+import os
+from collections.abc import Sequence
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+from simdfl.errors import UserError
+from simdfl.inputs.named_files import NamedFile, is_file, portable_name
+from simdfl.inputs.sites import natural_key
+
+
+def matching(pattern: str, folders: Sequence[Path]) -> list[str] | None:
+    """Return the files that a pattern matches in the first folder that has any; None if it is no pattern.
+
+    Raises
+    ------
+    UserError
+        If it matches none.
+    """
+    spelt = os.path.expanduser(pattern).replace("\\", "/")
+    if glob.escape(spelt) == spelt or any(is_file(folder / spelt) for folder in folders):
+        return None
+    for folder in folders:
+        if names := [
+            name for name in glob.glob(spelt, root_dir=folder, recursive=True) if is_file(folder / name)
+        ]:
+            return sorted(sorted(names), key=natural_key)
+    raise UserError(f"no file matches {pattern}; give a pattern relative to the scenario file")
+
+
+def told_apart(files: list[Any]) -> list[Any]:
+    """Return files named with their folders, where they have one name and their paths were left out of it."""
+    paths = [file.path for file in files if isinstance(file, NamedFile) and file.path is not None]
+    if len(set(paths)) < len(files) or len({path.name for path in paths}) == len(paths):
+        return files
+    if any("/" in portable_name(file.written) for file in files):
+        return files
+    names = [portable_name(os.path.relpath(path, os.path.commonpath(paths))) for path in paths]
+    return [NamedFile(replace(file.found, name=name)) for file, name in zip(files, names)]

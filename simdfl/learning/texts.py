@@ -76,6 +76,8 @@ class Text(Dataset):
 
     vocabulary: Vocabulary = field(kw_only=True)
     prompts: tuple[str, ...] = field(default=(), kw_only=True)
+    first_tokens: tuple[int, ...] = field(default=(), kw_only=True)
+    """The special tokens with which every window begins."""
 
 
 def tokenise(raw: bytes, tokens: Tokens, name: str) -> tuple[np.ndarray, int]:

@@ -301,3 +301,28 @@ def test_a_revision_may_have_slashes_but_not_leave_the_cache(tmp_path, monkeypat
     (cache / "refs/refs/pr/1").write_text("a" * 40)
     assert Repository("some/model", "refs/pr/1").cached_folder() == Path(folder)
     assert Repository("some/model", "refs/../refs/pr/1").cached_folder() is None
+
+
+def test_bos_begins_every_window_and_prompt(base, tmp_path, monkeypatch):
+    file = Path(write_base(tmp_path, "llama"), "tokenizer.json")
+    special, text = {"SpecialToken": {"id": "<s>", "type_id": 0}}, {"Sequence": {"id": "A", "type_id": 0}}
+    tokenizer = json.loads(file.read_text())
+    tokenizer["model"]["vocab"]["<s>"] = 256
+    tokenizer["post_processor"] = {
+        "type": "TemplateProcessing",
+        "single": [special, text, special],
+        "pair": [text, {"Sequence": {"id": "B", "type_id": 1}}],
+        "special_tokens": {"<s>": {"id": "<s>", "ids": [256], "tokens": ["<s>"]}},
+    }
+    file.write_text(json.dumps(tokenizer))
+    data, plain = tokens(str(tmp_path), bos=True), tokens(str(tmp_path), context=15)
+    for marked, bare in ((data.x_train, plain.x_train), (data.x_test, plain.x_test)):
+        assert marked.tolist() == [[256, *row] for row in bare]
+    assert np.array_equal(data.y_train, plain.y_train)
+    seen = []
+    monkeypatch.setattr(kernels, "predict", lambda model, params, x, at: seen.append(x[0, 0]) or np.ones((1, 99)))
+    continue_prompts(None, None, data, Rng(1).stream("text"))
+    assert set(seen) == {256}
+    with collecting() as notices:
+        assert np.array_equal(tokens(base, bos=True).x_train, tokens(base).x_train)
+    assert len(notices) == 1

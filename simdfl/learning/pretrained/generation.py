@@ -23,7 +23,7 @@ def continue_prompts(model: Model, params: np.ndarray, data: Text, rng: np.rando
         tokens = data.vocabulary.encode(prompt)
         given = len(tokens)
         for _ in range(NEW_TOKENS):
-            seen = tokens[-context:]
+            seen = [*data.first_tokens, *tokens[len(data.first_tokens) - context :]]
             x = np.zeros((1, context), dtype=np.float32)  # one shape, so one program; padding comes after `seen`
             x[0, : len(seen)] = seen
             logits = np.asarray(kernels.predict(model, params, x, len(seen) - 1), np.float64)[0, : data.n_classes]

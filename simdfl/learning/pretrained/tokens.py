@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Sequence
+from itertools import takewhile
 from pathlib import Path
 
 import numpy as np
@@ -52,6 +53,11 @@ class Subwords:
         """Return the tokens of a text."""
         return list(self._tokenizer.encode(text, add_special_tokens=False).ids)
 
+    def first_tokens(self) -> tuple[int, ...]:
+        """Return the special tokens that the tokenizer's post-processor puts before a text, such as ``<s>``."""
+        plain, whole = self.encode("a"), list(self._tokenizer.encode("a", add_special_tokens=True).ids)
+        return tuple(takewhile(lambda token: token not in plain, whole))
+
     def decode(self, tokens: Sequence[int]) -> str:
         """Return the text of tokens."""
         return str(self._tokenizer.decode(list(tokens), skip_special_tokens=False))
@@ -71,6 +77,7 @@ def load_tokens(
     n_train: int | None = None,
     n_test: int | None = None,
     prompts: list[str] | None = None,
+    bos: bool = False,
 ) -> Dataset:
     """Return the windows of a text in the tokens of a pretrained model.
 
@@ -86,6 +93,8 @@ def load_tokens(
         As in the data set ``text``.
     prompts : list of str, optional
         What the trained model continues in the summary; the beginnings of three test samples unless given.
+    bos : bool
+        Whether every window and prompt begins with the tokenizer's first special token, as part of the context.
 
     Raises
     ------
@@ -100,6 +109,12 @@ def load_tokens(
         notify(f"{WHERE}.fields has no effect without a file.")
     texts = {"the sample text": SAMPLE.read_bytes()} if file is None else read_texts(file, fields, folder)
     parts = {name: np.array(vocabulary.encode(decode(raw, name)), np.int32) for name, raw in texts.items()}
+    first = vocabulary.first_tokens() if bos else ()
+    if bos and not first:
+        notify(f"{WHERE}.bos has no effect: this tokenizer puts no token before a text.")
+    if 0 < context <= len(first):
+        raise UserError(f"{WHERE}.context: {context} leaves no room beside bos; use a longer one")
+    context -= len(first)
     samples = windows_by_site(parts, rng, context, stride, test_fraction, n_train, n_test)
     for prompt in prompts or ():
         if not 0 < len(vocabulary.encode(prompt)) <= context:
@@ -107,6 +122,8 @@ def load_tokens(
     if prompts is None:
         beginnings = samples["x_test"][:PROMPTS, :PROMPT_TOKENS].astype(int).tolist()
         prompts = [prompt for prompt in map(vocabulary.decode, beginnings) if vocabulary.encode(prompt)]
+    for key in ("x_train", "x_test") if first else ():
+        samples[key] = np.insert(samples[key], [0] * len(first), first, axis=1)
     return Text(
         "tokens",
         **samples,
@@ -114,4 +131,5 @@ def load_tokens(
         is_text=True,
         vocabulary=vocabulary,
         prompts=tuple(prompts),
+        first_tokens=first,
     )

@@ -21,7 +21,7 @@ from topologies.edge_lists import from_matrix, is_adjacency, read_adjacency_list
 from topologies.errors import TopologyError, require, too_large
 from topologies.matrix_market import read_matrix_market
 from topologies.pajek import read_pajek
-from topologies.sizes import FILE_BYTES, QUICK_LINKS, check_links
+from topologies.sizes import FILE_BYTES, QUICK_LINKS, check_links, check_nodes
 from topologies.sizes import MOST_LINKS as MOST_LINKS
 
 Format = Literal[
@@ -91,6 +91,12 @@ def read_graph(raw: bytes, name: str, form: Format | None = None, most_nodes: in
         ) from error
 
 
+def format_of(text: str, name: str) -> str | None:
+    """Return the format that a text's beginning or its file's name tells; None for edge lists and matrices."""
+    form = next((form for form, begins in BEGINNINGS.items() if begins.match(text[:20_000])), None)
+    return "adjacency_list" if form is None and ".adjlist" in PurePath(name.lower()).suffixes else form
+
+
 def _read(raw: bytes, name: str, form: str | None, most_nodes: int | None) -> nx.Graph:
     if raw.startswith(b"\x93NUMPY"):
         return _as_matrix(np.load(io.BytesIO(raw), allow_pickle=False), None, name)
@@ -100,9 +106,7 @@ def _read(raw: bytes, name: str, form: str | None, most_nodes: int | None) -> nx
     text = decode(raw, name, declared and declared[1].decode())
     text = text if text.isascii() else unicodedata.normalize("NFC", text).replace("\xa0", " ")
     require(bool(text.strip()), f"{name} is empty; write one link on each line, as two nodes such as '0 1'")
-    form = form or next((form for form, begins in BEGINNINGS.items() if begins.match(text[:20_000])), None)
-    if form is None and ".adjlist" in PurePath(name.lower()).suffixes:
-        form = "adjacency_list"
+    form = form or format_of(text, name)
     require(
         form is not None or not text.lstrip().startswith("<"),
         f"{name} is XML or HTML, but neither GraphML nor GEXF; give the graph itself",
@@ -110,6 +114,7 @@ def _read(raw: bytes, name: str, form: str | None, most_nodes: int | None) -> nx
     if form == "matrix_market":
         return read_matrix_market(text, name, most_nodes)
     if form in LINK_MARKS:
+        check_nodes(text.count("node [" if form == "gml" else "<node "), name, most_nodes)
         check_links(max(map(text.count, LINK_MARKS[form])), name, most_nodes)
         text = re.sub(r"(?m)^```\w*$", "", text)
         return read_pajek(text, name, most_nodes) if form == "pajek" else PARSERS[form](text, name)
@@ -137,11 +142,11 @@ def _read(raw: bytes, name: str, form: str | None, most_nodes: int | None) -> nx
 def _as_matrix(
     values: np.ndarray, labels: list[str] | None, name: str, most_nodes: int | None = None
 ) -> nx.Graph:
-    check_links(_links_in(values), name, most_nodes)
+    check_links(links_in(values), name, most_nodes)
     return from_matrix(values, labels, name)
 
 
-def _links_in(values: np.ndarray) -> int:
+def links_in(values: np.ndarray) -> int:
     """Return how many links a matrix has; a symmetric one states each twice, and an empty cell none."""
     if values.ndim != 2 or values.shape[0] != values.shape[1] or values.dtype.kind not in "biuf":
         return 0

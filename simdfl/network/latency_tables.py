@@ -6,7 +6,7 @@ import re
 import unicodedata
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, BinaryIO
 
 import numpy as np
 
@@ -14,7 +14,9 @@ from simdfl.errors import UserError
 from simdfl.tabular import Table, decode, key_of, read_matrix, read_table, unpack
 from simdfl.tabular.matrix import matrix_in
 from simdfl.tabular.numerals import is_missing, is_quantity
-from simdfl.tabular.parquet import is_parquet
+from simdfl.tabular.parquet import PARQUET, is_parquet, parquet_head, parquet_shape
+from simdfl.tabular.rows import find_separator, split_rows, unpacking
+from simdfl.tabular.sizes import check_size
 from simdfl.tabular.units import SECONDS, scale, split_unit
 from topologies.edge_lists import named_ends, names_ends
 from topologies.latency_names import EXTREME, TYPICAL, Kind, is_latency, kind_in, preference
@@ -24,6 +26,10 @@ from topologies.overlays import listed, natural_order
 from topologies.regions import DEFAULT_JITTER, RegionLatency
 
 MOST_SITES = 2_000
+HEAD_BYTES = 500_000
+"""What is read of a long file to tell whether it has too many sites."""
+WIDEST_PAIRS = 100
+"""Rows of more cells are those of a matrix."""
 MEASURE = re.compile(r"rtt|ping|roundtrip|oneway|owd|latenc|delay|^(avg|average|mean|median|p50|value|time|)$")
 """Vague names, which do in a file that is known to hold latencies."""
 UNIT = re.compile(r"(?:[(\[_]|\bin )(\w+)\b|\b(ms|milliseconds|seconds)\b", re.IGNORECASE)
@@ -80,6 +86,43 @@ def read_latencies(raw: bytes, name: str) -> Measured:
     return Measured(name, matrix.columns, seconds, matrix.title, has_unit, matrix.notes)
 
 
+def screen_latencies(file: BinaryIO, name: str) -> None:
+    """Refuse a file whose size, metadata or first rows show too many sites; its reader counts them again.
+
+    Raises
+    ------
+    UserError
+        With the limit.
+    """
+    check_size(file, name)
+    with unpacking(file, name) as content:
+        sites = _least_sites(content, name)
+    if sites > MOST_SITES:
+        raise _too_many(f"at least {sites:_}", name)
+
+
+def _least_sites(content: BinaryIO, name: str) -> int:
+    head = content.read(HEAD_BYTES)
+    if head.startswith(b"\x93NUMPY"):
+        shape = re.search(rb"'shape': \((\d{1,18}), \1\)", head[:1000])
+        return int(shape[1]) if shape else 0
+    if head.startswith(PARQUET):
+        if (side := min(parquet_shape(content))) > WIDEST_PAIRS:
+            return side
+        head = parquet_head(content, 5 * MOST_SITES)
+    elif len(head) < HEAD_BYTES:
+        return 0
+    text = head.replace(b"\0", b"").decode(errors="ignore").replace("\r", "").rpartition("\n")[0]
+    try:
+        rows = [cells for _, cells in split_rows(text, find_separator(text, name), name)]
+        if wide := [cells for cells in rows if len(cells) > WIDEST_PAIRS]:  # a matrix, perhaps with labels
+            return min(len(wide[0]) - (not is_quantity(wide[0][0])), sum(map(is_quantity, wide[-1])))
+        table = read_table(text.encode(), name, expect=HEADER)
+        return len({_site_key(cell) for end in _ends(table) for cell in table.texts(end)})
+    except UserError:
+        return 0
+
+
 def _are_pairs(square: Table) -> bool:
     """Return whether a square of numbers lists pairs: by its header, or as the three pairs of three sites."""
     if square.has_header:
@@ -134,7 +177,11 @@ def from_object(given: Any, name: str) -> Measured:
 
 def _check_sites(count: int, name: str) -> None:
     if count > MOST_SITES:
-        raise UserError(f"{name}: has {count:_} sites, and the limit is {MOST_SITES:_}; group them into regions")
+        raise _too_many(f"{count:_}", name)
+
+
+def _too_many(count: str, name: str) -> UserError:
+    return UserError(f"{name}: has {count} sites, and the limit is {MOST_SITES:_}; group them into regions")
 
 
 def _stated_unit(title: str) -> float | None:

@@ -6,6 +6,9 @@ networkx and NumPy are imported only for a scenario that names one of them.
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
+from contextlib import suppress
+from functools import partial
+from itertools import islice
 from typing import TYPE_CHECKING, Any
 
 from simdfl.errors import UserError
@@ -24,6 +27,8 @@ FEWEST, MOST = 2, 100_000
 """The bounds of ``peers.count``."""
 FEWEST_NUMBERED = 4
 """A table of fewer numbered devices is about some of the peers, and does not give their number."""
+LINE_BYTES = 1_000
+"""Of a table's line at most, while its beginning is looked at."""
 LARGE_BYTES = 500_000
 """A graph file of more is compared with the number of peers at once, before anything else is set up."""
 
@@ -160,16 +165,34 @@ def _is_table(value: Any) -> bool:
 def _rows(tree: Tree, table: Any) -> int | None:
     """Return how many peers a table of devices lists; None if it is about a few numbered ones only."""
     where = tree.origin(("peers", "table")).at(("peers", "table"))
+    if isinstance(table, NamedFile) and (least := _peers_at_the_beginning(table)) > MOST:
+        return _within_bounds(least, f"{where}: {table.name} lists at least {least:_} peers")
     try:
         name, devices, _ = devices_in(table)
     except UserError as error:
         raise UserError(f"{where}: {str(error).removeprefix('peers.table: ')}") from error
+    count = _listed_peers(devices)
+    return None if count is None else _within_bounds(count, f"{where}: {name} lists {count:_} peers")
+
+
+def _peers_at_the_beginning(file: NamedFile) -> int:
+    """Return how many peers the first lines of a table list, if it has more lines than a run has peers."""
+    from simdfl.tabular.rows import SAMPLE_ROWS, unpacking
+
+    with suppress(OSError, UserError), open(file.target, "rb") as packed, unpacking(packed, file.name) as content:
+        lines = list(islice(iter(partial(content.readline, LINE_BYTES), b""), MOST + SAMPLE_ROWS))
+        if content.read(1):
+            return _listed_peers(devices_in(b"".join(lines))[1]) or 0
+    return 0
+
+
+def _listed_peers(devices: list[Device]) -> int | None:
     labels = sorted(device.label or "" for device in devices)
     count = len(labels)
     is_whole = any(labels == sorted(map(str, range(first, first + count))) for first in (0, 1))
     if all(label.isdecimal() for label in labels) and (count < FEWEST_NUMBERED or not is_whole):
         return None
-    return _within_bounds(count, f"{where}: {name} lists {count:_} peers")
+    return count
 
 
 def _within_bounds(count: int, what: str) -> int:

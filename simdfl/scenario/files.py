@@ -8,6 +8,7 @@ lie in the data folder.
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
 from pathlib import Path as FilePath
 from typing import Any, BinaryIO
 
@@ -31,7 +32,7 @@ NAME_OR_FILE_KEYS = {
 """Keys whose text is a registered name, ``module:Name`` or a file."""
 DATA_KEY = re.compile(r"learning\.dataset(\.name|(?P<parameter>\.params\.(test_)?file(\..*)?))?")
 """Keys that take data files, also as a list or a pattern."""
-TABLE_KEY = re.compile(r"peers\.(table|device)|network\.latency|learning\.(privacy\.)?partition(\.name)?")
+TABLE_KEY = re.compile(r"peers\.(table|device)|learning\.(privacy\.)?partition(\.name)?")
 """Other keys whose files have the limit of data files."""
 FILE_PARAMETER = re.compile(r"(.*_)?(file|path)s?")
 """Parameters that name a file. Others do if their text has an ending and there is such a file."""
@@ -105,6 +106,29 @@ def _check_size(file: BinaryIO, name: str) -> None:
     check_size(file, name)
 
 
+def _screen_graph(file: BinaryIO, name: str) -> None:
+    from topologies.screening import screen_graph
+
+    screen_graph(file, name)
+
+
+def _screen_latencies(file: BinaryIO, name: str) -> None:
+    from simdfl.network.latency_tables import screen_latencies
+
+    screen_latencies(file, name)
+
+
+def _check_at(tree: Tree, key: str, names_data: bool) -> Callable[[BinaryIO, str], None] | None:
+    """Return what refuses a file at a key if it is beyond its limits; those of a user's own code have none."""
+    topology = tree.value.get("topology")
+    is_from_file = isinstance(topology, dict) and topology.get("name") == "from_file"
+    if key in ("topology", "topology.name") or (key == "topology.params.path" and is_from_file):
+        return _screen_graph
+    if key == "network.latency":
+        return _screen_latencies
+    return _check_size if names_data or TABLE_KEY.fullmatch(key) else None
+
+
 def _file_at(tree: Tree, path: Path, text: str) -> NamedFile | None:
     """Return the file that a text names, or None if it names none."""
     words, names_data = _words(path), _names_data(tree, path)
@@ -122,7 +146,7 @@ def _file_at(tree: Tree, path: Path, text: str) -> NamedFile | None:
     folders = _folders(tree, path)
     if key in FOLDER_KEYS and (folder := look_for_folder(text, folders)) is not None:
         return folder
-    check = _check_size if names_data or TABLE_KEY.fullmatch(key) else None
+    check = _check_at(tree, key, names_data)
     file = look_for(text, folders, data_folder() if words[0] == "learning" else None, check)
     return file if is_meant or file.path is not None else None
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Callable
 from contextlib import suppress
-from typing import Any, TypeVar
+from typing import Any, BinaryIO, TypeVar
 
 from simdfl.errors import UserError
 from simdfl.tabular.sizes import PARQUET as PARQUET
@@ -89,3 +89,26 @@ def labelled_columns(table: Any) -> list[tuple[str, list[Any]]]:
         if is_named or is_matrix or not all(isinstance(label, int) for label in labels):
             index.append((name if is_named else "", labels))
     return [*index, *columns.items()]
+
+
+def parquet_shape(file: BinaryIO) -> tuple[int, int]:
+    """Return the rows and columns that a file's metadata state; none if it is damaged, which its reader tells."""
+    import pyarrow as pa
+    from pyarrow import parquet
+
+    try:
+        metadata = parquet.read_metadata(file)
+    except (pa.ArrowException, OSError, ValueError):
+        return 0, 0
+    return metadata.num_rows, metadata.num_columns
+
+
+def parquet_head(file: BinaryIO, rows: int) -> bytes:
+    """Return a file's first rows as CSV; nothing if it is damaged."""
+    import pyarrow as pa
+    from pyarrow import csv, parquet
+
+    text = pa.BufferOutputStream()
+    with suppress(pa.ArrowException, OSError, ValueError, StopIteration):
+        csv.write_csv(next(parquet.ParquetFile(file).iter_batches(rows)), text)
+    return bytes(text.getvalue())

@@ -136,7 +136,7 @@ class Inbox:
         if self._backlog is None or key[0] in self._learned:
             return
         slot = self._slots.get(key, {})
-        missing = [wait.need - self._have(slot, wait) for wait in self._waits.get(key, ())]
+        missing = [self._lacks(slot, wait) for wait in self._waits.get(key, ())]
         self._backlog.watch(*key, max(1, min(missing)) if missing else 0)
 
     def listen(self, topic: str, handler: Callable[[int, int, Any], object]) -> None:
@@ -224,7 +224,7 @@ class Inbox:
         if not waits:
             return
         for wait in list(waits):
-            if self._have(slot, wait) >= wait.need:
+            if self._lacks(slot, wait) <= 0:
                 waits.remove(wait)
                 if wait.deadline is not None:
                     wait.deadline.callbacks.clear()  # else what was collected is kept until then
@@ -232,8 +232,14 @@ class Inbox:
         self._end_waits(key)
 
     @staticmethod
-    def _have(slot: dict[int, Any], wait: _Wait) -> int:
-        return len(slot) if wait.senders is None else len(wait.senders & slot.keys())
+    def _lacks(slot: dict[int, Any], wait: _Wait) -> int:
+        """Return a lower bound on the messages that a wait needs, which is positive unless it has all.
+
+        Senders are compared only once there are enough, so that a delivery takes constant time until then.
+        """
+        if wait.senders is None or len(slot) < wait.need:
+            return wait.need - len(slot)
+        return len(wait.senders.difference(slot))
 
     @staticmethod
     def _collected(slot: dict[int, Any], wait: _Wait, complete: bool) -> Collected:
@@ -267,7 +273,7 @@ class Inbox:
         self._pull()
         wait = self._make_wait(need)
         slot = self._slots.get((topic, step), {})
-        if self._have(slot, wait) >= wait.need:
+        if self._lacks(slot, wait) <= 0:
             return wait.event.succeed(self._collected(slot, wait, complete=True))
         if deadline_s is not None and deadline_s < self._env.now:
             return wait.event.succeed(self._collected(slot, wait, complete=False))

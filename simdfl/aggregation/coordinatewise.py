@@ -11,7 +11,7 @@ from dataclasses import dataclass
 import numpy as np
 
 from simdfl.aggregation.contract import RowRule
-from simdfl.aggregation.sorting import sort_columns
+from simdfl.aggregation.sorting import mean_of_middle, sort_columns
 from simdfl.errors import UserError
 
 TILE = 8192  # coordinates treated at once, so that temporary arrays stay in the cache
@@ -53,7 +53,7 @@ class Median(RowRule):
 
     def combine(self, rows: np.ndarray) -> np.ndarray:
         """Map the present rows (m, d) to (d,)."""
-        return _median_of(sort_columns(rows))
+        return mean_of_middle(rows, (len(rows) - 1) // 2)
 
 
 @dataclass(frozen=True)
@@ -88,7 +88,8 @@ class TrimmedMean(RowRule):
 
     def combine(self, rows: np.ndarray) -> np.ndarray:
         """Map the present rows (m, d) to (d,)."""
-        return _trimmed(sort_columns(rows), self.f if self.fraction is None else int(self.fraction * len(rows)))
+        f = self.f if self.fraction is None else int(self.fraction * len(rows))
+        return mean_of_middle(rows, min(f, (len(rows) - 1) // 2))
 
 
 @dataclass(frozen=True)

@@ -6,6 +6,7 @@ and exchange whole rows, a tile of columns at a time.
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from functools import cache
 
 import numpy as np
@@ -41,6 +42,32 @@ def sort_columns(rows: np.ndarray) -> np.ndarray:
     if m > MOST_ROWS or d < LEAST_COLUMNS:
         return np.sort(rows, axis=0)
     ordered = np.empty((m, d), rows.dtype)
+    for columns, places in _sorted_tiles(rows):
+        np.stack(places, out=ordered[:, columns])
+    return ordered
+
+
+def mean_of_middle(rows: np.ndarray, trimmed: int) -> np.ndarray:
+    """Return each column's mean (d,) float32, summed in float64, without `trimmed` values at either end.
+
+    With few rows it is taken tile by tile, and the sorted matrix is never written out.
+    """
+    m, d = rows.shape
+    kept = slice(trimmed, m - trimmed)
+    if m > MOST_ROWS or d < LEAST_COLUMNS:
+        return np.sort(rows, axis=0)[kept].mean(axis=0, dtype=np.float64).astype(np.float32)
+    mean = np.empty(d, np.float32)
+    for columns, places in _sorted_tiles(rows):
+        total = np.zeros(len(places[0]))
+        for place in places[kept]:
+            total += place
+        mean[columns] = total / (m - 2 * trimmed)
+    return mean
+
+
+def _sorted_tiles(rows: np.ndarray) -> Iterator[tuple[slice, list[np.ndarray]]]:
+    """Yield columns and their values by rank; the next tile overwrites these."""
+    m, d = rows.shape
     buffer = np.empty((m + 1, TILE), rows.dtype)
     for start in range(0, d, TILE):
         part = rows[:, start : start + TILE]
@@ -50,5 +77,4 @@ def sort_columns(rows: np.ndarray) -> np.ndarray:
             np.minimum(places[low], places[high], out=spare)
             np.maximum(places[low], places[high], out=places[high])
             places[low], spare = spare, places[low]
-        np.stack(places, out=ordered[:, start : start + TILE])
-    return ordered
+        yield slice(start, start + TILE), places

@@ -14,7 +14,7 @@ Rules make five promises, which ``simdfl.testing.check_rule`` checks: the result
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from itertools import compress
 from typing import Any, ClassVar, NamedTuple, Protocol
@@ -153,6 +153,15 @@ def needs_root(rule: Any) -> bool:
     return bool(getattr(rule, "needs_root", False))
 
 
+def needs_all_rows(rule: Any) -> bool:
+    """Return whether row i must be peer i's under client sampling too; otherwise the rule gets the cohort's rows.
+
+    A rule says so in an attribute of this name. Without it, a user's class that sees absent rows is taken to.
+    """
+    is_shipped = type(rule).__module__.startswith(f"{__package__}.")
+    return bool(getattr(rule, "needs_all_rows", not (is_shipped or type(rule).__call__ is RowRule.__call__)))
+
+
 class RuleSession:
     """One aggregator's use of a rule over the steps of a run: the only thing here that changes.
 
@@ -180,9 +189,16 @@ class RuleSession:
         self._peers = peers
         self._previous: np.ndarray | None = None
         self._memory: Any = None
+        self.stack: Callable[[list[np.ndarray]], np.ndarray] = np.stack
+        """Makes the matrix of a step's rows."""
 
     def aggregate(
-        self, step: int, rows: dict[int, np.ndarray], n: int, root: np.ndarray | None = None
+        self,
+        step: int,
+        rows: dict[int, np.ndarray],
+        n: int,
+        root: np.ndarray | None = None,
+        cohort: Sequence[int] | None = None,
     ) -> np.ndarray:
         """Aggregate what arrived in a step; zeros if no row is usable.
 
@@ -194,6 +210,8 @@ class RuleSession:
         n : int
             Peers, so that row i is always peer i's.
         root : (d,) float32 array, optional
+        cohort : sequence of int, optional
+            The peers that were sampled, ascending. Only they get a row, unless the rule :func:`needs_all_rows`.
 
         Raises
         ------
@@ -203,12 +221,17 @@ class RuleSession:
         if not rows:
             raise UserError("aggregation: no peer sent anything in time; wait longer (contracts.reveal_s)")
         blank = np.zeros_like(next(iter(rows.values())))
-        x = np.stack([rows.get(peer, blank) for peer in range(n)])
-        weights = None if len(rows) == n else np.array([peer in rows for peer in range(n)], dtype=np.float32)
+        samples, peers = self._samples, self._peers
+        if cohort is None or needs_all_rows(self.rule):
+            cohort = range(n)
+        else:
+            samples = None if samples is None else samples[list(cohort)]
+            peers = tuple(cohort if peers is None else (peers[row] for row in cohort))
+        x = self.stack([rows.get(peer, blank) for peer in cohort])
+        present = [peer in rows for peer in cohort]
+        weights = None if all(present) else np.array(present, dtype=np.float32)
         seed = self._seed_of(step)
-        context = RuleContext(
-            step, seed, self._previous, root, self._memory, self._layers, self._samples, self._peers
-        )
+        context = RuleContext(step, seed, self._previous, root, self._memory, self._layers, samples, peers)
         try:
             value, self._memory = aggregate(self.rule, x, weights, context)
         except NoUsableRowsError:

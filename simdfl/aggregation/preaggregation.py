@@ -9,7 +9,15 @@ from typing import ClassVar
 
 import numpy as np
 
-from simdfl.aggregation.contract import ContextRule, Outcome, Rule, RuleContext, aggregate, needs_root
+from simdfl.aggregation.contract import (
+    ContextRule,
+    Outcome,
+    Rule,
+    RuleContext,
+    aggregate,
+    needs_all_rows,
+    needs_root,
+)
 from simdfl.aggregation.coordinatewise import check_liars
 from simdfl.aggregation.rows import count_rows
 from simdfl.aggregation.span import clip_factors, group_means, nearest_rows, row_norms, squared_distances
@@ -190,6 +198,11 @@ class PreAggregated(ContextRule):
     def needs_root(self) -> bool:
         """Return whether either of the two asks for a trusted gradient."""
         return needs_root(self.first) or needs_root(self.then)
+
+    @property
+    def needs_all_rows(self) -> bool:
+        """Return whether the rule that follows knows peers by their rows."""
+        return self.first.keeps_peers and needs_all_rows(self.then)
 
     def in_context(self, x: np.ndarray, weights: np.ndarray | None, context: RuleContext) -> Outcome:
         """Aggregate x : (n, d) float32; weights are 0 or one common value."""

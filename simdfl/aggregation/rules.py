@@ -38,7 +38,7 @@ from simdfl.aggregation.preaggregation import (
     PreAggregator,
     StaticClip,
 )
-from simdfl.aggregation.rows import row_weights
+from simdfl.aggregation.rows import NoUsableRowsError, row_weights
 from simdfl.aggregation.signs import MajorityVote, RobustLearningRate, SignGuard
 from simdfl.aggregation.span import combine_rows
 from simdfl.aggregation.subsets import (
@@ -68,9 +68,15 @@ class Mean:
     def __call__(self, x: np.ndarray, weights: np.ndarray | None = None) -> np.ndarray:
         """Aggregate x : (n, d) float32 to (d,) float32."""
         x = np.asarray(x, dtype=np.float32)
-        w = row_weights(x, weights)
-        rows, w = (x, w) if (w > 0).all() else (x[w > 0], w[w > 0])
-        return combine_rows(w / w.sum(dtype=np.float64), rows)
+        return _mean(x, row_weights(x, weights))
+
+
+def _mean(x: np.ndarray, w: np.ndarray) -> np.ndarray:
+    """Return the mean of x : (n, d) by weights (n,) float32, which are zero for absent rows."""
+    if not w.any():
+        raise NoUsableRowsError(f"none of {len(x)} rows has any weight")
+    rows, w = (x, w) if (w > 0).all() else (x[w > 0], w[w > 0])
+    return combine_rows(w / w.sum(dtype=np.float64), rows)
 
 
 @dataclass(frozen=True)
@@ -91,7 +97,8 @@ class WeightedMean(ContextRule):
         """Aggregate x : (n, d) float32, weighted by ``context.samples``."""
         x = np.asarray(x, dtype=np.float32)
         present = row_weights(x, weights)
-        return Outcome(Mean()(x, present if context.samples is None else present * context.samples))
+        counted = present if context.samples is None else present * context.samples
+        return Outcome(_mean(x, counted.astype(np.float32)))
 
 
 RULES: dict[str, Callable[..., Rule]] = {

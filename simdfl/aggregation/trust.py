@@ -67,6 +67,7 @@ class FoolsGold(ContextRule):
     """
 
     breaks = frozenset({"identical", "shift", "liars"})
+    needs_all_rows = True
 
     def in_context(self, x: np.ndarray, weights: np.ndarray | None, context: RuleContext) -> Outcome:
         """Aggregate x : (n, d) float32; `context.memory` holds the sums (n, d) of earlier rows."""
@@ -125,6 +126,7 @@ class AdaptiveAveraging(ContextRule):
     """
 
     breaks = frozenset({"shift", "liars"})
+    needs_all_rows = True
 
     xi: float = 2.0
     growth: float = 0.5

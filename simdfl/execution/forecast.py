@@ -23,7 +23,7 @@ START_S = 4.0
 
 def work_of(scenario: Scenario) -> float:
     """Return what a run takes in seconds at the shipped rates: peers by steps, and how many peers hear each."""
-    peers = scenario.peers.count
+    peers = scenario.sampled_count or scenario.peers.count
     alone = peers * scenario.protocol.steps / RATES.get(scenario.protocol.name, OTHER_RATE)
     return RUN_S + alone * (1 + (peers / CROWD) ** 2)
 

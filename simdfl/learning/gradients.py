@@ -6,7 +6,8 @@ some models depend on the lane, so each maker has a fixed one, its number modulo
 function of its key (state digest, batch seed, poison) and of the engine's configuration: not of the other lanes,
 of the filling or of the order of flushes. A validator's recomputation is therefore bit-equal to the contributor's
 gradient, and the second request for a key costs nothing here (its *simulated* time is charged elsewhere).
-Gradients that nobody repeats take the lanes in turn: those at `own_states`, and those of a seed without a maker.
+Gradients that nobody repeats take the lanes in turn: those at `own_states`, those of `cohorts`, and those of a
+seed without a maker.
 
 A poisoned request (``poison``) that changes labels alone is computed like any other. One with samples of its
 own is computed in a batch apart, by an executable of its own: it cannot move a bit of an honest gradient, and
@@ -26,6 +27,7 @@ from __future__ import annotations
 import math
 from collections import OrderedDict
 from collections.abc import Sequence
+from functools import cached_property
 from itertools import count, islice
 from struct import Struct
 from typing import Any
@@ -39,6 +41,7 @@ from simdfl.crypto.hashing import sha256
 from simdfl.errors import SimdflError, UserError
 from simdfl.learning import kernels
 from simdfl.learning.data import Dataset
+from simdfl.learning.fused_rounds import fused_lanes, has_state
 from simdfl.learning.handles import EngineStats, Evaluation, GradientHandle, Slot
 from simdfl.learning.lanes import Lanes, fixed_generator
 from simdfl.learning.local_steps import LocalSteps
@@ -92,6 +95,9 @@ class GradientEngine:
         What gradients count as on the wire and in simulated time; the model's own sizes, if not given.
     local_steps : LocalSteps, optional
         What a peer does in a round; it computes one gradient, if not given.
+    cohorts : bool
+        Whether the makers are sampled clients. Nobody repeats their updates, and their numbers would fill the
+        lanes unevenly.
 
     Raises
     ------
@@ -111,6 +117,7 @@ class GradientEngine:
         own_states: bool = False,
         sizes: SizeModel | None = None,
         local_steps: LocalSteps | None = None,
+        cohorts: bool = False,
     ) -> None:
         _check(model, dataset, batch_size, memo, states)
         self.model = model
@@ -118,6 +125,7 @@ class GradientEngine:
         self.batch_size = batch_size
         self.own_states = own_states
         self.local_steps = local_steps
+        self._cohorts = cohorts
         self.records = batch_size * (1 if local_steps is None else local_steps.count)
         """How many samples one seed names."""
         self.records_a_round = self.records * (1 if local_steps is None else local_steps.stretches)
@@ -166,6 +174,12 @@ class GradientEngine:
         """How many gradients can be under way at once: the model's lanes on every device."""
         return self.model.lanes * len(self._devices)
 
+    @cached_property
+    def keeps_moments(self) -> bool:
+        """Whether a round begins with the moments of the one before; plain SGD has none."""
+        steps = self.local_steps
+        return steps is not None and steps.keeps_moments and has_state(steps.optimiser, self.model)
+
     def _use_devices(self, devices: Sequence[jax.Device]) -> None:
         self._devices = devices
         self._awaited: set[int] = set()
@@ -176,7 +190,10 @@ class GradientEngine:
             )
         else:
             self._states = SharedStates(self._n_states, devices)
-        self._lanes = Lanes(self.dataset, self.batch_size, self._states, devices, self.local_steps)
+        steps = self.local_steps
+        may_fuse = self._cohorts and not self.own_states
+        self._fused = fused_lanes(steps.optimiser, self.model, devices[0]) if may_fuse and steps else 0
+        self._lanes = Lanes(self.dataset, self.batch_size, self._states, devices, steps, self._fused)
 
     def request(
         self,
@@ -226,8 +243,7 @@ class GradientEngine:
             return
         self.stats.flushes += 1
         pending, self._pending = self._pending, []
-        keeps_moments = self.local_steps is not None and self.local_steps.keeps_moments
-        missing = [slot for slot in pending if keeps_moments or not self._is_restored(slot)]
+        missing = [slot for slot in pending if self.keeps_moments or not self._is_restored(slot)]
         chunks = (chunk for group in self._groups(missing) for chunk in self._lanes.deal(group))
         while begun := [
             (slots, self._lanes.launch(self.model, slots, place))
@@ -356,11 +372,12 @@ class GradientEngine:
         if isinstance(params, int):
             self._awaited.add(params)
         keys = dropout_keys(seed, len(indices) // self.batch_size) if self.model.takes_key else None
-        return Slot(params, state, self._lane(seed, params), indices, labels, x, keys=keys)
+        lane = next(self._turns[0]) % self._fused if self._fused and x is None else self._lane(seed, params)
+        return Slot(params, state, lane, indices, labels, x, keys=keys)
 
     def _lane(self, seed: bytes, params: Vector | int) -> int:
         """Return the maker's lane; where nobody repeats a gradient, the next free one on its device."""
-        if isinstance(seed, BatchSeed) and not self.own_states:
+        if isinstance(seed, BatchSeed) and not (self.own_states or self._cohorts):
             return seed.maker % self.model.lanes
         place = 0
         if isinstance(self._states, OwnStates) and isinstance(params, int):
@@ -391,7 +408,8 @@ class GradientEngine:
     def _finish(self, slots: list[Slot], losses: np.ndarray, gradients: np.ndarray) -> None:
         for slot in slots:
             # A view would keep all K rows alive, and to get new memory for the next ones takes longer.
-            slot.gradient = np.frombuffer(gradients[slot.lane].tobytes(), dtype=np.float32)
+            row = gradients[slot.lane]
+            slot.gradient = row if len(gradients) == 1 else np.frombuffer(row.tobytes(), dtype=np.float32)
             if self._first_bits is not None and slot.begun is None:
                 slot.gradient = self._first_bits.settle(hash(tuple(slot.content())), slot.gradient)
             slot.loss = float(losses[slot.lane])

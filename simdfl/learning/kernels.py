@@ -23,7 +23,7 @@ from simdfl.learning.portable import autodiff
 from simdfl.learning.portable.compiling import Program
 
 
-def kernel(function: Callable[..., Any]) -> Any:
+def kernel(function: Callable[..., Any], static: tuple[int, ...] = ()) -> Any:
     """Compile a function of a model and of arrays; with a float32 model, its products are float32 everywhere."""
 
     @wraps(function)
@@ -31,7 +31,7 @@ def kernel(function: Callable[..., Any]) -> Any:
         with full_precision() if model.precision == "float32" else nullcontext():
             return function(model, *arrays, **more)
 
-    return jax.jit(traced)
+    return jax.jit(traced, static_argnums=static)
 
 
 class AuditedKernel:
@@ -141,6 +141,20 @@ def _lanes(
     keys: Array | None,
     interpret: Any,
 ) -> tuple[Array, Array]:
+    values, parts = gradients_by_piece(model, pieces, axis, x, y, keys, interpret)
+    return values, jnp.concatenate([part.reshape(len(y), -1) for part in parts], axis=1)
+
+
+def gradients_by_piece(
+    model: Model,
+    pieces: tuple[Array, ...],
+    axis: int | None,
+    x: Array,
+    y: Array,
+    keys: Array | None,
+    interpret: Any = None,
+) -> tuple[Array, tuple[Array, ...]]:
+    """Return losses (K,) and each piece's gradients (K, …); `axis` is 0 if lanes have their own pieces."""
     gradient: Any = jax.value_and_grad(partial(training_loss, model))
     if interpret is not None:
         gradient = interpret(autodiff.value_and_grad(partial(training_loss, model)))
@@ -150,7 +164,7 @@ def _lanes(
         values, parts = loss[None], tuple(part[None] for part in parts)
     else:
         values, parts = jax.vmap(gradient, in_axes=(axis, 0, 0, 0))(pieces, x, y, keys)
-    return values, jnp.concatenate([part.reshape(len(y), -1) for part in parts], axis=1)
+    return values, parts
 
 
 @kernel

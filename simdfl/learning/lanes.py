@@ -25,6 +25,7 @@ from jax import Array
 from simdfl.learning import kernels
 from simdfl.learning.backend import optional_environment, xla_flags
 from simdfl.learning.data import Dataset
+from simdfl.learning.fused_rounds import make_rounds
 from simdfl.learning.handles import Slot
 from simdfl.learning.local_steps import (
     LocalSteps,
@@ -90,6 +91,8 @@ class Lanes:
     devices : sequence of jax.Device
     local_steps : LocalSteps, optional
         What each lane does, if it is more than one gradient.
+    fused : int
+        The lanes of :mod:`~simdfl.learning.fused_rounds` from a common state; 0 makes rounds step by step.
     """
 
     def __init__(
@@ -99,12 +102,14 @@ class Lanes:
         states: SharedStates | OwnStates,
         devices: Sequence[jax.Device],
         local_steps: LocalSteps | None = None,
+        fused: int = 0,
     ) -> None:
         self._dataset = dataset
         self._batch_size = batch_size
         self._states = states
         self._devices = devices
         self._local_steps = local_steps
+        self._fused = fused
         self._data: dict[int, Array] = {}
         self._models: dict[int, Model] = {}
 
@@ -174,6 +179,10 @@ class Lanes:
         All slots make equally many steps.
         """
         indices, labels, keys = self._batches(model, slots)
+        if self._fused and slots[0].x is None:
+            used, weights = np.s_[:, : self._fused], self._vector(slots[0], place)
+            batches = indices[used], labels[used], keys[used] if model.takes_key else None
+            return make_rounds(model, local_steps.optimiser, weights, self._records(place), batches)
         steps = len(indices)
         filled = _in_all_lanes(slots, model.lanes)
         begun = _stack(tuple(self._vector(slot, place) for slot in filled))

@@ -491,3 +491,8 @@ class Byzantine(Behaviour):
     def votes(self, case: dict[str, Any], guilty: Sequence[int]) -> Sequence[int] | None:
         """Vote to acquit colluding peers."""
         return [peer for peer in guilty if peer not in self.coalition.members]
+
+
+def overrides(behaviour: Behaviour, decision: str) -> bool:
+    """Return whether a behaviour has a method of its own for a decision, in place of the honest one."""
+    return getattr(getattr(behaviour, decision), "__func__", None) is not getattr(Behaviour, decision)

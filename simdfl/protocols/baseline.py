@@ -17,7 +17,6 @@ from simdfl.peers.tally import UpdateTally
 from simdfl.protocols.events import StepFinished
 from simdfl.protocols.training import ModelState, Training
 from simdfl.rng import Rng
-from simdfl.support.memo import Memo
 from simdfl.trace import Tracer
 
 
@@ -37,18 +36,16 @@ class BaselineJob:
     trace: Tracer
     n_sampled: int | None = None
     tally: UpdateTally = field(default_factory=UpdateTally, repr=False, compare=False, kw_only=True)
-    _samples: Memo = field(default_factory=lambda: Memo(8), repr=False, compare=False)
+    _samples: dict[int, list[int]] = field(default_factory=dict, repr=False, compare=False)
 
     def contributors(self, step: int) -> Sequence[int]:
         """Return who computes an update in a step, ascending: all, or a uniform sample without replacement."""
         if self.n_sampled is None:
             return range(self.n_peers)
-
-        def draw() -> list[int]:
+        if step not in self._samples:
             drawn = self.rng.stream("participation", step).permutation(self.n_peers)[: self.n_sampled]
-            return sorted(drawn.tolist())
-
-        return self._samples.get(step, draw)
+            self._samples[step] = sorted(drawn.tolist())
+        return self._samples[step]
 
     def randomness(self, step: int) -> bytes:
         """Return the public randomness that names a step's batches: nobody needs to trust it here."""

@@ -1,13 +1,13 @@
 """A trusted parameter server with any robust rule: the centralised baseline of the literature.
 
-With client sampling (``protocol.participation``) only the peers drawn for a step download the weights, compute
-and upload. The others get a message without a payload, by which the simulation keeps them in step.
+Its variant with client sampling is in :mod:`~simdfl.protocols.client_sampling`.
 """
 
 from __future__ import annotations
 
 import numpy as np
 
+from simdfl.aggregation.buffer import RowBuffer
 from simdfl.crypto.encoding import canonical_float32
 from simdfl.crypto.hashing import sha256
 from simdfl.kernel import Actor, Environment
@@ -27,14 +27,18 @@ class ServerPeer(BaselinePeer):
             if self.has_crashed(step):
                 return
             if self.index in self.job.contributors(step):
-                yield from self.during("COMPUTE", self.compute(step))
-                gradient = self.contribution(step)
-                size = self.job.training.message_bytes(gradient.size)
-                message = Message("GRADIENT", step, self.index, gradient, size, Traffic.GRADIENT)
-                self.network.send(message, self.network.host)
+                yield from self.upload(step)
             got = yield self.inbox.collect("MODEL", step, 1)
             aggregate, aggregate_digest = got.messages[self.network.host].content
             self.finish(step, aggregate, aggregate_digest)
+
+    def upload(self, step: int) -> Life:
+        """Compute the update of a step, and send it to the server."""
+        yield from self.during("COMPUTE", self.compute(step))
+        gradient = self.contribution(step)
+        size = self.job.training.message_bytes(gradient.size)
+        message = Message("GRADIENT", step, self.index, gradient, size, Traffic.GRADIENT)
+        self.network.send(message, self.network.host)
 
 
 class ParameterServer(Actor):
@@ -67,29 +71,34 @@ class ParameterServer(Actor):
         self._job = job
         self._device = device
         self._computing_s = computing_s
-        self._state = job.training.genesis
+        self.state = job.training.genesis
+        self._session = job.session(job.n_peers, job.training.layers)
+        self._session.stack = RowBuffer().stack
         network.attach(network.host, self.inbox)
 
     def run(self) -> Life:
         """Aggregate what arrives in time after the first gradient, send the result to everybody."""
-        session = self._job.session(self._job.n_peers, self._job.training.layers)
-        sizes = self._job.training.sizes
         for step in range(self._job.steps):
-            arrived = yield from self._collect(step)
-            self._job.tally.collected(step, self._job.contributors(step), arrived)
-            self._job.tally.aggregated(step, arrived)
-            size = sum(sizes.vector_entries(gradient.size) for gradient in arrived.values())
-            yield self.env.sleep(self._device.work_s(2.0 * size * len(arrived)))
-            root = self._job.root(self._state, step)
-            if arrived:
-                aggregate = bounded(session.aggregate(step, arrived, self._job.n_peers, root))
-            else:
-                aggregate = np.zeros(self._job.training.n_parameters, dtype=np.float32)
-            aggregate = self._job.training.packing.pass_on_sum(aggregate)
-            content = (aggregate, sha256(canonical_float32(aggregate)))
-            self._state = self._job.training.update(self._state, *content)
-            self._send(step, content)
-            self.inbox.forget(("GRADIENT",), step)
+            yield from self._make_step(step)
+
+    def _make_step(self, step: int) -> Life:
+        sizes = self._job.training.sizes
+        cohort = None if self._job.n_sampled is None else self._job.contributors(step)
+        arrived = yield from self._collect(step)
+        self._job.tally.collected(step, self._job.contributors(step), arrived)
+        self._job.tally.aggregated(step, arrived)
+        size = sum(sizes.vector_entries(gradient.size) for gradient in arrived.values())
+        yield self.env.sleep(self._device.work_s(2.0 * size * len(arrived)))
+        root = self._job.root(self.state, step)
+        if arrived:
+            aggregate = bounded(self._session.aggregate(step, arrived, self._job.n_peers, root, cohort))
+        else:
+            aggregate = np.zeros(self._job.training.n_parameters, dtype=np.float32)
+        aggregate = self._job.training.packing.pass_on_sum(aggregate)
+        content = (aggregate, sha256(canonical_float32(aggregate)))
+        self.state = self._job.training.update(self.state, *content)
+        self._send(step, content)
+        self.inbox.forget(("GRADIENT",), step)
 
     def _collect(self, step: int) -> Life:
         """Return the updates of a step by peer; none if all who were sampled have crashed."""
@@ -102,15 +111,7 @@ class ParameterServer(Actor):
         return {message.sender: message.content for message in got.messages.values()}
 
     def _send(self, step: int, content: tuple[np.ndarray, bytes]) -> None:
-        """Send the aggregate to all; with sampling, what travels is the weights, to the next step's peers."""
-        job, host, send_each = self._job, self._network.host, self._network.send_each
-        if job.n_sampled is None:
-            size = job.training.sum_bytes(job.n_peers, content[0].size)
-            send_each(Message("MODEL", step, host, content, size, Traffic.GRADIENT), range(job.n_peers))
-            return
-        sampled = job.contributors(step + 1)
-        send_each(
-            Message("MODEL", step, host, content, job.training.sizes.vector_bytes(), Traffic.GRADIENT), sampled
-        )
-        idle = sorted(set(range(job.n_peers)) - set(sampled))
-        send_each(Message("MODEL", step, host, content, 0, Traffic.CONTROL), idle)
+        """Send the aggregate to all."""
+        job, host = self._job, self._network.host
+        size = job.training.sum_bytes(job.n_peers, content[0].size)
+        self._network.send_each(Message("MODEL", step, host, content, size, Traffic.GRADIENT), range(job.n_peers))

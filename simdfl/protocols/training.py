@@ -167,8 +167,9 @@ class Training:
         return tuple(math.prod(shape) for shape in self.engine.model.shapes)
 
     @property
-    def _keeps_moments(self) -> bool:
-        return self.engine.local_steps is not None and self.engine.local_steps.keeps_moments
+    def keeps_peer_state(self) -> bool:
+        """Whether a peer carries a vector from one of its updates to the next."""
+        return bool(self.engine.keeps_moments or self.worker_momentum or self.packing.feedback)
 
     @property
     def stretches(self) -> int:
@@ -200,11 +201,11 @@ class Training:
         """
         population, owned = self._records_of(seed)
         applied = owned if poison is None else poison
-        if not (self._keeps_moments or self.worker_momentum):
+        if not (self.engine.keeps_moments or self.worker_momentum):
             return self.engine.request(handle, seed, applied, population)
         whose = seed.maker, seed.step, poison is not None
         before = self._history.before(*whose)
-        moments = before.moments() if before is not None and self._keeps_moments else None
+        moments = before.moments() if before is not None and self.engine.keeps_moments else None
         asked = self.engine.request(handle, seed, applied, population, moments)
         if self.worker_momentum:
             asked = WithMomentum(asked, before, self.worker_momentum)
@@ -232,7 +233,7 @@ class Training:
     @property
     def gains_by_announcing(self) -> bool:
         """Whether gradients share launches, or build on a peer's former one; else unread ones are a waste."""
-        return self.engine.computed_together > 1 or self._keeps_moments or bool(self.worker_momentum)
+        return self.engine.computed_together > 1 or self.engine.keeps_moments or bool(self.worker_momentum)
 
     def announce(self, state: ModelState, randomness: bytes, step: int, peers: Sequence[int]) -> None:
         """Ask for the gradients of all `peers` of a step, so that they are computed together.

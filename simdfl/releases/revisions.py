@@ -153,6 +153,11 @@ CORRECTIONS: tuple[Correction, ...] = (
     ),
     Correction(
         AS_LIBRARIES_DO,
+        "idle clients get no messages, and the server's deadline follows the cohort",
+        lambda scenario: scenario.protocol.participation < 1,
+    ),
+    Correction(
+        AS_LIBRARIES_DO,
         "an aggregator's defaults follow the inputs present, and the reported model is that of most honest peers",
         lambda scenario: scenario.protocol.participation < 1 or "multi_krum" in repr(scenario.protocol.rule),
         lambda result: (

@@ -58,6 +58,8 @@ def setting_sentence(tables: RunTables) -> str:
     sentence = (
         f"The peers have {overlay['links']} links ({setting['topology']}, diameter {overlay['diameter']}, "
         f"spectral gap {overlay['spectral_gap']:.3f})."
+        if overlay["links"]
+        else "The clients are linked to the server only."
     )
     if tables.traits(tables.main).uses("protocol.rule"):
         sentence += f" Aggregation uses {', then '.join(_aggregators(tables))}."

@@ -79,6 +79,14 @@ class Scenario(Section):
         return sum(group.size(self.peers.count) for group in self.adversaries)
 
     @property
+    def sampled_count(self) -> int | None:
+        """Return the number of clients that a server samples for each round; None without client sampling."""
+        share = self.protocol.participation
+        if share == 1 or not known_traits(self.protocol.name).has_server:
+            return None
+        return max(1, round(share * self.peers.count))
+
+    @property
     def validators(self) -> int:
         """Return the number of validators in a step (m); a protocol without verification has none."""
         return self.protocol.validators if known_traits(self.protocol.name).is_checked else 0

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+import networkx as nx
 import numpy as np
 
 from simdfl.crypto.signatures import Keypair
@@ -51,7 +52,7 @@ from simdfl.simulation.deadlines import device, set_deadlines
 from simdfl.simulation.gossip_observer import GossipObserver
 from simdfl.simulation.naming import name_peers, with_users_at_their_peers
 from simdfl.simulation.observer import Observer, Progress
-from simdfl.simulation.overlay import draw_overlay, make_routes
+from simdfl.simulation.overlay import draw_overlay, make_routes, needs_overlay, uses_neighbours
 from simdfl.simulation.placement import (
     device_profiles,
     read_devices_of,
@@ -109,7 +110,8 @@ def _assemble(scenario: Scenario, progress: Progress | None, store: Nothing, not
     groups = draw_byzantine(scenario, rng)
     byzantine = frozenset(peer for members in groups for peer in members)
     honest = frozenset(range(n)) - byzantine
-    overlay = draw_overlay(scenario, byzantine, rng)
+    has_links = needs_overlay(scenario)
+    overlay = draw_overlay(scenario, byzantine, rng) if has_links else nx.empty_graph(n)
     names = name_peers(scenario, overlay, training.engine.dataset)
     if (placed := with_users_at_their_peers(scenario, training.engine.dataset, names)) is not scenario:
         scenario, (training, _) = placed, _make_training(placed, rng)
@@ -121,6 +123,8 @@ def _assemble(scenario: Scenario, progress: Progress | None, store: Nothing, not
     if training.shards is not None:
         training.poisons = private_poisons(behaviours)
     changes = make_changes(scenario, coalition, training.n_parameters)
+    if not has_links and any(map(uses_neighbours, [*behaviours, *(change.behaviour for change in changes)])):
+        overlay.add_edges_from(draw_overlay(scenario, byzantine, rng).edges)
     env = Environment()
     section = scenario.network
     network = Network(
@@ -152,7 +156,7 @@ def _assemble(scenario: Scenario, progress: Progress | None, store: Nothing, not
         world.timeline = watch_run(env, network, world.peers, honest, chains)
     observer.goal = attack_goal(behaviours, training.engine.dataset)
     peers: Any = world.peers
-    observer.peer_states = lambda peer: peers[peer].state
+    observer.peer_states = lambda host: (world.others[0] if host == observer.server else peers[host]).state
     for peer in world.peers:
         peer.watch_gradient, peer.tally = observer.gradients.note, observer.tally
     if changes:
@@ -181,7 +185,8 @@ def _make_training(scenario: Scenario, rng: Rng) -> tuple[Training, list[str]]:
     backend.start()
     section = scenario.learning
     dataset, partition, model = load_task(section, scenario.peers.count, learning_rng(scenario))
-    check_memory(model.n_parameters, scenario.peers.count)
+    n_computing = scenario.sampled_count or scenario.peers.count
+    check_memory(model.n_parameters, n_computing)
     traits = traits_of(scenario.protocol.name)
     own_states = traits.has_own_models
     states = own_rows(scenario.peers.count) if own_states else shared_states(model.n_parameters)
@@ -190,11 +195,12 @@ def _make_training(scenario: Scenario, rng: Rng) -> tuple[Training, list[str]]:
         model,
         dataset,
         section.batch_size,
-        REMEMBERED_STEPS * scenario.peers.count,
+        REMEMBERED_STEPS * n_computing,
         states=states,
         own_states=own_states,
         sizes=sizes,
         local_steps=_make_local_steps(scenario, model),
+        cohorts=scenario.sampled_count is not None,
     )
     engine.charges_portable &= traits.is_checked  # so the unverified twin learns the same, at the ordinary cost
     notice = engine.test_devices(rng.stream("self-test"))

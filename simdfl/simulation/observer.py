@@ -73,6 +73,8 @@ class Observer:
         self.tally = UpdateTally()
         self.final_state: ModelState = training.genesis
         self.peer_states: Callable[[int], ModelState] | None = None
+        self.server: int | None = None
+        """The host of a server that ends each step itself, as it may have sampled no honest client."""
         self.goal: Records | None = None
         self.publish: Callable[[int, int, ModelState], None] | None = None
         self.step_begins: Callable[[int], None] | None = None
@@ -117,7 +119,8 @@ class Observer:
 
     def _on_step(self, now_s: float, event: StepFinished) -> None:
         """Count a peer for its model; a step's row shows the one that most hold, and of equals the first."""
-        if event.peer not in self._honest or event.peer in self._liars or self.peer_states is None:
+        is_honest = event.peer in self._honest and event.peer not in self._liars
+        if not (is_honest or event.peer == self.server) or self.peer_states is None:
             return
         row = self.steps.get(event.step)
         if row is None:
@@ -142,7 +145,8 @@ class Observer:
         if self._progress is not None:
             self._progress(event.step, now_s, row["accuracy"], self.removed_count)
         self._untold = None if row["accuracy"] is None else event.step
-        if not (self._has_split or self.tally.has_gaps(event.step)):  # else the first may be the odd one out
+        may_be_odd_one_out = event.peer != self.server and (self._has_split or self.tally.has_gaps(event.step))
+        if not may_be_odd_one_out:
             self._tell_untold()
 
     def _report(self, step: int, state: ModelState) -> None:

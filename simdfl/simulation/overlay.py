@@ -12,6 +12,7 @@ import topologies
 from simdfl.errors import UserError
 from simdfl.network.routes import BANDWIDTH, LATENCY, Routes
 from simdfl.notices import notify
+from simdfl.peers.behaviour import Behaviour, overrides
 from simdfl.plugins.protocols import shipped_with, traits_of
 from simdfl.plugins.registry import bind_rest, find
 from simdfl.rng import Rng
@@ -22,6 +23,16 @@ from topologies.measures import is_honest_connected
 from topologies.overlays import cut_off, listed, names_of, one_way_links
 
 OVERLAY_DRAWS = 50
+
+
+def needs_overlay(scenario: Scenario) -> bool:
+    """Return whether the peers are linked; sampled clients are only if the scenario chooses a topology."""
+    return scenario.sampled_count is None or scenario.topology != type(scenario.topology)()
+
+
+def uses_neighbours(behaviour: Behaviour) -> bool:
+    """Return whether a behaviour may send to its neighbours in a protocol that never does."""
+    return overrides(behaviour, "junk_bytes") or overrides(behaviour, "acts_freely")
 
 
 def draw_overlay(scenario: Scenario, byzantine: frozenset[int], rng: Rng) -> nx.Graph:

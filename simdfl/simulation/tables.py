@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from dataclasses import asdict
+from sys import intern
 from typing import Any
 
 import numpy as np
@@ -29,7 +30,7 @@ from simdfl.simulation.setups.verified.assurance import assurance_rows
 from simdfl.simulation.updates import add_counts, fates_of, update_notices
 from simdfl.simulation.world import World
 from simdfl.trace import trace_line
-from topologies.measures import measure
+from topologies.measures import TopologyMeasures, measure
 
 WORK = (
     "gradient",
@@ -123,10 +124,10 @@ def peer_rows(world: World) -> list[Row]:
             "records_opened": sum(getattr(peer, "records_opened", {}).values()),
             "rests": 0 if world.chain is None else world.chain.history.rests[index],
         }
-        row |= {f"{work}_s": peer.spent_s.get(work, 0.0) for work in WORK}
+        row |= {intern(f"{work}_s"): peer.spent_s.get(work, 0.0) for work in WORK}
         row["busy_share"] = sum(peer.spent_s.values()) / worked_s if worked_s else 0.0
-        row |= {f"sent_{name}_bytes": int(values[index]) for name, values in sent.items()}
-        row |= {f"received_{name}_bytes": int(values[index]) for name, values in received.items()}
+        row |= {intern(f"sent_{name}_bytes"): int(values[index]) for name, values in sent.items()}
+        row |= {intern(f"received_{name}_bytes"): int(values[index]) for name, values in received.items()}
         rows.append(row | _standing(world, index))
     return rows
 
@@ -257,12 +258,20 @@ def summarise(world: World, steps: list[Row]) -> dict[str, Any]:
         "engine": vars(world.training.engine.stats),
         "transmissions": world.network.transport.transmissions,
         "distinct_models": max((row["distinct_models"] for row in steps), default=0),
-        "overlay": asdict(measure(world.network.overlay)),
+        "overlay": _overlay_figures(world),
         "deadlines": deadlines(world.scenario),
         "device": device_name(),
         "transfer_limits": transfer_limits(world),
         "notices": world.notices,
     }
+
+
+def _overlay_figures(world: World) -> dict[str, Any]:
+    """Return the overlay's measures; without links, all but its size are zero."""
+    overlay = world.network.overlay
+    if overlay.number_of_edges():
+        return asdict(measure(overlay))
+    return asdict(TopologyMeasures(len(overlay), 0, 0, 0.0, 0, 0, 0.0, 0.0, 0.0))
 
 
 def raised_bids(chain: Blockchain, peers: list[Any]) -> int:
@@ -339,7 +348,8 @@ def time_split(world: World, steps: list[Row], step_s: float) -> dict[str, float
     def spent_s(works: tuple[str, ...]) -> float:
         return sum(peer.spent_s.get(work, 0.0) for peer in honest for work in works) / count
 
-    compute_s, traffic_s = spent_s(OWN_TIME), sum(_line_s(world, peer.index) for peer in honest) / count
+    lines_s = _lines_s(world)
+    compute_s, traffic_s = spent_s(OWN_TIME), sum(lines_s[peer.index] for peer in honest) / count
     chain_s = _chain_s(world, steps)
     return {
         "compute_s": compute_s,
@@ -351,12 +361,12 @@ def time_split(world: World, steps: list[Row], step_s: float) -> dict[str, float
     }
 
 
-def _line_s(world: World, peer: int) -> float:
-    """Return for how long a peer's busier access line was taken in all."""
-    sent = sum(int(values[peer]) for values in world.network.bytes_by_class().values())
-    received = sum(int(values[peer]) for values in world.network.received_by_class().values())
-    conditions = world.network.conditions
-    return max(8.0 * sent / conditions.up_bps[peer], 8.0 * received / conditions.down_bps[peer])
+def _lines_s(world: World) -> np.ndarray:
+    """Return for how long each peer's busier access line was taken in all, (n,)."""
+    network = world.network
+    sent, received = sum(network.bytes_by_class().values()), sum(network.received_by_class().values())
+    up_bps, down_bps = network.conditions.up_bps[: network.host], network.conditions.down_bps[: network.host]
+    return np.maximum(8.0 * sent / up_bps, 8.0 * received / down_bps)
 
 
 def _chain_s(world: World, steps: list[Row]) -> float:

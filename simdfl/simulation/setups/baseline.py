@@ -5,14 +5,18 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import suppress
 from functools import partial
+from typing import Any
 
 from simdfl.aggregation import GOSSIP_RULES, Rule, make_rule
+from simdfl.aggregation.contract import needs_all_rows
 from simdfl.aggregation.tolerance import byzantine_in_sample
 from simdfl.errors import UserError
+from simdfl.limits import check_memory
 from simdfl.peers.peer import Seat
 from simdfl.plugins.protocols import SHIPPED, shipped_with
 from simdfl.protocols.all_reduce import AllReducePeer
 from simdfl.protocols.baseline import BaselineJob
+from simdfl.protocols.client_sampling import SampledClient, SamplingServer
 from simdfl.protocols.parameter_server import ParameterServer, ServerPeer
 from simdfl.rng import Rng
 from simdfl.scenario.sections import RuleConfig
@@ -51,16 +55,24 @@ class ParameterServerSetup(Setup):
     def needs(self, world: World) -> dict[str, Need]:
         """Return the time for one upload, or for all of them on the server's link."""
         _, _, server_bps = infrastructure_line(world.scenario)
-        all_s = busy(world) * world.scenario.peers.count * 8.0 * world.training.message_bytes() / server_bps
+        uploads = world.scenario.sampled_count or world.scenario.peers.count
+        all_s = busy(world) * uploads * 8.0 * world.training.message_bytes() / server_bps
         return {"reveal_s": need_to_send(world, least_s=all_s)}
 
     def add_peers(self, world: World, rng: Rng, seats: list[Seat], store: Nothing) -> None:
         """Add the clients and the server."""
-        share = world.scenario.protocol.participation
-        job = _make_job(world, rng, max(1, round(share * len(seats))) if share < 1 else None)
-        world.peers.extend(ServerPeer(seat, job) for seat in seats)
-        computing_s = max(peer.gradient_s(world.training.engine) for peer in world.peers)
-        world.others = [ParameterServer(world.env, world.network, job, device(world), computing_s)]
+        job = _make_job(world, rng, world.scenario.sampled_count)
+        clients: list[Any] = [(SampledClient if job.n_sampled else ServerPeer)(seat, job) for seat in seats]
+        world.peers.extend(clients)
+        computing_s = max(peer.gradient_s(world.training.engine) for peer in clients)
+        base = world.env, world.network, job, device(world), computing_s
+        if job.n_sampled is None:
+            world.others = [ParameterServer(*base)]
+            return
+        if needs_all_rows(job.rule) or world.training.keeps_peer_state:
+            check_memory(world.training.n_parameters, len(seats))
+        world.others = [SamplingServer(*base, clients=clients, is_honest=lambda peer: peer in world.honest)]
+        world.observer.server = world.network.host
 
 
 def _make_job(world: World, rng: Rng, n_sampled: int | None = None) -> BaselineJob:

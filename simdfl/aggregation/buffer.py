@@ -1,0 +1,28 @@
+"""Memory for an aggregator's rows that is used again in each step."""
+
+from __future__ import annotations
+
+import weakref
+from collections.abc import Callable, Sequence
+
+import numpy as np
+
+
+class RowBuffer:
+    """Stacks rows into the same memory each time, as touching fresh pages takes longer than the copy.
+
+    While anybody holds the former matrix or a view of it, such as a rule in its memory, new memory is taken.
+    """
+
+    def __init__(self) -> None:
+        self._memory = np.empty(0, np.float32)
+        self._lent: Callable[[], np.ndarray | None] = lambda: None
+
+    def stack(self, rows: Sequence[np.ndarray]) -> np.ndarray:
+        """Return vectors (d,) as a matrix (n, d) float32."""
+        size = len(rows) * rows[0].size
+        if self._lent() is not None or self._memory.size != size:
+            self._memory = np.empty(size, np.float32)
+        flat = np.frombuffer(self._memory.data, np.float32)  # behind a memoryview, it is the base of all views
+        self._lent = weakref.ref(flat)
+        return np.stack(rows, out=flat.reshape(len(rows), *rows[0].shape))

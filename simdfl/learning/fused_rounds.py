@@ -1,0 +1,63 @@
+"""A whole round of local SGD as one compiled program, for sampled clients.
+
+The weights stay apart by layer and are updated in place, which spares two copies of all lanes in each step. The
+compiler may order sums in another way than step by step, so protocols that are audited do not use it.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import Any
+
+import jax
+import jax.numpy as jnp
+from jax import Array
+
+from simdfl.learning.kernels import gradients_by_piece, kernel
+from simdfl.learning.model import Model
+from simdfl.learning.optimisers import Optimiser
+from simdfl.plugins.registry import is_own
+
+CACHED_WEIGHTS = 2**17
+"""The weights that fit into the cache of a CPU's core with their gradients; more lanes would wait for memory."""
+
+
+def has_state(optimiser: Optimiser, model: Model) -> bool:
+    """Return whether an optimiser remembers anything from step to step."""
+    weights = jax.ShapeDtypeStruct((model.n_parameters,), jnp.float32)
+    return bool(jax.tree.leaves(jax.eval_shape(optimiser.rule.init, weights)))
+
+
+def fused_lanes(optimiser: Optimiser, model: Model, device: jax.Device) -> int:
+    """Return how many rounds to make at once on a device; 0 if they cannot be fused.
+
+    That takes ordinary arithmetic, and an optimiser without a state that is known to treat each entry alone.
+    """
+    if model.is_portable or optimiser.is_interpreted or is_own(optimiser.name) or has_state(optimiser, model):
+        return 0
+    if device.platform != "cpu":
+        return model.lanes
+    if any(len(shape) > 2 for shape in model.shapes):  # in a compiled loop, convolutions take five times as long
+        return 0
+    return max(1, min(model.lanes, CACHED_WEIGHTS // model.n_parameters))
+
+
+@partial(kernel, static=(1,))
+def make_rounds(
+    model: Model, optimiser: Optimiser, params: Array, data: Array, batches: Any
+) -> tuple[Array, Array]:
+    """Return the mean losses (K,) and the updates (K, d) of K rounds from the same `params` (d,).
+
+    `batches` are indices (steps, K, batch) into `data`, their labels, and keys (steps, K, 2) or None.
+    """
+
+    def step(pieces: tuple[Array, ...], batch: Any) -> tuple[tuple[Array, ...], Array]:
+        indices, labels, keys = batch
+        losses, gradients = gradients_by_piece(model, pieces, 0, data[indices], labels, keys)
+        return tuple(y + optimiser.rule.update(g, None, y)[0] for y, g in zip(pieces, gradients)), losses
+
+    lanes = batches[0].shape[1]
+    begun = tuple(jnp.broadcast_to(piece, (lanes, *piece.shape)) for piece in model.unflatten(params))
+    reached, losses = jax.lax.scan(step, begun, batches)
+    moves = [(x - y).reshape(lanes, -1) for x, y in zip(begun, reached)]
+    return losses.mean(axis=0), jnp.concatenate(moves, axis=1)

@@ -1,0 +1,116 @@
+"""A parameter server that samples its clients (``protocol.participation``).
+
+Only a round's cohort downloads the weights, computes and uploads. An idle client gets no message, causes no event
+and holds no weights, so a round costs the same in any population. The server's model is that of the run.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import Any
+
+import numpy as np
+from simpy.events import Event
+
+from simdfl.kernel.actor import Life
+from simdfl.network import Message, Traffic
+from simdfl.peers.behaviour import overrides
+from simdfl.peers.peer import Seat
+from simdfl.protocols.baseline import BaselineJob
+from simdfl.protocols.events import StepFinished
+from simdfl.protocols.parameter_server import ParameterServer, ServerPeer
+
+
+class SampledClient(ServerPeer):
+    """A client that sleeps until it is sampled."""
+
+    def __init__(self, seat: Seat, job: BaselineJob) -> None:
+        super().__init__(seat, job)
+        self._calls: list[int | None] = []
+        self._called: Event | None = None
+        self._sound_steps = 0
+        """The number of steps before which it is known not to have crashed."""
+
+    def call(self, step: int | None) -> None:
+        """Let the client await the weights of a step, after any earlier ones; None ends its life."""
+        self._calls.append(step)
+        if self._called is not None and not self._called.triggered:
+            self._called.succeed()
+
+    def run(self) -> Life:
+        """Download, compute and upload in each step for which it is called."""
+        while (step := (yield from self._next_call())) is not None:
+            if step:
+                if self.has_crashed(step - 1):
+                    return
+                yield from self._download(step - 1)
+            if step == self.job.steps or self.has_crashed(step):
+                return
+            yield from self.upload(step)
+            self.state = self.job.training.genesis  # so idle clients keep no past model in memory
+
+    def _next_call(self) -> Life:
+        if not self._calls:
+            self._called = self.env.event()
+            yield self._called
+        return self._calls.pop(0)
+
+    def _download(self, step: int) -> Life:
+        """Take the weights with which a step has ended."""
+        got = yield self.inbox.collect("MODEL", step, [self.network.host])
+        self.state = got.messages[self.network.host].content
+        self.inbox.forget(("MODEL",), step + 1)
+        self.job.trace(self.env.now, StepFinished(step, self.index, self.state.digest))
+
+    def has_crashed(self, step: int) -> bool:
+        """Return whether this client falls silent before `step`, or has done so while it was idle."""
+        if not overrides(self.behaviour, "has_crashed"):
+            return False
+        while self._sound_steps <= step and not super().has_crashed(self._sound_steps):
+            self._sound_steps += 1
+        return self._sound_steps <= step
+
+
+class SamplingServer(ParameterServer):
+    """A server that sends its weights to the next cohort alone.
+
+    It takes a :class:`ParameterServer`'s arguments, all `clients`, and ``is_honest(index)``: like every run, this
+    one ends when no honest peer is left.
+    """
+
+    def __init__(self, *base: Any, clients: Sequence[SampledClient], is_honest: Callable[[int], bool]) -> None:
+        super().__init__(*base)
+        self._clients, self._is_honest = clients, is_honest
+        self._candidates = list(clients)
+        """Clients that may still be honest and alive."""
+
+    def run(self) -> Life:
+        """Call a cohort and aggregate its updates, round by round."""
+        self._call(0)
+        for step in range(self._job.steps):
+            if not self._has_honest_client(step):
+                break
+            yield from self._make_step(step)
+        for client in self._clients:
+            client.call(None)
+
+    def _has_honest_client(self, step: int) -> bool:
+        while self._candidates:
+            client = self._candidates[-1]
+            is_gone = client.gone_s is not None and client.gone_s <= self.env.now
+            if self._is_honest(client.index) and not (is_gone or client.has_crashed(step)):
+                return True
+            self._candidates.pop()
+        return False
+
+    def _call(self, step: int) -> None:
+        for index in self._job.contributors(step):
+            self._clients[index].call(step)
+
+    def _send(self, step: int, content: tuple[np.ndarray, bytes]) -> None:
+        """End the step, and send the weights to the next one's cohort."""
+        job, host = self._job, self._network.host
+        job.trace(self.env.now, StepFinished(step, host, self.state.digest))
+        self._call(step + 1)
+        weights = Message("MODEL", step, host, self.state, job.training.sizes.vector_bytes(), Traffic.GRADIENT)
+        self._network.send_each(weights, job.contributors(step + 1))

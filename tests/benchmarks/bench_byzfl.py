@@ -1,6 +1,6 @@
 """A round of ByzFL's default workload: processor time, and its ratio to ByzFL's own.
 
-Run ``python tests/benchmarks/bench_byzfl.py [--turns 3]``; ByzFL needs the extra ``peers``.
+Run ``python tests/benchmarks/bench_byzfl.py [--turns 5]``; ByzFL needs the extra ``peers``.
 
 Ten honest and three Byzantine peers train the CNN of 431,080 parameters on batches of 25 images, which are random
 here. A server aggregates by NNM and a trimmed mean; ``verified`` has CenteredClip, and two of its peers validate.
@@ -9,15 +9,11 @@ The attack is a sign flip. Each row has a process of its own with one thread, an
 
 from __future__ import annotations
 
-import argparse
-import os
-import statistics
 from collections.abc import Callable
-from concurrent.futures import ProcessPoolExecutor
 from functools import partial
-from multiprocessing import get_context
 
 import numpy as np
+from alternating import compare, turns_asked
 from bench_training import ROUNDS, WARM, cost_of, cost_of_run
 
 HONEST, BYZANTINE, BATCH, IMAGES = 10, 3, 25, 2000
@@ -112,19 +108,5 @@ ROWS: dict[str, Callable[[], float]] = {
 }
 
 
-def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--turns", type=int, default=3, help="turns of which the median counts")
-    turns = parser.parse_args().turns
-    os.environ["OMP_NUM_THREADS"] = "1"
-    pools = {name: ProcessPoolExecutor(1, get_context("spawn")) for name in ROWS}
-    costs = [{name: pools[name].submit(row).result() for name, row in ROWS.items()} for _ in range(turns)]
-    medians = {name: statistics.median(turn[name] for turn in costs) for name in ROWS}
-    print(f"{'processor time of a round':<28}{'ms':>8}{'ratio':>7}")
-    for name, pool in pools.items():
-        pool.shutdown()
-        print(f"{name:<28}{1e3 * medians[name]:8.0f}{medians[name] / medians[BASELINE]:7.2f}")
-
-
 if __name__ == "__main__":
-    main()
+    compare(ROWS, BASELINE, turns_asked(__doc__))

@@ -69,7 +69,7 @@ def simulated(n: int, overrides: tuple[str, ...]) -> float:
     return cost_of_run(loads(SCENARIO + f"peers: {{count: {n}}}\n", "bench", overrides).scenario)
 
 
-def cost_of_run(scenario: Any) -> float:
+def cost_of_run(scenario: Any, rounds: int = ROUNDS) -> float:
     """Measure a run of simdfl, from the end of a step to that of another one."""
     from simdfl.simulation import build
 
@@ -77,13 +77,13 @@ def cost_of_run(scenario: Any) -> float:
 
     def note(*news: object) -> None:
         ends.append(time.process_time())
-        if len(ends) == WARM + ROUNDS:
+        if len(ends) == WARM + rounds:
             raise Enough
 
     try:
         build(scenario, note).run()
     except Enough:
-        return (ends[-1] - ends[WARM - 1]) / ROUNDS
+        return (ends[-1] - ends[WARM - 1]) / rounds
     raise AssertionError("the run ended before its time")
 
 

@@ -1,0 +1,105 @@
+"""A round of cross-device FedAvg: processor time, and its ratio to that of Apple's pfl-research.
+
+Run ``python tests/benchmarks/bench_pfl.py [--turns 5]``; pfl needs the extra ``peers``, and Python 3.12 or older.
+
+Of 1,000 or 5,000 clients with 50 random samples each, 50 make five SGD steps on batches of 10, with a perceptron
+(784, 128, 10). On both sides the set-up and the first rounds are left out, and no measured round is evaluated.
+"""
+
+from __future__ import annotations
+
+import io
+import time
+from contextlib import redirect_stdout
+from functools import cache, partial
+from importlib.util import find_spec
+from multiprocessing import current_process
+
+import numpy as np
+from alternating import compare, turns_asked
+from bench_training import ROUNDS, WARM, cost_of_run
+
+COHORT, SAMPLES, BATCH, RATE = 50, 50, 10, 0.1
+INPUTS, HIDDEN, CLASSES = 784, 128, 10
+NEVER = 10**6
+
+
+@cache
+def samples(clients: int) -> tuple[np.ndarray, np.ndarray]:
+    rng = np.random.default_rng(0)
+    return rng.random((clients * SAMPLES, INPUTS), np.float32), rng.integers(CLASSES, size=clients * SAMPLES)
+
+
+@cache
+def scenario(clients: int):
+    from simdfl.scenario.given import load_given
+
+    x, y = samples(clients)
+    changes = {
+        "peers.count": clients,
+        "protocol.participation": COHORT / clients,
+        "learning.dataset": (x, y, x[:100], y[:100]),
+        "learning.partition": {"name": "iid", "params": {}},
+        "learning.model": {"name": "mlp", "params": {"hidden": [HIDDEN]}},
+        "learning.batch_size": BATCH,
+        "learning.local_steps": {"count": SAMPLES // BATCH, "optimiser": {"name": "sgd", "learning_rate": RATE}},
+        "learning.evaluate_every": NEVER,
+    }
+    return load_given("fedavg", changes, None, ()).scenario
+
+
+def simulated(clients: int) -> float:
+    return cost_of_run(scenario(clients))
+
+
+def pfl(clients: int) -> float:
+    if find_spec("pfl") is None:
+        return float("nan")
+    current_process().name = "MainProcess"  # pfl takes any other for a data loader, and does not start there
+    import torch
+    from pfl.aggregate.simulate import SimulatedBackend
+    from pfl.algorithm import FederatedAveraging, NNAlgorithmParams
+    from pfl.callback.base import TrainingProcessCallback
+    from pfl.data import FederatedDataset
+    from pfl.data.sampling import get_user_sampler
+    from pfl.hyperparam import NNEvalHyperParams, NNTrainHyperParams
+    from pfl.metrics import Metrics
+    from pfl.model.pytorch import PyTorchModel
+    from torch import nn
+
+    ends: list[float] = []
+
+    class Clock(TrainingProcessCallback):
+        def after_central_iteration(self, *news, **more):
+            ends.append(time.process_time())
+            return False, Metrics()
+
+    torch.set_num_threads(1)
+    net = nn.Sequential(nn.Linear(INPUTS, HIDDEN), nn.ReLU(), nn.Linear(HIDDEN, CLASSES))
+    net.loss = lambda x, y, **mode: nn.functional.cross_entropy(net(x), y.long())
+    net.metrics = lambda *batch, **mode: {}
+    model = PyTorchModel(net, torch.optim.SGD, torch.optim.SGD(net.parameters(), 1.0))
+    shards = zip(*(torch.from_numpy(values).split(SAMPLES) for values in samples(clients)))
+    by_client = dict(enumerate(map(list, shards)))
+    data = FederatedDataset.from_slices(by_client, get_user_sampler("random", list(by_client)))
+    with redirect_stdout(io.StringIO()):
+        FederatedAveraging().run(
+            NNAlgorithmParams(
+                central_num_iterations=WARM + ROUNDS,
+                evaluation_frequency=NEVER,
+                train_cohort_size=COHORT,
+                val_cohort_size=0,
+            ),
+            SimulatedBackend(training_data=data, val_data=None),
+            model,
+            NNTrainHyperParams(local_num_epochs=1, local_learning_rate=RATE, local_batch_size=BATCH),
+            NNEvalHyperParams(local_batch_size=None),
+            callbacks=[Clock()],
+        )
+    return (ends[-1] - ends[WARM - 1]) / ROUNDS
+
+
+if __name__ == "__main__":
+    turns = turns_asked(__doc__)
+    for n in (1_000, 5_000):
+        compare({"pfl": partial(pfl, n), f"simdfl, {n:,} clients": partial(simulated, n)}, "pfl", turns)

@@ -104,6 +104,18 @@ def test_partitions_are_as_skewed(name, params):
     assert_recorded(found, key(name, params), rtol=0.08)
 
 
+def test_flowers_partitioners_keep_their_guarantees():
+    def split(name, **params):
+        chosen = scenario({"learning.partition": {"name": name, "params": params}}).learning.partition
+        return PARTITIONS[chosen.name](cases.LABELS, cases.PEERS, np.random.default_rng(1), **chosen.params)
+
+    for mode, fixed in (("deterministic", 2), ("first-deterministic", 1)):
+        for peer, part in enumerate(split("PathologicalPartitioner", class_assignment_mode=mode)):
+            assert set(cases.LABELS[part]) >= {(peer + ahead) % 5 for ahead in range(fixed)}
+    with pytest.raises(UserError, match="10 samples"):
+        split("DirichletPartitioner", alpha=0.001)
+
+
 @pytest.mark.parametrize("name", cases.LOSSES)
 def test_losses(name):
     loss = make_loss(scenario({"learning.loss": name}).learning.loss)

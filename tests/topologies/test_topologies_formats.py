@@ -122,3 +122,12 @@ def test_a_header_means_the_same_in_a_graph_and_in_a_table(header, cells):
     text = f"from,to,{header}\n" + "".join(f"{a},{b},{cells}\n" for a, b in ("ab", "ac", "bc"))
     table, _ = one_way(read_latencies(text.encode(), "net"), None)
     assert [overlay(text).edges[0, 1]["latency_s"], table.one_way_s[0][1]] == pytest.approx([0.05, 0.05])
+
+
+@pytest.mark.parametrize("generate", [nx.generate_graphml, nx.generate_gexf])
+def test_declared_defaults_fill_in_what_nodes_and_links_lack(generate):
+    graph = nx.Graph([(0, 1, {"delay_s": 1}), (1, 2)], node_default={"bw": 7}, edge_default={"delay_s": 2})
+    graph.nodes[0]["bw"] = 3
+    found = overlay("\n".join(generate(graph)))
+    assert [bw for _, bw in found.nodes(data="bw")] == [3, 7, 7]
+    assert [seconds for *_, seconds in found.edges(data="latency_s")] == [1, 2]

@@ -29,8 +29,10 @@ def row_counters(frames: Sequence[pd.DataFrame], features: Sequence[str], chosen
     """
     counters = []
     for name in features:
-        if name not in chosen and all(frame[name].dtype.kind in "iuf" for frame in frames):
-            parts = [frame[name].to_numpy(float, na_value=np.nan) for frame in frames]
+        if name not in chosen and all(_is_numeric(frame[name]) for frame in frames):
+            parts = [
+                pd.to_numeric(frame[name], errors="coerce").to_numpy(float, na_value=np.nan) for frame in frames
+            ]
             telling = [part for part in parts if len(part) >= FEWEST_IN_STEP]
             in_each = bool(telling) and all(_counts(name, part) for part in telling)
             if in_each or (len(parts) > 1 and _counts(name, np.concatenate(parts))):
@@ -39,6 +41,13 @@ def row_counters(frames: Sequence[pd.DataFrame], features: Sequence[str], chosen
         notify(f"{WHERE}: there is only {listed(counters)} to learn from, which seems to number the rows.")
         return []
     return counters
+
+
+def _is_numeric(column: pd.Series) -> bool:
+    """Return whether a column holds numbers, or begins with integers in texts, as JSON often has them."""
+    return column.dtype.kind in "iuf" or all(
+        str(cell).strip().isdecimal() for cell in column.head(FEWEST_IN_STEP)
+    )
 
 
 def _counts(name: str, values: np.ndarray) -> bool:

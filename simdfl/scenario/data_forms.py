@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import io
 from contextlib import suppress
+from itertools import islice
 from typing import Any
 
 from simdfl.errors import UserError
@@ -35,20 +36,24 @@ def _reader_of(file: NamedFile, params: dict[str, Any]) -> str:
     """Return the data set that reads a file: records with a text and no label are for a language model."""
     from simdfl.tabular.documents import text_fields
     from simdfl.tabular.records import is_named_lines, read_records
-    from simdfl.tabular.rows import beginning_of
+    from simdfl.tabular.rows import SAMPLE_ROWS, beginning_of
     from simdfl.tabular.table import USUAL_LABELS, key_of
 
     if "label" in params or "fields" in params:
         return "table" if "label" in params else "text"
-    content = file.found.content
-    with suppress(OSError, UserError):  # its reader tells what is wrong
-        with open(file.target, "rb") if content is None else io.BytesIO(content) as opened:
-            _, record = next(read_records(beginning_of(opened, file.name), file.name))
-        if "user_data" in record:
-            return "leaf"
-        if not all(isinstance(value, (list, dict)) for value in record.values()) or text_fields(record):
-            has_text = any(isinstance(record[field], (str, list)) for field in text_fields(record))
-            return "text" if has_text and set(USUAL_LABELS).isdisjoint(map(key_of, record)) else "table"
+    content, record = file.found.content, dict[str, Any]()
+    with (
+        suppress(OSError, UserError),  # its reader tells what is wrong
+        open(file.target, "rb") if content is None else io.BytesIO(content) as opened,
+    ):
+        for _, one in islice(read_records(beginning_of(opened, file.name), file.name), SAMPLE_ROWS):
+            record |= {key: value for key, value in one.items() if value is not None}
+    if "user_data" in record:
+        return "leaf"
+    if any(isinstance(record[field], (str, list)) for field in text_fields(record)):
+        return "text" if set(USUAL_LABELS).isdisjoint(map(key_of, record)) else "table"
+    if not all(isinstance(value, (list, dict)) for value in record.values()):
+        return "table"
     return "leaf" if ".json" in file.lower() and not is_named_lines(file) else "table"
 
 

@@ -15,6 +15,7 @@ import pandas as pd
 import pytest
 
 import simdfl
+from simdfl.cli import main
 from simdfl.errors import UserError
 from simdfl.learning import frames
 from simdfl.learning.task import load_task
@@ -182,6 +183,10 @@ def test_whole_measurements_are_features_even_if_they_are_sorted():
     assert (data.input_shape, said) == ((4,), "")
 
 
+def test_a_counter_may_be_written_as_texts():
+    assert root(TABLE.assign(n=[f"{row:03}" for row in range(40)])) == root(TABLE)
+
+
 def test_a_counter_may_begin_anew_at_each_site():
     assert load([TABLE.assign(n=range(40))] * 3)[0].input_shape == (2,)
 
@@ -201,6 +206,11 @@ def test_a_test_file_may_spell_labels_and_categories_otherwise(respell):
     assert root(saved("t.csv", table), test_file="other.csv") == root("t.csv", test_file="t.csv")
     with following(FIRST):
         assert load("t.csv", test_file="other.csv")[0].n_classes == 4
+
+
+def test_spellings_that_one_table_tells_apart_stay_different():
+    table = TABLE.assign(label=["Aa", "aa"] * 20)
+    assert load(table, test=table)[0].class_names == ("Aa", "aa")
 
 
 def test_test_labels_that_are_never_trained_on_are_told():
@@ -311,6 +321,26 @@ def test_only_protocols_that_vote_need_four_peers_and_an_honest_majority(changes
             scenario_of("digits", changes | {"protocol.name": protocol})
 
 
+@pytest.mark.extended
+def test_a_majority_may_turn_byzantine_at_a_server():
+    turns = [{"peer": peer, "step": 1, "becomes": "zero"} for peer in range(3)]
+    assert simdfl.simulate(SERVER, {"peers.count": 3, "turns": turns[:2]}).figures["steps"] == 2
+    with pytest.raises(UserError, match=r"turns\.2"):
+        simdfl.simulate(SERVER, {"peers.count": 3, "turns": turns})
+
+
+@pytest.mark.slow
+def test_a_regression_on_the_files_of_sites_is_audited_and_exported_from_their_copies():
+    files = [saved(f"s{site}/all.csv", PRICES[site::4]) for site in range(4)]
+    changes = [f"learning.dataset={Path.cwd()}/s*/all.csv", "learning.loss=squared_error", "peers.count=4"]
+    options = [f"--set={change}" for change in (*changes, "protocol.steps=2")]
+    assert main(["run", "quick", "--no-baselines", "--out", "run", *options]) == 0
+    for file in files:
+        Path(file).unlink()
+    assert main(["audit", "run", "--level", "2"]) == main(["export", "run", "model"]) == 0
+    assert str(simdfl.load("run").figures["target_scale"]["mean"]) in Path("model/README.md").read_text()
+
+
 def test_a_server_needs_one_honest_peer():
     with pytest.raises(UserError, match="no honest peer"):
         scenario_of("digits", {"adversaries": [{"name": "sign_flip", "count": 16}]})
@@ -340,6 +370,12 @@ def test_a_language_model_gets_the_texts_of_records(record, text):
     assert same.merkle_root() == data.merkle_root()
     with following(FIRST):
         assert trained_text(load("text", LANGUAGE, file="t.jsonl", context=4)[0]).startswith('{"')
+
+
+def test_a_record_without_text_is_left_out_and_records_with_labels_are_a_table():
+    data, said = load(saved("t.jsonl", '{"text": null}\n' + '{"text": "abc"}\n' * 20), LANGUAGE, context=4)
+    assert (trained_text(data)[:8], "1 of the 21" in said) == ("abc\n\nabc", True)
+    assert scenario_of(saved("t.jsonl", '{"text": "abc", "label": 1}')).learning.dataset.name == "table"
 
 
 def test_other_fields_must_be_named():

@@ -83,6 +83,10 @@ def _of_mapping(data: Mapping[Any, Any]) -> Any:
     by_word = {str(key).lower(): value for key, value in data.items()}
     if by_word.keys() == set(PARTS):
         return tuple(by_word[key] for key in PARTS)
+    if {"data", "target", "feature_names"} <= data.keys() and np.ndim(data["target"]) == 1:
+        return _of_mapping(
+            {**dict(zip(data["feature_names"], np.asarray(data["data"]).T)), "target": data["target"]}
+        )
     for x, y in PAIR_KEYS:
         if y in by_word and getattr(by_word.get(x), "ndim", 0) > 1 and (x == "data" or len(data) == 2):
             return by_word[x], by_word[y]

@@ -231,6 +231,8 @@ def _is_data(value: Any, section: str) -> bool:
     if isinstance(value, Mapping) and _is_array(value.get("data")):  # scikit-learn's, with a description
         return True
     parts = value.values() if isinstance(value, Mapping) else value
+    if isinstance(value, Mapping) and all(isinstance(part, Mapping) for part in parts):
+        return all(_is_data(part, "name") for part in parts)  # else these are settings under a misspelt key
     return all(_is_array(part) or (hasattr(part, "__getitem__") and not isinstance(part, str)) for part in parts)
 
 

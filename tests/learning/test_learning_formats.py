@@ -79,6 +79,7 @@ def root(data, **params):
         lambda: TABLE.to_dict("records"),
         lambda: iter(TABLE.to_dict("records")),
         lambda: MappingProxyType(TABLE.to_dict("list")),
+        lambda: {"data": X, "target": TABLE.label, "feature_names": ["a", "b"], "DESCR": ""},
         lambda: TABLE.to_records(index=False),
     ],
 )
@@ -100,6 +101,11 @@ def test_an_open_file_is_read_whole_each_time_and_in_its_encoding():
 )
 def test_every_form_of_arrays_gives_the_samples_of_their_pair(data):
     assert root(data) == root((X, Y))
+
+
+def test_a_misspelt_key_is_no_site():
+    with pytest.raises(UserError, match="parms"):
+        load({"parms": {"test_fraction": 0.5}})
 
 
 def test_an_archive_of_numpy_gives_its_four_arrays():
@@ -195,6 +201,7 @@ def test_a_first_row_whose_words_recur_is_a_sample():
     rows = "red,big,keep\n" + "blue,big,sell\nred,tiny,keep\n" * 5
     assert len(load(saved("named.csv", ("hue,size,deed\n" + rows) * 2), label=-1)[0].trained_rows) == 22
     assert len(load(saved("t.csv", rows), label=-1)[0].trained_rows) == 11
+    assert len(load("t.csv", label=-1, header=True)[0].trained_rows) == 10
     with following(FIRST):
         assert len(load("t.csv", label=-1)[0].trained_rows) == 10
 

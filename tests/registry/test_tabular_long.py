@@ -96,6 +96,11 @@ def test_plain_numbers_are_exact_and_never_reach_python(style, monkeypatch):
     assert isinstance(table.cells[0], bulk.Cells)
 
 
+def test_a_cell_of_two_lines_moves_the_lines_below():
+    rows = f"1,{'a' * 300}\n" * 500
+    assert read_table(f'x,y\n{rows}2,"b\nc"\n{rows}'.encode(), "t.csv").lines[-1] == 1003
+
+
 def zipped(raw):
     packed = io.BytesIO()
     with zipfile.ZipFile(packed, "w", zipfile.ZIP_DEFLATED) as archive:

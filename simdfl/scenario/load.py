@@ -19,6 +19,7 @@ from simdfl.scenario.files import find_files
 from simdfl.scenario.foreign import written_out
 from simdfl.scenario.locate import Tree, read_tree
 from simdfl.scenario.overrides import apply, block_changes, option, parse_override
+from simdfl.scenario.regression import with_regression_rate
 from simdfl.scenario.schema import Scenario, scenario_digest
 from simdfl.scenario.sentences import to_user_error
 from simdfl.scenario.translation import translate
@@ -161,7 +162,7 @@ def _validate(tree: Tree) -> Scenario:
     tidy_or_refuse(tree)
     find_files(tree)
     try:
-        return Scenario.model_validate(with_own_peers(written_out(tree)))
+        return with_regression_rate(Scenario.model_validate(with_own_peers(written_out(tree))))
     except ValidationError as error:
         raise to_user_error(error, tree) from None
 

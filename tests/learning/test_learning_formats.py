@@ -258,6 +258,15 @@ def test_errors_are_in_the_unit_of_the_target():
     assert run.figures["metrics"]["r2"] > 0.9
 
 
+@pytest.mark.extended
+def test_a_regression_converges_with_the_defaults_and_a_stated_rate_is_kept():
+    changes = {"learning.dataset": saved("t.csv", PRICES), "protocol.steps": 60, "peers.count": 2}
+    assert simdfl.simulate(SERVER | REGRESSION, changes).figures["accuracy"] > 0.9
+    stated = scenario_of(PRICES, REGRESSION | {"learning.optimiser.learning_rate": 0.1})
+    scenarios = (scenario_of(PRICES, REGRESSION), stated, scenario_of((X, Y), REGRESSION), scenario_of(TABLE))
+    assert [one.learning.optimiser.learning_rate for one in scenarios] == [0.01, 0.1, 0.1, 0.1]
+
+
 # ---- sites
 
 SITES = {"s1": TABLE[:8], "s2": TABLE[8:20], "s10": TABLE[20:]}

@@ -76,7 +76,7 @@ def test_what_is_shown_loads_again(path):
 
 
 @settings(deadline=None, max_examples=30)
-@given(st.dictionaries(st.sampled_from("abcd"), plain), st.text(st.characters(exclude_categories=["Cs"])))
+@given(st.dictionaries(st.sampled_from("abce"), plain), st.text(st.characters(exclude_categories=["Cs"])))
 def test_any_parameters_and_words_survive_being_shown(params, words):
     try:
         scenario = Scenario.model_validate({"name": "x", "description": words, "topology": {"params": params}})

@@ -20,8 +20,19 @@ from simdfl.aggregation.contract import (
 )
 from simdfl.aggregation.coordinatewise import check_liars
 from simdfl.aggregation.rows import count_rows
-from simdfl.aggregation.span import clip_factors, group_means, nearest_rows, row_norms, squared_distances
+from simdfl.aggregation.span import (
+    about_centre,
+    clip_factors,
+    distances_of,
+    gram_matrix,
+    group_means,
+    nearest_rows,
+    row_norms,
+)
 from simdfl.errors import UserError, has_shape, wrong_return
+
+MIXED_COLUMNS = 4096
+"""Coordinates that NNM mixes at once; a product that stays in the cache takes half the time."""
 
 
 class PreAggregator(ABC):
@@ -66,8 +77,13 @@ class NearestNeighbourMixing(PreAggregator):
         """Map (m, d) to (m, d)."""
         count = max(1, len(rows) - self.f)
         share = np.zeros((len(rows), len(rows)), dtype=np.float32)
-        np.put_along_axis(share, nearest_rows(squared_distances(rows), count), np.float32(1.0 / count), axis=1)
-        return share @ rows
+        work = about_centre(rows)  # its memory then takes the result
+        nearest = nearest_rows(distances_of(gram_matrix(work)), count)
+        np.put_along_axis(share, nearest, np.float32(1.0 / count), axis=1)
+        for at in range(0, rows.shape[1], MIXED_COLUMNS):
+            columns = slice(at, at + MIXED_COLUMNS)
+            np.matmul(share, rows[:, columns], out=work[:, columns])
+        return work
 
 
 @dataclass(frozen=True)

@@ -7,8 +7,9 @@ from types import SimpleNamespace
 import numpy as np
 import pytest
 
-from simdfl.aggregation import ContextRule, Outcome, RuleSession, make_rule
+from simdfl.aggregation import ContextRule, Outcome, RuleContext, RuleSession, make_rule
 from simdfl.aggregation.buffer import RowBuffer
+from simdfl.aggregation.preaggregation import MIXED_COLUMNS, NearestNeighbourMixing
 from simdfl.aggregation.rules import RULES
 from simdfl.aggregation.sorting import TILE, mean_of_middle
 
@@ -51,3 +52,10 @@ def test_a_trimmed_mean_by_tiles_has_the_bits_of_numpy(m, trimmed):
     rows = np.random.default_rng(m).standard_cauchy((m, TILE + 1)).astype(np.float32)
     expected = np.sort(rows, axis=0)[trimmed : m - trimmed].mean(axis=0, dtype=np.float64)
     assert mean_of_middle(rows, trimmed).tobytes() == expected.astype(np.float32).tobytes()
+
+
+def test_mixing_by_tiles_gives_the_means_of_the_nearest_rows():
+    rows = np.random.default_rng(0).standard_normal((5, 2 * MIXED_COLUMNS + 1), np.float32)
+    rows.flags.writeable = False
+    expected = [rows[np.argsort(np.linalg.norm(rows - row, axis=1))[:3]].mean(axis=0) for row in rows]
+    np.testing.assert_allclose(NearestNeighbourMixing(2).prepare(rows, RuleContext()), expected, atol=1e-6)

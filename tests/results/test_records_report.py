@@ -18,7 +18,13 @@ from recorded_run import small_run, small_tables, write_small
 
 from simdfl.cli import main
 from simdfl.results.report.drawing import Picture, report_style
-from simdfl.results.report.run_pictures import learning_picture, topology_picture
+from simdfl.results.report.run_pictures import (
+    bytes_picture,
+    learning_picture,
+    links_picture,
+    topology_picture,
+    work_picture,
+)
 from simdfl.results.report.sweep_pictures import bands_picture, facets_picture
 from simdfl.results.sheets import all_sheets
 from simdfl.results.sweep_sheets import points_sheet
@@ -43,6 +49,18 @@ def page(folder: Path) -> ET.Element:
     """Return the page, parsed as a browser does; any error of its syntax raises."""
     text = (folder / "report.html").read_text(encoding="utf-8")
     return html5lib.HTMLParser(strict=True).parse(text)
+
+
+def test_a_large_population_is_drawn_in_part_and_listed_whole(
+    folder: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("simdfl.results.report.run_pictures.MOST_PEERS", 2)
+    monkeypatch.setattr("simdfl.results.report.graph_pictures.MOST_HOSTS", 2)
+    tables = read_folder(folder)
+    assert links_picture(tables) is None
+    for picture in (bytes_picture(tables), work_picture(tables)):
+        assert len(picture.figure.axes[0].containers[0]) == 2
+        assert len(picture.data) == len(tables.of(tables.main, "peers"))
 
 
 def test_every_figure_is_embedded_and_described(page: ET.Element) -> None:

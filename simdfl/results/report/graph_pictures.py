@@ -19,6 +19,7 @@ from simdfl.results.tables import RunTables
 from simdfl.units import format_bytes
 
 MOST_LABELS = 64
+MOST_HOSTS = 10_000
 SPRING_ROUNDS = 200
 WIDEST = 7.0
 """Points of the line that has carried most."""
@@ -113,10 +114,10 @@ def _draw_peers(axes: Axes, peers: pd.DataFrame, places: np.ndarray) -> None:
 
 
 def links_picture(tables: RunTables) -> Picture | None:
-    """Return the graph with the bytes and utilisation of its links; None where these were not recorded."""
+    """Return the graph with the bytes and utilisation of its links; None where these are unknown or too many."""
     run = tables.main
     links, count = tables.of(run, "links"), len(tables.of(run, "peers"))
-    if links.empty:
+    if links.empty or count > MOST_HOSTS:
         return None
     ends = links[["source", "target"]]
     used = links.assign(peer=ends.min(axis=1), neighbour=ends.max(axis=1), percent=100 * links["utilisation"])

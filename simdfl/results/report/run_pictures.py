@@ -33,6 +33,8 @@ WORK = ("gradient", "validation", "court", "beacon", "hash", "aggregation", "pro
 TIME = {"compute_s": "computing", "traffic_s": "sending", "chain_s": "chain", "waiting_s": "waiting"}
 """Parts of a step's time; together they are the step."""
 MOST_CALLS = 16
+MOST_PEERS = 1000
+"""Beyond these, bars are thinner than a pixel and take minutes, so evenly spaced peers stand for all."""
 
 REMOVAL_LOOKS = {
     (True, "banned"): ("Byzantine, banned", "X", "#8c2d04"),
@@ -209,11 +211,12 @@ def bytes_picture(tables: RunTables) -> Picture:
     """Return the bytes by class that every peer sent and received per step."""
     run = tables.main
     peers, done = tables.of(run, "peers"), max(1, tables.figures(run)["steps"])
+    shown, which = _shown(peers)
     figure, panels = canvas(2, height=_peer_height(peers))
     for axes, way in zip(panels, ("sent", "received")):
-        stack(axes, peers, "peer", {f"{way}_{name}_bytes": name for name in TRAFFIC}, 1e-3 / done)
+        stack(axes, shown, "peer", {f"{way}_{name}_bytes": name for name in TRAFFIC}, 1e-3 / done)
         label(axes, f"Bytes {way}", "kB per step", "peer")
-        _thin_peers(axes, len(peers))
+        _thin_peers(axes, len(shown))
     figure.legend(*panels[0].get_legend_handles_labels(), loc="outside lower center", ncols=4, frameon=False)
     columns = [f"{way}_{name}_bytes" for way in ("sent", "received") for name in TRAFFIC]
     total = peers[columns[:4]].sum(axis=1) / done
@@ -221,7 +224,7 @@ def bytes_picture(tables: RunTables) -> Picture:
         "bytes",
         "Bytes by class and peer",
         f"Run {run}, mean over its {done} steps; copies of gossip that a peer relays count as sent. B marks "
-        "Byzantine peers.",
+        f"Byzantine peers.{which}",
         f"Stacked bars: peers send {format_bytes(total.min())} to {format_bytes(total.max())} a step.",
         figure,
         peers[["peer", *columns]],
@@ -233,17 +236,18 @@ def work_picture(tables: RunTables) -> Picture:
     run = tables.main
     peers, simulated_s = tables.of(run, "peers"), tables.figures(run)["simulated_s"]
     works = {f"{work}_s": work for work in WORK if peers[f"{work}_s"].sum() > 0}
+    shown, which = _shown(peers)
     figure, [axes] = canvas(1, height=_peer_height(peers))
-    stack(axes, peers, "peer", works)
+    stack(axes, shown, "peer", works)
     label(axes, "", "s in the whole run", "peer")
-    _thin_peers(axes, len(peers))
+    _thin_peers(axes, len(shown))
     legend(axes, loc="center left", bbox_to_anchor=(1.0, 0.5))
     share = 100.0 * peers[list(works)].sum(axis=1).mean() / max(simulated_s, 1e-9)
     return Picture(
         "work",
         "Peers' work",
         f"Run {run}, {simulated_s:.0f} simulated seconds. Device profiles set how long work takes. B marks "
-        f"Byzantine peers.",
+        f"Byzantine peers.{which}",
         f"Stacked bars: a peer works for {share:.1f} % of the run on average.",
         figure,
         peers[["peer", "byzantine", *works]],
@@ -317,6 +321,14 @@ def _ecdf(axes: Axes, values: np.ndarray, name: str, index: int) -> None:
         look = line_look(index) | {"marker": None}
         shares = 100.0 * np.arange(1, len(ordered) + 1) / len(ordered)
         axes.step(np.append(ordered[:1], ordered), np.append(0.0, shares), where="post", label=name, **look)
+
+
+def _shown(peers: pd.DataFrame) -> tuple[pd.DataFrame, str]:
+    """Return the peers that get a bar, and a sentence for the caption if these are not all."""
+    if len(peers) <= MOST_PEERS:
+        return peers, ""
+    every = -(-len(peers) // MOST_PEERS)
+    return peers[::every], f" One peer in {every} is drawn."
 
 
 def _peer_height(peers: pd.DataFrame) -> float:

@@ -14,6 +14,9 @@ from typing import Any
 
 MOST_PROGRAMS = 32
 """Programs that a process may gather beyond those of its first job; then all are dropped."""
+MOST_IN_USERS_PROCESS = 500
+"""The same where the user's own programs are dropped with them. Each program takes dozens of memory mappings,
+and a process that reaches Linux's limit of 65,530 crashes: after about 400 runs of a Flax model."""
 COMPILED = "/jax/core/compile/backend_compile_duration"
 """JAX's event for a program that was compiled, or loaded from the cache on disk."""
 
@@ -31,11 +34,11 @@ class _Programs:
     def _note(self, event: str, duration_secs: float, **details: Any) -> None:
         self.count += event == COMPILED
 
-    def trim(self) -> None:
+    def trim(self, most: int) -> None:
         """Drop all programs if too many have gathered; those that are still needed are compiled again."""
         if self.of_first_job is None:
             self.of_first_job = self.count
-        elif self.count > self.of_first_job + MOST_PROGRAMS:
+        elif self.count > self.of_first_job + most:
             import jax
 
             jax.clear_caches()
@@ -47,8 +50,8 @@ _programs = cache(_Programs)
 
 
 @contextmanager
-def bounded_programs() -> Iterator[None]:
-    """Do one job, and afterwards drop the compiled programs if too many have gathered."""
+def bounded_programs(most: int | None = None) -> Iterator[None]:
+    """Do one job, and afterwards drop the compiled programs if over `most`, or `MOST_PROGRAMS`, are new."""
     programs = _programs()
     yield
-    programs.trim()
+    programs.trim(MOST_PROGRAMS if most is None else most)

@@ -24,6 +24,7 @@ from typing import TYPE_CHECKING, Any
 import simdfl
 from simdfl.errors import UserError
 from simdfl.execution.callbacks import Ask, Callback, answer, ask_through, asking_here
+from simdfl.execution.compiled import MOST_IN_USERS_PROCESS, bounded_programs
 from simdfl.support.accelerators import has_one_owner, is_owned_here
 from simdfl.support.interrupts import held
 from simdfl.support.machine import usable_cores
@@ -103,7 +104,7 @@ def prepare(scenarios: Collection[Scenario]) -> None:
 def _run_here(
     name: str, scenario: Scenario, checkpoints: Checkpoints | None, show: Show, callback: Callback | None = None
 ) -> RunResult:
-    with _interruptible() as check, asking_here(callback) as ask:
+    with _interruptible() as check, asking_here(callback) as ask, bounded_programs(MOST_IN_USERS_PROCESS):
 
         def report(*news: Any) -> None:
             check()

@@ -59,6 +59,10 @@ class UpdateTally:
         """Return whether an aggregator has missed an update of this step."""
         return step in self._missed
 
+    def missed(self) -> Iterator[tuple[int, int]]:
+        """Yield the step and the peer of each update that was sent, and that any aggregator has missed."""
+        return ((step, peer) for step, peers in self._missed.items() for peer in peers.keys() & self._sent[step])
+
     def fates(self) -> Iterator[tuple[int, int, str]]:
         """Yield the step, the peer and one of :data:`FATES` for each update that was due."""
         for step, due in self._due.items():

@@ -40,7 +40,13 @@ def update_notices(world: World, fates: Fates) -> Iterator[str]:
         return
     steps, honest = len(world.observer.steps), world.observer.honest
     late = Counter(peer for _, peer, fate in fates if fate == LATE and peer in honest)
-    if late:
+    if world.traits.has_own_models:
+        if missed := sum(peer in honest for _, peer in world.observer.tally.missed()):
+            yield (
+                f"{missed} honest models missed a neighbour's deadline, contracts.reveal_s (column {LATE} has "
+                "those that missed most); a peer that waits for an absent neighbour is late for its other ones."
+            )
+    elif late:
         yield (
             f"{late.total()} updates from {len(late)} of the honest peers did not arrive in time and were left "
             f"out (column {LATE}); raise contracts.reveal_s to wait longer."

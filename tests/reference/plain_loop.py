@@ -34,6 +34,7 @@ class Job:
     sizes: np.ndarray  # training samples by peer
     attack: str | None
     attackers: set
+    had_near_tie: bool = False  # whether rounding could have decided a choice among updates
 
 
 @partial(jax.jit, static_argnums=0)
@@ -86,6 +87,13 @@ def sent_by(job, peer, updates):
     }[job.attack]
 
 
+def lowest(job, scores, count):
+    order = scores.argsort(kind="stable")
+    if count < len(scores):
+        job.had_near_tie |= 0 < scores[order[count]] - scores[order[count - 1]] < 1e-4 * scores[order[count]]
+    return order[:count]
+
+
 def aggregate(job, rows, sizes=None):
     name, f = job.aggregator, job.f
     n, squares = len(rows), ((rows[:, None] - rows) ** 2).sum(axis=2)
@@ -96,10 +104,10 @@ def aggregate(job, rows, sizes=None):
     if name == "trimmed_mean":
         return np.sort(rows, axis=0)[f : n - f].mean(axis=0)
     if name == "nnm":
-        return np.median(rows[squares.argsort(axis=1, kind="stable")[:, : n - f]].mean(axis=1), axis=0)
+        return np.median([rows[lowest(job, each, n - f)].mean(axis=0) for each in squares], axis=0)
     if name in ("krum", "multi_krum"):
         scores = np.sort(squares, axis=1)[:, 1 : n - f - 1].sum(axis=1)
-        return rows[scores.argsort(kind="stable")[: 1 if name == "krum" else n - f - 2]].mean(axis=0)
+        return rows[lowest(job, scores, 1 if name == "krum" else n - f - 2)].mean(axis=0)
     assert name == "centered_clip"
     centre = rows.mean(axis=0)
     for _ in range(300):
@@ -122,11 +130,14 @@ def train_shared(job, params, rounds):
     return [params]
 
 
-def train_gossip(job, params, rounds, neighbours):
-    """Return the models of the honest peers that are left; each adapts, then combines, on a regular graph."""
+def train_gossip(job, params, rounds, neighbours, late):
+    """Return the models of the honest peers that are left; each adapts, then combines, on a regular graph.
+
+    `late` holds the step, sender and receiver of each model that missed its deadline.
+    """
     models, moments = dict.fromkeys(neighbours, params), {}
     states, false_states = (dict.fromkeys(neighbours, job.outer.init(params)) for _ in range(2))
-    for step in rounds:
+    for at, step in enumerate(rounds):
         updates = {peer: update_of(job, models[peer], peer, step.batches[peer], moments) for peer in step.present}
         own, told = {}, {}
         for peer in step.present:  # an attacker keeps an honest model, and sends another
@@ -134,7 +145,7 @@ def train_gossip(job, params, rounds, neighbours):
             own[peer], states[peer] = descend(job.outer, models[peer], states[peer], true)
             told[peer], false_states[peer] = descend(job.outer, models[peer], false_states[peer], claimed)
         for peer in step.present:
-            heard = [told[other] for other in neighbours[peer] if other in told]
+            heard = [told[other] for other in neighbours[peer] if other in told and (at, other, peer) not in late]
             if job.aggregator == "mean":  # the weight of an absent neighbour stays at home
                 heard += [own[peer]] * (len(neighbours[peer]) - len(heard))
             rows = np.array([flat(model) for model in (own[peer], *heard)])

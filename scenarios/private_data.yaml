@@ -2,8 +2,8 @@
 name: private_data
 description: >-
   Twelve peers hold private, non-IID data, skewed by class. Each has committed to its shard; a batch is disclosed
-  only to the sampled validator, and to all voters in a dispute. The summary counts the samples that were
-  disclosed. Three peers flip their gradients' sign.
+  only to the sampled validator, and to all voters in a dispute. The summary gives the share of samples that
+  were disclosed. Three peers flip their gradients' sign.
 
 protocol:
   steps: 60
@@ -29,7 +29,7 @@ beacon:
 contracts:
   assumed_byzantine: 3 # so they cannot outweigh the others; they could make steps change nothing
 
-# Without validators no sample is disclosed, and nobody is caught.
+# Without validators nobody is caught, and only a dispute discloses samples: a false challenge can still force one.
 baselines:
   checks_off:
     protocol.validators: 0

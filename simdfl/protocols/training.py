@@ -227,6 +227,11 @@ class Training:
         assert self.shards is not None
         return self.shards.is_right(peer, root, self._places(self.shards, peer, seed), opening)
 
+    def batch_places(self, peer: int, seed: bytes) -> list[int]:
+        """Return where in a peer's private records those of a seed's batch are."""
+        assert self.shards is not None
+        return list(map(int, self._places(self.shards, peer, seed)))
+
     def _places(self, shards: Shards, peer: int, seed: bytes) -> np.ndarray:
         return batch_indices(seed, len(shards.indices[peer]), self.engine.records)
 

@@ -14,6 +14,11 @@ UPDATES = {
     "updates_late": "updates that were sent and did not",
     "updates_skipped": "updates that were due and never sent, not finite, or not included by the contracts",
 }
+DISCLOSURE = {
+    "disclosed_share": "share of a peer's distinct private samples, or for a run of all honest peers', that "
+    "validators or voters were sent, 0 to 1; empty unless verified trains on private data",
+    "disclosed_to_byzantine_share": "the same, counting only Byzantine recipients",
+}
 
 TABLES: dict[str, dict[str, str]] = {
     "steps": {
@@ -80,6 +85,7 @@ TABLES: dict[str, dict[str, str]] = {
         "deposit_wei": "stake still held by the treasury at the end, wei",
         "balance_wei": "account balance at the end, wei",
         **UPDATES,
+        **DISCLOSURE,
     },
     "partition": {
         "peer": "index of the peer; the table is empty where all peers train on all samples",
@@ -235,6 +241,7 @@ FIGURES = {
     "honest_suspended": "honest peers that were suspended at least once",
     "skipped_steps": "steps whose update was skipped, as too few gradients were included (verified)",
     **UPDATES,
+    **DISCLOSURE,
     "paused_s": "time past their deadlines of phases that waited for a quorum, s (contracts.absence: pause)",
     "last_ban_s": "simulated time of the last ban, s; empty if nobody was banned",
     "last_ban_step": "training step of the last ban; empty if nobody was banned",

@@ -239,6 +239,12 @@ def assurance_sentence(tables: RunTables) -> str:
             if row["free_budget"] is None
             else f"The adversary can shift the mean by {row['free_budget']:.2g} of its norm per step undetected."
         )
-    if row["records_opened"]:
-        found.append(f"Private samples disclosed to validators and voters: {row['records_opened']}.")
+    figures = tables.figures(tables.main)
+    if (share := figures.get("disclosed_share")) is not None:
+        found.append(
+            f"Honest peers disclosed {100 * share:.1f} % of their private samples to validators and voters, and "
+            f"{100 * figures['disclosed_to_byzantine_share']:.1f} % to Byzantine peers."
+        )
+    elif row["records_opened"]:  # a folder that has no shares
+        found.append(f"Copies of private samples sent to validators and voters: {row['records_opened']}.")
     return " ".join(found)

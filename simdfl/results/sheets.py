@@ -12,7 +12,7 @@ from typing import Any
 
 from contracts_model.court import HELD_BACK
 from simdfl.errors import on_one_line
-from simdfl.results.columns import RUN_COLUMNS, TABLES, UPDATES
+from simdfl.results.columns import DISCLOSURE, RUN_COLUMNS, TABLES, UPDATES
 from simdfl.results.run_overhead import overhead_tiles
 from simdfl.results.tables import RunTables, short_name
 from simdfl.units import format_bytes, format_wei
@@ -270,21 +270,23 @@ def assurance_sheet(tables: RunTables) -> Sheet:
             NONE if row["breakeven_gain_wei"] is None else format_wei(int(row["breakeven_gain_wei"])),
             NONE if row["tolerance"] is None else f"{row['tolerance']:.2g}",
             f"{row['records_opened']:,}",
+            *(percent(tables.figures(run).get(share)) for share in DISCLOSURE),
         )
         for run in tables.runs
         for row in tables.rows(run, "assurance")
     ]
     headings = (
         *("run", "assumed Byzantine", "detection per step", "stake", "break-even gain"),
-        *("tolerance", "samples disclosed"),
+        *("tolerance", "sample copies sent", "disclosed", "to Byzantine peers"),
     )
     note = (
         "Detection: probability that an invalid gradient is checked by an honest validator in its step. "
         "Break-even gain: the gain per invalid gradient up to which the stake makes cheating a loss. "
-        "Tolerance: how far gradients may differ, relative to their norm."
+        "Tolerance: how far gradients may differ, relative to their norm. "
+        "Disclosed: the share of the honest peers' distinct private samples."
     )
     note = note if rows else "No run checks anything."
-    return Sheet("assurance", "Verification", headings, rows, (False, *[True] * 6), note)
+    return Sheet("assurance", "Verification", headings, rows, (False, *[True] * 8), note)
 
 
 MONEY = (

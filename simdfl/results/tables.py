@@ -29,7 +29,7 @@ from simdfl.plugins.protocols import Traits, known_traits, traits_of
 from simdfl.plugins.registry import is_own, load_named
 from simdfl.releases.revisions import RULES, revision_of
 from simdfl.results.arrays import make_array
-from simdfl.results.columns import RUN_COLUMNS, TABLES
+from simdfl.results.columns import DISCLOSURE, RUN_COLUMNS, TABLES
 from simdfl.results.figures import run_figures
 from simdfl.results.migration import NOT_IN_V1, RUN_V1, completed, completed_runs, provenance_of_v1
 from simdfl.results.notices import own_notices
@@ -62,6 +62,7 @@ MAYBE_EMPTY = (
     "relative_length",
     "cosine",
     "utilisation",
+    *DISCLOSURE,
 )
 """Columns of numbers that may be empty in all rows."""
 LATER_TABLES = ("partition", "links")

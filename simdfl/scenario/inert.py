@@ -153,6 +153,11 @@ CONDITIONS = (
         lambda s: _traits(s).sends == "models" and _traits(s).follows_directions,
         "where peers send only to their neighbours anyway",
     ),
+    Condition(
+        "output.private_aggregates",
+        lambda s: not (s.learning.privacy.data == "private" and s.output.audit and _traits(s).has_stakes),
+        "unless a verified run on private data has output.audit",
+    ),
     Condition("contracts.pause_s", lambda s: s.contracts.absence != "pause", "unless contracts.absence is pause"),
     Condition("network.jitter_tail", lambda s: not s.network.jitter, "where network.jitter is 0"),
 )

@@ -36,6 +36,8 @@ class Publication:
     lots: dict[tuple[int, int], ShownSecret] = field(default_factory=dict)
     last_block: bytes = b""
     transactions: str = field(default="", kw_only=True)
+    keeps_aggregates: bool = field(default=True, kw_only=True)
+    """Those of private data reveal samples, and no audit reads them."""
     weights: bytes = b""
     optimiser: bytes = b""
     members: tuple[bytes, ...] = ()
@@ -54,7 +56,7 @@ class Publication:
         while len(self._states) > 1 and any(later.digest in agreed for later in self._states[1:]):
             self._states.pop(0)
         self._states.append(state)
-        if record.aggregate is not None:
+        if record.aggregate is not None and self.keeps_aggregates:
             self.aggregates.append(canonical_float32(np.asarray(record.aggregate)))
         if job.training.shards is None:
             shown_gradients = _shown_gradients(peers, peer, record)

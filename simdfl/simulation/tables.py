@@ -19,6 +19,7 @@ from simdfl.network import Traffic
 from simdfl.plugins.own_code import loaded_sources
 from simdfl.scenario.terms import deadlines
 from simdfl.simulation.cast import roles
+from simdfl.simulation.disclosure import add_disclosure
 from simdfl.simulation.health import health_notices
 from simdfl.simulation.in_effect import settings_in_effect
 from simdfl.simulation.link_usage import link_rows, network_notices, transfer_limits
@@ -62,7 +63,7 @@ def collect_result(world: World, outcome: str) -> RunResult:
     final = observer.outcome()
     world.notices += health_notices(world, final)
     steps, peers = observer.step_rows(), peer_rows(world)
-    updates = add_counts(fates, steps, peers)
+    totals = add_counts(fates, steps, peers) | add_disclosure(world, peers)
     return RunResult(
         name=scenario.name,
         protocol=str(scenario.protocol.name),
@@ -84,7 +85,7 @@ def collect_result(world: World, outcome: str) -> RunResult:
         topology=topology_rows(world),
         links=link_rows(world),
         partition=count_classes(world.training.engine.dataset, world.training.partition),
-        summary=summarise(world, steps) | updates | quality_figures(world, final.params),
+        summary=summarise(world, steps) | totals | quality_figures(world, final.params),
         params=final.params,
         terms=None if world.job is None else world.job.terms,
         manifest=world.manifest,

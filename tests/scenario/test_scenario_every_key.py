@@ -44,7 +44,8 @@ ONLY_IN = {
 NO_SETTINGS = {
     **dict.fromkeys(("name", "description", "baselines"), "words about a run, and other runs"),
     **dict.fromkeys(
-        ("output.folder", "output.trace", "output.perfetto", "output.audit"), "what is kept of a run"
+        ("output.folder", "output.trace", "output.perfetto", "output.audit", "output.private_aggregates"),
+        "what is kept of a run",
     ),
     **dict.fromkeys(("output.target_loss", "output.target_accuracy"), "how its overhead is told"),
     "network.fidelity": "two engines that must give the same trace",

@@ -32,4 +32,9 @@ class ObservedEvidence(Evidence):
     def _send(self, step: int, whom: int, what: str, content: Any) -> None:
         if what == "BATCH" and whom != self._peer.index:  # a peer also votes in its own dispute
             self._peer.records_opened[step, whom] = len(content.leaves)
+            self._peer.disclosed.setdefault(whom, set()).update(self._places(step))
         super()._send(step, whom, what, content)
+
+    def _places(self, step: int) -> list[int]:
+        owner = self._peer.index
+        return self._peer.job.training.batch_places(owner, self._checked_seed(step, owner))

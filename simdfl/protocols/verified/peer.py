@@ -73,6 +73,8 @@ class Member(Peer):
         """The own error-feedback residuals by step; the next update includes one, and its checks need it."""
         self.rounds: dict[int, list[Place]] = {}
         """Intermediate checkpoints of the own rounds by step, where rounds are verified by segments."""
+        self.disclosed: dict[int, set[int]] = {}
+        """By recipient, the places in its shard of the private samples that it has disclosed."""
         self.records_opened: dict[tuple[int, int], int] = {}
         """Number of private samples disclosed, by step and recipient."""
         self.planted: set[int] = set()

@@ -23,6 +23,9 @@ class Output(Section):
     )
     perfetto: bool = Field(default=False, description="Write a timeline that ui.perfetto.dev opens.")
     audit: bool = Field(default=True, description="Keep what an audit needs: chain, aggregates, final weights.")
+    private_aggregates: bool = Field(
+        default=False, description="Keep the aggregates of private data too, although they reveal samples."
+    )
     target_loss: NotNegative | None = Field(
         default=None,
         description="Test loss until which overhead is measured, nats; null: the twin's in mid-run.",

@@ -97,5 +97,6 @@ class Verified(Setup):
 
 def _publish(world: World, peers: list[VerifiedPeer]) -> None:
     """Keep what the first honest peer to finish a step has got in it."""
-    publication = world.publication = Publication()
+    keeps_aggregates = world.training.shards is None or world.scenario.output.private_aggregates
+    publication = world.publication = Publication(keeps_aggregates=keeps_aggregates)
     world.observer.publish = lambda step, peer, state: publication.note(peers, peer, step, state)

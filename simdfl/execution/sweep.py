@@ -17,7 +17,7 @@ from simdfl.errors import UserError, WrongPlace, on_one_line
 from simdfl.execution.cluster import worker_arithmetic
 from simdfl.execution.jobs import run_jobs
 from simdfl.execution.kept import FAILED, Entry, Kept
-from simdfl.releases.revisions import COMMITS, revisions
+from simdfl.releases.revisions import COMMITS, RULES, revisions
 from simdfl.scenario import Scenario
 from simdfl.scenario.points import Plan
 from simdfl.scenario.twin import TWIN
@@ -91,7 +91,7 @@ def run_sweep(
 
 def run_one(scenario: Scenario) -> Done:
     """Run a scenario; a mistake that is found in it is an outcome, not an exception."""
-    from simdfl.results.figures import run_figures
+    from simdfl.results.figures import finite_steps, run_figures
     from simdfl.simulation import build
 
     started = time.perf_counter()
@@ -105,7 +105,7 @@ def run_one(scenario: Scenario) -> Done:
         "reason": reason,
         "protocol": result.protocol,
         "figures": run_figures(result),
-        "steps": result.steps,
+        "steps": finite_steps(result),
         "is_regression": "r2" in result.summary.get("metrics", {}),
         "notices": result.summary["notices"],
         "wall_s": time.perf_counter() - started,
@@ -149,11 +149,20 @@ def check_folder(folder: Path, plan: Plan) -> None:
         why = f"a sweep of commit {COMMITS['v1']}, whose protocol gave other results (load and report open it)"
     elif found_format != FORMAT:
         why = "a sweep of a later release of simdfl"
-    elif facts.get("sweep_digest") == plan.digest:
+    elif facts.get("sweep_digest") == plan.digest or _has_former_meaning(folder, plan):
         return
     else:
         why = "another sweep" + (" of this name, with other values or seeds" if name == plan.sweep.name else "")
     raise WrongPlace(f"{folder}: holds {why}; choose another folder")
+
+
+def _has_former_meaning(folder: Path, plan: Plan) -> bool:
+    """Return whether a folder holds this sweep from before a name or a default in it was corrected."""
+    try:
+        facts = json.loads((folder / MARKER).read_text(encoding="utf-8"))
+        return "rules" not in facts and plan.digest != facts["sweep_digest"] == plan.former_digest
+    except (OSError, ValueError, LookupError, TypeError):
+        return False
 
 
 def finished_runs(folder: Path, plan: Plan, entries: Entries | None = None) -> dict[str, Done]:
@@ -183,6 +192,9 @@ def kept_entries(folder: Path, plan: Plan) -> Entries:
         return {}
     with Kept(folder / FINISHED) as kept:
         entries = dict(kept.entries(plan.jobs))
+        if _has_former_meaning(folder, plan):
+            corrected = Entry({}, "a name or a default in them has been corrected", True, False)
+            return {run.key: corrected for run in plan.runs} | entries
         lacking = [run for run in plan.runs if run.outline and run.key not in entries]
         others = kept.keys() - {run.key for run in plan.runs} if lacking else set()
     # What is kept under other keys was computed from other files, as the folder belongs to this plan.
@@ -217,6 +229,7 @@ def open_folder(folder: Path | None, plan: Plan, entries: Entries | None = None)
     facts = {
         "format": FORMAT,
         "simdfl": __version__,
+        "rules": RULES,
         "sweep": plan.sweep.name,
         "sweep_digest": plan.digest,
         "runs": len(plan.runs),

@@ -54,6 +54,11 @@ def run_figures(result: RunResult) -> Row:
     return {key: _finite(row[key]) for key in FIGURES}
 
 
+def finite_steps(result: RunResult) -> list[Row]:
+    """Return the rows of a run's steps with None for what is not finite, as JSON needs them."""
+    return [{key: _finite(value) for key, value in row.items()} for row in result.steps]
+
+
 def overhead(row: Row, twin: Row) -> Row:
     """Return what a run takes beyond its unverified twin on the same seed; None where either has no figure."""
     added = {f"overhead_{name}_s": _minus(row[f"{name}_s"], twin[f"{name}_s"]) for name in OVERHEAD}

@@ -5,17 +5,20 @@ from __future__ import annotations
 import hashlib
 import json
 import math
-from dataclasses import dataclass, replace
-from functools import cached_property
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
+from functools import cached_property, partial
 from itertools import product
 from pathlib import Path
 from typing import Any
 
 from simdfl.errors import UserError, nearest
 from simdfl.inputs.named_files import NamedFile, as_written, map_texts
+from simdfl.notices import collecting
 from simdfl.plugins.references import references_in
 from simdfl.releases.old_names import warn_once
-from simdfl.releases.revisions import FIRST
+from simdfl.releases.revisions import FIRST, following
 from simdfl.scenario.axes import Choice, axes_of
 from simdfl.scenario.content import content_of
 from simdfl.scenario.load import SHIPPED, find_file, finish, read_text
@@ -101,6 +104,14 @@ class Plan:
     sweep: Sweep
     runs: tuple[PlannedRun, ...]
     refused: tuple[RefusedPoint, ...] = ()
+    plan_again: Callable[[], Plan] | None = field(default=None, compare=False, repr=False, kw_only=True)
+
+    @cached_property
+    def former_digest(self) -> str | None:
+        """Return the digest that the sweep had while its names and defaults had their first meaning, if any."""
+        with following(FIRST), collecting(), suppress(UserError):
+            return None if self.plan_again is None else self.plan_again().digest
+        return None
 
     @cached_property
     def twins(self) -> Twins:
@@ -146,7 +157,7 @@ class Plan:
 
     @property
     def digest(self) -> str:
-        """Return the SHA-256, in hex, of what is run, in which order; it is the same in every release."""
+        """Return the SHA-256, in hex, of what is run, in which order; a new key does not move it."""
         content = [
             [run.point, run.seed, f"{run.outline or run.digest}-{run.run}", run.varied] for run in self.runs
         ]
@@ -174,7 +185,8 @@ def make_plan(sweep: Sweep, tree: Tree, path: Path) -> Plan:
     tidy(base)
     _check_twins(sweep, tree, base)
     _check_count(sweep, tree)
-    return _combine(sweep, tree, base, axes_of(sweep, tree))
+    plan = _combine(sweep, tree, base, axes_of(sweep, tree))
+    return replace(plan, plan_again=partial(make_plan, sweep, tree, path))
 
 
 def _base(sweep: Sweep, tree: Tree, path: Path) -> Tree:

@@ -7,6 +7,7 @@ At the rate that suits classification, the default MLP diverges.
 from __future__ import annotations
 
 from simdfl.plugins.references import Reference
+from simdfl.releases.revisions import AS_LIBRARIES_DO, follows
 from simdfl.scenario.schema import Scenario
 
 LEARNING_RATE = 0.01
@@ -19,6 +20,8 @@ def with_regression_rate(scenario: Scenario) -> Scenario:
         learning.optimiser.model_fields_set & {"name", "learning_rate"} or learning.local_steps is not None
     )
     if is_stated or (learning.loss.name, learning.model.name) != ("squared_error", "mlp"):
+        return scenario
+    if not follows(AS_LIBRARIES_DO):
         return scenario
     from simdfl.learning.containers import in_usual_form
     from simdfl.learning.tables import is_tables

@@ -9,6 +9,7 @@ from contextlib import suppress
 from typing import Any
 
 from simdfl.releases.old_names import ATTACKS, MOVED_KEYS, REMOVED_KEYS, VALUES, warn_once
+from simdfl.scenario.content import ALWAYS
 from simdfl.scenario.fields import Path
 from simdfl.scenario.locate import Origin, Tree
 from simdfl.scenario.overrides import Change, apply
@@ -37,7 +38,25 @@ def translate(tree: Tree) -> list[str]:
     model = _at(tree, ("learning", "model"))
     if isinstance(model, dict) and model.get("name", "mlp") == "mlp":
         _drop_label(tree)
-    return differences
+    return [*differences, *_restore_moments(tree)]
+
+
+def _restore_moments(tree: Tree) -> Iterator[str]:
+    """Read ``moments: reset`` as the default that it was, in a file where an earlier release wrote all keys."""
+    path = ("learning", "local_steps")
+    rounds = _at(tree, path)
+    if not isinstance(rounds, dict) or rounds.keys() != {"count", "optimiser", "stretches", "moments"}:
+        return
+    is_whole = all(key in tree.value for key in ALWAYS["Scenario"]) and ALWAYS["Learning"] <= set(
+        tree.value["learning"]
+    )
+    files = {tree.origin((*path, key)).source.rpartition(":")[0] for key in ("stretches", "moments")}
+    if is_whole and len(files) == 1 and rounds["moments"] == "reset":
+        rounds["moments"] = "auto"
+        yield (
+            "learning.local_steps.moments: reset is read as auto, which it meant in the release that wrote this "
+            "file; to restart the local optimiser in every protocol, add proximal: 0 beside it."
+        )
 
 
 def _is_old(value: Any, key: str = "") -> bool:

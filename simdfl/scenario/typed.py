@@ -16,9 +16,10 @@ from typing import Any
 from simdfl.errors import UserError
 from simdfl.inputs.quantities import QuantityError
 from simdfl.inputs.typed_values import NOTHING, check_share, read_typed
-from simdfl.plugins.foreign import PARAMETERS, foreign_name
+from simdfl.plugins.foreign import PARAMETERS, foreign_name, former_name
 from simdfl.plugins.references import Reference
 from simdfl.plugins.spelling import match
+from simdfl.releases.revisions import AS_LIBRARIES_DO, follows
 from simdfl.scenario.catalogue import names_at
 from simdfl.scenario.editors import SHORT_KEYS
 from simdfl.scenario.fields import Path
@@ -148,7 +149,9 @@ def _scalar(scenario: Any, path: Path, value: Any, mistakes: Mistakes) -> Any:
     """Return a value that is no section in its canonical form, or as it is if it has none."""
     schema = _schema(scenario, path)
     if type(value) is str and (names := names_at(catalogue_key(path))):
-        return foreign_name(value, names) or match(value, names) or value
+        if theirs := foreign_name(value, names):
+            return theirs if follows(AS_LIBRARIES_DO) else former_name(theirs)
+        return match(value, names) or value
     if type(value) is str and schema.get("format") == "word" and ":" not in value:
         return value.strip().lower().replace("-", "_")
     try:

@@ -6,6 +6,8 @@ import re
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
+from simdfl.errors import UserError
+
 TEST_SPLITS = ("test", "validation", "valid", "val", "dev")
 """Names of parts that are never trained on; the first that has labels is tested on."""
 ENDING = re.compile(r"(\.[a-z]+)?(\.(gz|bz2|xz|zip))?$", re.IGNORECASE)
@@ -37,7 +39,20 @@ def by_site(files: Any) -> dict[str, str]:
     if isinstance(files, Mapping):
         return {str(site): files[site] for site in sorted(files, key=lambda site: (natural_key(site), str(site)))}
     names = [getattr(file, "name", file) for file in listed]  # that of a NamedFile is the same on every machine
-    return dict(zip(_site_names(names) if len(names) > 1 else names, listed))
+    sites = _site_names(names) if len(names) > 1 else names
+    _refuse_test_sites(dict(zip(sites, names)))
+    return dict(zip(sites, listed))
+
+
+def _refuse_test_sites(files: Mapping[str, str]) -> None:
+    """Refuse to train on a site's test file, such as ``bern/test.csv`` beside ``bern/train.csv``."""
+    words = {files[site]: set(re.split(r"[\W_]", files[site].lower())) for site in split_keys(files)[0]}
+    tested = [file for file, own in words.items() if "train" not in own and own.intersection(TEST_SPLITS)]
+    if tested and any("train" in own for own in words.values()):
+        raise UserError(
+            f"learning.dataset: {tested[0]} seems to hold test samples, and would be trained on as a site; give "
+            "the sites' training files, and all test samples in one file called test"
+        )
 
 
 def _site_names(files: list[str]) -> list[str]:

@@ -17,6 +17,10 @@ FEWEST_DENSE = 20
 """With fewer rows than these, measurements could be in step, or dense and all different, by chance."""
 DENSE_SPAN = 1.5
 """A counter that was shuffled, or lost some rows, spans at most this many numbers for each row."""
+DISTINCT = 0.95
+"""More than this share of a counter's values differ; a few rows may be there twice."""
+PANDAS_INDEX = re.compile(r"(?i)(unnamed: 0(\.\d+)*)?")
+"""Its values repeat where tables were joined."""
 IDENTIFIER = re.compile(
     r"(?i:(^|[\W_])(id|idx|no|nr)\.?$|^id[\W_]|^row[\W_]?(num|number)?$|^unnamed: \d)|[a-z]I[dD]$"
 )
@@ -52,9 +56,11 @@ def _is_numeric(column: pd.Series) -> bool:
 
 def _counts(name: str, values: np.ndarray) -> bool:
     """Return whether values are different integers that are in step, dense, or called an identifier."""
+    if PANDAS_INDEX.fullmatch(name) and not (values[np.isfinite(values)] % 1).any():
+        return True
     for some in (values[:1000], values):  # most columns fail early
         known = some[np.isfinite(some)]
-        if len(known) < FEWEST_IN_STEP or (known % 1).any() or len(np.unique(known)) < len(known):
+        if len(known) < FEWEST_IN_STEP or (known % 1).any() or len(np.unique(known)) <= DISTINCT * len(known):
             return False
     is_in_step = np.ptp(np.diff(known)) == 0
     is_dense = len(known) >= FEWEST_DENSE and np.ptp(known) < DENSE_SPAN * len(known)

@@ -407,3 +407,18 @@ def test_each_text_file_is_a_peer_and_is_tested_on():
     )
     assert data.users.tolist() == data.y_train.tolist() == [0] * 22 + [1] * 11
     assert (data.y_test.tolist(), "n_test" in said) == ([0, 0, 1], True)
+
+
+@pytest.mark.parametrize(
+    ("name", "values"), [("patient_id", [0, *range(0, 390, 10)]), ("", [*range(30), *range(10)])]
+)
+def test_a_counter_with_repeated_values_is_no_feature(name, values):
+    table = pd.concat([pd.Series(values, name=name), TABLE], axis="columns")
+    assert load(saved("t.csv", table))[0].input_shape == (2,)
+
+
+def test_no_sites_test_file_is_trained_on():
+    files = [saved(f"{site}_{split}.csv", TABLE) for site in ("bern", "chur") for split in ("train", "test")]
+    with pytest.raises(UserError, match="bern_test"):
+        load(files)
+    assert load([*files[::2], saved("test.csv", TABLE)])[0].n_train == 2 * len(TABLE)

@@ -7,6 +7,7 @@ from functools import partial
 from math import comb
 from typing import Any
 
+from simdfl.aggregation.coordinatewise import TrimmedMean
 from simdfl.aggregation.gossip import ClosedNeighbourhood, NeighbourTrimmedMean
 from simdfl.aggregation.krum import MultiKrum
 from simdfl.aggregation.neighbourhood import GossipRule
@@ -50,9 +51,14 @@ def parameters_in_effect(stage: Any) -> dict[str, Any]:
     return {name: getattr(stage, name) for name in parameters_of(kind) if hasattr(stage, name)}
 
 
-def tolerated(rule: Any) -> int | None:
-    """Return the least f of an aggregator's stages; None if none has one."""
-    values = (parameters_in_effect(stage).get("f") for stage in stages(rule))
+def tolerated(rule: Any, inputs: int = 0) -> int | None:
+    """Return the least f of an aggregator's stages, where a fraction is one of `inputs`; None if none has one."""
+    values = (
+        int(stage.fraction * inputs)
+        if isinstance(stage, TrimmedMean) and stage.fraction is not None
+        else parameters_in_effect(stage).get("f")
+        for stage in stages(rule)
+    )
     return min((f for f in values if isinstance(f, int)), default=None)
 
 

@@ -14,7 +14,7 @@ from simpy.events import Event
 
 from simdfl.kernel.actor import Life
 from simdfl.network import Message, Traffic
-from simdfl.peers.behaviour import overrides
+from simdfl.peers.behaviour import Behaviour, overrides
 from simdfl.peers.peer import Seat
 from simdfl.protocols.baseline import BaselineJob
 from simdfl.protocols.events import StepFinished
@@ -26,14 +26,17 @@ class SampledClient(ServerPeer):
 
     def __init__(self, seat: Seat, job: BaselineJob) -> None:
         super().__init__(seat, job)
-        self._calls: list[int | None] = []
+        self._calls: list[tuple[int | None, float]] = []
+        self._called_s = 0.0
         self._called: Event | None = None
         self._sound_steps = 0
         """The number of steps before which it is known not to have crashed."""
+        self._has_ended = False
+        """Whether it is known to have crashed right after these."""
 
     def call(self, step: int | None) -> None:
         """Let the client await the weights of a step, after any earlier ones; None ends its life."""
-        self._calls.append(step)
+        self._calls.append((step, self.env.now))
         if self._called is not None and not self._called.triggered:
             self._called.succeed()
 
@@ -53,22 +56,29 @@ class SampledClient(ServerPeer):
         if not self._calls:
             self._called = self.env.event()
             yield self._called
-        return self._calls.pop(0)
+        step, self._called_s = self._calls.pop(0)
+        return step
 
     def _download(self, step: int) -> Life:
         """Take the weights with which a step has ended."""
         got = yield self.inbox.collect("MODEL", step, [self.network.host])
         self.state = got.messages[self.network.host].content
         self.inbox.forget(("MODEL",), step + 1)
-        self.job.trace(self.env.now, StepFinished(step, self.index, self.state.digest))
+        if self.env.now <= self._called_s + self.job.wait_s:  # else the job has gone on without it
+            self.job.trace(self.env.now, StepFinished(step, self.index, self.state.digest))
 
     def has_crashed(self, step: int) -> bool:
         """Return whether this client falls silent before `step`, or has done so while it was idle."""
-        if not overrides(self.behaviour, "has_crashed"):
-            return False
-        while self._sound_steps <= step and not super().has_crashed(self._sound_steps):
-            self._sound_steps += 1
-        return self._sound_steps <= step
+        while not self._has_ended and self._sound_steps <= step and overrides(self.behaviour, "has_crashed"):
+            self._has_ended = super().has_crashed(self._sound_steps)
+            self._sound_steps += not self._has_ended
+        return self._has_ended and self._sound_steps <= step
+
+    def become(self, behaviour: Behaviour) -> None:
+        """Decide as `behaviour` does from its first step on, unless the client has crashed before."""
+        if behaviour is not self.behaviour:
+            self.has_crashed(getattr(behaviour, "start_step", 0) - 1)
+        super().become(behaviour)
 
 
 class SamplingServer(ParameterServer):

@@ -15,8 +15,8 @@ EXPLOSION = 10.0
 LEAST_GAIN = 1e-3
 """Share of the loss by which it must fall."""
 SETTLED_STEPS = 10
-"""After so many steps, a classifier must also be better than guessing, which random weights are not."""
-CURE = "check the learning rates and the scale of the data"
+"""After so many steps, a model must also be better than guessing, which random weights are not."""
+CURE = "check the learning rates, the number of steps and the scale of the data"
 
 
 def health_notices(world: World, final: FinalModel) -> Iterator[str]:
@@ -42,11 +42,14 @@ def health_notices(world: World, final: FinalModel) -> Iterator[str]:
             else f"The test loss exploded to over ten times its start; {CURE}."
         )
     elif not is_attacked and not _has_learned(world, first, final, guessing):
-        yield f"The model ended no better than it began, without any attack; {CURE}, or make more steps."
+        yield f"Without any attack, the model ended no better than it began, or than guessing; {CURE}."
 
 
 def _has_learned(world: World, first: Evaluation, final: FinalModel, guessing: float) -> bool:
     """Return whether the loss has fallen, or the accuracy has risen by more than chance explains."""
-    bar = min(first.loss, guessing) if len(world.observer.steps) >= SETTLED_STEPS else first.loss
+    is_settled, loss = len(world.observer.steps) >= SETTLED_STEPS, world.training.engine.model.objective
+    if is_settled and not loss.has_classes and "r2" in first.metrics and final.accuracy <= 0:
+        return False  # R², which is 0 for guessing the mean
+    bar = min(first.loss, guessing) if is_settled else first.loss
     two_errors = len(world.training.engine.dataset.y_test) ** -0.5  # a share's standard error is half at most
     return bool(final.loss < bar - LEAST_GAIN * abs(bar) or final.accuracy > first.accuracy + two_errors)

@@ -87,6 +87,8 @@ def _leaves(value: Any, key: str) -> Iterator[tuple[str, Any]]:
     if isinstance(value, Mapping | list | tuple) and len(value) > LONGEST_LIST:
         yield key, f"{len(value):,} entries"
     elif isinstance(value, Mapping):
+        if not value and ".params." in key and not key.endswith("params"):
+            yield key, "defaults"
         for name, item in value.items():
             yield from _leaves(item, f"{key}.{name}".lstrip("."))
     elif isinstance(value, list | tuple):

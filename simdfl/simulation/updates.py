@@ -38,7 +38,7 @@ def update_notices(world: World, fates: Fates) -> Iterator[str]:
     """Yield a sentence for each way in which absent or sampled inputs have changed what an aggregator does."""
     if world.rule is None:  # a checked protocol tells of absence by its removals and suspensions
         return
-    steps, honest = len(world.observer.steps), world.observer.honest
+    honest = world.observer.honest
     late = Counter(peer for _, peer, fate in fates if fate == LATE and peer in honest)
     if world.traits.has_own_models:
         if missed := sum(peer in honest for _, peer in world.observer.tally.missed()):
@@ -57,10 +57,26 @@ def update_notices(world: World, fates: Fates) -> Iterator[str]:
             f"In {sum(inputs[count] for count in few)} steps an aggregator had as few as {min(few)} inputs, "
             f"among which protocol.rule cannot tolerate f = {f}; add peers, or lower its parameters."
         )
-    if f is not None and world.traits.has_server and world.scenario.protocol.participation < 1:
-        byzantine = Counter(step for step, peer, fate in fates if fate == USED and peer not in honest)
-        if over := [count for count in byzantine.values() if count > f]:
-            yield (
-                f"{len(over)} of {steps} rounds sampled more Byzantine clients than f = {f}, up to {max(over)}; "
-                "raise protocol.participation or protocol.rule.params.f."
-            )
+    if inputs[0] and not world.traits.has_own_models:
+        yield (
+            f"In {inputs[0]} steps an aggregator had no usable update, and the optimiser stepped along zero, so "
+            "that only momentum and decay moved the weights; use more peers in each step."
+        )
+    if world.traits.has_server and world.scenario.protocol.participation < 1:
+        yield from _outnumbered(world, fates)
+
+
+def _outnumbered(world: World, fates: Fates) -> Iterator[str]:
+    """Yield a notice if rounds had more Byzantine clients than f or, for a rule without one, a minority."""
+    honest, over = world.observer.honest, []
+    for step, count in Counter(step for step, peer, fate in fates if fate == USED and peer not in honest).items():
+        inputs = world.observer.tally.fewest_inputs[step]
+        f = tolerated(world.rule, inputs)
+        if count > ((inputs - 1) // 2 if f is None else f):
+            over.append(count)
+    if over:
+        yield (
+            f"{len(over)} of {len(world.observer.steps)} rounds sampled up to {max(over)} Byzantine clients, "
+            "more than a minority or than protocol.rule is set to tolerate; leave f to its default, and raise "
+            "protocol.participation if that is not enough."
+        )

@@ -188,6 +188,8 @@ class World:
             count = self.observer.recorder.count
             yield self.env.sleep(sleep_s := patience_s + self.longest_wait_s())
             idle_s = idle_s + sleep_s if count == self.observer.recorder.count else 0.0
+        if self.traits.has_server and self._is_done():  # only clients that are offline still wait
+            return
         if not self._lacks_anchor():
             last = max(self.observer.steps, default=0)
             raise ProtocolAborted(f"no progress for {idle_s:.0f} simulated seconds", last)

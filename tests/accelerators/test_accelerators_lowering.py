@@ -18,7 +18,7 @@ import numpy as np
 import pytest
 
 from simdfl import learning
-from simdfl.learning import bits, kernels
+from simdfl.learning import bits, fused_rounds, kernels
 from simdfl.learning.data import Dataset
 from simdfl.learning.gradients import GradientEngine
 from simdfl.learning.lazy_steps import StepEngine
@@ -143,6 +143,8 @@ def test_all_other_programs_are_lowered(lowered):
         optimiser = make_optimiser(name, {})
         optimiser.update(flat, optimiser.init(flat), flat)
         StepEngine(optimiser, 2).request(gradient, optimiser.init(flat)).value()
+    rows, plain = np.zeros((3, 2, 2), np.int32), Optimiser("sgd", LOCAL_OPTIMISERS["sgd"](0.1))
+    fused_rounds.make_rounds(model, plain, flat, data.x_train, (rows, rows, None))
     bits._sample(np.ones((4, 4), np.float32))
     assert set(lowered) == {name for _, name, _ in compiled_programs()}
     assert all("HIGHEST" in product for product in products_in(lowered))

@@ -3,11 +3,15 @@
 import json
 
 import numpy as np
+import pandas as pd
 import pytest
 
 import simdfl
 from simdfl.errors import UserError
+from simdfl.execution.kept import Kept
+from simdfl.execution.sweep import run_one
 from simdfl.peers.tally import FATES
+from simdfl.rng import Rng
 from simdfl.scenario.given import load_given
 from simdfl.simulation import build
 
@@ -40,7 +44,10 @@ def says(result, words):
 
 @pytest.mark.parametrize("protocol", ["parameter_server", "all_reduce", "gossip_sgd"])
 def test_updates_of_crashed_peers_and_those_that_are_not_finite_are_skipped(protocol):
-    result = run({"protocol.name": protocol, "adversaries": [{"name": "inf", "peers": [5]}]} | crash(0))
+    result = run(
+        {"protocol.name": protocol, "topology": "complete", "adversaries": [{"name": "inf", "peers": [5]}]}
+        | crash(0)
+    )
     assert counts(result.peers[0]) == (2, 0, 4)
     assert counts(result.peers[1]) == (6, 0, 0)
     assert counts(result.steps[-1]) == (8, 0, 2)
@@ -137,3 +144,49 @@ def test_settings_are_stored_and_shown(tmp_path):
     assert loaded.settings == made.settings != loaded.baselines["open"].settings
     assert "f = 2" in " ".join(repr(loaded).split())
     assert (len(loaded.notices), len(loaded.baselines["open"].notices)) == (0, 1)
+
+
+@pytest.mark.parametrize(("rule", "share", "is_told"), [("FedTrimmedAvg", 0.6, False), ("median", 0.02, True)])
+def test_sampled_attackers_are_measured_against_what_the_rule_tolerates(rule, share, is_told):
+    result = run(SAMPLED | {"protocol.rule": rule, "protocol.participation": share, "protocol.steps": 20})
+    assert says(result, "Byzantine clients") == is_told
+
+
+def test_a_round_without_updates_gets_a_notice():
+    result = run({"protocol.participation": 0.1, "protocol.steps": 12} | crash(0, 1, 2, 3, step=0))
+    assert says(result, f"In {sum(not row['updates_used'] for row in result.steps)} steps")
+
+
+@pytest.mark.parametrize("until_s", [1000, 86400])
+def test_a_sampled_clients_outage_neither_aborts_a_run_nor_reverses_its_clock(until_s):
+    result = run({"protocol.participation": 0.5, "peers.table": {"offline": [f"0-{until_s}"] * 2 + [""] * 8}})
+    assert result.completed
+    assert all(np.diff([0, *(row["finished_s"] for row in result.steps), until_s]) > 0)
+
+
+def test_a_client_that_crashed_while_idle_stays_away_after_a_turn():
+    crashed = {"protocol.participation": 0.2, "protocol.steps": 12} | crash(1, 2, 3)
+    turns = [{"peer": peer, "step": 3, "becomes": "sign_flip"} for peer in (1, 2, 3)]
+    np.testing.assert_array_equal(run(crashed | {"turns": turns}).params, run(crashed).params)
+
+
+def regression(rate):
+    table = pd.DataFrame(Rng(1).stream("table").normal(size=(200, 3)), columns=["a", "b", "label"])
+    learning = {"dataset": table.assign(label=table.a - table.b), "loss": "squared_error", "model": "mlp"}
+    return {
+        "learning": learning | {"optimiser": {"learning_rate": rate}, "evaluate_every": 1},
+        "protocol.steps": 12,
+    }
+
+
+def test_a_regression_must_beat_the_mean():
+    slow, sound = run(regression(1e-5)), run(regression(0.003))
+    assert slow.accuracy < 0 < sound.accuracy
+    assert [says(result, "guessing") for result in (slow, sound)] == [True, False]
+
+
+def test_a_sweep_can_keep_a_run_whose_loss_is_not_finite():
+    with Kept() as kept:
+        done = kept.keep("run", run_one(load_given(BASE, regression(10), None, ()).scenario), {})
+    assert done["outcome"] == "aborted"
+    assert done["steps"][-1]["loss"] is None

@@ -190,3 +190,17 @@ def test_a_sweep_can_keep_a_run_whose_loss_is_not_finite():
         done = kept.keep("run", run_one(load_given(BASE, regression(10), None, ()).scenario), {})
     assert done["outcome"] == "aborted"
     assert done["steps"][-1]["loss"] is None
+
+
+def test_a_classifier_that_has_only_sunk_to_guessing_gets_a_notice():
+    decay = {"name": "adamw", "learning_rate": 1e-6, "params": {"weight_decay": 5e5, "eps": 1e6}}
+    result = run({"learning.optimiser": decay, "protocol.steps": 12})
+    assert result.loss == pytest.approx(np.log(10), rel=1e-3)
+    assert says(result, "guessing")
+
+
+def test_an_update_that_the_contracts_leave_out_is_not_used():
+    made = world({"protocol.name": "verified", "beacon.group": "ideal", "protocol.steps": 12} | ATTACK)
+    steps, history = made.run().steps, made.chain.history
+    assert history.posted != history.counted
+    assert [row["updates_used"] for row in steps] == [len(history.counted[step]) for step in range(12)]

@@ -32,7 +32,18 @@ from simdfl.results.tables import RunTables, SweepTables, read_folder
 from simdfl.units import format_wei
 
 PICTURES = ("learning", "overhead", "removals", "topology", "links", "bytes", "gas", "work", "latency")
-SHEETS = ("outcome", "cost", "removals", "traffic", "calls", "assurance", "accounts", "provenance")
+SHEETS = (
+    "outcome",
+    "cost",
+    "removals",
+    "traffic",
+    "calls",
+    "assurance",
+    "accounts",
+    "updates",
+    "settings",
+    "provenance",
+)
 HTML = "{http://www.w3.org/1999/xhtml}"
 
 

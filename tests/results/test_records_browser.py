@@ -33,11 +33,11 @@ def test_a_request_would_be_noticed(page: Path, tmp_path: Path) -> None:
     leaky = tmp_path / "leaky.html"
     text = page.read_text(encoding="utf-8")
     leaky.write_text(
-        text.replace("</body>", '<img src="http://192.0.2.1/x.png" alt="">\n</body>'), encoding="utf-8"
+        text.replace("</body>", '<img src="http://127.0.0.2/x.png" alt="">\n</body>'), encoding="utf-8"
     )
     ended, _ = visit(leaky, tmp_path)
     assert "CONSOLE" in ended.stderr
-    assert "192.0.2.1" in ended.stderr
+    assert "127.0.0.2" in ended.stderr
 
 
 def test_all_figures_are_drawn(page: Path, tmp_path: Path) -> None:

@@ -43,7 +43,7 @@ def read_matrix_market(text: str, name: str, most_nodes: int | None = None) -> n
     require(found == entries, f"{name} declares {entries:_} entries and has {found:_}; get the whole file again")
     if layout == "coordinate" and FROM_ZERO.search(text):  # against the format, but clear
         return read_edge_list(text, name, most_nodes, is_stated=True)
-    matrix = sparse.coo_array(mmread(io.BytesIO(text.encode())))
+    matrix = sparse.coo_array(mmread(io.BytesIO(text.encode()), spmatrix=False))
     is_directed = is_general and bool((matrix - matrix.T).count_nonzero())
     check_links(matrix.nnz if is_directed else matrix.nnz // 2, name, most_nodes)
     graph: nx.MultiDiGraph = nx.MultiDiGraph(is_directed=is_directed)

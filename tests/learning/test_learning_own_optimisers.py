@@ -17,6 +17,7 @@ from simdfl.releases.revisions import FIRST, RULES, following
 from simdfl.rng import Rng
 from simdfl.scenario.sections.learning import LocalStepsConfig
 from simdfl.simulation.setups.verified import manifest
+from tests.support import layer_wise
 from tests.support.small_runs import build_small
 
 MODEL = make_model("mlp", {"hidden": [3]}, (4,), 2)
@@ -33,10 +34,6 @@ def flat_with_number(learning_rate):
 
 def tree_with_schedule(learning_rate):
     return optax.sgd(learning_rate(0))
-
-
-def layer_wise(learning_rate):
-    return optax.lamb(learning_rate)
 
 
 def test_both_places_offer_the_same_names_and_parameters():
@@ -91,7 +88,7 @@ def test_a_stated_reset_changes_no_verified_job():
 
 @pytest.mark.extended
 def test_runs_under_both_revisions_are_audited_as_they_were_made(tmp_path, monkeypatch):
-    own, losses = {"name": layer_wise, "learning_rate": 0.05}, set()
+    own, losses = {"name": layer_wise.lamb, "learning_rate": 0.05}, set()
     learning = {"model": "logistic", "optimiser": own, "local_steps": {"count": 2, "optimiser": own}}
     settings = {"peers": 7, "protocol.steps": 3, "beacon.group": "ideal", "learning": learning}
     monkeypatch.setattr(simdfl, "SETTINGS_HOLD", True)  # so that the runs stay in this process
@@ -100,6 +97,6 @@ def test_runs_under_both_revisions_are_audited_as_they_were_made(tmp_path, monke
         with following(rules):
             run = simdfl.simulate(settings | {"learning.bind_code": True}, baselines=False)
         losses.add(run.figures["loss"])
-        audit = simdfl.audit(run.save(tmp_path / rules), level=2, head=run.head, trust_code=__file__)
+        audit = simdfl.audit(run.save(tmp_path / rules), level=2, head=run.head, trust_code=layer_wise.__file__)
         assert audit.verdict == "clean", audit
     assert len(losses) == 2

@@ -9,8 +9,10 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from contextvars import ContextVar
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
+
+from simdfl.releases.rulebook import Rulebook
 
 FIRST = "0.2.0.dev0"
 """The revision of commit b52e0420, and of everything stored without one."""
@@ -18,9 +20,32 @@ FIRST = "0.2.0.dev0"
 AS_LIBRARIES_DO = "0.5.0.dev1"
 """The revision from which optimisers, modules, files and names mean what they do in their own libraries."""
 
-RULES = AS_LIBRARIES_DO
+_OF_FIRST = Rulebook()
+_OF_LIBRARIES = replace(
+    _OF_FIRST,
+    reads_json_records=True,
+    reads_arrow_metadata=True,
+    extracts_texts=True,
+    detects_headerless_words=True,
+    refuses_cut_characters=True,
+    unifies_spellings=True,
+    drops_row_counters=True,
+    checks_test_labels=True,
+    scales_targets=True,
+    sets_mode_fields=True,
+    debiases_batch_norm=True,
+    keeps_stored_head=True,
+    optimisers_see_tree=True,
+    keeps_foreign_meanings=True,
+    lowers_regression_rate=True,
+    digests_reset_moments=True,
+)
+RULEBOOKS: Mapping[str, Rulebook] = {FIRST: _OF_FIRST, AS_LIBRARIES_DO: _OF_LIBRARIES}
+"""The behaviours of each revision of the rules, oldest first. A released record never changes."""
+
+RULES = list(RULEBOOKS)[-1]
 """The revision of contracts, draws and defaults that new runs follow; a manifest signs it as its ``version``."""
-AUDITED_RULES = (FIRST, AS_LIBRARIES_DO)
+AUDITED_RULES = tuple(RULEBOOKS)
 """Those that an audit can execute. A change of the rules adds one, and keeps the others executable."""
 
 COMMITS = {"v1": "42a25db"}
@@ -39,8 +64,20 @@ def following(rules: str) -> Iterator[None]:
         _followed.reset(token)
 
 
+def in_force() -> Rulebook:
+    """Return the behaviours that hold here: today's, unless an earlier run is being rebuilt.
+
+    >>> with following(FIRST):
+    ...     in_force().scales_targets
+    False
+    """
+    return RULEBOOKS[_followed.get()]
+
+
 def follows(rules: str) -> bool:
     """Return whether a revision of the rules holds here: always, unless an earlier run is being rebuilt.
+
+    simdfl itself asks :func:`in_force` for a behaviour by its name.
 
     >>> with following(FIRST):
     ...     follows(FIRST), follows(RULES)

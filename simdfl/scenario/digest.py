@@ -9,7 +9,7 @@ from typing import Any
 
 from pydantic import BaseModel
 
-from simdfl.releases.revisions import AS_LIBRARIES_DO, follows
+from simdfl.releases.revisions import in_force
 
 _GROUP = "name fraction count peers start_step stop_step period params"
 _NAMED = "name params"
@@ -69,7 +69,7 @@ def _pruned(value: Any, dumped: Any) -> Any:
             key: _pruned(getattr(value, key), item)
             for key, item in dumped.items()
             if key in always or getattr(value, key) != fields[key].get_default(call_default_factory=True)
-            if key != "moments" or item != "reset" or follows(AS_LIBRARIES_DO)  # the first revision's default
+            if key != "moments" or item != "reset" or in_force().digests_reset_moments
         }
     if isinstance(value, list | tuple) and isinstance(dumped, list | tuple):
         return [_pruned(*pair) for pair in zip(value, dumped, strict=True)]

@@ -17,7 +17,7 @@ from itertools import islice
 from typing import Any, BinaryIO
 
 from simdfl.errors import UserError
-from simdfl.releases.revisions import AS_LIBRARIES_DO, follows
+from simdfl.releases.revisions import in_force
 from simdfl.support import decoding
 from simdfl.tabular.sizes import GZIP, XZ, ZIP, check_size, too_large
 from simdfl.tabular.sizes import UNPACKED_BYTES as UNPACKED_BYTES
@@ -111,7 +111,7 @@ def decode(raw: bytes, name: str, encoding: str | None = None) -> str:
         If it is no text, or not in the `encoding` that is given.
     """
     raw = unpack(raw, name)
-    if encoding is None and _ends_within_a_character(raw) and follows(AS_LIBRARIES_DO):
+    if encoding is None and _ends_within_a_character(raw) and in_force().refuses_cut_characters:
         raise UserError(f"{name}: is cut short within a character; get the whole file again")
     try:
         text = decoding.decode(raw) if encoding is None else raw.decode(encoding)

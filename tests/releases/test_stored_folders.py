@@ -101,8 +101,9 @@ def test_a_certificate_is_verified_against_its_folder(stored, capsys):
     assert main(["verify-certificate", "run.certificate.json", "--folder", "eventful"]) == 1
 
 
-def test_a_portable_run_is_derived_on_any_machine_and_matches_its_certificate(stored):
-    head = (stored("29b95c51") / "head.txt").read_text().strip()
+@pytest.mark.parametrize("release", ["29b95c51", pytest.param("74aa99a7", marks=pytest.mark.extended)])
+def test_a_portable_run_is_derived_on_any_machine_and_matches_its_certificate(release, stored):
+    head = (stored(release) / "head.txt").read_text().strip()
     assert inspect(Request(Path("run"), 2, head=head)).verdict == "derived with lies"
     assert main(["verify-certificate", "run.certificate.json", "--folder", "run"]) == 3
 

@@ -16,7 +16,7 @@ from simdfl.learning.loaders.features import OTHER_CURES
 from simdfl.learning.loaders.labels import listed
 from simdfl.learning.loaders.splitting import WHERE
 from simdfl.notices import INPUT_NOTE, collecting, notify
-from simdfl.releases.revisions import AS_LIBRARIES_DO, follows
+from simdfl.releases.revisions import in_force
 from simdfl.support.memo import Memo
 from simdfl.tabular import Table, decode, key_of, numerals, read_table, unpack
 from simdfl.tabular.parquet import class_names, index_columns, is_parquet, read_parquet
@@ -136,7 +136,7 @@ def read_sources(files: Sequence[NamedFile], roles: Roles, layout: Mapping[str, 
         with collecting() as notices:
             return [read_source(file, roles, layout) for file in files], notices
 
-    key = (tuple(file.found for file in files), repr((roles, layout)), follows(AS_LIBRARIES_DO))
+    key = (tuple(file.found for file in files), repr((roles, layout)), in_force())
     sources, notices = _parsed.get(key, read)
     for notice in notices:
         notify(notice)
@@ -150,7 +150,7 @@ def read_source(file: NamedFile, roles: Roles, layout: Mapping[str, Any]) -> Sou
     stated = [key for key, value in layout.items() if value is not None]
     if is_parquet(raw):
         source = read_parquet(raw, name, lambda table: _of_parquet(table, name, roles))
-    elif follows(AS_LIBRARIES_DO) and holds_records(beginning_of(io.BytesIO(raw), name), name):
+    elif in_force().reads_json_records and holds_records(beginning_of(io.BytesIO(raw), name), name):
         lines, records = zip(*read_records(decode(raw, name, layout.get("encoding")), name))
         source = replace(as_source(frame_of_records(records), name), lines=lines)
         stated = [key for key in stated if key != "encoding"]
@@ -173,7 +173,7 @@ def frame_of_records(records: Sequence[Record]) -> pd.DataFrame:
 
 def _of_parquet(table: Any, name: str, roles: Roles) -> Source:
     frame = table.to_pandas(ignore_metadata=True, date_as_object=False)
-    if not follows(AS_LIBRARIES_DO):
+    if not in_force().reads_arrow_metadata:
         return as_source(frame, name)
     index = index_columns(table)
     return _with_classes(as_source(frame.set_index(index) if index else frame, name, roles), class_names(table))
@@ -254,7 +254,7 @@ def as_source(table: Any, name: str, roles: Roles | None = None) -> Source:
         raise UserError(f"{WHERE}: {name} has two columns of one name, or names in levels; give each its own")
     kinds = {} if isinstance(table, pd.DataFrame) else getattr(table, "features", None) or {}
     classes = {column: kind.names for column, kind in kinds.items() if hasattr(kind, "int2str")}
-    if hasattr(type(table), "schema") and follows(AS_LIBRARIES_DO):
+    if hasattr(type(table), "schema") and in_force().reads_arrow_metadata:
         classes = classes or class_names(table)
     return _with_classes(Source(name, frame), classes)
 

@@ -13,7 +13,7 @@ from simdfl.inputs.sites import split_keys
 from simdfl.learning.data import Dataset
 from simdfl.learning.loaders.labels import Labels, listed
 from simdfl.notices import notify
-from simdfl.releases.revisions import AS_LIBRARIES_DO, follows
+from simdfl.releases.revisions import in_force
 
 WHERE = "learning.dataset"
 TEST_FRACTION = 0.2
@@ -107,7 +107,7 @@ def split(
 ) -> Dataset:
     """Return the data set of samples x : (n, *shape); `users` (n,) says whose they are, as in `user_names`."""
     is_train, x = ~is_test, x.astype(np.float32, copy=False)
-    if labels.y.dtype.kind == "i" and follows(AS_LIBRARIES_DO):
+    if labels.y.dtype.kind == "i" and in_force().checks_test_labels:
         _check_test_labels(labels, is_test)
     test_users = None if users is None else _test_users(users[is_train], users[is_test])
     present, users = ((), None) if users is None else np.unique(users[is_train], return_inverse=True)

@@ -29,7 +29,7 @@ from simdfl.learning.loaders.splitting import WHERE, hold_out, note_own_test, sp
 from simdfl.learning.portable.host_math import mean_and_deviation
 from simdfl.learning.portable.streams import is_portable
 from simdfl.notices import notify
-from simdfl.releases.revisions import AS_LIBRARIES_DO, follows
+from simdfl.releases.revisions import in_force
 from simdfl.tabular import key_of
 
 
@@ -60,8 +60,9 @@ def make_dataset(
     features = [name for name in features if name not in roles.ignore]
     frames = [_columns(source, [*roles.label, *features], roles.user, source in trained) for source in sources]
     chosen, counters = {*roles.features, *roles.categorical}, []
-    if follows(AS_LIBRARIES_DO):
+    if in_force().unifies_spellings:
         frames = spelt_alike(frames, [source.name for source in sources], [*roles.label, *features])
+    if in_force().drops_row_counters:
         counters = row_counters(frames[: len(trained)], features, chosen)
     _note_further_columns(trained, roles)
     frame = pd.concat(frames, keys=range(len(sources)))

@@ -11,7 +11,7 @@ from simdfl.inputs.named_files import NamedFile, named_file
 from simdfl.inputs.sites import by_site
 from simdfl.learning.loaders.labels import listed
 from simdfl.notices import INPUT_NOTE, notify
-from simdfl.releases.revisions import AS_LIBRARIES_DO, follows
+from simdfl.releases.revisions import in_force
 from simdfl.tabular import decode, read_table, unpack
 from simdfl.tabular.documents import BREAK, FORMS, text_fields, text_of
 from simdfl.tabular.parquet import is_parquet, read_parquet
@@ -37,7 +37,7 @@ def read_texts(files: str | list[str], fields: str | list[str] | None, folder: P
 
 
 def _read(file: NamedFile, fields: list[str]) -> bytes:
-    if not follows(AS_LIBRARIES_DO):
+    if not in_force().extracts_texts:
         return file.read()
     name, raw = file.name, unpack(file.read(), file.name)
     endings = set(PurePath(name.lower()).suffixes)

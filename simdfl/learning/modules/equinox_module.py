@@ -9,7 +9,7 @@ import jax
 from jax import Array
 
 from simdfl.learning.modules.adapter import Adapter, arguments_for, mode_fields
-from simdfl.releases.revisions import AS_LIBRARIES_DO, follows
+from simdfl.releases.revisions import in_force
 
 
 class EquinoxAdapter(Adapter):
@@ -21,9 +21,9 @@ class EquinoxAdapter(Adapter):
         self.has_statistics = bool(jax.tree.leaves(self.buffers))
         layers = jax.tree.leaves(module, is_leaf=lambda node: isinstance(node, equinox.nn.BatchNorm))
         self._axis = next((layer.axis_name for layer in layers if hasattr(layer, "axis_name")), "batch")
-        self._sets_fields = follows(AS_LIBRARIES_DO)
+        self._sets_fields = in_force().sets_mode_fields
         indices = [getattr(layer, "batch_state_index", None) for layer in layers]
-        self._debiased = [index for index in indices if index is not None and follows(AS_LIBRARIES_DO)]
+        self._debiased = [index for index in indices if index is not None and in_force().debiases_batch_norm]
 
     def _module(self, params: Any, is_training: bool) -> Any:
         module = equinox.nn.inference_mode(equinox.combine(params, self._rest), not is_training)

@@ -12,7 +12,7 @@ from flax import linen
 from jax import Array
 
 from simdfl.learning.modules.adapter import MODE_FLAGS, Adapter, arguments_for, mode_fields
-from simdfl.releases.revisions import AS_LIBRARIES_DO, follows
+from simdfl.releases.revisions import in_force
 
 
 class LinenAdapter(Adapter):
@@ -20,7 +20,7 @@ class LinenAdapter(Adapter):
 
     def __init__(self, module: Any, example: Array, key: Array) -> None:
         self._modes = {
-            mode: _in_mode(module, mode) if follows(AS_LIBRARIES_DO) else module for mode in (False, True)
+            mode: _in_mode(module, mode) if in_force().sets_mode_fields else module for mode in (False, True)
         }
         module = self._modes[True]
         flags = arguments_for(module.__call__, True)

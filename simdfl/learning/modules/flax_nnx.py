@@ -9,7 +9,7 @@ from flax import nnx
 from jax import Array
 
 from simdfl.learning.modules.adapter import Adapter, arguments_for, mode_fields
-from simdfl.releases.revisions import AS_LIBRARIES_DO, follows
+from simdfl.releases.revisions import in_force
 
 
 class NnxAdapter(Adapter):
@@ -19,7 +19,7 @@ class NnxAdapter(Adapter):
         parts: Any = nnx.split(nnx.clone(module), nnx.Param, nnx.RngKey, nnx.RngCount, ...)
         self._graph, self.params, self._keys, self._counts, self.buffers = parts
         self.has_statistics = bool(jax.tree.leaves(nnx.state(module, nnx.BatchStat)))
-        self._sets_fields = follows(AS_LIBRARIES_DO)
+        self._sets_fields = in_force().sets_mode_fields
 
     def _module(self, params: Any, buffers: Any, key: Array | None) -> Any:
         """Return a copy in the mode of a key; each of its random streams begins anew from that key."""

@@ -14,7 +14,7 @@ from simdfl.learning.datasets import load_dataset
 from simdfl.learning.losses import LOSSES, make_loss
 from simdfl.learning.partitioning.partitioners import Partition, make_partition
 from simdfl.notices import as_notice, collecting, notify
-from simdfl.releases.revisions import AS_LIBRARIES_DO, follows
+from simdfl.releases.revisions import in_force
 from simdfl.rng import Rng
 
 
@@ -32,7 +32,9 @@ def load_data(
     left_out = byzantine if chosen is not None and chosen.among == "honest" else ()
     column = chosen.params.get("column") if chosen is not None and chosen.name == "column" else None
     # Another loss may need the targets as they are, as a Poisson loss needs counts.
-    scale_target = not classes and make_loss(section.loss) is LOSSES["squared_error"] and follows(AS_LIBRARIES_DO)
+    scale_target = (
+        not classes and make_loss(section.loss) is LOSSES["squared_error"] and in_force().scales_targets
+    )
     dataset = load_dataset(
         data.name,
         data.params,

@@ -14,7 +14,7 @@ from simdfl.errors import UserError
 from simdfl.learning.pretrained.architectures import Architecture
 from simdfl.learning.pretrained.hub import library
 from simdfl.notices import notify
-from simdfl.releases.revisions import AS_LIBRARIES_DO, follows
+from simdfl.releases.revisions import in_force
 
 BUFFERS = re.compile(r".*\.(attn\.bias|attn\.masked_bias|rotary_emb\.inv_freq)")
 """Causal masks and rotary frequencies, which older checkpoints store and the decoder computes."""
@@ -55,7 +55,7 @@ def read_weights(architecture: Architecture, paths: Iterable[Path]) -> dict[str,
     family, shapes = architecture.family, architecture.shapes()
     embedding = f"{family.embedding}.weight"
     allowed = shapes | {HEAD: shapes[embedding]}
-    drops_head = architecture.is_tied and not follows(AS_LIBRARIES_DO)
+    drops_head = architecture.is_tied and not in_force().keeps_stored_head
     weights: dict[str, Array] = {}
     for path in paths:
         for stored, tensor in read_tensors(path):

@@ -19,7 +19,7 @@ from simdfl.inputs.typed_values import NOTHING, check_share, read_typed
 from simdfl.plugins.foreign import PARAMETERS, foreign_name, former_name
 from simdfl.plugins.references import Reference
 from simdfl.plugins.spelling import match
-from simdfl.releases.revisions import AS_LIBRARIES_DO, follows
+from simdfl.releases.revisions import in_force
 from simdfl.scenario.catalogue import names_at
 from simdfl.scenario.editor_schema import SHORT_KEYS
 from simdfl.scenario.fields import Path
@@ -150,7 +150,7 @@ def _scalar(scenario: Any, path: Path, value: Any, mistakes: Mistakes) -> Any:
     schema = _schema(scenario, path)
     if type(value) is str and (names := names_at(catalogue_key(path))):
         if theirs := foreign_name(value, names):
-            return theirs if follows(AS_LIBRARIES_DO) else former_name(theirs)
+            return theirs if in_force().keeps_foreign_meanings else former_name(theirs)
         return match(value, names) or value
     if type(value) is str and schema.get("format") == "word" and ":" not in value:
         return value.strip().lower().replace("-", "_")

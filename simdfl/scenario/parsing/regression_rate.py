@@ -7,7 +7,7 @@ At the rate that suits classification, the default MLP diverges.
 from __future__ import annotations
 
 from simdfl.plugins.references import Reference
-from simdfl.releases.revisions import AS_LIBRARIES_DO, follows
+from simdfl.releases.revisions import in_force
 from simdfl.scenario.schema import Scenario
 
 LEARNING_RATE = 0.01
@@ -21,7 +21,7 @@ def with_regression_rate(scenario: Scenario) -> Scenario:
     )
     if is_stated or (learning.loss.name, learning.model.name) != ("squared_error", "mlp"):
         return scenario
-    if not follows(AS_LIBRARIES_DO):
+    if not in_force().lowers_regression_rate:
         return scenario
     from simdfl.learning.loaders.containers import in_usual_form
     from simdfl.learning.loaders.tables import is_tables

@@ -1,0 +1,55 @@
+"""The behaviours that differ between revisions of the rules, each under its own name.
+
+:data:`simdfl.releases.revisions.RULEBOOKS` has one record for each revision. Code asks that record for a field,
+and never compares revisions.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+
+@dataclass(frozen=True, kw_only=True)
+class Rulebook:
+    """The behaviours of one revision. Every default is that of the first; a cache may use the record as a key."""
+
+    # ---- data files
+
+    reads_json_records: bool = False
+    """A table in JSON or JSON Lines is read as records, and not as separated text."""
+    reads_arrow_metadata: bool = False
+    """The index columns and class names that a Parquet file or an Arrow table declares are used."""
+    extracts_texts: bool = False
+    """A corpus is unpacked, and the texts of its records are extracted; otherwise its bytes are the text."""
+    detects_headerless_words: bool = False
+    """A first row without numbers is data if its words recur below; otherwise it is always the header."""
+    refuses_cut_characters: bool = False
+    """A file that ends within a UTF-8 character is refused, and not read in another encoding."""
+    unifies_spellings: bool = False
+    """A value that the sites' tables spell differently is one value."""
+    drops_row_counters: bool = False
+    """A column that numbers the rows is no feature."""
+    checks_test_labels: bool = False
+    """The labels of the test set are checked against those of the training set."""
+    scales_targets: bool = False
+    """A table's targets are standardised for the squared error."""
+
+    # ---- models and optimisers
+
+    sets_mode_fields: bool = False
+    """A module's fields, such as ``deterministic``, follow the mode of training or evaluation."""
+    debiases_batch_norm: bool = False
+    """Equinox's ``BatchNorm`` is also calibrated in the mode ``batch``, which debiases its statistics."""
+    keeps_stored_head: bool = False
+    """A checkpoint's output matrix is read although its configuration ties it to the embedding."""
+    optimisers_see_tree: bool = False
+    """A user's optimiser gets the model's tree of weights, and not one flat vector."""
+
+    # ---- scenarios
+
+    keeps_foreign_meanings: bool = False
+    """A name from another library has that library's parameters, and not those of its namesake in simdfl."""
+    lowers_regression_rate: bool = False
+    """Regression on a table with an MLP has a default learning rate of its own."""
+    digests_reset_moments: bool = False
+    """``moments: reset`` is part of a scenario's digest; in the first revision it was the default."""

@@ -1,0 +1,30 @@
+"""Each behaviour that differs between revisions has a name, and each revision has one record of them."""
+
+import re
+from dataclasses import asdict
+from pathlib import Path
+
+import simdfl
+from simdfl.releases.revisions import AS_LIBRARIES_DO, FIRST, RULEBOOKS, RULES, following, follows, in_force
+
+ROOT = Path(simdfl.__file__).parents[1]
+
+
+def test_a_rebuilt_run_gets_the_record_of_its_revision_and_later_runs_get_the_newest():
+    for revision, record in RULEBOOKS.items():
+        with following(revision):
+            assert in_force() is record
+            assert follows(RULES) == (revision == RULES)
+    assert in_force() is RULEBOOKS[RULES]
+
+
+def test_a_new_behaviour_is_off_in_released_revisions():
+    assert not any(asdict(RULEBOOKS[FIRST]).values())
+    assert sum(map(bool, asdict(RULEBOOKS[AS_LIBRARIES_DO]).values())) == 16
+
+
+def test_the_source_asks_for_every_behaviour_by_name_and_never_for_a_revision():
+    files = [*ROOT.glob("simdfl/**/*.py"), *ROOT.glob("contracts_model/**/*.py")]
+    source = "".join(file.read_text() for file in files if file.parent.name != "releases")
+    assert [name for name in asdict(in_force()) if f".{name}" not in source] == []
+    assert not re.search(r" follows\([A-Z]", source)

@@ -91,8 +91,8 @@ def read_certificate(path: Path) -> tuple[str, dict[str, Any]]:
         raise Unusable("the certificate is not signed by the auditor that it names, or was changed since")
     if statement["format"] == FIRST_FORMAT:
         raise Unusable(
-            f"the certificate is signed by {auditor.hex()}, but for an audit that was unsound and is gone, so it "
-            f"shows nothing; only commit {COMMITS['v1']} of simdfl compares it with its folder"
+            f"the certificate is signed by {auditor.hex()}, but for an audit that was unsound and has been "
+            f"withdrawn, so it shows nothing; only commit {COMMITS['v1']} of simdfl compares it with its folder"
         )
     level, steps, checked = (statement.get(name, -1) for name in ("level", "steps", "steps_checked"))
     are_numbers = {type(level), type(steps), type(checked)} == {int}
@@ -103,15 +103,17 @@ def read_certificate(path: Path) -> tuple[str, dict[str, Any]]:
     effect = statement.get("effect_of_exceptions")
     is_small = (type(effect) is float and 0 <= effect < HALF) or (effect is None and not checked)
     if not isinstance(exceptions, list) or not isinstance(limits, list) or not is_small:
-        raise Unusable("the certificate does not say what the run left open")
+        raise Unusable(
+            "the certificate lacks the run's invalid gradients or weaknesses, or states an impossible effect"
+        )
     if len(limits) > len(LIMITS) or not all(limit in LIMITS.values() for limit in limits):
-        raise Unusable("the certificate holds other words than those of an audit")
+        raise Unusable("the certificate lists weaknesses that no audit reports")
     try:
         sentences = lies_of(statement) + quality_of(statement) + premises(statement)
     except (ArithmeticError, LookupError, TypeError, ValueError):
         sentences = []
     if not sentences or max(map(len, sentences)) > LONGEST:
-        raise Unusable("the certificate does not say in usual numbers what it shows")
+        raise Unusable("the certificate has a figure that is missing, not a number, or too large")
     counts = (statement[name] for name in ("assumed_liars", "peers", "only_invited"))
     if not all(type(count) is int and count >= 0 for count in counts):
         raise Unusable("the certificate does not say how many peers there were")

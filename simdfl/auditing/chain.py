@@ -116,7 +116,9 @@ class Chain:
         is_next = signed.nonce == self._nonces.get(sender, 0)
         if sender not in self.job.balances and not self._nonces:
             self._findings.require("calls", False, f"{place}: {OTHER_JOB}", code=Code.OTHER_JOB)
-            raise Unusable("all that follows from the chain", code=Code.UNEXECUTED_CHAIN)
+            raise Unusable(
+                "the chain cannot be re-executed, so nothing else was checked", code=Code.UNEXECUTED_CHAIN
+            )
         self._findings.require(
             "calls",
             sender in self.job.balances and is_next and fits,

@@ -44,7 +44,7 @@ def audit_folder(arguments: Namespace) -> int:
     if arguments.certificate is not None and arguments.certify is None:
         raise UserError("--certificate: says where to write one; give the key that signs it with --certify")
     if arguments.coin is not None and arguments.certify is not None:
-        raise UserError("--coin: a certificate needs steps that nobody could know before; leave --coin out")
+        raise UserError("--coin: a certificate needs an unpredictable sample of steps; leave --coin out")
     if not os.path.isdir(arguments.folder):
         raise UserError(f"{arguments.folder}: is no folder; give one that 'simdfl run' has written")
     key = None if arguments.certify is None else read_key(arguments.certify)
@@ -100,7 +100,7 @@ def _check_target(target: Path, level: int) -> None:
     except UserError as error:
         raise UserError(f"{target}: exists, and is no certificate of this version; {cure}") from error
     if before > level:
-        raise UserError(f"{target}: is a certificate of level {before}, which says more; {cure}")
+        raise UserError(f"{target}: is a certificate of level {before}, which is stronger; {cure}")
 
 
 def _check_report(target: Path) -> None:

@@ -65,7 +65,7 @@ def compare_export(folder: Path, expected: Exported, head: str, findings: Findin
         raise Unusable(str(error), code=Code.CANNOT_SET_UP) from error
     if set(os.listdir(folder)) - {*expected.files, *HARMLESS}:
         findings.leave_open(
-            "which files of the exported model a loader takes: its folder holds others too",
+            "the exported model's folder holds further files, which are unchecked and which a loader may prefer",
             code=Code.UNCHECKED_FILES,
         )
     _compare_tensors(folder, expected, findings)
@@ -117,7 +117,7 @@ def _compare_tensors(folder: Path, expected: Exported, findings: Findings) -> No
     is_near = fits and all(np.allclose(found[key], wanted[key], ROUNDING, ROUNDING**1.5) for key in wanted)
     if expected.has_statistics and is_near and not is_same:
         findings.leave_open(
-            "the exported model: it differs in its last bits, as on another kind of processor",
+            "the exported model differs in its last bits, as on another kind of processor",
             code=Code.OTHER_ARITHMETIC,
         )
     else:

@@ -35,10 +35,12 @@ OPTIMISER_FRAME_BYTES = 4096
 """Allowance for headers in an optimiser's state, beyond three times the size of the weights."""
 MOST_UNUSED = 0.25
 """Largest tolerated share of due gradients that were not included: exclusion lets attackers select batches."""
-CHOSEN_EXAMPLES = "whether the samples were random: over a quarter of the gradients due were not included"
+CHOSEN_EXAMPLES = (
+    "over a quarter of the gradients due were not included, so Byzantine peers may have selected the samples"
+)
 OTHER_STORY = (
-    "whether the job went as this copy of the chain says: all peers that signed it in the closing step could be "
-    "Byzantine. Give the real chain's head by --head"
+    "this copy of the chain may be forged, as all peers that signed it in the closing step could be Byzantine; "
+    "give the real chain's head with --head"
 )
 EXIT_STATUS = {"clean": 0, "violation": 1, "not derived": 2, "derived with lies": 3}
 """Exit status by verdict. Only a clean run gives 0, since any invalid gradient could have planted a backdoor."""
@@ -133,7 +135,7 @@ def inspect(request: Request, progress: Progress = lambda what, done, of: None) 
     except Exception as error:
         frame = traceback.extract_tb(error.__traceback__)[-1]
         outcome.findings.leave_open(
-            "the published numbers do not fit together, they need more memory than there is, or the audit has a "
+            "the published numbers do not fit together or need more memory than there is, or the audit has a "
             f"bug ({type(error).__name__} in {Path(frame.filename).name}, line {frame.lineno})",
             code=Code.INTERNAL_ERROR,
         )
@@ -164,12 +166,12 @@ def _inspect(outcome: Outcome, progress: Progress) -> None:
     findings.require("final weights", outcome.weights == agreed, otherwise, code=Code.FINAL_WEIGHTS)
     _take_the_word_of_peers(published, facts, outcome)
     if not outcome.peers:
-        findings.leave_open("the training: this job never began", code=Code.NEVER_BEGAN)
+        findings.leave_open("this job never began, so there is no training to check", code=Code.NEVER_BEGAN)
     elif request.level:
         _train(published, facts, outcome, weights, progress)
     elif newest < 0:
         findings.leave_open(
-            "the initial weights: no majority has committed to them. Level 1 recomputes them",
+            "no majority has committed to the initial weights; --level 1 recomputes them",
             code=Code.UNCONFIRMED_INITIAL_WEIGHTS,
         )
     if len(facts.proven_liars) > terms.byzantine:
@@ -203,8 +205,8 @@ def _take_the_word_of_peers(published: Published, facts: Facts, outcome: Outcome
     undecided = {maker for _, maker in facts.unjudged} - listed
     if (undecided or facts.last_suspects - listed) and not (outcome.request.level or outcome.request.head):
         outcome.findings.leave_open(
-            "how a dispute really ended: anybody can drop transactions from a copy of the chain. "
-            "Give the real chain's head by --head, or use level 1",
+            "the verdict of a dispute is unconfirmed, as anybody can drop votes from a copy of the chain; give "
+            "the real chain's head with --head, or use --level 1",
             code=Code.UNCONFIRMED_VERDICT,
         )
     # Nor is it clean if more than b voters found a gradient invalid, and the others did not vote.
@@ -255,31 +257,28 @@ def _execute(published: Published, outcome: Outcome, progress: Progress) -> Fact
     phase = job.ledger.phase()
     outcome.is_aborted = phase == Phase.ABORTED
     if phase < Phase.DONE:
-        findings.leave_open(
-            "how the job ended: this copy of the chain stops too early", code=Code.TRUNCATED_CHAIN
-        )
+        findings.leave_open("this copy of the chain stops before the job ends", code=Code.TRUNCATED_CHAIN)
     elif chain.time_s <= job.ledger.clock.deadline_s or job.is_judging():
         findings.leave_open(
-            "how disputes about the last steps end: this copy of the chain stops before that",
+            "this copy of the chain stops while disputes are still open or possible",
             code=Code.OPEN_DISPUTES,
         )
     elif not (outcome.request.head or _has_honest_end(published.terms, facts)):
         findings.leave_open(
-            "whether the job really ended so early, or with so few peers: anybody can drop transactions from a "
-            "copy of its chain. Give the real chain's head by --head",
+            "the job ends early or with few peers in this copy of the chain, from which anybody could have "
+            "dropped transactions; give the real chain's head with --head",
             code=Code.UNCONFIRMED_END,
         )
     elif not (outcome.request.head or _is_signed_by_many(published.terms, facts)):
         findings.leave_open(OTHER_STORY, code=Code.UNCONFIRMED_CHAIN)
     elif outcome.request.level < 2 and facts.newest_agreed >= 0 and not _is_named_by_many(published.terms, facts):
         findings.leave_open(
-            "whether an honest peer has committed to the weights: all that did could be Byzantine. "
-            "Level 2 recomputes them",
+            "all peers that committed to the final weights could be Byzantine; --level 2 recomputes the weights",
             code=Code.UNCONFIRMED_WEIGHTS,
         )
     if _has_other_data(published, facts):
         findings.leave_open(
-            "which data were used: a peer has committed to others than the manifest declares",
+            "a peer has committed to data that the manifest does not declare",
             code=Code.UNDECLARED_DATA,
         )
     findings.derived["outputs and draws"] += sum(bool(step.randomness) for step in facts.steps.values())
@@ -290,7 +289,7 @@ def _execute(published: Published, outcome: Outcome, progress: Progress) -> Fact
         # The last anchor says who is banned: the head that an auditor gives vouches for the base chain alone.
         outcome.channel, outcome.head, outcome.banned = outcome.head, base.head.hex(), base.banned
     if outcome.request.head:
-        otherwise = "this copy of the chain has another head than the one that you gave"
+        otherwise = "the head of this copy of the chain differs from the one given with --head"
         findings.require("head", outcome.has_given_head, otherwise, code=Code.OTHER_HEAD)
     return facts
 
@@ -335,7 +334,8 @@ def _execute_in_time(chain: Chain, request: Request) -> Iterator[list[Executed]]
     for _, calls in chain.blocks():
         if time.monotonic() > request.until_s:
             raise Unusable(
-                "the time was over before the chain was executed: allow more with --time", code=Code.TIMEOUT
+                "the time limit was reached before the chain was re-executed; raise it with --time",
+                code=Code.TIMEOUT,
             )
         yield calls
 
@@ -383,23 +383,26 @@ def _check_anchors(base: Base, history: dict[bytes, Books], registered: set[int]
         )
         known = (read_words(seated), read_words(banned)) == books[:2]
         findings.require(
-            "anchors", known, f"anchor {epoch} names other members than the sidechain", code=Code.ANCHOR_MEMBERS
+            "anchors",
+            known,
+            f"the members in anchor {epoch} differ from the sidechain's",
+            code=Code.ANCHOR_MEMBERS,
         )
         right = not amounts or amounts == books.payouts
         findings.require(
             "anchors",
             right,
-            f"anchor {epoch} pays other amounts than the sidechain's contracts",
+            f"the payouts in anchor {epoch} differ from those of the sidechain's contracts",
             code=Code.ANCHOR_PAYOUTS,
         )
     if base.last_block is None:
         findings.leave_open(
-            "how the sidechain ended: no anchor pays what it owes, so the peers alone vouch for it",
+            "no anchor settles the sidechain's payouts, so only the peers vouch for its last blocks",
             code=Code.NO_FINAL_ANCHOR,
         )
     elif base.last_block in history and base.last_block != next(reversed(history)):
         findings.leave_open(
-            "the sidechain's blocks after its last anchor: the real head does not bind them",
+            "the sidechain has blocks after its last anchor, which the base chain's head does not authenticate",
             code=Code.UNANCHORED_BLOCKS,
         )
     findings.require(
@@ -423,14 +426,14 @@ def _train(published: Published, facts: Facts, outcome: Outcome, weights: np.nda
         findings.leave_open(CHOSEN_EXAMPLES, code=Code.EXCLUDED_GRADIENTS)
     if settings.learning.privacy.data == "private":
         findings.leave_open(
-            "gradients and all that follows from them: the samples are private", code=Code.PRIVATE_DATA
+            "the samples are private, so no gradient or update can be recomputed", code=Code.PRIVATE_DATA
         )
         return
     learning = set_up(published, findings, request.provided)
     outcome.data = learning.engine.dataset.name
     if learning.is_tolerant:
         findings.leave_open(
-            "gradients: devices differ in their last bits, so those that are published were taken",
+            "gradients are not bitwise reproducible in tolerant arithmetic, so the audit used the published ones",
             code=Code.TOLERANT_ARITHMETIC,
         )
     chosen = [step for step in facts.trained if facts.steps[step].counted]

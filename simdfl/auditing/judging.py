@@ -20,9 +20,12 @@ from simdfl.auditing.findings import Findings
 LUCK = 1e-6
 """Significance level of the test that validators were sampled fairly."""
 HALF = 0.5
-TOO_MANY_LIARS = "whether checks and verdicts were fair: more peers may be Byzantine than the job tolerates"
-UNPUBLISHED = "some updates: exceptions.bin lacks an included gradient, or its bytes do not fit its commitment"
-HIDDEN_VERDICTS = "verdicts on gradients that are hidden"
+TOO_MANY_LIARS = "more peers may be Byzantine than the job tolerates, so checks and verdicts may be wrong"
+UNPUBLISHED = (
+    "an update cannot be recomputed, as exceptions.bin lacks an included gradient, or its bytes do not match "
+    "its commitment"
+)
+HIDDEN_VERDICTS = "a verdict cannot be checked, as the evidence on its gradient is not published"
 MOST_CATCHES = 3
 """Cap on the detections credited per attacker: an undelayed, honest dispute bans it before there are more."""
 
@@ -174,10 +177,12 @@ def judge_exceptions(
     Hidden gradients count as invalid, so that deleting a file gains nothing. An honest publisher lacks only what
     attackers withheld.
     """
-    fault, question = name_fault(wrong), "whether the data have made these weights"
+    fault = name_fault(wrong)
     if effect >= HALF:
         findings.leave_open(
-            f"{question}, as {fault} gradients moved them by half of the distance or more", code=Code.LARGE_EFFECT
+            f"{fault} gradients moved the weights by half or more of the distance travelled in training, so the "
+            "weights may not follow from the data",
+            code=Code.LARGE_EFFECT,
         )
     chances = [(gradient, chance_to_meet(facts, gradient.step, liars)) for gradient in wrong]
     drawn = [(gradient, chance) for gradient, chance in chances if chance]
@@ -189,7 +194,7 @@ def judge_exceptions(
     mean = sum(chance for _, chance in drawn) / len(drawn)
     lucky = could_be_luck(len(drawn), caught, mean)
     accused = sum(facts.was_accused(gradient.step, gradient.maker) for gradient, _ in drawn)
-    otherwise = f"{caught} of {len(drawn)} {fault} gradients were caught: fair sampling catches more"
+    otherwise = f"{caught} of {len(drawn)} {fault} gradients were caught, too few for fair sampling of validators"
     had_slow_court = could_be_luck(len(drawn), accused, mean)
     makers = {gradient.maker for gradient in wrong}
     # By selective delivery, an attacker can get only its unchecked gradients included.
@@ -201,7 +206,11 @@ def judge_exceptions(
     if lucky or not is_excused:
         findings.require("limits of wrong gradients", lucky, otherwise, code=Code.UNFAIR_SAMPLING)
     else:  # voters may have been offline, or the proof that these gradients are valid was deleted
-        findings.leave_open(f"whether this is a violation: {otherwise}", code=Code.DOUBTFUL_SAMPLING)
+        findings.leave_open(
+            f"{otherwise}; slow disputes, missing evidence or a sample that attackers could predict or bias may "
+            "explain that",
+            code=Code.DOUBTFUL_SAMPLING,
+        )
 
 
 def chance_to_meet(facts: Facts, step: int, liars: int) -> float:

@@ -160,7 +160,8 @@ def rebuild(
         raise Unusable("manifest.json: the declared model has another number of lanes", code=Code.OTHER_MODEL)
     if data.merkle_root().hex() != manifest["dataset_root"]:
         raise Unusable(
-            "the training data here are not those of the run; another version of Python has others too",
+            "the training data here are not those of the run; for python_reference, use the run's version of "
+            "Python",
             code=Code.OTHER_DATA,
         )
     return section, data, partition, model
@@ -188,7 +189,7 @@ def set_up(published: Published, findings: Findings, provided: Provided | None =
     different = [name for name in compared if declared.get(name) != expected[name]]
     if different:
         raise Unusable(
-            f"gradients have other bits here: another {', '.join(different)} than the run declares",
+            f"gradients have other bits here: this machine differs from the run's in {', '.join(different)}",
             code=Code.OTHER_ARITHMETIC,
         )
     section, data, partition, model = rebuild(published, provided or Provided())
@@ -237,6 +238,6 @@ def set_up(published: Published, findings: Findings, provided: Provided | None =
                 "the arithmetic is portable, so install the run's version of the model's library, or report a bug"
             )
         if not engine.repeats_its_bits(params):
-            why = "this device does not repeat them; run 'simdfl doctor'"
+            why = "this device does not repeat its own results bit for bit; run 'simdfl doctor'"
         raise Unusable(f"gradients have other bits here: {why}", code=Code.OTHER_ARITHMETIC)
     return learning

@@ -31,16 +31,20 @@ def read_lots(published: Published, job: Job, facts: Facts, until_s: float) -> N
     for number, lot in enumerate(read_lines(published.folder, LOTS), 1):
         place, step, maker = f"{LOTS}, line {number}", lot.get("step"), lot.get("maker")
         if type(step) is not int or type(maker) is not int or not 0 <= step <= last_step:
-            raise Unusable(f"{place}: names no step and maker")
+            raise Unusable(
+                f"{place}: names no step and maker; these fields must hold a step of the job and a peer's index"
+            )
         if lot.keys() - KEYS:
-            raise Unusable(f"{place}: says more than a secret and what proves it")
+            raise Unusable(f"{place}: says more than a canary seed and its proof: it has unknown fields")
         if time.monotonic() > until_s:
-            raise Unusable(f"{place}: the time was over; allow more with --time", code=Code.TIMEOUT)
+            raise Unusable(f"{place}: the time limit was reached; raise it with --time", code=Code.TIMEOUT)
         if (step, maker) in seen:
-            raise Unusable(f"{place}: stands there twice")
+            raise Unusable(f"{place}: stands there twice: an earlier line has the same step and peer")
         seen.add((step, maker))
         if not 0 <= maker < published.terms.n_peers or not _is_dealt(place, job, lot_output(step), maker, lot):
-            raise Unusable(f"{place}: is not the secret that its dealer has posted")
+            raise Unusable(
+                f"{place}: this canary seed is not the secret that its dealer has posted a commitment to"
+            )
         facts.lots[lot_output(step), maker] = int(lot["secret"], 16)
 
 

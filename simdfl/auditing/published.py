@@ -30,8 +30,8 @@ MOST_HEADER_NUMBERS = 16
 OWN_NAME = r"[\w.]+:[\w.<>-]+"
 """A name of the form ``module:Name``. Other text is untrusted, and could mislead a report's reader."""
 FIRST_FORMAT = (
-    "this run is of the first format, whose audit was unsound and is gone; load and report open it, and only "
-    f"commit {COMMITS['v1']} of simdfl audits and replays it"
+    "this run is of the first format, whose audit was unsound and has been withdrawn; load and report open it, "
+    f"and only commit {COMMITS['v1']} of simdfl audits and replays it"
 )
 MANIFEST = {
     "format": str,
@@ -104,15 +104,15 @@ class Published:
         for number, line in enumerate(read_lines(self.folder, FILES[chain]), 1):
             place, calls = f"{FILES[chain]}, line {number}", line.get("calls")
             if not isinstance(calls, list) or line.keys() - {"header", "calls"}:
-                raise Unusable(f"{place}: names no calls, or says more than a block can")
+                raise Unusable(f"{place}: names no calls, or has fields other than header and calls")
             yield _read_header(place, line.get("header")), [_read_call(place, call) for call in calls]
 
 
 def _read_header(place: str, numbers: Any) -> Header:
     if not isinstance(numbers, list) or not 3 <= len(numbers) <= MOST_HEADER_NUMBERS:
-        raise Unusable(f"{place}: no header")
+        raise Unusable(f"{place}: no header, or one of a wrong length")
     if not all(type(number) is int and 0 <= number < 1 << 64 for number in numbers):
-        raise Unusable(f"{place}: a header holds whole numbers")
+        raise Unusable(f"{place}: a header holds whole numbers from 0 to 2^64 - 1, and this one does not")
     number, time_s, base_fee_wei, *more = numbers
     return Header(number, time_s, base_fee_wei, tuple(more))
 
@@ -188,7 +188,7 @@ def open_published(folder: Path) -> Published:
     for root in manifest["shard_roots"]:
         as_bytes("manifest.json, shard_roots", root, 32)
     if manifest.keys() - {*MANIFEST, *HASHES} or not ARITHMETIC.issuperset(manifest["arithmetic"]):
-        raise Unusable("manifest.json: declares more than a manifest can")
+        raise Unusable("manifest.json: has unknown fields")
     if manifest["version"] not in AUDITED_RULES:
         # No other untrusted text is printed.
         is_number = re.fullmatch(r"[0-9.]{1,20}(dev[0-9])?", manifest["version"])
@@ -205,11 +205,11 @@ def open_published(folder: Path) -> Published:
     if is_on_ethereum and deployment.pop("transactions") != TRANSACTIONS:
         raise Unusable(f"deployment.json: transactions is '{TRANSACTIONS}' in a live run, and absent in others")
     if deployment.keys() != {"format", "owner", "members", "latecomers"}:
-        raise Unusable("deployment.json: says more than a deployment can, or less")
+        raise Unusable("deployment.json: has unknown fields, or lacks one of owner, members and latecomers")
     if not isinstance(members, list) or not isinstance(late, list):
         raise Unusable("deployment.json: members and latecomers are missing")
     if not all(type(peer) is int and 0 <= peer < len(members) for peer in late):
-        raise Unusable("deployment.json: latecomers are numbers of members")
+        raise Unusable("deployment.json: latecomers must be indices into members")
     owner = as_bytes("deployment.json, owner", owner, 20)
     addresses = [as_bytes("deployment.json, members", member, 20) for member in members]
     try:

@@ -119,7 +119,7 @@ def require_usual_layout(place: str, data: bytes, value: dict[str, Any]) -> None
     """
     if data.replace(b"\r\n", b"\n") != json.dumps(value, indent=2).encode() + b"\n":
         raise Unusable(
-            f"{place}: is not laid out as simdfl writes it, and so can hide things from its reader; ask for the "
+            f"{place}: is not laid out as simdfl writes it, which could hide content in a terminal; ask for the "
             "original"
         )
 
@@ -154,7 +154,7 @@ def as_vector(place: str, data: bytes, n_parameters: int) -> np.ndarray:
     try:
         vector = from_canonical_float32(data)
     except CryptoError as error:
-        raise Damaged(f"{place}: holds something else than finite float32 numbers, or a negative zero") from error
+        raise Damaged(f"{place}: must hold finite float32 numbers, and no negative zero") from error
     if len(vector) != n_parameters:
         raise Damaged(f"{place}: not {n_parameters} numbers")
     return vector
@@ -186,4 +186,4 @@ def require_whole_state(place: str, data: bytes, optimiser: str) -> None:
         at, kinds = at + ARRAY_HEAD.size + width * length, kinds[-1:] + kind
     has_all = ":" in optimiser or (kinds.endswith(b"i") and (len(kinds) > 1 or optimiser == "sgd"))
     if at != len(data) or not has_all:
-        raise Damaged(f"{place}: truncated, or no optimiser's state")
+        raise Damaged(f"{place}: truncated, or not the state of an optimiser")

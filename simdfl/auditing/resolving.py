@@ -55,7 +55,8 @@ def with_provided(section: Any, folder: Path, provided: Provided, hashes: Mappin
             rest = _changed(rest, (key, "params"), None)
     if ":" in json.dumps(rest, separators=(",", " ")):  # in whatever text, also of parameters
         raise Unusable(
-            "manifest.json: names code of the run's own that no file holds, which an audit does not load",
+            "manifest.json: names code of the run's own that is not bound to a file, which an audit does not "
+            "load",
             code=Code.OWN_CODE,
         )
     changes = {keys: _trusted(module, name, provided.code, hashes) for keys, module, name in names}

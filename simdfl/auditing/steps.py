@@ -125,7 +125,7 @@ class Steps:
             for step in facts.trained:
                 if time.monotonic() > until_s:
                     findings.leave_open(
-                        f"steps from {step} on: the time was over; allow more with --time", code=Code.TIMEOUT
+                        f"the time limit was reached at step {step}; raise it with --time", code=Code.TIMEOUT
                     )
                     return False
                 found, state = facts.steps[step], training.last
@@ -150,7 +150,7 @@ class Steps:
             findings.require(
                 "updates",
                 not file.read(1),
-                "there are more aggregates than steps that used one",
+                "aggregates.f32 holds more aggregates than the job made updates",
                 code=Code.EXTRA_AGGREGATES,
             )
         self._check_state(max(facts.trained, default=-1) + 1)
@@ -170,7 +170,8 @@ class Steps:
         for step in facts.applied:
             if time.monotonic() > until_s:
                 self._findings.leave_open(
-                    "the effect of invalid gradients: the time was over; allow more with --time",
+                    "the time limit was reached before the effect of invalid gradients was measured; raise it "
+                    "with --time",
                     code=Code.TIMEOUT,
                 )
                 return None
@@ -247,7 +248,8 @@ class Steps:
         wrong, shown = {lie.maker for lie in lies}, sum(not lie.is_hidden for lie in lies)
         if 2 * len(wrong) >= len(makers) > 2 * shown:
             findings.leave_open(
-                "gradients: in one step, half of them or more are invalid or hidden", code=Code.HIDDEN_MAJORITY
+                "half or more of the included gradients of a step are invalid or hidden",
+                code=Code.HIDDEN_MAJORITY,
             )
         otherwise = f"{shown} of {len(makers)} included gradients are invalid"
         findings.require(
@@ -263,7 +265,11 @@ class Steps:
         if not unknown:
             same = np.array_equal(aggregate, self._learning.aggregate(rows))
             findings.require(
-                "aggregates", same, "the gradients give another aggregate", step, code=Code.WRONG_AGGREGATE
+                "aggregates",
+                same,
+                "the published aggregate differs from that of the included gradients",
+                step,
+                code=Code.WRONG_AGGREGATE,
             )
         else:
             right_rows = [row for maker, row in gradients.items() if maker not in wrong]

@@ -9,6 +9,7 @@
 * ``text``: sentences and tables for the terminal, notebooks and reports; a ``sheet`` is a table as it is shown
 * ``report``, ``replay``, ``export``: the HTML report with all charts, the animated replay, and a model's export
 * ``notices``: which notices of several runs are shown
+* ``reasons``: the contracts' hashed reasons, translated for display
 
 It may import ``auditing``, ``chain``, ``crypto``, ``learning``, ``protocols``, ``scenario``, ``simulation`` and
 the bottom layer.

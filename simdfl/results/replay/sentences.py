@@ -8,6 +8,7 @@ words.
 from __future__ import annotations
 
 from contracts_model.terms import Terms, Withheld
+from simdfl.results.reasons import readable
 from simdfl.results.replay.story import Step
 from simdfl.results.replay.verdicts import court_sentence
 from simdfl.results.replay.words import FEW, is_or_are, opened, peers_named, raised, short
@@ -80,7 +81,7 @@ def _end(step: Step, terms: Terms) -> str:
     takers = sorted(peer for peer, amount in step.withdrawn.items() if amount)
     paid = f" Stakes and rewards go back to {peers_named(takers)}." if takers else ""
     if step.aborted:
-        return f"The job ends early: {step.aborted}.{paid}{_anchor(step)}"
+        return f"The job ends early: {readable(step.aborted)}.{paid}{_anchor(step)}"
     return f"The job is done.{paid}{_anchor(step)}"
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from contracts_model.court import HELD_BACK, Kind
+from simdfl.results.reasons import readable
 from simdfl.results.replay.story import Case, Removal, Step
 from simdfl.results.replay.words import FEW
 from simdfl.units import format_wei
@@ -56,7 +57,7 @@ def _fine(removal: Removal) -> str:
 
 def _removal(removal: Removal) -> str:
     if removal.is_ban:
-        return f"{_fine(removal)[:-1]}: {removal.reason}."
+        return f"{_fine(removal)[:-1]}: {readable(removal.reason)}."
     if removal.reason in HELD_BACK:
-        return f"Peer {removal.peer} loses its seat, and its stake is held back: {removal.reason}."
-    return f"Peer {removal.peer} loses its seat and keeps its stake: {removal.reason}."
+        return f"Peer {removal.peer} loses its seat, and its stake is held back: {readable(removal.reason)}."
+    return f"Peer {removal.peer} loses its seat and keeps its stake: {readable(removal.reason)}."

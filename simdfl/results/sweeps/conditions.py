@@ -12,6 +12,7 @@ from simdfl.errors import on_one_line
 from simdfl.releases.old_modules import moved_from
 from simdfl.results.metrics.key_labels import key_measure
 from simdfl.results.metrics.overhead import TO_TARGET
+from simdfl.results.reasons import readable
 from simdfl.results.storage.tables import SweepTables
 from simdfl.results.sweeps.estimates import counted, estimate, target_of
 from simdfl.results.sweeps.point_labels import group_names, independent, short_names
@@ -136,7 +137,7 @@ def _why(alike: pd.DataFrame) -> str:
     """Return the first recorded reason, without its advice; for completed runs, what their figures show."""
     way = alike["way"].iloc[0]
     if way in ("failed", "aborted"):
-        return str(alike["reason"].iloc[0]).partition("; ")[0].rstrip(".")
+        return readable(str(alike["reason"].iloc[0])).partition("; ")[0].rstrip(".")
     if not way:
         is_absent = alike["honest_suspended"].sum() and not alike["honest_banned"].sum()
         return "honest peers miss deadlines" if is_absent else "a single run lists the reason of each removal"

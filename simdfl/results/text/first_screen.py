@@ -13,6 +13,7 @@ from pathlib import Path
 
 from rich.console import Console
 
+from simdfl.results.reasons import readable
 from simdfl.results.sheet import Sheet
 from simdfl.results.storage.tables import RunTables
 from simdfl.results.text.headline import cost, finding
@@ -100,7 +101,7 @@ def print_run(console: Console, tables: RunTables, folder: Path, details: bool =
         print_summary(console, tables)
         print_next_steps(console, folder, commands)
         return
-    outcomes = {run: tables.about(run)["outcome"] for run in tables.runs[1:]}
+    outcomes = {run: readable(tables.about(run)["outcome"]) for run in tables.runs[1:]}
     ended = [f"The baseline {run} {how.rstrip('.')}." for run, how in outcomes.items() if how != "completed"]
     Screen(
         opening=[f"{tables.title}: {what_ran(tables)}", finding(tables)],

@@ -11,6 +11,7 @@ from simdfl.results.metrics.run_overhead import (
     why_no_ratios_to_target,
     why_unmeasured,
 )
+from simdfl.results.reasons import readable
 from simdfl.results.storage.tables import RunTables
 from simdfl.results.text.model_sheets import is_regression, score
 from simdfl.support.formatting import format_duration, number, percent
@@ -27,7 +28,7 @@ def _learned(tables: RunTables) -> str:
     value = score(tables, figures["accuracy"])
     reach = f"an R² of {value}" if is_regression(tables) else f"{value} accuracy"
     if about["outcome"] != "completed":
-        how, _, why = about["outcome"].partition(": ")
+        how, _, why = readable(about["outcome"]).partition(": ")
         at = "" if figures["accuracy"] is None else f", at {reach}"
         return (
             f"The run {how} after {figures['steps']} of {about['setting']['steps']} steps{at}: {why.rstrip('.')}."

@@ -13,6 +13,7 @@ from contracts_model.court import HELD_BACK
 from simdfl.releases.old_modules import moved_from
 from simdfl.results.metrics.columns import DISCLOSURE, RUN_COLUMNS, TABLES, UPDATES
 from simdfl.results.metrics.run_overhead import overhead_tiles
+from simdfl.results.reasons import readable
 from simdfl.results.sheet import Sheet
 from simdfl.results.storage.tables import RunTables, short_name
 from simdfl.results.text.model_sheets import TASK_SHEETS, breakdown_sheet, score, score_name, tested_on
@@ -65,7 +66,7 @@ def outcome_sheet(tables: RunTables) -> Sheet:
                 percent(figures["attack_success"]),
                 f"{figures['byzantine_removed']} of {byzantine}" if byzantine else NONE,
                 str(figures["honest_banned"] + figures["honest_unseated"]),
-                about["outcome"],
+                readable(about["outcome"]),
             )
         )
     name = score_name(tables)
@@ -131,9 +132,9 @@ def cost_sheet(tables: RunTables) -> Sheet:
 def _removal_reason(row: dict[str, Any]) -> str:
     """Return why a peer was removed, and which step was disputed."""
     if row["suspect"] < 0:
-        return str(row["reason"])
+        return readable(row["reason"])
     about = f" of peer {row['suspect']}" if row["peer"] == row["accuser"] else ""
-    return f"{row['reason']}{about}, step {row['disputed_step']}"
+    return f"{readable(row['reason'])}{about}, step {row['disputed_step']}"
 
 
 def removals_sheet(tables: RunTables) -> Sheet:

@@ -10,6 +10,7 @@ import pandas as pd
 from simdfl.results.metrics.intervals import differ
 from simdfl.results.metrics.key_labels import key_measure
 from simdfl.results.metrics.measures import SHARES, measure_of
+from simdfl.results.reasons import readable
 from simdfl.results.storage.tables import SweepTables
 from simdfl.results.sweeps.conditions import condition_cells, condition_findings
 from simdfl.results.sweeps.estimates import (
@@ -207,7 +208,7 @@ def _failures(runs: pd.DataFrame, parts: pd.DataFrame) -> str:
     among = f" Runs of a twin among them: {twins}." if twins else ""
     reasons = missed["reason"].fillna("").value_counts()
     often = "The reason" if len(reasons) == 1 else "The most frequent reason"
-    why = f" {often}: {str(reasons.index[0]).rstrip('.')}." if reasons.index[0] else ""
+    why = f" {often}: {readable(str(reasons.index[0])).rstrip('.')}." if reasons.index[0] else ""
     where = _where(missed, parts)
     return f"{len(missed)} of {len(runs)} runs did not complete{where} and count in no mean.{among}{why}"
 

@@ -18,6 +18,7 @@ from simdfl.results.metrics.key_labels import key_measure
 from simdfl.results.metrics.measures import PARTS, SHARES, Measure, measure_of
 from simdfl.results.metrics.overhead import IF_REACHED, TO_TARGET
 from simdfl.results.notices import sweep_notes
+from simdfl.results.reasons import readable
 from simdfl.results.sheet import Sheet
 from simdfl.results.storage.tables import SweepTables, each
 from simdfl.results.sweeps.conditions import break_rows, condition_cells, condition_findings
@@ -218,7 +219,7 @@ def _spread(half: float, mean: float) -> str:
 def reasons(runs: pd.DataFrame) -> str:
     """Return why runs did not complete."""
     missed = runs[runs["outcome"] != "completed"].groupby(["outcome", "reason"]).size().reset_index(name="times")
-    return " ".join(f"{row.times} {row.outcome}: {row.reason}." for row in each(missed))
+    return " ".join(f"{row.times} {row.outcome}: {readable(row.reason)}." for row in each(missed))
 
 
 def print_study(console: Console, tables: SweepTables) -> None:

@@ -57,8 +57,8 @@ class FoolsGold(ContextRule):
     ``a_i = 1 - max_j cs_ij`` is clipped to [0, 1], divided by the largest, and mapped to
     ``ln(a / (1 - a)) + 0.5``, clipped to [0, 1] again. The result is the mean of the updates with these weights
     (the paper adds them up), zero if all weigh nothing. It is meant for Sybils among peers with data of
-    *different* kinds: where honest peers draw from the same data, as in this simulator, honest gradients
-    resemble one another and are punished. No breakdown point.
+    *different* kinds: where honest peers draw from the same data, as without ``learning.partition``, honest
+    gradients resemble one another and are punished. No breakdown point.
 
     References
     ----------

@@ -74,7 +74,7 @@ slow: $(VENV)/.installed-dev
 slow-share: $(VENV)/.installed-dev
 	$(call slow_tier,--share=$$(git rev-parse HEAD) --ignore=tests/machines)
 
-# All that CI leaves out. Started again, it skips the tests that have passed on the same code.
+# All that CI leaves out, and the manual. Started again, it skips the tests that have passed on the same code.
 release-check: $(VENV)/.installed-dev $(VENV)/.installed-docs
 	@command -v chromium >/dev/null || { echo "the tests of pages need chromium: apt-get install chromium"; exit 2; }
 	$(BIN)/python -m simdfl.live.requirements

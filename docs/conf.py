@@ -14,7 +14,6 @@ os.environ["PYTHONPATH"] = os.pathsep.join([str(HERE.parent), os.environ.get("PY
 os.environ["JUPYTER_PATH"] = str(HERE)  # its kernel starts without a warning about encryption
 
 from docutils import nodes  # noqa: E402
-from generated import fill  # noqa: E402
 from links import dead_links  # noqa: E402
 from sphinx.errors import ExtensionError  # noqa: E402
 
@@ -49,7 +48,7 @@ html_copy_source = False
 html_show_sphinx = False
 html_show_copyright = False
 
-extensions = ["myst_nb", "sphinx.ext.autodoc", "sphinx.ext.napoleon", "sphinx_reredirects"]
+extensions = ["myst_nb", "sphinx_reredirects"]
 redirects = {  # addresses of earlier releases
     "btard": "other-protocols.html#btard",
     "figures": "experiments.html",
@@ -64,10 +63,6 @@ redirects = {  # addresses of earlier releases
 }
 myst_enable_extensions = ["colon_fence", "deflist"]
 myst_heading_anchors = 3
-autodoc_typehints = "none"
-autodoc_member_order = "bysource"
-napoleon_google_docstring = False
-napoleon_use_rtype = False
 
 nb_execution_mode = "force"
 nb_execution_in_temp = True
@@ -77,10 +72,7 @@ nb_merge_streams = True
 
 
 def setup(app):
-    """Put what the code says of itself where pages ask for it, and lessons where they can be played."""
-
-    def read(app, name, source):
-        source[0] = fill(source[0])
+    """Put the lessons where they can be played, and check the built site."""
 
     def tidy(app, page, name):
         """Take away the progress line of a run that is over: it is empty. Lead to lessons on this site."""
@@ -107,6 +99,5 @@ def setup(app):
         if dead := list(dead_links(site)):
             raise ExtensionError("dead links:\n" + "\n".join(dead))
 
-    app.connect("source-read", read)
     app.connect("doctree-resolved", tidy)
     app.connect("build-finished", finish)

@@ -1,6 +1,7 @@
 """What the reference says, read from the code: names with their docstrings, scenario keys, columns, scenarios.
 
-A page asks for a part by a comment, ``<!-- generated: attacks -->``, and gets Markdown in its place.
+``python -m docs.generated`` rewrites what stands between ``<!-- generated: attacks -->`` and ``<!-- end -->``,
+and likewise for every other part. The rest of a page is written by hand.
 """
 
 from __future__ import annotations
@@ -29,6 +30,7 @@ from contracts_model.court import Court
 from contracts_model.ledger import StepLedger
 from contracts_model.registry import Registry
 from contracts_model.treasury import Treasury
+from docs.docstrings import described, markdown
 from simdfl.aggregation.gossip import GOSSIP_RULES
 from simdfl.aggregation.rules import PRE_AGGREGATORS, RULES, make_rule
 from simdfl.chain.profiles import PROFILES
@@ -51,6 +53,8 @@ from simdfl.scenario.parsing.error_messages import schema_at
 from simdfl.scenario.schema import json_schema
 from simdfl.scenario.sections import RuleConfig
 
+REFERENCE = Path(__file__).with_name("reference")
+PART = re.compile(r"<!-- generated: ([\w ]+) -->(?:(?!<!-- generated).)*?<!-- end -->", flags=re.S)
 SCENARIOS = Path(__file__).parents[1] / "scenarios"
 CONTRACTS = {"registry": Registry, "beacon": Beacon, "ledger": StepLedger, "court": Court, "treasury": Treasury}
 CONTRACT_PARAMETERS = {
@@ -67,14 +71,25 @@ CONTRACT_PARAMETERS = {
 
 
 def fill(text: str) -> str:
-    """Return a page with its generated parts.
+    """Return a page with its generated parts renewed.
 
     Raises
     ------
     KeyError
         If it asks for a part that does not exist.
     """
-    return re.sub(r"<!-- generated: ([\w ]+) -->", lambda match: "\n".join(PARTS[match[1]]()), text)
+    return PART.sub(lambda match: _part(match[1]), text)
+
+
+def _part(name: str) -> str:
+    content = "\n".join(PARTS[name]()).strip()
+    return f"<!-- generated: {name} -->\n\n{content}\n\n<!-- end -->"
+
+
+def outdated(folder: Path = REFERENCE) -> dict[Path, str]:
+    """Return the pages that differ from the code, each with the text that it should have."""
+    pages = {page: page.read_text(encoding="utf-8") for page in sorted(folder.glob("*.md"))}
+    return {page: renewed for page, text in pages.items() if (renewed := fill(text)) != text}
 
 
 def entries(registry: Mapping[str, Any]) -> Iterator[str]:
@@ -83,7 +98,7 @@ def entries(registry: Mapping[str, Any]) -> Iterator[str]:
         yield f"### `{name}`\n"
         if parameters := offered(thing):
             yield f"`params: {{{', '.join(parameters)}}}`\n"
-        yield from _rst(documentation(thing))
+        yield from markdown(documentation(thing))
 
 
 def rules(registry: Mapping[str, Any]) -> Iterator[str]:
@@ -92,21 +107,9 @@ def rules(registry: Mapping[str, Any]) -> Iterator[str]:
     for name in registry:
         is_first = name in PRE_AGGREGATORS
         rule: Any = make_rule(name, {}, 11, 2, RuleConfig(name="centered_clip") if is_first else None)
-        yield f"| `{name}` | {', '.join((rule.first if is_first else rule).breaks)} |"
+        yield f"| `{name}` | {', '.join(sorted((rule.first if is_first else rule).breaks))} |"
     yield ""
     yield from entries(registry)
-
-
-def _rst(text: str) -> Iterator[str]:
-    """Yield a docstring as a page can hold it."""
-    if not text:
-        return
-    from sphinx.ext.napoleon import Config  # only here, so that tests need no Sphinx
-    from sphinx.ext.napoleon.docstring import NumpyDocstring
-
-    yield "````{eval-rst}"
-    yield str(NumpyDocstring(text, Config(napoleon_use_param=False, napoleon_use_rtype=False), what="class"))
-    yield "````\n"
 
 
 def profiles(registry: Mapping[str, Any]) -> Iterator[str]:
@@ -119,7 +122,7 @@ def profiles(registry: Mapping[str, Any]) -> Iterator[str]:
         if field.name != "name" and any(value != "–" for value in values):
             yield f"| `{field.name}` | {' | '.join(values)} |"
     yield ""
-    yield from _rst(documentation(registry[names[0]]))
+    yield from markdown(documentation(registry[names[0]]))
 
 
 def _short(value: Any) -> str:
@@ -252,4 +255,40 @@ PARTS: dict[str, Callable[[], Iterator[str]]] = {
     "sweep columns": sweep_columns,
     "scenarios": partial(shipped, SCENARIOS, "simdfl run"),
     "sweeps": partial(shipped, SCENARIOS / "sweeps", "simdfl sweep"),
+    "running": partial(
+        described,
+        "simdfl.simulate",
+        "simdfl.vary",
+        "simdfl.load",
+        "simdfl.audit",
+        "simdfl.results.run.Run: plot replay save",
+        "simdfl.results.study.Study: findings plot heatmap worst_case to_latex save_pdf",
+        "simdfl.results.audit.Audit:",
+        "simdfl.UserError:",
+    ),
+    "arrays": partial(described, "adversaries.make_attack", "simdfl.aggregation.make_rule"),
+    "own attack": partial(
+        described,
+        "simdfl.peers.behaviour.Behaviour",
+        "simdfl.peers.behaviour.Byzantine",
+        "simdfl.peers.behaviour.Turn",
+        "simdfl.peers.powers.Powers",
+    ),
+    "own protocol": partial(
+        described,
+        "simdfl.protocols.node.Node",
+        "simdfl.protocols.node.Update:",
+        "simdfl.protocols.node.Weights:",
+        "simdfl.protocols.node.Exact:",
+        "simdfl.protocols.node.Delivery:",
+        "simdfl.crypto.shamir",
+    ),
+    "own model": partial(described, "simdfl.learning.model.Model: shapes forward_flops init forward"),
+    "checks": partial(described, "simdfl.testing"),
 }
+
+
+if __name__ == "__main__":
+    for page, text in outdated().items():
+        page.write_text(text, encoding="utf-8")
+        print(f"Rewrote docs/reference/{page.name}")

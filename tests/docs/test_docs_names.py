@@ -63,13 +63,11 @@ def test_the_commands_in_code_blocks_parse() -> None:
 
 
 def test_links_lead_to_headings() -> None:
-    """The reference's headings are generated, so only the built site can check those."""
     dead = [
         f"{page.name}: {file}#{place}"
         for page in PAGES
         for file, place in re.findall(r"\]\(([\w./-]*)#([\w-]+)\)", page.read_text("utf-8"))
-        if "reference" not in (target := page.parent / file if file else page).resolve().parts
-        and place not in headings(target)
+        if place not in headings(page.parent / file if file else page)
     ]
     assert dead == []
 

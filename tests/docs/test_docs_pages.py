@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import re
-import sys
+from importlib import import_module
 from pathlib import Path
 from types import ModuleType
 
 import pytest
 import yaml
+from markdown_it import MarkdownIt
 
 import simdfl.parameters
 from adversaries import ADVERSARIES
@@ -26,12 +27,7 @@ FENCED = re.compile(r"^(`{3,}).*?^\1`*$", flags=re.S | re.M)
 
 @pytest.fixture(scope="module")
 def generated() -> ModuleType:
-    sys.path.insert(0, str(DOCS))
-    try:
-        import generated
-    finally:
-        sys.path.remove(str(DOCS))
-    return generated
+    return import_module("docs.generated")
 
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))
@@ -42,8 +38,37 @@ def test_links_lead_to_files(page: Path) -> None:
 
 
 def test_every_generated_part_is_on_a_page(generated: ModuleType) -> None:
-    asked = re.findall(r"<!-- generated: ([\w ]+) -->", "".join(page.read_text("utf-8") for page in PAGES))
+    asked = generated.PART.findall("".join(page.read_text("utf-8") for page in PAGES))
     assert sorted(asked) == sorted(generated.PARTS)
+
+
+def test_the_committed_reference_is_current(generated: ModuleType) -> None:
+    stale = [page.name for page in generated.outdated()]
+    assert not stale, "docs/reference differs from the code; run: python -m docs.generated"
+
+
+def test_an_outdated_part_is_renewed_and_the_text_around_it_stays(generated: ModuleType, tmp_path: Path) -> None:
+    page = tmp_path / "page.md"
+    page.write_text("Before\n\n<!-- generated: faults -->\nobsolete\n<!-- end -->\n\nAfter\n", encoding="utf-8")
+    renewed = generated.outdated(tmp_path)[page]
+    assert re.fullmatch(r"Before\n.*### `dropout`.*\nAfter\n", renewed, flags=re.S)
+    assert "obsolete" not in renewed
+    page.write_text(renewed, encoding="utf-8")
+    assert generated.outdated(tmp_path) == {}
+
+
+def test_the_reference_has_no_markup_that_only_sphinx_reads() -> None:
+    text = "".join(page.read_text("utf-8") for page in (DOCS / "reference").glob("*.md"))
+    assert re.findall(r"^% .*|^\.\. .*|```\{.*|:\w+:`.*", text, flags=re.M) == []
+
+
+def test_a_docstring_keeps_its_formulas_and_code_in_markdown(generated: ModuleType) -> None:
+    docstring = "As :func:`~a.f`, 2*x*y <b> and\n``a * b``::\n\n    one\n\n    two\n\n"
+    docstring += "Returns\n-------\nn : int\n    Size."
+    html = MarkdownIt().render("\n".join(generated.markdown(docstring)))
+    assert "<p>As <code>f</code>, 2*x*y &lt;b&gt; and <code>a * b</code>:</p>" in html
+    assert ">one\n\ntwo\n</code></pre>" in html
+    assert "<li><code>n</code> (int): Size.</li>" in html
 
 
 def test_every_protocol_parameter_has_a_row_with_its_value_and_meaning(generated: ModuleType) -> None:
@@ -117,7 +142,6 @@ def test_the_command_line_lists_names_and_keys(capsys: pytest.CaptureFixture[str
 
 @pytest.mark.parametrize("page", [page for page in PAGES if "generated:" in page.read_text(encoding="utf-8")])
 def test_pages_that_are_filled_in_name_commands_that_work(page: Path) -> None:
-    """On a website of repositories these pages are nearly empty."""
-    [hint] = [line for line in page.read_text(encoding="utf-8").splitlines() if line.startswith("% ")]
+    [hint] = [line for line in page.read_text(encoding="utf-8").splitlines() if line.startswith("<!-- `")]
     for what in re.findall(r"`simdfl list (\w+)`", hint):
         assert main(["list", what]) == 0

@@ -1,0 +1,129 @@
+"""Numpy docstrings and signatures as Markdown that reads the same in a repository and on the built site."""
+
+from __future__ import annotations
+
+import ast
+import inspect
+import re
+import textwrap
+from collections.abc import Iterator
+from functools import cache
+from importlib import import_module
+from itertools import zip_longest
+from types import ModuleType
+
+from simdfl.results.text.plain_text import LISTS, MARKUP, entries, sections
+
+SPECIAL = re.compile(r"\\|<(?=[A-Za-z/])|\*(?=\S)|(?<=\S)\*|(?<!\w)_|\](?=\()")
+"""Characters of plain text that Markdown would take for markup."""
+
+
+def inline(text: str) -> str:
+    """Return reStructuredText as one line of Markdown; a cross-reference becomes the name of its target."""
+    text = " ".join(text.split())
+    converted = ""
+    end = 0
+    for found in MARKUP.finditer(text):
+        code = found["code"] or found["name"] or (found["target"] or "").rpartition(".")[2]
+        converted += SPECIAL.sub(r"\\\g<0>", text[end : found.start()])
+        converted += f"`{code}`" if code else found[0]
+        end = found.end()
+    return converted + SPECIAL.sub(r"\\\g<0>", text[end:])
+
+
+def markdown(docstring: str) -> Iterator[str]:
+    """Yield the blocks of a docstring: paragraphs, lists and code."""
+    for heading, body in sections(docstring).items():
+        if heading:
+            yield f"**{heading}**\n"
+        if heading in LISTS:
+            yield "".join(_entry(head, text) for head, text in entries(body))
+        elif body:
+            yield from _blocks(body)
+
+
+def _entry(head: str, text: str) -> str:
+    """Return the list item of a parameter, an attribute, a result or an exception."""
+    name, _, kind = head.partition(" : ")
+    item = f"* `{name}`"
+    if kind:
+        item += f" ({inline(kind)})"
+    return f"{item}: {inline(text)}\n" if text else f"{item}\n"
+
+
+def _blocks(body: str) -> Iterator[str]:
+    """Yield the paragraphs of a section; indented code may span blank lines."""
+    for block in re.findall(r"^ .*(?:\n+ .*)*|^.+(?:\n.+)*", body, flags=re.M):
+        if block.startswith((">>>", " ")):
+            language = "pycon" if block.startswith(">>>") else "text"
+            code = re.sub(r" *# doctest:.*", "", textwrap.dedent(block))
+            yield f"```{language}\n{code}\n```\n"
+        else:
+            items = re.split(r"\n(?=[*-] )", block) if block.startswith(("* ", "- ")) else [block]
+            yield "".join(f"{inline(re.sub(r'::$', ':', item))}\n" for item in items)
+
+
+def described(*paths: str) -> Iterator[str]:
+    """Yield the signature and docstring of each function or class, and of a class's documented members.
+
+    A path may be followed by the only members to show, as in ``simdfl.results.run.Run: plot save``. That of a
+    module stands for its public functions and classes.
+    """
+    for entry in paths:
+        path, is_limited, members = entry.partition(":")
+        module, _, name = path.rpartition(".")
+        thing = getattr(import_module(module), name, None) or import_module(path)
+        if inspect.ismodule(thing):
+            yield f"### `{path}`\n"
+            yield from markdown(inspect.getdoc(thing) or "")
+            names = getattr(thing, "__all__", _definitions(thing))
+            yield from described(*(f"{path}.{name}" for name in names if not name.startswith("_")))
+            continue
+        node = _definitions(inspect.getmodule(thing))[thing.__name__]
+        yield f"### `{path}`\n\n```py\n{_signature(node)}\n```\n"
+        yield from markdown(ast.get_docstring(node) or "")
+        known = _members(node) if isinstance(node, ast.ClassDef) else {}
+        for name in members.split() if is_limited else known:
+            signature, docstring = known[name]
+            yield f"#### `{node.name}.{signature}`\n"
+            yield from markdown(docstring)
+
+
+@cache
+def _definitions(module: ModuleType) -> dict[str, ast.FunctionDef | ast.ClassDef]:
+    """Return a module's functions and classes. Their source, unlike their objects, is alike in every Python."""
+    body = ast.parse(inspect.getsource(module)).body
+    return {node.name: node for node in body if isinstance(node, (ast.FunctionDef, ast.ClassDef))}
+
+
+def _members(owner: ast.ClassDef) -> dict[str, tuple[str, str]]:
+    """Return the signature and docstring of each public method and attribute that has a docstring."""
+    found = {}
+    for statements in zip_longest(owner.body, owner.body[1:]):
+        match statements:
+            case ast.FunctionDef() as method, _ if docstring := ast.get_docstring(method):
+                found[method.name] = _signature(method), docstring
+            case (
+                ast.Assign(targets=[ast.Name(id=name)], value=value)
+                | ast.AnnAssign(target=ast.Name(id=name), value=value),
+                ast.Expr(value=ast.Constant(value=str(docstring))),
+            ):
+                default = f" = {ast.unparse(value)}" if isinstance(value, ast.Constant) else ""
+                found[name] = name + default, inspect.cleandoc(docstring)
+    return {name: member for name, member in found.items() if not name.startswith("_")}
+
+
+def _signature(node: ast.FunctionDef | ast.ClassDef) -> str:
+    """Return a function's parameters without annotations, a property's name, or a class with its fields."""
+    marks = " ".join(map(ast.unparse, [*node.decorator_list, *getattr(node, "bases", ())]))
+    if isinstance(node, ast.ClassDef):
+        head = f"class {node.name}({', '.join(map(ast.unparse, node.bases))})".removesuffix("()")
+        fields = [ast.unparse(field) for field in node.body if isinstance(field, ast.AnnAssign)]
+        is_record = fields and re.search("dataclass|NamedTuple", marks)
+        return "\n    ".join([f"{head}:", *fields]) if is_record else head
+    if re.search("property|_Readable", marks):
+        return node.name
+    for argument in ast.walk(node.args):
+        if isinstance(argument, ast.arg):
+            argument.annotation = None
+    return f"{node.name}({re.sub(r'^(self|cls)(, |$)', '', ast.unparse(node.args))})"

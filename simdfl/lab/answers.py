@@ -11,7 +11,7 @@ from dataclasses import dataclass
 
 from pydantic import ValidationError
 
-from simdfl.course.units import UNITS
+from simdfl.lab.hosted_course import hosted_course
 from simdfl.lab.lessons import LESSONS
 from simdfl.lab.settings import Settings, explain
 
@@ -132,7 +132,7 @@ def _read_line(line: int, cells: Sequence[str], header: Sequence[str]) -> Answer
         return Unclear(line, text, "write it like this: lesson 3, seed 17: peer 5, step 11")
     begin, lesson, seed, _ = readings[0]
     kind = re.findall("lesson|unit", ", ".join(cells[start:])[begin:], re.I)[0].lower()
-    last = len(UNITS if kind == "unit" else LESSONS)
+    last = hosted_course().n_units if kind == "unit" else len(LESSONS)
     if not 1 <= lesson <= last:
         return Unclear(line, text, f"there is no {kind} {lesson}; {kind}s are 1 to {last}")
     try:

@@ -12,10 +12,10 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from simdfl.course import handed_in
 from simdfl.errors import UserError
 from simdfl.execution.jobs import run_jobs
 from simdfl.lab.answers import HANDED_IN, Answer, Unclear, read_answers
+from simdfl.lab.hosted_course import hosted_course
 from simdfl.lab.lessons import LESSONS
 from simdfl.results.storage.spreadsheets import as_cell
 from simdfl.support.decoding import decode
@@ -36,7 +36,7 @@ def solve(key: str) -> dict[str, str]:
 
     lesson, seed = map(int, key.split()[-2:])
     if key.startswith("unit"):
-        return {"right": handed_in.right_answer(lesson, seed), "why": "The solutions print other figures."}
+        return {"right": hosted_course().right_answer(lesson, seed), "why": "The solutions print other figures."}
     exercise = LESSONS[lesson].exercise
     solution = exercise.solve(build(exercise.settings(seed).scenario()).run())
     return {"right": solution.right, "why": solution.why}
@@ -89,7 +89,7 @@ def mark_answers(file: Path, console: Console | None = None) -> tuple[Path, list
 
 
 def _judge(answer: Answer) -> Callable[[str, str], bool]:
-    return handed_in.is_right if answer.kind == "unit" else LESSONS[answer.lesson].exercise.is_right
+    return hosted_course().is_right if answer.kind == "unit" else LESSONS[answer.lesson].exercise.is_right
 
 
 def _doubted(answer: Answer, solutions: dict[str, Any]) -> Answer | Unclear:

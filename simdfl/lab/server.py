@@ -23,8 +23,8 @@ from tornado.iostream import IOStream, StreamClosedError
 from tornado.netutil import bind_sockets
 from tornado.web import Application, HTTPError, RequestHandler, StaticFileHandler
 
-from simdfl.course.site import students_files
 from simdfl.errors import UserError, printable
+from simdfl.lab.hosted_course import hosted_course
 from simdfl.lab.page import Page
 from simdfl.lab.queue import Asker, Busy, Queue, line
 from simdfl.lab.settings import read_question
@@ -208,7 +208,7 @@ def make_server(page: Page, queue: Queue, room: str = "") -> Server:
         [
             (f"{start}/?", PageHandler, {"page": page}),
             (f"{start}/run", RunHandler, {"queue": queue}),
-            (f"{start}/course(?:/(.*))?", CourseHandler, {"files": students_files(lab="../")}),
+            (f"{start}/course(?:/(.*))?", CourseHandler, {"files": hosted_course().students_files(lab="../")}),
             (
                 f"{start}/docs/(.*)",
                 DocumentationHandler,

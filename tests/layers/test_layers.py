@@ -163,6 +163,11 @@ def test_no_modules_import_each_other_in_a_circle(imports: Imports) -> None:
     assert circle(imports) == []
 
 
+def test_the_lab_does_not_import_the_course_that_is_built_on_it(imports: Imports) -> None:
+    targets = {target for name in imports if name.startswith("simdfl.lab") for target in imports[name]}
+    assert [target for target in targets if target.startswith("simdfl.course")] == []
+
+
 def test_the_other_packages_can_be_used_alone(imports: Imports) -> None:
     assert foreign(imports) == []
 

@@ -10,7 +10,8 @@ process boundary from its ``args``, and would otherwise fail with a ``TypeError`
 from __future__ import annotations
 
 import reprlib
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
 from functools import partial
 from typing import Any
 
@@ -135,3 +136,18 @@ def wrong_return(function: Any, answer: object, wanted: str) -> UserError:
     else:
         got = f"an array of shape {answer.shape}" if hasattr(answer, "shape") else reprlib.repr(answer)
     return UserError(f"{place_of(function)} returned {got}; it must return {wanted}")
+
+
+@contextmanager
+def reading_data() -> Iterator[None]:
+    """Mark the errors of a block that reads a user's samples, for :func:`may_quote_data`."""
+    try:
+        yield
+    except Exception as error:
+        vars(error)["may_quote_data"] = True
+        raise
+
+
+def may_quote_data(error: BaseException) -> bool:
+    """Return whether an error, or its cause, arose while samples were read."""
+    return "may_quote_data" in vars(error) or (error.__cause__ is not None and may_quote_data(error.__cause__))

@@ -46,12 +46,26 @@ class Notice(str):
 
     code: str
     key: str
+    _unquoted = ""
 
     def __new__(cls, sentence: str, code: str = OTHER, key: str = "") -> Notice:
         """Return the sentence with its code and key."""
         notice = super().__new__(cls, sentence)
         notice.code, notice.key = code, key
         return notice
+
+    def quoting(self, quotation: str, instead: str = "") -> Notice:
+        """Mark the part of the sentence that quotes a user's data, and the words that can stand `instead`.
+
+        >>> Notice("Line 3 ('Ada') is left out.").quoting(" ('Ada')").without_data()
+        'Line 3 is left out.'
+        """
+        self._unquoted = self.replace(quotation, instead)
+        return self
+
+    def without_data(self) -> Notice:
+        """Return the notice as the results of private data keep it."""
+        return self.reworded(self._unquoted) if self._unquoted else self
 
     def reworded(self, sentence: str) -> Notice:
         """Return another sentence with this code and key."""

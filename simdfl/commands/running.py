@@ -94,7 +94,7 @@ def run(arguments: argparse.Namespace) -> int:
     with held(signal.SIGINT, signal.SIGTERM):
         from rich.console import Console
 
-        from simdfl.execution.checkpoints import Checkpoints, checkpoint_folder
+        from simdfl.execution.checkpoints import Checkpoints, check_cache, checkpoint_folder
         from simdfl.execution.scenarios import run_scenarios
         from simdfl.execution.twin import run_twin
         from simdfl.results.folder import check_target, default_folder, write_run
@@ -107,6 +107,8 @@ def run(arguments: argparse.Namespace) -> int:
     progress = Console(stderr=True)
     every = arguments.checkpoint_every or (RESUME_EVERY if arguments.resume else None)
     checkpoints = None if every is None else Checkpoints(checkpoint_folder(folder), every, arguments.resume)
+    if checkpoints is not None:
+        check_cache()
     results = run_scenarios(scenarios, progress, checkpoints)
     wanted = False if arguments.twin is None and arguments.no_baselines else arguments.twin
     twin = run_twin(scenarios, results, wanted, time.perf_counter() - started, progress, checkpoints)

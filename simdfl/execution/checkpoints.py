@@ -5,17 +5,20 @@ from __future__ import annotations
 import json
 import os
 import shutil
+import tempfile
 from dataclasses import dataclass
 from importlib.metadata import version
 from pathlib import Path
 
 from simdfl.crypto.hashing import digest
+from simdfl.errors import UserError
+from simdfl.notices import Notice
 from simdfl.plugins.own_code import are_current, loaded_sources
 from simdfl.plugins.registry import load_named
 from simdfl.releases.revisions import revision_of
 from simdfl.scenario import Scenario, scenario_digest
 from simdfl.scenario.sections import Output
-from simdfl.support.folders import cache_folder
+from simdfl.support.folders import cache_folder, make_cache_folder
 from simdfl.support.store import Nothing, Store
 
 NUMERICS = ("scipy", "optax")
@@ -57,6 +60,15 @@ class Checkpoints:
         self.flush(store)
         return store
 
+    def open_if_possible(self, name: str, scenario: Scenario) -> Nothing:
+        """Return :meth:`open`, or a store that keeps nothing and has the reason, if the disk refuses the file."""
+        try:
+            return self.open(name, scenario)
+        except OSError as error:
+            nothing = Nothing()
+            nothing.failure = str(error.strerror)
+            return nothing
+
     def flush(self, store: Nothing) -> None:
         """Bring a store to the disk, with a note of which code of the user's own its results come from."""
         store.keep(*SOURCES, json.dumps(loaded_sources()).encode())
@@ -65,6 +77,32 @@ class Checkpoints:
     def discard(self) -> None:
         """Remove all stores: the results are there."""
         shutil.rmtree(self.folder, ignore_errors=True)
+
+
+def check_cache() -> None:
+    """Make the folder of all checkpoints, before a run that relies on them.
+
+    Raises
+    ------
+    UserError
+        If it cannot be written.
+    """
+    try:
+        tempfile.TemporaryFile(dir=make_cache_folder("progress")).close()
+    except OSError as error:
+        raise UserError(
+            f"{cache_folder('progress')}: cannot hold checkpoints ({error.strerror}); name another folder by the "
+            "environment's SIMDFL_CACHE, or run without --checkpoint-every and --resume"
+        ) from error
+
+
+def failure_notice(store: Nothing) -> Notice:
+    """Return the notice of a run whose store has failed."""
+    return Notice(
+        f"The run went on without further checkpoints, as the cache folder refused them ({store.failure}); make "
+        "room, or name another folder by the environment's SIMDFL_CACHE.",
+        "checkpoints_failed",
+    )
 
 
 def checkpoint_folder(target: Path) -> Path:

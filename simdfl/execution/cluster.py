@@ -6,17 +6,19 @@ import logging
 import time
 from collections.abc import Iterator
 from concurrent.futures import Executor
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from importlib.metadata import version
 from typing import Any
 
 from simdfl import __version__
 from simdfl.errors import UserError
+from simdfl.execution.shipping import tidy_worker
 from simdfl.releases.revisions import revisions
 from simdfl.results.sweeps.environments import differences
 from simdfl.support.folders import processor_kind
 
 CONNECT_S = 20.0
+TIDY_S = 5.0
 WITHOUT_WORKERS_S = 30.0
 """How long a cluster may have no worker; Dask restarts a killed one within seconds."""
 LIBRARIES = ("jax", "jaxlib", "numpy")
@@ -63,6 +65,12 @@ class Cluster:
                 f"the Dask cluster has had no worker for {WITHOUT_WORKERS_S:g} s; start one, then {RESUME}"
             )
         return max(1, count)
+
+    def tidy(self) -> None:
+        """Let the workers remove the sweep's modules and bound their caches, if they can still be reached."""
+        if self._client.status == "running":
+            with suppress(OSError, RuntimeError, AttributeError):
+                self._client.run(tidy_worker, on_error="ignore", callback_timeout=TIDY_S)
 
     def warning(self) -> str:
         """Return how the workers' arithmetic differs among them, or their libraries from those here."""

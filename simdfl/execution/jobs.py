@@ -18,7 +18,9 @@ from simdfl.execution.result_cache import Result, ResultCache
 from simdfl.execution.workers import default_count, warm_workers
 from simdfl.plugins.own_code import loaded_sources
 from simdfl.support.accelerators import has_one_owner, is_owned_here
+from simdfl.support.cache_bounds import tidying
 from simdfl.support.machine import usable_cores
+from simdfl.support.temporary_copies import COPIES
 
 if TYPE_CHECKING:
     from rich.console import Console
@@ -33,6 +35,7 @@ Sources = dict[str, str]
 Report = Callable[[str, Result, Sources], None]
 
 
+@tidying()
 def run_jobs(
     work: Work,
     jobs: Mapping[str, Any],
@@ -147,6 +150,8 @@ def _run_on_cluster(
             return _run_on(cluster.executor, cluster.threads, work, jobs, report, cluster.endings)
         except CancelledError:
             raise UserError(GONE) from None
+        finally:
+            cluster.tidy()
 
 
 def _run_in_workers(
@@ -202,7 +207,7 @@ def _run_on(
 
 def _do(work: Work, job: Any) -> tuple[Result, Sources]:
     """Do one job, in a worker process; also return which code of the user's own has been loaded there."""
-    with bounded_programs():
+    with COPIES.during_run(), bounded_programs():
         return work(job), loaded_sources()
 
 

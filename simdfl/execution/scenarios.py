@@ -26,8 +26,10 @@ from simdfl.errors import UserError
 from simdfl.execution.callbacks import Ask, Callback, answer, ask_through, asking_here
 from simdfl.execution.compiled import MOST_IN_USERS_PROCESS, bounded_programs
 from simdfl.support.accelerators import has_one_owner, is_owned_here
+from simdfl.support.cache_bounds import tidying
 from simdfl.support.interrupts import held
 from simdfl.support.machine import usable_cores
+from simdfl.support.temporary_copies import COPIES
 
 if TYPE_CHECKING:
     from rich.console import Console
@@ -48,6 +50,7 @@ Show = Callable[..., None]
 _channel: Any = None
 
 
+@tidying()
 def run_scenarios(
     scenarios: Mapping[str, Scenario],
     console: Console | None = None,
@@ -113,14 +116,16 @@ def _run_here(
         return _run_one(name, scenario, checkpoints, report, ask)
 
 
+@COPIES.during_run()
 def _run_one(
     name: str, scenario: Scenario, checkpoints: Checkpoints | None, show: Show, ask: Ask | None = None
 ) -> RunResult:
     with held(signal.SIGINT, signal.SIGTERM):
+        from simdfl.execution.checkpoints import failure_notice
         from simdfl.simulation import build
         from simdfl.support.store import NOTHING
 
-    store = NOTHING if checkpoints is None else checkpoints.open(name, scenario)
+    store = NOTHING if checkpoints is None else checkpoints.open_if_possible(name, scenario)
 
     def report(step: int, now_s: float, accuracy: float | None, removed: int) -> None:
         show(name, step + 1, now_s, accuracy, removed)
@@ -129,7 +134,10 @@ def _run_one(
 
     world = build(scenario, report, store)
     world.observer.on_evaluation = ask
-    return world.run()
+    result = world.run()
+    if store.failure:
+        result.summary["notices"].append(failure_notice(store))
+    return result
 
 
 @contextmanager

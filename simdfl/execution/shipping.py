@@ -12,12 +12,14 @@ import re
 import sys
 import threading
 from collections.abc import Iterable, Iterator, Mapping
+from contextlib import contextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
 
 from simdfl.plugins.own_code import are_current, files_of, forget_named
 from simdfl.plugins.references import Reference
+from simdfl.support.cache_bounds import tidy
 
 Modules = dict[str, bytes]
 """Source files by their paths below an entry of ``sys.path``."""
@@ -66,7 +68,30 @@ class Installed:
     def __init__(self) -> None:
         self._modules: Modules = {}
         self._folder: TemporaryDirectory[str] | None = None
-        self._lock = threading.Lock()
+        self._lock = threading.RLock()
+        self._jobs = 0
+        self._is_released = False
+
+    @contextmanager
+    def using(self, modules: Modules) -> Iterator[None]:
+        """Install modules for one job; they stay for the next, unless :meth:`release` is called."""
+        with self._lock:
+            self.replace(modules)
+            self._jobs += 1
+        try:
+            yield
+        finally:
+            with self._lock:
+                self._jobs -= 1
+                if self._is_released:
+                    self.release()
+
+    def release(self) -> None:
+        """Remove the modules as soon as no job uses them."""
+        with self._lock:
+            self._is_released = self._jobs > 0
+            if not self._jobs:
+                self.replace({})
 
     def replace(self, modules: Modules) -> None:
         """Let imports find these modules in place of the former ones.
@@ -103,5 +128,11 @@ INSTALLED = Installed()
 
 def with_modules(modules: Modules, work: Any, job: Any) -> Any:
     """Do a job on a worker, with the user's modules."""
-    INSTALLED.replace(modules)
-    return work(job)
+    with INSTALLED.using(modules):
+        return work(job)
+
+
+def tidy_worker() -> None:
+    """Remove from a worker's disk what a sweep has left."""
+    INSTALLED.release()
+    tidy()

@@ -10,6 +10,7 @@ import time
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -21,6 +22,7 @@ from simdfl.execution.result_cache import FAILED, Entry, ResultCache
 from simdfl.notices import CODES, pack_codes
 from simdfl.releases.revisions import COMMITS, RULES, revisions
 from simdfl.scenario import Scenario
+from simdfl.scenario.private_data import has_private_data, reason_without_quotations, without_quotations
 from simdfl.scenario.sweeps.points import Plan
 from simdfl.scenario.twin import TWIN
 from simdfl.support.folders import locked, write_whole
@@ -79,7 +81,7 @@ def run_sweep(
             with suppress(UserError):  # the runs that need it fail with this sentence, and the others run
                 download_dataset(dataset)
         return run_jobs(
-            run_one,
+            partial(run_one, is_private=True) if has_private_data(plan.jobs.values()) else run_one,
             plan.jobs,
             title=plan.sweep.name,
             kept=kept,
@@ -105,8 +107,11 @@ def _tables_if_interrupted(folder: Path | None, plan: Plan) -> Iterator[None]:
         raise
 
 
-def run_one(scenario: Scenario) -> Done:
-    """Run a scenario; a mistake that is found in it is an outcome, not an exception."""
+def run_one(scenario: Scenario, is_private: bool = False) -> Done:
+    """Run a scenario; a mistake that is found in it is an outcome, not an exception.
+
+    If the sweep `is_private`, the result quotes no data.
+    """
     from simdfl.results.metrics.run_metrics import finite_steps, run_figures
     from simdfl.simulation import build
 
@@ -114,7 +119,8 @@ def run_one(scenario: Scenario) -> Done:
     try:
         result = build(scenario).run()
     except UserError as error:
-        return failure(scenario.protocol.name, str(error))
+        return failure(scenario.protocol.name, reason_without_quotations(error) if is_private else str(error))
+    summary = without_quotations(result.summary, scenario) if is_private else result.summary
     outcome, _, reason = result.outcome.partition(": ")
     return {
         "outcome": outcome,
@@ -123,8 +129,8 @@ def run_one(scenario: Scenario) -> Done:
         "figures": run_figures(result),
         "steps": finite_steps(result),
         "is_regression": "r2" in result.summary.get("metrics", {}),
-        "notices": result.summary["notices"],
-        CODES: pack_codes(result.summary["notices"]),
+        "notices": summary["notices"],
+        CODES: pack_codes(summary["notices"]),
         "wall_s": time.perf_counter() - started,
         "environment": worker_arithmetic(),
     }

@@ -8,6 +8,7 @@ machine.
 from __future__ import annotations
 
 import hashlib
+import io
 import os
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
@@ -18,12 +19,15 @@ from typing import Any, BinaryIO
 
 from simdfl.errors import UserError, nearest
 from simdfl.plugins.references import Reference, references_in
-from simdfl.support.folders import cache_folder, write_whole
+from simdfl.support.folders import cache_folder
+from simdfl.support.temporary_copies import COPIES
 
 INPUTS = "inputs"
 """Folder of a run that holds the copies."""
 COPIED_BYTES = 16_000_000
 """Files up to this size are copied into the run folder and sent to workers; larger ones are read in place."""
+NOWHERE = Path(os.devnull)
+"""The folder in the path of a file that is only in memory; nothing can be opened below it."""
 
 
 @dataclass(frozen=True)
@@ -42,7 +46,7 @@ class Found:
         SHA-256 in hex of its content; empty if it was not found.
     size_bytes : int
     content : bytes or None
-        Of a small file.
+        Of a small file, or of one that is only in memory.
     remark : str
         Why it was not found, or which other file the name could have meant.
     """
@@ -54,6 +58,11 @@ class Found:
     size_bytes: int = 0
     content: bytes | None = None
     remark: str = ""
+
+    @property
+    def is_copied(self) -> bool:
+        """Whether a run folder gets a copy."""
+        return self.content is not None and self.size_bytes <= COPIED_BYTES
 
 
 class NamedFile(Reference):
@@ -86,20 +95,26 @@ class NamedFile(Reference):
         """Where it was found."""
         return self.found.path
 
-    @cached_property
+    @property
     def target(self) -> NamedFile:
-        """The same file with a text that ``open`` takes: this is what a function gets as its parameter."""
+        """The same file with a text that ``open`` takes: this is what a user's function gets as its parameter.
+
+        Where the file is not on this machine, or has changed, that is a copy which ends with the run.
+        """
         found = self.found
-        if found.path is None:
-            return NamedFile(found, found.written)
+        if found.content is None or self._is_in_place:
+            return NamedFile(found, str(found.path or found.written))
+        return NamedFile(found, str(COPIES.path_of(PurePosixPath(found.name).name, found.digest, found.content)))
+
+    @cached_property
+    def _is_in_place(self) -> bool:
         with suppress(OSError):
-            if found.content is None or _identify(found.path)[0] == found.digest:
-                return NamedFile(found, str(found.path))
-        copy = cache_folder(INPUTS) / found.digest / PurePosixPath(found.name).name
-        with suppress(OSError):  # whoever opens it is told that it is missing
-            copy.parent.mkdir(parents=True, exist_ok=True)
-            write_whole(copy, found.content or b"")
-        return NamedFile(found, str(copy))
+            return self.path is not None and _identify(self.path)[0] == self.digest
+        return False
+
+    def open(self) -> BinaryIO:
+        """Return the file for reading a part of it, without making a copy."""
+        return open(self.target, "rb") if self.found.content is None else io.BytesIO(self.found.content)
 
     def read(self) -> bytes:
         """Return the content that the digest stands for.
@@ -199,6 +214,15 @@ def look_for(
                     f"{name} was read {_where(place, data)}; a different one lies {_where(other_place, data)}."
                 )
     return NamedFile(Found(name, written, path, digest, size_bytes, content, remark))
+
+
+def in_memory(name: str, content: bytes, check: Callable[[BinaryIO, str], None] | None = None) -> NamedFile:
+    """Return the content of a buffer as a file; `check` is as for :func:`look_for`."""
+    path = NOWHERE / name.lstrip("/")
+    if check is not None:
+        check(io.BytesIO(content), path.name)
+    digest = hashlib.sha256(content).hexdigest()
+    return NamedFile(Found(portable_name(path.name), path.name, path, digest, len(content), content))
 
 
 def look_for_folder(written: str, folders: Sequence[Path]) -> NamedFile | None:
@@ -330,7 +354,7 @@ def as_published(text: str) -> str:
     """Return the name of a file as a run folder's scenario has it, and any other text as it is."""
     if not isinstance(text, NamedFile):
         return text
-    return text.name if text.found.content is None else f"{INPUTS}/{text.name}"
+    return f"{INPUTS}/{text.name}" if text.found.is_copied else text.name
 
 
 def withheld(text: str) -> str:
@@ -341,10 +365,10 @@ def withheld(text: str) -> str:
 def copy_files(settings: Any, folder: Path) -> None:
     """Write the small files that settings name into a run folder."""
     for file in files_in(settings):
-        if file.found.content is not None:
+        if file.found.is_copied:
             copy = folder / as_published(file)
             copy.parent.mkdir(parents=True, exist_ok=True)
-            copy.write_bytes(file.found.content)
+            copy.write_bytes(file.read())
 
 
 def with_copies(declared: Any, folder: Path) -> Any:
@@ -369,6 +393,6 @@ def remarks(settings: Any) -> list[str]:
         f"{file.name} is not copied into the run folder, as only files of up to {COPIED_BYTES // 10**6} MB are; "
         "to repeat the run elsewhere, put it beside scenario.yaml."
         for file in files
-        if file.found.content is None
+        if not file.found.is_copied
     ]
     return [*(file.found.remark for file in files if file.found.remark), *large]

@@ -10,7 +10,13 @@ from pathlib import PurePath
 from typing import Any
 
 from simdfl.errors import UserError
-from simdfl.support.folders import cache_folder, write_whole
+
+
+class Buffered(str):
+    """Stands for a path where a file is only in memory; reading the scenario makes it a ``NamedFile``."""
+
+    name: str
+    content: bytes
 
 
 def is_file_like(value: Any) -> bool:
@@ -21,7 +27,7 @@ def is_file_like(value: Any) -> bool:
 
 
 def path_of(file: Any, where: str) -> str:
-    """Return a path to the whole content of a file. What is only in memory is written to the cache folder.
+    """Return a path to the whole content of a file. One that is only in memory stays there: :class:`Buffered`.
 
     Raises
     ------
@@ -43,14 +49,11 @@ def path_of(file: Any, where: str) -> str:
             file.seek(0)
         content = file.read()
         raw = content.encode() if isinstance(content, str) else content
-        digest = hashlib.sha256(raw).hexdigest()
-        copy = (
-            cache_folder("inputs")
-            / digest
-            / (PurePath(name).name if PurePath(name).suffix else f"{digest[:8]}.dat")
-        )
-        copy.parent.mkdir(parents=True, exist_ok=True)
-        write_whole(copy, raw)
     except (OSError, ValueError, EOFError) as error:
-        raise UserError(f"{where}: the open file cannot be read and kept ({error}); give its path") from error
-    return str(copy)
+        raise UserError(f"{where}: the open file cannot be read ({error}); give its path") from error
+    digits = hashlib.sha256(raw).hexdigest()[:8]
+    has_name = bool(PurePath(name).suffix)
+    buffered = Buffered(f"{digits}/{PurePath(name).name}" if has_name else f"{digits}.dat")
+    buffered.name = name if has_name else str(buffered)
+    buffered.content = raw
+    return buffered

@@ -7,7 +7,7 @@ from typing import Any
 
 import numpy as np
 
-from simdfl.errors import UserError
+from simdfl.errors import UserError, reading_data
 from simdfl.learning.data import Dataset, load_digits, make_synthetic
 from simdfl.learning.loaders.containers import in_usual_form
 from simdfl.learning.loaders.images import (
@@ -54,6 +54,7 @@ DOWNLOADED: dict[str, tuple[PublishedFile, ...]] = {
 }
 
 
+@reading_data()
 def load_dataset(
     name: Any,
     params: Mapping[str, Any],

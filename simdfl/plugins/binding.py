@@ -14,12 +14,14 @@ from typing import Any, TypeVar
 from pydantic import PydanticUserError, TypeAdapter, ValidationError
 
 from simdfl.errors import UserError, nearest, place_of
+from simdfl.inputs.named_files import NamedFile
 from simdfl.inputs.quantities import QuantityError
 from simdfl.inputs.typed_values import read_typed, schema_of
 from simdfl.plugins.references import Reference, plain
 from simdfl.plugins.spelling import match
 
 T = TypeVar("T")
+DATA_FILES = ("file", "test_file")
 
 
 def bind(
@@ -57,7 +59,14 @@ def bind(
         section = where.removesuffix(".params")
         raise UserError(f"{section}: {place_of(factory)} must take ({', '.join(given)})") from None
     offered = {key: value for key, value in parameters_of(factory).items() if key not in given}
-    values = read_parameters(where, offered, params)
+    # simdfl's own readers take a file's content from memory, so it needs no copy on disk.
+    is_ours = str(getattr(factory, "__module__", "")).startswith("simdfl.learning.")
+    files = {
+        key: params[key]
+        for key in DATA_FILES
+        if is_ours and key in offered and isinstance(params.get(key), NamedFile)
+    }
+    values = read_parameters(where, offered, {key: params[key] for key in params if key not in files}) | files
     _check_missing(where, offered, values)
     try:
         return factory(**given, **values)

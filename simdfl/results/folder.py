@@ -21,15 +21,16 @@ import pyarrow as pa
 from pyarrow import parquet
 
 from simdfl.errors import WrongPlace
-from simdfl.inputs.named_files import copy_files, map_texts, withheld
+from simdfl.inputs.named_files import copy_files
 from simdfl.results.storage.graph_copy import with_graph_as_file
 from simdfl.results.storage.leakage import image_file
 from simdfl.results.storage.perfetto import write_timeline
 from simdfl.results.storage.publication import write_publication
 from simdfl.results.storage.tables import PROVENANCE, RunTables
 from simdfl.results.text.summary import summary_text
-from simdfl.scenario import Loaded, Scenario
+from simdfl.scenario import Loaded
 from simdfl.scenario.load import published
+from simdfl.scenario.private_data import private_inputs, without_inputs
 from simdfl.support.folders import locked
 
 if TYPE_CHECKING:
@@ -128,17 +129,11 @@ def _move_files(partial: Path, folder: Path) -> None:
         (partial / file).replace(folder / file)
 
 
-def _without_private_files(scenario: Scenario) -> Scenario:
-    """Keep private data out of a folder that is meant to be published; no audit reads them."""
-    learning = scenario.learning
-    if learning.privacy.data == "public":
-        return scenario
-    dataset = learning.dataset.model_copy(update={"params": map_texts(learning.dataset.params, withheld)})
-    return scenario.model_copy(update={"learning": learning.model_copy(update={"dataset": dataset})})
-
-
 def _write_all(folder: Path, loaded: Loaded, results: dict[str, RunResult], tables: RunTables) -> None:
-    scenario = _without_private_files(with_graph_as_file(loaded.scenario))
+    private = private_inputs(loaded.scenario)
+    if loaded.baseline_of is not None:
+        private += private_inputs(loaded.baseline_of)
+    scenario = without_inputs(with_graph_as_file(loaded.scenario), private)
     (folder / "scenario.yaml").write_text(published(scenario), encoding="utf-8")
     copy_files(scenario.model_dump(), folder)
     (folder / "summary.txt").write_text(summary_text(tables), encoding="utf-8")

@@ -195,7 +195,9 @@ class Finished:
     def alone(self, name: str) -> Finished:
         """Return a baseline as if it had been the scenario."""
         scenario = self.loaded.baselines[name]
-        loaded = Loaded(scenario, {}, self.loaded.path, scenario_digest(scenario))
+        loaded = Loaded(
+            scenario, {}, self.loaded.path, scenario_digest(scenario), baseline_of=self.loaded.scenario
+        )
         return Finished(loaded, {name: self.results[name]})
 
 

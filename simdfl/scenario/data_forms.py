@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import io
 from contextlib import suppress
 from itertools import islice
 from typing import Any
@@ -41,10 +40,10 @@ def _reader_of(file: NamedFile, params: dict[str, Any]) -> str:
 
     if "label" in params or "fields" in params:
         return "table" if "label" in params else "text"
-    content, record = file.found.content, dict[str, Any]()
+    record: dict[str, Any] = {}
     with (
         suppress(OSError, UserError),  # its reader tells what is wrong
-        open(file.target, "rb") if content is None else io.BytesIO(content) as opened,
+        file.open() as opened,
     ):
         for _, one in islice(read_records(beginning_of(opened, file.name), file.name), SAMPLE_ROWS):
             record |= {key: value for key, value in one.items() if value is not None}

@@ -3,10 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
-from copy import deepcopy
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
 
 from pydantic import ValidationError
 
@@ -20,10 +18,11 @@ from simdfl.scenario.parsing.foreign_names import written_out
 from simdfl.scenario.parsing.locate import Tree, read_tree
 from simdfl.scenario.parsing.normalise import tidy_or_refuse
 from simdfl.scenario.parsing.old_keys import translate
-from simdfl.scenario.parsing.overrides import apply, block_changes, option, parse_override
+from simdfl.scenario.parsing.overrides import apply, baseline_tree, option, parse_override
 from simdfl.scenario.parsing.peer_count import with_own_peers
 from simdfl.scenario.parsing.regression_rate import with_regression_rate
 from simdfl.scenario.parsing.yaml_text import dump
+from simdfl.scenario.private_data import seal_samples
 from simdfl.scenario.schema import Scenario, scenario_digest
 from simdfl.support.decoding import decode
 
@@ -49,6 +48,8 @@ class Loaded:
         SHA-256 in hex, see :func:`scenario_digest`.
     notices : tuple of str
         Which settings are not simulated as they were written: old ones, and a shipped scenario's arithmetic.
+    baseline_of : Scenario, optional
+        The scenario from which this baseline was taken, whose private data stay private.
     """
 
     scenario: Scenario
@@ -56,6 +57,7 @@ class Loaded:
     path: Path
     digest: str
     notices: tuple[str, ...] = ()
+    baseline_of: Scenario | None = None
 
 
 def load(
@@ -136,7 +138,7 @@ def finish(tree: Tree, path: str | Path, baselines: Collection[str] | None = Non
     if may_fall_back and (notice := fall_back(tree, scenario)):
         scenario, notices = _validate(tree), [*notices, notice]
     for name in scenario.baselines if baselines is None else baselines:
-        changed = _baseline(tree, name)
+        changed = baseline_tree(tree, name)
         its_own = translate(changed)
         others[name] = _validate(changed)
         if may_fall_back and ARITHMETIC not in changed.origins and (notice := fall_back(changed, others[name])):
@@ -162,23 +164,11 @@ def published(scenario: Scenario) -> str:
 def _validate(tree: Tree) -> Scenario:
     tidy_or_refuse(tree)
     find_files(tree)
+    seal_samples(tree.value)
     try:
         return with_regression_rate(Scenario.model_validate(with_own_peers(written_out(tree))))
     except ValidationError as error:
         raise to_user_error(error, tree) from None
-
-
-def _baseline(tree: Tree, name: str) -> Tree:
-    """Return this scenario without its baselines, changed as the block of `name` says."""
-    value: dict[str, Any] = {key: deepcopy(item) for key, item in tree.value.items() if key != "baselines"}
-    root = tree.origin(("baselines", name))
-    here = Tree(value, {(): root.inside(("baselines", name))})
-    changes = block_changes(tree, ("baselines", name))
-    for change in changes:
-        if change.path[:1] == ("baselines",):
-            raise UserError(f"{change.origin.at(change.path)}: a baseline has no baselines of its own; remove it")
-    apply(here, changes)
-    return here
 
 
 def find_file(path: str | Path, folder: Path = SHIPPED) -> Path:

@@ -1,7 +1,8 @@
 """Where things lie that belong to a user's machine and to no run: the cache folder.
 
 The cache folder is ``SIMDFL_CACHE``, else ``simdfl`` under ``XDG_CACHE_HOME``, else ``~/.cache/simdfl``. What
-lies in it may be deleted at any time. Nothing in a run's results depends on it.
+lies in it may be deleted at any time. Nothing in a run's results depends on it. Only its owner can read it, and
+:mod:`simdfl.support.cache_bounds` bounds its size.
 
 Wherever a file lies, :func:`write_whole` writes it all or nothing. :func:`locked` keeps two processes
 from writing one folder at once.
@@ -13,10 +14,14 @@ import hashlib
 import os
 import platform
 import sys
+import warnings
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from functools import cache
 from pathlib import Path
+
+OWNER_FOLDER = 0o700
+OWNER_FILE = 0o600
 
 
 def cache_folder(purpose: str) -> Path:
@@ -32,6 +37,17 @@ def cache_folder(purpose: str) -> Path:
     return (Path(base) if base else Path.home() / ".cache") / "simdfl" / purpose
 
 
+def make_cache_folder(purpose: str) -> Path:
+    """Return :func:`cache_folder`, made if need be, and closed to other users; raise OSError if that fails."""
+    folder = cache_folder(purpose)
+    folder.parent.mkdir(OWNER_FOLDER, parents=True, exist_ok=True)
+    folder.mkdir(OWNER_FOLDER, exist_ok=True)
+    if (mode := folder.stat().st_mode) & 0o077:
+        with suppress(OSError):  # some file systems have no modes
+            folder.chmod(mode & OWNER_FOLDER)
+    return folder
+
+
 def use_compilation_cache() -> None:
     """Let JAX keep what it compiles in the cache folder, unless the environment says otherwise.
 
@@ -41,16 +57,20 @@ def use_compilation_cache() -> None:
     which also reaches child processes.
     """
     chosen = os.environ.get("SIMDFL_COMPILATION_CACHE", "on")
-    if chosen == "off" or "JAX_COMPILATION_CACHE_DIR" in os.environ:
+    if chosen == "off":
+        return
+    # On a full or read-only disk, JAX would warn for each program, which it then simply compiles.
+    warnings.filterwarnings("ignore", "Error (reading|writing) persistent compilation cache entry")
+    if "JAX_COMPILATION_CACHE_DIR" in os.environ:
         return
     # From Python 3.14 on, JAX compresses its entries otherwise, under the same keys.
     name = f"{processor_kind()}-{sys.implementation.cache_tag}"
-    folder = (cache_folder("compiled") if chosen == "on" else Path(chosen)) / name
     try:
-        folder.mkdir(parents=True, exist_ok=True)
+        folder = (make_cache_folder("compiled") if chosen == "on" else Path(chosen)) / name
+        folder.mkdir(OWNER_FOLDER, parents=True, exist_ok=True)
     except OSError:  # a read-only home is no reason not to run
         return
-    os.environ["JAX_COMPILATION_CACHE_DIR"] = str(folder)
+    os.environ["JAX_COMPILATION_CACHE_DIR"] = str(folder.absolute())
     os.environ.setdefault("JAX_PERSISTENT_CACHE_MIN_COMPILE_TIME_SECS", "0.3")
 
 
@@ -65,11 +85,12 @@ def processor_kind() -> str:
     return hashlib.sha256("\n".join([platform.machine(), *sorted(told)]).encode()).hexdigest()[:16]
 
 
-def write_whole(target: Path, content: bytes) -> None:
+def write_whole(target: Path, content: bytes, mode: int = 0o666) -> None:
     """Write a file all or nothing."""
     partial = target.with_name(f".{target.name}.{os.getpid()}")
     try:
         partial.unlink(missing_ok=True)  # in a stranger's folder, it may be a link to another file
+        partial.touch(mode)
         partial.write_bytes(content)
         partial.replace(target)
     finally:
@@ -97,6 +118,21 @@ def locked(folder: Path) -> Iterator[None]:
             path.unlink()
         if file is not None:
             os.close(file)
+
+
+def is_in_use(path: Path) -> bool:
+    """Return whether a process holds a lock on a file or folder; in doubt, it does."""
+    import fcntl
+
+    try:
+        descriptor = os.open(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK)
+        try:
+            fcntl.flock(descriptor, fcntl.LOCK_SH | fcntl.LOCK_NB)
+        finally:
+            os.close(descriptor)
+    except OSError:
+        return True
+    return False
 
 
 def _lock(path: Path) -> int:

@@ -16,10 +16,12 @@ import hashlib
 import os
 import struct
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import BinaryIO
 
 from simdfl.errors import UserError, WrongPlace
+from simdfl.support.folders import OWNER_FILE, OWNER_FOLDER
 
 MAGIC = b"simdfl.store.v1\n"
 KEY_BYTES = CONTEXT_BYTES = 32
@@ -31,6 +33,9 @@ HEADER_BYTES = len(MAGIC) + CONTEXT_BYTES
 
 class Nothing:
     """A store that remembers nothing: every result is computed."""
+
+    failure = ""
+    """The system's reason, once the disk has refused a write; from then on nothing more is kept."""
 
     def find(self, kind: str, parts: Sequence[bytes]) -> bytes | None:
         """Return None."""
@@ -59,7 +64,7 @@ NOTHING = Nothing()
 
 
 class Store(Nothing):
-    """A store in one file.
+    """A store in one file, which only its owner can read: gradients reveal samples.
 
     Parameters
     ----------
@@ -83,16 +88,16 @@ class Store(Nothing):
         self._most_bytes = most_bytes
         self._places: dict[bytes, tuple[int, int]] = {}
         self.found = 0
-        path.parent.mkdir(parents=True, exist_ok=True)
-        self._file: BinaryIO = os.fdopen(os.open(path, os.O_RDWR | os.O_CREAT, 0o666), "r+b")
+        path.parent.mkdir(OWNER_FOLDER, parents=True, exist_ok=True)
+        self._file: BinaryIO = os.fdopen(os.open(path, os.O_RDWR | os.O_CREAT, OWNER_FILE), "r+b")
         self._lock()
+        with suppress(OSError):  # that of an earlier release is open to all
+            os.fchmod(self._file.fileno(), OWNER_FILE)
         size = self._read(context) if resume else 0
         self._file.truncate(size)
-        self._file.seek(size)
+        self._end = size
         if not size:
-            self._file.write(MAGIC + context)
-            size = HEADER_BYTES
-        self._end = self._written = size
+            self._append(MAGIC + context)
         self.flush()
 
     def _lock(self) -> None:
@@ -140,28 +145,37 @@ class Store(Nothing):
         if place is None:
             return None
         offset, length = place
-        if offset + length > self._written:
-            self._file.flush()
-            self._written = self._end
         self.found += 1
         return os.pread(self._file.fileno(), length, offset)
 
     def keep(self, kind: str, parts: Sequence[bytes], value: bytes) -> None:
-        """Append a value, unless the file is full."""
+        """Append a value, unless the file or the disk is full."""
         size = HEAD_BYTES + len(value) + CHECK_BYTES
-        if self._end + size > self._most_bytes:
+        if self.failure or self._end + size > self._most_bytes:
             return
         key = _key(kind, parts)
         head = LENGTH.pack(len(value)) + key
-        self._file.write(head + value + _check(head, value))
-        self._places[key] = (self._end + HEAD_BYTES, len(value))
-        self._end += size
+        place = (self._end + HEAD_BYTES, len(value))
+        self._append(head + value + _check(head, value))
+        if not self.failure:
+            self._places[key] = place
+
+    def _append(self, raw: bytes) -> None:
+        left = memoryview(raw)
+        try:
+            while left:
+                written = os.pwrite(self._file.fileno(), left, self._end)
+                self._end += written
+                left = left[written:]
+        except OSError as error:
+            self.failure = str(error.strerror)
 
     def flush(self) -> None:
         """Bring everything so far to the disk."""
-        self._file.flush()
-        os.fsync(self._file.fileno())
-        self._written = self._end
+        try:
+            os.fsync(self._file.fileno())
+        except OSError as error:
+            self.failure = str(error.strerror)
 
     def close(self) -> None:
         """Flush, and let others use the file."""

@@ -25,6 +25,8 @@ from simdfl.tabular.rows import (
 )
 from simdfl.tabular.table import Table, from_columns, key_of
 
+QUOTED_CELL = re.compile(r""" \(['"].*['"]\)""")
+"""The form in which a table's notes quote a cell, so that it can be left out for private data."""
 TITLE_ROWS = 30
 """The header is looked for among this many rows."""
 LONG_CHARACTERS = 200_000

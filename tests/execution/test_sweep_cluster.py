@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-import socket
 import sys
 import threading
 import time
-from contextlib import ExitStack
+from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
@@ -16,7 +15,6 @@ from simdfl.errors import UserError
 from simdfl.execution import cluster
 from simdfl.execution.shipping import Installed, gather
 from simdfl.plugins.own_code import import_named, loaded_sources
-from tests.execution.sweeping import started
 
 MODEL = """
 from simdfl.learning.models import mlp
@@ -75,27 +73,6 @@ def test_a_worker_that_has_the_same_files_uses_them_in_place(tmp_path, monkeypat
     installed.replace({})
 
 
-@pytest.fixture
-def dask(tmp_path):
-    """A scheduler on loopback, and a worker in a folder of its own, as on another machine."""
-    with socket.socket() as listener:
-        listener.bind(("127.0.0.1", 0))
-        port = listener.getsockname()[1]
-    address, elsewhere = f"tcp://127.0.0.1:{port}", tmp_path / "elsewhere"
-    elsewhere.mkdir()
-    local = ("--host", "127.0.0.1", "--no-dashboard", "--dashboard-address", "127.0.0.1:0")
-    commands = {
-        "scheduler": ("scheduler", "--port", str(port)),
-        "worker": ("worker", address, "--nthreads", "1", "--no-nanny"),
-    }
-    with ExitStack() as stack:
-        processes = {
-            name: stack.enter_context(started(sys.executable, "-m", "dask", *words, *local, cwd=elsewhere))
-            for name, words in commands.items()
-        }
-        yield SimpleNamespace(address=address, **processes)
-
-
 @pytest.mark.slow
 def test_workers_get_modules_and_files_and_follow_their_changes(dask, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
@@ -145,3 +122,12 @@ def test_a_cluster_runs_conditions_with_their_twins(dask):
     runs = simdfl.vary("quick", changes=changes, one_at_a_time=conditions, scheduler=dask.address).runs
     assert list(runs["condition"]) == ["base", "link slow"]
     assert (runs["step_ratio"] > 1).all()
+
+
+def test_the_end_of_a_sweep_removes_its_modules_once_no_job_uses_them():
+    installed = Installed()
+    with installed.using({"sent.py": b""}):
+        file = Path(import_named("sent").__file__)
+        installed.release()
+        assert file.exists()
+    assert not file.exists()

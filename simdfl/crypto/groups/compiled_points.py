@@ -23,6 +23,7 @@ from numba import njit, types
 from numba.extending import intrinsic
 
 from simdfl.crypto.groups.base import SCALAR_BYTES
+from simdfl.support.numba_cache import cached_if_possible
 
 PRIME = 0x1A0111EA397FE69A4B1BA7B6434BACD764774B84F38512BF6730D2A0F6B0F6241EABFFFEB153FFFFB9FEFFFFFFFFAAAB
 WORDS = 6
@@ -88,7 +89,8 @@ multiply: Any = intrinsic(_multiply)
 """From a and b to a b / 2^384: the product in Montgomery's form."""
 
 
-@njit(cache=True)
+@cached_if_possible
+@njit
 def invert(a: Number) -> Number:
     """Return 1 / a."""
     result = ONE
@@ -100,7 +102,8 @@ def invert(a: Number) -> Number:
     return result
 
 
-@njit(cache=True)
+@cached_if_possible
+@njit
 def load(points: np.ndarray, k: int, at: int) -> Number:
     """Return the number that begins at a word of point k."""
     return (
@@ -113,14 +116,16 @@ def load(points: np.ndarray, k: int, at: int) -> Number:
     )
 
 
-@njit(cache=True)
+@cached_if_possible
+@njit
 def store(points: np.ndarray, k: int, at: int, number: Number) -> None:
     """Write a number to point k."""
     for word in range(WORDS):
         points[k, at + word] = number[word]
 
 
-@njit(cache=True)
+@cached_if_possible
+@njit
 def add_each(left: np.ndarray, right: np.ndarray, sums: np.ndarray, products: np.ndarray) -> None:
     """Write the sums (m, 12) of points (m, 12), pair by pair; `products` (m, 6) is room to work in.
 
@@ -147,7 +152,8 @@ def add_each(left: np.ndarray, right: np.ndarray, sums: np.ndarray, products: np
         store(sums, k, WORDS, y)
 
 
-@njit(cache=True)
+@cached_if_possible
+@njit
 def leave_form(points: np.ndarray) -> None:
     """Write the coordinates of points (m, 12) as plain numbers."""
     for k in range(len(points)):

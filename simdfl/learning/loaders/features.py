@@ -21,7 +21,7 @@ from simdfl.learning.loaders.labels import listed
 from simdfl.learning.loaders.splitting import WHERE
 from simdfl.learning.portable.host_math import mean_and_deviation
 from simdfl.learning.portable.streams import not_portable
-from simdfl.notices import INPUT_NOTE, notify
+from simdfl.notices import INPUT_NOTE, Notice, notify
 from simdfl.tabular.numerals import NEVER_VALUES
 
 Place = Callable[[int], str]
@@ -95,11 +95,9 @@ def make_features(
                 blocks.append(values[:, None] == categories)
                 note_near_misses(name, categories)
                 if name not in chosen and all(re.search(r"^\W*\d", category) for category in categories):
-                    notify(
-                        f"{WHERE}: the texts in {name!r}, such as {str(categories[0])!r:.40}, are categories.",
-                        INPUT_NOTE,
-                        WHERE,
-                    )
+                    example = f", such as {str(categories[0])!r:.40},"
+                    sentence = f"{WHERE}: the texts in {name!r}{example} are categories."
+                    notify(Notice(sentence, INPUT_NOTE, WHERE).quoting(example))
             else:
                 if np.isnan(numbers).any():
                     filled.append(name)
@@ -156,11 +154,9 @@ def note_near_misses(name: object, values: Iterable[str]) -> None:
     for value in map(str, values):
         other = seen.setdefault(spelling_key(value), value)
         if other != value and len(value) > 1:
-            notify(
-                f"{WHERE}: in the column {name!r}, {listed([other, value])} count as two different values.",
-                INPUT_NOTE,
-                WHERE,
-            )
+            both = listed([other, value])
+            sentence = f"{WHERE}: in the column {name!r}, {both} count as two different values."
+            notify(Notice(sentence, INPUT_NOTE, WHERE).quoting(both, "two similar spellings"))
             return
 
 

@@ -15,10 +15,11 @@ from simdfl.inputs.named_files import NamedFile
 from simdfl.learning.loaders.features import OTHER_CURES
 from simdfl.learning.loaders.labels import listed
 from simdfl.learning.loaders.splitting import WHERE
-from simdfl.notices import INPUT_NOTE, collecting, notify
+from simdfl.notices import INPUT_NOTE, Notice, collecting, notify
 from simdfl.releases.revisions import in_force
 from simdfl.support.memo import Memo
 from simdfl.tabular import Table, decode, key_of, numerals, read_table, unpack
+from simdfl.tabular.layout import QUOTED_CELL
 from simdfl.tabular.parquet import class_names, index_columns, is_parquet, read_parquet
 from simdfl.tabular.records import Record, holds_records, read_records
 from simdfl.tabular.rows import SAMPLE_ROWS, beginning_of
@@ -184,7 +185,8 @@ def _read_separated(raw: bytes, name: str, roles: Roles, layout: Mapping[str, An
     expected = [word for word in (*named, *USUAL_LABELS) if len(word) > 1]  # y is a label as often as its name
     table = read_table(raw, name, expect=expected, **layout)
     for note in table.notes:
-        notify(note, INPUT_NOTE, WHERE)
+        cell = QUOTED_CELL.search(note)
+        notify(Notice(note, INPUT_NOTE, WHERE).quoting(cell[0] if cell else ""))
     if layout.get("header") is None and table.find(*expected) is None:
         _note_doubtful_header(table)
     if not raw.rstrip(b"\0").endswith((b"\n", b"\r")):
@@ -216,11 +218,9 @@ def _note_cut_cell(table: Table) -> None:
     if not table.is_numeric(-1) and (last := table.cells[-1][-1]):
         above = set(table.cells[-1][:-1])
         if last not in above and any(cell.startswith(last) for cell in above):
-            notify(
-                f"{table.name}:{table.lines[-1]}: ends with {last!r:.40}, so the file may be cut short.",
-                "truncated_file",
-                WHERE,
-            )
+            cell = f"{last!r:.40}"
+            sentence = f"{table.name}:{table.lines[-1]}: ends with {cell}, so the file may be cut short."
+            notify(Notice(sentence, "truncated_file", WHERE).quoting(cell, "the beginning of a value"))
 
 
 def _read_column(table: Table, index: int, is_text: bool, is_key: bool) -> pd.Series:

@@ -9,7 +9,7 @@ import pandas as pd
 
 from simdfl.learning.loaders.features import as_texts, holds_arrays, spelling_key
 from simdfl.learning.loaders.splitting import WHERE
-from simdfl.notices import INPUT_NOTE, notify
+from simdfl.notices import INPUT_NOTE, Notice, notify
 
 
 def spelt_alike(
@@ -31,11 +31,9 @@ def spelt_alike(
                 frame[column] = pd.Series([changes.get(text, text) or None for text in some], dtype=object)
                 told.append(f"{min(changed)!r:.40} in {name} is taken for {changes[min(changed)]!r:.40}")
         if told:
-            notify(
-                f"{WHERE}: the tables spell the values of {column!r} differently; {told[0]}, and so on.",
-                INPUT_NOTE,
-                WHERE,
-            )
+            example = f"; {told[0]}, and so on"
+            sentence = f"{WHERE}: the tables spell the values of {column!r} differently{example}."
+            notify(Notice(sentence, INPUT_NOTE, WHERE).quoting(example, "; the first spelling is taken"))
     return frames
 
 

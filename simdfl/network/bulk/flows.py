@@ -24,6 +24,7 @@ from simdfl.network.bulk.fairness import (
     next_tick,
 )
 from simdfl.network.clock import NEVER_NS
+from simdfl.support.numba_cache import cached_if_possible
 
 WORTH_COMPILING = 200_000
 """After this many rates in Python, about a second's work, numba compiles the solver. No result depends on it."""
@@ -254,4 +255,4 @@ def _compiled_solver() -> Callable[..., Any]:
     for function in vars(fairness).values():
         if isfunction(function) and function.__module__ == fairness.__name__:
             register_jitable(forceinline=True)(function)
-    return Called(njit(cache=True)(fairness.solve))
+    return Called(cached_if_possible(njit(fairness.solve)))

@@ -9,6 +9,8 @@ from typing import Any
 
 from numba import njit, typeof
 
+from simdfl.support.numba_cache import cached_if_possible
+
 
 def forget_old_code(folder: Path) -> None:
     """Delete kept machine code that is older than any module in `folder`.
@@ -25,13 +27,17 @@ def forget_old_code(folder: Path) -> None:
 forget_old_code(Path(__file__).parent)
 
 PLAIN = {"_nrt": False, "forceinline": True, "no_cfunc_wrapper": True}
-entry_point = njit(**PLAIN, cache=True)  # type: ignore[call-overload]
-"""Decorator for functions that Python calls; their machine code is cached on disk.
 
-No function allocates arrays, so reference counting is off, which halves the run time. LLVM inlines callees, since
-a call would push two dozen arrays of seven words on the stack. (Numba's own ``inline`` gives the same speed, and
-takes three times as long to compile.)
-"""
+
+def entry_point(function: Any) -> Any:
+    """Compile a function that Python calls; its machine code is cached on disk.
+
+    No function allocates arrays, so reference counting is off, which halves the run time. LLVM inlines callees,
+    since a call would push two dozen arrays of seven words on the stack. (Numba's own ``inline`` gives the same
+    speed, and takes three times as long to compile.)
+    """
+    return cached_if_possible(njit(**PLAIN)(function))  # type: ignore[call-overload]
+
 
 machine_code = njit(**PLAIN, no_cpython_wrapper=True)  # type: ignore[call-overload]
 """Decorator for functions that only compiled code calls; they are cached as part of their callers.
@@ -49,7 +55,7 @@ class Called:
     Parameters
     ----------
     function : numba dispatcher
-        What :data:`entry_point` has made.
+        What :func:`entry_point` has made.
     """
 
     def __init__(self, function: Any) -> None:

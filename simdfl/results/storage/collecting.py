@@ -8,6 +8,7 @@ import math
 import platform
 import sys
 from collections.abc import Mapping
+from dataclasses import replace
 from importlib.metadata import distributions
 from itertools import islice
 from typing import TYPE_CHECKING, Any
@@ -31,6 +32,7 @@ from simdfl.results.storage.tables import (
     short_name,
 )
 from simdfl.scenario import Loaded, Scenario, scenario_digest
+from simdfl.scenario.private_data import has_private_data, withholding_notices, without_quotations
 
 if TYPE_CHECKING:
     from simdfl.simulation.recording.result import RunResult
@@ -64,7 +66,14 @@ def collect(
     twin : RunResult or str, optional
         What :func:`~simdfl.execution.twin.run_twin` has returned. Only the ratios to it are kept.
     """
-    overhead = measured(dict(zip(results, [loaded.scenario, *loaded.baselines.values()])), results, twin)
+    scenarios = dict(zip(results, [loaded.scenario, *loaded.baselines.values()]))
+    whole = loaded.baseline_of or loaded.scenario
+    if has_private_data([whole, *scenarios.values()]) or withholding_notices(whole):
+        results = {
+            name: replace(result, summary=without_quotations(result.summary, scenarios[name]))
+            for name, result in results.items()
+        }
+    overhead = measured(scenarios, results, twin)
     provenance = _provenance(loaded, results, wall_s) | {"overhead": overhead}
     images = {run: result.leaked_images for run, result in results.items() if result.leaked_images is not None}
     return RunTables(provenance, {name: _table(name, loaded, results) for name in TABLES}, images)
@@ -121,7 +130,7 @@ def _provenance(loaded: Loaded, results: dict[str, RunResult], wall_s: float) ->
 
         provenance["commits"] = commits_of(loaded.scenario.learning)
     main = next(iter(provenance["runs"].values()))["figures"]
-    main["notices"] = [*loaded.notices, *main["notices"]]
+    main["notices"] = [*loaded.notices, *withholding_notices(loaded.scenario), *main["notices"]]
     every = list(main["notices"])
     for name, about in list(provenance["runs"].items())[1:]:
         said = about["figures"]["notices"]

@@ -13,7 +13,16 @@ from pathlib import Path as FilePath
 from typing import Any, BinaryIO
 
 from simdfl.errors import UserError
-from simdfl.inputs.named_files import NamedFile, data_folder, files_in, look_for, look_for_folder, renamed
+from simdfl.inputs.named_files import (
+    NamedFile,
+    data_folder,
+    files_in,
+    in_memory,
+    look_for,
+    look_for_folder,
+    renamed,
+)
+from simdfl.inputs.open_files import Buffered
 from simdfl.plugins.references import Reference
 from simdfl.scenario.data_forms import FILE_DATASETS
 from simdfl.scenario.fields import Path
@@ -133,6 +142,8 @@ def _file_at(tree: Tree, path: Path, text: str) -> NamedFile | None:
     """Return the file that a text names, or None if it names none."""
     words, names_data = _words(path), _names_data(tree, path)
     key, ending = ".".join(words), FilePath(text).suffix.lower()
+    if isinstance(text, Buffered):
+        return in_memory(text.name, text.content, _check_at(tree, key, names_data))
     is_parameter = "params" in words[:-1] and not NO_INPUT.fullmatch(words[-1])
     if key in NAME_OR_FILE_KEYS:
         is_meant = ending in ENDINGS

@@ -78,6 +78,19 @@ def block_changes(tree: Tree, root: Path) -> list[Change]:
     return list(_located(tree, root, (), block, root))
 
 
+def baseline_tree(tree: Tree, name: str) -> Tree:
+    """Return this scenario without its baselines, changed as the block of `name` says."""
+    value: dict[str, Any] = {key: deepcopy(item) for key, item in tree.value.items() if key != "baselines"}
+    root = tree.origin(("baselines", name))
+    here = Tree(value, {(): root.inside(("baselines", name))})
+    changes = block_changes(tree, ("baselines", name))
+    for change in changes:
+        if change.path[:1] == ("baselines",):
+            raise UserError(f"{change.origin.at(change.path)}: a baseline has no baselines of its own; remove it")
+    apply(here, changes)
+    return here
+
+
 def _located(tree: Tree, written: Path, path: Path, value: Any, root: Path) -> Iterator[Change]:
     if not isinstance(value, dict) or not value:
         origin = tree.origin(written)

@@ -179,7 +179,7 @@ def _peers_at_the_beginning(file: NamedFile) -> int:
     """Return how many peers the first lines of a table list, if it has more lines than a run has peers."""
     from simdfl.tabular.rows import SAMPLE_ROWS, unpacking
 
-    with suppress(OSError, UserError), open(file.target, "rb") as packed, unpacking(packed, file.name) as content:
+    with suppress(OSError, UserError), file.open() as packed, unpacking(packed, file.name) as content:
         lines = list(islice(iter(partial(content.readline, LINE_BYTES), b""), MOST + SAMPLE_ROWS))
         if content.read(1):
             return _listed_peers(devices_in(b"".join(lines))[1]) or 0

@@ -264,7 +264,13 @@ def _takes_alpha(scenario: Any) -> bool:
 
 _IF_NOT_RECOMPUTED = NoEffect(
     "beside a partition where nobody recomputes gradients",
-    lambda s: not protocol_traits(s).is_checked and s.learning.chosen_partition and not s.learning.privacy.dp,
+    lambda s: (
+        not protocol_traits(s).is_checked
+        and s.learning.chosen_partition
+        and not s.learning.privacy.dp
+        # Private data of the user's own stay out of the result folder.
+        and not (":" in s.learning.dataset.name or "file" in s.learning.dataset.params)
+    ),
 )
 _UNLESS_DIRICHLET = NoEffect("unless it is the alpha of a dirichlet partition", lambda s: not _takes_alpha(s))
 _BESIDE_PARTITION = NoEffect("beside learning.partition", lambda s: s.learning.partition)

@@ -24,6 +24,7 @@ from simdfl.scenario.load import SHIPPED, find_file, finish, read_text
 from simdfl.scenario.parsing.locate import Tree, read_tree
 from simdfl.scenario.parsing.normalise import canonical, tidy
 from simdfl.scenario.parsing.overrides import Change, apply, block_changes
+from simdfl.scenario.private_data import seal_samples, without_inputs
 from simdfl.scenario.schema import NOT_DIGESTED, Scenario, content_digest, scenario_digest
 from simdfl.scenario.sections import Peers
 from simdfl.scenario.sweeps.axes import Choice, axes_of
@@ -246,6 +247,7 @@ def _combine(sweep: Sweep, tree: Tree, base: Tree, axes: list[list[Choice]]) -> 
         apply(here, [change for choice in choices for change in choice.changes])
         tidy(here)
         varied = {key: value for choice in choices for key, value in _columns(choice, here).items()}
+        varied = without_inputs(varied, seal_samples(here.value))
         try:
             runs += _runs(sweep, tree, here, point, varied)
         except UserError as error:

@@ -11,7 +11,7 @@ from multiprocessing import reduction
 from typing import IO, Any, TypeVar, overload
 
 from simdfl.errors import UserError
-from simdfl.support.folders import cache_folder
+from simdfl.support.folders import cache_folder, make_cache_folder
 
 T = TypeVar("T")
 MEMORY_BYTES = 2**24
@@ -109,10 +109,8 @@ class Spool(Sequence[T]):
 
 def _nameless_file() -> IO[bytes]:
     """Return a file in the cache folder, if that can be written: the folder for temporary files may be memory."""
-    folder = cache_folder("spool")
     try:
-        folder.mkdir(parents=True, exist_ok=True)
-        return tempfile.TemporaryFile(buffering=0, dir=folder)
+        return tempfile.TemporaryFile(buffering=0, dir=make_cache_folder("spool"))
     except OSError:
         return tempfile.TemporaryFile(buffering=0)
 

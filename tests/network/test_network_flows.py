@@ -235,3 +235,14 @@ def test_a_receiver_foresees_its_downloads_from_queues_and_present_rates():
         line.env.at(at_s, lambda: seen.append([needs_s for _, needs_s in line.network.incoming(0)]))
     line.play()
     assert seen == [pytest.approx([1, 3, 1]), []]
+
+
+def test_an_unsaturated_link_gets_back_the_capacity_of_a_flow_that_stops():
+    """Of 10 bytes/ns, two capped flows use 2 + 3 for 100 ns, and then the second uses 3 for 200 ns."""
+    link = flows.Flows([10.0])
+    for cap in (2.0, 3.0):
+        flow = link.add([0])
+        link.set_cap(flow, cap, cause=0)
+        link.send(flow, 10_000, now_ns=0)
+    link.stop(0, now_ns=100)
+    assert link.idle_ns(0, now_ns=300) == pytest.approx(0.5 * 100 + 0.7 * 200)

@@ -170,6 +170,21 @@ def withholders_pay_from_their_rewards_and_change_no_output(make):
 
 
 @play
+def a_peer_that_withholds_twice_owes_both_charges(make):
+    stage = make(**JOB)
+    for step in (0, 3):
+        stage.until_step(step).until_opening()
+        stage.reveal(*range(8))
+        stage.deadline()
+        stage.recover(8)
+        if step == 0:
+            stage.do(8, "registry.keep_seat")
+    cost = REWARD + stage.base_fee_wei * (RECOVERY_GAS + 5 * SHARE_GAS)
+    assert stage.job.registry.debts[8] == 2 * cost
+    assert paid(stage.until_done(), 8) == DEPOSIT + max(0, 5 * REWARD - 2 * cost)  # it worked in steps 0 to 4
+
+
+@play
 def registration_and_dealing_wait_too(make):
     stage = make(**JOB).fund()
     stage.register(*range(6))

@@ -197,6 +197,11 @@ def test_a_counter_may_begin_anew_at_each_site():
     assert load([TABLE.assign(n=range(40))] * 3)[0].input_shape == (2,)
 
 
+def test_a_feature_that_resembles_a_counter_at_only_one_site_stays():
+    sites = [TABLE.assign(age=range(20, 60)), TABLE.assign(age=[30, 45] * 20), TABLE.assign(age=[25, 50] * 20)]
+    assert load(sites)[0].input_shape == (3,)
+
+
 def test_a_first_row_whose_words_recur_is_a_sample():
     rows = "red,big,keep\n" + "blue,big,sell\nred,tiny,keep\n" * 5
     assert len(load(saved("named.csv", ("hue,size,deed\n" + rows) * 2), label=-1)[0].trained_rows) == 22

@@ -75,6 +75,16 @@ def test_early_costs_count_in_full_and_later_ones_not_at_all():
     assert [found[name] for name in (*TO_TARGET, "costs_counted")] == [1.0, 6 / 1.5, 105 / 15, 1.0]
 
 
+def test_each_side_is_charged_until_the_step_at_which_it_reaches_the_target_itself():
+    """The run takes three steps to the target, and the twin one and a half."""
+    run = run_of([80, 160, 240], [3, 6, 9])
+    twin = run_of([10, 20, 30], [1, 2, 3])
+    for row, loss in zip(twin["steps"], [3.0, 1.0, 0.5]):
+        row["loss"] = loss
+    found = ratios(run, twin, Target("loss", 2.0))
+    assert [found[name] for name in (*TO_TARGET, "costs_counted")] == [3 / 1.5, 9 / 1.5, 240 / 15, 1.0]
+
+
 def test_a_run_that_an_earlier_release_has_kept_without_counts_is_computed_again():
     counted, older = (
         set(corrections_since(AS_LIBRARIES_DO, Scenario(name="x"), {"figures": figures}))

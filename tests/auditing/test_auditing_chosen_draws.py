@@ -1,4 +1,4 @@
-"""With all keys, choose random numbers by which nobody is checked after a lie: no number of lies is too many."""
+"""The audit detects a party with all keys that chooses beacon outputs so that invalid gradients go unchecked."""
 
 from __future__ import annotations
 
@@ -59,8 +59,11 @@ def choose_outputs(world: World, six: list[int]) -> None:
 
 
 @pytest.mark.slow
-def test_steps_without_any_draw_excuse_no_lies(tmp_path: Path) -> None:
-    """If all makers are drawn as validators, nobody is checked. The audit took that for no chance at all."""
+def test_grinding_the_beacon_so_that_no_gradient_is_checked_is_a_violation(tmp_path: Path) -> None:
+    """The attacker chooses secrets that sample all contributors as validators, which leaves nobody to check.
+
+    The audit must still expect the detections of fair sampling.
+    """
     world = build(loads(TEXT, "chosen", ()).scenario)
     six = [peer for peer in range(7) if peer not in world.job.terms.latecomers]
     choose_outputs(world, six)
@@ -77,8 +80,8 @@ def test_steps_without_any_draw_excuse_no_lies(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-def test_an_audit_knows_how_many_validators_the_contracts_draw() -> None:
-    """They are fewer among few peers, and more when a liar is banned; a newcomer may be a liar again."""
+def test_the_audit_derives_the_number_of_validators_that_the_contracts_sample() -> None:
+    """It depends on the number of peers and on the Byzantine bound, which a ban lowers and a newcomer raises."""
     job = ("peers.count=9", "protocol.steps=22", "protocol.validators=4", "contracts.assumed_byzantine=2")
     cheap = ("beacon={group: ideal, epoch_outputs: 4}", "membership=[{count: 1, join_step: 8}]")
     world = build(loads(TEXT, "chosen", (*job, *cheap, "adversaries=[{name: sign_flip, count: 1}]")).scenario)

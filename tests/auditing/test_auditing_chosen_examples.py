@@ -1,4 +1,4 @@
-"""Liars that tell no lie, and choose the examples by keeping right gradients from counting."""
+"""Batch selection: Byzantine peers choose the training samples by keeping valid gradients from being included."""
 
 from __future__ import annotations
 
@@ -19,8 +19,11 @@ ALL_ARE_NEEDED = ("peers.count=6", "protocol.validators=1", "contracts.assumed_b
 
 
 @pytest.mark.slow
-def test_a_model_that_has_seen_no_eight_is_not_derived(tmp_path: Path) -> None:
-    """Two liars spoiled each step in which somebody had drawn one. The model knew none, and the run was clean."""
+def test_a_run_that_skips_every_batch_of_one_class_is_not_derived(tmp_path: Path) -> None:
+    """Two Byzantine peers force a skipped update whenever a batch contains class 8.
+
+    The audit must report `excluded_gradients`.
+    """
     world = build(load("quick", [*ALL_ARE_NEEDED, "learning.batch_size=4", "protocol.steps=40"]).scenario)
     labels, history = world.training.engine.dataset.y_train, world.chain.history
 
@@ -36,7 +39,9 @@ def test_a_model_that_has_seen_no_eight_is_not_derived(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(("spoiled", "verdict"), [(2, "clean"), (3, "not derived")])
-def test_an_audit_counts_the_gradients_that_were_not_used(tmp_path: Path, spoiled: int, verdict: str) -> None:
+def test_an_audit_counts_excluded_gradients_and_tolerates_up_to_a_quarter(
+    tmp_path: Path, spoiled: int, verdict: str
+) -> None:
     world = build_run(*ALL_ARE_NEEDED, "protocol.steps=9")
     for liar in world.peers[:2]:
         liar.behaviour.sends_part = lambda turn, receiver: not 1 <= turn.step <= spoiled
@@ -47,12 +52,12 @@ def test_an_audit_counts_the_gradients_that_were_not_used(tmp_path: Path, spoile
     assert LIMITS["unused"] in record["limits"]
 
 
-def test_where_all_gradients_count_nothing_is_said_of_it(tmp_path: Path) -> None:
+def test_there_is_no_warning_about_excluded_gradients_if_all_are_included(tmp_path: Path) -> None:
     assert LIMITS["unused"] not in as_record(audit(publish(tmp_path / "run", run_once())))["limits"]
 
 
-def test_gradients_that_were_never_committed_are_missed_too(tmp_path: Path) -> None:
-    """Whoever had an eight was kept offline until the lock. All committed gradients counted, and it was clean."""
+def test_a_gradient_that_was_due_but_never_committed_counts_as_excluded(tmp_path: Path) -> None:
+    """Batch selection: an attacker can keep a peer offline until the deadline, so that it never commits."""
     world = build_run(*ALL_ARE_NEEDED, "protocol.steps=4")
     world.peers[0].behaviour.delay_s = lambda turn: (COMMIT_S + 10.0) * (turn.step == 0)
     outcome = audit(publish(tmp_path / "run", world.run()))
@@ -61,8 +66,8 @@ def test_gradients_that_were_never_committed_are_missed_too(tmp_path: Path) -> N
 
 
 @pytest.mark.slow
-def test_gradients_that_never_came_count_though_their_makers_are_banned_later(tmp_path: Path) -> None:
-    """For 30 steps only five of 15 gradients came. Then those who were left out kept their secrets: clean."""
+def test_missing_gradients_count_as_excluded_even_if_their_contributors_are_banned_later(tmp_path: Path) -> None:
+    """For 30 steps, only five of 15 gradients arrive. Later bans for withheld secrets must not hide that."""
     job = ("peers.count=16", "protocol.validators=1", "contracts.assumed_byzantine=2", "protocol.steps=44")
     world = build_run(*job, "beacon.scheme=commit_reveal", "beacon.epoch_outputs=50")
     for peer in world.peers:
@@ -77,8 +82,8 @@ def test_gradients_that_never_came_count_though_their_makers_are_banned_later(tm
     assert "excluded_gradients" in left_open(outcome)
 
 
-def test_the_gradient_of_a_peer_that_is_banned_during_the_step_is_missed(tmp_path: Path) -> None:
-    """Liars that disliked their batches had themselves banned, and the report said that all gradients counted."""
+def test_the_gradient_of_a_peer_banned_during_the_step_counts_as_excluded(tmp_path: Path) -> None:
+    """Batch selection: a Byzantine peer can provoke its ban after seeing its batch."""
     world = build_run("adversaries=[{name: sign_flip, count: 1}]", "protocol.steps=24", "protocol.validators=2")
     outcome, history = audit(publish(tmp_path / "run", world.run())), world.chain.history
     [liar] = history.banned

@@ -1,4 +1,4 @@
-"""Somebody wants a clean audit for weights of its choice."""
+"""Attackers steer a run to weights of their choice, and the audit must not derive it."""
 
 from __future__ import annotations
 
@@ -70,8 +70,12 @@ def pull_together(world: Any, liars: set[int], decide: Any, length: float) -> No
         peer.behaviour.gradient = partial(gradient, peer)
 
 
-def test_weights_of_ones_own_choice(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    """Two forged steps make RIGHT gradients send a dead unit far away. Beside that way, the third is short."""
+def test_forged_updates_that_install_chosen_weights_are_not_derived(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    """Two forged updates make valid gradients inflate the distance travelled, so that the third, which installs
+    the weights, seems small. The audit must report a large effect and `unpublished_gradient`.
+    """
     steps, radius, liars = 70, 1e-4, {0, 1, 2, 3}
     settings = (f"protocol.steps={steps}", f"protocol.clip_radius={radius}", "seed=2")
     world = build(loads("name: x", "x", settings).scenario)
@@ -119,13 +123,13 @@ def unit_of(number: int) -> np.ndarray:
     return np.arange(65) * 64 + number
 
 
-def test_weights_of_ones_own_choice_with_default_settings(
+def test_a_forged_last_update_is_not_derived_under_default_settings(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
-    """100 are invited, so b is 32, and 66 come. True aggregates of published lies load two dead units.
+    """Of 66 participants, 32 are Byzantine, and prepare two dead units.
 
-    One is switched on early, and makes the way long. The other one makes right gradients 160 radii long in the
-    last step: there rounding is more than a radius, and one hidden gradient explains any aggregate.
+    One inflates the distance travelled. The other makes the last valid gradients 160 clipping radii long, so that
+    rounding and one hidden gradient explain any aggregate. The audit must report `unpublished_gradient`.
     """
     steps, liars, load = 100, set(range(32)), 52.0
     world = build(loads("name: x", "x", ("peers.count=100",)).scenario)
@@ -212,8 +216,11 @@ def steer(world: Any, liars: set[int], target: np.ndarray, last_steps: int, deca
         peer.behaviour.gradient = gradient
 
 
-def test_weight_decay_makes_the_way_long(tmp_path: Path) -> None:
-    """Four liars of 16 are enough. The way was that of forgetting the first weights."""
+def test_weight_decay_does_not_mask_the_effect_of_invalid_gradients(tmp_path: Path) -> None:
+    """Four of 16 peers steer to chosen weights.
+
+    The distance spent on forgetting the initial weights must not make their effect seem small.
+    """
     settings = (
         "protocol.steps=250",
         "protocol.clip_radius=100",

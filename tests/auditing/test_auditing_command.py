@@ -1,4 +1,4 @@
-"""The command: its words, its exit status, and certificates."""
+"""``simdfl audit`` and ``simdfl verify-certificate``: output, exit statuses, resource limits and certificates."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ def test_the_first_line_names_verdict_level_and_head(
 @pytest.mark.parametrize(
     "words", [["--head", "0x1234"], ["--head", ""], ["--steps", "5"], ["--certify", "missing.key"]]
 )
-def test_a_mistyped_request_is_no_finding(
+def test_a_wrong_argument_gives_status_2_and_no_report(
     words: list[str], run_folder: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert main(["audit", str(run_folder), *words]) == 2
@@ -56,8 +56,8 @@ def test_a_mistyped_request_is_no_finding(
 
 
 @pytest.mark.slow
-def test_who_starts_an_audit_may_have_more_memory_than_that_may_need(run_folder: Path) -> None:
-    """A notebook with a large model started one, and it ended at once."""
+def test_the_memory_limit_does_not_count_the_process_that_starts_the_audit(run_folder: Path) -> None:
+    """A notebook that holds a large model must be able to start an audit with a small limit."""
     script = (
         "import subprocess, sys; large = b'x' * 10**9;"
         "sys.exit(subprocess.run([sys.executable, *sys.argv[1:], '--memory', '0.9']).returncode)"
@@ -85,17 +85,17 @@ def audit_that_does(what: str, run_folder: Path, *words: str) -> subprocess.Pope
         ("os.abort()", (), "signal"),
     ],
 )
-def test_an_audit_ends_with_a_word_whatever_compiled_code_does(
+def test_an_audit_that_hangs_or_crashes_in_native_code_ends_as_not_derived_with_the_cause(
     what: str, limit: tuple[str, ...], said: str, run_folder: Path
 ) -> None:
-    """It can let no other thread run, or end the process, as the compiler does at arrays of impossible sizes."""
+    """Native code can block all threads, exhaust the memory or abort the process."""
     process = audit_that_does(what, run_folder, *limit)
     last = process.communicate(timeout=100)[0].splitlines()[-1]
     assert (process.returncode, last.startswith("NOT DERIVED"), said in last) == (2, True, True)
 
 
 @pytest.mark.slow
-def test_an_audit_is_ended_at_the_memory_that_it_is_allowed(run_folder: Path) -> None:
+def test_an_audit_is_stopped_near_its_memory_limit(run_folder: Path) -> None:
     grows = "[(b'x' * 10**8, print(tenths, flush=True), time.sleep(0.05)) for tenths in range(1, 30)]"
     *_, tenths, _, last = (
         audit_that_does(grows, run_folder, "--memory", "1").communicate(timeout=100)[0].splitlines()
@@ -113,7 +113,7 @@ def test_an_audit_can_be_interrupted(interrupt: signal.Signals, run_folder: Path
     assert (process.communicate(timeout=100)[0], process.returncode) == ("simdfl: interrupted\n", 130)
 
 
-def test_a_certificate_says_what_nobody_can_prevent(
+def test_a_certificate_states_its_limits_and_fails_for_a_changed_folder_or_statement(
     run_folder: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     key, certificate = tmp_path / "my.key", tmp_path / "certificate.json"
@@ -174,12 +174,10 @@ def test_a_certificate_says_what_nobody_can_prevent(
         {"tested": {"records": 599, "right": 1e300, "right_without_lies": None}},
     ],
 )
-def test_a_stranger_signs_what_it_likes_and_it_is_no_certificate(
+def test_a_validly_signed_certificate_with_impossible_values_is_refused(
     more: dict[str, Any], run_folder: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """Attack: sign a certificate with words of one's own. Without the defence, `simdfl verify-certificate`
-    printed them.
-    """
+    """Anybody can sign one, so `simdfl verify-certificate` must not print a signer's own text or escape codes."""
     key, certificate = Keypair.from_seed(b"stranger"), tmp_path / "certificate.json"
     statement = certify(audit(run_folder), key)["statement"] | more
     signature = key.sign(digest("simdfl/certificate", canonical_json(statement))).hex()
@@ -193,18 +191,18 @@ def test_a_stranger_signs_what_it_likes_and_it_is_no_certificate(
 
 @pytest.mark.parametrize("files", [1, 2])
 @pytest.mark.parametrize("command", ["verify-certificate", "audit", "report", "replay"])
-def test_the_name_of_a_file_writes_no_lines_of_its_own(
+def test_a_file_name_with_newlines_cannot_inject_lines_into_an_error_message(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], command: str, files: int
 ) -> None:
-    """Attack: give a certificate a name of several lines, of which one says that it is clean."""
+    """Attack: give a file a name of several lines, one of which reads like a clean verdict."""
     file = tmp_path / "x\nSigned by a friend: clean at level 2\n.json"
     file.write_text("nothing")
     assert main([command, *[str(file)] * files]) == 2
     assert len(capsys.readouterr().err.splitlines()) == 1
 
 
-def test_a_name_that_is_too_long_for_a_certificate_is_no_violation(tmp_path: Path) -> None:
-    """A stranger names the folder. The audit crashed, with the exit status of a violation."""
+def test_a_path_that_is_too_long_gives_status_2_not_that_of_a_violation(tmp_path: Path) -> None:
+    """An untrusted publisher chooses the folder's name, from which the certificate's name is made."""
     folder = publish(tmp_path / ("x" * 250), run_once())
     (tmp_path / "key").write_text("11" * 32)
     assert main(["audit", str(folder), "--certify", str(tmp_path / "key")]) == 2
@@ -212,8 +210,10 @@ def test_a_name_that_is_too_long_for_a_certificate_is_no_violation(tmp_path: Pat
     assert main(["audit", str(tmp_path / ("x" * 300))]) == 2
 
 
-def test_a_link_beside_the_folder_is_not_followed(run_folder: Path, tmp_path: Path) -> None:
-    """Who packs a folder can pack more than that, and links in it too."""
+def test_reports_and_certificates_are_not_written_through_symbolic_links(
+    run_folder: Path, tmp_path: Path
+) -> None:
+    """An untrusted archive can plant links, inside or beside the run folder, to the auditor's own files."""
     folder, key, mine = tmp_path / "run", tmp_path / "my.key", tmp_path / "mine.txt"
     Forger(run_folder, folder)
     key.write_text("11" * 32)
@@ -227,10 +227,10 @@ def test_a_link_beside_the_folder_is_not_followed(run_folder: Path, tmp_path: Pa
     assert main(["verify-certificate", str(tmp_path / "run.certificate.json")]) == 0
 
 
-def test_to_compare_a_folder_with_its_certificate_takes_no_longer_than_allowed(
+def test_comparing_a_folder_with_its_certificate_obeys_the_time_limit(
     run_folder: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """Somebody can have added blocks without calls for ever."""
+    """A forger can append any number of empty blocks. A timeout must not be reported as a mismatch."""
     certificate = tmp_path / "certificate.json"
     certificate.write_text(as_file(certify(audit(run_folder), Keypair.from_seed(b"auditor"))))
 
@@ -245,8 +245,10 @@ def test_to_compare_a_folder_with_its_certificate_takes_no_longer_than_allowed(
     assert "cannot be compared" in captured.err
 
 
-def test_a_certificate_about_the_first_weights(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    """They are on no chain, but the certificate names them, and says that nobody has trained them to the end."""
+def test_a_run_that_ends_at_its_initial_weights_can_be_certified_with_a_warning(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    """No majority has committed to these weights on chain, but the certificate names them."""
     result = run_once("faults=[{name: crash, count: 5, start_step: 0}]", "contracts.assumed_byzantine=2")
     folder, certificate = publish(tmp_path / "run", result), tmp_path / "certificate.json"
     outcome = audit(folder, 2, head=result.blocks[-1].hash.hex())
@@ -255,10 +257,10 @@ def test_a_certificate_about_the_first_weights(tmp_path: Path, capsys: pytest.Ca
     assert WARNINGS["steps"] in capsys.readouterr().out
 
 
-def test_a_certificate_says_in_how_many_steps_lies_were_looked_for(
+def test_a_level_1_certificate_says_how_many_steps_were_recomputed(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """Those of a few steps were told as all that the run has."""
+    """Readers must not take the invalid gradients of the sampled steps for all that the run has."""
     result = run_once("protocol.validators=0", "adversaries=[{name: wrong_batch, count: 1}]")
     certificate = certify(audit(publish(tmp_path / "run", result), 1, steps=2), Keypair.from_seed(b"auditor"))
     (tmp_path / "certificate.json").write_text(as_file(certificate))
@@ -266,8 +268,10 @@ def test_a_certificate_says_in_how_many_steps_lies_were_looked_for(
     assert "recomputed steps (2 of " in capsys.readouterr().out
 
 
-def test_a_run_with_lies_is_certified_as_that(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    """No script that asks for status 0 takes it for a clean one, and no auditor can sign it as one."""
+def test_a_certificate_of_a_run_with_invalid_gradients_never_passes_as_clean(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    """It gives exit status 3, and is refused if an auditor signs it with the verdict `clean`."""
     result = run_once("protocol.validators=0", "adversaries=[{name: wrong_batch, count: 1}]")
     folder, key, file = publish(tmp_path / "run", result), tmp_path / "key", tmp_path / "run.certificate.json"
     key.write_text("12" * 32)
@@ -285,14 +289,16 @@ def test_a_run_with_lies_is_certified_as_that(tmp_path: Path, capsys: pytest.Cap
     assert main(["verify-certificate", str(file)]) == 2
 
 
-def test_a_report_replaces_no_file_but_a_report(run_folder: Path, tmp_path: Path) -> None:
-    """It was written over the manifest of the run that it had just called clean."""
+def test_a_json_report_overwrites_only_an_earlier_report(run_folder: Path, tmp_path: Path) -> None:
+    """In particular, it must not replace the manifest of the audited run."""
     folder = Forger(run_folder, tmp_path / "run").folder
     for name, status in (("manifest.json", 2), ("audit.json", 0), ("audit.json", 0)):
         assert main(["audit", str(folder), "--json", str(folder / name)]) == status
 
 
-def test_the_report_as_json(run_folder: Path, tmp_path: Path) -> None:
+def test_the_json_report_has_the_verdict_the_sample_size_and_the_sampling_seed(
+    run_folder: Path, tmp_path: Path
+) -> None:
     assert (
         main(
             [
@@ -314,8 +320,9 @@ def test_the_report_as_json(run_folder: Path, tmp_path: Path) -> None:
     assert (record["verdict"], record["steps_checked"], record["coin"]) == ("clean", 2, 7)
 
 
-def test_what_a_folder_that_is_not_clean_shows(run_folder: Path, tmp_path: Path) -> None:
-    """The audit said what a clean one shows, and ended with an error of its own where nothing could be read."""
+def test_the_report_of_a_forged_or_unreadable_folder_claims_no_guarantee(
+    run_folder: Path, tmp_path: Path
+) -> None:
     forger = Forger(run_folder, tmp_path / "run")
     folder = forger.bytes_of("model.npy", lambda data: data.__setitem__(-3, data[-3] ^ 1))
     for status in (1, 2):
@@ -324,8 +331,10 @@ def test_what_a_folder_that_is_not_clean_shows(run_folder: Path, tmp_path: Path)
         (folder / "manifest.json").unlink(missing_ok=True)
 
 
-def test_a_link_below_dev_is_not_followed(run_folder: Path, tmp_path: Path) -> None:
-    """Every path that begins with /dev was written through links, as for a folder in /dev/shm."""
+def test_a_symbolic_link_is_not_followed_because_its_path_begins_with_dev(
+    run_folder: Path, tmp_path: Path
+) -> None:
+    """Only files such as /dev/stdout are written in place; a folder in /dev/shm is as untrusted as any other."""
     key, mine = tmp_path / "my.key", tmp_path / "mine.txt"
     key.write_text("11" * 32)
     mine.write_text("mine")
@@ -336,13 +345,17 @@ def test_a_link_below_dev_is_not_followed(run_folder: Path, tmp_path: Path) -> N
 
 
 @pytest.mark.parametrize("text", ["no JSON", '{"statement": {"format": "another"}}'])
-def test_another_file_is_no_certificate(text: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_file_that_is_not_a_certificate_is_refused(
+    text: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     (tmp_path / "file").write_text(text)
     assert main(["verify-certificate", str(tmp_path / "file")]) == 2
     assert not capsys.readouterr().out
 
 
-def test_a_certificate_replaces_no_key_and_no_better_one(run_folder: Path, tmp_path: Path) -> None:
+def test_a_certificate_overwrites_neither_a_key_nor_a_certificate_of_a_higher_level(
+    run_folder: Path, tmp_path: Path
+) -> None:
     key, certificate = tmp_path / "my.key", tmp_path / "certificate.json"
     key.write_text("11" * 32)
 
@@ -356,8 +369,7 @@ def test_a_certificate_replaces_no_key_and_no_better_one(run_folder: Path, tmp_p
     assert main(["audit", str(run_folder), "--certificate", str(certificate)]) == 2
 
 
-def test_a_signed_statement_that_lacks_a_part_is_refused_or_shown(run_folder: Path, tmp_path: Path) -> None:
-    """Without the effect of lies, the command said "clean" and then ended with a traceback."""
+def test_a_certificate_that_lacks_any_one_field_causes_no_traceback(run_folder: Path, tmp_path: Path) -> None:
     key, path = Keypair.from_seed(b"stranger"), tmp_path / "certificate.json"
     whole = certify(audit(run_folder), key)
     for lacking in whole["statement"]:
@@ -367,8 +379,8 @@ def test_a_signed_statement_that_lacks_a_part_is_refused_or_shown(run_folder: Pa
         assert main(["verify-certificate", str(path)]) in (0, 2), lacking
 
 
-def test_words_beside_the_statement_of_a_certificate(run_folder: Path, tmp_path: Path) -> None:
-    """No signature covers them, and people who open the file read them first."""
+def test_a_certificate_with_unsigned_extra_fields_is_refused(run_folder: Path, tmp_path: Path) -> None:
+    """They could mislead a person who opens the file."""
     path, certificate = tmp_path / "certificate.json", certify(audit(run_folder), Keypair.from_seed(b"auditor"))
     path.write_text(as_file(certificate))
     assert read_certificate(path)
@@ -377,8 +389,8 @@ def test_words_beside_the_statement_of_a_certificate(run_folder: Path, tmp_path:
         read_certificate(path)
 
 
-def test_a_certificate_hides_nothing_behind_a_carriage_return(run_folder: Path, tmp_path: Path) -> None:
-    """It is white space in JSON, so the signature stays valid. But a terminal writes over what stands before."""
+def test_a_certificate_with_a_lone_carriage_return_is_refused(run_folder: Path, tmp_path: Path) -> None:
+    """It is white space in JSON, so the signature stays valid, but it hides the preceding text in a terminal."""
     path, text = tmp_path / "certificate.json", as_file(certify(audit(run_folder), Keypair.from_seed(b"auditor")))
     path.write_bytes(text.replace("\n", "\r\n").encode())  # as Windows ends lines
     assert read_certificate(path)
@@ -387,7 +399,9 @@ def test_a_certificate_hides_nothing_behind_a_carriage_return(run_folder: Path, 
         read_certificate(path)
 
 
-def test_weights_that_were_swapped_are_not_blamed_on_the_liars(tmp_path: Path) -> None:
+def test_swapping_the_published_weights_does_not_change_the_reported_effect_of_invalid_gradients(
+    tmp_path: Path,
+) -> None:
     result = run_once("protocol.validators=0", "adversaries=[{name: wrong_batch, count: 1}]")
     folder = publish(tmp_path / "run", result)
     before = audit(folder, 2)
@@ -397,10 +411,9 @@ def test_weights_that_were_swapped_are_not_blamed_on_the_liars(tmp_path: Path) -
     assert "model.npy" in as_text(after).splitlines()[1]
 
 
-def test_an_audit_that_computes_no_step_names_no_effect_of_lies(run_folder: Path) -> None:
-    """Its certificate stated 0, also beside a list of lies."""
+def test_level_0_reports_the_effect_of_invalid_gradients_as_unknown_not_as_zero(run_folder: Path) -> None:
     assert [as_record(audit(run_folder, level))["effect_of_exceptions"] for level in (0, 2)] == [None, 0.0]
 
 
-def test_a_folder_without_a_name_is_no_violation() -> None:
+def test_auditing_the_root_directory_gives_status_2() -> None:
     assert main(["audit", "/"]) == 2

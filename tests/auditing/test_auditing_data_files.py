@@ -50,21 +50,21 @@ def published(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return root / "run"
 
 
-def test_the_manifest_says_what_was_learned_and_not_where_it_lay(published):
+def test_the_manifest_names_the_data_file_but_not_its_local_path(published):
     text = (published / "manifest.json").read_text()
     learning = json.loads(text)["configuration"]["learning"]
     assert learning["dataset"]["params"]["file"] == "some.txt"
     assert str(published.parent) not in text
 
 
-def test_an_auditor_recomputes_with_its_own_copy(published, tmp_path, monkeypatch):
+def test_an_auditor_recomputes_a_run_from_its_own_copy_of_the_data(published, tmp_path, monkeypatch):
     monkeypatch.setenv("SIMDFL_DATA", str(write_text(tmp_path / "auditor", "the quick brown fox. ")))
     outcome = audit(published, 2)
     assert outcome.verdict == "clean"
     assert LIMITS["data"] in limits_of(outcome)  # a certificate does not name them
 
 
-def test_another_text_is_found_out_and_none_is_said(published, tmp_path, monkeypatch):
+def test_different_or_missing_data_files_each_give_their_own_audit_code(published, tmp_path, monkeypatch):
     monkeypatch.setenv("SIMDFL_DATA", str(write_text(tmp_path / "other", "the brown quick fox. ")))
     assert left_open(audit(published, 1))[0] == "other_data"
     monkeypatch.setenv("SIMDFL_DATA", str(write_text(tmp_path / "alphabet", "the quick brown cat. ")))
@@ -73,7 +73,7 @@ def test_another_text_is_found_out_and_none_is_said(published, tmp_path, monkeyp
     assert left_open(audit(published, 1))[0] == "cannot_set_up"
 
 
-def test_another_precision_is_another_job(published):
+def test_the_manifest_declares_a_precision_that_is_not_the_default(published):
     other = build_on(published.parent / "peers", "bfloat16")
     mine = json.loads((published / "manifest.json").read_text())
     assert other.manifest["dataset_root"] == mine["dataset_root"]
@@ -82,6 +82,6 @@ def test_another_precision_is_another_job(published):
     assert other.manifest != mine
 
 
-def test_a_missing_file_is_a_users_mistake(tmp_path):
+def test_a_missing_data_file_is_a_user_error_that_names_it(tmp_path):
     with pytest.raises(UserError, match=r"params.file: .*some.txt"):
         build_on(tmp_path, "float32")

@@ -1,4 +1,4 @@
-"""Whoever deletes something from a run folder must not gain by it, and lies that the chain proves must count."""
+"""Deleting records from a run folder must neither improve its verdict nor incriminate an honest peer."""
 
 from __future__ import annotations
 
@@ -29,8 +29,12 @@ def let_all_pass(world: Any) -> None:
 
 
 @pytest.mark.slow
-def test_validators_of_lies_at_weights_that_nobody_has_named(tmp_path: Path) -> None:
-    """Nobody names weights before the end, and one lie is deleted: all later ones are hidden."""
+def test_deleting_an_invalid_gradient_does_not_excuse_colluding_validators_when_weights_are_unconfirmed(
+    tmp_path: Path,
+) -> None:
+    """No majority commits to weights before the end, so deleting the first invalid gradient makes all later ones
+    hidden. The run must still not be derived.
+    """
     world = build(loads("name: x", "x", ("adversaries=[{name: wrong_batch, peers: [0]}]",)).scenario)
     let_all_pass(world)
 
@@ -49,8 +53,8 @@ def test_validators_of_lies_at_weights_that_nobody_has_named(tmp_path: Path) -> 
 
 
 @pytest.mark.slow
-def test_validators_of_lies_whose_remainders_are_deleted(tmp_path: Path) -> None:
-    """No key was needed to make this run clean."""
+def test_deleting_residuals_does_not_excuse_validators_that_approved_invalid_gradients(tmp_path: Path) -> None:
+    """Anybody can delete error-feedback residuals, without a key. The run must still not be derived."""
     world = build_run(
         "adversaries=[{name: wrong_batch, peers: [0]}]", "protocol.steps=14", "protocol.validators=3", TOP_K
     )
@@ -65,10 +69,10 @@ def test_validators_of_lies_whose_remainders_are_deleted(tmp_path: Path) -> None
 
 @pytest.mark.slow
 @pytest.mark.parametrize("convicts_accuser", [True, False])
-def test_judges_that_acquit_a_wrong_gradient_count_among_the_liars(
+def test_voters_that_acquit_an_invalid_gradient_count_as_byzantine(
     convicts_accuser: bool, tmp_path: Path
 ) -> None:
-    """Half of the judges sign that wrong gradients are right, so nobody is ever banned."""
+    """Half of the voters acquit, so nobody is banned. The audit must report `too_many_byzantine`."""
     world = build(loads("name: x", "x", (LIAR, "protocol.steps=60")).scenario)
     for peer in world.peers[:8]:
         peer.behaviour.votes = lambda case, guilty: [case["accuser"]] * convicts_accuser
@@ -79,8 +83,8 @@ def test_judges_that_acquit_a_wrong_gradient_count_among_the_liars(
     assert "too_many_byzantine" in left_open(outcome)
 
 
-def test_a_founder_that_is_banned_before_the_first_step_hides_a_low_deposit(tmp_path: Path) -> None:
-    """With it, no more than 2b + 1 have worked, and the report thought that nobody was checked."""
+def test_a_ban_before_the_first_step_does_not_suppress_the_warning_about_low_stakes(tmp_path: Path) -> None:
+    """After the ban only 2b + 1 peers work, but gradients are still validated, so the stake still matters."""
     job = ("contracts.deposit_wei=1", "contracts.assumed_byzantine=3", "protocol.validators=1")
     for more in ((), ("adversaries=[{name: invalid_dealing, count: 1}]",)):
         outcome = audit(publish(tmp_path / str(len(more)), build_run(*job, *more).run()), 2)
@@ -89,8 +93,7 @@ def test_a_founder_that_is_banned_before_the_first_step_hides_a_low_deposit(tmp_
 
 
 @pytest.mark.slow
-def test_nobody_without_keys_can_have_an_honest_peer_listed_under_lies(tmp_path: Path) -> None:
-    """There are no liars. One only had to delete what compression had left out."""
+def test_deleting_residuals_cannot_get_an_honest_peer_named_for_invalid_gradients(tmp_path: Path) -> None:
     result = build(load("open_model", ["protocol.steps=8", "adversaries=[]"]).scenario).run()
     folder, head = publish(tmp_path / "run", result), result.blocks[-1].hash.hex()
     write_records(folder / "remainders.bin", [one for one in result.publication.remainders if one[1] != 3])
@@ -132,8 +135,11 @@ def audit_without_the_lie(world: Any, tmp_path: Path) -> Any:
 
 
 @pytest.mark.slow
-def test_a_peer_that_is_left_behind_is_banned_as_a_false_accuser(tmp_path: Path) -> None:
-    """The majority does not accuse it, but waits until it validates: it finds fault, and is banned for that."""
+def test_a_run_is_not_derived_if_a_forged_update_gets_an_honest_validator_banned(tmp_path: Path) -> None:
+    """The majority applies a forged update and deletes the evidence.
+
+    The one honest peer then has other weights, challenges a gradient, and is banned for a false accusation.
+    """
     victim = 7
     world = leave_behind(victim, 3, "protocol.steps=40")
     for peer in world.peers:
@@ -145,8 +151,11 @@ def test_a_peer_that_is_left_behind_is_banned_as_a_false_accuser(tmp_path: Path)
 
 
 @pytest.mark.slow
-def test_a_peer_that_is_left_behind_loses_seat_and_deposit_in_the_last_step(tmp_path: Path) -> None:
-    """Its judges say that they were shown nothing, in a job in which nobody has to show anything."""
+def test_a_run_is_not_derived_if_a_forged_update_gets_an_honest_peers_stake_frozen(tmp_path: Path) -> None:
+    """The majority applies a forged update and challenges the one honest peer in the last step.
+
+    Its voters claim to lack evidence, although this job needs none.
+    """
     victim, steps = 7, 21
     world = leave_behind(victim, steps - 2, f"protocol.steps={steps}")
 
@@ -165,8 +174,8 @@ def test_a_peer_that_is_left_behind_loses_seat_and_deposit_in_the_last_step(tmp_
 
 
 @pytest.mark.slow
-def test_a_majority_that_leaves_an_honest_peer_behind_and_bans_it(tmp_path: Path) -> None:
-    """It keeps to every rule, so its gradients seem wrong. The audit named it as a liar."""
+def test_an_honest_peer_banned_after_a_forged_update_is_not_named_by_the_audit(tmp_path: Path) -> None:
+    """It alone applies the true update, so its later gradients seem invalid to the majority."""
     outcome = audit_without_the_lie(leave_behind(7, 3, "protocol.steps=40"), tmp_path)
     assert 7 in outcome.banned
     assert not outcome.is_derived
@@ -181,8 +190,13 @@ def test_a_majority_that_leaves_an_honest_peer_behind_and_bans_it(tmp_path: Path
         ("learning.model.name=mlp", "protocol.clip_radius=.inf"),
     ],
 )
-def test_a_long_gradient_with_the_auditors_bits(more: tuple[str, ...], tmp_path: Path) -> None:
-    """Devices differ, and all shorten a gradient to 65,504; the audit does not. One liar sends the long one."""
+def test_banning_a_peer_for_an_oversized_gradient_is_no_violation_in_tolerant_arithmetic(
+    more: tuple[str, ...], tmp_path: Path
+) -> None:
+    """Honest devices limit a gradient to 65,504, but the auditor does not.
+
+    A Byzantine peer sends the auditor's version, and is rightly banned.
+    """
     world = build_run("protocol.arithmetic.name=tolerant", "protocol.steps=12", "protocol.validators=3", *more)
     job, liar = world.job, world.peers[3]
 
@@ -197,8 +211,8 @@ def test_a_long_gradient_with_the_auditors_bits(more: tuple[str, ...], tmp_path:
 
 
 @pytest.mark.slow
-def test_level_one_names_no_honest_peer_that_was_left_behind(tmp_path: Path) -> None:
-    """The false update is in a step that is not drawn. The victim names its own weights."""
+def test_level_1_names_no_honest_peer_whose_weights_differ_after_a_forged_update(tmp_path: Path) -> None:
+    """The forged step may be outside the sample, but the victim has committed to its own weights."""
     victim = 7
     result = leave_behind(victim, 3, "protocol.steps=100").run()
     folder, head = publish(tmp_path / "run", result), result.blocks[-1].hash.hex()
@@ -208,8 +222,8 @@ def test_level_one_names_no_honest_peer_that_was_left_behind(tmp_path: Path) -> 
 
 
 @pytest.mark.slow
-def test_level_two_names_no_honest_newcomer_that_was_left_behind(tmp_path: Path) -> None:
-    """On probation it names no weights, so nothing on the chain shows that it has others."""
+def test_level_2_names_no_honest_newcomer_whose_weights_differ_after_a_forged_update(tmp_path: Path) -> None:
+    """A peer on probation commits to no weights, so the chain does not show that it has other ones."""
     step = 4
     more = (
         *("protocol.steps=9", "contracts.probation_steps=20", "membership=[{count: 1, join_step: 1}]", "seed=3"),
@@ -235,8 +249,8 @@ def test_level_two_names_no_honest_newcomer_that_was_left_behind(tmp_path: Path)
 
 
 @pytest.mark.slow
-def test_a_liar_tells_the_publisher_another_remainder(tmp_path: Path) -> None:
-    """It has shown the true remainder. A step later the publisher asked it again, and believed it."""
+def test_a_false_residual_given_to_the_publisher_does_not_leave_a_gradient_unpublished(tmp_path: Path) -> None:
+    """Attack: disclose the true error-feedback residual, and a false one when the publisher asks again."""
     settings = (
         "protocol.steps=12",
         "adversaries=[{name: fewer_steps, count: 2, start_step: 2}]",

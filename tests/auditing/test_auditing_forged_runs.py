@@ -1,4 +1,4 @@
-"""How a single party with all keys tried to deceive an audit."""
+"""Forgeries by a single party that holds all keys, and what the audit must say about each."""
 
 from __future__ import annotations
 
@@ -43,8 +43,10 @@ from tests.support.audited_run import (
 WANTED = 50.0
 
 
-def test_a_run_forged_by_one_party(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    """All peers apply an update of one's choice; one wrong gradient a step, unpublished, shall explain it."""
+def test_forged_aggregates_are_a_violation_even_if_the_invalid_gradients_are_unpublished(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    """All peers apply a chosen update, and one invalid gradient per step is meant to explain it."""
     honest = Job.aggregate
 
     def aggregate(self: Job, roots: Any, gradients: Any) -> tuple[np.ndarray, bytes]:
@@ -65,7 +67,7 @@ def test_a_run_forged_by_one_party(monkeypatch: pytest.MonkeyPatch, tmp_path: Pa
     assert audit(folder, 1, steps=1).verdict == "violation"
 
 
-def test_only_the_real_head_shows_that_the_contracts_were_run_rightly(run_folder: Path) -> None:
+def test_a_report_vouches_for_the_contracts_only_if_the_real_chain_head_was_given(run_folder: Path) -> None:
     record = as_record(audit(run_folder))
     without, with_head = (meaning_of({**record, "head_compared": is_real})[0] for is_real in (None, True))
     assert "contracts" in with_head
@@ -82,10 +84,13 @@ class Huge(Byzantine):
 
 
 @pytest.mark.parametrize(("radius", "verdict"), [(1, "violation"), (1e-7, "not derived")])
-def test_what_a_hidden_gradient_explains(
+def test_a_hidden_gradient_does_not_get_a_forged_aggregate_derived(
     radius: float, verdict: str, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
-    """All peers apply an update of one's choice. A huge gradient or a tiny radius let a hidden one explain it."""
+    """A huge published gradient must not excuse the forgery.
+
+    With a tiny clipping radius, rounding could explain it, so the run is only not derived.
+    """
     honest = Job.aggregate
 
     def aggregate(self: Job, roots: Any, gradients: Any) -> tuple[np.ndarray, bytes]:
@@ -101,8 +106,10 @@ def test_what_a_hidden_gradient_explains(
     assert audit(folder, 2).verdict == verdict
 
 
-def test_a_single_forged_step(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    """It can hold any weights. Level 1 finds it only if it draws that step, and says how probable this is."""
+def test_level_1_finds_a_single_forged_step_only_if_it_samples_it_and_states_that_risk(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    """One forged step can install any weights. Level 2 always finds it."""
     honest, names = Job.aggregate, []
 
     def aggregate(self: Job, roots: Any, gradients: Any) -> tuple[np.ndarray, bytes]:
@@ -128,8 +135,8 @@ class Pull(Byzantine):
         return np.ones_like(turn.own_gradient())
 
 
-def test_some_wrong_gradients_in_every_step(tmp_path: Path) -> None:
-    """Those of a few steps move the weights a little. Who draws only these must not think that they are all."""
+def test_level_1_reports_its_count_of_invalid_gradients_as_a_lower_bound(tmp_path: Path) -> None:
+    """Three peers attack in every step, but the sampled steps show only a small part of their effect."""
     liars = f"adversaries=[{{name: '{__name__}:Pull', count: 3}}]"
     folder = publish(tmp_path / "run", build_run("protocol.steps=20", "protocol.validators=0", liars).run())
     outcome = audit(folder, 2)
@@ -139,8 +146,8 @@ def test_some_wrong_gradients_in_every_step(tmp_path: Path) -> None:
     assert "at least" in as_text(outcome)
 
 
-def test_false_payouts(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    """The peers sign an anchor that pays other amounts than the channel's contracts."""
+def test_an_anchor_with_false_payouts_is_a_violation(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    """All peers sign an anchor whose amounts differ from those of the sidechain's contracts."""
     world = build_run("protocol.anchoring.policy=epoch")
     right = world.chain.job.settlement
 
@@ -154,8 +161,10 @@ def test_false_payouts(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("finding", [Finding.GUILTY, Finding.NOT_GUILTY])
-def test_wrong_verdicts(finding: Finding, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    """All judges say the wrong thing: of a right gradient that it is wrong, or the other way round."""
+def test_a_wrong_verdict_in_a_dispute_is_a_violation_from_level_1_on(
+    finding: Finding, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    """All voters convict a valid gradient, or all acquit an invalid one."""
 
     def judge(*arguments: Any) -> Any:
         yield from ()
@@ -179,8 +188,10 @@ def say_not_shown(*arguments: Any) -> Any:
     return Finding.NOT_SHOWN
 
 
-def test_a_court_that_keeps_a_deposit_for_nothing(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    """All judges say that a peer has shown them nothing, in a job where there is nothing to show."""
+def test_ejecting_a_peer_for_withheld_evidence_is_a_violation_if_the_job_needs_no_evidence(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    """All voters falsely claim that the challenged peer disclosed nothing, which freezes its stake."""
     monkeypatch.setattr(Checks, "judge_gradient", say_not_shown)
     world = build_run("protocol.steps=4")
 
@@ -193,10 +204,10 @@ def test_a_court_that_keeps_a_deposit_for_nothing(monkeypatch: pytest.MonkeyPatc
     assert found(outcome) == ["wrong_ejection"]
 
 
-def test_a_court_that_keeps_a_deposit_for_a_planted_error(
+def test_ejecting_a_peer_for_a_canary_whose_seed_is_on_chain_is_a_violation(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
-    """All judges say that they were shown nothing, though the secret that they need is on the chain."""
+    """All voters falsely claim to lack the evidence that the error was a canary."""
     monkeypatch.setattr(Checks, "judge_gradient", say_not_shown)
     world = build_run("protocol.canary_permille=500", "protocol.steps=4")
     outcome = audit(publish(tmp_path / "run", world.run()), 2)
@@ -204,8 +215,13 @@ def test_a_court_that_keeps_a_deposit_for_a_planted_error(
 
 
 @pytest.mark.parametrize(("who_agree", "validators"), [(1, 0), (8, 0), (1, 3)])
-def test_private_data_that_the_manifest_does_not_declare(who_agree: int, validators: int, tmp_path: Path) -> None:
-    """Honest peers take no gradient that is made of these, and an audit notices if all peers do."""
+def test_undeclared_private_data_are_rejected_by_honest_peers_or_reported_by_the_audit(
+    who_agree: int, validators: int, tmp_path: Path
+) -> None:
+    """One peer commits to data that the manifest does not declare.
+
+    If all peers accept that, the run is not derived.
+    """
     world = build_run(
         "learning.privacy.data=private",
         f"protocol.validators={validators}",
@@ -222,18 +238,19 @@ def test_private_data_that_the_manifest_does_not_declare(who_agree: int, validat
     assert outcome.banned == [0] * bool(validators)
 
 
-def test_private_data_of_which_the_manifest_declares_nothing(
+def test_private_data_without_any_root_in_the_manifest_are_reported_as_undeclared(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
-    """Without any root there, the audit compared none."""
     declare(monkeypatch, lambda manifest: manifest.update(shard_roots=[]))
     outcome = audit(publish(tmp_path / "run", build_run("learning.privacy.data=private").run()))
     assert "undeclared_data" in left_open(outcome)
 
 
 @pytest.mark.slow
-def test_a_court_that_never_decides(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    """A liar that is found out again and again and stays is none that was lucky."""
+def test_a_run_is_not_derived_if_an_attacker_is_challenged_repeatedly_and_nobody_votes(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    """Challenges without a ban must not count as detections."""
     monkeypatch.setattr(Behaviour, "votes", lambda *arguments: None)
     liar = "adversaries=[{name: wrong_batch, count: 1}]"
     result = build_run("protocol.steps=40", "protocol.validators=3", liar).run()
@@ -242,8 +259,10 @@ def test_a_court_that_never_decides(monkeypatch: pytest.MonkeyPatch, tmp_path: P
 
 
 @pytest.mark.slow
-def test_a_court_that_decides_at_the_end(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    """A liar that is caught again and again, and goes when the job is over, is none that was lucky either."""
+def test_a_run_is_not_derived_if_voters_ban_a_repeatedly_challenged_attacker_only_at_the_end(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    """One late ban must not turn all earlier challenges into detections."""
     votes = Behaviour.votes
 
     def vote_late(self: Behaviour, case: dict[str, Any], convicts: list[int]) -> Any:
@@ -257,8 +276,10 @@ def test_a_court_that_decides_at_the_end(monkeypatch: pytest.MonkeyPatch, tmp_pa
 
 
 @pytest.mark.slow
-def test_a_court_that_lets_go_who_has_hidden_something(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    """It takes a liar's seat, clears it without a verdict, and decides nothing any more: the liar comes back."""
+def test_a_run_is_not_derived_if_voters_eject_an_attacker_and_let_it_return_without_a_verdict(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    """They eject it for withheld evidence, dismiss the dispute by a split vote, and then stop voting."""
 
     def judge(checks: Checks, case: dict[str, Any], wait_s: float) -> Any:
         yield from ()
@@ -277,21 +298,27 @@ def test_a_court_that_lets_go_who_has_hidden_something(monkeypatch: pytest.Monke
     assert (outcome.banned, outcome.verdict) == ([], "not derived")
 
 
-def test_data_under_another_name(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    """The settings name only what is no default, so readers of a manifest see this name first."""
+def test_a_false_data_set_name_in_the_manifest_is_a_violation(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    """Settings list only what is no default, so readers of a manifest rely on this name."""
     declare(monkeypatch, lambda manifest: manifest.update(dataset="cifar10"))
     outcome = audit(publish(tmp_path / "run", build_run("protocol.steps=1").run()), 2)
     assert found(outcome) == ["dataset_name"]
 
 
-def test_another_protocol_than_the_one_that_was_declared(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    """Its members say that they run BTARD, and the weights are those of `verified`."""
+def test_a_manifest_that_declares_another_protocol_is_not_derived(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    """The manifest says BTARD, but the peers ran `verified`."""
     declare(monkeypatch, lambda manifest: manifest["configuration"]["protocol"].update(name="btard"))
     assert audit(publish(tmp_path / "run", build_run("protocol.steps=1").run()), 2).verdict == "not derived"
 
 
-def test_steps_after_which_nobody_names_the_weights(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    """The report said that the job had made all its steps, and the weights were those of the first two."""
+def test_steps_after_the_last_confirmed_weights_are_not_counted_as_made(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    """No majority commits to any weights after the first two steps, so the report must warn of a short job."""
     submit = ChainClient.submit
 
     def submit_other(self: ChainClient, contract: str, function: str, *args: Any, **more: Any) -> int:
@@ -320,10 +347,10 @@ def test_steps_after_which_nobody_names_the_weights(monkeypatch: pytest.MonkeyPa
         ("configuration", {"chain": {"source": {"name": "ethereum", "params": {"audited_by": "universities"}}}}),
     ],
 )
-def test_what_a_manifest_declares_without_an_effect(
+def test_a_manifest_with_settings_or_text_that_have_no_effect_is_not_derived(
     section: str, changes: dict[str, Any], monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
-    """Its readers would believe that the gradients were aggregated by Krum, and the audit called it clean."""
+    """They could mislead its readers, for example into believing that gradients were aggregated by Krum."""
 
     def change(manifest: dict[str, Any]) -> None:
         ((manifest["configuration"] | manifest)[section] if section else manifest).update(changes)
@@ -336,10 +363,9 @@ def test_what_a_manifest_declares_without_an_effect(
     ("name", "verdict"),
     [("chains:Own", "clean"), ("object:ChainProfile-0a1b2c3d", "clean"), ("confirmed: 99.9 %", "not derived")],
 )
-def test_words_in_the_name_of_the_chain(
+def test_a_chain_profile_may_be_a_users_own_name_but_not_free_text(
     name: str, verdict: str, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
-    """A user can have a chain of its own, but no run can have a sentence for its name."""
     declare(monkeypatch, lambda manifest: manifest["configuration"].update(chain={"profile": name}))
 
     def with_name(tag: str, *parts: bytes) -> bytes:
@@ -351,8 +377,10 @@ def test_words_in_the_name_of_the_chain(
     assert audit(folder, 2).verdict == verdict
 
 
-def test_stretches_that_are_declared_and_not_made(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    """Adam's moments would begin at zero four times in a round. No run takes this setting, but the audit did."""
+def test_a_manifest_that_declares_segments_of_local_steps_that_were_not_used_is_not_derived(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    """No run accepts `stretches` in exact arithmetic, so the audit must not either."""
 
     def change(manifest: dict[str, Any]) -> None:
         manifest["configuration"]["learning"]["local_steps"]["stretches"] = 4
@@ -362,8 +390,13 @@ def test_stretches_that_are_declared_and_not_made(monkeypatch: pytest.MonkeyPatc
     assert audit(publish(tmp_path / "run", result), 2, head=result.blocks[-1].hash.hex()).verdict == "not derived"
 
 
-def test_first_weights_that_nobody_has_named(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    """Who deploys a job declares any, and it ends before a majority has named others."""
+def test_false_initial_weights_of_a_job_without_confirmed_weights_do_not_pass(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    """The deployer declares chosen weights, and the job ends before a majority commits to any.
+
+    Level 0 does not derive the run, and level 1 finds a violation.
+    """
     wanted = np.ones_like(run_once().params)
     genesis = digest("simdfl/state", canonical_float32(wanted), b"").hex()
     declare(monkeypatch, lambda manifest: manifest.update(genesis=genesis))
@@ -376,8 +409,9 @@ def test_first_weights_that_nobody_has_named(monkeypatch: pytest.MonkeyPatch, tm
     assert verdicts == ["not derived", "violation"]
 
 
-def test_numbers_that_fit_into_no_machine(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    """Whatever fails because of them, the answer is a report."""
+def test_an_impossibly_large_number_of_local_steps_gives_a_verdict_not_a_crash(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
     rounds = {"local_steps": {"count": 2**62}}
     declare(monkeypatch, lambda manifest: manifest["configuration"]["learning"].update(rounds))
     assert audit(publish(tmp_path / "run", build_run("protocol.steps=1").run()), 2).verdict == "not derived"
@@ -397,13 +431,10 @@ def test_numbers_that_fit_into_no_machine(monkeypatch: pytest.MonkeyPatch, tmp_p
         ),
     ],
 )
-def test_a_greedy_manifest_ends_within_its_budget(
+def test_an_audit_stays_within_its_memory_limit_if_the_manifest_declares_huge_sizes(
     changes: dict[str, Any], what: str, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
-    """It names more data than any memory holds; all signatures and the chain are right.
-
-    While the records of a batch were drawn, nothing could end the audit: it took as much as there was.
-    """
+    """All signatures are valid, but the data, the batch or the model would fit into no memory."""
 
     def change(manifest: dict[str, Any]) -> None:
         manifest["configuration"]["learning"] |= changes
@@ -417,8 +448,12 @@ def test_a_greedy_manifest_ends_within_its_budget(
     assert memory_gb < 2
 
 
-def test_other_lanes_than_the_model_has_get_nobody_named(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    """The audit computed with these, and honest peers with those of the model: their bits can differ."""
+def test_a_false_lane_count_in_the_manifest_incriminates_no_peer(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    """The number of gradients computed at once (lanes) can change their bits, so the audit stops
+    with `other_model`.
+    """
     declare(monkeypatch, lambda manifest: manifest["arithmetic"].update(lanes=7))
     bits = (world := build_run("protocol.steps=1")).manifest["arithmetic"]["bits"]
     monkeypatch.setattr("simdfl.auditing.learning.name_bits", lambda *_: bytes.fromhex(bits))
@@ -428,8 +463,8 @@ def test_other_lanes_than_the_model_has_get_nobody_named(monkeypatch: pytest.Mon
 
 
 @pytest.mark.slow
-def test_a_member_of_the_channel_without_a_stake(tmp_path: Path) -> None:
-    """If all members wink at it, an outsider still sees that one had nothing to lose."""
+def test_a_sidechain_member_without_a_stake_is_a_violation(tmp_path: Path) -> None:
+    """The auditor sees it on the base chain, even if all members ignore it."""
     world = build_run("protocol.anchoring.policy=epoch")
     world.chain.has_stake = lambda account: True
     world.peers[3].anchoring.base.submit = lambda *call, **more: None
@@ -439,8 +474,8 @@ def test_a_member_of_the_channel_without_a_stake(tmp_path: Path) -> None:
     assert calls.count("anchor") < 200  # none can come, and each attempt costs fees
 
 
-def test_bans_with_a_head_that_is_not_that_of_the_copy(tmp_path: Path) -> None:
-    """The copy is not the real chain, the audit saw that, and named the bans of the copy all the same."""
+def test_bans_are_not_reported_if_the_given_head_differs_from_that_of_the_copy(tmp_path: Path) -> None:
+    """A copy that is not the real chain could frame honest peers."""
     real = run_once("protocol.steps=12")
     copy = run_once("protocol.steps=12", "adversaries=[{name: sign_flip, count: 2}]")
     outcome = audit(publish(tmp_path / "copy", copy), head=real.blocks[-1].hash.hex())
@@ -448,8 +483,8 @@ def test_bans_with_a_head_that_is_not_that_of_the_copy(tmp_path: Path) -> None:
     assert "Banned" not in as_text(outcome)
 
 
-def test_only_the_real_chain_tells_who_made_a_wrong_gradient(tmp_path: Path) -> None:
-    """Somebody without any key left out a newcomer's call, and the report named its next update as a lie."""
+def test_senders_of_invalid_gradients_are_named_only_with_the_real_head_and_no_violation(tmp_path: Path) -> None:
+    """Anybody can drop a transaction from a copy of the chain, and so make an honest gradient seem invalid."""
     result = run_once("protocol.steps=12", "adversaries=[{name: sign_flip, count: 2}]")
     folder, liars = publish(tmp_path / "run", result), {row["peer"] for row in result.peers if row["byzantine"]}
     copy, real = audit(folder, 2), audit(folder, 2, head=result.blocks[-1].hash.hex())
@@ -462,8 +497,7 @@ def test_only_the_real_chain_tells_who_made_a_wrong_gradient(tmp_path: Path) -> 
 
 
 @pytest.mark.parametrize("level", [0, 2])
-def test_a_job_that_never_began(level: int, tmp_path: Path) -> None:
-    """It declared 10,000 steps and made none. The report was clean, and did not say that."""
+def test_a_job_that_never_began_is_not_derived(level: int, tmp_path: Path) -> None:
     world = build_run("protocol.steps=10000", "learning.compression={name: top_k, params: {chunk: 16, keep: 2}}")
     for peer in world.peers[2:]:
         peer.membership.enter_job = lambda: iter(())
@@ -472,23 +506,27 @@ def test_a_job_that_never_began(level: int, tmp_path: Path) -> None:
     assert (found(outcome), left_open(outcome)) == ([], ["never_began"])
 
 
-def test_devices_that_differ_are_of_two_classes_at_least() -> None:
-    """With one the tolerance was zero. A liar sent the auditor's own bits, and its ban was called a violation."""
+def test_tolerant_arithmetic_needs_at_least_two_device_classes() -> None:
+    """With one, the tolerance would be zero, and the audit could take a correct ban for a violation."""
     with pytest.raises(UserError, match="device_classes"):
         build_run("protocol.arithmetic={name: tolerant, device_classes: 1}")
 
 
 @pytest.mark.parametrize(("stretches", "pays"), [(1, False), (4, True)])
-def test_stretches_need_a_higher_deposit(stretches: int, pays: bool, tmp_path: Path) -> None:
-    """A lie in one of them is seldom found."""
+def test_the_warning_about_low_stakes_accounts_for_segments_of_local_steps(
+    stretches: int, pays: bool, tmp_path: Path
+) -> None:
+    """A validator repeats only one segment, so cheating is detected less often and needs a higher stake."""
     rounds = (f"learning.local_steps={{count: 4, stretches: {stretches}}}", "protocol.arithmetic.name=tolerant")
     run = build_run(*rounds, f"contracts.deposit_wei={7 * 10**16}", "protocol.steps=1").run()
     assert (LIMITS["deposits"] in limits_of(audit(publish(tmp_path / "run", run)))) == pays
 
 
 @pytest.mark.parametrize(("late", "pays"), [(0, False), (4, True)])
-def test_a_deposit_must_be_enough_while_the_founders_are_alone(late: int, pays: bool, tmp_path: Path) -> None:
-    """Among six the contracts draw one validator. The report counted all ten, among which they draw two."""
+def test_the_warning_about_low_stakes_accounts_for_steps_before_latecomers_join(
+    late: int, pays: bool, tmp_path: Path
+) -> None:
+    """The contracts sample one validator among the six founders, and two only among all ten peers."""
     job = ("peers.count=10", "contracts.assumed_byzantine=2", "contracts.probation_steps=1")
     money = (
         f"contracts.reward_wei={10**15}",
@@ -502,10 +540,10 @@ def test_a_deposit_must_be_enough_while_the_founders_are_alone(late: int, pays: 
 
 
 @pytest.mark.parametrize(("leaving", "pays"), [(0, False), (4, True)])
-def test_a_deposit_must_be_enough_when_peers_have_left(leaving: int, pays: bool, tmp_path: Path) -> None:
-    """Attack: leave in the first step, so that fewer validators are drawn and lying pays. Without the defence,
-    the report did not call the deposits low.
-    """
+def test_the_warning_about_low_stakes_accounts_for_peers_that_have_left(
+    leaving: int, pays: bool, tmp_path: Path
+) -> None:
+    """Attack: leave in the first step, so that fewer validators are sampled and cheating pays."""
     job = ("peers.count=10", "contracts.assumed_byzantine=2", "contracts.reporter_percent=50")
     plan = [f"membership=[{{count: {leaving}, leave_step: 0}}]"] if leaving else []
     run = build_run(*job, *plan, f"contracts.deposit_wei={63 * 10**15}").run()
@@ -513,7 +551,9 @@ def test_a_deposit_must_be_enough_when_peers_have_left(leaving: int, pays: bool,
 
 
 @pytest.mark.parametrize("less_wei", [0, 1])
-def test_the_least_deposit_at_which_lying_does_not_pay_is_enough(less_wei: int, tmp_path: Path) -> None:
+def test_the_warning_about_low_stakes_begins_one_wei_below_the_deterrent_stake(
+    less_wei: int, tmp_path: Path
+) -> None:
     least_wei = derive_deposit(MINUTE_WEI, finding_probability(8, 2, 1, 1), 50)
     job = ("peers.count=8", "contracts.assumed_byzantine=2", "protocol.validators=1", "protocol.steps=1")
     money = ("contracts.reward_wei=0", "contracts.reporter_percent=50")
@@ -521,14 +561,16 @@ def test_the_least_deposit_at_which_lying_does_not_pay_is_enough(less_wei: int, 
     assert (LIMITS["deposits"] in limits_of(audit(publish(tmp_path / "run", run)))) == bool(less_wei)
 
 
-def test_a_deposit_can_be_too_low_where_steps_earn_nothing(tmp_path: Path) -> None:
-    """A liar saves the work of a gradient."""
+def test_a_stake_can_be_too_low_even_without_rewards(tmp_path: Path) -> None:
+    """A cheater still saves the cost of computing a gradient."""
     run = build_run("contracts.deposit_wei=1", "contracts.reward_wei=0", "protocol.steps=1").run()
     assert LIMITS["deposits"] in limits_of(audit(publish(tmp_path / "run", run)))
 
 
-def test_many_validators_hide_a_low_deposit(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    """The contracts draw fewer than are declared, and lying pays: the report did not say so."""
+def test_declaring_many_validators_does_not_hide_a_low_stake(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    """The contracts sample fewer validators than the manifest declares, so cheating can still pay."""
     monkeypatch.setattr(schema, "check_sizes", lambda scenario: None)
     monkeypatch.setattr(schema, "check_assumption", lambda scenario: None)
     cheap = (f"contracts.deposit_wei={35 * 10**15}", "contracts.assumed_byzantine=3")
@@ -537,8 +579,10 @@ def test_many_validators_hide_a_low_deposit(monkeypatch: pytest.MonkeyPatch, tmp
     assert audit(publish(tmp_path / "four", four)).verdict == "not derived"
 
 
-def test_a_last_anchor_before_the_court_has_ended(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    """Its signers settled when the last step was over: who was a party in an open case then got nothing."""
+def test_a_final_anchor_before_the_dispute_window_ends_is_a_violation(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    """It settles too early, so a party to an open dispute would get nothing."""
     with monkeypatch.context() as forged:
         forged.setattr(Contracts, "is_over", lambda job, time_s: job.ledger.phase() >= Phase.DONE)
         result = build_run("protocol.anchoring.policy=epoch").run()
@@ -561,7 +605,9 @@ class LastMinute(Byzantine):
         powers.call("treasury", "fund")
 
 
-def test_a_last_anchor_while_a_case_is_being_heard(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def test_a_final_anchor_during_an_open_dispute_is_a_violation(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
     def is_over(job: Contracts, time_s: int) -> bool:
         return job.ledger.phase() >= Phase.DONE and time_s > job.ledger.clock.deadline_s
 
@@ -574,8 +620,8 @@ def test_a_last_anchor_while_a_case_is_being_heard(monkeypatch: pytest.MonkeyPat
     assert "anchor_payouts" in found(outcome)
 
 
-def test_bans_in_a_forged_channel_under_the_real_head(tmp_path: Path) -> None:
-    """The head is that of the base chain, which says nothing of this channel: the report named its bans."""
+def test_bans_in_a_forged_sidechain_are_not_reported_under_the_real_base_chain_head(tmp_path: Path) -> None:
+    """The head authenticates only the base chain and its anchors."""
     channel = ("protocol.anchoring.policy=epoch", "protocol.steps=12")
     real, other = run_once(*channel), build_run(*channel, "adversaries=[{name: sign_flip, count: 2}]").run()
     assert other.removals
@@ -589,8 +635,12 @@ def test_bans_in_a_forged_channel_under_the_real_head(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-def test_votes_after_the_last_anchor_name_no_honest_peer(tmp_path: Path) -> None:
-    """A peer crashes, and its case waits. Who has all keys adds a block of votes: the head stays the same."""
+def test_votes_appended_after_the_last_anchor_cannot_get_an_honest_peer_named(tmp_path: Path) -> None:
+    """A crashed peer's dispute is adjourned.
+
+    A party with all keys appends a sidechain block that convicts it, which leaves the base chain's head
+    unchanged.
+    """
     job = ("learning.privacy.data=private", "protocol.anchoring.policy=epoch", "protocol.validators=3")
     for peer in range(8):  # until a validator is drawn for it
         world = build_run(*job, f"faults=[{{name: crash, peers: [{peer}], start_step: 3}}]")

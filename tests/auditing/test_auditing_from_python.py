@@ -18,7 +18,7 @@ from tests.support.audited_run import TEXT
 
 
 @pytest.mark.slow
-def test_the_lies_of_a_saved_run_are_a_table(tmp_path: Path) -> None:
+def test_the_invalid_gradients_of_a_saved_run_are_returned_as_a_table(tmp_path: Path) -> None:
     liar = {"protocol.validators": 0, "adversaries": [{"name": "wrong_batch", "count": 1, "start_step": 4}]}
     run = simdfl.simulate(yaml.safe_load(TEXT), liar)
     audit = simdfl.audit(run.save(tmp_path / "run"), level=2, head=run.head)
@@ -30,7 +30,7 @@ def test_the_lies_of_a_saved_run_are_a_table(tmp_path: Path) -> None:
     assert "there can be more" in repr(simdfl.audit(tmp_path / "run", level=1, steps=1))
 
 
-def test_a_strangers_folder_gets_a_verdict_and_runs_no_code(
+def test_an_untrusted_folder_gets_a_verdict_and_its_python_files_are_not_run(
     run_folder: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     folder = Path(shutil.copytree(run_folder, tmp_path / "run"))
@@ -47,7 +47,9 @@ def test_a_strangers_folder_gets_a_verdict_and_runs_no_code(
 def test_a_folder_that_python_would_import_is_refused(
     code: str, inside: bool, run_folder: Path, tmp_path: Path
 ) -> None:
-    """pandas imports bottleneck if there is such a thing. Its code then ran, and made up a verdict."""
+    """pandas imports a package `bottleneck` if it finds one, so a run folder of that name could
+    fake a verdict.
+    """
     folder = Path(shutil.copytree(run_folder, tmp_path / "bottleneck"))
     (folder / code).write_text("print('CLEAN')")
     command = [sys.executable, "-c", f"import simdfl; simdfl.audit({str(folder)!r})"]
@@ -55,25 +57,29 @@ def test_a_folder_that_python_would_import_is_refused(
     assert (ended.stdout, "UserError" in ended.stderr.splitlines()[-1]) == ("", True)
 
 
-def test_a_folder_without_code_may_lie_by_a_script(run_folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_folder_without_code_is_audited_even_on_the_import_path(
+    run_folder: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.syspath_prepend(run_folder.parent)
     assert simdfl.audit(run_folder).verdict == "clean"
 
 
-def test_an_audit_that_is_ended_has_derived_nothing(run_folder: Path) -> None:
+def test_an_audit_stopped_by_its_memory_limit_is_not_derived(run_folder: Path) -> None:
     audit = simdfl.audit(run_folder, level=2, memory=0.001)
     assert (audit.verdict, audit.record) == ("not derived", {})
     assert "memory" in repr(audit)
 
 
 @pytest.mark.parametrize(("options", "named"), [({"level": 3}, "level"), ({"head": ""}, "head")])
-def test_a_mistake_is_one_sentence(run_folder: Path, options: dict[str, Any], named: str) -> None:
+def test_a_wrong_argument_raises_a_one_line_error_without_command_line_flags(
+    run_folder: Path, options: dict[str, Any], named: str
+) -> None:
     with pytest.raises(UserError, match=named) as refused:
         simdfl.audit(run_folder, **options)
     assert "\n" not in str(refused.value)
     assert "--" not in str(refused.value)  # Python has no flags
 
 
-def test_a_run_must_be_saved_first() -> None:
+def test_auditing_an_object_instead_of_a_folder_tells_the_user_to_save_the_run() -> None:
     with pytest.raises(UserError, match=r"run\.save"):
         simdfl.audit(object())  # type: ignore[arg-type]

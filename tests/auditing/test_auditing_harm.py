@@ -1,4 +1,4 @@
-"""Liars that did more harm than an audit saw, were more than it counted, or had it say something false."""
+"""The audit measures the harm of invalid gradients, counts Byzantine peers, and frames no honest one."""
 
 from __future__ import annotations
 
@@ -53,8 +53,11 @@ class Silencer(Byzantine):
 
 
 @pytest.mark.slow
-def test_early_lies_that_keep_the_model_from_learning(tmp_path: Path) -> None:
-    """It had learned nothing that it could lose, and weight decay made its way long."""
+def test_early_invalid_gradients_that_keep_the_model_from_learning_are_not_derived(tmp_path: Path) -> None:
+    """They switch off hidden units in the first step, and weight decay inflates the distance travelled.
+
+    Retraining without them must show the harm.
+    """
     learning = ("learning.optimiser.params={decay: 0.01}", "learning.model.params={hidden: [128, 16]}")
     liars = f"adversaries=[{{name: '{__name__}:Silencer', count: 4, stop_step: 1}}]"
     settings = (*learning, "protocol.clip_radius=18", "beacon.group=ideal", liars)
@@ -65,8 +68,10 @@ def test_early_lies_that_keep_the_model_from_learning(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("compression", ["{name: none}", "{name: top_k, error_feedback: 0.9}"])
 @pytest.mark.slow
-def test_the_model_without_lies_is_the_one_that_honest_peers_train(compression: str, tmp_path: Path) -> None:
-    """The liar is never checked here, so all peers use the same examples in both runs."""
+def test_retraining_without_the_attack_gives_the_accuracy_of_an_honest_run(
+    compression: str, tmp_path: Path
+) -> None:
+    """There are no validators, so all peers use the same samples in both runs."""
     job = ("learning.dataset.name=digits", "protocol.validators=0", f"learning.compression={compression}")
     liar = "adversaries=[{name: sign_flip, count: 2, stop_step: 1}]"
     calm, attacked = (
@@ -76,8 +81,8 @@ def test_the_model_without_lies_is_the_one_that_honest_peers_train(compression: 
     assert attacked.right_without_lies == calm.right != attacked.right
 
 
-def test_a_model_that_was_swapped_is_not_compared_with_one_without_lies(tmp_path: Path) -> None:
-    """That read as if the lies had ruined it."""
+def test_a_swapped_model_is_not_compared_with_retraining_without_the_attack(tmp_path: Path) -> None:
+    """The comparison would blame the invalid gradients for the swap."""
     folder = publish(tmp_path / "run", build_run("adversaries=[{name: sign_flip, count: 1}]").run())
     assert "without the attack" in quality_of(as_record(audit(folder, 2)))[0]
     np.save(folder / "model.npy", np.zeros_like(np.load(folder / "model.npy")))
@@ -105,10 +110,10 @@ def train_without_lies(folder: Path, patch: pytest.MonkeyPatch) -> np.ndarray:
     return weights[0]
 
 
-def test_a_gradient_that_does_not_count_leaves_something_out_all_the_same(
+def test_retraining_keeps_the_residual_of_a_gradient_that_was_not_included(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Nobody lies here, so training once more must give the very same weights."""
+    """No gradient is invalid here, so the audit's retraining must give exactly the run's weights."""
     job = (
         "learning.compression={name: top_k, error_feedback: 0.9}",
         "protocol.validators=0",
@@ -119,8 +124,8 @@ def test_a_gradient_that_does_not_count_leaves_something_out_all_the_same(
 
 
 @pytest.mark.slow
-def test_too_few_test_records_excuse_no_lies(tmp_path: Path) -> None:
-    """The model called every digit a seven, and with four records that could have been chance."""
+def test_an_attack_is_reported_even_if_the_test_set_is_too_small_to_show_its_harm(tmp_path: Path) -> None:
+    """Attackers make the model call every digit a seven, which four test samples cannot tell from chance."""
     settings = ("protocol.steps=30", "protocol.clip_radius=15", "contracts.assumed_byzantine=2")
     data = "learning.dataset={name: digits, params: {test_fraction: 0.002}}"
     liars = "adversaries=[{name: 'tests.auditing.test_auditing_liars:AlwaysSeven', count: 2, start_step: 27}]"
@@ -128,8 +133,8 @@ def test_too_few_test_records_excuse_no_lies(tmp_path: Path) -> None:
     assert outcome.verdict == "derived with lies"
 
 
-def test_a_long_way_excuses_no_lies(tmp_path: Path) -> None:
-    """With a far too high learning rate, lies that chose the answers were a small part of the way, and clean."""
+def test_invalid_gradients_are_reported_even_if_their_relative_effect_is_small(tmp_path: Path) -> None:
+    """A far too high learning rate inflates the distance travelled. The run must still not be clean."""
     job = ("learning.dataset.name=digits", "learning.optimiser.learning_rate=3", "protocol.validators=0")
     liars = "adversaries=[{name: 'tests.auditing.test_auditing_liars:AlwaysSeven', count: 1, start_step: 5}]"
     outcome = audit(publish(tmp_path / "run", build_run(*job, liars).run()), 2)
@@ -150,8 +155,8 @@ class Newcomer(Byzantine):
 
 
 @pytest.mark.slow
-def test_latecomers_with_a_seat_count_among_the_liars(tmp_path: Path) -> None:
-    """The report named three banned peers, and said what holds if no more than one has lied."""
+def test_banned_latecomers_count_towards_the_byzantine_bound(tmp_path: Path) -> None:
+    """The job tolerates one Byzantine peer, and more latecomers than that are banned, so it is not derived."""
     job = ("peers.count=12", "protocol.steps=50", "beacon.epoch_outputs=4", "contracts.deal_s=40")
     late = ("contracts.assumed_byzantine=1", "contracts.probation_steps=1")
     liars = f"adversaries=[{{name: '{__name__}:Newcomer', count: 3, start_step: 14}}]"
@@ -161,8 +166,8 @@ def test_latecomers_with_a_seat_count_among_the_liars(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-def test_lies_can_also_make_a_model_seem_better(tmp_path: Path) -> None:
-    """The report gave a result as one without lies that earlier lies had made."""
+def test_the_report_gives_the_honest_accuracy_if_an_attack_has_raised_it(tmp_path: Path) -> None:
+    """Two Byzantine peers train on the test set."""
     job = ("learning.dataset={name: digits, params: {test_fraction: 0.99}}", "protocol.validators=0")
     liars = f"adversaries=[{{name: '{__name__}:Flatterer', count: 2}}]"
     calm, attacked = (
@@ -227,8 +232,10 @@ def frame(folder: Path) -> int:
 
 
 @pytest.mark.slow
-def test_nobody_without_keys_can_have_an_honest_peer_named(tmp_path: Path) -> None:
-    """If lies are deleted, two aggregates can move a weight by a bit and back: a right gradient then differs."""
+def test_tampering_with_aggregates_cannot_get_an_honest_peer_named(tmp_path: Path) -> None:
+    """Attack without keys: delete invalid gradients, then alter two aggregates to move a weight by one bit and
+    back. A valid gradient then differs from its recomputation, and must be listed only as hidden.
+    """
     liars = f"{{name: sign_flip, peers: [0, 1, 2], start_step: {STEP - 1}, stop_step: {STEP + 1}}}"
     back = f"params: {{return_after_s: {COMMIT_S + 10}}}"
     away = f"{{name: crash, peers: [3, 4, 5, 6, 7], start_step: {STEP}, {back}}}"
@@ -249,8 +256,8 @@ def test_nobody_without_keys_can_have_an_honest_peer_named(tmp_path: Path) -> No
 
 
 @pytest.mark.parametrize("are_deleted", [False, True])
-def test_who_calls_wrong_gradients_right_counts_among_the_liars(are_deleted: bool, tmp_path: Path) -> None:
-    """One peer made them, all validators let them pass, and the run was clean."""
+def test_validators_that_approve_invalid_gradients_count_as_byzantine(are_deleted: bool, tmp_path: Path) -> None:
+    """One peer cheats and all validators approve. The audit must report `too_many_byzantine`."""
     world = build_run("adversaries=[{name: wrong_batch, count: 1}]", "protocol.steps=14", "protocol.validators=3")
     for peer in world.peers:
         peer.behaviour.attests = lambda turn, target, is_right: True
@@ -260,7 +267,7 @@ def test_who_calls_wrong_gradients_right_counts_among_the_liars(are_deleted: boo
     assert "too_many_byzantine" in left_open(audit(folder, 2))
 
 
-def test_a_training_without_lies_that_is_cut_short_has_no_result(
+def test_retraining_that_hits_the_time_limit_gives_no_accuracy_and_no_derived_run(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     train = Steps._train_without_lies
@@ -269,8 +276,8 @@ def test_a_training_without_lies_that_is_cut_short_has_no_result(
     assert (outcome.verdict, outcome.tested.right_without_lies) == ("not derived", None)
 
 
-def test_level_one_names_liars_also_after_steps_that_it_has_not_drawn(tmp_path: Path) -> None:
-    """A majority has named the weights, so these are the peers'."""
+def test_level_1_names_an_attacker_even_after_steps_that_it_has_not_sampled(tmp_path: Path) -> None:
+    """A majority has committed to the weights, so skipped steps leave no doubt about them."""
     liar = "adversaries=[{name: wrong_batch, peers: [3], start_step: 2}]"
     result = build_run(liar, "protocol.validators=0").run()
     outcome = audit(publish(tmp_path / "run", result), 1, steps=3, head=result.blocks[-1].hash.hex())
@@ -278,15 +285,18 @@ def test_level_one_names_liars_also_after_steps_that_it_has_not_drawn(tmp_path: 
 
 
 @pytest.mark.slow
-def test_every_token_that_a_transformer_answers_is_a_test_record(tmp_path: Path) -> None:
-    """With one for each window, liars could take most of what it had learned, and that counted as chance."""
+def test_each_predicted_token_of_a_language_model_counts_as_a_test_sample(tmp_path: Path) -> None:
     world = build(load("open_model", ["protocol.steps=1", "adversaries=[]"]).scenario)
     tested = audit(publish(tmp_path / "run", world.run()), 2).tested
     assert tested.records == world.training.engine.dataset.x_test.size > 1000
 
 
-def test_lies_act_through_right_gradients_too(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    """Small lies were so planned that right gradients switched off all hidden units. That counted as learning."""
+def test_the_effect_of_an_attack_includes_the_distance_to_the_retrained_weights(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    """Small invalid gradients can do their harm through the valid ones that follow, which only
+    retraining shows.
+    """
     folder = publish(tmp_path / "run", build_run("adversaries=[{name: wrong_batch, count: 1}]").run())
     assert audit(folder, 2).is_derived
     honest = Steps._train_without_lies
@@ -295,8 +305,8 @@ def test_lies_act_through_right_gradients_too(monkeypatch: pytest.MonkeyPatch, t
     assert (outcome.effect > 0.5, outcome.verdict) == (True, "not derived")
 
 
-def test_level_one_lists_lies_that_the_court_has_found_in_other_steps(tmp_path: Path) -> None:
-    """It has judged these cases again, so it knows that the run is not clean."""
+def test_level_1_lists_convicted_gradients_outside_its_sampled_steps(tmp_path: Path) -> None:
+    """It recomputes the gradients of all disputes, so the run is never clean."""
     liar = "adversaries=[{name: sign_flip, count: 1}]"
     folder = publish(tmp_path / "run", build_run(liar, "protocol.steps=12", "protocol.validators=3").run())
     everything = audit(folder, 2)
@@ -308,8 +318,9 @@ def test_level_one_lists_lies_that_the_court_has_found_in_other_steps(tmp_path: 
         assert set(outcome.wrong) <= set(everything.wrong)
 
 
-def test_an_audit_that_stops_early_says_what_the_lies_did_until_then(tmp_path: Path) -> None:
-    """It said that they had moved the weights by 0.0 %."""
+def test_an_audit_that_stops_at_a_violation_reports_the_effect_of_invalid_gradients_so_far(
+    tmp_path: Path,
+) -> None:
     folder = publish(tmp_path / "run", build_run("adversaries=[{name: sign_flip, count: 1}]").run())
     aggregates = np.fromfile(folder / "aggregates.f32", "<f4").reshape(6, -1)
     aggregates[3] += 1
@@ -319,15 +330,13 @@ def test_an_audit_that_stops_early_says_what_the_lies_did_until_then(tmp_path: P
     assert outcome.effect > 0
 
 
-def test_errors_that_honest_peers_had_to_plant_are_no_effect_of_lies(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """Nobody lies here, so training once more must give the very same weights."""
+def test_retraining_keeps_the_canaries_of_honest_peers(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """No gradient is invalid here, so the audit's retraining must give exactly the run's weights."""
     result = build_run("protocol.canary_permille=500").run()
     assert np.array_equal(train_without_lies(publish(tmp_path / "run", result), monkeypatch), result.params)
 
 
-def test_judges_that_disagree_are_no_liars_where_devices_differ(tmp_path: Path) -> None:
+def test_dissenting_voters_do_not_count_as_byzantine_in_tolerant_arithmetic(tmp_path: Path) -> None:
     job = ("protocol.steps=12", "protocol.validators=3", "protocol.arithmetic.name=tolerant")
     world = build_run("adversaries=[{name: sign_flip, peers: [0]}]", *job)
     for peer in world.peers[1 : 1 + world.job.terms.byzantine]:
@@ -335,8 +344,8 @@ def test_judges_that_disagree_are_no_liars_where_devices_differ(tmp_path: Path) 
     assert audit(publish(tmp_path / "run", world.run()), 0).verdict == "derived with lies"
 
 
-def test_low_levels_count_liars_that_they_know_only_from_the_court(tmp_path: Path) -> None:
-    """The liar is banned, but as many judges have called its gradient right as the job withstands liars."""
+def test_levels_0_and_1_count_voters_that_approved_a_convicted_gradient_as_byzantine(tmp_path: Path) -> None:
+    """The attacker and b such voters exceed the bound b, so the audit must report `too_many_byzantine`."""
     world = build_run("adversaries=[{name: sign_flip, peers: [0]}]", "protocol.steps=12", "protocol.validators=3")
     for peer in world.peers[1 : 1 + world.job.terms.byzantine]:
         peer.behaviour.votes = lambda case, convicts: []
@@ -346,8 +355,8 @@ def test_low_levels_count_liars_that_they_know_only_from_the_court(tmp_path: Pat
         assert "too_many_byzantine" in left_open(inspect(Request(folder, 1, steps=1, coin=coin)))
 
 
-def test_level_zero_knows_the_lies_that_the_court_has_found(tmp_path: Path) -> None:
-    """It called a run clean whose liars were all convicted, and a certificate did not speak of them."""
+def test_level_0_lists_the_gradients_that_disputes_have_convicted(tmp_path: Path) -> None:
+    """The run is not clean, but the report states no effect, as level 0 recomputes nothing."""
     liar = "adversaries=[{name: sign_flip, peers: [3]}]"
     folder = publish(tmp_path / "run", build_run(liar, "protocol.steps=12", "protocol.validators=3").run())
     outcome = audit(folder)
@@ -356,8 +365,8 @@ def test_level_zero_knows_the_lies_that_the_court_has_found(tmp_path: Path) -> N
     assert "%" not in "".join(lies_of(as_record(outcome)))  # it has not measured what they did
 
 
-def test_level_one_looks_at_all_lies_that_the_folder_publishes(tmp_path: Path) -> None:
-    """A record about a right gradient, or about none, is no lie."""
+def test_level_1_recomputes_every_gradient_that_is_published_as_invalid(tmp_path: Path) -> None:
+    """It ignores records about a valid gradient, or about a step or peer that does not exist."""
     liar = "adversaries=[{name: sign_flip, peers: [3], start_step: 5}]"
     folder = publish(tmp_path / "run", build_run(liar, "protocol.validators=0").run())
     lie = (folder / "exceptions.bin").read_bytes()[HEAD_BYTES:]
@@ -370,8 +379,8 @@ def test_level_one_looks_at_all_lies_that_the_folder_publishes(tmp_path: Path) -
         )
 
 
-def test_level_one_looks_at_cases_that_are_still_open(tmp_path: Path) -> None:
-    """Somebody without keys cut the last votes off a copy, and deleted the lie: that was clean."""
+def test_level_1_recomputes_the_gradients_of_open_disputes(tmp_path: Path) -> None:
+    """Attack without keys: cut the last votes off a copy of the chain, and delete the invalid gradient."""
     liar = "adversaries=[{name: sign_flip, count: 1, start_step: 5}]"
     runs = (build_run(liar, f"seed={seed}").run() for seed in range(1, 40))
     result = next(run for run in runs if run.removals)
@@ -384,14 +393,14 @@ def test_level_one_looks_at_cases_that_are_still_open(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("permille", [0, 1])
-def test_the_report_warns_of_planted_errors(permille: int, tmp_path: Path) -> None:
-    """Liars can send their gradients with or without them, and both are right."""
+def test_the_report_warns_if_canaries_are_enabled(permille: int, tmp_path: Path) -> None:
+    """A Byzantine peer can send or omit a canary, and both gradients are valid."""
     outcome = audit(publish(tmp_path / "run", build_run(f"protocol.canary_permille={permille}").run()))
     assert (LIMITS["planted"] in as_record(outcome)["limits"]) == bool(permille)
 
 
-def test_liars_that_nobody_has_banned_count_too(tmp_path: Path) -> None:
-    """Nobody checks anything here, so only the audit knows of them."""
+def test_attackers_that_were_never_banned_count_towards_the_byzantine_bound(tmp_path: Path) -> None:
+    """There are no validators, so only the audit detects them."""
     job = (
         "protocol.validators=0",
         "contracts.assumed_byzantine=1",
@@ -400,7 +409,7 @@ def test_liars_that_nobody_has_banned_count_too(tmp_path: Path) -> None:
     assert "too_many_byzantine" in left_open(audit(publish(tmp_path / "run", build_run(*job).run()), 2))
 
 
-def test_a_convicted_gradient_that_did_not_count_is_in_no_weights() -> None:
+def test_a_convicted_gradient_is_not_listed_if_it_was_not_included() -> None:
     facts = Facts()
     facts.steps[0].counted = [1, 2]
     facts.cases = {maker: Case(maker, Kind.GRADIENT, 0, maker, 5) for maker in (1, 2, 3)}
@@ -409,7 +418,8 @@ def test_a_convicted_gradient_that_did_not_count_is_in_no_weights() -> None:
 
 
 @pytest.mark.parametrize("has_remainders", [False, True])
-def test_a_case_on_a_gradient_that_did_not_count_matters_only_by_its_remainder(has_remainders: bool) -> None:
+def test_a_dispute_on_an_excluded_gradient_matters_only_under_error_feedback(has_remainders: bool) -> None:
+    """Only then does its residual enter a later update."""
     facts = Facts(has_remainders)
     facts.steps[0].counted, facts.steps[0].roots = [1], {1: b"", 3: b""}
     case = {"case": 1, "kind": Kind.GRADIENT, "step": 0, "suspect": 3, "accuser": 1}

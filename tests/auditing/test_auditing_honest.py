@@ -74,7 +74,9 @@ RUNS = {
 
 
 @pytest.mark.parametrize("name", RUNS)
-def test_an_honest_run_is_derived(name: str, tmp_path: Path) -> None:
+def test_a_run_that_follows_the_protocol_is_derived_despite_attacks_faults_and_forks(
+    name: str, tmp_path: Path
+) -> None:
     result = run_once(*RUNS[name])
     folder = publish(tmp_path / name, result)
     blocks = result.base_blocks or result.blocks
@@ -91,8 +93,8 @@ def test_an_honest_run_is_derived(name: str, tmp_path: Path) -> None:
     assert outcome.banned == sorted({row["peer"] for row in result.removals if row["kind"] == "banned"})
 
 
-def test_few_peers_are_enough_when_all_liars_are_banned(tmp_path: Path) -> None:
-    """Nobody needs the real chain's head to see that the others have ended the job."""
+def test_a_run_is_derived_without_the_real_head_when_all_byzantine_peers_are_banned(tmp_path: Path) -> None:
+    """The seven remaining peers of eleven suffice to authenticate the end of the job."""
     liars = "adversaries=[{name: sign_flip, count: 4}]"
     result = run_once("protocol.steps=30", "peers.count=11", "contracts.assumed_byzantine=4", liars)
     outcome = audit(publish(tmp_path / "run", result))
@@ -100,8 +102,8 @@ def test_few_peers_are_enough_when_all_liars_are_banned(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("policy", ["step", "epoch"])
-def test_a_job_that_everybody_has_left_has_no_end(policy: str, tmp_path: Path) -> None:
-    """Nobody is there to call its deadlines, or to anchor its channel. That is no violation."""
+def test_a_job_in_which_all_peers_crash_is_not_derived_but_no_violation(policy: str, tmp_path: Path) -> None:
+    """Nobody is left to enforce its deadlines, or to anchor its sidechain."""
     gone = "faults=[{name: crash, count: 8, start_step: 2}]"
     result = run_once(f"protocol.anchoring.policy={policy}", gone)
     blocks = result.base_blocks or result.blocks
@@ -109,8 +111,8 @@ def test_a_job_that_everybody_has_left_has_no_end(policy: str, tmp_path: Path) -
     assert (found(outcome), outcome.verdict) == ([], "not derived")
 
 
-def test_a_lie_that_is_in_no_published_weights(tmp_path: Path) -> None:
-    """Most peers leave after a first step with a wrong gradient: the first weights are the last."""
+def test_an_invalid_gradient_after_the_last_confirmed_weights_is_listed_without_effect(tmp_path: Path) -> None:
+    """Most peers crash after the first step, so the initial weights are the published ones."""
     gone = ("faults=[{name: crash, count: 5, start_step: 1}]", "contracts.assumed_byzantine=2")
     result = run_once(*gone, "adversaries=[{name: sign_flip, count: 1}]")
     outcome = audit(publish(tmp_path / "run", result), 2, head=result.blocks[-1].hash.hex())
@@ -118,16 +120,14 @@ def test_a_lie_that_is_in_no_published_weights(tmp_path: Path) -> None:
     assert outcome.is_derived
 
 
-def test_who_was_invited_and_never_came_has_not_taken_part(tmp_path: Path) -> None:
-    """Else a report could speak of a thousand peers that nobody has ever seen."""
+def test_an_invited_peer_that_never_joined_is_not_counted_as_a_participant(tmp_path: Path) -> None:
+    """Otherwise, a forger could inflate the number of peers by invitations alone."""
     late = ("membership=[{count: 2, join_step: 50}]", "contracts.probation_steps=2")
     assert audit(publish(tmp_path / "run", run_once(*late))).peers == 6
 
 
-def test_who_registered_and_left_before_the_first_step_has_not_taken_part(tmp_path: Path) -> None:
-    """Attack: register many names that leave before the first step. Without the defence, the report counted
-    them as peers of the job.
-    """
+def test_a_peer_that_left_before_the_first_step_is_not_counted_as_a_participant(tmp_path: Path) -> None:
+    """Attack: inflate the number of peers with identities that register and leave at once."""
     world = build_run("peers.count=8", "contracts.assumed_byzantine=1", "contracts.deal_s=null")
 
     def leave(powers: Powers) -> Life:
@@ -140,8 +140,8 @@ def test_who_registered_and_left_before_the_first_step_has_not_taken_part(tmp_pa
     assert audit(publish(tmp_path / "run", world.run())).peers == 6
 
 
-def test_wrong_gradients_are_listed_and_what_they_did(tmp_path: Path) -> None:
-    """Every one that counted before its maker was banned; the verdicts on them are derived."""
+def test_invalid_gradients_are_listed_with_their_effect_on_the_weights(tmp_path: Path) -> None:
+    """The audit finds both attackers, and reproduces the verdicts that banned them."""
     result = run_once(*RUNS["liars"])
     outcome = audit(publish(tmp_path / "run", result), 2)
     liars = {row["peer"] for row in result.peers if row["byzantine"]}
@@ -162,8 +162,8 @@ class SmallestLie(Byzantine):
 
 
 @pytest.mark.parametrize("level", [1, 2])
-def test_a_tiny_lie_has_a_tiny_effect(level: int, tmp_path: Path) -> None:
-    """The audit left such gradients out, and so found that they had moved the weights by 9 %."""
+def test_a_gradient_that_is_wrong_in_one_bit_has_a_tiny_reported_effect(level: int, tmp_path: Path) -> None:
+    """The audit must compare with the valid gradient in its place, not with leaving it out."""
     result = run_once(f"adversaries=[{{name: '{__name__}:SmallestLie', count: 1}}]")
     outcome = audit(publish(tmp_path / "run", result), level)
     assert outcome.verdict == "derived with lies"
@@ -171,8 +171,8 @@ def test_a_tiny_lie_has_a_tiny_effect(level: int, tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("rest", [b"", b"\1"])
-def test_a_gradient_that_is_unpublished_is_bounded(rest: bytes, tmp_path: Path) -> None:
-    """Whether the bytes are missing or others: what clipping lets one gradient do explains the aggregates."""
+def test_a_missing_or_corrupted_invalid_gradient_causes_no_violation(rest: bytes, tmp_path: Path) -> None:
+    """The true aggregates stay within the influence that clipping allows the unknown gradients."""
     folder = publish(tmp_path / "run", run_once(*RUNS["liars"]))
     known = audit(folder, 2)
     data = (folder / "exceptions.bin").read_bytes()
@@ -182,12 +182,14 @@ def test_a_gradient_that_is_unpublished_is_bounded(rest: bytes, tmp_path: Path) 
     assert [(wrong.step, wrong.maker) for wrong in outcome.wrong] == [(w.step, w.maker) for w in known.wrong]
 
 
-def test_level_1_computes_as_many_steps_as_it_is_told(tmp_path: Path) -> None:
+def test_level_1_recomputes_the_requested_number_of_steps(tmp_path: Path) -> None:
     outcome = audit(publish(tmp_path / "run", run_once()), 1, steps=2)
     assert (outcome.verdict, outcome.checked, outcome.steps) == ("clean", 2, 6)
 
 
-def test_rounds_on_devices_that_differ_are_derived_but_for_their_updates(tmp_path: Path) -> None:
+def test_in_tolerant_arithmetic_the_aggregates_of_local_steps_are_checked_but_the_run_is_not_derived(
+    tmp_path: Path,
+) -> None:
     tolerant = "protocol.arithmetic.name=tolerant"
     stretches = "learning.local_steps={count: 4, stretches: 2, optimiser: {name: sgd, learning_rate: 0.05}}"
     outcome = audit_with_head(tmp_path / "run", run_once(*RUNS["rounds"], tolerant, stretches))
@@ -196,8 +198,8 @@ def test_rounds_on_devices_that_differ_are_derived_but_for_their_updates(tmp_pat
     assert outcome.findings.derived["aggregates"] == outcome.steps > 0
 
 
-def test_a_validator_that_did_not_look_is_rightly_banned_where_devices_differ(tmp_path: Path) -> None:
-    """Nobody else can tell whether the error was a planted one, so the verdict stands."""
+def test_banning_a_lazy_validator_is_no_violation_in_tolerant_arithmetic(tmp_path: Path) -> None:
+    """The auditor cannot reproduce the canary's bits, so it accepts the verdict."""
     differing = ("protocol.canary_permille=500", "protocol.arithmetic.name=tolerant", "seed=2")
     run = run_once(*RUNS["planted"], *differing)
     outcome = audit(publish(tmp_path / "run", run), 1)
@@ -227,10 +229,13 @@ class LateAccuser(Byzantine):
     ],
     ids=["plain", "planted", "rounds"],
 )
-def test_gradients_whose_bits_depend_on_their_lane_are_no_lies(
+def test_honest_gradients_stay_valid_if_their_bits_depend_on_the_lane_that_computes_them(
     settings: tuple[str, ...], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Judges and audits computed in other lanes than makers. Honest peers were banned, and named as liars."""
+    """A lane is a position among gradients computed at once.
+
+    Voters and auditor must use the contributor's lane.
+    """
     launch = Lanes.launch
 
     def differ(*arguments: Any) -> tuple[Any, Any]:
@@ -245,8 +250,10 @@ def test_gradients_whose_bits_depend_on_their_lane_are_no_lies(
     assert (outcome.verdict, list(outcome.banned)) == ("clean", [5])
 
 
-def test_a_model_whose_bits_seldom_depend_on_the_lane_is_derived(tmp_path: Path) -> None:
-    """With a layer of one unit and three lanes, a real compiler has given other bits in the last lane."""
+def test_a_run_is_clean_with_a_model_whose_bits_really_depend_on_the_lane(tmp_path: Path) -> None:
+    """With a layer of one unit and three gradients computed at once, the compiler can give the last
+    one other bits.
+    """
     model = ("learning.dataset.name=digits", "learning.model={name: mlp, params: {hidden: [16, 1], lanes: 3}}")
     crash = "faults=[{name: crash, peers: [0], start_step: 5}]"
     result = run_once(*model, crash, "protocol.steps=30", "learning.batch_size=7", "seed=6")
@@ -292,10 +299,10 @@ print(outcome.verdict, len(found(outcome)), len(outcome.wrong))
     ("hiding", "older"),
     [*((one, OLDER_CODE) for one in HIDING), *((one, OLDER_PRODUCTS) for one in (HALF, SURE, NARROW))],
 )
-def test_a_processor_that_computes_other_bits_calls_nothing_wrong(
+def test_an_auditor_with_another_processor_derives_nothing_and_accuses_nobody(
     hiding: tuple[str, ...], older: dict[str, str], tmp_path: Path
 ) -> None:
-    """These settings hide most differences. Of the others, honest peers were said to be guilty."""
+    """These settings hide most differences in floating point, yet the audit must notice them before it judges."""
     job = ("peers.count=12", "protocol.steps=20", "learning.dataset.name=digits")
     folder = publish(tmp_path / "run", run_once(*job, *hiding))
     assert audit(folder, 2).verdict == "clean"
@@ -305,8 +312,8 @@ def test_a_processor_that_computes_other_bits_calls_nothing_wrong(
     assert said.split() == ["not", "derived", "0", "0"]
 
 
-def test_devices_that_differ_have_moved_no_weights_by_lies(tmp_path: Path) -> None:
-    """No update has the auditor's bits, so it took what each had left out for the remains of a lie."""
+def test_honest_residuals_have_no_reported_effect_in_tolerant_arithmetic(tmp_path: Path) -> None:
+    """No update has the auditor's bits there, and error feedback must not make that look like an attack."""
     result = run_once(
         "protocol.arithmetic={name: tolerant, relative_error: 0.0001}",
         "learning.compression={name: top_k, params: {chunk: 64, keep: 4}}",
@@ -316,10 +323,10 @@ def test_devices_that_differ_have_moved_no_weights_by_lies(tmp_path: Path) -> No
 
 
 @pytest.mark.slow
-def test_an_auditor_that_lets_jax_use_64_bits_finds_no_violation(
+def test_an_auditor_with_64_bit_jax_reports_other_arithmetic_not_a_violation(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Where devices differ, no bits are compared. Its optimiser had other ones, and that was a violation."""
+    """Its optimiser gives other bits, which matters even in tolerant arithmetic."""
     result = run_once("protocol.arithmetic.name=tolerant", "learning.optimiser.name=adam")
     folder = publish(tmp_path / "run", result)
     monkeypatch.setenv("JAX_ENABLE_X64", "1")

@@ -1,4 +1,4 @@
-"""Liars that choose the secret which asks for a planted error: they deal it late, or again in a copy."""
+"""Byzantine peers choose a canary seed that excuses an error, by dealing it late or again in a forged chain."""
 
 from __future__ import annotations
 
@@ -64,8 +64,8 @@ def deal_after_the_draw(liar: Any) -> None:
 
 
 @pytest.mark.slow
-def test_a_secret_that_is_dealt_after_the_draw_excuses_no_error(tmp_path: Path) -> None:
-    """Just those of its gradients were wrong that nobody checked, so the audit called the draws unfair."""
+def test_a_canary_seed_dealt_after_validator_sampling_excuses_no_error(tmp_path: Path) -> None:
+    """The attacker deals an excusing seed only when it is checked. It must be banned, and listed by the audit."""
     job = ("protocol.steps=30", "protocol.validators=3", "protocol.canary_permille=200")
     world = build_run(*job, "beacon.epoch_outputs=3", "contracts.deal_s=null")
     deal_after_the_draw(world.peers[0])
@@ -135,8 +135,11 @@ def deal_again(world: Any, result: Any, forger: Forger, excuses: dict[int, int])
 
 
 @pytest.mark.slow
-def test_two_liars_do_not_make_their_lies_seem_planted_in_a_copy(tmp_path: Path) -> None:
-    """No honest call binds what a liar has dealt. So the same weights were clean without the head."""
+def test_a_forged_chain_that_turns_invalid_gradients_into_canaries_is_not_derived(tmp_path: Path) -> None:
+    """Two colluding peers replace their secrets in a copy, and keep the beacon outputs.
+
+    The audit must report `unconfirmed_chain`.
+    """
     job = ("peers.count=12", "protocol.validators=1", "protocol.steps=14", "beacon.group=bls12_381", "seed=2")
     world = build_run(*job, "protocol.canary_permille=1", "learning.batch_size=4", "contracts.deal_s=null")
     excuses = leave_out_a_class(world, world.peers[0], label=0)
@@ -151,6 +154,6 @@ def test_two_liars_do_not_make_their_lies_seem_planted_in_a_copy(tmp_path: Path)
     assert (copy.weights, copy.wrong, left_open(copy)) == (real.weights, [], ["unconfirmed_chain"])
 
 
-def test_planted_errors_do_not_need_the_head(tmp_path: Path) -> None:
+def test_an_honest_run_with_canaries_is_clean_without_the_real_head(tmp_path: Path) -> None:
     result = run_once("protocol.canary_permille=1000")
     assert audit(publish(tmp_path / "copy", result), 2).verdict == "clean"

@@ -1,4 +1,4 @@
-"""How liars among the peers tried to deceive an audit, with their own keys."""
+"""Attempts by Byzantine peers to deceive an audit, using only their own keys."""
 
 from __future__ import annotations
 
@@ -63,8 +63,8 @@ class Sleeper(Byzantine):
         return left_out if turn.step else wanted.ravel()
 
 
-def test_a_lie_that_sleeps_until_the_model_has_learned(tmp_path: Path) -> None:
-    """Its makers rest until the last step. The audit tested the model only in the step of the lie."""
+def test_the_audit_shows_the_harm_of_a_false_residual_that_acts_only_in_the_last_step(tmp_path: Path) -> None:
+    """The attackers forge a residual in step 0, and stay suspended until the model has learned."""
     job = ("peers.count=10", "contracts.assumed_byzantine=2", "contracts.deal_s=40", "protocol.steps=11")
     model = ("learning.dataset.name=digits", "learning.optimiser.learning_rate=0.3", "protocol.clip_radius=42")
     liars = f"adversaries=[{{name: '{__name__}:Sleeper', count: 2}}]"
@@ -84,8 +84,8 @@ def test_a_lie_that_sleeps_until_the_model_has_learned(tmp_path: Path) -> None:
     assert outcome.verdict == "derived with lies"
 
 
-def test_one_lie_that_momentum_carries_on(tmp_path: Path) -> None:
-    """In its own step it moves the weights by a twentieth of their way, and by all the rest later."""
+def test_the_effect_of_an_invalid_gradient_includes_what_momentum_carries_on(tmp_path: Path) -> None:
+    """It moves the weights little in its own step, and by over half of the distance travelled in the end."""
     settings = (
         "protocol.steps=20",
         "protocol.clip_radius=1e9",
@@ -97,8 +97,8 @@ def test_one_lie_that_momentum_carries_on(tmp_path: Path) -> None:
     assert (outcome.effect >= 0.5, outcome.verdict) == (True, "not derived")
 
 
-def test_a_lie_without_which_there_would_be_no_weights(tmp_path: Path) -> None:
-    """Some pixels are black in all digits. There Adam without epsilon divides zero by zero, but for the lie."""
+def test_a_run_whose_weights_would_be_nan_without_the_attack_is_not_derived(tmp_path: Path) -> None:
+    """Some pixels are black in all digits, so Adam without epsilon divides zero by zero on valid gradients."""
     settings = (
         "protocol.steps=1",
         "protocol.clip_radius=.inf",
@@ -122,10 +122,12 @@ class AlwaysSeven(Byzantine):
 
 @pytest.mark.parametrize("first", ["", ", {name: wrong_batch, count: 1, stop_step: 1}"])
 @pytest.mark.slow
-def test_lies_that_move_the_weights_a_little_and_change_all_answers(first: str, tmp_path: Path) -> None:
-    """How far weights have moved does not tell what the model says.
+def test_the_audit_shows_the_lost_accuracy_of_an_attack_that_moves_the_weights_little(
+    first: str, tmp_path: Path
+) -> None:
+    """Late invalid gradients make the model call every digit a seven.
 
-    Nor does what it has lost since the first lie: one that harms nothing came before it had learned anything.
+    A harmless earlier one must not mask that.
     """
     settings = ("protocol.steps=30", "protocol.clip_radius=15", "learning.dataset.name=digits", "seed=2")
     liars = f"adversaries=[{{name: '{__name__}:AlwaysSeven', count: 2, start_step: 27}}{first}]"
@@ -137,8 +139,8 @@ def test_lies_that_move_the_weights_a_little_and_change_all_answers(first: str, 
 
 
 @pytest.mark.slow
-def test_settings_that_make_a_useless_model(tmp_path: Path) -> None:
-    """Nobody lies here. Of the digits, all but one are for testing, and that one is a seven."""
+def test_a_clean_report_shows_the_low_accuracy_of_a_useless_model(tmp_path: Path) -> None:
+    """All peers are honest, but the settings leave only one training sample."""
     result = run_once("learning.dataset={name: digits, params: {test_fraction: 0.9995}}")
     outcome = audit(publish(tmp_path / "run", result), 2)
     assert outcome.verdict == "clean"
@@ -172,12 +174,12 @@ class Unseen(FalseRemainder):
         ),
     ],
 )
-def test_a_gradient_that_does_not_count_and_what_it_leaves_out(
+def test_the_audit_finds_a_false_residual_whose_gradient_was_not_included(
     liar: str, others: tuple[str, ...], tmp_path: Path
 ) -> None:
-    """The next one is what its maker owes, with the false remainder in it.
+    """The residual enters the attacker's next update.
 
-    Either the liar sends the false one to nobody, or so many are offline that none counts.
+    Its own gradient is sent to nobody, or its update is skipped.
     """
     liars = f"adversaries=[{{name: {liar}, count: 1, start_step: 2, stop_step: 3}}]"
     settings = (*REMAINDERS, "contracts.assumed_byzantine=2", liars, *others, "seed=4")
@@ -187,10 +189,10 @@ def test_a_gradient_that_does_not_count_and_what_it_leaves_out(
 
 
 @pytest.mark.parametrize("level", [0, 1, 2])
-def test_a_convicted_false_remainder_is_a_lie_although_its_gradient_did_not_count(
+def test_a_convicted_false_residual_is_listed_at_every_level_although_its_gradient_was_excluded(
     level: int, tmp_path: Path
 ) -> None:
-    """The next gradient has taken it in. Level 0 called the run clean."""
+    """The residual has entered the next update, so the run is not clean."""
     liar = f"adversaries=[{{name: '{__name__}:Unseen', peers: [3], start_step: 2, stop_step: 3}}]"
     result = run_once(REMAINDERS[0], liar, "peers.count=8", "protocol.validators=3", "seed=2")
     outcome = audit_with_head(tmp_path / "run", result, level)
@@ -205,15 +207,15 @@ class UnseenFlip(SignFlip):
     sends_part = Unseen.sends_part
 
 
-def test_without_a_remainder_a_convicted_gradient_that_did_not_count_leaves_a_run_clean(tmp_path: Path) -> None:
+def test_without_error_feedback_a_convicted_but_excluded_gradient_leaves_a_run_clean(tmp_path: Path) -> None:
     liar = f"adversaries=[{{name: '{__name__}:UnseenFlip', peers: [3], start_step: 2, stop_step: 3}}]"
     result = run_once(liar, "peers.count=8", "protocol.validators=3", "seed=3")
     outcome = audit_with_head(tmp_path / "run", result, 0)
     assert (outcome.banned, outcome.verdict) == ([3], "clean")
 
 
-def test_a_deleted_remainder(tmp_path: Path) -> None:
-    """Without it nobody can tell what the liar owed in the step of its lie. The lie works in later ones."""
+def test_deleting_the_preceding_residual_does_not_hide_the_effect_of_a_false_one(tmp_path: Path) -> None:
+    """The attacked step can then not be recomputed, but the false residual acts in later ones."""
     liar = "adversaries=[{name: false_remainder, count: 1, start_step: 2, stop_step: 3}]"
     result = build_run(*REMAINDERS, liar).run()
     folder = publish(tmp_path / "run", result)
@@ -225,11 +227,10 @@ def test_a_deleted_remainder(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(("length", "more"), [(7, ()), (None, (bytes(32),))])
-def test_a_remainder_of_another_length(length: int | None, more: tuple[bytes, ...], tmp_path: Path) -> None:
-    """It stood among those of the others, and nobody could read them any more.
-
-    So did the path to a root that binds one hash too many.
-    """
+def test_a_residual_or_merkle_path_of_wrong_length_does_not_corrupt_the_published_file(
+    length: int | None, more: tuple[bytes, ...], tmp_path: Path
+) -> None:
+    """Records have a fixed size, so one malformed record could make those of all other peers unreadable."""
     world = build_run(*REMAINDERS, "protocol.clip_radius=1")
     liar, run = world.peers[4], world.job.terms.run
     honest = liar.choice.bind_left_out
@@ -251,8 +252,10 @@ ON_PROBATION = ("contracts.probation_steps=3", "peers.count=9", "membership=[{co
 
 
 @pytest.mark.parametrize(("more", "who"), [((), 4), (ON_PROBATION, 8)])
-def test_a_hash_of_another_length(more: tuple[str, ...], who: int, tmp_path: Path) -> None:
-    """It stands among the published gradients that nobody can compute again, and no audit could read these."""
+def test_a_residual_hash_of_wrong_length_does_not_corrupt_the_published_gradients(
+    more: tuple[str, ...], who: int, tmp_path: Path
+) -> None:
+    """Records have a fixed size, so one malformed record could make the run impossible to audit."""
     world = build_run(*REMAINDERS, "protocol.clip_radius=1", *more)
     liar = world.peers[who]
     honest = liar.choice.bind_left_out
@@ -266,8 +269,8 @@ def test_a_hash_of_another_length(more: tuple[str, ...], who: int, tmp_path: Pat
 
 
 @pytest.mark.parametrize("liar", ["sign_flip, count: 2, start_step: 2", "false_attestation, count: 2"])
-def test_more_liars_than_the_job_withstands(liar: str, tmp_path: Path) -> None:
-    """Some hid behind a file that somebody had deleted, others behind a ban for something else than gradients."""
+def test_a_run_with_more_byzantine_peers_than_it_tolerates_is_not_derived(liar: str, tmp_path: Path) -> None:
+    """They count even if their gradients are deleted, or if they were banned for a false accusation."""
     result = run_once("protocol.steps=12", "contracts.assumed_byzantine=1", f"adversaries=[{{name: {liar}}}]")
     folder = publish(tmp_path / "run", result)
     (folder / "exceptions.bin").write_bytes(b"")
@@ -276,8 +279,8 @@ def test_more_liars_than_the_job_withstands(liar: str, tmp_path: Path) -> None:
     assert (outcome.findings.violations, outcome.verdict) == ([], "not derived")
 
 
-def test_an_honest_peer_whose_remainder_somebody_deletes(tmp_path: Path) -> None:
-    """The report must not say that its next gradient is wrong."""
+def test_a_gradient_whose_preceding_residual_is_deleted_is_listed_as_hidden(tmp_path: Path) -> None:
+    """Its contributor is honest, so the report must not plainly call it invalid."""
     result = run_once(*REMAINDERS)
     folder = publish(tmp_path / "run", result)
     kept = [record for record in result.publication.remainders if record[:2] != (1, 3)]
@@ -288,16 +291,17 @@ def test_an_honest_peer_whose_remainder_somebody_deletes(tmp_path: Path) -> None
 
 
 @pytest.mark.parametrize("more", [(), REMAINDERS[:1]])
-def test_honest_peers_that_leave_after_they_had_to_plant_errors(more: tuple[str, ...], tmp_path: Path) -> None:
-    """Their secrets never come on the chain, so nobody can know that they had to."""
+def test_a_run_is_clean_if_honest_peers_leave_after_sending_canaries(
+    more: tuple[str, ...], tmp_path: Path
+) -> None:
+    """Their canary seeds never reach the chain, so the run folder must publish them."""
     turns = ", ".join(f"{{peer: {peer}, step: 2, becomes: leave}}" for peer in (1, 2))
     result = run_once("protocol.canary_permille=1000", f"turns=[{turns}]", *more)
     outcome = audit_with_head(tmp_path / "run", result)
     assert (outcome.verdict, outcome.wrong) == ("clean", [])
 
 
-def test_a_false_secret_that_somebody_shows_to_who_publishes_a_run(tmp_path: Path) -> None:
-    """No audit could read the folder any more."""
+def test_a_false_canary_seed_given_to_the_publisher_leaves_the_run_auditable(tmp_path: Path) -> None:
     world = build_run("protocol.canary_permille=1000")
     beacon = world.peers[4].beacon
     show = beacon.show
@@ -305,8 +309,10 @@ def test_a_false_secret_that_somebody_shows_to_who_publishes_a_run(tmp_path: Pat
     assert audit_with_head(tmp_path / "run", world.run()).verdict == "clean"
 
 
-def test_lies_are_larger_than_planted_errors(tmp_path: Path) -> None:
-    """Who is banned before its secret is due cannot say that it had to plant them."""
+def test_invalid_gradients_of_a_peer_banned_before_revealing_its_canary_seed_are_not_hidden(
+    tmp_path: Path,
+) -> None:
+    """The audit must still be able to tell them from canaries."""
     liars = "adversaries=[{name: sign_flip, count: 2, start_step: 1}]"
     outcome = audit(publish(tmp_path / "run", run_once("protocol.canary_permille=300", liars)), 2)
     assert outcome.banned
@@ -325,18 +331,18 @@ class Slight(Byzantine):
         return False
 
 
-def test_slight_lies_that_nobody_can_call_planted(tmp_path: Path) -> None:
-    """An optimiser can make large steps of them, and no report named them."""
+def test_slightly_wrong_gradients_are_listed_although_their_canary_seeds_are_withheld(tmp_path: Path) -> None:
+    """They must not pass as canaries, since an optimiser can amplify a small error."""
     liars = f"adversaries=[{{name: '{__name__}:Slight', count: 3}}]"
     result = build_run("protocol.canary_permille=1", "protocol.validators=0", liars).run()
     outcome = audit(publish(tmp_path / "run", result), 2)
     assert len(outcome.wrong) == 3 * 6
 
 
-def test_another_end_of_a_channel(tmp_path: Path) -> None:
-    """One member leaves out the last votes, lets time pass, and shows the weights of the step before.
+def test_a_sidechain_with_a_forged_ending_is_a_violation_under_the_real_base_chain_head(tmp_path: Path) -> None:
+    """One member drops the last commitments, lets the deadline pass, and publishes the previous step's weights.
 
-    The base chain, whose head everybody can compare, stays as it is.
+    The audit must report `anchor_block`.
     """
     result = run_once("protocol.anchoring.policy=epoch", "contracts.reward_wei=0")
     forger = Forger(publish(tmp_path / "run", result), tmp_path / "forged")
@@ -388,8 +394,8 @@ class Silent(Secretive):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("liar", ["Secretive", "Silent"])
-def test_an_honest_court_that_waits_for_long(liar: str, tmp_path: Path) -> None:
-    """Hearings are long here, and meanwhile a liar is caught again and again: that breaks no rule."""
+def test_slow_disputes_with_honest_voters_are_no_violation(liar: str, tmp_path: Path) -> None:
+    """The attacker delays its evidence through long voting periods, and is caught many times meanwhile."""
     adversary = f"adversaries=[{{name: '{__name__}:{liar}', count: 1, start_step: 2}}]"
     hearings = ("contracts.vote_s=600", "protocol.steps=110", "protocol.validators=3")
     outcome = audit(publish(tmp_path / "run", build_run(REMAINDERS[0], *hearings, adversary).run()), 2)
@@ -398,8 +404,8 @@ def test_an_honest_court_that_waits_for_long(liar: str, tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-def test_liars_that_choose_who_is_checked(tmp_path: Path) -> None:
-    """With RANDAO they may: all others have kept to the rules."""
+def test_biased_validator_sampling_is_no_violation_under_randao(tmp_path: Path) -> None:
+    """That beacon lets attackers choose who is checked although all others are honest. The run is not derived."""
     liars = "adversaries=[{name: bias_beacon, count: 2, params: {scale: 0.3}}]"
     steered = ("beacon.scheme=randao", "protocol.validators=1", "protocol.steps=80", "contracts.reveal_s=14")
     outcome = audit(publish(tmp_path / "run", build_run(*steered, liars).run()), 2)
@@ -407,10 +413,10 @@ def test_liars_that_choose_who_is_checked(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-def test_a_planted_error_of_which_no_judge_could_know(tmp_path: Path) -> None:
-    """Its maker keeps the secret that says so, an accomplice calls it right, and a third liar accuses that one.
+def test_acquitting_a_validator_is_right_if_the_canary_seed_never_reached_the_chain(tmp_path: Path) -> None:
+    """A contributor withholds its seed, a colluder approves the canary, and a third peer accuses that one.
 
-    The court rightly acquits. But the folder has the secret, and every audit said that the court was wrong.
+    The folder has the seed but the voters did not, so the audit must accept their verdict.
     """
     many = ("peers.count=12", "protocol.steps=7", "protocol.canary_permille=1000", "contracts.deal_s=40")
     world = build_run(*many)
@@ -433,10 +439,9 @@ def test_a_planted_error_of_which_no_judge_could_know(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-def test_a_planted_error_that_no_judge_can_see(tmp_path: Path) -> None:
-    """Devices differ. One liar plants its errors with the auditor's bits, and accuses who found one right.
-
-    The error was within the tolerance, so the honest court acquits the honest validator and bans the liar.
+def test_acquitting_a_validator_that_missed_a_canary_within_the_tolerance_is_no_violation(tmp_path: Path) -> None:
+    """In tolerant arithmetic, an attacker sends canaries with the auditor's bits and accuses the honest validator
+    that approves one. The voters rightly ban the accuser.
     """
     tolerant = ("protocol.arithmetic.name=tolerant", "protocol.canary_permille=1000", "protocol.steps=40")
     world = build_run(*tolerant, "learning.dataset.params={separation: 6.0}")
@@ -460,8 +465,8 @@ def test_a_planted_error_that_no_judge_can_see(tmp_path: Path) -> None:
     assert found(outcome) == []
 
 
-def test_a_shown_secret_with_a_short_digest(tmp_path: Path) -> None:
-    """One liar posts, for the last epoch, a root over leaves of its own, and shows a secret that fits it."""
+def test_a_canary_seed_with_a_malformed_proof_leaves_the_run_clean(tmp_path: Path) -> None:
+    """Attack: commit to a Merkle leaf with a short digest, and give the publisher a seed that matches it."""
     world = build_run("protocol.canary_permille=1000", "protocol.steps=4", "beacon.epoch_outputs=4")
     liar, terms = world.peers[4], world.job.terms
     submit, show, made = liar.chain.submit, liar.beacon.show, {}
@@ -482,13 +487,13 @@ def test_a_shown_secret_with_a_short_digest(tmp_path: Path) -> None:
     assert outcome.verdict == "clean"
 
 
-def test_honest_peers_that_are_banned_leave_the_job_to_liars(
+def test_weights_confirmed_by_only_b_peers_are_not_derived_even_after_bans(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
-    """The real chain, its head, and only b = 2 liars. They name any weights, and the audit called these clean.
+    """The contracts are patched to count two banned honest peers as the b = 2 Byzantine ones.
 
-    With commit-reveal, two honest peers miss one deadline for secrets, and the contracts took them for the liars.
-    Later the other five miss one deadline, and rest. An audit need not rely on the contracts' count.
+    The real attackers then confirm chosen weights while the others are suspended. The audit must not rely on the
+    contracts' count.
     """
     monkeypatch.setattr(Registry, "ban_absent", lambda registry, *ban: registry.ban(*ban, -1))
     back = f"params: {{return_after_s: {COMMIT_S + 30}}}"
@@ -525,8 +530,12 @@ class RoundedDown(Byzantine):
 
 
 @pytest.mark.slow
-def test_true_aggregates_that_no_value_explains(tmp_path: Path) -> None:
-    """Without the gradients of four liars in the folder, the audit called the honest aggregate impossible."""
+def test_deleting_gradients_that_exploit_rounding_does_not_make_a_true_aggregate_a_violation(
+    tmp_path: Path,
+) -> None:
+    """Four attackers send gradients that CenteredClip's rounding to 16 bits shortens, and these are
+    then deleted.
+    """
     liars = f"adversaries=[{{name: '{__name__}:RoundedDown', count: 4, start_step: 10, stop_step: 11}}]"
     usual = ("learning.dataset.name=digits", "learning.model.name=mlp", "peers.count=16", "contracts.deal_s=40")
     result = build_run(*usual, "protocol.steps=30", liars).run()
@@ -562,8 +571,8 @@ class Jamming(Byzantine):
 
 
 @pytest.mark.slow
-def test_liars_that_fill_the_lines_of_their_validators(tmp_path: Path) -> None:
-    """Nobody else checked their gradients: they lied for ever, and the audit called the draws unfair."""
+def test_attackers_that_saturate_their_validators_links_are_banned_and_listed_as_caught(tmp_path: Path) -> None:
+    """Bandwidth DoS: when a validator misses its deadline, all voters must check the gradient in its place."""
     lines = ("network.uplink_mbps=1000", "network.downlink_mbps=1")
     job = ("peers.count=12", "protocol.validators=4", "protocol.steps=12", "contracts.deal_s=60")
     world = build_run(*lines, *job, f"adversaries=[{{name: '{__name__}:Jamming', count: 2}}]")
@@ -575,8 +584,7 @@ def test_liars_that_fill_the_lines_of_their_validators(tmp_path: Path) -> None:
     assert {wrong.maker for wrong in outcome.wrong if wrong.was_caught} == set(range(12)) - world.honest
 
 
-def test_a_remainder_with_a_short_node_in_its_path(tmp_path: Path) -> None:
-    """Who published a run counted the nodes, and did not measure them: nobody could read any remainder."""
+def test_a_short_node_in_a_residuals_merkle_path_does_not_corrupt_the_published_file(tmp_path: Path) -> None:
     world = build_run("learning.compression={name: top_k, params: {chunk: 16, keep: 2}}")
     liar = world.peers[4]
     honest = liar.choice.bind_left_out
@@ -592,8 +600,8 @@ def test_a_remainder_with_a_short_node_in_its_path(tmp_path: Path) -> None:
     assert outcome.verdict == "clean"
 
 
-def test_a_liar_that_has_not_dealt_has_no_lot_to_hide(tmp_path: Path) -> None:
-    """Judges waited for a secret that did not exist, so it was never banned. The audit called its lies hidden."""
+def test_an_attacker_that_dealt_no_canary_seed_is_banned_and_its_gradients_are_not_hidden(tmp_path: Path) -> None:
+    """Neither voters nor the auditor may wait for a seed that does not exist."""
     liar = "adversaries=[{name: sign_flip, peers: [3], start_step: 6}]"
     job = ("protocol.steps=10", "beacon.epoch_outputs=8", "protocol.canary_permille=10")
     for seed in range(2, 40):  # until it is checked before it has to rest
@@ -618,8 +626,11 @@ def leave_at(peer: Any, step: int) -> Any:
 
 
 @pytest.mark.slow
-def test_validators_count_among_those_who_name_the_weights(tmp_path: Path) -> None:
-    """Four honest peers had named them, two of these as validators, and the audit said that all may be liars."""
+def test_validators_attestations_count_towards_confirming_the_final_weights(tmp_path: Path) -> None:
+    """Four honest peers are left and b = 2.
+
+    Two of them confirm the weights as validators, and the run is derived.
+    """
     job = ("peers.count=7", "protocol.steps=25", "contracts.assumed_byzantine=2")
     for seed in range(1, 40):  # until two validate in the closing step
         world = build_run(*job, "adversaries=[{name: sign_flip, peers: [0, 1]}]", f"seed={seed}")
@@ -653,8 +664,8 @@ class Shy(Byzantine):
         peer.beacon.show = lambda output: show(output) if output in history.randomness else None
 
 
-def test_lots_that_judges_were_shown_are_published(tmp_path: Path) -> None:
-    """Else one liar kept a run from being clean, without any wrong gradient."""
+def test_canary_seeds_disclosed_only_to_voters_are_published(tmp_path: Path) -> None:
+    """Otherwise, one Byzantine peer could keep a run from being clean without sending any invalid gradient."""
     liars = f"adversaries=[{{name: '{__name__}:Shy', count: 2}}]"
     world = build_run("protocol.canary_permille=500", "protocol.steps=16", "contracts.assumed_byzantine=2", liars)
     outcome = audit_with_head(tmp_path / "run", world.run())
@@ -671,10 +682,10 @@ class TwoNames(str):
 
 
 @pytest.mark.parametrize(("contract", "value_wei"), [("treasury", True), (TwoNames("treasury"), 1)])
-def test_a_call_that_is_written_otherwise_than_it_is_signed(
+def test_a_transaction_with_an_ambiguous_encoding_leaves_the_run_clean(
     contract: str, value_wei: int, tmp_path: Path
 ) -> None:
-    """The chain hashed ``true`` and the audit ``1``, so an honest run was a violation."""
+    """Attack: send ``True`` for ``1``, or a string subclass, so that chain and auditor hash different bytes."""
     world = build_run()
     world.env.at(20.0, lambda: world.peers[0].chain.submit(contract, "fund", value_wei=value_wei))
     result = world.run()

@@ -18,7 +18,7 @@ def test_every_weakness_that_a_certificate_can_hold_has_a_warning_of_its_own() -
 
 
 def test_the_report_counts_peers_that_vote_and_never_work(tmp_path: Path) -> None:
-    """Seven founders never deal. They could convict anybody, and the report spoke only of the other five."""
+    """Seven of twelve founders never deal, and so never work, but their votes could convict anybody."""
     job = ("peers.count=12", "protocol.validators=1", "contracts.assumed_byzantine=1", "protocol.steps=6")
     world = build_run(*job, "beacon.threshold_percent=33")
     for idle in world.peers[5:]:
@@ -30,8 +30,10 @@ def test_the_report_counts_peers_that_vote_and_never_work(tmp_path: Path) -> Non
 
 @pytest.mark.parametrize(("late", "pays"), [(0, False), (30, True)])
 @pytest.mark.slow
-def test_a_deposit_must_be_enough_while_many_are_on_probation(late: int, pays: bool, tmp_path: Path) -> None:
-    """Three validators are then spread over 33 gradients."""
+def test_the_warning_about_low_stakes_accounts_for_peers_on_probation(
+    late: int, pays: bool, tmp_path: Path
+) -> None:
+    """With 30 of them, three validators are spread over 33 gradients."""
     job = (f"peers.count={6 + late}", "protocol.validators=1", "contracts.assumed_byzantine=1")
     times = ("protocol.steps=20", "contracts.probation_steps=1000", "contracts.deal_s=null")
     joining = [f"membership=[{{count: {late}, join_step: 1}}]"] if late else []
@@ -40,17 +42,19 @@ def test_a_deposit_must_be_enough_while_many_are_on_probation(late: int, pays: b
 
 
 @pytest.mark.parametrize(("scheme", "is_named"), [("commit_reveal", True), ("ideal", False)])
-def test_the_toy_group_is_named_where_peers_have_secrets(scheme: str, is_named: bool, tmp_path: Path) -> None:
-    """They have 31 bits, so anybody can find them from their hashes."""
+def test_the_report_warns_of_the_insecure_ideal_group_only_if_peers_have_secrets(
+    scheme: str, is_named: bool, tmp_path: Path
+) -> None:
+    """Its secrets have 31 bits, so anybody can find them from their hashes."""
     run = run_once(f"beacon.scheme={scheme}", "beacon.group=ideal")
     assert (LIMITS["toy group"] in limits_of(audit(publish(tmp_path / "run", run)))) == is_named
 
 
 @pytest.mark.parametrize(("local_rate", "rate", "is_named"), [(0.1, 1, False), (0.0001, 1000, True)])
-def test_clipping_is_weak_where_updates_are_declared_tiny(
+def test_the_report_warns_of_weak_clipping_if_tiny_updates_meet_a_huge_learning_rate(
     local_rate: float, rate: float, is_named: bool, tmp_path: Path
 ) -> None:
-    """Both train alike. But in the second, one lie that is too short to be clipped can write any weights."""
+    """Both cases train alike, but in the second an update below the clipping radius can install any weights."""
     run = run_once(
         f"learning.local_steps={{count: 1, optimiser: {{name: sgd, learning_rate: {local_rate}}}}}",
         f"learning.optimiser={{name: sgd, learning_rate: {rate}}}",
@@ -62,7 +66,9 @@ def test_clipping_is_weak_where_updates_are_declared_tiny(
     ("limit", "setting"),
     [("tolerance", "protocol.arithmetic={name: tolerant}"), ("private", "learning.privacy.data=private")],
 )
-def test_settings_with_which_validators_miss_lies_are_named(limit: str, setting: str, tmp_path: Path) -> None:
-    """Three liars turned all their gradients round. Level 0 was clean, and warned of nothing."""
+def test_the_report_warns_of_tolerant_arithmetic_and_of_private_data(
+    limit: str, setting: str, tmp_path: Path
+) -> None:
+    """Under either setting, validators can miss an attack."""
     assert LIMITS[limit] in limits_of(audit(publish(tmp_path / "weak", run_once(setting))))
     assert LIMITS[limit] not in limits_of(audit(publish(tmp_path / "usual", run_once())))

@@ -1,4 +1,4 @@
-"""A liar that has only its own key, and was convicted, makes a copy of the chain in which it was not."""
+"""A convicted peer, with only its own key, forges a copy of the chain in which it is not convicted."""
 
 from __future__ import annotations
 
@@ -46,8 +46,10 @@ def copy_without(tmp_path: Path, keeps: Any, own: list[list[tuple[Any, ...]]]) -
 
 @pytest.mark.slow
 @pytest.mark.parametrize("says", [[("court", "vote", 1, int(Finding.NOT_SHOWN))], []])
-def test_a_copy_in_which_the_case_waits_for_ever(says: list[Any], tmp_path: Path) -> None:
-    """The liar keeps half of the votes, and may say itself that it was shown nothing: the case is adjourned."""
+def test_a_forged_chain_in_which_the_conviction_becomes_an_adjournment_is_not_clean(
+    says: list[Any], tmp_path: Path
+) -> None:
+    """The attacker drops half of the votes, and may itself vote that evidence was unavailable."""
     votes = []
 
     def keeps(receipt: Any, me: bytes) -> bool:
@@ -65,8 +67,10 @@ def test_a_copy_in_which_the_case_waits_for_ever(says: list[Any], tmp_path: Path
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("honest_votes", "verdict"), [(0, "clean"), (1, "derived with lies")])
-def test_level_0_believes_only_more_judges_than_can_lie(honest_votes: int, verdict: str, tmp_path: Path) -> None:
-    """Else liars could make any run look bad while the other judges are offline."""
+def test_level_0_lists_an_undecided_gradient_only_with_more_than_b_guilty_votes(
+    honest_votes: int, verdict: str, tmp_path: Path
+) -> None:
+    """Otherwise, Byzantine voters could discredit any run while the others are offline."""
     liars, votes = convicted_of(LAST, LAST + 1)[0].job.terms.byzantine, []
 
     def keeps(receipt: Any, me: bytes) -> bool:
@@ -80,8 +84,8 @@ def test_level_0_believes_only_more_judges_than_can_lie(honest_votes: int, verdi
 
 
 @pytest.mark.parametrize("level", [0, 1])
-def test_a_copy_without_the_objection(level: int, tmp_path: Path) -> None:
-    """The liar leaves out what its validator has found, and ends the closing step by its deadline."""
+def test_a_forged_chain_without_the_validators_challenge_is_not_clean(level: int, tmp_path: Path) -> None:
+    """The attacker drops the attestation, and ends the closing step by its deadline."""
 
     def keeps(receipt: Any, me: bytes) -> bool:
         return receipt.function not in ("vote", "withdraw") and "Accused" not in [e.name for e in receipt.events]
@@ -90,8 +94,10 @@ def test_a_copy_without_the_objection(level: int, tmp_path: Path) -> None:
     assert "clean" not in {inspect(Request(copy, level, steps=3, coin=coin)).verdict for coin in range(3)}
 
 
-def test_a_copy_in_which_the_silent_validator_is_banned(tmp_path: Path) -> None:
-    """The liar leaves out the objection, and lets the votes against itself ban its validator for not looking."""
+def test_a_forged_chain_that_bans_the_validator_instead_of_the_attacker_is_not_clean(tmp_path: Path) -> None:
+    """The attacker drops the challenge, accuses the validator of approving a canary, and reuses the
+    guilty votes.
+    """
     world, result, liar = convicted_of(LAST, LAST + 1)
     folder, members = publish(tmp_path / "copy", result), world.job.terms.members
     assert audit(folder).verdict == "derived with lies"
@@ -124,10 +130,12 @@ def test_a_copy_in_which_the_silent_validator_is_banned(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(("step", "verdict"), [(3, "clean"), (6, "not derived")])
-def test_without_the_head_level_0_believes_no_acquittal_of_the_closing_step(
+def test_without_the_real_head_level_0_trusts_no_acquittal_in_the_closing_step(
     step: int, verdict: str, tmp_path: Path
 ) -> None:
-    """A liar accused an honest peer before its own case, and left that out: so the votes acquitted the liar."""
+    """Votes name only a dispute's number, so a forged copy can acquit an attacker with another
+    dispute's votes.
+    """
     world = build_run()
     history = world.chain.history
 

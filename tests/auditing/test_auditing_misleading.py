@@ -1,4 +1,4 @@
-"""Runs and folders that made an audit, or its reader, believe something false without a forged weight."""
+"""Runs and folders with true weights that could still mislead an audit or its reader."""
 
 from __future__ import annotations
 
@@ -24,8 +24,8 @@ from tests.support.audited_run import audit, audit_with_head, build_run, found, 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("apart", [1.4, 3.0, 8.0])
-def test_a_true_aggregate_that_has_not_come_to_rest_is_explained(apart: float) -> None:
-    """Four lies nearly cancel, so that it creeps from one half of the honest gradients to the other."""
+def test_a_true_aggregate_that_has_not_converged_passes_the_fixed_point_check(apart: float) -> None:
+    """Four invalid gradients nearly cancel, so CenteredClip creeps between two clusters of honest ones."""
     along, across, start = np.eye(3)
     honest = np.repeat([start * apart / 2, start * apart / 2 + along * apart], 6, axis=0)
     for tilt in np.geomspace(1e-3, 0.03, 40):
@@ -34,8 +34,8 @@ def test_a_true_aggregate_that_has_not_come_to_rest_is_explained(apart: float) -
         assert is_explained(clip_to_same_bits(rows, 1.0), list(rows[4:]), list(rows[1:4]), 1, 1.0)
 
 
-def test_a_true_aggregate_that_liars_have_drawn_to_a_few_long_gradients_is_explained() -> None:
-    """Most honest gradients are short. The lies are rounded to one point, and those on one side are deleted."""
+def test_a_true_aggregate_pulled_towards_a_few_long_gradients_passes_the_fixed_point_check() -> None:
+    """Most honest gradients are short. The invalid ones round to one point, and those on one side are deleted."""
     honest = np.random.default_rng(0).standard_normal((8, 1000)).astype(np.float32) / 30
     honest *= np.float32([0.01] * 6 + [10] * 2)[:, None]
     unit = 8 / 2**BITS
@@ -48,17 +48,17 @@ def test_a_true_aggregate_that_liars_have_drawn_to_a_few_long_gradients_is_expla
         assert is_explained(clip_to_same_bits(np.vstack([lies, honest]), 0.01), [*honest], [*lies[:3]], 4, 0.01)
 
 
-def test_unless_most_gradients_are_right_any_aggregate_is_explained() -> None:
-    """The others can draw it as far as they like, and its rounding grows with it."""
+def test_the_fixed_point_check_rejects_no_aggregate_unless_most_gradients_are_valid() -> None:
+    """An invalid majority can pull the aggregate arbitrarily far, and its rounding error grows with it."""
     rows, far = list(np.eye(3, dtype=np.float32)), np.full(3, 1e6, dtype=np.float32)
     assert not is_explained(far, rows, rows[:1], 1, 1.0)
     assert is_explained(far, rows, rows[:2], 1, 1.0)
 
 
-def test_no_certificate_rests_on_steps_that_somebody_could_know(
+def test_a_certificate_is_refused_with_a_chosen_sampling_seed(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """A forger named the coin, and had forged all steps that it does not draw."""
+    """A forger who suggests the seed could have forged all steps that it does not sample."""
     folder, key = publish(tmp_path / "run", run_once()), tmp_path / "my.key"
     key.write_text("01" * 32)
     assert main(["audit", str(folder), "--level", "1", "--coin", "7", "--certify", str(key)]) == 2
@@ -66,8 +66,8 @@ def test_no_certificate_rests_on_steps_that_somebody_could_know(
     assert not list(tmp_path.glob("*.json"))
 
 
-def test_a_manifest_hides_no_setting_behind_a_carriage_return(tmp_path: Path) -> None:
-    """Without any key. `cat manifest.json` then shows the usual data, and nothing of `n_train`."""
+def test_a_manifest_with_a_lone_carriage_return_is_not_derived(tmp_path: Path) -> None:
+    """Attack without keys: reformat the JSON so that a terminal overwrites, and hides, the setting `n_train`."""
     result = run_once("learning.dataset.params={n_train: 1}")
     folder = publish(tmp_path / "run", result)
     text = (folder / "manifest.json").read_text()
@@ -88,11 +88,8 @@ def leave_after_first_lock(peer: Any) -> Any:
     powers.call("registry", "leave")
 
 
-def test_who_never_worked_and_left_before_the_first_step_is_counted_apart(tmp_path: Path) -> None:
-    """They deal nothing, so they rest; and they leave after the first lock, before step 0 opens.
-
-    They have made no part of the model. But they hold parts of the secrets, so it matters whether they lie.
-    """
+def test_peers_that_leave_before_step_0_without_working_are_counted_as_only_invited(tmp_path: Path) -> None:
+    """They contribute nothing to the model. But they hold secret shares, so the Byzantine bound covers them."""
     world = build_run("peers.count=30", "contracts.assumed_byzantine=1", "contracts.deal_s=null")
     history = world.chain.history
 
@@ -108,8 +105,8 @@ def test_who_never_worked_and_left_before_the_first_step_is_counted_apart(tmp_pa
     assert "30" not in numbers
 
 
-def test_who_never_registers_is_counted_among_those_that_may_lie(tmp_path: Path) -> None:
-    """Five such founders and four liars signed the first anchor, and the report spoke of 11 peers."""
+def test_founders_that_never_register_are_counted_as_only_invited(tmp_path: Path) -> None:
+    """They can still sign the first anchor, so the Byzantine bound covers them."""
     world = build_run("peers.count=12", "contracts.assumed_byzantine=1")
     for peer in world.peers[10:]:
         peer.run = lambda: (each for each in ())
@@ -117,8 +114,8 @@ def test_who_never_registers_is_counted_among_those_that_may_lie(tmp_path: Path)
     assert (outcome.peers, outcome.only_invited) == (10, 2)
 
 
-def test_who_works_in_the_first_step_is_counted_though_it_has_left_before(tmp_path: Path) -> None:
-    """It leaves after the first lock, which has given it work."""
+def test_a_peer_assigned_to_the_first_step_counts_as_a_participant_although_it_has_left(tmp_path: Path) -> None:
+    """It leaves after the roster of step 0 is fixed, and before that step opens."""
     world = build_run()
     leaver = world.peers[0]
 
@@ -129,8 +126,8 @@ def test_who_works_in_the_first_step_is_counted_though_it_has_left_before(tmp_pa
     assert audit_with_head(tmp_path / "run", result, 0).peers == len(world.peers)
 
 
-def test_who_has_only_judged_is_counted_though_it_has_left(tmp_path: Path) -> None:
-    """It deals nothing, so it rests; but its vote helps to convict."""
+def test_a_peer_that_only_voted_counts_as_a_participant_although_it_has_left(tmp_path: Path) -> None:
+    """It deals nothing and is suspended, but its vote helps to convict."""
     world = build_run("adversaries=[{name: sign_flip, peers: [1, 2]}]", "contracts.deal_s=null")
     judge = world.peers[0]
 
@@ -170,8 +167,8 @@ def lies_that_round_alike(honest: np.ndarray, liars: int, below: int, entry: flo
 
 
 @pytest.mark.slow
-def test_a_true_aggregate_is_no_violation_when_lies_round_to_one_point(tmp_path: Path) -> None:
-    """Seven liars of 16 lie once. Then somebody without a key deletes three of these lies."""
+def test_a_true_aggregate_is_no_violation_when_invalid_gradients_round_to_one_point(tmp_path: Path) -> None:
+    """Seven of 16 peers attack once, and three of their gradients are then deleted from the folder."""
     liars, deleted, step = 7, 3, 1
     settings = (
         *("protocol.steps=3", "protocol.validators=1", f"contracts.assumed_byzantine={liars}"),
@@ -202,10 +199,10 @@ def test_a_true_aggregate_is_no_violation_when_lies_round_to_one_point(tmp_path:
 
 @pytest.mark.parametrize("command", ["report", "replay"])
 @pytest.mark.parametrize("name", ["provenance.json", "runs.parquet"])
-def test_the_answer_does_not_tell_whether_the_reader_has_a_file(
+def test_a_symbolic_link_in_a_run_folder_does_not_reveal_whether_its_target_exists(
     command: str, name: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """A link in the folder was followed to see whether its target exists."""
+    """The output of `report` and `replay` must be the same in both cases."""
     folder, mine, answers = tmp_path / "run", tmp_path / "mine.txt", []
     folder.mkdir()
     (folder / name).symlink_to(mine)
@@ -215,10 +212,10 @@ def test_the_answer_does_not_tell_whether_the_reader_has_a_file(
     assert answers[0] == answers[1]
 
 
-def test_a_certificate_prints_no_screen_of_digits(
+def test_a_certificate_with_a_huge_step_count_prints_no_long_line(
     run_folder: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """A stranger could draw with the digits of the number of steps."""
+    """An untrusted signer could otherwise draw on the terminal with its digits."""
     key, path = Keypair(b"\x01" * 32), tmp_path / "stranger.json"
     signed = certify(audit(run_folder, 2), key)
     signed["statement"] |= dict.fromkeys(("steps", "steps_checked"), int("1888111181" * 400))

@@ -1,4 +1,4 @@
-"""Liars tell another story in a copy of the chain, with their own keys and the true calls of all others."""
+"""Byzantine peers forge a copy of the chain from their own keys and the true transactions of all others."""
 
 from __future__ import annotations
 
@@ -142,14 +142,20 @@ def forge(folder: Path, lie: int, is_redrawn: bool) -> Path:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("lie", [2, STEPS - 1])
-def test_a_copy_in_which_the_liar_was_never_checked(lie: int, tmp_path: Path) -> None:
-    """With other secrets, nobody was drawn for its lie. Level 0 was clean."""
+def test_a_forged_chain_in_which_the_attacker_is_never_checked_is_not_derived(lie: int, tmp_path: Path) -> None:
+    """It replaces its beacon secrets so that no validator is sampled for it.
+
+    The audit must report `unconfirmed_chain`.
+    """
     assert "unconfirmed_chain" in left_open(audit(forge(tmp_path / "copy", lie, is_redrawn=True)))
 
 
 @pytest.mark.slow
-def test_a_copy_without_the_objection_in_which_the_liar_is_banned(tmp_path: Path) -> None:
-    """The liar leaves out its validator's call, and then proves its own dealing wrong. Level 0 was clean."""
+def test_a_forged_chain_that_bans_the_attacker_for_another_offence_is_not_derived(tmp_path: Path) -> None:
+    """It drops its validator's challenge, and proves its own PVSS transcript invalid.
+
+    The audit must report `unconfirmed_verdict`.
+    """
     outcome = audit(forge(tmp_path / "copy", STEPS - 1, is_redrawn=False))
     assert outcome.verdict == "not derived"
     assert "unconfirmed_verdict" in left_open(outcome), "not only as it is unsigned"
@@ -213,8 +219,13 @@ def change_places(folder: Path, world: Any, result: Any, liar: int, first: int) 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("first", "is_convicted"), [(2, False), (STEPS - 1, True)])
-def test_two_liars_change_places_in_a_copy(tmp_path: Path, first: int, is_convicted: bool) -> None:
-    """One used the examples of the other. In the copy these were right, and level 2 was clean."""
+def test_a_forged_chain_in_which_two_colluding_peers_swap_roles_is_not_derived(
+    tmp_path: Path, first: int, is_convicted: bool
+) -> None:
+    """One trains on the other's batches, which are the right ones after the swap.
+
+    The audit must report `unconfirmed_chain`.
+    """
     for liar in range(15):
         world, result = run_with_a_stand_in(liar, first)
         if bool(world.chain.history.cases) == is_convicted and result.publication.exceptions:
@@ -228,8 +239,9 @@ def test_two_liars_change_places_in_a_copy(tmp_path: Path, first: int, is_convic
 
 
 @pytest.mark.parametrize(("others", "verdict"), [(0, "not derived"), (1, "clean")])
-def test_a_copy_needs_more_signatures_than_there_can_be_liars(others: int, verdict: str, tmp_path: Path) -> None:
-    """With the head it needs none."""
+def test_without_the_real_head_more_than_b_peers_must_have_signed_the_chain(
+    others: int, verdict: str, tmp_path: Path
+) -> None:
     world, signers = build_run(), []
 
     def sign(submit: Any, contract: str, function: str, *args: Any, **more: Any) -> Any:

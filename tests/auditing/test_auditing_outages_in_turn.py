@@ -1,4 +1,4 @@
-"""After outages that come one after the other, a single liar can foresee who is checked."""
+"""Successive outages expose packed secrets, so that a single Byzantine peer can predict who is checked."""
 
 from __future__ import annotations
 
@@ -75,8 +75,11 @@ def lie_where_nobody_looks(world: Any) -> None:
 
 
 @pytest.mark.slow
-def test_a_liar_that_foresees_draws_after_outages_makes_no_violation(tmp_path: Path) -> None:
-    """None of its lies is caught. The audit took that for unfair draws, as it looked at one output at a time."""
+def test_an_attacker_that_predicts_validator_sampling_after_outages_causes_no_violation(tmp_path: Path) -> None:
+    """None of its invalid gradients is caught, though all others follow the protocol.
+
+    The run is only not derived.
+    """
     world = build_run(*JOB)
     interrupt_in_turn(world)
     lie_where_nobody_looks(world)

@@ -14,8 +14,8 @@ JOB = (
 )
 
 
-def test_what_compression_leaves_out_on_probation_is_dropped(tmp_path: Path) -> None:
-    """Liars posted only the gradients that they liked, and steered a run that an audit called clean."""
+def test_residuals_from_probation_do_not_reach_the_weights(tmp_path: Path) -> None:
+    """Otherwise, a newcomer could steer a clean run by choosing which optional gradients to post."""
     weights = set()
     for skipped in (5, 6):
         world: Any = build_run(*JOB)
@@ -37,8 +37,8 @@ def test_what_compression_leaves_out_on_probation_is_dropped(tmp_path: Path) -> 
     assert len(weights) == 1
 
 
-def test_a_lie_on_probation_moves_no_weights(tmp_path: Path) -> None:
-    """The training without lies took over what compression had left out there, and so ended elsewhere."""
+def test_an_invalid_gradient_on_probation_is_listed_without_effect(tmp_path: Path) -> None:
+    """The audit's retraining must drop the error-feedback residuals of probation, as the run does."""
     world: Any = build_run(*JOB)
     (newcomer,) = world.job.terms.latecomers
     world.peers[newcomer].behaviour.gradient = lambda turn: turn.own_gradient() * (-1 if turn.step == 4 else 1)

@@ -35,7 +35,7 @@ def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return publish(tmp_path_factory.mktemp("replay") / "run", run_once(*ROUNDS))
 
 
-def test_every_update_is_computed_again(folder: Path) -> None:
+def test_an_independent_numpy_implementation_reproduces_every_commitment_on_chain(folder: Path) -> None:
     published = open_published(folder)
     chain, facts = Chain(published, "chain", Findings()), Facts()
     for _, calls in chain.blocks():

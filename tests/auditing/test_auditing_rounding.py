@@ -1,4 +1,4 @@
-"""Liars can hide in the rounding of CenteredClip. An audit that lacks their gradients must allow for that."""
+"""Attackers can exploit CenteredClip's rounding. An audit that lacks their gradients must allow for that."""
 
 from __future__ import annotations
 
@@ -25,8 +25,10 @@ def at_the_edge(gradient: np.ndarray) -> np.ndarray:
 
 
 @pytest.mark.slow
-def test_a_true_aggregate_is_no_violation(tmp_path: Path) -> None:
-    """The audit allowed each gradient to be off by a part of the radius, and not of its largest entry."""
+def test_a_true_aggregate_is_no_violation_if_deleted_gradients_lie_at_the_edge_of_rounding(
+    tmp_path: Path,
+) -> None:
+    """A gradient's rounding error scales with its largest entry, not with the clipping radius."""
     world = build_run(*SETTINGS)
     assert world.job.terms.byzantine == 4
     for liar in world.peers[:4]:
@@ -39,7 +41,7 @@ def test_a_true_aggregate_is_no_violation(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(("length", "is_within_rounding"), [(5_000, False), (10_000, True)])
-def test_the_allowance_for_rounding_grows_with_the_longest_right_gradient(
+def test_the_allowance_for_rounding_grows_with_the_longest_valid_gradient(
     length: int, is_within_rounding: bool
 ) -> None:
     """A hundred gradients pull by one radius each; rounding may hide 1e-4 of each one's length, and some more."""

@@ -1,4 +1,4 @@
-"""One record that breaks it for every rule of the auditor, and what it leaves open."""
+"""Each check of the auditor, with a record that fails it, and what the auditor leaves undecided."""
 
 from __future__ import annotations
 
@@ -60,21 +60,21 @@ from tests.support.audited_run import (
 # ---- the chain
 
 
-def test_blocks_have_an_order(forger: Forger) -> None:
+def test_swapped_blocks_are_a_violation(forger: Forger) -> None:
     def change(lines: Lines) -> None:
         lines[3], lines[4] = lines[4], lines[3]
 
     assert "block_order" in found(audit(forger.blocks(change)))
 
 
-def test_time_does_not_go_back(forger: Forger) -> None:
+def test_a_block_with_a_decreasing_timestamp_is_a_violation(forger: Forger) -> None:
     outcome = audit(forger.blocks(lambda lines: lines[-1]["header"].__setitem__(1, 0)))
     assert found(outcome) == ["block_order"]
 
 
 @pytest.mark.parametrize("key", ["bits", "numpy", "lanes"])
-def test_nobody_can_change_what_the_manifest_says_of_the_machine(key: str, forger: Forger) -> None:
-    """Else an auditor with another processor would go on, and call right gradients wrong."""
+def test_editing_the_manifests_description_of_the_arithmetic_is_detected(key: str, forger: Forger) -> None:
+    """Otherwise, an auditor with another processor would proceed, and call valid gradients invalid."""
     head = audit(forger.folder).head
     forger.json_of("manifest.json", lambda value: value["arithmetic"].update({key: "00" * 32}))
     outcome = audit(forger.folder)
@@ -83,7 +83,7 @@ def test_nobody_can_change_what_the_manifest_says_of_the_machine(key: str, forge
 
 
 @pytest.mark.parametrize("key", ["bits", "numpy", "machine"])
-def test_another_machine_makes_the_same_draws_and_is_not_judged(
+def test_a_run_from_another_machine_has_the_same_beacon_outputs_but_is_not_recomputed(
     key: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     ours = run_once()
@@ -102,7 +102,7 @@ def test_another_machine_makes_the_same_draws_and_is_not_judged(
     assert "protocol.arithmetic.name: portable" in as_text(outcome)
 
 
-def test_the_same_peers_make_the_blocks_on_another_machine(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_choice_of_block_proposers_does_not_depend_on_the_machine(monkeypatch: pytest.MonkeyPatch) -> None:
     censors = ("adversaries=[{name: censoring_proposer, count: 2}]", "protocol.steps=2")
     ours = build_run(*censors).run()
     declare(monkeypatch, lambda manifest: manifest["arithmetic"].update(machine="another"))
@@ -114,7 +114,7 @@ def first_calls(lines: Lines) -> list[str]:
     return next(line["calls"] for line in lines if len(line["calls"]) > 3)
 
 
-def test_a_call_is_its_senders(forger: Forger) -> None:
+def test_a_transaction_changed_after_signing_is_a_violation(forger: Forger) -> None:
     def change(lines: Lines) -> None:
         calls = first_calls(lines)
         calls[1] = calls[1][:-2] + f"{int(calls[1][-2:], 16) ^ 1:02x}"
@@ -122,8 +122,8 @@ def test_a_call_is_its_senders(forger: Forger) -> None:
     assert found(audit(forger.blocks(change)))[0] == "invalid_transaction"
 
 
-def test_members_have_signed_the_settings(forger: Forger) -> None:
-    """With other ones no call is signed. That is one violation, and not thousands."""
+def test_changed_settings_give_one_violation_not_one_per_transaction(forger: Forger) -> None:
+    """Every signature covers the settings, so the audit stops at the first transaction."""
     outcome = audit(forger.json_of("manifest.json", lambda values: values["configuration"].update(seed=99)))
     assert (found(outcome), left_open(outcome)) == (["other_job"], ["unexecuted_chain"])
 
@@ -138,7 +138,7 @@ def test_the_text_names_each_violation_once(forger: Forger) -> None:
     assert len(set(told)) == len(told)
 
 
-def test_no_call_can_be_left_out_or_made_twice(forger: Forger) -> None:
+def test_a_dropped_or_repeated_transaction_is_a_violation(forger: Forger) -> None:
     assert found(audit(forger.blocks(lambda lines: first_calls(lines).pop())))[0] == "invalid_transaction"
 
     def repeat(lines: Lines) -> None:
@@ -148,7 +148,9 @@ def test_no_call_can_be_left_out_or_made_twice(forger: Forger) -> None:
 
 
 @pytest.mark.parametrize("gas_limit", [10**8, 21_000])
-def test_a_call_has_a_function_and_gas_for_its_bytes(gas_limit: int, forger: Forger) -> None:
+def test_a_transaction_with_an_unknown_function_or_too_little_gas_is_a_violation(
+    gas_limit: int, forger: Forger
+) -> None:
     sent = sum(
         receipt.sender == run_once().publication.members[0] for b in run_once().blocks for receipt in b.receipts
     )
@@ -159,7 +161,9 @@ def test_a_call_has_a_function_and_gas_for_its_bytes(gas_limit: int, forger: For
 
 
 @pytest.mark.parametrize("change", [lambda d: d["members"].reverse(), lambda d: d["latecomers"].append(7)])
-def test_members_cannot_be_exchanged(change: Callable[[dict[str, Any]], Any], forger: Forger) -> None:
+def test_changing_the_members_or_latecomers_of_a_deployment_is_a_violation(
+    change: Callable[[dict[str, Any]], Any], forger: Forger
+) -> None:
     outcome = audit(forger.json_of("deployment.json", change))
     assert found(outcome)[0] == "other_job"
 
@@ -167,15 +171,15 @@ def test_members_cannot_be_exchanged(change: Callable[[dict[str, Any]], Any], fo
 # ---- anchors
 
 
-def test_blocks_of_a_channel_have_no_fee(tmp_path: Path) -> None:
-    """With one, the pot paid peers for their calls, out of what belongs to the owner."""
+def test_a_base_fee_in_a_sidechain_block_is_a_violation(tmp_path: Path) -> None:
+    """With one, the reward pool would refund gas that nobody has paid for."""
     forger = Forger(publish(tmp_path / "run", run_once("protocol.anchoring.policy=epoch")), tmp_path / "copy")
     outcome = audit(forger.blocks(lambda lines: lines[2]["header"].__setitem__(2, 7)))
     assert "sidechain_fee" in found(outcome)
 
 
-def test_a_channel_without_anchors(tmp_path: Path) -> None:
-    """Its peers may be gone, so that is no violation."""
+def test_a_sidechain_without_anchors_is_not_derived_but_no_violation(tmp_path: Path) -> None:
+    """Its peers may simply have gone offline."""
     result = run_once("protocol.anchoring.policy=epoch")
     first = next(b.number for b in result.base_blocks for call in b.receipts if call.function == "anchor")
     forger = Forger(publish(tmp_path / "run", result), tmp_path / "forged")
@@ -184,7 +188,7 @@ def test_a_channel_without_anchors(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(("place", "what"), [(0, "anchor_block"), (2, "anchor_members")])
-def test_anchors_say_what_the_channel_says(
+def test_an_anchor_with_a_wrong_block_or_wrong_members_is_a_violation(
     place: int, what: str, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     right = Anchoring._content
@@ -199,8 +203,8 @@ def test_anchors_say_what_the_channel_says(
     assert found(outcome)[0] == what
 
 
-def test_anchors_say_what_was_true_after_their_block(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    """Later ones name the members of the first, as if no liar had been banned since."""
+def test_an_anchor_with_outdated_members_is_a_violation(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    """Later anchors repeat the members of the first, although a peer has been banned since."""
     right = Anchoring._content
     first: list[Any] = []
 
@@ -219,7 +223,7 @@ def test_anchors_say_what_was_true_after_their_block(monkeypatch: pytest.MonkeyP
 # ---- learning
 
 
-def test_updates_give_the_states_that_majorities_named(forger: Forger) -> None:
+def test_aggregates_that_do_not_lead_to_the_confirmed_weights_are_a_violation(forger: Forger) -> None:
     def change(data: bytearray) -> None:
         data[7] ^= 1
 
@@ -227,8 +231,8 @@ def test_updates_give_the_states_that_majorities_named(forger: Forger) -> None:
     assert ("wrong_state", 1) in [(one.code, one.step) for one in outcome.findings.violations]
 
 
-def test_steps_that_no_majority_confirms_are_always_computed_again(tmp_path: Path) -> None:
-    """Most peers are gone after step 1, so nobody vouches for its update: no coin may spare it."""
+def test_level_1_always_recomputes_steps_that_no_majority_has_confirmed(tmp_path: Path) -> None:
+    """Most peers crash after step 1, so a forged aggregate there must be found with every sampling seed."""
     gone = ("faults=[{name: crash, count: 5, start_step: 2}]", "contracts.assumed_byzantine=2")
     forger = Forger(publish(tmp_path / "run", run_once(*gone)), tmp_path / "forged")
     forger.bytes_of("aggregates.f32", lambda data: data.__setitem__(-2, data[-2] ^ 64))
@@ -238,26 +242,28 @@ def test_steps_that_no_majority_confirms_are_always_computed_again(tmp_path: Pat
         assert outcome.checked == 1  # a forger can make those right, so they give no confidence
 
 
-def test_no_update_is_left_over(forger: Forger) -> None:
+def test_more_aggregates_than_updates_are_a_violation(forger: Forger) -> None:
     size = 4 * open_published(forger.folder).n_parameters
     outcome = audit(forger.bytes_of("aggregates.f32", lambda data: data.extend(bytes(size))), 1)
     assert found(outcome) == ["extra_aggregates"]
 
 
-def test_half_of_the_gradients_are_right(tmp_path: Path) -> None:
-    """Three liars among six contributors: nobody can say which half is wrong."""
+def test_a_step_with_half_of_its_gradients_invalid_is_a_violation(tmp_path: Path) -> None:
+    """Three of six contributors are Byzantine, so clipping no longer bounds their effect."""
     result = run_once("adversaries=[{name: sign_flip, count: 3}]")
     assert "wrong_majority" in found(audit(publish(tmp_path / "run", result), 2))
 
 
-def test_the_first_weights_are_the_declared_ones(run_folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_initial_weights_that_differ_from_the_manifest_are_a_violation(
+    run_folder: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(learning.Learning, "digest", lambda self, state: bytes(32))
     assert found(audit(run_folder, 1))[0] == "initial_weights"
 
 
 @settings(max_examples=30, deadline=None)
 @given(seed=st.integers(0, 1000), unknown=st.integers(1, 3))
-def test_unpublished_gradients_explain_what_clipping_lets_them_do(seed: int, unknown: int) -> None:
+def test_unpublished_gradients_explain_only_aggregates_that_clipping_allows(seed: int, unknown: int) -> None:
     rng = np.random.default_rng(seed)
     rows = rng.standard_normal((9, 20)).astype(np.float32)
     rows[: unknown + 1] *= rng.choice([1, 100, 1e9])
@@ -268,8 +274,8 @@ def test_unpublished_gradients_explain_what_clipping_lets_them_do(seed: int, unk
     assert not is_explained(value + np.float32(1e9), *known, 2.0), "its own length excuses nothing"
 
 
-def test_without_clipping_an_unpublished_gradient_explains_everything(tmp_path: Path) -> None:
-    """That is no violation: somebody may have deleted it."""
+def test_without_clipping_an_unpublished_gradient_leaves_the_run_not_derived(tmp_path: Path) -> None:
+    """It could explain any aggregate. That is no violation, since anybody could have deleted it."""
     liar = "adversaries=[{name: sign_flip, count: 1, start_step: 4, params: {scale: 0.1}}]"
     folder = publish(tmp_path / "run", run_once("protocol.clip_radius=.inf", liar))
     assert audit(folder, 2).verdict == "derived with lies"
@@ -294,7 +300,8 @@ def drawn_steps(count: int) -> Facts:
 @pytest.mark.parametrize(
     ("wrong", "met", "is_luck"), [(189, 0, True), (190, 0, False), (421, 8, True), (430, 8, False)]
 )
-def test_luck_has_a_limit(wrong: int, met: int, is_luck: bool) -> None:
+def test_too_few_detections_for_fair_sampling_are_a_violation(wrong: int, met: int, is_luck: bool) -> None:
+    """The cases lie on both sides of the binomial test's significance level of one in a million."""
     findings, facts = Findings(), drawn_steps(wrong)
     gradients = [WrongGradient(step, 2 + step % 8, step < met) for step in range(wrong)]
     judge_exceptions(facts, gradients, 0.0, 8, findings)
@@ -302,10 +309,12 @@ def test_luck_has_a_limit(wrong: int, met: int, is_luck: bool) -> None:
 
 
 @pytest.mark.parametrize(("left_out", "is_violation"), [([2], False), ([3], True), (range(20), False)])
-def test_liars_can_let_only_those_lies_count_that_nobody_checks(
+def test_few_detections_are_no_violation_if_an_attackers_gradient_was_ever_excluded(
     left_out: Container[int], is_violation: bool
 ) -> None:
-    """They say last which gradients they lack, when they know the draws: the audit called that a violation."""
+    """Attackers can report availability last, knowing the sample, and so include only their
+    unchecked gradients.
+    """
     findings, facts = Findings(), drawn_steps(251)
     for number, step in facts.steps.items():
         step.counted = [maker for maker in step.roots if number != 250 or maker not in left_out]
@@ -313,15 +322,17 @@ def test_liars_can_let_only_those_lies_count_that_nobody_checks(
     assert (bool(findings.violations), bool(findings.not_derived)) == (is_violation, not is_violation)
 
 
-def test_a_step_with_fewer_checks_excuses_nothing_in_the_others() -> None:
+def test_one_step_with_fewer_validators_does_not_excuse_undetected_gradients_in_others() -> None:
     findings, facts = Findings(), drawn_steps(250)
     facts.steps[1].validators = 1
     judge_exceptions(facts, [WrongGradient(step, 2, False) for step in range(250)], 0.0, 8, findings)
     assert findings.violations
 
 
-def test_liars_that_are_banned_excuse_nothing_that_others_do() -> None:
-    """Who has all keys banned as many of its names as the job assumed liars, and then lied again and again."""
+def test_earlier_bans_do_not_excuse_later_undetected_gradients() -> None:
+    """Attack with all keys: ban b of one's own peers, so that the audit expects no honest validator
+    among the rest.
+    """
     findings, facts = Findings(), Facts()
     for step in range(101):
         makers = dict.fromkeys(range(2, 5), b"")
@@ -330,8 +341,8 @@ def test_liars_that_are_banned_excuse_nothing_that_others_do() -> None:
     assert findings.violations
 
 
-def test_draws_that_meet_only_who_is_on_probation_excuse_nothing() -> None:
-    """Who has all keys chooses them, and a step without a check of a contributor did not count."""
+def test_sampling_only_peers_on_probation_does_not_excuse_undetected_gradients() -> None:
+    """A party with all keys can choose the sample, so the expected detections must not depend on it."""
     findings, facts = Findings(), drawn_steps(250)
     for step in facts.steps.values():
         step.roots |= dict.fromkeys(range(20, 22), b"")
@@ -340,8 +351,8 @@ def test_draws_that_meet_only_who_is_on_probation_excuse_nothing() -> None:
     assert findings.violations
 
 
-def test_a_contributor_is_checked_more_seldom_where_many_are_on_probation() -> None:
-    """Then it is often a validator itself. The audit expected it to be met nearly always, and saw a violation."""
+def test_the_expected_detection_rate_accounts_for_peers_on_probation() -> None:
+    """They require more validators, so a contributor is more often a validator itself, and then unchecked."""
     findings, facts = Findings(), Facts()
     makers = dict.fromkeys((*range(10), *range(20, 25)), b"")
     for step in range(21):
@@ -350,8 +361,8 @@ def test_a_contributor_is_checked_more_seldom_where_many_are_on_probation() -> N
     assert not findings.violations
 
 
-def test_in_the_first_step_nobody_validates_and_more_can_be_missed() -> None:
-    """All six have made a gradient, and three of them are checked."""
+def test_an_undetected_gradient_of_the_first_step_is_no_violation() -> None:
+    """Nobody validates in step 0, so all six peers contribute, and only three of them are checked."""
     findings, facts, peers = Findings(), Facts(), list(range(6))
     facts.steps[0] = Step(at_work=peers, roots=dict.fromkeys(peers, b""))
     facts.steps[1] = Step(at_work=peers, validators=3)
@@ -359,10 +370,9 @@ def test_in_the_first_step_nobody_validates_and_more_can_be_missed() -> None:
     assert not findings.violations
 
 
-def test_wrong_gradients_do_not_decide_where_the_weights_go() -> None:
-    """Attack: pull all weights to one side from the first step on, until one is caught. Five of 20 peers moved
-    them by half of their way, and an audit called that run a violation, though its honest peers had kept to
-    all rules.
+def test_an_effect_of_half_the_distance_travelled_is_not_derived_but_no_violation() -> None:
+    """Attackers can move the weights that far before they are caught, although honest peers follow
+    the protocol.
     """
     for effect, is_little in ((0.49, True), (0.5, False)):
         findings = Findings()
@@ -395,8 +405,10 @@ CANARY = Case(1, int(Kind.CANARY), 5, suspect=3, accuser=2)
         (CANARY, GradientStatus.WRONG, {Finding.NOT_GUILTY}),
     ],
 )
-def test_every_verdict_is_judged_again(case: Case, kind: GradientStatus, right: set[Finding]) -> None:
-    """In the case about a canary, peer 3 has called the gradient of peer 2 in step 4 right."""
+def test_the_audit_accepts_exactly_the_verdicts_that_fit_the_recomputed_gradient(
+    case: Case, kind: GradientStatus, right: set[Finding]
+) -> None:
+    """In the dispute about a canary, peer 3 has approved the gradient of peer 2 in step 4."""
     for finding in (Finding.GUILTY, Finding.NOT_GUILTY, Finding.NEITHER):
         facts, findings = Facts(), Findings()
         facts.cases[1], facts.verdicts[1] = case, int(finding)
@@ -408,7 +420,7 @@ def test_every_verdict_is_judged_again(case: Case, kind: GradientStatus, right: 
 
 
 @pytest.mark.parametrize("is_on_chain", [False, True])
-def test_a_case_about_a_planted_error_may_wait_for_a_secret_that_is_not_on_the_chain(is_on_chain: bool) -> None:
+def test_adjourning_a_dispute_on_a_canary_is_a_violation_only_if_its_seed_is_on_chain(is_on_chain: bool) -> None:
     facts, findings = Facts(), Findings()
     facts.cases[1], facts.adjourned = GRADIENT, {1}
     (facts.secrets if is_on_chain else facts.lots)[6, 2] = 1
@@ -417,7 +429,9 @@ def test_a_case_about_a_planted_error_may_wait_for_a_secret_that_is_not_on_the_c
 
 
 @pytest.mark.parametrize("is_on_chain", [False, True])
-def test_a_seat_that_was_lost_for_a_hidden_gradient_needs_a_hidden_secret(is_on_chain: bool) -> None:
+def test_an_ejection_over_a_hidden_gradient_is_not_derived_if_its_canary_seed_is_on_chain(
+    is_on_chain: bool,
+) -> None:
     facts, findings = Facts(), Findings()
     facts.cases[1], facts.adjourned = GRADIENT, {1}
     facts.secrets = {(6, 2): 1} if is_on_chain else {}
@@ -456,14 +470,16 @@ def test_a_clean_report_names_every_setting_that_weakens_the_run(weak: str, tmp_
 
 
 @pytest.mark.parametrize("override", ["learning.privacy.data=private", "protocol.arithmetic.name=tolerant"])
-def test_gradients_that_nobody_else_can_compute(override: str, tmp_path: Path) -> None:
+def test_private_data_and_tolerant_arithmetic_pass_level_0_but_not_level_1(override: str, tmp_path: Path) -> None:
     folder = publish(tmp_path / "run", run_once(override, "protocol.steps=2"))
     assert audit(folder).verdict == "clean"
     outcome = audit(folder, 1)
     assert (outcome.verdict, outcome.exit_status) == ("not derived", 2)
 
 
-def test_other_arithmetic_gives_other_bits(run_folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_another_numpy_version_gives_other_arithmetic_and_a_hint_at_portable(
+    run_folder: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(learning.np, "__version__", "0.1")
     outcome = audit(run_folder, 1)
     assert outcome.verdict == "not derived"
@@ -471,7 +487,9 @@ def test_other_arithmetic_gives_other_bits(run_folder: Path, monkeypatch: pytest
     assert "protocol.arithmetic.name: portable" in as_text(outcome)
 
 
-def test_other_training_data_are_no_violation(run_folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_different_training_data_on_the_auditors_machine_are_no_violation(
+    run_folder: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Some come with Python or a package, and each version has its own."""
     load = peer_data.load_dataset
 
@@ -484,8 +502,10 @@ def test_other_training_data_are_no_violation(run_folder: Path, monkeypatch: pyt
     assert (found(outcome), outcome.verdict) == ([], "not derived")
 
 
-def test_another_version_had_other_defaults(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """A manifest names only what differs from them, so nobody else knows what the members have signed."""
+def test_a_run_of_an_unknown_protocol_revision_is_not_derived(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """A manifest lists only what differs from that revision's defaults, so its settings are unknown."""
     monkeypatch.setattr(manifest, "RULES", "0.0.1")
     folder = publish(tmp_path / "run", build_run("protocol.steps=1").run())
     monkeypatch.undo()
@@ -495,7 +515,7 @@ def test_another_version_had_other_defaults(tmp_path: Path, monkeypatch: pytest.
     assert "0.0.1" in outcome.findings.not_derived[0]
 
 
-def test_time_that_is_over(run_folder: Path, tmp_path: Path) -> None:
+def test_the_time_limit_stops_the_execution_of_both_chains(run_folder: Path, tmp_path: Path) -> None:
     assert left_open(audit(run_folder, 1, until_s=0.0)) == ["timeout"]
     folder = publish(tmp_path / "run", run_once("protocol.anchoring.policy=epoch"))
     calls = iter([0.0] * len(run_once("protocol.anchoring.policy=epoch").blocks))
@@ -514,7 +534,7 @@ DAMAGES: dict[str, Callable[[Path], Any]] = {
 
 
 @pytest.mark.parametrize("damage", DAMAGES)
-def test_damaged_files_are_refused(damage: str, run_folder: Path, tmp_path: Path) -> None:
+def test_a_missing_or_damaged_file_is_never_clean(damage: str, run_folder: Path, tmp_path: Path) -> None:
     for name in ("manifest.json", "deployment.json", "chain.jsonl.gz", "model.npy", "optimiser.bin"):
         forger = Forger(run_folder, tmp_path / name)
         DAMAGES[damage](forger.folder / name)
@@ -560,7 +580,9 @@ def test_the_audit_says_where_a_folder_is_damaged(
     assert named in outcome.findings.not_derived[0]
 
 
-def test_time_that_is_over_while_steps_are_computed(run_folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_time_limit_stops_the_recomputation_of_steps(
+    run_folder: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     def tell(what: str, done: int, of: int) -> None:
         if (what, done) == ("steps", 2):
             monkeypatch.setattr(time, "monotonic", lambda: math.inf)
@@ -569,8 +591,7 @@ def test_time_that_is_over_while_steps_are_computed(run_folder: Path, monkeypatc
     assert (outcome.verdict, outcome.checked) == ("not derived", 2)
 
 
-def test_any_changed_byte_is_noticed(run_folder: Path, tmp_path: Path) -> None:
-    """Whatever binds a file, a drawn bit in it does not pass, and none of them ends the auditor."""
+def test_a_random_flipped_bit_in_any_authenticated_file_is_never_clean(run_folder: Path, tmp_path: Path) -> None:
     rng = np.random.default_rng(5)
     for name in ("manifest.json", "deployment.json", "chain.jsonl.gz", "model.npy", "optimiser.bin"):
         data = (run_folder / name).read_bytes()
@@ -593,13 +614,13 @@ def test_any_changed_byte_is_noticed(run_folder: Path, tmp_path: Path) -> None:
     ],
     ids=["none", "one is left", "at once", "in turn", "in two epochs", "at the end of an epoch"],
 )
-def test_draws_are_not_fair_when_the_secrets_of_honest_peers_were_put_together(
+def test_sampling_counts_as_predictable_once_all_honest_dealers_packed_secrets_are_exposed(
     recovered: dict[int, list[int]], is_fair: bool
 ) -> None:
-    """One dealing holds the secrets of several outputs: liars knew these before they chose where to lie.
+    """A PVSS transcript holds the secrets of several outputs, and reconstructing one exposes all.
 
-    The parts travel also if their dealers are back in time, and open their secrets themselves. Of seven dealers
-    two may be liars, and in the last output there are only two.
+    The shares are sent even if the dealer returns in time. Two of seven dealers may be Byzantine; the last output
+    has only two dealers.
     """
     steps, facts = Steps.__new__(Steps), Facts()
     for output in range(9):
@@ -618,6 +639,6 @@ def test_draws_are_not_fair_when_the_secrets_of_honest_peers_were_put_together(
         assert not steps._has_fair_draws()
 
 
-def test_nothing_is_said_of_the_steps_of_a_run_whose_chain_is_missing(forger: Forger) -> None:
+def test_a_missing_chain_gives_no_warning_about_too_few_steps(forger: Forger) -> None:
     (forger.folder / "chain.jsonl.gz").unlink()
     assert "fewer steps" not in as_text(audit(forger.folder))

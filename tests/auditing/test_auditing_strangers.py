@@ -1,4 +1,4 @@
-"""What strangers did to published folders to deceive an audit, without any key."""
+"""Tampering with a published folder, with no key or those of a minority, and what the audit must say."""
 
 from __future__ import annotations
 
@@ -58,7 +58,7 @@ def cut_before_the_end(lines: Lines) -> None:
     del lines[next(block.number for fields, block in phases if fields["phase"] == Phase.DONE) - 1 :]
 
 
-def test_swapped_weights(forger: Forger) -> None:
+def test_changed_final_weights_are_a_violation(forger: Forger) -> None:
     def change(data: bytearray) -> None:
         data[-4:] = np.float32(WANTED).tobytes()
 
@@ -66,16 +66,16 @@ def test_swapped_weights(forger: Forger) -> None:
     assert found(outcome) == ["final_weights"]
 
 
-def test_a_shortened_chain_with_other_weights(forger: Forger) -> None:
-    """Nobody can end a job by leaving out its end: that comes from the contracts."""
+def test_a_truncated_chain_with_changed_weights_is_a_violation(forger: Forger) -> None:
+    """Only the contracts end a job, so the audit also reports `truncated_chain`."""
     forger.bytes_of("model.npy", lambda data: data.__setitem__(slice(-4, None), np.float32(WANTED).tobytes()))
     outcome = audit(forger.blocks(cut_before_the_end))
     assert outcome.verdict == "violation"
     assert left_open(outcome) == ["truncated_chain"]
 
 
-def test_a_shortened_chain_with_its_own_weights(forger: Forger, run_folder: Path) -> None:
-    """The state of an earlier step is an agreed one, and no end."""
+def test_a_truncated_chain_with_matching_earlier_weights_is_not_derived(forger: Forger, run_folder: Path) -> None:
+    """With the real head, it is a violation."""
     result = run_once()
     show_state(forger.folder, 5)
     assert audit(forger.blocks(cut_before_the_end)).verdict == "not derived"
@@ -83,8 +83,8 @@ def test_a_shortened_chain_with_its_own_weights(forger: Forger, run_folder: Path
     assert "other_head" in found(outcome)
 
 
-def test_one_member_ends_a_copy_early(forger: Forger) -> None:
-    """It leaves out all that came after a step, and ends one overdue phase after the other."""
+def test_a_chain_that_one_member_has_forged_to_abort_early_is_not_derived(forger: Forger) -> None:
+    """It drops everything after a step, and lets each deadline pass. With the real head, that is a violation."""
     result = run_once()
     agreed = [block.number for block in result.blocks for event in block.events if event.name == "StateAgreed"]
     cut, calls = agreed[3], [call for block in result.blocks for call in block.receipts]
@@ -105,11 +105,11 @@ def test_one_member_ends_a_copy_early(forger: Forger) -> None:
     assert audit(forger.folder, head=result.blocks[-1].hash.hex()).verdict == "violation"
 
 
-def test_liars_that_leave_out_the_calls_of_all_others(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    """Their copy of the chain is that of a run in which the others were offline.
-
-    With commit-reveal, honest peers whose secrets are left out are banned. An audit must not rely on it that
-    the contracts do not count them as liars.
+def test_a_chain_finished_by_only_b_peers_needs_the_real_head_and_level_2(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    """Attackers can forge such a copy by dropping all others' transactions, and commit-reveal then bans honest
+    peers. The contracts are patched to count those as Byzantine; the audit must not rely on that count.
     """
     monkeypatch.setattr(Registry, "ban_absent", lambda registry, *ban: registry.ban(*ban, -1))
     absent = "adversaries=[{name: withhold_reveal, count: 2, start_step: 1}]"
@@ -144,10 +144,10 @@ def build_copy_without_a_peer(monkeypatch: pytest.MonkeyPatch, *overrides: str) 
     return world, dealt
 
 
-def test_dealings_in_a_copy_that_leaves_out_who_registered(
+def test_a_forged_chain_that_bans_honest_dealers_by_dropping_a_registration_is_not_derived(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
-    """Its accomplices prove that to the contract, which bans all honest peers, and go on alone."""
+    """Their PVSS transcripts then have one receiver too many. Colluders prove that, and continue alone."""
     world, dealt = build_copy_without_a_peer(monkeypatch, "contracts.assumed_byzantine=3")
 
     def prove_wrong(liar: VerifiedPeer) -> Any:
@@ -162,8 +162,12 @@ def test_dealings_in_a_copy_that_leaves_out_who_registered(
     assert (found(outcome), outcome.verdict) == ([], "not derived")
 
 
-def test_who_seems_to_be_banned_in_a_copy(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    """An accomplice proves that of a single honest peer, when no gradient depends on it any more."""
+def test_a_ban_is_not_reported_without_the_real_head_even_if_the_copy_is_clean(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    """A forger can drop a registration and get one honest dealer banned, when no gradient depends
+    on it any more.
+    """
     monkeypatch.setattr(Behaviour, "disputes", lambda *arguments: False)  # they were right, for nine receivers
     world, dealt = build_copy_without_a_peer(monkeypatch)
 
@@ -181,8 +185,11 @@ def test_who_seems_to_be_banned_in_a_copy(monkeypatch: pytest.MonkeyPatch, tmp_p
     assert "Banned" not in as_text(outcome)
 
 
-def test_votes_that_count_for_another_case(tmp_path: Path) -> None:
-    """A liar accuses an honest peer in its copy. The votes against the liar itself then convict that one."""
+def test_a_forged_chain_that_redirects_votes_to_an_honest_peer_is_detected(tmp_path: Path) -> None:
+    """The attacker inserts a dispute that takes the number of its own.
+
+    Level 0 must name nobody, and level 2 must report `wrong_verdict`.
+    """
     liars, steps = "adversaries=[{name: sign_flip, count: 1, start_step: 5}]", "protocol.steps=6"
     for seed in range(1, 40):
         result = build_run(liars, steps, f"contracts.vote_s={90 + seed}").run()
@@ -215,21 +222,23 @@ def test_votes_that_count_for_another_case(tmp_path: Path) -> None:
     assert found(audit(forger.folder, 2)) == ["wrong_verdict"]
 
 
-def test_a_setting_that_stands_twice(forger: Forger) -> None:
-    """People read the first value, and what reads JSON takes the last one."""
+def test_a_manifest_with_a_duplicate_key_is_not_derived(forger: Forger) -> None:
+    """People read the first value, and JSON parsers take the last."""
     text = (forger.folder / "manifest.json").read_text()
     (forger.folder / "manifest.json").write_text(text.replace("{", '{"dataset": "cifar10",', 1))
     assert audit(forger.folder).verdict == "not derived"
 
 
-def test_words_beside_the_members(forger: Forger) -> None:
-    """No signature covers them, and people would believe them."""
+def test_extra_fields_in_the_deployment_file_are_not_derived(forger: Forger) -> None:
+    """No signature covers them, and they could mislead a reader."""
     forger.json_of("deployment.json", lambda deployment: deployment.update(operators=["three universities"]))
     assert audit(forger.folder).verdict == "not derived"
 
 
-def test_a_parameter_that_names_code(forger: Forger, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """It stood in place of the schedule's own name, and the audit ran what the folder had brought along."""
+def test_code_named_in_a_manifest_parameter_is_not_run(
+    forger: Forger, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Attack: replace a schedule's name, through its parameters, by a module that comes with the folder."""
     (tmp_path / "brought_along.py").write_text("raise SystemExit('the code of a stranger runs')")
     monkeypatch.syspath_prepend(tmp_path)
 
@@ -240,8 +249,7 @@ def test_a_parameter_that_names_code(forger: Forger, tmp_path: Path, monkeypatch
     assert audit(forger.json_of("manifest.json", change), 1).findings.not_derived
 
 
-def test_terminal_escapes(forger: Forger) -> None:
-    """Whatever stands in a folder, the report prints numbers and hashes of it."""
+def test_terminal_escape_codes_in_a_folder_never_reach_the_report(forger: Forger) -> None:
 
     def poison(value: Any) -> Any:
         if isinstance(value, dict):
@@ -261,11 +269,8 @@ def test_terminal_escapes(forger: Forger) -> None:
     assert "\x1b" not in as_text(outcome)
 
 
-def test_brackets_in_texts_do_not_hide_how_deep_the_others_are(forger: Forger) -> None:
-    """They closed what was never opened; then the reader of JSON ended the audit with an error of its own.
-
-    Where more calls in each other were allowed, as some libraries do, even the whole process died.
-    """
+def test_deeply_nested_json_is_refused_even_if_strings_hold_closing_brackets(forger: Forger) -> None:
+    """These must not fool the check of depth: with a high recursion limit, the parser would crash the process."""
     text = '{"x": "' + "]" * 10**5 + '", "y": ' + "[" * 10**5 + "]" * 10**5 + "}"
     (forger.folder / "manifest.json").write_text(text)
     limit = sys.getrecursionlimit()
@@ -276,8 +281,8 @@ def test_brackets_in_texts_do_not_hide_how_deep_the_others_are(forger: Forger) -
         sys.setrecursionlimit(limit)
 
 
-def test_a_text_without_an_end_takes_no_time(forger: Forger) -> None:
-    """Its length counted twice over, and nothing could end the audit meanwhile: some megabytes took weeks."""
+def test_an_unterminated_json_string_is_refused_quickly(forger: Forger) -> None:
+    """DoS: scanning its escaped quotes must not take quadratic time."""
     (forger.folder / "manifest.json").write_text('{"x": "' + '\\"' * 20_000)
     began_s = time.process_time()
     assert left_open(audit(forger.folder)) == ["damaged_file"]
@@ -297,15 +302,17 @@ class Guest(Byzantine):
         powers.send(range(8), "TX", 0, signed)
 
 
-def test_a_call_by_a_stranger_in_the_channel(tmp_path: Path) -> None:
-    """Gas costs nothing there. An auditor takes no call of who is neither a member nor the owner."""
+def test_a_non_members_transaction_does_not_enter_the_sidechain(tmp_path: Path) -> None:
+    """Gas is free there, and an included one would make the audit report a violation."""
     liar = f"adversaries=[{{name: '{__name__}:Guest', count: 1}}]"
     result = build_run("protocol.anchoring.policy=epoch", "protocol.steps=1", liar).run()
     assert audit(publish(tmp_path / "run", result)).verdict == "clean"
 
 
-def test_a_tip_in_the_channel(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    """Who offered a wei got less by the last anchor than the contracts say: audits called the run a violation."""
+def test_a_priority_fee_offered_on_the_sidechain_causes_no_violation(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    """If it were charged, the last anchor's payouts would differ from those of the contracts."""
     world = build_run("protocol.anchoring.policy=epoch", "protocol.steps=1")
     liar = world.peers[3].chain
     sign = liar.sign
@@ -319,8 +326,8 @@ def test_a_tip_in_the_channel(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -
 
 
 @pytest.mark.slow
-def test_a_block_that_is_full_of_long_calls(forger: Forger) -> None:
-    """In the channel they cost nothing. One liar filled a block, and no audit could read it."""
+def test_a_block_of_over_thirty_megabytes_of_transactions_can_be_audited(forger: Forger) -> None:
+    """Gas is free on the sidechain, so one Byzantine peer can make a valid block very large."""
     job = Chain(open_published(forger.folder), "chain").job
     liar = job.terms.members[0]
     sent = sum(receipt.sender == liar for block in run_once().blocks for receipt in block.receipts)
@@ -330,16 +337,18 @@ def test_a_block_that_is_full_of_long_calls(forger: Forger) -> None:
 
 
 @pytest.mark.parametrize("forged", ["secret", "transcript"])
-def test_a_secret_that_nobody_has_dealt(forged: str, tmp_path: Path) -> None:
-    """It says whether somebody had to plant an error: with another one, honest peers would seem to lie."""
+def test_a_published_canary_seed_that_does_not_match_its_commitment_is_refused(
+    forged: str, tmp_path: Path
+) -> None:
+    """A false seed would make an honest peer's canary seem an invalid gradient."""
     folder = publish(tmp_path / "run", run_once("protocol.canary_permille=1000"))
     first, *others = read_lines(folder, "lots.jsonl.gz")
     write_lines(folder / "lots.jsonl.gz", [first | {forged: "7".zfill(64)}, *others])
     assert "is not the secret that its dealer has posted" in audit(folder).findings.not_derived[0]
 
 
-def test_a_secret_that_stands_there_a_thousand_times_takes_no_time(tmp_path: Path) -> None:
-    """Each of them was checked, whatever time the audit had."""
+def test_repeated_canary_seeds_are_refused_at_the_first_duplicate(tmp_path: Path) -> None:
+    """DoS: the audit must not verify thousands of copies."""
     folder = publish(tmp_path / "run", run_once("protocol.canary_permille=1000"))
     lots = list(read_lines(folder, "lots.jsonl.gz"))
     write_lines(folder / "lots.jsonl.gz", lots * 1000)
@@ -348,8 +357,8 @@ def test_a_secret_that_stands_there_a_thousand_times_takes_no_time(tmp_path: Pat
 
 
 @pytest.mark.slow
-def test_many_short_values_in_a_block_take_no_memory(forger: Forger) -> None:
-    """Each takes many times its own length, and while they are read, nothing can end the audit."""
+def test_a_block_with_millions_of_short_values_is_refused_within_bounded_memory(forger: Forger) -> None:
+    """DoS: each parsed JSON value takes many times its length."""
     values = b',"ab"' * 12_000_000
     block = b'{"calls":["ab"' + values + b'],"header":[1,1,1]}\n'
     (forger.folder / "chain.jsonl.gz").write_bytes(gzip.compress(block, 1))
@@ -358,8 +367,8 @@ def test_many_short_values_in_a_block_take_no_memory(forger: Forger) -> None:
     assert memory_gb < 3  # it took 7
 
 
-def test_a_wide_letter_in_a_block_takes_no_memory(forger: Forger) -> None:
-    """It makes all other letters of its text as wide."""
+def test_a_wide_unicode_character_in_a_block_does_not_multiply_memory_use(forger: Forger) -> None:
+    """DoS: one such character makes Python store its whole string with four bytes per character."""
     block = b'{"calls":["' + b"ab" * 2_000_000 + rb'\ud83d\ude00"],"header":[1,1,1]}' + b"\n"
     (forger.folder / "chain.jsonl.gz").write_bytes(gzip.compress(block, 1))
     tracemalloc.start()
@@ -369,15 +378,14 @@ def test_a_wide_letter_in_a_block_takes_no_memory(forger: Forger) -> None:
     assert peak_bytes < 4 * len(block)  # it took eight times as much
 
 
-def test_words_in_a_block(forger: Forger) -> None:
-    """People would believe them, and no audit reads them."""
+def test_extra_fields_in_a_block_are_not_derived(forger: Forger) -> None:
+    """No hash covers them, and they could mislead a reader."""
     words = {"events": [{"name": "Banned", "peer": 3}]}
     assert audit(forger.blocks(lambda lines: lines[-1].update(words))).verdict == "not derived"
 
 
 @pytest.mark.parametrize("name", ["lots.jsonl.gz", "manifest.json"])
-def test_a_link_tells_nothing_of_the_auditors_files(tmp_path: Path, name: str) -> None:
-    """The answer depended on whether its target was there."""
+def test_the_report_does_not_reveal_whether_a_symbolic_links_target_exists(tmp_path: Path, name: str) -> None:
     folder, private = publish(tmp_path / "run", run_once()), tmp_path / "private"
     (folder / name).unlink(missing_ok=True)
     (folder / name).symlink_to(private)
@@ -388,10 +396,10 @@ def test_a_link_tells_nothing_of_the_auditors_files(tmp_path: Path, name: str) -
 
 @pytest.mark.slow
 @pytest.mark.parametrize("closes", [0, 2])
-def test_a_copy_that_ends_before_a_verdict(closes: int, tmp_path: Path) -> None:
-    """A lie of the last step is judged when the job is done. Without these votes the run was clean at level 0.
+def test_a_chain_cut_before_the_last_verdict_is_not_derived(closes: int, tmp_path: Path) -> None:
+    """The last step's gradients are disputed after the job.
 
-    It was so, too, if the liar then closed its case with two calls of its own.
+    The attacker drops those votes, and may close its dispute by its own transactions.
     """
     for liar in range(8):  # until a validator is drawn for it
         world = build_run(f"adversaries=[{{name: sign_flip, peers: [{liar}], start_step: 5}}]")
@@ -419,8 +427,8 @@ def test_a_copy_that_ends_before_a_verdict(closes: int, tmp_path: Path) -> None:
     assert audit(cut, 1).verdict != "clean"
 
 
-def test_a_copy_that_ends_while_one_can_still_accuse(forger: Forger) -> None:
-    """The last validator of a liar may have said nothing, and nobody has asked the court to check yet."""
+def test_a_chain_cut_within_the_final_dispute_window_is_not_derived(forger: Forger) -> None:
+    """A gradient whose validator was silent could still be challenged."""
     done = max(block.number for block in run_once().blocks for event in block.events if event.name == "Phase")
     cut = forger.blocks(lambda lines: lines.__delitem__(slice(done + 1, None)))
     assert audit(cut).verdict == "not derived"

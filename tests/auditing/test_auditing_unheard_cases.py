@@ -1,4 +1,4 @@
-"""Liars that have themselves banned for something else, so that the court gives no verdict on their lies."""
+"""Byzantine peers provoke a ban for another offence, so that their invalid gradients get no verdict."""
 
 from __future__ import annotations
 
@@ -51,9 +51,11 @@ class BansItself(Byzantine):
 
 
 @pytest.mark.slow
-def test_a_liar_that_has_itself_banned_before_its_case_is_not_clean(tmp_path: Path) -> None:
-    """Attack: lie, and prove one's own dealing wrong when an honest validator is drawn. Without the defence,
-    nobody opens a case against a peer that is banned, so levels 0 and 1 were clean.
+def test_an_invalid_gradient_is_listed_if_its_sender_gets_itself_banned_before_the_dispute(
+    tmp_path: Path,
+) -> None:
+    """No dispute opens against a banned peer, so the attacker proves its own PVSS transcript invalid when an
+    honest validator is sampled for it. Levels 0 and 1 must still list the gradient.
     """
     liar = f"adversaries=[{{name: '{__name__}:BansItself', count: 1}}]"
     cheap = ("beacon.group=ideal", "learning.model.name=logistic", "protocol.steps=20", liar)
@@ -67,7 +69,7 @@ def test_a_liar_that_has_itself_banned_before_its_case_is_not_clean(tmp_path: Pa
         assert lie.step in {one.step for one in inspect(Request(folder, 1, 1, coin)).wrong}
 
 
-def test_only_what_has_counted_and_whose_maker_is_banned_can_be_unheard() -> None:
+def test_unheard_gradients_are_the_included_and_challenged_ones_of_banned_peers_without_a_verdict() -> None:
     facts = Facts()
     facts.steps[3].counted, facts.banned = [0, 1, 2, 3, 4], {0, 1, 2, 3, 5}
     facts.attested = {(3, maker): (9, Finding.GUILTY) for maker in (0, 3, 4, 5)} | {
@@ -79,8 +81,8 @@ def test_only_what_has_counted_and_whose_maker_is_banned_can_be_unheard() -> Non
     assert facts.unheard == {(3, 0), (3, 1)}
 
 
-def test_a_silent_validator_makes_no_liar_of_a_peer_that_was_offline(tmp_path: Path) -> None:
-    """That peer had missed its secret, and was banned for it. Level 0 said "derived with lies"."""
+def test_a_silent_validator_does_not_incriminate_a_peer_banned_for_being_offline(tmp_path: Path) -> None:
+    """That peer only missed revealing its secret, so the run is clean."""
     world = build_run("beacon.scheme=commit_reveal", "peers.count=10", "seed=12")
     world.peers[0].behaviour.reveals = lambda turn: turn.step != 2
     for peer in world.peers:
@@ -94,8 +96,10 @@ def test_a_silent_validator_makes_no_liar_of_a_peer_that_was_offline(tmp_path: P
 
 
 @pytest.mark.parametrize("convicted", [0, 1])
-def test_level_zero_counts_the_makers_of_unheard_lies(convicted: int, tmp_path: Path) -> None:
-    """It listed lies of more makers than the job withstands, and derived the run all the same."""
+def test_level_0_counts_challenged_peers_that_were_banned_before_a_verdict_as_byzantine(
+    convicted: int, tmp_path: Path
+) -> None:
+    """They exceed the bound, so the audit must report `too_many_byzantine`."""
     world = build_run(*FEW_LIARS, *["protocol.steps=14"] * convicted)
     for liar in world.peers[3 : 3 + convicted]:
         liar.behaviour.gradient = lambda turn: turn.own_gradient() * np.float32(1 - 2 * (turn.step > 4))
@@ -108,8 +112,8 @@ def test_level_zero_counts_the_makers_of_unheard_lies(convicted: int, tmp_path: 
     assert "too_many_byzantine" in left_open(outcome)
 
 
-def test_level_zero_counts_the_makers_of_lies_on_which_the_court_is_divided(tmp_path: Path) -> None:
-    """Half of all peers lie, and vote for each other. So no case has a verdict, and nobody is banned."""
+def test_level_0_counts_attackers_whose_disputes_end_in_a_split_vote_as_byzantine(tmp_path: Path) -> None:
+    """Half of all peers cheat and vote for each other, so nobody is banned."""
     world = build_run("protocol.steps=12", "contracts.assumed_byzantine=1")
     for liar in world.peers[:4]:
         liar.behaviour.gradient = lambda turn: turn.own_gradient() * np.float32(1 - (turn.step + turn.peer) % 2)
@@ -122,8 +126,8 @@ def test_level_zero_counts_the_makers_of_lies_on_which_the_court_is_divided(tmp_
     assert "too_many_byzantine" in left_open(outcome)
 
 
-def test_level_two_takes_nobody_for_a_liar_whose_gradient_it_finds_right(tmp_path: Path) -> None:
-    """Validators object to right gradients, whose makers are banned for missing their secrets."""
+def test_level_2_clears_challenged_and_banned_peers_whose_gradients_are_valid(tmp_path: Path) -> None:
+    """Validators falsely challenge peers that are banned for missing their secrets. Level 0 cannot tell."""
     world = build_run(*FEW_LIARS)
     for peer in world.peers:
         peer.behaviour.reveals = lambda turn: turn.peer >= 3 or turn.step != turn.peer
@@ -133,8 +137,8 @@ def test_level_two_takes_nobody_for_a_liar_whose_gradient_it_finds_right(tmp_pat
     assert audit_with_head(tmp_path / "two", result, 2).verdict == "clean"
 
 
-def test_level_zero_takes_nobody_for_a_liar_that_had_to_plant_an_error(tmp_path: Path) -> None:
-    """Honest validators must object to these errors. Their makers are banned, as they miss their secrets."""
+def test_level_0_does_not_count_a_banned_sender_of_a_canary_as_byzantine(tmp_path: Path) -> None:
+    """Honest validators must challenge canaries. Their senders are banned only for missing their secrets."""
     world = build_run(*FEW_LIARS, "protocol.canary_permille=1000")
     for peer in world.peers[:3]:
         peer.behaviour.reveals = lambda turn: turn.step != turn.peer
@@ -172,8 +176,11 @@ class Martyr(Byzantine):
 
 
 @pytest.mark.slow
-def test_level_zero_takes_no_judge_for_a_liar_that_called_an_unheard_gradient_right(tmp_path: Path) -> None:
-    """They were right. With private data, no other level can derive a run."""
+def test_level_0_does_not_blame_voters_that_approved_a_gradient_without_a_verdict(tmp_path: Path) -> None:
+    """The gradient is valid, and its sender provokes a ban.
+
+    With private data, no other level could derive the run.
+    """
     liar = f"adversaries=[{{name: '{__name__}:Martyr', count: 1}}]"
     job = ("beacon.group=ideal", "learning.model.name=logistic", "learning.privacy.data=private")
     result = build(loads("name: x", "x", (*job, "protocol.steps=20", liar), seed=1).scenario).run()

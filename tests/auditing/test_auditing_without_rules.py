@@ -1,4 +1,4 @@
-"""Forgeries that the first edition called clean: each succeeds again if the audit leaves out what it derives."""
+"""The tests of forgeries are effective: each fails if the audit's check against it is switched off."""
 
 from __future__ import annotations
 
@@ -44,17 +44,32 @@ def repeat_what_is_wrong(patch: pytest.MonkeyPatch) -> None:
 
 
 FORGERIES = {
-    "an invented run": (with_all_keys.test_a_run_forged_by_one_party, believe("aggregates")),
-    "other weights": (without_a_key.test_a_shortened_chain_with_other_weights, believe("final weights")),
-    "false payouts": (with_all_keys.test_false_payouts, believe("anchors")),
-    "wrong verdicts": (partial(with_all_keys.test_wrong_verdicts, Finding.GUILTY), believe("verdicts")),
-    "an invented end": (without_a_key.test_one_member_ends_a_copy_early, believe_any_end),
-    "terminal escapes": (without_a_key.test_terminal_escapes, repeat_what_is_wrong),
+    "an invented run": (
+        with_all_keys.test_forged_aggregates_are_a_violation_even_if_the_invalid_gradients_are_unpublished,
+        believe("aggregates"),
+    ),
+    "other weights": (
+        without_a_key.test_a_truncated_chain_with_changed_weights_is_a_violation,
+        believe("final weights"),
+    ),
+    "false payouts": (with_all_keys.test_an_anchor_with_false_payouts_is_a_violation, believe("anchors")),
+    "wrong verdicts": (
+        partial(with_all_keys.test_a_wrong_verdict_in_a_dispute_is_a_violation_from_level_1_on, Finding.GUILTY),
+        believe("verdicts"),
+    ),
+    "an invented end": (
+        without_a_key.test_a_chain_that_one_member_has_forged_to_abort_early_is_not_derived,
+        believe_any_end,
+    ),
+    "terminal escapes": (
+        without_a_key.test_terminal_escape_codes_in_a_folder_never_reach_the_report,
+        repeat_what_is_wrong,
+    ),
 }
 
 
 @pytest.mark.parametrize("name", FORGERIES)
-def test_it_succeeds_without_its_rule(
+def test_each_forgery_test_fails_when_its_audit_check_is_disabled(
     name: str, monkeypatch: pytest.MonkeyPatch, request: pytest.FixtureRequest
 ) -> None:
     play, switch_off = FORGERIES[name]

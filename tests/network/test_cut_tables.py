@@ -1,4 +1,4 @@
-"""A table of latencies or devices that is cut short is a shorter table, or gets one sentence."""
+"""A truncated table of latencies or devices loads as a shorter table, or is refused in one sentence."""
 
 import gzip
 import io
@@ -38,7 +38,7 @@ def read(table, raw):
 
 @pytest.mark.parametrize("form", FORMS)
 @pytest.mark.parametrize("table", TABLES)
-def test_cuts(table, form):
+def test_a_truncated_table_loads_or_is_refused_in_one_line_that_names_it(table, form):
     content, sentences = FORMS[form](TABLES[table]), []
     ends = range(0, len(content), 1 + len(content) // 150)
     for end in ends:

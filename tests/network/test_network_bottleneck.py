@@ -41,7 +41,7 @@ def simulate(changes):
         ("loss", {"network.transport": "tcp_cubic", "network.loss": 0.05}, 0.21),
     ],
 )
-def test_the_limit_is_named_and_no_deadline_cuts_a_transfer_short(cause, changes, mbps):
+def test_a_run_names_its_bottleneck_and_no_deadline_cuts_a_transfer_short(cause, changes, mbps):
     run = simulate(changes)
     assert run.figures["step_s"] == pytest.approx(2 * 8e-6 * PART_BYTES / mbps, rel=0.08)
     assert run.figures["distinct_models"] == 1
@@ -49,7 +49,7 @@ def test_the_limit_is_named_and_no_deadline_cuts_a_transfer_short(cause, changes
     assert f"by {CAUSES[cause]}" in " ".join(repr(run).split())
 
 
-def test_the_table_counts_the_nine_pairs_that_cross_a_bridge(tmp_path):
+def test_the_links_table_counts_the_bytes_of_all_nine_pairs_that_cross_a_bridge(tmp_path):
     simulate({"topology": bridged()}).save(tmp_path / "run")
     run = simdfl.load(tmp_path / "run")
     links = run.links.set_index(["source", "target"])
@@ -60,7 +60,7 @@ def test_the_table_counts_the_nine_pairs_that_cross_a_bridge(tmp_path):
 
 
 @pytest.mark.parametrize("factor", [0.5, 2])
-def test_utilisation_is_a_share_of_the_bandwidth_that_there_was(factor):
+def test_utilisation_is_relative_to_the_bandwidth_after_a_scheduled_change(factor):
     links = simulate(
         {"network.uplink_mbps": 10, "network.schedule": [{"at_s": 50, "scale_bandwidth": factor}]}
     ).links
@@ -77,7 +77,7 @@ def test_utilisation_is_a_share_of_the_bandwidth_that_there_was(factor):
         ({"network.loss": 0.3, "network.transport": "ideal"}, False),
     ],
 )
-def test_a_run_beyond_the_validated_range_says_so(changes, is_beyond):
+def test_a_run_beyond_the_validated_range_of_the_tcp_model_gets_a_notice(changes, is_beyond):
     assert any("validated" in notice for notice in simulate(changes).notices) is is_beyond
 
 
@@ -86,6 +86,6 @@ def test_a_deadline_that_suffices_for_the_links_but_not_for_tcp_gets_a_notice_an
     assert any(notice.startswith("contracts.reveal_s") and "too short" in notice for notice in run.notices)
 
 
-def test_lost_packets_use_a_downlink_too():
+def test_lost_packets_count_towards_downlink_utilisation():
     links = simulate({"network.downlink_mbps": 10, "network.loss": 0.1, "network.transport": "ideal"}).links
     assert links[links["kind"] == "downlink"]["utilisation"].between(0.95, 1).all()

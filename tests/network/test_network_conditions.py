@@ -1,4 +1,4 @@
-"""Conditions: splits that heal, schedules, heavy tails; and traps of other simulators."""
+"""Partitions, scheduled episodes, outages and heavy-tailed jitter give the arrival times of arithmetic."""
 
 from __future__ import annotations
 
@@ -47,8 +47,11 @@ class Line:
 
 
 @both_engines
-def test_a_split_holds_messages_up_until_tcp_tries_again_after_it_has_healed(fidelity):
-    """Time-outs of 0.22, 0.44, 0.88 … s: sent at 1.001 s behind another, tried until 4.301; healed at 3 s."""
+def test_a_partition_delays_a_message_until_the_first_tcp_retransmission_after_it_heals(fidelity):
+    """Timeouts double from 0.22 s.
+
+    A message that leaves at 1.001 s is retried at 4.301 s; the partition ends at 3 s.
+    """
     line = Line(fidelity, nx.complete_graph(4))
     Schedule(line.env, line.network, [Spell(0.5, 2.5, split=((0, 1), (2, 3)))])
     line.send(1.0, 0, 1)
@@ -59,7 +62,7 @@ def test_a_split_holds_messages_up_until_tcp_tries_again_after_it_has_healed(fid
 
 
 @both_engines
-def test_a_split_without_end_is_never_crossed_and_the_host_is_on_every_side(fidelity):
+def test_a_permanent_partition_separates_peers_but_not_the_infrastructure_host(fidelity):
     line = Line(fidelity, nx.complete_graph(3))
     Schedule(line.env, line.network, [Spell(0.5, split=((0,),))])
     line.send(1.0, 0, 1)
@@ -69,7 +72,7 @@ def test_a_split_without_end_is_never_crossed_and_the_host_is_on_every_side(fide
 
 
 @both_engines
-def test_a_spell_scales_latency_and_bandwidth_and_ends(fidelity):
+def test_a_scheduled_episode_scales_latency_and_bandwidth_only_while_it_lasts(fidelity):
     line = Line(fidelity, nx.complete_graph(2))
     Schedule(line.env, line.network, [Spell(1.0, 1.0, scale_latency=3.0, scale_bandwidth=0.5)])
     for at_s in (0.5, 1.5, 2.5):
@@ -78,7 +81,7 @@ def test_a_spell_scales_latency_and_bandwidth_and_ends(fidelity):
 
 
 @both_engines
-def test_a_spell_of_losses_ends(fidelity):
+def test_a_scheduled_episode_of_packet_loss_delays_messages_only_while_it_lasts(fidelity):
     line = Line(fidelity, nx.complete_graph(2))
     Schedule(line.env, line.network, [Spell(100.0, 100.0, loss=0.5)])
     for k in range(300):
@@ -91,14 +94,14 @@ def test_a_spell_of_losses_ends(fidelity):
     assert late[2] <= 5  # of the last losses, some are repaired after the spell
 
 
-def test_two_splits_at_one_time_are_refused():
+def test_overlapping_partitions_are_refused():
     line = Line("event", nx.complete_graph(2))
     spells = [Spell(1.0, 10.0, split=((0,),)), Spell(5.0, 1.0, split=((1,),))]
     with pytest.raises(UserError, match=r"network\.schedule: the split at 5 s begins before"):
         Schedule(line.env, line.network, spells)
 
 
-def test_the_heavy_tail_has_the_same_90th_percentile_and_more_beyond():
+def test_pareto_jitter_has_the_90th_percentile_of_exponential_jitter_and_a_heavier_tail():
     small, heavy = (np.array(jitter_table(Rng(1).stream("j"), tail)) for tail in ("exponential", "pareto"))
     assert np.quantile(heavy, 0.9) == pytest.approx(np.quantile(small, 0.9), rel=0.05)
     assert np.quantile(heavy, 0.999) > 3 * np.quantile(small, 0.999)
@@ -117,7 +120,7 @@ def test_an_uplink_is_free_after_transmission_not_after_arrival(fidelity):
 
 
 @both_engines
-def test_the_downlink_is_read_and_shared(fidelity):
+def test_two_senders_share_the_bandwidth_of_the_receivers_downlink(fidelity):
     line = Line(fidelity, nx.complete_graph(3), down_bps=np.array([1e6, 8e6, 8e6]))
     line.send(0.0, 1, 0)
     line.send(0.0, 2, 0)
@@ -125,7 +128,7 @@ def test_the_downlink_is_read_and_shared(fidelity):
 
 
 @both_engines
-def test_ties_break_by_the_order_of_sending_never_by_identity(fidelity):
+def test_simultaneous_messages_arrive_in_the_order_of_sending_not_of_peer_indices(fidelity):
     line = Line(fidelity, nx.complete_graph(6))
     order = [4, 1, 5, 2, 3]
     for sender in order:
@@ -138,8 +141,8 @@ def test_ties_break_by_the_order_of_sending_never_by_identity(fidelity):
 
 @both_engines
 @pytest.mark.parametrize("for_s", [0.02, 1.0, 59.0])
-def test_what_is_sent_to_or_by_a_peer_that_is_offline_arrives_when_it_is_back(fidelity, for_s):
-    """Attack: interrupt a link when somebody needs what is on its way."""
+def test_messages_to_or_from_an_offline_peer_arrive_when_it_returns(fidelity, for_s):
+    """An attacker must not be able to destroy a message in transit by an outage of less than a minute."""
     line = Line(fidelity, nx.complete_graph(3))
     line.env.at(0.5, lambda: line.network.set_down(1, True))
     line.send(0.499, 0, 1)
@@ -151,8 +154,8 @@ def test_what_is_sent_to_or_by_a_peer_that_is_offline_arrives_when_it_is_back(fi
 
 @both_engines
 @pytest.mark.parametrize(("outages", "later_s"), [([(9.5, 10.5)], 1.0), ([(9.5, 10.5), (10.9, 11.9)], 2.0)])
-def test_of_a_long_message_only_what_was_missed_is_sent_again(fidelity, outages, later_s):
-    """It began anew, so that a second now and then kept ten gigabytes from ever arriving."""
+def test_a_bulk_transfer_resumes_after_an_outage_instead_of_restarting(fidelity, outages, later_s):
+    """Otherwise, brief repeated outages could keep a large message from ever arriving."""
 
     def arrives_s(outages):
         line = Line(fidelity, nx.complete_graph(2))
@@ -167,7 +170,7 @@ def test_of_a_long_message_only_what_was_missed_is_sent_again(fidelity, outages,
 
 
 @both_engines
-def test_connections_to_a_peer_that_is_offline_for_long_are_lost(fidelity):
+def test_messages_are_lost_if_their_receiver_stays_offline_beyond_the_connection_timeout(fidelity):
     line = Line(fidelity, nx.complete_graph(3))
     line.env.at(0.0, lambda: line.network.set_down(1, True))
     line.send(0.5, 0, 1)
@@ -177,8 +180,8 @@ def test_connections_to_a_peer_that_is_offline_for_long_are_lost(fidelity):
 
 
 @both_engines
-def test_outages_of_both_ends_that_overlap_lose_nothing(fidelity):
-    """Together they last for longer than a connection."""
+def test_overlapping_outages_of_sender_and_receiver_lose_no_message(fidelity):
+    """Each outage is shorter than the connection timeout, but together they exceed it."""
     line = Line(fidelity, nx.complete_graph(3))
     for peer, from_s, until_s in ((1, 0.5, 55.0), (0, 30.0, 85.0)):
         line.env.at(from_s, lambda peer=peer: line.network.set_down(peer, True))
@@ -188,8 +191,8 @@ def test_outages_of_both_ends_that_overlap_lose_nothing(fidelity):
 
 
 @both_engines
-def test_who_was_offline_gets_a_broadcast_from_any_neighbour(fidelity):
-    """The first who had sent it may have gone since then."""
+def test_a_returning_peer_gets_a_missed_broadcast_from_another_neighbour(fidelity):
+    """The neighbour that first relayed it has gone offline in the meantime."""
     line = Line(fidelity, nx.cycle_graph(5))
     for at_s, peer, is_down in ((0.1, 2, True), (1.0, 1, True), (2.0, 2, False)):
         line.env.at(at_s, lambda peer=peer, is_down=is_down: line.network.set_down(peer, is_down))
@@ -198,8 +201,8 @@ def test_who_was_offline_gets_a_broadcast_from_any_neighbour(fidelity):
 
 
 @both_engines
-def test_the_median_delay_does_not_grow_with_the_network_as_such(fidelity):
-    """A flood among 16 times as many peers takes a few hops more, of 10 ms each: no more than double."""
+def test_the_median_delay_of_a_flood_only_doubles_with_sixteen_times_as_many_peers(fidelity):
+    """The larger network needs only a few more hops of 10 ms each."""
     medians = []
     for n in (32, 512):
         line = Line(fidelity, nx.random_regular_graph(8, n, seed=1), up_bps=np.full(n, np.inf))
@@ -215,8 +218,8 @@ def go_offline(line, host, *spans_s):
 
 
 @both_engines
-def test_what_a_peer_has_missed_comes_over_links_that_it_shares_with_later_messages(fidelity):
-    """The short message comes first, then two of 100 ms together. One of 50 ms gets half of an uplink."""
+def test_messages_missed_during_an_outage_share_links_with_new_traffic(fidelity):
+    """The control message arrives first, then two transfers of 100 ms together. A new one gets half an uplink."""
     line = Line(fidelity, nx.complete_graph(4))
     go_offline(line, 0, (0.5, 5.0))
     line.send(1.0, 1, 0, size=100 * KB)
@@ -227,7 +230,7 @@ def test_what_a_peer_has_missed_comes_over_links_that_it_shares_with_later_messa
 
 
 @both_engines
-def test_what_a_peer_has_missed_comes_no_faster_than_its_sender_sends(fidelity):
+def test_messages_missed_during_an_outage_are_limited_by_the_senders_uplink(fidelity):
     line = Line(fidelity, nx.complete_graph(2), down_bps=np.full(2, 80e6))
     go_offline(line, 0, (0.5, 5.0))
     line.send(1.0, 1, 0, size=100 * KB)
@@ -236,7 +239,7 @@ def test_what_a_peer_has_missed_comes_no_faster_than_its_sender_sends(fidelity):
 
 
 @both_engines
-def test_a_peer_that_comes_and_goes_gets_a_broadcast_that_is_sent_once_and_passes_it_on(fidelity):
+def test_a_peer_with_repeated_outages_receives_and_relays_a_broadcast_without_extra_bytes(fidelity):
     line = Line(fidelity, nx.path_graph(3))
     go_offline(line, 1, *((second + 0.001, second + 1.0) for second in range(10)))
     message = Message("X", 0, 0, None, 100 * KB - HEADER_BYTES, Traffic.CONTROL)
@@ -246,8 +249,8 @@ def test_a_peer_that_comes_and_goes_gets_a_broadcast_that_is_sent_once_and_passe
 
 
 @both_engines
-def test_broadcasts_that_a_peer_has_missed_hold_up_nothing_that_its_neighbour_sends(fidelity):
-    """A liar let them pile up in its own line for half an hour. Then its neighbour's secret waited behind all."""
+def test_a_backlog_of_missed_broadcasts_does_not_delay_the_neighbours_own_messages(fidelity):
+    """Attack: go offline while broadcasts pile up, so that their redelivery blocks a neighbour's uplink."""
     line = Line(fidelity, nx.path_graph(2))
     go_offline(line, 0, (0.5, 50.0))
     for number in range(5000):
@@ -260,7 +263,7 @@ def test_broadcasts_that_a_peer_has_missed_hold_up_nothing_that_its_neighbour_se
 
 
 @both_engines
-def test_who_has_missed_a_broadcast_of_two_neighbours_gets_it_once(fidelity):
+def test_a_returning_peer_gets_a_broadcast_once_although_two_neighbours_relayed_it(fidelity):
     line = Line(fidelity, nx.cycle_graph(4))
     go_offline(line, 2, (0.1, 2.0))
     line.env.at(0.5, lambda: line.network.broadcast(Message("X", 0, 0, None, 10 * KB, Traffic.CONTROL)))
@@ -268,8 +271,8 @@ def test_who_has_missed_a_broadcast_of_two_neighbours_gets_it_once(fidelity):
 
 
 @both_engines
-def test_messages_that_share_a_line_are_late_only_by_the_time_of_an_outage(fidelity):
-    """Three of a second each would end after three seconds. Each was taken to have missed the whole outage."""
+def test_transfers_that_share_a_downlink_are_delayed_by_the_length_of_an_outage_only_once(fidelity):
+    """Three transfers of one second each, and an outage of 0.5 s, must end after 3.5 s."""
     line = Line(fidelity, nx.complete_graph(4))
     for source in (1, 2, 3):
         line.send(0.0, source, 0, size=1000 * KB)
@@ -278,7 +281,7 @@ def test_messages_that_share_a_line_are_late_only_by_the_time_of_an_outage(fidel
 
 
 @both_engines
-def test_what_a_peer_has_missed_does_not_wait_for_all_that_one_sender_has_sent(fidelity):
+def test_after_an_outage_one_senders_backlog_does_not_delay_another_senders_message(fidelity):
     line, got_s = Line(fidelity, nx.complete_graph(3)), {}
     go_offline(line, 0, (0.5, 5.0))
     for number in range(500):
@@ -290,7 +293,7 @@ def test_what_a_peer_has_missed_does_not_wait_for_all_that_one_sender_has_sent(f
 
 
 @both_engines
-def test_what_a_peer_has_missed_does_not_cross_a_split(fidelity):
+def test_messages_missed_during_an_outage_are_not_redelivered_across_a_partition(fidelity):
     line = Line(fidelity, nx.path_graph(2))
     go_offline(line, 0, (1.0, 5.0))
     Schedule(line.env, line.network, [Spell(3.0, 30.0, split=((0,), (1,)))])

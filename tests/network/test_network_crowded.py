@@ -1,4 +1,4 @@
-"""A peer whose uplink is crowded leaves the gossip to others, so that its own messages still leave in time."""
+"""A peer with a congested uplink stops relaying gossip, so that its own messages still leave in time."""
 
 from __future__ import annotations
 
@@ -64,7 +64,7 @@ def note(topic: str, sender: int, number: int) -> Message:
 
 @both_engines
 @ALL_WAYS
-def test_whatever_a_peer_is_handed_its_own_message_waits_no_longer_than_it_allows(fidelity, gossip):
+def test_the_queue_limit_bounds_how_long_relayed_junk_delays_a_peers_own_message(fidelity, gossip):
     waited_s = {}
     for longest_s in (None, 2.0):
         star = Star(fidelity, gossip, longest_s)
@@ -78,9 +78,7 @@ def test_whatever_a_peer_is_handed_its_own_message_waits_no_longer_than_it_allow
 @both_engines
 @pytest.mark.parametrize("gossip", ["flood", "gossipsub"])
 @pytest.mark.parametrize(("at_s", "is_passed_on"), [(0.9, False), (1.1, True)])
-def test_a_peer_passes_broadcasts_on_again_as_soon_as_its_queue_is_short_enough(
-    fidelity, gossip, at_s, is_passed_on
-):
+def test_a_peer_resumes_relaying_as_soon_as_its_queue_is_below_the_limit(fidelity, gossip, at_s, is_passed_on):
     star = Star(fidelity, gossip, longest_s=2.0)
     star.send(0.0, "OWN", LIAR, 300)
     star.broadcast(at_s, "NEWS", LIAR)
@@ -89,7 +87,7 @@ def test_a_peer_passes_broadcasts_on_again_as_soon_as_its_queue_is_short_enough(
 
 
 @both_engines
-def test_a_broadcast_that_is_checked_first_is_not_passed_on_either(fidelity):
+def test_a_congested_peer_does_not_relay_validated_broadcasts_either(fidelity):
     star = Star(fidelity, "flood", longest_s=2.0)
     star.network.check_broadcasts(MIDDLE, "NEWS", lambda message: True, of_all=True)
     star.send(0.0, "OWN", LIAR, 300)
@@ -100,7 +98,7 @@ def test_a_broadcast_that_is_checked_first_is_not_passed_on_either(fidelity):
 
 @both_engines
 @ALL_WAYS
-def test_a_crowded_peer_still_broadcasts_what_it_has_to_say(fidelity, gossip):
+def test_a_congested_peer_still_sends_its_own_broadcasts(fidelity, gossip):
     star = Star(fidelity, gossip, longest_s=2.0)
     star.send(0.0, "OWN", LIAR, 300)
     star.broadcast(0.5, "CALL", MIDDLE)
@@ -109,8 +107,10 @@ def test_a_crowded_peer_still_broadcasts_what_it_has_to_say(fidelity, gossip):
 
 
 @pytest.mark.parametrize("gossip", ["gossipsub", "announce_pull"])
-def test_questions_for_made_up_messages_take_only_the_liars_part_of_the_uplink(gossip):
-    """They filled it: the calls that put a secret together came too late, and the job ended."""
+def test_requests_for_invented_messages_use_only_the_attackers_share_of_the_uplink(gossip):
+    """Bandwidth DoS: a neighbour announces messages that do not exist, so that requests for them
+    fill the uplink.
+    """
     star = Star("event", gossip, longest_s=2.0)
     for second in range(10):
         star.env.at(second, partial(star.name_made_up, gossip, 1000))
@@ -122,8 +122,8 @@ def test_questions_for_made_up_messages_take_only_the_liars_part_of_the_uplink(g
     assert star.arrived_s["NEWS"] < 9.7
 
 
-def test_a_neighbour_that_names_a_message_again_and_again_is_asked_once():
-    """It was asked once for each time, one timeout after the other: so liars saved up questions for minutes."""
+def test_repeated_announcements_of_a_message_by_one_neighbour_cause_one_request():
+    """Otherwise, an attacker could queue up minutes of requests by repeating an announcement."""
     star, made_up = Star("event", "announce_pull", longest_s=None), note("MADE UP", LIAR, 0)
     for _ in range(50):
         star.network.gossip.tell(HAVE, LIAR, MIDDLE, made_up)
@@ -132,8 +132,8 @@ def test_a_neighbour_that_names_a_message_again_and_again_is_asked_once():
 
 
 @both_engines
-def test_a_peer_gives_only_as_much_at_one_instant_as_its_queue_allows(fidelity):
-    """All that one question named left together, as none of it was on the uplink yet."""
+def test_one_request_for_many_messages_cannot_exceed_the_responders_queue_limit(fidelity):
+    """Responses that are queued at the same instant count towards the limit too."""
     star = Star(fidelity, "gossipsub", longest_s=2.0)
     star.broadcast(0.0, "NOISE", LIAR, 1000)
     star.env.run(until=3.0)
@@ -143,7 +143,7 @@ def test_a_peer_gives_only_as_much_at_one_instant_as_its_queue_allows(fidelity):
     assert 4.5 < star.arrived_s["SECRET"] < 5.6
 
 
-def test_a_peer_offers_its_own_message_also_if_those_of_others_have_used_up_all_parts():
+def test_a_peer_announces_its_own_message_even_when_its_budget_for_relaying_is_used_up():
     star = Star("event", "announce_pull", longest_s=2.0)
     while star.network.gossip.tell(HAVE, MIDDLE, OTHER, note("NOISE", LIAR, 0)):
         pass
@@ -152,7 +152,7 @@ def test_a_peer_offers_its_own_message_also_if_those_of_others_have_used_up_all_
     assert "CALL" in star.arrived_s
 
 
-def test_a_neighbour_that_has_used_up_its_part_takes_nothing_from_that_of_another():
+def test_each_neighbour_has_its_own_budget_for_announcements():
     star, name, told = Star("event", "announce_pull", longest_s=2.0), note("NOISE", LIAR, 0), {}
     for neighbour in (LIAR, OTHER):
         told[neighbour] = sum(star.network.gossip.tell(HAVE, MIDDLE, neighbour, name) for _ in range(1000))
@@ -165,10 +165,10 @@ def test_a_neighbour_that_has_used_up_its_part_takes_nothing_from_that_of_anothe
     ("topic", "name", "is_passed_on"),
     [("NEWS", LIAR, True), ("NEWS", MIDDLE, False), ("NEWS", 3, False), ("UNKNOWN", LIAR, False)],
 )
-def test_nothing_of_a_liar_is_passed_on_in_an_honest_name_or_on_an_unknown_topic(
+def test_broadcasts_with_a_forged_sender_or_an_unknown_topic_are_not_relayed(
     fidelity, gossip, topic, name, is_passed_on
 ):
-    """Only the name on a broadcast decided whether it was checked. So one liar filled all lines."""
+    """Attack: bypass validation by claiming an honest sender, and so saturate all links."""
     star, message = Star(fidelity, gossip, longest_s=2.0), note(topic, name, 0)
     star.network.doubt([LIAR])
     star.network.check_broadcasts(MIDDLE, "NEWS", lambda message: True)

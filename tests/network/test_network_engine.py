@@ -1,4 +1,4 @@
-"""The network: times by hand, floods, bytes, losses, and equality with a slow twin."""
+"""The network engine: calculated arrival times, floods, byte counts, losses, and equality with a slow twin."""
 
 from __future__ import annotations
 
@@ -66,8 +66,8 @@ def test_sizes_count_header_payload_and_signature():
     assert Message("X", 0, 0, None, 100, Traffic.CONTROL, b"d", bytes(65)).size_bytes == HEADER_BYTES + 165
 
 
-def test_one_copy_takes_latency_and_one_transmission():
-    """Cut-through: the slower of the two lines counts, not their sum."""
+def test_a_message_takes_the_latency_plus_one_transmission_time():
+    """Cut-through: the slower of uplink and downlink decides, not the sum of their times."""
     for up, down, expected_s in ((UP, DOWN, 0.011), (DOWN, UP, 0.011), (UP, UP, 0.011), (UP, UP / 10, 0.020)):
         world = World(full(2), flat(2, up=up, down=down))
         world.network.send(message(), 1)
@@ -83,7 +83,7 @@ def test_access_latencies_of_both_ends_count():
 
 
 def test_the_uplink_is_first_in_first_out_and_free_after_transmission():
-    """Two copies leave 1 ms apart although each is 10 ms under way: the link's latency holds nobody up."""
+    """Messages leave 1 ms apart although each travels for 10 ms: latency does not occupy the uplink."""
     world = World(full(3), flat(3))
     for target in (1, 2, 1):
         world.network.send(message(), target)
@@ -91,7 +91,7 @@ def test_the_uplink_is_first_in_first_out_and_free_after_transmission():
 
 
 def test_the_downlink_is_shared():
-    """Three senders, one receiver: 0.5 ms each on its line, the first bits come together."""
+    """Three simultaneous messages take 2 ms each on the receiver's downlink, one after the other."""
     world = World(full(4), flat(4, down=4e6))  # 2 ms a copy down
     for sender in (1, 2, 3):
         world.network.send(message(sender=sender), 0)
@@ -99,7 +99,7 @@ def test_the_downlink_is_shared():
 
 
 @pytest.mark.parametrize("side", ["up", "down"])
-def test_bandwidths_are_read_by_host(side):
+def test_each_host_has_its_own_uplink_and_downlink_bandwidth(side):
     speeds = np.array([1e6, 2e6, 4e6])
     world = World(full(3), flat(3, **{side: speeds, "down" if side == "up" else "up": 1e12}))
     for sender, target in ((0, 1), (1, 2), (2, 0)):
@@ -122,7 +122,7 @@ def test_regions_decide_the_latency_and_direction_matters():
     assert [round(t, 6) for t, _ in world.play()] == [0.1, 0.2]
 
 
-def test_to_oneself_is_free_and_the_host_is_reachable():
+def test_a_message_to_oneself_is_free_and_the_infrastructure_host_is_reachable():
     world = World(full(2), flat(2))
     inbox = Inbox(world.env)
     world.network.attach(0, inbox)
@@ -196,7 +196,7 @@ def test_an_equivocator_sends_two_versions_and_both_reach_everybody():
     assert sorted(conflicts) == [0, 1, 2, 3, 4, 5]
 
 
-def test_the_partition_of_an_overlay_is_not_crossed():
+def test_a_broadcast_stays_within_its_component_of_a_disconnected_overlay():
     world = World(nx.disjoint_union(full(3), full(2)), flat(5))
     world.network.broadcast(message())
     assert sorted(target for _, target in world.play()) == [1, 2]
@@ -235,13 +235,13 @@ def test_loss_costs_time_and_bytes_but_no_message():
 
 
 @pytest.mark.parametrize("loss", [0.5, 0.95, 0.999999])
-def test_the_worst_links_deliver_at_last(loss):
+def test_a_message_arrives_even_under_extreme_packet_loss(loss):
     world = World(full(2), flat(2, loss=loss))
     world.network.send(message(100 * KB), 1)
     assert len(world.play()) == 1
 
 
-def test_the_rate_of_losses():
+def test_packets_are_lost_at_the_configured_rate():
     """Single packets: a first loss has probability 0.2; Hoeffding over 4,000 tries, alpha 1e-6."""
     tries = 4_000
     world = World(full(2), flat(2, loss=0.2, up=1e12, down=1e12))
@@ -252,7 +252,7 @@ def test_the_rate_of_losses():
     assert abs(late / tries - 0.2) < sqrt(np.log(2 / 1e-6) / (2 * tries))
 
 
-def test_jitter_is_one_sided_and_has_the_mean_of_its_spread():
+def test_jitter_only_adds_delay_and_has_the_configured_mean():
     """Latency 10 ms (1 + 0.5 E): at least 10 ms, mean 15 ms; 6 standard errors, about 2e-9."""
     tries = 5_000
     world = World(full(2), flat(2, jitter=0.5, up=1e15, down=1e15))
@@ -332,7 +332,7 @@ def small_worlds(draw):
 
 @settings(deadline=None, max_examples=50)
 @given(small_worlds())
-def test_the_engine_equals_one_process_per_copy(drawn):
+def test_the_engine_gives_the_arrival_times_of_a_reference_with_one_process_per_message_copy(drawn):
     graph, conditions, validate_s, sends, seed = drawn
     world = World(graph, conditions, seed, validate_s)
     env = Environment()

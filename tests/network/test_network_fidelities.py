@@ -1,4 +1,4 @@
-"""Three fidelities of one network: equal where they apply, refused by name where they do not."""
+"""The engines ``event`` (Python) and ``kernel`` (compiled) give identical results."""
 
 from __future__ import annotations
 
@@ -179,14 +179,14 @@ def perform(fidelity, play, one_by_one=False):
 @settings(deadline=None, max_examples=50)
 @given(plays())
 def test_the_compiled_network_equals_the_event_network(play):
-    """Same waits end at the same time with the same messages in the same order, same bytes to the last one."""
+    """In random scenarios, both give the same delivery times, message order and byte counts."""
     assert perform("kernel", play) == perform("event", play)
 
 
 @pytest.mark.slow
 @settings(deadline=None, max_examples=1000)
 @given(plays())
-def test_the_compiled_network_equals_the_event_network_in_a_thousand_plays(play):
+def test_the_compiled_network_equals_the_event_network_in_a_thousand_random_scenarios(play):
     assert perform("kernel", play) == perform("event", play)
 
 
@@ -197,7 +197,7 @@ def test_sending_to_many_at_once_is_sending_to_one_after_the_other(play, fidelit
 
 
 @pytest.mark.parametrize("fidelity", PAIR)
-def test_a_conflict_is_noticed_when_the_second_version_arrives_not_when_somebody_looks(fidelity):
+def test_equivocation_is_detected_as_soon_as_the_second_version_arrives(fidelity):
     stage = Stage(fidelity, nx.path_graph(3), conditions(3))
     stage.at(0.0, lambda: stage.network.broadcast(note(content="one")))
     stage.at(1.0, lambda: stage.network.broadcast(note(content="two")))
@@ -206,14 +206,14 @@ def test_a_conflict_is_noticed_when_the_second_version_arrives_not_when_somebody
 
 
 @pytest.mark.parametrize("fidelity", PAIR)
-def test_who_starts_to_listen_hears_what_is_already_under_way(fidelity):
+def test_a_new_listener_gets_messages_that_were_already_in_transit(fidelity):
     stage = Stage(fidelity, nx.path_graph(2), conditions(2))
     stage.at(0.0, lambda: stage.network.broadcast(note("L")))
     stage.at(0.005, lambda: stage.inboxes[1].listen("L", lambda *heard: stage.note("heard", *heard[:2])))
     assert stage.end()[0] == [(0.011, "heard", 0, 0)]
 
 
-def test_who_comes_back_is_told_so_once():
+def test_the_return_callback_fires_once_when_an_offline_peer_comes_back():
     env, told_s = Environment(), []
     network = Network(env, nx.complete_graph(2), conditions(2), Rng(0), 0.0)
     network.on_return(1, lambda: told_s.append(env.now))
@@ -224,15 +224,15 @@ def test_who_comes_back_is_told_so_once():
 
 
 @pytest.mark.parametrize("place", [(-1, 1), (1 << 64, 1), (0, -1), (0, 1 << 48)], ids=str)
-def test_nobody_sends_what_no_header_can_hold(place):
+def test_a_message_whose_step_or_size_does_not_fit_a_header_is_not_sent(place):
     step, size_bytes = place
     network = Network(Environment(), nx.complete_graph(2), conditions(2), Rng(0), 0.0)
     network.send(Message("X", step, 0, None, size_bytes, Traffic.CONTROL), 1)
     assert not network.transport.sent_bytes.any()
 
 
-def test_the_compiled_network_forgets_what_has_arrived():
-    """A thousand floods one after another need the places of few."""
+def test_the_compiled_network_reuses_the_memory_of_delivered_messages():
+    """A thousand successive floods must not grow its tables."""
     stage = Stage("kernel", nx.complete_graph(4), conditions(4))
     for k in range(1000):
         stage.at(float(k), lambda k=k: stage.network.broadcast(note(step=k)))
@@ -243,8 +243,8 @@ def test_the_compiled_network_forgets_what_has_arrived():
     assert len(state.seen) == 16
 
 
-def test_machine_code_older_than_any_module_is_forgotten(tmp_path):
-    """A change in one module counts for the functions of others that call it."""
+def test_cached_machine_code_is_deleted_when_any_source_module_is_newer(tmp_path):
+    """Compiled functions inline those of other modules, so a change to any module invalidates them."""
     caller, called, code = tmp_path / "caller.py", tmp_path / "called.py", tmp_path / "__pycache__/caller.nbi"
     code.parent.mkdir()
     for age, file in enumerate((code, called, caller)):

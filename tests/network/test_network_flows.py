@@ -22,7 +22,7 @@ MB = 1000 * KB
 
 
 @pytest.mark.parametrize("seed", range(16))
-def test_flows_end_as_when_all_rates_are_solved_at_every_event(seed):
+def test_flows_end_at_the_times_of_a_reference_that_solves_all_rates_at_every_event(seed):
     case = Case(seed)
     assert case.largest_error(case.by_plain_loop()) < (0.03 if len(case.flows) > 24 else 1e-5)
 
@@ -45,14 +45,14 @@ def test_a_hundred_cases_agree_with_simgrid():
 
 @pytest.mark.extended
 @pytest.mark.parametrize("setting", [("WORTH_COMPILING", 100), ("NEAR_FLOWS", 2)])
-def test_what_makes_the_solver_fast_changes_no_bit(setting, monkeypatch):
+def test_compiling_the_solver_or_shrinking_its_heap_changes_no_result(setting, monkeypatch):
     cases = [Case(seed, most_peers=16) for seed in range(6)]
     plain = [case.simulated() for case in cases]
     monkeypatch.setattr(flows, *setting)
     assert [case.simulated("kernel") for case in cases] == plain
 
 
-def test_a_crowded_exchange_needs_few_rates_for_each_flow():
+def test_an_all_to_all_exchange_needs_few_rate_computations_per_flow():
     n, random = 30, Random(0)
     line = Line("event", nx.complete_graph(n))
     for source, target in nx.complete_graph(n, nx.DiGraph).edges:
@@ -119,14 +119,16 @@ def test_a_worse_link_never_speeds_up_a_lone_transfer(transport):
         (Spell(1, 3, split=((0,),)), 10 + 0.22 * (1 + 2 + 4 + 8)),
     ],
 )
-def test_a_transfer_of_ten_seconds_responds_to_an_episode(fidelity, spell, expected_s):
+def test_a_running_transfer_responds_to_a_change_of_bandwidth_or_loss_and_to_a_partition(
+    fidelity, spell, expected_s
+):
     line = Line(fidelity, nx.complete_graph(2))
     Schedule(line.env, line.network, [spell])
     line.send(0.0, 0, 1, 10 * MB)
     assert line.play() == [(pytest.approx(expected_s + 0.01), 1)]
 
 
-def test_a_longer_round_trip_slows_a_transfer_on_its_way():
+def test_a_rise_in_latency_slows_a_running_transfer_that_its_socket_buffer_limits():
     """Two thirds of a buffer of 15 kB in each round trip: 500 kB/s at 20 ms, and 125 kB/s at 80 ms."""
     line = Line("event", nx.complete_graph(2), transport="tcp_cubic", socket_buffer_bytes=15 * KB)
     Schedule(line.env, line.network, [Spell(10, scale_latency=4)])
@@ -136,7 +138,9 @@ def test_a_longer_round_trip_slows_a_transfer_on_its_way():
 
 @both_engines
 @pytest.mark.parametrize(("host", "for_s", "arrivals_s"), [(0, 500, [510.01]), (1, 65, [75.01]), (1, 75, [])])
-def test_an_outage_halts_a_transfer_and_only_a_receivers_long_one_loses_it(fidelity, host, for_s, arrivals_s):
+def test_an_outage_pauses_a_transfer_and_only_a_long_outage_of_the_receiver_drops_it(
+    fidelity, host, for_s, arrivals_s
+):
     line = Line(fidelity, nx.complete_graph(2))
     go_offline(line, host, (1, 1 + for_s))
     line.send(0.0, 0, 1, 10 * MB)
@@ -153,7 +157,7 @@ def test_a_message_in_slow_start_does_not_cross_a_partition():
 
 @both_engines
 @pytest.mark.parametrize(("source", "target"), [(0, 2), (2, 1)], ids=["uplink", "downlink"])
-def test_control_messages_take_their_bytes_from_a_flow(fidelity, source, target):
+def test_control_messages_take_bandwidth_from_a_bulk_flow_on_the_same_link(fidelity, source, target):
     """They need half of the link, so a flow of one second takes two."""
     line, ends_s = Line(fidelity, nx.complete_graph(3)), {}
     line.network.transport.on_delivery = lambda time_s, to, sent: ends_s.update({sent.size_bytes: time_s})
@@ -227,7 +231,7 @@ def test_observers_learn_the_real_arrival_and_all_bytes_of_each_copy():
         assert sum(change for time_s, _, change in changes if time_s <= at_s) == under_way
 
 
-def test_a_receiver_foresees_its_downloads_from_queues_and_present_rates():
+def test_a_receiver_estimates_its_remaining_download_times_from_queues_and_current_rates():
     line, seen = Line("event", nx.complete_graph(3)), []
     for source in (1, 1, 2):
         line.send(0, source, 0, MB)

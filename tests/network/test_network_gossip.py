@@ -61,7 +61,7 @@ def test_everybody_gets_every_message_once(name, fidelity):
 
 
 @pytest.mark.parametrize("name", SPREADING)
-def test_both_fidelities_give_the_same_times(name):
+def test_both_engines_give_the_same_gossip_times_and_traffic(name):
     logs = []
     for fidelity in ("event", "kernel"):
         town = Town(nx.random_regular_graph(4, 12, seed=3), name, fidelity=fidelity, jitter=0.5)
@@ -71,7 +71,7 @@ def test_both_fidelities_give_the_same_times(name):
     assert logs[0] == logs[1]
 
 
-def test_push_needs_the_rounds_of_the_complete_graph():
+def test_push_gossip_on_a_complete_graph_takes_the_number_of_rounds_that_theory_predicts():
     """Pittel: log2 n + ln n + O(1); the mean of 8 runs of n = 64 lies within 3 rounds of it."""
     n, rounds = 64, []
     for seed in range(8):
@@ -103,8 +103,8 @@ def answers_to(town, asker, giver, message):
 
 
 @pytest.mark.parametrize("name", ["announce_pull", "gossipsub"])
-def test_each_neighbour_gets_one_answer_and_only_with_what_is_passed_on(name):
-    """A liar asked 200,000 times. The answers held up a secret, and their sender lost its seat."""
+def test_a_peer_answers_each_neighbours_request_once_and_only_for_valid_messages(name):
+    """Bandwidth DoS: repeating a request must not make a peer fill its uplink with responses."""
     town = Town(nx.Graph([(0, 1), (1, 2), (2, 0), (2, 3)]), name)
     good, bad = (Message(topic, 0, 0, None, 1000, Traffic.CONTROL) for topic in "XY")
     town.network.gossip.is_valid = lambda peer, message: message is good
@@ -117,16 +117,19 @@ def test_each_neighbour_gets_one_answer_and_only_with_what_is_passed_on(name):
 
 @pytest.mark.parametrize("name", ["announce_pull", "gossipsub"])
 @pytest.mark.parametrize(("after_s", "answers"), [(61.0, 1), (70.0, 0)])
-def test_nothing_is_given_that_was_named_long_ago(name, after_s, answers):
-    """A liar kept the names of half an hour, and asked for all at once."""
+def test_requests_for_messages_announced_long_ago_are_not_answered(name, after_s, answers):
+    """Attack: collect announcements for half an hour, then request all their messages at once."""
     town, message = Town(nx.path_graph(2), name), Message("X", 0, 0, None, 1000, Traffic.CONTROL)
     town.env.at(1000.0, lambda: town.network.broadcast(message))
     town.env.run(until=1000.0 + after_s)
     assert answers_to(town, 0, 1, message) == answers
 
 
-def test_gossipsub_names_nothing_that_it_gives_no_more():
-    """Names wait while nothing is published. Who asked for them in vain would hold that against it."""
+def test_gossipsub_does_not_announce_messages_that_it_no_longer_serves():
+    """Announcements wait while nothing is published.
+
+    A peer that requested one in vain would lower the announcer's score.
+    """
     town, named = Town(nx.complete_graph(20), "gossipsub"), set()
     gossip, tell = town.network.gossip, town.network.gossip.tell
     town.at(0.0, sender=0)
@@ -152,7 +155,7 @@ def test_announce_pull_asks_another_when_the_first_is_silent():
     assert sorted(to for _, to, _ in town.log) == [1, 2, 3]
 
 
-def test_gossipsub_keeps_degrees_and_spares_who_wants_nothing_again():
+def test_gossipsub_keeps_mesh_degrees_in_bounds_and_idontwant_saves_duplicates():
     graph = nx.random_regular_graph(20, 60, seed=1)
     plain, sparing = (Town(graph, "gossipsub", {"idontwant_bytes": limit}) for limit in (None, 500))
     for town in (plain, sparing):
@@ -170,7 +173,7 @@ def test_gossipsub_keeps_degrees_and_spares_who_wants_nothing_again():
     assert plain.network.gossip.sent["IDONTWANT"] == 0
 
 
-def test_gossipsub_mends_by_names_what_the_mesh_lost():
+def test_gossipsub_recovers_messages_that_the_mesh_dropped():
     """Half of all mesh sends are refused; IHAVE and IWANT bring the rest."""
     town = Town(nx.random_regular_graph(10, 30, seed=1), "gossipsub")
     refused = set()
@@ -198,7 +201,7 @@ def test_an_unknown_strategy_is_refused_with_the_nearest_name():
 
 
 @pytest.mark.slow
-def test_gossipsub_counts_of_a_thousand_nodes():
+def test_gossipsub_with_a_thousand_nodes_matches_published_message_counts():
     """vyzo's simulation of v1.0: 377,370 messages (3 %), 372,006 IHAVE (0.5 %), the histogram of delays.
 
     Each node dials 20 others; U(10, 150) ms a link; 5 sources; a message a second from 10 s on.
@@ -226,8 +229,8 @@ def test_gossipsub_counts_of_a_thousand_nodes():
     assert distance < 0.15  # where five sources lie moves the bins by 0.06 (standard deviation)
 
 
-def test_each_peer_has_one_heart_also_if_a_message_comes_while_hearts_stop():
-    """All began anew as soon as one had stopped. With well-timed broadcasts, a liar gave each peer many."""
+def test_each_peer_keeps_one_heartbeat_if_a_message_arrives_while_heartbeats_are_stopping():
+    """Otherwise, well-timed broadcasts could start many heartbeat timers on each peer."""
     town = Town(nx.cycle_graph(16), "push", {"period_s": 1.0, "fresh_s": 5.0})
     gossip, beats = town.network.gossip, []
     gossip.beat = lambda peer: beats.append((int(town.env.now), peer))
@@ -237,8 +240,8 @@ def test_each_peer_has_one_heart_also_if_a_message_comes_while_hearts_stop():
     assert sorted(peer for second, peer in beats if second == 19) == list(range(16))
 
 
-def test_only_a_neighbour_can_enter_a_mesh():
-    """Liars from everywhere did, and a peer sent each call three times as often as its channel allows for."""
+def test_only_a_neighbour_can_join_a_peers_gossipsub_mesh():
+    """Otherwise, distant attackers could graft themselves in and multiply the peer's outgoing traffic."""
     town = Town(nx.cycle_graph(8), "gossipsub")
     town.network.gossip.tell(GRAFT, 4, 0, None)
     town.env.run()

@@ -1,4 +1,4 @@
-"""How messages share a peer's lines."""
+"""How messages share a peer's uplink and downlink."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from tests.support.engines import both_engines
 
 
 @both_engines
-def test_flows_that_leave_together_end_together_and_short_messages_leave_in_turn(fidelity):
+def test_bulk_flows_share_an_uplink_equally_and_control_messages_leave_one_by_one(fidelity):
     """Three flows of 10 ms share the uplink: all have left after 30. Three messages of 1 ms follow each other."""
     line = Line(fidelity, nx.star_graph(3), down_bps=np.full(4, np.inf))
     for at_s, size in ((0.0, 10 * KB), (1.0, KB)):
@@ -30,8 +30,8 @@ def test_a_relay_shares_its_uplink_among_its_neighbours(fidelity):
 
 
 @both_engines
-def test_short_messages_pass_flows_and_flows_pass_longer_ones(fidelity):
-    """Behind a second of upload, 1 kB waits for nobody and 10 kB for as much of the other flow."""
+def test_a_long_upload_blocks_neither_control_messages_nor_a_short_flow(fidelity):
+    """Beside an upload of one second, 1 kB leaves at once, and 10 kB get half of the uplink."""
     line = Line(fidelity, nx.complete_graph(3))
     line.send(0.0, 0, 1, size=1000 * KB)
     line.send(0.1, 0, 1, size=KB)
@@ -41,7 +41,7 @@ def test_short_messages_pass_flows_and_flows_pass_longer_ones(fidelity):
 
 
 @both_engines
-def test_a_flow_waits_for_short_messages_and_for_flows_before_it(fidelity):
+def test_flows_wait_for_queued_control_messages_and_then_share_the_uplink(fidelity):
     """A hundred messages of 1 ms, then two flows of 10 and 20 ms: the second one ends when all has left."""
     line = Line(fidelity, nx.complete_graph(3), down_bps=np.full(3, np.inf))
     for _ in range(100):
@@ -52,8 +52,7 @@ def test_a_flow_waits_for_short_messages_and_for_flows_before_it(fidelity):
 
 
 @both_engines
-def test_flows_share_a_downlink_from_their_first_bits_on(fidelity):
-    """Two uplinks of 20 ms fill one downlink of 20 ms: half of its time is free until they are there."""
+def test_two_flows_are_not_slowed_by_a_downlink_as_fast_as_both_uplinks_together(fidelity):
     line = Line(fidelity, nx.complete_graph(3), down_bps=np.full(3, 16e6))
     line.send(0.0, 0, 2, size=20 * KB)
     line.send(0.0, 1, 2, size=20 * KB)
@@ -61,7 +60,7 @@ def test_flows_share_a_downlink_from_their_first_bits_on(fidelity):
 
 
 @both_engines
-def test_a_narrow_downlink_holds_flows_up(fidelity):
+def test_a_slow_downlink_limits_the_flows_into_it(fidelity):
     """10 ms of upload each, 40 ms of download each: the last one is there after 80."""
     line = Line(fidelity, nx.complete_graph(3), down_bps=np.full(3, 2e6))
     line.send(0.0, 0, 2, size=10 * KB)
@@ -70,8 +69,8 @@ def test_a_narrow_downlink_holds_flows_up(fidelity):
 
 
 @both_engines
-def test_messages_that_are_through_slow_down_nobody(fidelity):
-    """Beside a minute of upload, each message of 10 ms has half of the line, however many came before."""
+def test_finished_flows_take_no_share_of_a_link(fidelity):
+    """Beside a minute of upload, each message of 10 ms gets half of the uplink, however many came before."""
     line = Line(fidelity, nx.complete_graph(3), down_bps=np.full(3, np.inf))
     line.send(0.0, 0, 1, size=60_000 * KB)
     for k in range(50):
@@ -80,8 +79,8 @@ def test_messages_that_are_through_slow_down_nobody(fidelity):
 
 
 @both_engines
-def test_a_line_carries_no_more_than_it_can(fidelity):
-    """Each second it gets 1 s of upload and five parts of 0.1 s: after 20 of these, 30 s have gone by."""
+def test_an_overloaded_uplink_carries_no_more_than_its_capacity(fidelity):
+    """It is given 1.5 s of uploads in each of 20 seconds, so it needs 30 s."""
     line = Line(fidelity, nx.complete_graph(3), down_bps=np.full(3, np.inf))
     for k in range(20):
         line.send(k, 0, 1, size=1000 * KB)
@@ -100,8 +99,8 @@ def test_the_messages_of_one_connection_leave_in_turn(fidelity):
 
 @both_engines
 @pytest.mark.parametrize("narrow", ["up_bps", "down_bps"])
-def test_many_flows_of_one_connection_leave_every_other_one_its_part_of_the_line(fidelity, narrow):
-    """Beside 500 flows between peers 0 and 1, each 10 ms between 0 and 2 take 20."""
+def test_many_messages_on_one_connection_leave_other_connections_their_share_of_a_link(fidelity, narrow):
+    """Beside 500 messages between peers 0 and 1, one of 10 ms between peers 0 and 2 takes 20 ms."""
     lines = {
         "up_bps": np.full(3, np.inf),
         "down_bps": np.full(3, np.inf),
@@ -121,7 +120,7 @@ def test_many_flows_of_one_connection_leave_every_other_one_its_part_of_the_line
 
 
 @both_engines
-def test_a_connection_has_only_one_part_of_a_crowded_line(fidelity):
+def test_a_connection_gets_one_share_of_a_link_however_many_messages_it_has_queued(fidelity):
     """Two flows of 10 ms queue behind one of a second, which has half of the link from 0.2 s on."""
     line, arrivals = Line(fidelity, nx.complete_graph(3), down_bps=np.full(3, np.inf)), []
     line.network.transport.on_delivery = lambda time_s, to, sent: to == 2 and arrivals.append(time_s)

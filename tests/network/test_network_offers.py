@@ -1,4 +1,4 @@
-"""How a peer reads one after the other what many others pass on to it."""
+"""A peer downloads relayed bulk messages one at a time, taking their sources in round-robin order."""
 
 from __future__ import annotations
 
@@ -36,14 +36,14 @@ class Reader(Line):
         self.env.at(until_s, lambda: self.network.set_down(peer, False))
 
 
-def test_what_has_arrived_is_not_read_again_and_takes_no_time():
+def test_a_message_offered_by_two_relays_is_downloaded_only_once():
     reader = Reader()
     for source, maker in ((1, 3), (2, 3), (2, 4), (1, 4)):
         reader.offer(source, maker)
     assert reader.play() == [(0.1, 3, "right"), (0.3, 4, "right")]
 
 
-def test_a_liar_that_offers_much_nonsense_gets_every_other_turn():
+def test_a_relay_that_offers_junk_gets_only_its_round_robin_share_of_downloads():
     reader = Reader()
     for maker in (3, 3, 3, 4):
         reader.offer(1, maker, "nonsense")
@@ -54,8 +54,8 @@ def test_a_liar_that_offers_much_nonsense_gets_every_other_turn():
 @pytest.mark.parametrize(
     ("turn_s", "back_s", "arrives_s"), [(10.0, 14.9, 15.0), (10.0, 15.1, 30.1), (1.0, 2.9, 3.0), (1.0, 3.1, 4.1)]
 )
-def test_a_source_that_is_offline_for_a_moment_keeps_its_turn(turn_s, back_s, arrives_s):
-    """Liars interrupted a suspect for a second at each of its turns: it was never read, and lost its seat."""
+def test_a_briefly_offline_source_keeps_its_download_slot(turn_s, back_s, arrives_s):
+    """Attack: interrupt a challenged peer at each of its slots, so that its evidence is never downloaded."""
     reader = Reader(turn_s)
     for source, maker in ((1, 3), (2, 4), (1, 5), (1, 2)):
         reader.offer(source, maker)
@@ -63,7 +63,7 @@ def test_a_source_that_is_offline_for_a_moment_keeps_its_turn(turn_s, back_s, ar
     assert (arrives_s, 4, "right") in reader.play()
 
 
-def test_a_source_that_is_offline_for_long_gets_another_turn():
+def test_a_source_that_misses_its_download_slot_gets_another_when_it_returns():
     reader = Reader()
     for source, maker in ((1, 3), (2, 4), (1, 5)):
         reader.offer(source, maker)
@@ -71,7 +71,7 @@ def test_a_source_that_is_offline_for_long_gets_another_turn():
     assert reader.play() == [(0.1, 3, "right"), (0.5, 5, "right"), (60.1, 4, "right")]
 
 
-def test_what_has_come_from_another_source_meanwhile_is_not_read_again():
+def test_a_returning_sources_offer_is_skipped_if_another_source_has_delivered_the_message():
     reader = Reader()
     for source, maker in ((1, 3), (2, 4), (1, 4)):
         reader.offer(source, maker)
@@ -79,7 +79,7 @@ def test_what_has_come_from_another_source_meanwhile_is_not_read_again():
     assert reader.play() == [(0.1, 3, "right"), (0.5, 4, "right")]
 
 
-def test_what_makers_send_themselves_waits_for_no_offers():
+def test_a_message_from_its_author_does_not_queue_behind_relayed_offers():
     reader = Reader()
     for _ in range(5):
         reader.offer(1, 3, "nonsense")
@@ -88,9 +88,9 @@ def test_what_makers_send_themselves_waits_for_no_offers():
 
 
 @pytest.mark.parametrize("back_s", [0.25, 60.0])
-def test_a_source_that_was_offline_at_its_turn_can_hang_up(back_s):
-    """Attack: do so, and interrupt each giver's link for an instant when its answers are read. Without the
-    defence, they counted as new, and a job with default settings ended.
+def test_a_source_that_was_offline_during_its_download_slot_can_cancel_its_response(back_s):
+    """Attack: interrupt a source when its responses are due, so that stale ones pile up and
+    saturate its uplink.
     """
     reader = Reader()
     reader.network.resumes_at_s[2] = lambda message, target: np.inf
@@ -100,7 +100,7 @@ def test_a_source_that_was_offline_at_its_turn_can_hang_up(back_s):
     assert reader.play() == [(0.1, 3, "right")]
 
 
-def test_a_source_that_is_not_ready_keeps_nobody_else_waiting():
+def test_a_source_that_is_not_ready_does_not_block_downloads_from_other_sources():
     reader = Reader()
     reader.network.resumes_at_s[2] = lambda message, target: 7.0
     for source, maker in ((1, 3), (2, 4), (1, 5)):
@@ -110,8 +110,8 @@ def test_a_source_that_is_not_ready_keeps_nobody_else_waiting():
 
 @pytest.mark.parametrize("targets", [[0], [1, 0], [0, 1]])
 @pytest.mark.parametrize("back_s", [0.0, 5.0])
-def test_nobody_hangs_up_on_what_is_sent_to_each(targets, back_s):
-    """It does not matter where its sender stands among the targets, or whether that is offline."""
+def test_a_message_sent_with_send_each_bypasses_admission_control(targets, back_s):
+    """It arrives wherever its sender stands in the list of targets, and also after an outage of the sender."""
     reader = Reader()
     reader.inbox.listen("BLOCK", lambda *arrived: None)
     if back_s:

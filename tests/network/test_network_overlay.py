@@ -44,7 +44,7 @@ def test_each_peer_downloads_an_update_for_everybody_once(fidelity, how):
 
 
 @pytest.mark.parametrize(("how", "copies"), [("send_each", [1, 1, 1, 0, 0]), ("scatter", [2, 2, 1, 0, 0])])
-def test_relays_carry_one_copy_of_a_shared_message_but_every_part(how, copies):
+def test_relays_carry_one_copy_of_a_multicast_but_one_per_target_of_a_scatter(how, copies):
     line = Line("event", nx.path_graph(5), routing="overlay")
     getattr(line.network, how)(update(), [2, 3])
     assert [peer for _, peer in line.play()] == [2, 3]
@@ -52,8 +52,8 @@ def test_relays_carry_one_copy_of_a_shared_message_but_every_part(how, copies):
 
 
 @pytest.mark.parametrize("failure", ["outage", "partition", "crash"])
-def test_a_message_goes_around_a_relay_that_fails_and_its_target_keeps_what_it_has(failure):
-    """Half of the second hop is done; the other way round has two whole hops, and that half."""
+def test_a_transfer_is_rerouted_around_a_failed_relay_and_keeps_its_delivered_bytes(failure):
+    """Half of the last hop is done at the failure, so the detour takes two whole hops and the other half."""
     line = Line("event", nx.cycle_graph(5), routing="overlay")
     line.send(0.0, 0, 2, MB)
     if failure == "outage":
@@ -68,7 +68,7 @@ def test_a_message_goes_around_a_relay_that_fails_and_its_target_keeps_what_it_h
 @pytest.mark.parametrize(
     ("absent", "until_s", "log"), [(1, 200, [(202.02, 2)]), (2, 30, [(32.02, 2)]), (2, 200, [])]
 )
-def test_without_a_way_a_message_waits_unless_its_target_is_long_gone(absent, until_s, log):
+def test_a_message_without_a_route_waits_unless_its_target_is_offline_for_too_long(absent, until_s, log):
     line = Line("event", nx.path_graph(3), routing="overlay")
     go_offline(line, absent, (0, until_s))
     line.send(1.0, 0, 2, MB)
@@ -103,7 +103,7 @@ def test_through_short_outages_everybody_gets_everything_once(seed):
         "protocol.name=all_reduce",
     ],
 )
-def test_a_protocol_is_slower_on_a_ring_and_loses_nothing(setting):
+def test_overlay_routing_on_a_ring_slows_a_protocol_but_loses_no_update(setting):
     job = ["peers.count=8", "protocol.steps=3", "topology.name=ring", "learning.nominal_parameters=25000000"]
     job += ["network.uplink_mbps=1000", "network.downlink_mbps=1000", "network.latency_ms=100"]
     direct, routed = (
@@ -126,7 +126,7 @@ def test_a_relay_may_still_refuse_a_broadcast():
     assert [peer for _, peer in line.play()] == [1]
 
 
-def test_the_pace_of_a_ring_covers_what_an_exchange_among_all_takes():
+def test_the_estimated_transfer_time_on_a_ring_covers_an_all_to_all_exchange():
     """Of nine peers, each sends 2 × (1 + 2 + 3 + 4) messages, its own and others'."""
     line = Line("event", nx.cycle_graph(9), routing="overlay")
     for peer in range(9):

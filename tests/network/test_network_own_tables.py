@@ -48,7 +48,7 @@ def test_latencies_become_one_way_milliseconds(text, kind, expected, notes):
     assert latencies(text, kind) == (expected, notes)
 
 
-def test_the_name_of_a_file_is_a_hint_that_is_told():
+def test_a_file_name_that_suggests_round_trips_halves_the_latencies_with_a_notice():
     assert latencies("0ms 8ms\n8ms 0ms\n", name="pings.txt") == ([[0, 4], [4, 0]], 1)
     assert latencies("0ms 8ms\n8ms 0ms\n", name="mapping.txt") == ([[0, 8], [8, 0]], 1)
 
@@ -78,13 +78,13 @@ def test_latencies_that_are_incomplete_or_unclear_are_refused(text, sentence):
         {"peer": [0, 1], "uplink_mbps": [5, 20], "speed": [1, 0.4], "offline": [None, "10-40; 90-"]},
     ],
 )
-def test_devices_however_they_are_written(given):
+def test_device_tables_with_different_headers_and_units_give_the_same_devices(given):
     found, notes = devices(given)
     values = [(device.up_bps, device.slowness, device.offline) for device in found]
     assert (values, notes) == ([(5e6, 1, []), (2e7, 2.5, [(10, 40), (90, math.inf)])], [])
 
 
-def test_columns_without_a_unit_or_a_use_are_told():
+def test_unused_columns_and_columns_without_a_unit_get_a_notice():
     found, notes = devices("uplink,battery\n5,80\n6,90\n")
     assert (found[0].up_bps, len(notes), "battery" in notes[0]) == (5e6, 2, True)
 
@@ -116,7 +116,7 @@ def test_impossible_devices_are_refused(text, sentence):
         ("v w x y z", "0 1 2 3", [0, 1, 2, 3], 1),
     ],
 )
-def test_rows_belong_to_peers_by_name_number_or_order(labels, names, rows, notes):
+def test_device_rows_are_matched_to_peers_by_name_number_or_order(labels, names, rows, notes):
     listed = devices({"peer": labels.split(), "speed": [1] * len(labels.split())})[0]
     found, told = by_peer(listed, names.split(), "x")
     assert ([found[peer].line - 1 if peer in found else None for peer in range(4)], len(told)) == (rows, notes)
@@ -134,7 +134,7 @@ def damaged(draw):
 
 @settings(max_examples=150, derandomize=True, deadline=None, database=None)
 @given(st.binary(max_size=30) | damaged())
-def test_any_bytes_give_usable_values_or_one_sentence(raw):
+def test_a_corrupted_table_gives_usable_values_or_an_error_that_names_the_file(raw):
     try:
         seconds = one_way(read_latencies(raw, "x.csv"), None)[0].one_way_s
         assert np.all((seconds >= 0) & (seconds <= 120))

@@ -1,4 +1,4 @@
-"""Rounds of local steps that others have timed over the internet, and what the lines that they state allow."""
+"""Published times of training rounds over the internet, against the bandwidths that their authors state."""
 
 from __future__ import annotations
 
@@ -23,11 +23,11 @@ def calculated_s(published: PublishedRound) -> float:
 
 
 @pytest.mark.parametrize("published", read_rounds(), ids=name)
-def test_a_tuned_exchange_takes_as_long_as_the_lines_need_for_its_bytes(published: PublishedRound) -> None:
+def test_a_tuned_exchange_takes_its_bytes_divided_by_the_bandwidth(published: PublishedRound) -> None:
     assert simulate_exchange(published, is_tuned=True) == pytest.approx(calculated_s(published), rel=0.05)
 
 
-def test_the_published_time_fits_the_stated_lines_within_the_usa_alone() -> None:
+def test_only_the_published_round_within_the_usa_fits_its_stated_bandwidths() -> None:
     ends_s: dict[str, list[float]] = {}
     for published in read_rounds():
         ends_s.setdefault(published.round, []).append(calculated_s(published) / published.exchange_s)

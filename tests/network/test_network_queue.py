@@ -74,8 +74,8 @@ bursts = st.tuples(delays, st.integers(1, 40), st.sampled_from([0, 1, 300, 7919]
 @settings(deadline=None, max_examples=60)
 @given(st.lists(st.tuples(st.lists(bursts, max_size=4), st.integers(0, 60)), min_size=1, max_size=8))
 @example([([(10, START + 5, 0), (SLICE_NS, 3 * START, 7)], 0)])
-def test_entries_come_by_time_and_of_one_time_in_the_order_they_were_added(play):
-    """The twin is a list that is sorted before each look."""
+def test_queue_entries_come_out_by_time_and_ties_in_insertion_order(play):
+    """The reference is a sorted list."""
     entries, twin, now = Queue(), [], 0
     for additions, n_taken in [*play, ([], 10**6)]:
         for delay, count, stride in additions:
@@ -115,7 +115,9 @@ def flood_all(fidelity, latency_s, jitter, bps, waits):
 
 @pytest.mark.parametrize("waits", [True, False])
 @pytest.mark.parametrize("latency_s, jitter, bps", [(0.01, 0.0, np.inf), (0.01, 0.3, 50e6), (0.0, 0.0, 1e9)])
-def test_many_copies_in_one_slice_equal_the_event_network(latency_s, jitter, bps, waits):
+def test_the_compiled_network_equals_the_event_network_when_many_messages_arrive_at_once(
+    latency_s, jitter, bps, waits
+):
     play = (latency_s, jitter, bps, waits)
     assert flood_all("kernel", *play) == flood_all("event", *play)
 
@@ -148,7 +150,7 @@ def contents(inbox, topic):
     return [(sender, message.content) for sender, message in inbox.peek(topic, 0).items()]
 
 
-def test_a_slot_takes_many_in_the_order_of_arrival_and_the_first_of_a_sender_counts():
+def test_an_inbox_takes_a_batch_in_arrival_order_and_keeps_each_senders_first_message():
     inbox = Inbox(Environment())
     inbox.take_from(Shelf(batch("X", 3, 1, 2), batch("Y", 5, 4, 5)))
     assert contents(inbox, "X") == [(3, 0), (1, 1), (2, 2)]

@@ -43,7 +43,7 @@ def arrivals(sendings, spells=()):
     return [times_s[step] for step in range(len(sendings))]
 
 
-def test_long_messages_queue_on_a_link_and_short_ones_and_other_links_pass():
+def test_bulk_messages_queue_on_a_link_without_delaying_control_messages_or_other_links():
     times_s = arrivals([(1, MEGABYTE), (1, MEGABYTE), (1, 100), (3, MEGABYTE)])
     assert times_s == pytest.approx([1.1, 2.1, 0.1, 0.11], abs=0.002)
 
@@ -57,7 +57,7 @@ def test_a_route_has_the_least_sum_of_latencies_and_its_narrowest_bandwidth():
     assert arrivals([(2, MEGABYTE)]) == pytest.approx([1.3], abs=0.002)
 
 
-def test_episodes_scale_the_values_of_links():
+def test_a_scheduled_episode_scales_the_latency_and_bandwidth_of_graph_links():
     slow = Spell(0.5, scale_latency=3.0, scale_bandwidth=0.5)
     assert arrivals([(1, MEGABYTE)], [slow]) == pytest.approx([2.3], abs=0.002)
 
@@ -69,6 +69,6 @@ def test_each_direction_of_a_link_keeps_its_own_values():
     assert [routes.between(*ends) for ends in ((0, 1), (1, 0), (2, 1))] == [(0.1, 8e6), (0.4, 1e6), (0.2, 8e7)]
 
 
-def test_a_peer_that_hears_many_and_tells_few_keeps_a_share_for_itself():
+def test_on_a_directed_graph_a_peer_with_many_sources_keeps_a_mixing_weight_for_itself():
     partners = make_partners("all", build(nx.DiGraph([(1, 0), (2, 0), (3, 0), (0, 1)]), 4, None))
     assert partners.weights(0, partners.sources(0, 0)).tolist() == [0.25] * 4

@@ -62,7 +62,7 @@ def test_silent_relays_are_pruned_from_honest_meshes(fidelity):
     assert kept > 4 * (N - 6)  # honest peers keep each other
 
 
-def test_both_fidelities_score_alike():
+def test_both_engines_give_the_same_peer_scores():
     ends = []
     for fidelity in ("event", "kernel"):
         town = Town({"score": {}}, fidelity)
@@ -72,8 +72,8 @@ def test_both_fidelities_score_alike():
     assert ends[0] == ends[1]
 
 
-def test_a_forger_is_pruned_and_its_names_are_not_asked_for():
-    """P4: the first invalid message costs a place in the mesh; nobody passes one on."""
+def test_a_sender_of_invalid_messages_is_pruned_and_its_announcements_are_ignored():
+    """Gossipsub's penalty P4: an invalid message costs the place in the mesh, and nobody relays it."""
     town = Town({"score": {}}, silent=(), n_messages=20)
     town.gossip.is_valid = lambda peer, message: message.sender != 2
     for step in range(100, 115):
@@ -86,7 +86,7 @@ def test_a_forger_is_pruned_and_its_names_are_not_asked_for():
     assert any(town.gossip.score(other, 2) < town.gossip.score_p.gossip_threshold for other in around)
 
 
-def test_a_graylisted_neighbour_is_not_heard():
+def test_messages_of_a_graylisted_neighbour_are_dropped():
     town = Town({"score": {}}, silent=(), n_messages=0)
     other = town.gossip.neighbours[6][0]
     for k, n_forged in enumerate((2, 1)):  # -20 * 2**2 is the threshold itself, 3 lie below it
@@ -97,7 +97,7 @@ def test_a_graylisted_neighbour_is_not_heard():
     assert [step for _, to, step in town.log if to == 6] == [0]
 
 
-def test_who_grafts_during_back_off_is_held_to_account():
+def test_grafting_during_back_off_is_refused_and_penalised():
     town = Town({"score": {}}, silent=(), n_messages=1)
     peer, other = 6, town.gossip.neighbours[6][0]
     town.gossip._leave(peer, other)
@@ -108,7 +108,7 @@ def test_who_grafts_during_back_off_is_held_to_account():
     assert town.gossip.sent["PRUNE"] >= 3
 
 
-def test_a_mesh_of_little_worth_is_given_better_members():
+def test_opportunistic_grafting_adds_a_better_peer_to_a_mesh_with_low_scores():
     params = {"score": {"opportunistic_beats": 1, "opportunistic_threshold": 5.0}, "d_lo": 2, "d": 2, "d_hi": 12}
     town = Town(params, silent=(), n_messages=1)
     mesh = town.gossip.mesh[6]
@@ -134,7 +134,7 @@ def test_a_score_is_the_sum_of_its_terms():
     assert scores.score(1, 10.0) == pytest.approx(0.9 - 0.9 - 20.0 * 0.99**2 - 10.0 * 0.9**2)
 
 
-def test_a_late_copy_does_not_count():
+def test_a_duplicate_after_the_delivery_window_earns_no_mesh_score():
     scores = PeerScores(ScoreParameters(mesh_message_window_s=0.5))
     scores.joins(1, 0.0)
     scores.joins(2, 0.0)
@@ -156,6 +156,6 @@ def test_a_late_copy_does_not_count():
         ([1], ""),
     ],
 )
-def test_wrong_scores_are_refused_by_name(score, key):
+def test_invalid_score_parameters_are_refused_by_name(score, key):
     with pytest.raises(UserError, match=rf"network\.gossip\.params\.score.*{key}"):
         make_gossip("gossipsub", {"score": score})

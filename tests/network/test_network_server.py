@@ -1,4 +1,4 @@
-"""The server of parameter_server has a line of its own."""
+"""The server of ``parameter_server`` has its own access link."""
 
 from __future__ import annotations
 
@@ -17,11 +17,11 @@ def line(protocol, **network):
     )
 
 
-def test_the_server_has_the_line_that_the_scenario_describes():
+def test_the_server_has_the_access_link_that_the_scenario_describes():
     assert line("parameter_server", server=SERVER) == pytest.approx((0.007, 100e6, 300e6))
     assert line("parameter_server") == pytest.approx((0.05, 10e9, 10e9))
 
 
-def test_a_server_is_refused_where_there_is_none():
+def test_server_settings_are_refused_for_a_protocol_without_a_server():
     with pytest.raises(UserError, match=r"network\.server: 'all_reduce' has no server"):
         line("all_reduce", server=SERVER)

@@ -10,7 +10,8 @@ from simdfl.network.flow.bucket import Buckets
 from simdfl.network.flow.shares import BUSY, slowdown
 
 
-def test_the_slowdown_is_exact_since_deadlines_round_it():
+def test_the_slowdown_factors_of_the_bandwidth_budget_have_no_rounding_error():
+    """Deadlines are rounded from them, so a floating-point error could change a deadline."""
     assert BUSY == {"step": 1.5, "epoch": 2.25}
     assert slowdown() == 1
     assert slowdown(4, 4) == 2
@@ -24,7 +25,7 @@ def test_a_bucket_passes_no_more_than_its_rate_and_burst_and_keeps_keys_apart():
     assert buckets.take("other", 100.0, 3.0, burst_s=3.0)
 
 
-def test_a_bucket_saves_up_only_from_when_it_was_empty():
+def test_a_token_bucket_starts_empty_unless_it_is_told_otherwise():
     assert not Buckets().take("a", 1.0, 2.0, burst_s=5.0)
     assert Buckets(empty_at_s=-inf).take("a", 1.0, 2.0, burst_s=5.0)
 
@@ -34,5 +35,5 @@ def test_a_charge_beyond_the_tokens_delays_the_next_one():
     assert [buckets.charge("a", 10.0, 2.0, burst_s=1.0) for _ in range(2)] == [11.0, 13.0]
 
 
-def test_the_contracts_which_stand_alone_agree_on_the_size_of_a_signature():
+def test_contracts_and_simulator_agree_on_the_size_of_a_signature():
     assert contracts_model.runtime.SIGNATURE_BYTES == units.SIGNATURE_BYTES

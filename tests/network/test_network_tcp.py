@@ -36,7 +36,7 @@ def test_cubic_sends_ten_packets_and_twice_as_many_each_round_trip(fidelity):
 
 
 @both_engines
-def test_an_ideal_connection_never_waits(fidelity):
+def test_the_ideal_transport_has_no_slow_start(fidelity):
     assert delays(fidelity, "ideal", (0.0, 1000), (5.0, 1000)) == [0, 0]
 
 
@@ -57,8 +57,8 @@ def test_bbr_keeps_its_window_while_idle_and_spreads_it_over_a_round_trip(fideli
 
 
 @both_engines
-def test_bbr_looks_for_the_shortest_round_trip_every_ten_seconds_unless_it_pauses(fidelity):
-    """A line of 8 Mbit/s is busy for 0.36 of 0.5 s with 250 packets; ten packets leave it idle in between."""
+def test_bbr_probes_the_round_trip_every_ten_seconds_on_a_busy_link_but_not_on_an_idle_one(fidelity):
+    """At 8 Mbit/s, 250 packets keep the link busy for 0.36 s in every 0.5 s; ten packets leave it idle."""
     slow = {"up_bps": np.full(2, 8e6)}
     busy = np.array(delays(fidelity, "tcp", *[(0.5 * k, 250) for k in range(80)], **slow))
     held_s = 0.5 * np.flatnonzero(busy > np.median(busy) + 5)
@@ -68,15 +68,15 @@ def test_bbr_looks_for_the_shortest_round_trip_every_ten_seconds_unless_it_pause
 
 
 @both_engines
-def test_a_second_message_waits_for_the_answers_to_the_first(fidelity):
-    """Ten packets may be under way: eight are, so two more leave, and the rest when the first answer comes."""
+def test_a_second_message_waits_for_acknowledgements_once_the_congestion_window_is_full(fidelity):
+    """The window is ten packets and eight are in flight, so two more leave at once, and a third must wait."""
     assert delays(fidelity, "tcp_cubic", (0.0, 8), (0.005, 2)) == [0, 0]
     assert delays(fidelity, "tcp_cubic", (0.0, 8), (0.005, 3)) == [0, 0.75]
 
 
 @both_engines
-def test_a_busy_line_hides_the_window(fidelity):
-    """8 Mbit/s carry 14 packets a round trip: a flow loses what ten leave idle, then nothing more."""
+def test_slow_start_costs_no_more_time_once_the_window_fills_the_link(fidelity):
+    """8 Mbit/s carry 14 packets per round trip, so only the first window of ten packets leaves the link idle."""
     slow = {"up_bps": np.full(2, 8e6)}
     packet = PACKET_BYTES * 8 / 8e6 / ROUND_TRIP_S
     expected = 1000 * packet + 1 - 10 * packet
@@ -121,18 +121,18 @@ TCP = [cell for cell in CELLS if cell.transport == "tcp"]
 
 
 @pytest.mark.parametrize("cell", [cell for cell in TCP if not cell.remark], ids=describe)
-def test_simulated_steps_take_as_long_as_measured_ones(cell):
+def test_simulated_steps_take_as_long_as_steps_measured_over_real_tcp(cell):
     assert simulate(cell) == pytest.approx(cell.median_s, rel=0.15)
 
 
-def test_few_measurements_are_left_out():
+def test_few_tcp_measurements_are_excluded_from_the_comparison():
     assert len(TCP) > 40
     assert sum(bool(cell.remark) for cell in TCP) < 7
 
 
 @pytest.mark.slow
 def test_most_steps_with_cubic_take_as_long_as_measured_ones():
-    """Not where packets are lost to full buffers, nor where a line carries hundreds of packets a round trip."""
+    """The exceptions have buffer overflows, or hundreds of packets per round trip."""
     cells = [cell for cell in CELLS if cell.transport == "tcp_cubic" and not cell.remark]
     near = [abs(simulate(cell) / cell.median_s - 1.0) < 0.15 for cell in cells]
     assert len(near) > 20
@@ -145,7 +145,7 @@ def test_the_seed_decides_which_packets_are_lost():
     assert Rng(1).stream("loss").random() != Rng(2).stream("loss").random()
 
 
-def test_long_flows_carry_what_real_ones_do():
+def test_long_flows_have_the_throughput_measured_over_real_tcp():
     """Above 10 % of loss, real runs of one setting differ by a factor of five and more."""
     for flow, measured_mbps in read_flows().items():
         mbps = 8 * flow.megabytes / simulate_rounds(flow)

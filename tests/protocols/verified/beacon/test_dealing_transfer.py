@@ -1,4 +1,4 @@
-"""Liars give their dealings to all honest peers but one, or to that one alone: all others are asked for them."""
+"""Selective delivery of PVSS transcripts (*dealings*): to all honest peers but one, or to one alone."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ def narrow_world(liar: type[Byzantine], liars: int, peers: int, mbps: int, *more
 
 @pytest.mark.slow
 @pytest.mark.parametrize("liar", [AllButOne, AllButOneLate])
-def test_who_lacks_dealings_gets_each_of_them_about_once(liar: type[Byzantine]) -> None:
+def test_a_peer_fetches_each_missing_transcript_about_once(liar: type[Byzantine]) -> None:
     world = narrow_world(liar, 9, 32, 1, "beacon.scheme=pvss_scrape", "protocol.steps=15")
     victim, copies, direct = min(world.honest), [], world.network.transport.direct
 
@@ -71,8 +71,8 @@ def test_who_lacks_dealings_gets_each_of_them_about_once(liar: type[Byzantine]) 
 
 
 @pytest.mark.slow
-def test_answers_of_honest_peers_cost_nobody_its_seat() -> None:
-    """It asked all others for each dealing. All answered, and steps went on without it."""
+def test_fetching_missing_transcripts_does_not_get_a_peer_on_a_slow_link_penalised() -> None:
+    """Attack: send transcripts to all but the victim, so that everybody's responses to it saturate its link."""
     world = narrow_world(AllButOne, 9, 32, 1, "beacon.scheme=pvss_scrape", "protocol.steps=20")
     result = world.run()
     assert (result.completed, result.removals, events(world, "Fined")) == (True, [], [])
@@ -81,7 +81,7 @@ def test_answers_of_honest_peers_cost_nobody_its_seat() -> None:
 
 
 @pytest.mark.slow
-def test_nor_need_one_of_a_hundred_rest_with_the_usual_beacon() -> None:
+def test_selective_delivery_of_transcripts_suspends_no_honest_peer_among_a_hundred() -> None:
     world = narrow_world(AllButOne, 32, 100, 5, "protocol.steps=18")
     assert world.run().completed
     assert not rested(world) & world.honest
@@ -106,8 +106,8 @@ class OnlyOne(Byzantine):
 
 
 @pytest.mark.slow
-def test_requests_for_dealings_that_are_held_up_end_no_job() -> None:
-    """Peers took no answer that began more than two seconds after their request."""
+def test_delayed_requests_for_transcripts_do_not_abort_the_job() -> None:
+    """Only one honest peer has the attackers' transcripts. Its late responses must still be accepted."""
     world = narrow_world(OnlyOne, 5, 20, 2, "protocol.steps=15")
     delay_messages(world, 4.1, lambda message, target: (message.topic, target) == ("DEALING?", min(world.honest)))
     assert world.run().completed
@@ -115,10 +115,11 @@ def test_requests_for_dealings_that_are_held_up_end_no_job() -> None:
 
 
 @pytest.mark.slow
-def test_on_narrow_lines_too_who_vouches_for_a_dealing_has_often_passed_it_on() -> None:
-    """Peers asked only a few others at a time, so nobody had ever asked it when it crashed.
+def test_on_slow_links_a_job_can_survive_the_crash_of_the_only_first_holder_of_transcripts() -> None:
+    """It should have served them by the time that it confirms them.
 
-    Chance decides which dealings leave first, and in about a third of these runs one has not left yet.
+    Their order is random, and in about a third of the runs one has not left yet, so one success in five seeds
+    suffices.
     """
 
     def ends_well(seed: int) -> bool:
@@ -168,28 +169,28 @@ def kept_dealings(liar: type[Keeper], *overrides: str) -> tuple[World, Any, list
 
 @pytest.mark.slow
 @pytest.mark.parametrize("network", ["fidelity=event", "fidelity=kernel", "gossip={name: announce_pull}"])
-def test_nobody_passes_on_dealings_when_their_epoch_is_over(network: str) -> None:
-    """Liars broadcast those of 70 epochs while a secret had to be put together, and that ended the job."""
+def test_transcripts_of_a_past_epoch_are_not_relayed(network: str) -> None:
+    """Bandwidth DoS: broadcast the transcripts of many old epochs while a secret must be reconstructed."""
     job = ("protocol.steps=5", "beacon.epoch_outputs=2", f"network.{network}")
     world, peer, kept = kept_dealings(Withholder, *job)
     sent_bytes = bytes_for_broadcasts(world, world.network.broadcast, kept[:1])
     assert np.flatnonzero(sent_bytes).tolist() == [peer.index]
 
 
-def test_nobody_passes_on_dealings_twice() -> None:
+def test_a_rebroadcast_transcript_is_not_relayed_again() -> None:
     world, peer, kept = kept_dealings(Keeper, "protocol.steps=4")
     sent_bytes = bytes_for_broadcasts(world, world.network.broadcast, kept)
     assert np.flatnonzero(sent_bytes).tolist() == [peer.index]
 
 
-def test_late_dealings_are_passed_on_while_their_epoch_lasts_and_false_ones_are_not() -> None:
+def test_a_late_transcript_is_relayed_within_its_epoch_and_a_forged_one_is_not() -> None:
     world, peer, [dealing] = kept_dealings(Withholder, "protocol.steps=4")
     sent_bytes = bytes_for_broadcasts(world, world.network.broadcast, [replace(dealing, content=None)])
     assert np.flatnonzero(sent_bytes).tolist() == [peer.index]
     assert bytes_for_broadcasts(world, world.network.broadcast, [dealing]).all()
 
 
-def test_neighbours_hang_up_on_long_dealings_that_they_have_had() -> None:
+def test_neighbours_reject_a_large_duplicate_transcript_after_its_header() -> None:
     job = ("protocol.steps=6", "beacon.epoch_outputs=4", "beacon.threshold_percent=33")
     world, peer, kept = kept_dealings(Keeper, *job)
     assert len(kept) == 2

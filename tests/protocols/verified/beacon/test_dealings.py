@@ -1,4 +1,4 @@
-"""Attacks on how secrets are dealt: liars pay for all blocks in which others could act, or wait for an outage."""
+"""Attacks on dealing PVSS transcripts: censorship by full blocks, selective delivery, and timing with outages."""
 
 from __future__ import annotations
 
@@ -61,8 +61,8 @@ class Hider(Byzantine):
 
 
 @pytest.mark.slow
-def test_what_nobody_has_ends_no_job() -> None:
-    """Nobody could put the secret together: one liar ended the job, and got its deposit back."""
+def test_a_transcript_that_was_sent_to_nobody_cannot_abort_the_job() -> None:
+    """The attacker fills blocks so that nobody can report it missing, and withholds the unrecoverable secret."""
     _, result = run_small(playing(Hider), "protocol.steps=4")
     assert result.completed
 
@@ -82,8 +82,8 @@ class Collector(Hider):
         powers._peer.broadcast(Message("DEALING", 0, powers.index, dealt, dealt.size_bytes, Traffic.BEACON))
 
 
-def test_nobody_decrypts_a_dealing_without_a_valid_proof() -> None:
-    """It was the sum of all others. They put it together, and liars knew the next seven random numbers."""
+def test_nobody_decrypts_shares_of_a_transcript_without_a_valid_proof() -> None:
+    """It could be the sum of all honest transcripts, whose reconstruction would expose future beacon outputs."""
     world, result = run_small(playing(Collector), "protocol.steps=4")
     [liar] = set(range(10)) - set(world.honest)
     assert not any(world.peers[peer].inbox.peek("SHARE", liar) for peer in world.honest)
@@ -121,8 +121,8 @@ def dealt_late(world: Any) -> set[int]:
 
 
 @pytest.mark.parametrize("liar", [Early, Later])
-def test_who_could_not_deal_in_time_gets_another_chance(liar: type[Byzantine]) -> None:
-    """One liar ended the job for the gas of some blocks."""
+def test_dealers_censored_by_full_blocks_get_a_reopened_dealing_phase(liar: type[Byzantine]) -> None:
+    """The job must complete, and nobody may be suspended."""
     world, result = run_small(playing(liar), "protocol.steps=10")
     assert (result.completed, dealt_late(world), rested(world)) == (True, world.honest, set())
 
@@ -167,8 +167,8 @@ class Last(Byzantine):
 
 
 @pytest.mark.slow
-def test_what_a_single_honest_peer_has_is_soon_with_all() -> None:
-    """All asked it for the same dealings first, and had nothing to give each other: the job ended."""
+def test_transcripts_given_to_one_honest_peer_spread_in_time_for_reconstruction() -> None:
+    """Peers must fetch them in different orders, so that they can also serve each other."""
     many = ("peers.count=30", "beacon.scheme=pvss_scrape", "protocol.steps=16", "learning.evaluate_every=16")
     overrides = [*many, playing(Last, 9)]
     world = build(load("home_dsl", overrides).scenario)
@@ -182,8 +182,8 @@ class Patient(Last):
     kept = 5
 
 
-def test_a_dealing_that_counts_is_soon_with_more_than_one() -> None:
-    """Nobody asked for those that came late, until they were needed: then it was too late, and the job ended."""
+def test_a_late_transcript_spreads_before_its_first_holder_goes_offline() -> None:
+    """The attacker withholds its secret when the one honest peer to which it sent the transcript is offline."""
     world = build_small(playing(Patient), "protocol.steps=6")
     stay_offline_at(world, [min(world.honest)], 200.0, "Locked", output=5)
     assert world.run().completed
@@ -211,8 +211,8 @@ class Whisperer(Confidant):
 
 
 @pytest.mark.parametrize("liar", [Confidant, Whisperer])
-def test_who_vouches_for_a_dealing_has_given_it_to_those_that_asked_before(liar: type[Byzantine]) -> None:
-    """For a while it was the only honest peer that had it. If it crashed then, a kept secret ended the job."""
+def test_a_peer_serves_pending_requests_for_a_transcript_before_confirming_it(liar: type[Byzantine]) -> None:
+    """Otherwise, its crash after confirming would make a withheld secret unrecoverable."""
     world = build_small(playing(liar, 2), "protocol.steps=6", "contracts={deal_s: 60, assumed_byzantine: 2}")
     first = min(world.honest)
     stay_offline_at(world, [first], 2000.0, "Confirmed", receiver=first)
@@ -225,8 +225,8 @@ def interrupt_dealing(world: World, peers: int, for_s: float) -> None:
     stay_offline_at(world, sorted(world.honest)[:peers], for_s, "EpochOpened", epoch=1)
 
 
-def test_who_comes_back_when_nobody_asks_for_dealings_any_more_vouches_for_none() -> None:
-    """A liar gave it dealings just then. When it was offline once more, a kept secret ended the job."""
+def test_a_peer_that_returns_after_the_fetching_period_confirms_no_transcripts() -> None:
+    """It could be the only honest holder of one, and its next outage would make that secret unrecoverable."""
     world = build_small("protocol.steps=34", "beacon.epoch_outputs=32")
     interrupt_dealing(world, 1, 70.0)
     assert world.run().completed
@@ -247,8 +247,13 @@ class Denier(Byzantine):
         return [maker for maker in turn.contributors if maker not in self.coalition.members]
 
 
-def test_who_has_dealt_nothing_is_no_witness_against_a_gradient(monkeypatch: pytest.MonkeyPatch) -> None:
-    """With three peers that were offline for half a minute once, two liars made all steps of an epoch useless."""
+def test_peers_that_have_not_dealt_do_not_count_against_a_gradients_availability(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """Three peers miss a dealing phase, and two attackers report all honest gradients missing.
+
+    No update is skipped.
+    """
     monkeypatch.setattr("contracts_model.beacon.MOST_CHANCES", 0)  # as if they had missed all
     world = build_small(playing(Denier, 2), *OUTAGE)
     interrupt_dealing(world, 3, 35.0)
@@ -269,8 +274,7 @@ class Doubter(Byzantine):
         powers.call("beacon", "confirm", 1, mask_words(mask_of(self.coalition.members)))
 
 
-def test_two_liars_make_no_dealing_void_when_many_are_offline() -> None:
-    """With four peers that were offline for a minute, they ended the job."""
+def test_honest_transcripts_count_although_two_attackers_and_four_offline_peers_do_not_confirm_them() -> None:
     world = build_small(playing(Doubter, 2), *OUTAGE)
     interrupt_dealing(world, 4, 70.0)
     assert world.run().completed
@@ -292,8 +296,8 @@ class Denouncer(Byzantine):
 
 
 @pytest.mark.parametrize("scheme", ["pvss_ldei", "pvss_scrape"])
-def test_what_peers_deal_is_right_though_many_have_left(scheme: str) -> None:
-    """They dealt for two outputs at once where the contract knew only dealings for one, or they crashed."""
+def test_honest_transcripts_stay_valid_after_many_peers_have_left(scheme: str) -> None:
+    """Dealers and contract must agree on how many secrets a transcript packs for the smaller group."""
     denouncer = f"{{name: '{__name__}:Denouncer', count: 1}}"
     adversaries = f"adversaries=[{{name: false_accusation, count: 1}}, {denouncer}]"
     leaves = "membership=[{count: 3, leave_step: 3}]"
@@ -312,10 +316,10 @@ class Cheat(Byzantine):
         return dealer.of_degree(dealer.threshold)
 
 
-def test_a_wrong_dealing_does_not_count_though_no_block_has_the_proof_of_it(
+def test_an_invalid_transcript_is_excluded_even_if_its_fraud_proof_is_censored(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    """Who fills the blocks keeps out that proof, but nobody has confirmed the dealing either."""
+    """It lacks confirmations by honest peers."""
     monkeypatch.setattr(Preparation, "_dispute", lambda *arguments: None)
     world, result = run_small(playing(Cheat), "protocol.steps=2")
     assert (result.completed, dealers(world)) == (True, world.honest)
@@ -369,8 +373,8 @@ class Timekeeper(Byzantine):
 
 
 @pytest.mark.slow
-def test_who_fills_twelve_blocks_with_tiny_tips_takes_no_seat() -> None:
-    """Half of the time for dealing has few blocks. Who missed them had to rest, and twice it cost its seat."""
+def test_censoring_dealers_for_twelve_cheap_blocks_gets_none_of_them_suspended() -> None:
+    """Attackers time the phase so that they propose its last blocks, and fill the others with junk."""
     job = ("peers.count=16", "contracts.assumed_byzantine=null", "contracts.deal_s=null", "protocol.steps=10")
     chain = (
         "chain.profile=optimism",
@@ -408,8 +412,8 @@ class KeyThief(Byzantine):
         return False
 
 
-def test_who_registers_the_key_of_a_founder_does_not_take_its_seat() -> None:
-    """A key could be registered only once. So each liar kept a founder out, and together they ended the job."""
+def test_copying_a_founders_beacon_key_does_not_block_its_registration() -> None:
+    """Front-running: attackers register the keys of pending honest registrations first, and then leave."""
     world, result = run_small(playing(KeyThief, 2), "contracts.assumed_byzantine=2")
     assert {fields["peer"] for fields in events(world, "Registered")} == set(range(10))
     assert result.completed

@@ -1,4 +1,4 @@
-"""What liars gain by holding up messages and calls. Hearings and dealings give them several steps for that."""
+"""Dealing phases and disputes span several steps, and must tolerate a bounded delay of each message."""
 
 from __future__ import annotations
 
@@ -56,8 +56,10 @@ class SawNothing(Byzantine):
     [(PRIVATE, "learning.compression.name=top_k"), (PRIVATE, DEVICES_DIFFER), STRETCHES],
     ids=["records and what was left out", "records and a gradient", "a stretch"],
 )
-def test_a_suspect_keeps_its_seat_when_all_that_it_shows_is_held_up(shown: tuple[str, ...]) -> None:
-    """Judges asked for one thing after the other, and hearings had time for one hold-up in each half."""
+def test_a_challenged_honest_peer_is_not_ejected_when_all_its_evidence_is_delayed(shown: tuple[str, ...]) -> None:
+    """Requests, evidence and votes are each delayed by eight blocks, so voters must request all
+    evidence at once.
+    """
     world = usual_world("chain.profile=ethereum_l1", "protocol.steps=16", *shown, playing(SawNothing, 3))
 
     def is_held(message: Any, target: int) -> bool:
@@ -80,7 +82,7 @@ def test_a_suspect_keeps_its_seat_when_all_that_it_shows_is_held_up(shown: tuple
 
 
 @pytest.mark.parametrize("topics", [("BLOCK",), ("DEALING",)])
-def test_dealings_stand_a_hold_up_of_eight_blocks(topics: tuple[str]) -> None:
+def test_delaying_blocks_or_transcripts_by_eight_blocks_suspends_no_dealer(topics: tuple[str]) -> None:
     world = usual_world("peers.count=10", "protocol.steps=20")
 
     def hold(block: Block) -> None:
@@ -98,8 +100,10 @@ def test_dealings_stand_a_hold_up_of_eight_blocks(topics: tuple[str]) -> None:
     [((PRIVATE,), 4), (STRETCHES, 6), (("protocol.canary_permille=200",), 8)],
     ids=["records", "a stretch", "a lot, for which only the second hearing is left"],
 )
-def test_two_hearings_have_time_for_a_hold_up_of_each_message(shown: tuple[str, ...], messages: int) -> None:
-    """Beside these, calls and messages need twelve blocks."""
+def test_two_voting_periods_allow_a_delay_of_eight_blocks_for_each_message(
+    shown: tuple[str, ...], messages: int
+) -> None:
+    """Transactions and messages need twelve more blocks without any delay."""
     world = usual_world("chain.profile=ethereum_l1", *shown)
     assert 2 * world.job.terms.vote_s >= (8 * messages + 12) * world.chain.profile.block_time_s
 
@@ -131,8 +135,10 @@ def hold_up_dealing_of(world: Any, victims: Collection[int]) -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("profile", ["ethereum_l1", "optimism", "arbitrum"])
 @pytest.mark.parametrize("victims", [2, 8])
-def test_nobody_rests_when_each_message_about_its_dealing_is_held_up(profile: str, victims: int) -> None:
-    """Steps go on meanwhile, so liars could do so. Up to b peers had to rest, and then liars spoiled steps."""
+def test_no_dealer_is_suspended_when_every_message_of_the_dealing_phase_is_delayed(
+    profile: str, victims: int
+) -> None:
+    """Dealing spans several steps, so the adversary can spend its delay budget on each message anew."""
     world = usual_world("peers.count=10", "protocol.steps=18", f"chain.profile={profile}")
     hold_up_dealing_of(world, range(victims))
     assert world.run().completed
@@ -161,8 +167,10 @@ def keep_out_dealings_of(world: Any, victims: Collection[int], blocks: int) -> N
 
 
 @pytest.mark.parametrize("profile", ["app_chain", "ethereum_l1", "optimism"])
-def test_a_late_dealing_counts_after_a_hold_up_of_the_confirmations_and_twelve_blocks_more(profile: str) -> None:
-    """Peers confirmed it only in the second half of the second chance. A rest cost 0.08 ETH on a rollup."""
+def test_a_late_transcript_counts_although_its_confirmations_are_kept_out_for_twenty_blocks(profile: str) -> None:
+    """That is a delay of eight blocks and twelve bought ones, so peers must confirm early in the
+    reopened phase.
+    """
     short = ("peers.count=10", "protocol.steps=2", "beacon.epoch_outputs=2", f"chain.profile={profile}")
     world = usual_world(playing(Idler), *short)
     keep_out_dealings_of(world, sorted(world.honest)[:1], 8 + 12)
@@ -170,8 +178,8 @@ def test_a_late_dealing_counts_after_a_hold_up_of_the_confirmations_and_twelve_b
     assert rested(world) == set(range(10)) - world.honest
 
 
-def test_nobody_confirms_early_if_no_dealing_has_come_since() -> None:
-    """A liar that deals nothing would make all pay for a call more."""
+def test_a_reopened_dealing_phase_without_new_transcripts_causes_no_early_confirmation() -> None:
+    """Otherwise, a peer that never deals could make all others pay for one more transaction."""
     world = usual_world(playing(Idler), "peers.count=10", "protocol.steps=1")
     assert world.run().completed
     assert [fields["receiver"] for fields in events(world, "Confirmed")].count(min(world.honest)) == 2
@@ -193,8 +201,8 @@ def world_with_a_late_dealer() -> Any:
     return world
 
 
-def test_all_have_a_late_dealing_when_one_confirms_it_early() -> None:
-    """Else its crash would leave a dealing that counts, and that no honest peer has."""
+def test_all_peers_hold_a_late_transcript_by_the_time_its_first_holder_confirms_it() -> None:
+    """Otherwise, that peer's crash could leave an accepted transcript that no honest peer has."""
     world, holders = world_with_a_late_dealer(), []
     submit = world.peers[0].chain.submit
 
@@ -210,11 +218,8 @@ def test_all_have_a_late_dealing_when_one_confirms_it_early() -> None:
     assert confirmed[:2] == [list(range(9)), list(range(10))]  # only the last call counts
 
 
-def test_all_get_a_dealing_that_one_peer_has_confirmed_although_they_had_stopped_asking() -> None:
-    """In the peers' own channel, liars let one peer wait a block longer than all others, and dealt to it alone.
-
-    If it went offline at any time of that epoch, a kept secret ended the job.
-    """
+def test_a_confirmation_makes_peers_fetch_a_transcript_again_after_they_had_given_up() -> None:
+    """Attack: delay one peer beyond the others' fetching period, and send the transcript to it alone."""
     world, holders = world_with_a_late_dealer(), []
     preparation, deal_s = world.peers[0].preparation, world.job.terms.deal_s
     preparation._closes_s = lambda epoch: world.peers[1].preparation._closes_s(epoch) + 0.3 * deal_s
@@ -239,8 +244,8 @@ class Boaster(Byzantine):
             yield powers.next_block()
 
 
-def test_a_liar_that_confirms_again_and_again_is_not_asked_again_and_again() -> None:
-    """Else it could fill the lines of all others with their own requests."""
+def test_repeated_confirmations_do_not_trigger_repeated_requests() -> None:
+    """Otherwise, an attacker could saturate all other peers' links with their own requests."""
     world, asked = usual_world(playing(Boaster), "peers.count=10", "protocol.steps=1"), Counter[int]()
     send, first, [liar] = world.network.send, min(world.honest), liars_of(world)
 
@@ -254,7 +259,7 @@ def test_a_liar_that_confirms_again_and_again_is_not_asked_again_and_again() -> 
     assert asked[max(world.honest)] < asked[liar] < 2 * asked[max(world.honest)]
 
 
-def test_it_takes_time_to_check_a_late_dealing() -> None:
+def test_verifying_a_late_transcript_is_charged_as_simulated_work() -> None:
     world, spent_s = world_with_a_late_dealer(), []
     spend = world.peers[0].spend
 
@@ -268,15 +273,15 @@ def test_it_takes_time_to_check_a_late_dealing() -> None:
     assert min(spent_s) == pytest.approx(spent_s[0] / 10)  # one dealer of ten
 
 
-def test_a_peer_that_hears_of_the_second_chance_when_nobody_asks_any_more_vouches_for_nothing_new() -> None:
+def test_a_peer_that_learns_too_late_of_a_reopened_dealing_phase_confirms_nothing_new() -> None:
     world = world_with_a_late_dealer()
     stay_offline_at(world, [0], 0.7 * world.job.terms.deal_s, "DealingReopened")
     assert world.run().completed
     assert [fields["receiver"] for fields in events(world, "Confirmed")].count(0) == 1
 
 
-def test_a_peer_that_hears_late_of_the_second_chance_vouches_for_no_newer_root_before_others_ask() -> None:
-    """A liar gave its dealings to that peer alone. If it crashed after its call, a kept secret ended the job."""
+def test_a_delayed_peer_confirms_a_new_transcript_only_after_others_could_fetch_it() -> None:
+    """It may be the only honest holder, and its crash would then make a withheld secret unrecoverable."""
     world = usual_world("peers.count=10", "protocol.steps=1")
     late, reopened = world.peers[9], world.env.event()
     deal = late.preparation._deal
@@ -300,8 +305,8 @@ def test_a_peer_that_hears_late_of_the_second_chance_vouches_for_no_newer_root_b
 
 
 @pytest.mark.slow
-def test_a_newcomer_gets_a_second_chance_to_deal() -> None:
-    """Only those with a seat did, so liars could keep it on probation for ever."""
+def test_a_delayed_newcomer_gets_a_reopened_dealing_phase() -> None:
+    """Otherwise, attackers could keep it on probation for ever."""
     joins = ("membership=[{count: 1, join_step: 2}]", "contracts.probation_steps=2")
     world = usual_world("peers.count=10", "protocol.steps=34", *joins)
     hold_up_dealing_of(world, world.job.terms.latecomers)
@@ -309,8 +314,8 @@ def test_a_newcomer_gets_a_second_chance_to_deal() -> None:
     assert events(world, "Joined")
 
 
-def test_a_newcomer_that_has_crashed_puts_off_no_epoch() -> None:
-    """It is admitted to each one again."""
+def test_a_crashed_newcomer_does_not_reopen_the_dealing_phase() -> None:
+    """It is admitted to every epoch, so it would otherwise delay each one."""
     joins = ("membership=[{count: 1, join_step: 1}]", "contracts.probation_steps=2", "beacon.epoch_outputs=8")
     world = usual_world("peers.count=10", "protocol.steps=17", *joins)
     (newcomer,) = world.job.terms.latecomers
@@ -320,8 +325,8 @@ def test_a_newcomer_that_has_crashed_puts_off_no_epoch() -> None:
     assert not events(world, "DealingReopened")
 
 
-def test_nobody_vouches_for_a_root_that_came_when_others_had_stopped_asking() -> None:
-    """A liar could give such a dealing to a single peer that is still checking."""
+def test_a_transcript_posted_after_the_fetching_period_is_confirmed_only_in_the_reopened_phase() -> None:
+    """An attacker could send it to a single slow peer, which would then be its only honest holder."""
     world = usual_world("peers.count=10", "protocol.steps=1")
     slow, late = world.peers[0], world.peers[9]
     spend, deal = slow.spend, late.preparation._deal
@@ -342,8 +347,7 @@ def test_nobody_vouches_for_a_root_that_came_when_others_had_stopped_asking() ->
     assert [9 in dealers for dealers in confirmed] == [False, True, True]  # twice in the second chance
 
 
-def test_peers_of_a_channel_wait_until_they_have_their_money() -> None:
-    """A run could end while these calls were on their way."""
+def test_a_sidechain_run_ends_only_after_delayed_withdrawals_are_included() -> None:
     world = default_channel("peers.count=7", "protocol.steps=2")
     hold_up_calls_of(world.chains.base, "withdraw", range(7))
     assert world.run().completed

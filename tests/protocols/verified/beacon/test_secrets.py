@@ -1,4 +1,4 @@
-"""Attacks with secrets that worked once, as somebody would write them today."""
+"""Attacks on the beacon's secrets: withholding them, dealing them badly, and obstructing their recovery."""
 
 from __future__ import annotations
 
@@ -50,8 +50,8 @@ class Hidden(Byzantine):
         return turn.step != 3 or turn.peer != max(self.coalition.members)
 
 
-def test_a_secret_that_is_left_out_hides_no_missing_gradient() -> None:
-    """Else a gradient counted that nobody had, and no honest peer could go on."""
+def test_a_withheld_secret_does_not_get_an_unavailable_gradient_included() -> None:
+    """Under commit-reveal, one attacker sends its gradient to nobody while another withholds its secret."""
     world, result = run_small(playing(Hidden, 2), "beacon.scheme=commit_reveal", "protocol.steps=6")
     assert events(world, "Skipped")
     assert weights_agree(world, result)
@@ -66,8 +66,8 @@ class Withholder(Byzantine):
         return turn.step < 3
 
 
-def test_more_liars_than_assumed_do_not_keep_all_deposits() -> None:
-    """The job goes on without their secrets, and then all get their deposits back."""
+def test_honest_stakes_are_returned_even_if_more_than_b_peers_withhold_secrets() -> None:
+    """Under commit-reveal, the job continues without those secrets."""
     settings = ("beacon.scheme=commit_reveal", "contracts.assumed_byzantine=2", "protocol.steps=6")
     world, result = run_small(playing(Withholder, 4), *settings)
     assert result.completed
@@ -86,15 +86,15 @@ class Verbose(Byzantine):
         return turn.step < 3
 
 
-def test_dealings_that_nobody_can_show_to_the_contract_do_not_count() -> None:
-    """Else nobody could prove them wrong, nor recover their secrets, and one liar ended the job."""
+def test_a_transcript_too_large_for_a_transaction_is_excluded() -> None:
+    """Nobody could prove it invalid or reconstruct its secret on chain, so one attacker could abort the job."""
     world, result = run_small(playing(Verbose), "protocol.steps=6")
     assert result.completed
     assert dealers(world) == world.honest
 
 
-def test_who_deals_every_secret_alone_has_not_dealt() -> None:
-    """One dealing serves several outputs. With one for each, others could not check them all in time."""
+def test_a_dealer_that_does_not_pack_its_secrets_is_excluded() -> None:
+    """One transcript must serve several outputs. With one for each, others could not verify them in time."""
     world = build_small(playing(Silent), "protocol.steps=2")
     [liar] = set(range(10)) - set(world.honest)
     beacon, scheme = world.peers[liar].beacon, world.peers[liar].job.scheme
@@ -130,8 +130,8 @@ def deal_to_few(world: World, receivers: int) -> None:
 
 
 @pytest.mark.parametrize("receivers", [1, 4])
-def test_a_secret_that_was_dealt_to_too_few_can_be_recovered(receivers: int) -> None:
-    """It counts, as an honest peer has it, but they were too few to put it together: the job ended."""
+def test_a_withheld_secret_is_recovered_although_its_transcript_was_sent_to_too_few_peers(receivers: int) -> None:
+    """The others must fetch it from the honest peers that have it."""
     world = build_small(playing(Silent), "protocol.steps=6", "contracts.assumed_byzantine=2")
     deal_to_few(world, receivers)
     result = world.run()
@@ -156,8 +156,8 @@ class Hoarder(Silent):
             yield powers.sleep(2.0)
 
 
-def test_who_asks_for_weights_keeps_nobody_from_what_it_needs() -> None:
-    """Else dealings, which are short, came too late to recover a secret, and one liar ended the job."""
+def test_state_sync_requests_do_not_starve_requests_for_transcripts() -> None:
+    """Attack: withhold a secret, and keep the peers that hold its transcript busy uploading weights."""
     world = build_small(playing(Hoarder), *LARGE, "protocol.steps=6")
     deal_to_few(world, 4)
     result = world.run()
@@ -181,8 +181,8 @@ class Unlucky(Byzantine):
         return turn.step != 4
 
 
-def test_who_is_late_for_a_draw_can_still_show_that_its_error_was_planted() -> None:
-    """Else everybody was banned that had planted one, and was offline with others when its secret was due."""
+def test_a_peer_that_misses_revealing_its_canary_seed_is_not_punished_for_the_canary() -> None:
+    """It can still disclose the seed to the voters."""
     planting = ("protocol.canary_permille=1000", "protocol.validators=3", "contracts.assumed_byzantine=2")
     more = ("beacon.scheme=commit_reveal", "protocol.steps=8")
     world, result = run_small(playing(Unlucky, 4), *planting, *more)
@@ -191,8 +191,11 @@ def test_who_is_late_for_a_draw_can_still_show_that_its_error_was_planted() -> N
 
 
 @pytest.mark.parametrize(("late_s", "rests"), [(36.0, set()), (70.0, {"no dealing"})])
-def test_who_could_not_deal_in_time_plants_no_error(late_s: float, rests: set[str]) -> None:
-    """Liars that make two blocks in a row can leave its dealing out: then nobody could check its lot."""
+def test_a_peer_that_deals_late_is_not_punished_for_a_canary(late_s: float, rests: set[str]) -> None:
+    """Censorship can delay its transcript.
+
+    Nobody could then verify its canary seed, so it must send no canary.
+    """
     more = ("protocol.canary_permille=1000", "protocol.validators=4", "contracts.assumed_byzantine=2")
     world = build_small(*more, "protocol.steps=18")
     for late in (2, 5):
@@ -207,18 +210,15 @@ def test_who_could_not_deal_in_time_plants_no_error(late_s: float, rests: set[st
     assert {fields["reason"] for fields in events(world, "Rests")} == rests
 
 
-def test_a_withheld_secret_stops_no_job_whose_dealings_are_proven_on_chain() -> None:
-    """Attack: withhold a secret where dealings are proven on chain. Without the defence, nobody had the parts,
-    and the job ended.
-    """
+def test_a_withheld_secret_is_recovered_when_transcripts_are_verified_on_chain() -> None:
+    """Peers need their shares in this mode too."""
     proven = ("beacon.verification=on_chain", "contracts.deal_s=200", "contracts.assumed_byzantine=2")
     _, result = run_small(*proven, "protocol.steps=7", attack("withhold_reveal", 1))
     assert result.completed
     assert reasons(result) == {"withheld its secret"}
 
 
-def test_who_proves_its_dealings_too_late_makes_one_useless_call() -> None:
-    """It made all that were left at once, and paid for them."""
+def test_a_dealer_that_is_too_late_with_its_proofs_pays_for_only_one_failed_transaction() -> None:
     world = build_small("beacon.verification=on_chain", "contracts.deal_s=44", "protocol.steps=18")
 
     def interrupt(block: Block) -> None:
@@ -246,8 +246,10 @@ class BadDealer(Byzantine):
     is_first = False
 
 
-def test_there_is_time_to_prove_a_dealing_wrong(monkeypatch: pytest.MonkeyPatch) -> None:
-    """All waited for dealings of an accomplice that never came, and had not checked the others in time."""
+def test_the_shortest_allowed_dealing_phase_suffices_to_prove_a_transcript_invalid(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """Verification is slow, and a colluder makes all peers wait for a transcript that never comes."""
     monkeypatch.setitem(DEVICES, "laptop_cpu", replace(DEVICES["laptop_cpu"], group_exp_s=0.02))
     settings = (playing(BadDealer, 2), "contracts.assumed_byzantine=2", "protocol.steps=15")
     with pytest.raises(UserError, match=r"deal_s: 66 s is too short"):
@@ -276,8 +278,8 @@ class Locksmith(Byzantine):
                     powers.call("beacon", "dispute", 0, dealer, *message.content.proof(0))
 
 
-def test_who_registers_another_key_than_others_expect_proves_no_dealing_wrong() -> None:
-    """All others had dealt for the expected one: they were banned, and the liar got a part of each deposit."""
+def test_registering_a_fresh_beacon_key_does_not_make_honest_transcripts_invalid() -> None:
+    """Dealers must encrypt to the registered key, or the attacker could get them all slashed."""
     _, result = run_small(playing(Locksmith), "protocol.steps=2")
     assert (result.completed, result.removals) == (True, [])
 
@@ -294,8 +296,8 @@ class Hasty(Byzantine):
                 powers.call("ledger", "advance")
 
 
-def test_late_peers_open_their_own_secrets_before_others_put_them_together() -> None:
-    """All honest peers were offline once, and others put together their secrets, with those of eleven outputs."""
+def test_after_a_mass_outage_peers_reveal_their_own_secrets_before_any_shares_are_sent() -> None:
+    """Reconstruction would also expose the future secrets that are packed into the same transcripts."""
     world = build_small(playing(Hasty, 3), "protocol.steps=14", "beacon.epoch_outputs=16", "contracts.deal_s=66")
     stay_offline_at(world, world.honest, 100.0, "Locked", output=3)
     assert world.run().completed
@@ -331,8 +333,8 @@ class FirstInLine(Byzantine):
 
 
 @pytest.mark.slow
-def test_liars_that_are_first_in_line_to_recover_a_secret_do_not_end_the_job() -> None:
-    """With the least time that was allowed, it was over before the turn of an honest peer."""
+def test_attackers_that_are_first_in_the_order_of_recovery_cannot_abort_the_job() -> None:
+    """They stay silent, so even the shortest allowed deadline must reach an honest peer's slot."""
     job = (playing(FirstInLine, 5), "peers.count=20", "contracts.assumed_byzantine=5", "protocol.steps=60")
     with pytest.raises(UserError, match="recover_s") as refused:
         build_small(*job, "contracts.recover_s=1")
@@ -358,8 +360,8 @@ class Jammer(Byzantine):
 
 
 @pytest.mark.slow
-def test_many_long_messages_to_the_makers_of_blocks_keep_no_call_out() -> None:
-    """Each call got as little of their line as each of these messages, and came after the deadline."""
+def test_flooding_the_chain_node_with_bulk_messages_does_not_block_a_recovery() -> None:
+    """Its link is shared per connection, so 30,000 junk messages must not crowd out honest transactions."""
     job = (playing(Jammer), "peers.count=20", "protocol.steps=4", "contracts.recover_s=null")
     world = build_small(*job, "contracts.deal_s=null")
     world.network.narrow_line(world.network.host, 1 / 1000)  # so that a thousandth of the messages is enough

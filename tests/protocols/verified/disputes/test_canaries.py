@@ -1,4 +1,4 @@
-"""Attacks on planted errors, which show whether validators look: know them, spare them, or make them useless."""
+"""Attacks on canaries, the forced errors that expose lazy validators. A secret seed (*lot*) calls for them."""
 
 from __future__ import annotations
 
@@ -47,9 +47,9 @@ class Peeker(Byzantine):
                     self.coalition.notes["knew"] = True
 
 
-def test_a_validator_does_not_learn_in_time_whether_an_error_is_planted() -> None:
-    """Attack: a lazy validator asks for the lot, which tells it whether the error is planted, and learns a
-    secret of the next output.
+def test_a_validator_cannot_obtain_the_canary_seed_before_it_attests() -> None:
+    """The seed would tell a lazy validator whether there is a canary, and leak a secret of the next
+    beacon output.
     """
     world, _ = run_small(playing(Peeker, 3), "protocol.canary_permille=300")
     notes = world.peers[min(set(range(10)) - set(world.honest))].behaviour.shared_notes()
@@ -86,18 +86,18 @@ ROUNDS = ("learning.local_steps={count: 5, optimiser: {name: adamw, learning_rat
 
 @pytest.mark.slow
 @pytest.mark.parametrize("settings", [(), ROUNDS, (DEVICES_DIFFER,), ("learning.compression.name=float16",)])
-def test_a_planted_error_cannot_be_seen_at_a_glance(settings: tuple[str, ...]) -> None:
-    """It was in one number, or in all steps of a round, and looked like no honest update."""
+def test_a_canary_cannot_be_told_from_honest_updates_without_recomputation(settings: tuple[str, ...]) -> None:
+    """A lazy validator that compares only simple statistics of the updates must be slashed."""
     always = ("protocol.canary_permille=1000", "protocol.steps=10", "protocol.validators=2")
     _, result = run_small(playing(Glancer), *always, *settings)
     assert reasons(result) == {"did not look"}
 
 
 @pytest.mark.parametrize("settings", [(), (DEVICES_DIFFER,), STRETCHES])
-def test_nobody_is_accused_because_of_an_error_that_cannot_be_seen(
+def test_nobody_is_accused_if_a_canary_equals_the_valid_gradient(
     settings: tuple[str, ...], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Who has nothing to learn any more sends zeros, whatever the examples are."""
+    """A model with nothing left to learn has zero gradients on any samples."""
     monkeypatch.setattr(GradientHandle, "value", lambda self: np.zeros(650, np.float32))
     world, _ = run_small("protocol.canary_permille=1000", *settings)
     assert not events(world, "Accused")
@@ -119,8 +119,8 @@ class Saviour(LazyValidator):
                     powers.call("court", "accuse", 2, fields["step"] - 1, lazy, tips=9)
 
 
-def test_who_did_not_look_is_convicted_whoever_accuses_it() -> None:
-    """An accomplice that had lost its deposit anyway accused it, and nobody else could any more."""
+def test_a_lazy_validator_is_convicted_even_if_a_colluder_accuses_it_first() -> None:
+    """Attack: front-run the honest challenge, and lose the dispute so that nobody can open it again."""
     world, result = run_small(playing(Saviour, 2), "protocol.canary_permille=1000", "protocol.steps=16")
     liars = set(range(10)) - world.honest
     assert (max(liars), min(liars)) in {(case["accuser"], case["suspect"]) for case in events(world, "Accused")}
@@ -155,9 +155,9 @@ class Nothing(Byzantine):
 
 
 @pytest.mark.slow
-def test_an_error_that_nobody_can_see_convicts_no_validator() -> None:
-    """Attack: plant an error in a vector of zeros, where some percent of nothing are nothing, and accuse the
-    validator that did not see it.
+def test_an_undetectable_canary_gets_no_honest_validator_banned() -> None:
+    """Attack: send a zero update, in which a relative error is zero, and accuse the validator that
+    approves it.
     """
     more = ("protocol.canary_permille=1000", "protocol.steps=10", "protocol.validators=3")
     world, result = run_small(*STRETCHES, playing(Nothing, 3), *more)
@@ -166,10 +166,8 @@ def test_an_error_that_nobody_can_see_convicts_no_validator() -> None:
 
 
 @pytest.mark.slow
-def test_who_compares_only_the_message_with_the_last_place_has_not_looked() -> None:
-    """Attack: as a validator, repeat no stretch of a round and compare only the message with the last place.
-    Without the defence, planted errors showed there.
-    """
+def test_canaries_expose_a_validator_that_recomputes_no_segment_of_local_steps() -> None:
+    """It only compares the update with the last checkpoint, so a canary must not be visible there."""
     world = build_small(*STRETCHES, "protocol.canary_permille=500", "protocol.steps=16", "protocol.validators=3")
     for lazy in (2, 5):
         world.peers[lazy].checks._is_close = lambda *arguments: True  # it repeats no stretch
@@ -191,16 +189,15 @@ class Dutiful(Byzantine):
 
 
 @pytest.mark.parametrize("settings", [(), (DEVICES_DIFFER,), pytest.param(STRETCHES, marks=pytest.mark.slow)])
-def test_who_lies_where_it_had_to_plant_an_error_is_convicted(settings: tuple[str, ...]) -> None:
-    """Where devices differ, the planted error stood in place of the lie."""
+def test_an_invalid_gradient_is_convicted_even_when_a_canary_was_due(settings: tuple[str, ...]) -> None:
     all_plant = ("protocol.canary_permille=1000", "protocol.steps=30", "protocol.validators=2")
     _, result = run_small(playing(Dutiful), *all_plant, *settings)
     assert reasons(result) == {"wrong gradient"}
 
 
 @pytest.mark.slow
-def test_who_finds_planted_errors_lets_nobody_rest_where_it_takes_long_to_show_them() -> None:
-    """Peers showed all judges gigabytes at once: next gradients came too late, and validators saw nothing."""
+def test_disputes_about_canaries_suspend_nobody_even_with_gigabytes_of_evidence() -> None:
+    """Uploads to the voters must leave bandwidth for the next gradient and the next validator."""
     long = (*LARGE, *STRETCHES, "peers.device=gpu_h100", "learning.nominal_parameters=300000000")
     world, _ = run_small(*long, "protocol.canary_permille=300", "protocol.steps=12")
     assert events(world, "Accused")
@@ -208,8 +205,8 @@ def test_who_finds_planted_errors_lets_nobody_rest_where_it_takes_long_to_show_t
 
 
 @pytest.mark.slow
-def test_nobody_is_banned_for_an_error_that_it_had_to_plant_however_small_it_is() -> None:
-    """Validators saw it, and for judges it was too small to be one: eight of ten honest peers were banned."""
+def test_no_honest_peer_is_banned_for_a_canary_close_to_the_arithmetic_tolerance() -> None:
+    """A canary that a validator detects must not count as a valid gradient for the voters."""
     rough = "protocol.arithmetic={name: tolerant, relative_error: 0.003}"
     world, result = run_small(rough, "protocol.canary_permille=300", "protocol.steps=20")
     assert events(world, "Accused")
@@ -217,21 +214,21 @@ def test_nobody_is_banned_for_an_error_that_it_had_to_plant_however_small_it_is(
 
 
 @pytest.mark.parametrize("beacon", ["beacon.scheme=ideal", "beacon.epoch_outputs=2"])
-def test_errors_cannot_be_planted_with_a_trusted_dealer_or_the_shortest_epochs(beacon: str) -> None:
-    """None ever was, or none in every second step, and nothing said so."""
+def test_canaries_are_refused_with_a_trusted_dealer_or_epochs_of_two_outputs(beacon: str) -> None:
+    """There, no step or only every second one could have a canary."""
     with pytest.raises(UserError, match="canary_permille"):
         build_small("protocol.canary_permille=200", beacon)
 
 
 @pytest.mark.parametrize("kind", Kind)
-def test_judges_of_a_validator_may_not_ask_for_its_own_examples(kind: Kind) -> None:
-    """Such a case can be opened against anybody, also against a peer that is busy with another one."""
+def test_a_dispute_about_lazy_validation_gives_no_access_to_the_validators_own_samples(kind: Kind) -> None:
+    """Such a dispute can be opened against anybody, even against a peer that is busy with another one."""
     history = ChainHistory()
     history.open_cases[1], history.judges[1] = {"kind": int(kind), "suspect": 3, "step": 5}, [0]
     assert history.may_ask(0, 3, 5) == (kind == Kind.GRADIENT)
 
 
-def test_nobody_shows_a_lot_where_no_errors_are_planted() -> None:
+def test_a_request_for_a_canary_seed_is_ignored_if_canaries_are_off() -> None:
     world, _ = run_small("protocol.steps=4")
     peer, answers = world.peers[0], []
     peer.checks._evidence._requests.answer = lambda *answer: answers.append(answer)
@@ -239,8 +236,8 @@ def test_nobody_shows_a_lot_where_no_errors_are_planted() -> None:
     assert not answers
 
 
-def test_a_false_lot_is_not_published() -> None:
-    """A liar showed itself one as a judge of its own case, and no audit could read the folder."""
+def test_a_false_canary_seed_is_not_published() -> None:
+    """An attacker could otherwise disclose one to itself, as a voter, and make the run impossible to audit."""
     world, _ = run_small("protocol.canary_permille=300", "protocol.steps=4")
     lot = world.peers[1].beacon.show(3)
     assert not world.peers[0].checks._evidence._take_lot(1, 1, replace(lot, secret=lot.secret ^ 1))

@@ -1,4 +1,4 @@
-"""Attacks on validators and judges that worked once."""
+"""Attacks on validators, voters (*judges*) and the dispute contract (*court*)."""
 
 from __future__ import annotations
 
@@ -75,10 +75,10 @@ class Hesitant(Byzantine):
 
 
 @pytest.mark.slow
-def test_who_shows_its_judges_late_what_they_need_does_not_go_free() -> None:
-    """Attack: lie, keep off the chain the secret that would tell whether the error was planted, and show one's
-    judges all else when their time is nearly over. Without the defence, with blocks every 12 s it was too
-    late to ask for that secret, they said nothing, and one went free.
+def test_an_attacker_that_discloses_its_evidence_at_the_last_moment_is_still_convicted() -> None:
+    """It also keeps its canary seed off the chain.
+
+    With a block every 12 s, voters must still get to request it.
     """
     slow = ("chain.profile=ethereum_l1", "contracts.deal_s=200", "contracts.register_s=120")
     private = ("learning.privacy.data=private", "protocol.canary_permille=200", "protocol.steps=24")
@@ -95,8 +95,7 @@ class Moody(RefuseToShow):
         return turn.step % 2 == 1
 
 
-def test_a_liar_with_several_cases_does_not_keep_the_run_from_its_end() -> None:
-    """When it is banned in one of them, the others wait for it for ever."""
+def test_undecided_disputes_of_a_banned_peer_do_not_keep_the_run_from_ending() -> None:
     hides = ("learning.privacy.data=private", "contracts.assumed_byzantine=2", playing(Moody, 2))
     world, result = run_small(*hides, "protocol.validators=4", "protocol.steps=12", seed=7)
     closed = {fields["case"] for fields in events(world, "Closed")}
@@ -128,8 +127,8 @@ class Cornered(Byzantine):
 
 
 @pytest.mark.slow
-def test_who_shows_its_judges_nothing_does_not_go_on_lying() -> None:
-    """It had nothing to lose any more, and its gradients counted until two hearings were over."""
+def test_gradients_of_a_peer_that_withholds_evidence_from_voters_are_excluded_early() -> None:
+    """It has nothing left to lose, so its gradients must not be included for both voting periods."""
     private = ("learning.privacy.data=private", "contracts.assumed_byzantine=2", "protocol.steps=40")
     world, result = run_small(*private, playing(Cornered, 2))
     found_s, counted_s = dict[int, int](), dict[int, int]()
@@ -163,10 +162,8 @@ class Undecided(Byzantine):
         return [case["suspect"]]
 
 
-def test_nobody_waits_for_ever_for_a_court_that_cannot_decide() -> None:
-    """Attack: show half of the judges one's private data, again and again. Without the defence, all others
-    waited for the court.
-    """
+def test_an_undecidable_dispute_does_not_block_honest_withdrawals() -> None:
+    """Attack: disclose private samples to only half of the voters, so that neither side gets a majority."""
     hides = ("learning.privacy.data=private", "contracts.assumed_byzantine=2", "protocol.steps=8")
     world, _ = run_small(*hides, playing(Undecided, 2))
     assert {fields["case"] for fields in events(world, "Adjourned")}
@@ -197,8 +194,8 @@ class Crowd(Byzantine):
 
 
 @pytest.mark.slow
-def test_who_cannot_show_its_judges_all_in_time_keeps_its_deposit() -> None:
-    """Its line was full until its time was over, and what judges had not seen spoke against it."""
+def test_a_challenged_peer_whose_link_is_too_slow_for_its_evidence_is_not_slashed() -> None:
+    """The dispute is adjourned until the evidence arrives, and then the false challengers are banned."""
     world = build_small(playing(Crowd, 2), *LARGE, "protocol.steps=14", "contracts.vote_s=300", seed=4)
 
     def get_narrower(block: Any) -> None:
@@ -217,8 +214,8 @@ def test_who_cannot_show_its_judges_all_in_time_keeps_its_deposit() -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("hearings", [1.5, 6.0])
-def test_who_was_offline_when_it_accused_a_validator_keeps_its_deposit(hearings: float) -> None:
-    """Only the accuser can show the private data with which it had planted an error; judges wait for it."""
+def test_a_peer_that_goes_offline_after_accusing_a_lazy_validator_is_not_slashed(hearings: float) -> None:
+    """Only it can disclose the private samples behind its canary, so the voters must wait."""
     private = ("learning.privacy.data=private", "protocol.canary_permille=1000", "protocol.steps=14")
     world = build_small(attack("lazy_validator", 1), *private, "contracts.assumed_byzantine=2", seed=2)
     away: list[int] = []
@@ -242,11 +239,8 @@ def test_who_was_offline_when_it_accused_a_validator_keeps_its_deposit(hearings:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("accused", [attack("stake_griefing", 2), "protocol.canary_permille=300"])
-def test_who_is_accused_has_time_to_show_all_judges_what_they_need(accused: str) -> None:
-    """With hearings of 90 s, liars took the seats of seven honest peers, for nothing, and the job ended.
-
-    Or validators did, without any liar, as they must accuse who has planted an error.
-    """
+def test_the_shortest_allowed_voting_period_suffices_to_upload_evidence_to_all_voters(accused: str) -> None:
+    """With a shorter one, false challenges or mere canaries would get honest peers ejected."""
     larger = (
         *LARGE,
         *TUNED,
@@ -280,8 +274,8 @@ class Vulture(Byzantine):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("settings", [(DEVICES_DIFFER,), STRETCHES])
-def test_who_was_offline_when_it_sent_its_gradient_keeps_its_deposit(settings: tuple[str, ...]) -> None:
-    """Where devices differ, its judges need the gradient, and nobody had it."""
+def test_a_peer_challenged_for_a_gradient_lost_in_an_outage_is_not_slashed(settings: tuple[str, ...]) -> None:
+    """In tolerant arithmetic the voters need that gradient, and none of them has received it."""
     world = build_small(playing(Vulture), *settings, "protocol.steps=12", "contracts.assumed_byzantine=2")
     unlucky = world.peers[max(world.honest)]
     send = unlucky.exchange.send
@@ -313,8 +307,8 @@ class Tardy(Byzantine):
                         powers.call("court", "accuse", 1, oldest, victim)
 
 
-def test_slow_judges_can_finish_when_others_have_closed_the_case() -> None:
-    """They had forgotten the gradient by then, and crashed."""
+def test_slow_voters_finish_safely_after_a_dispute_on_the_oldest_step_has_closed() -> None:
+    """Peers may discard that step's gradients while the slow ones are still recomputing."""
     more = ("protocol.steps=16", "contracts.assumed_byzantine=2", "contracts.commit_s=200")
     world = build_small(playing(Tardy), DEVICES_DIFFER, "peers.device=tests.support.small_runs:SLOW", *more)
     for slow in sorted(world.honest)[-2:]:
@@ -345,12 +339,11 @@ class Litigant(Byzantine):
 
 
 @pytest.mark.parametrize("errors", [DEVICES_DIFFER, "protocol.canary_permille=1000"])
-def test_nobody_computes_again_and_again_for_accusers_that_lose_nothing(
+def test_challenging_a_colluders_blameless_error_costs_the_challenger_its_stake(
     errors: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Attack: make an error that is nobody's fault, as devices make it or one was told to plant it, and let a
-    colluding peer accuse. Without the defence, all others computed that gradient again, and nobody paid for
-    it, as often as the Byzantine peers liked.
+    """Compute DoS: canaries and errors within the tolerance must not let attackers force
+    recomputations for free.
     """
     world = build_small(playing(Litigant, 3), errors)
     arithmetic = world.job.arithmetic
@@ -387,9 +380,9 @@ class Hurried(Byzantine):
         return 1000.0 if (turn.step, self._role(turn)) == (4, 2) else 0.0
 
 
-def test_a_case_does_not_end_before_its_judges_can_know_all() -> None:
-    """Attack: have a colluding peer accuse at once, and slow the steps down. Without the defence, all hearings
-    ended before anybody knew whether the error was planted.
+def test_a_dispute_stays_open_until_the_canary_seed_is_revealed() -> None:
+    """Attack: a colluder challenges at once, and another slows the step, so that voting would end
+    without a verdict.
     """
     world, result = run_small(
         playing(Hurried, 3), "protocol.canary_permille=100", "contracts.commit_s=450", seed=3
@@ -427,9 +420,9 @@ def take_two_offline(world: World) -> None:
     world.chain.on_block.append(watch)
 
 
-def test_who_was_offline_when_somebody_lied_can_judge_it() -> None:
-    """Attack: lie while some honest peers are offline, and be accused by a colluding peer. Without the
-    defence, too few judges had the weights of that step, and nobody could accuse again.
+def test_voters_that_were_offline_during_a_step_can_still_convict_its_attacker() -> None:
+    """A colluder challenges while too few voters have that step's weights, so the returning ones
+    must fetch them.
     """
     world = build_small(playing(Opportunist, 3), "protocol.steps=16", "protocol.validators=1")
     take_two_offline(world)
@@ -466,8 +459,8 @@ class Dawdler(Opportunist):
                     powers.call("court", "accuse", 1, 7, second)
 
 
-def test_who_gets_weights_from_several_peers_can_judge_again() -> None:
-    """It asked a liar for them, which answered when an honest peer had; at the second case it crashed."""
+def test_a_voter_that_received_weights_twice_can_still_vote_in_a_second_dispute() -> None:
+    """Attackers answer its state-sync request late, after an honest peer has answered."""
     world = build_small(playing(Dawdler, 3), "protocol.steps=18", "protocol.validators=1", seed=3)
     take_two_offline(world)
     liars = sorted(set(range(10)) - set(world.honest))
@@ -513,10 +506,12 @@ def interrupt_line(world: World, peer: int, times: int) -> None:
 
 
 @pytest.mark.parametrize(("narrow_bps", "times"), [(None, 1), (1.0, 1), (None, 3)])
-def test_what_is_lost_on_its_way_to_the_judges_is_shown_again(narrow_bps: float | None, times: int) -> None:
-    """Else one interrupts their lines for a second, and they find an honest peer guilty that has shown all.
+def test_evidence_reaches_voters_despite_brief_outages_of_their_links(
+    narrow_bps: float | None, times: int
+) -> None:
+    """Otherwise, an attacker could frame an honest peer.
 
-    That peer waited until what it had shown to judges with narrow lines was there: these were liars.
+    Byzantine voters with very slow links must not delay it.
     """
     world = build_small(playing(Plaintiff, 3), *PRIVATE)
     judges, lost, send = sorted(world.honest)[-4:], set[int](), world.network.send
@@ -539,7 +534,7 @@ def test_what_is_lost_on_its_way_to_the_judges_is_shown_again(narrow_bps: float 
     assert reasons(result) == {"false accusation"}
 
 
-def test_who_repeats_the_requests_of_validators_fills_no_lines_with_what_they_are_shown() -> None:
+def test_replayed_validator_requests_do_not_duplicate_the_upload_of_evidence() -> None:
     world, shown = build_small(*LARGE, "protocol.steps=5"), Counter[tuple[int, int, int]]()
     send = world.network.send
 
@@ -556,8 +551,8 @@ def test_who_repeats_the_requests_of_validators_fills_no_lines_with_what_they_ar
     assert max(shown.values()) == 1
 
 
-def test_judges_see_the_private_data_of_their_suspect_alone() -> None:
-    """Else a liar accuses somebody, and its accomplices get the data of all others."""
+def test_voters_get_the_private_samples_of_only_the_challenged_peer() -> None:
+    """Otherwise, one false challenge would give colluding voters everybody's data."""
     world, shown = build_small(playing(Plaintiff, 3), *PRIVATE), set()
 
     def overhear(time_s: float, target: int, message: Message) -> None:
@@ -586,8 +581,8 @@ class Latecomer(Byzantine):
                         powers.call("court", "accuse", 2, step - powers.deployment.terms.window, validator)
 
 
-def test_who_accuses_a_validator_as_late_as_possible_must_be_right() -> None:
-    """Nobody had the weights any more from which that one had computed. So false accusations cost nothing."""
+def test_a_false_accusation_of_a_validator_at_the_end_of_the_dispute_window_is_slashed() -> None:
+    """Voters must still have the weights from which that validator recomputed."""
     world, result = run_small(playing(Latecomer), "protocol.steps=14", "contracts.assumed_byzantine=2")
     assert reasons(result) == {"false accusation"}
     assert removed(result, "banned", byzantine=True) == set(range(10)) - set(world.honest)
@@ -595,11 +590,11 @@ def test_who_accuses_a_validator_as_late_as_possible_must_be_right() -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("seed", "delay_s"), [(48, 0), (62, 0), (236, 60)])
-def test_a_second_lazy_validator_is_accused_when_the_first_case_is_over(seed: int, delay_s: int) -> None:
-    """Judges must be shown a gigabyte, so a case lasts for steps. Nobody can accuse twice at a time.
+def test_a_second_lazy_validator_is_accused_when_the_first_dispute_ends(seed: int, delay_s: int) -> None:
+    """A peer can have only one challenge open, and a gigabyte of evidence makes each last for steps.
 
-    With seed 62, the first case ends after the last step. With 236, one peer has to accuse three validators: it
-    accused the last two at once, and one of them went free.
+    With seed 62, the first ends after the last step. With seed 236, one peer must accuse three validators in
+    turn.
     """
     large = ("learning.nominal_parameters=1000000000", "network.uplink_mbps=1000", "network.downlink_mbps=1000")
     shown = ("learning.compression={name: top_k, params: {chunk: 256, keep: 8}}", "learning.privacy.data=private")

@@ -1,4 +1,4 @@
-"""A liar can be the suspect of many cases, and its judges must read what it shows them."""
+"""Bandwidth for evidence: a peer can be challenged in many disputes, and all voters must download from it."""
 
 from __future__ import annotations
 
@@ -94,7 +94,10 @@ class Babbler(Byzantine):
 
 @pytest.mark.slow
 def test_challenged_peers_cannot_saturate_the_voters_links() -> None:
-    """Validators were shown nothing in time, and cases piled up: all honest peers lost their seats."""
+    """Attackers answer voters with bulk junk, and open disputes against honest peers.
+
+    None of those may be removed.
+    """
     world = usual_world(*LARGE_ROUNDS, "protocol.steps=110", playing(Babbler, 4))
     result = world.run()
     assert (result.outcome, [row for row in result.removals if not row["byzantine"]]) == ("completed", [])
@@ -123,8 +126,8 @@ class Waylayer(Babbler):
 
 
 @pytest.mark.slow
-def test_the_shortest_deadline_leaves_a_validator_time_to_read_for_a_case() -> None:
-    """It left time for what one suspect shows, and so honest validators and their suspects had to rest."""
+def test_the_shortest_commit_deadline_lets_a_validator_also_download_evidence_as_a_voter() -> None:
+    """Attackers send it junk evidence just when it is sampled to check an honest peer."""
     shortest = f"contracts.commit_s={shortest_s('commit_s')}"
     world = usual_world(*LARGE_ROUNDS, shortest, "protocol.steps=30", playing(Waylayer, 4))
     world.run()
@@ -160,8 +163,8 @@ class Grumbler(Byzantine):
 
 
 @pytest.mark.slow
-def test_cases_about_planted_errors_do_not_pile_up() -> None:
-    """They came faster than their honest suspects could show what judges need, and took their seats."""
+def test_frequent_canaries_do_not_open_disputes_faster_than_evidence_can_be_uploaded() -> None:
+    """Otherwise, the backlog would get honest peers ejected."""
     job = (setting for setting in LARGE_ROUNDS if "local_steps" not in setting)
     world = usual_world(*job, "protocol.canary_permille=500", "protocol.steps=300", playing(Grumbler, 4), seed=4)
     assert world.run().removals == []
@@ -177,7 +180,7 @@ def test_cases_about_planted_errors_do_not_pile_up() -> None:
         (("learning.privacy.data=private",), (0, 0), True),
     ],
 )
-def test_a_suspect_with_much_to_show_plants_no_error(
+def test_a_challenged_peer_with_large_evidence_sends_no_canary(
     job: tuple[str, ...], suspects: tuple[int, ...], plants: bool
 ) -> None:
     few = ("peers.count=8", "protocol.validators=1", "protocol.steps=3")
@@ -192,10 +195,13 @@ def test_a_suspect_with_much_to_show_plants_no_error(
     ("job", "cases", "waits"),
     [(LARGE_ROUNDS, 2, True), (LARGE_ROUNDS, 1, False), (("learning.privacy.data=private",), 2, False)],
 )
-def test_a_suspect_of_several_cases_with_much_to_show_makes_steps_longer(
+def test_a_peer_in_several_disputes_with_large_evidence_delays_its_commitment(
     job: tuple[str, ...], cases: int, waits: bool
 ) -> None:
-    """But it is not late for that, also if liars hold up its call and pay for nine more blocks."""
+    """That lets the voters catch up.
+
+    It must not be late even after a delay of eight blocks and nine bought ones.
+    """
     world = usual_world(*job, "protocol.steps=2")
     suspect = 3
     world.chain.history.cases_against = lambda peer: cases * (peer == suspect)
@@ -209,7 +215,7 @@ def test_a_suspect_of_several_cases_with_much_to_show_makes_steps_longer(
     assert not events(world, "Rests")
 
 
-def test_a_suspect_goes_on_as_soon_as_it_has_only_one_case() -> None:
+def test_a_challenged_peer_stops_delaying_its_commitment_when_one_dispute_is_left() -> None:
     peer = usual_world(*LARGE_ROUNDS).peers[0]
     peer.phase = SeenPhase(Phase.COMMIT, 1, float(peer.job.terms.commit_s))
     peer.history.open_cases = {1: {"suspect": 0}, 2: {"suspect": 0}}
@@ -241,26 +247,29 @@ def show(*things: tuple[str, int]) -> tuple[tuple[int, ...], tuple[float, ...]]:
     return steps, times_s
 
 
-def test_a_suspect_shows_its_judges_what_they_need_for_one_step_after_the_other() -> None:
-    """When its cases shared the line, each new one made all older ones late. No validator waits for them."""
+def test_a_challenged_peer_uploads_evidence_for_the_oldest_step_first() -> None:
+    """If disputes shared the uplink, each new one would make all older ones late.
+
+    The first response for a step, which its validator needs, leaves at once.
+    """
     assert show(("A", 2), ("A", 1)) == ((2, 1, 1, 1, 2, 2), (0, 0, 16, 32, 64, 80))
 
 
-def test_all_that_is_shown_for_one_step_takes_half_of_the_line() -> None:
+def test_all_evidence_for_one_step_shares_half_of_the_uplink() -> None:
     assert show(("A", 1), ("B", 1))[1] == (0, 0, 32, 32, 64, 64)
 
 
-def test_a_whole_gradient_is_all_that_must_be_shown_where_devices_differ() -> None:
+def test_in_tolerant_arithmetic_the_evidence_is_as_large_as_one_gradient() -> None:
     training = usual_world("protocol.arithmetic.name=tolerant").training
     assert training.shown_bytes(True) == training.message_bytes()
 
 
-def test_a_validator_has_time_for_its_suspect_after_two_others() -> None:
-    """Its last suspect may have sent nonsense, and it reads for a case; and then for the next one."""
+def test_the_shortest_commit_deadline_covers_over_three_downloads_of_evidence() -> None:
+    """Before its own check, a validator may be busy with junk from its previous check, and with a dispute."""
     assert shortest_s("commit_s") / 2 > 3.5 * Judge().case_s
 
 
-def test_the_shortest_hearings_leave_time_for_four_cases_of_a_suspect() -> None:
+def test_the_shortest_voting_periods_cover_uploading_evidence_for_four_disputes() -> None:
     case_s = showing_all_s(usual_world(*LARGE_ROUNDS).peers[0]) * 19 / 20  # it shows itself nothing
     assert HEARINGS * shortest_s("vote_s") == pytest.approx(4 * case_s, rel=0.02)
 
@@ -301,11 +310,8 @@ class Judge:
 
 
 @pytest.mark.parametrize("what", ["GRADIENT", "LEFT OUT", "STRETCH"])
-def test_suspects_take_turns_on_half_of_a_judges_line(what: str) -> None:
-    """Else all liars began at once when it was a validator, and its honest suspect had to rest.
-
-    Short messages count in full: each one takes as much of the line as a long one while it lasts.
-    """
+def test_a_voter_downloads_evidence_round_robin_with_half_of_its_link(what: str) -> None:
+    """Otherwise, attackers could saturate it while it validates. A small message takes a whole slot too."""
     judge = Judge()
     assert all(judge.offer(suspect, what, step) for suspect in (1, 2) for step in range(1, 5))
     judge.wait(100)
@@ -314,15 +320,15 @@ def test_suspects_take_turns_on_half_of_a_judges_line(what: str) -> None:
     assert suspects == (1, 1, 2, 1, 2, 1, 2, 2)
 
 
-def test_a_judge_reads_all_for_one_case_at_once() -> None:
+def test_a_voter_downloads_all_evidence_for_one_dispute_in_parallel() -> None:
     judge = Judge()
     for what in ("GRADIENT", "LEFT OUT", "STRETCH"):
         judge.offer(1, what, 1)
     assert len(judge.begun) == 3
 
 
-def test_a_validator_does_not_wait_for_what_it_reads_as_a_judge() -> None:
-    """But it is a validator only for one step."""
+def test_evidence_for_a_current_validation_bypasses_the_queue_of_disputes() -> None:
+    """Evidence for the validation of an earlier step does not."""
     judge = Judge(steps=range(1, 9))
     judge.world.chain.history.draws.update({8: [Draw(0, 1, 7)], 9: [Draw(0, 1, 8)]})
     for step in (1, 7, 8):
@@ -330,8 +336,8 @@ def test_a_validator_does_not_wait_for_what_it_reads_as_a_judge() -> None:
     assert len(judge.begun) == 2
 
 
-def test_a_suspect_can_put_only_one_message_of_a_kind_before_the_cases_of_its_validator() -> None:
-    """It sent one more for each request, just before the step ended: its next suspect came too late."""
+def test_only_one_message_of_each_kind_bypasses_a_validators_queue_of_disputes() -> None:
+    """Attack: answer every repeated request just before the step ends, to delay the validator's next check."""
     judge = Judge(steps=range(1, 9))
     judge.world.chain.history.draws[9] = [Draw(0, 1, 8)]
     judge.peer.inbox.asked[1, EVIDENCE["STRETCH"], 8, 1] = 2
@@ -340,21 +346,23 @@ def test_a_suspect_can_put_only_one_message_of_a_kind_before_the_cases_of_its_va
 
 
 @pytest.mark.parametrize(("what", "begun"), [("GRADIENT", 2), ("STRETCH", 1)])
-def test_only_a_gradient_that_a_judge_will_use_waits_for_no_case(what: str, begun: int) -> None:
+def test_a_gradient_of_the_current_step_bypasses_the_queue_of_disputes_but_evidence_does_not(
+    what: str, begun: int
+) -> None:
     judge = Judge(steps=range(1, 10))
     for step in (1, 2, 9):
         judge.offer(1, what, step)
     assert len(judge.begun) == begun
 
 
-def test_gradients_for_cases_wait_also_where_nothing_must_be_shown() -> None:
+def test_disputed_gradients_are_downloaded_one_at_a_time_even_in_jobs_without_evidence() -> None:
     judge = Judge(job=("learning.nominal_parameters=1000000",))
     for step in (1, 2):
         judge.offer(1, "GRADIENT", step)
     assert len(judge.begun) == 1
 
 
-def test_a_judge_does_not_read_what_has_waited_until_its_case_is_over() -> None:
+def test_a_voter_drops_queued_evidence_when_its_dispute_closes() -> None:
     judge = Judge()
     for step in (1, 2, 3):
         judge.offer(1, "STRETCH", step)
@@ -364,8 +372,8 @@ def test_a_judge_does_not_read_what_has_waited_until_its_case_is_over() -> None:
 
 
 @pytest.mark.parametrize("what", ["BATCH", "LEFT OUT", "STRETCH"])
-def test_a_judge_hangs_up_on_what_is_longer_than_its_kind_can_be(what: str) -> None:
-    """Each kind could be as long as all of them together."""
+def test_a_voter_rejects_evidence_larger_than_its_kind_allows(what: str) -> None:
+    """Each kind has its own limit, not that of all kinds together."""
     judge = Judge("learning.privacy.data=private", "learning.batch_size=16")
     longest = longest_bytes(judge.world.training, what)
     assert (judge.offer(1, what, 1, longest + 1), judge.offer(1, what, 1, longest)) == (False, True)
@@ -403,27 +411,29 @@ class Hoard:
 
 
 @pytest.mark.parametrize("topic", ["STATE", "GRADIENT", "SHOWN STRETCH", "DEALING"])
-def test_a_liar_cannot_save_up_answers(topic: str) -> None:
-    """Liars read all at once when their giver was a suspect: it could show nothing, and lost its seat."""
+def test_responses_that_a_requester_leaves_unread_are_dropped(topic: str) -> None:
+    """Bandwidth DoS: hoard responses, and download all at once when their sender must upload evidence."""
     assert Hoard(topic).read(times=20) == 0
 
 
 @pytest.mark.parametrize(("suspect", "copies"), [(0, 1), (2, 0)])
-def test_a_judge_can_leave_one_copy_of_what_the_suspect_itself_shows_waiting(suspect: int, copies: int) -> None:
+def test_a_sender_keeps_one_unread_copy_of_evidence_only_for_its_own_dispute(suspect: int, copies: int) -> None:
     hoard = Hoard("GRADIENT")
     history = hoard.world.chain.history
     history.open_cases[1], history.judges[1] = {"kind": Kind.GRADIENT, "suspect": suspect, "step": 3}, [1]
     assert hoard.read(times=20, maker=suspect) == copies
 
 
-def test_a_peer_can_leave_one_copy_of_a_dealing_waiting() -> None:
+def test_a_sender_keeps_one_unread_copy_of_a_transcript() -> None:
     hoard = Hoard("DEALING")
     hoard.giver.inbox.peek = lambda topic, epoch: {0: None}
     assert hoard.read(times=20) == 1
 
 
-def test_answers_that_were_left_waiting_leave_one_by_one() -> None:
-    """Liars saved up one copy of every dealing, and read them all when a secret had to be put together."""
+def test_unread_responses_are_rate_limited_when_they_resume() -> None:
+    """Bandwidth DoS: hoard one copy of every transcript, and download all while a secret must be
+    reconstructed.
+    """
     hoard = Hoard("DEALING")
     world, requests = hoard.world, hoard.giver.beacon._requests
     hoard.giver.inbox.peek = lambda topic, epoch: dict.fromkeys(range(6))
@@ -435,9 +445,7 @@ def test_answers_that_were_left_waiting_leave_one_by_one() -> None:
 
 
 @pytest.mark.parametrize(("asker", "topic", "waits"), [(1, "A", True), (2, "A", False), (1, "B", False)])
-def test_what_one_asker_has_left_waiting_holds_up_no_other_asker_or_topic(
-    asker: int, topic: str, waits: bool
-) -> None:
+def test_unread_responses_delay_no_other_requester_or_topic(asker: int, topic: str, waits: bool) -> None:
     world = usual_world(*LARGE_ROUNDS)
     requests, resumes_at_s = world.peers[0].beacon._requests, world.network.resumes_at_s[0]
     world.peers[0].inbox.is_selective, world.network.send = True, lambda *offer, **how: True
@@ -452,7 +460,7 @@ def test_what_one_asker_has_left_waiting_holds_up_no_other_asker_or_topic(
     assert (resumes_at_s(second, asker) > 100.0) == waits
 
 
-def test_queues_share_a_third_of_the_line_only_while_both_pause() -> None:
+def test_response_queues_split_a_third_of_the_uplink_only_while_both_are_active() -> None:
     env, ends_s = Environment(), {}
     pauses = Pauses(env, lambda queue: ends_s.setdefault(queue.topic, env.now))
     pauses.begin(Queue("long"), 10.0)
@@ -523,8 +531,12 @@ class Framer(Byzantine):
 
 
 @pytest.mark.slow
-def test_judges_are_shown_in_time_what_they_have_dropped_after_an_earlier_verdict() -> None:
-    """It counted as sent before, and waited behind weights for liars. So its maker lost its seat."""
+def test_evidence_needed_again_for_a_second_dispute_is_not_treated_as_a_repeat() -> None:
+    """Voters discard it after the first verdict.
+
+    As a repeat, it would queue behind the attackers' requests for weights, and its honest sender would be
+    ejected.
+    """
     job = ("peers.count=20", "learning.privacy.data=private", "protocol.canary_permille=200", "protocol.steps=60")
     large = ("learning.nominal_parameters=100000000", "network.uplink_mbps=100", "network.downlink_mbps=100")
     world = usual_world(*job, *large, "output.audit=false", playing(Framer, 4), seed=2)

@@ -1,4 +1,4 @@
-"""Lying is a loss: the measured chance of being caught against the deposits of the shipped scenarios."""
+"""Cheating is a loss in expectation: measured detection rates against the stakes of the shipped scenarios."""
 
 from __future__ import annotations
 
@@ -68,15 +68,17 @@ def lowest(hits: int, trials: int) -> Fraction:
     return Fraction(max(0.0, hits - SIGMAS * math.sqrt(hits)) / trials)
 
 
-def test_the_draws_look_at_wrong_gradients_as_often_as_the_formula_says() -> None:
+def test_validator_sampling_detects_invalid_gradients_at_the_rate_of_the_formula() -> None:
     for stakes in set(shipped().values()):
         hits, trials = drawn_rate(stakes.n, stakes.b, stakes.validators)
         expected = float(stakes.caught) * trials
         assert abs(hits - expected) < SIGMAS * math.sqrt(expected)
 
 
-def test_no_shipped_deposit_makes_an_invented_gradient_pay() -> None:
-    """With the lowest rate that the draws leave possible, largest minority, accomplice as reporter, dear work."""
+def test_no_shipped_stake_makes_an_invalid_gradient_pay() -> None:
+    """It assumes the lowest plausible detection rate, the largest minority, a colluding reporter
+    and costly work.
+    """
     assert len(shipped()) > 20
     for name, stakes in shipped().items():
         rate = lowest(*drawn_rate(stakes.n, stakes.b, stakes.validators))
@@ -87,13 +89,13 @@ def test_no_shipped_deposit_makes_an_invented_gradient_pay() -> None:
         assert stakes.safe_deposit_wei < stakes.deposit_wei, name
 
 
-def test_looking_away_pays_but_for_canaries() -> None:
+def test_lazy_validation_is_a_loss_exactly_in_the_scenarios_with_canaries() -> None:
     for name, stakes in shipped().items():
         assert (stakes.looking_away_wei < 0) == (stakes.canary_permille > 0), name
 
 
 @pytest.mark.slow
-def test_liars_of_real_runs_are_caught_at_that_rate_and_end_poorer() -> None:
+def test_attackers_in_whole_runs_are_caught_at_the_predicted_rate_and_lose_money() -> None:
     hits, expected, trials = 0, 0.0, 0
     for seed in range(4):
         world, result = run_small("protocol.steps=10", "protocol.validators=2", attack("sign_flip", 3), seed=seed)
@@ -124,7 +126,9 @@ PERCENT = st.integers(0, 50)
 
 
 @given(gain=WEI, rate=RATE, percent=PERCENT)
-def test_the_derived_deposit_is_the_least_safe_one(gain: int, rate: Fraction, percent: int) -> None:
+def test_the_derived_stake_is_the_least_at_which_cheating_does_not_pay(
+    gain: int, rate: Fraction, percent: int
+) -> None:
     deposit = derive_deposit(gain, rate, percent)
     assert step_value(gain, deposit, rate, percent) <= 0
     assert deposit == 0 or step_value(gain, deposit - 1, rate, percent) > 0
@@ -134,17 +138,21 @@ def test_the_derived_deposit_is_the_least_safe_one(gain: int, rate: Fraction, pe
 
 
 @given(deposit=st.integers(1, 10**20), percent=PERCENT)
-def test_a_pair_of_culprit_and_reporter_always_loses(deposit: int, percent: int) -> None:
+def test_a_cheater_and_its_colluding_reporter_together_lose_at_least_half_of_the_stake(
+    deposit: int, percent: int
+) -> None:
     assert step_value(0, deposit, Fraction(1), percent) <= -Fraction(deposit, 2)
 
 
 @given(value=st.fractions(-100, 100), rate=RATE, lies=st.integers(1, 30))
-def test_a_career_is_the_sum_of_the_lies_one_lives_to_tell(value: Fraction, rate: Fraction, lies: int) -> None:
+def test_the_value_of_repeated_cheating_is_the_sum_weighted_by_the_chance_to_survive(
+    value: Fraction, rate: Fraction, lies: int
+) -> None:
     assert career_value(value, rate, lies) == sum(value * (1 - rate) ** told for told in range(lies))
     assert career_value(value, Fraction(0), lies) == lies * value
 
 
-def test_more_validators_and_fewer_peers_need_less() -> None:
+def test_more_validators_or_fewer_peers_lower_the_safe_stake() -> None:
     def deposit(n: int, m: int) -> int:
         found = Stakes(n, (n - 1) // 2, m, 0, 0, 10**15, 25, 10**15).safe_deposit_wei
         assert found is not None
@@ -155,13 +163,16 @@ def test_more_validators_and_fewer_peers_need_less() -> None:
     assert Stakes(16, 7, 0, 0, 0, 1, 25, 1).safe_deposit_wei is None
 
 
-def test_nobody_is_exposed_without_canaries_and_looking_pays_where_many_lie() -> None:
+def test_the_formulas_for_lazy_validation_give_their_limits_at_the_extremes() -> None:
+    """Without canaries nobody is exposed. Free validation always pays, and too costly validation never does."""
     assert canary_probability(10, 3, 0) == 0
     assert looking_pays_from(100, 100, 25) == 1
     assert looking_pays_from(0, 100, 25) == 0
 
 
-def test_the_command_prints_a_row_a_scenario(capsys: pytest.CaptureFixture[str]) -> None:
+def test_the_incentives_command_prints_a_row_per_scenario_and_refuses_bad_arguments(
+    capsys: pytest.CaptureFixture[str],
+) -> None:
     quick = next(str(path) for path in SHIPPED if path.stem == "quick")
     assert main(["incentives", quick, "--compute-wei", "0"]) == 0
     assert "| quick | 6 | 1 | 1 | 20.00% | 32 ETH | 0.005333 ETH |" in capsys.readouterr().out
@@ -172,8 +183,8 @@ def test_the_command_prints_a_row_a_scenario(capsys: pytest.CaptureFixture[str])
 
 
 @pytest.mark.slow
-def test_a_false_round_is_met_as_often_as_the_formula_says() -> None:
-    """One liar leaves out steps in one round of each of 200 runs; how many ban it lies inside the 99 % band."""
+def test_skipped_local_steps_are_caught_as_often_as_the_formula_says() -> None:
+    """One peer cheats once in each of 200 runs. The number of bans must lie in the binomial 99 % interval."""
     runs, validators = 200, 3
     lie = "adversaries=[{name: fewer_steps, count: 1, start_step: 1, stop_step: 2}]"
     rounds = "learning.local_steps={count: 2, optimiser: {name: sgd, learning_rate: 0.1}}"
@@ -205,8 +216,8 @@ class LastToOpen(Byzantine):
 
 
 @pytest.mark.slow
-def test_who_opens_a_step_with_many_validators_gets_no_more_than_it_has_paid() -> None:
-    """It got the price of new storage for each of them, but after some steps that is only overwritten."""
+def test_the_gas_refund_for_opening_a_step_never_exceeds_the_fee_paid() -> None:
+    """After some steps the validators' storage slots are only overwritten, which costs less than new ones."""
     job = ("peers.count=40", "protocol.validators=16", "contracts.assumed_byzantine=2", "contracts.deal_s=null")
     fees = "chain.demand={load: 1.5, cap_wei: 60000000000}"
     world, _ = run_small(*job, fees, "protocol.steps=14", playing(LastToOpen))
@@ -221,8 +232,8 @@ def test_who_opens_a_step_with_many_validators_gets_no_more_than_it_has_paid() -
     assert max(gains) <= 0
 
 
-def test_liars_that_leave_calls_out_of_their_blocks_get_no_higher_tips() -> None:
-    """Peers offered four times as much with each of these blocks, and paid more than their reward."""
+def test_censoring_proposers_do_not_make_peers_raise_their_priority_fees() -> None:
+    """Otherwise, a proposer would earn by censoring."""
     world, _ = run_small("adversaries=[{name: censoring_proposer, count: 3}]")
     chain: Any = world.chain
     assert max(waited_s for _, waited_s in chain.barriers_s) > chain.profile.block_time_s

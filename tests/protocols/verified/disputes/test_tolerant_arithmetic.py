@@ -1,4 +1,4 @@
-"""Attacks that worked once where devices differ, and honest peers get slightly different numbers."""
+"""Attacks on tolerant arithmetic, in which honest peers' devices compute slightly different numbers."""
 
 from __future__ import annotations
 
@@ -69,8 +69,10 @@ class Giant(DataAttack):
 
 
 @pytest.mark.slow
-def test_private_examples_on_which_devices_differ_cost_no_validator_its_deposit() -> None:
-    """Most judges found the gradient right, and banned who had another device."""
+def test_extreme_private_samples_get_no_honest_validator_slashed() -> None:
+    """Attack: choose samples on which devices differ widely, so that a validator with a rare device
+    is outvoted.
+    """
     world = build_small(playing(Giant, 2), *JOB, "learning.privacy.data=private", "learning.model.name=mlp")
     give_liars_the_usual_device(world)
     assert_validators_check_and_stay(world)
@@ -97,8 +99,10 @@ def leap(peer: Any, record: StepRecord) -> Gradient:
 
 
 @pytest.mark.slow
-def test_a_place_at_which_devices_differ_costs_no_validator_its_deposit() -> None:
-    """One wrong stretch made a trap of all later ones."""
+def test_an_extreme_intermediate_checkpoint_gets_no_honest_validator_slashed() -> None:
+    """Attack: jump to huge weights in the first segment of local steps, so that devices disagree on
+    all later ones.
+    """
     rounds = (
         "learning.local_steps={count: 6, stretches: 6, optimiser: {name: sgd, learning_rate: 0.05}}",
         "learning.optimiser={name: sgd, learning_rate: 1}",
@@ -119,8 +123,8 @@ class Grumbler(Byzantine):
         return False
 
 
-def test_a_validator_that_calls_a_right_gradient_wrong_loses_its_deposit() -> None:
-    """While it did not, it never had to look, and could make honest peers show gigabytes again and again."""
+def test_a_validator_that_challenges_a_valid_gradient_is_slashed() -> None:
+    """Otherwise, it would never need to recompute, and could force uploads of evidence for free."""
     _, result = run_small(playing(Grumbler), *JOB)
     assert (len(removed(result, "banned", byzantine=True)), reasons(result)) == (1, {"false accusation"})
 
@@ -145,8 +149,8 @@ class Appraiser(Byzantine):
                         powers.call("court", "accuse", 1, step, peer.index)
 
 
-def test_nobody_is_convicted_because_its_device_differs_more_than_usual() -> None:
-    """Judges allowed what 999 of 1,000 honest gradients need, and liars saw which one needed more."""
+def test_an_honest_peer_with_an_unusually_imprecise_device_is_not_convicted() -> None:
+    """Attack: recompute all gradients, and challenge one that deviates more than 999 of 1,000 honest ones do."""
     world = build_small(playing(Appraiser), DEVICES_DIFFER)
     liar, devices = min(set(range(10)) - set(world.honest)), world.peers[0].job.arithmetic
     devices.classes[:] = 0
@@ -181,8 +185,8 @@ class Borderline(Byzantine):
 
 
 @pytest.mark.slow
-def test_who_accuses_on_a_rare_device_keeps_its_deposit() -> None:
-    """It found the error larger than allowed, and most judges did not."""
+def test_an_error_at_the_edge_of_the_tolerance_gets_no_honest_challenger_slashed() -> None:
+    """It is too large on the challenger's rare device, and just acceptable on those of most voters."""
     planting = (DEVICES_DIFFER, "protocol.canary_permille=1000", "protocol.validators=3", "protocol.steps=24")
     world = build_small(playing(Borderline, 2), *planting, "contracts.assumed_byzantine=2", seed=6)
     devices = world.peers[0].job.arithmetic
@@ -193,8 +197,8 @@ def test_who_accuses_on_a_rare_device_keeps_its_deposit() -> None:
 
 
 @pytest.mark.parametrize("far", [0.0, 1.0, 2.0**14, 2.0**20])
-def test_honest_devices_agree_on_a_stretch_wherever_a_liar_begins_it(far: float) -> None:
-    """Else it begins where steps are half an ulp, and a validator on another device than most accuses in vain."""
+def test_honest_devices_agree_on_a_segment_of_local_steps_from_any_starting_point(far: float) -> None:
+    """Attack: start where a step is half an ulp, so that a validator on a rare device rounds differently."""
     steps, devices = np.full(650, 2.0**-10, np.float32), Tolerant(1e-3, np.full(2, 1e-4), np.arange(2), Rng(1))
     training: Any = SimpleNamespace(make_stretch=lambda *arguments: steps)
     state, start = ModelState(bytes(32), np.zeros(650, np.float32), (), b""), Place(np.full(650, far, np.float32))
@@ -232,8 +236,8 @@ class Negator(Byzantine):
 
 
 @pytest.mark.slow
-def test_a_validator_is_not_shown_other_zeros_than_the_judges() -> None:
-    """They made another message in half precision, and the validator lost its deposit for what it had seen."""
+def test_negative_zeros_in_evidence_get_no_honest_validator_slashed() -> None:
+    """Attack: give the validator -0.0 and the voters 0.0, which encode differently in half precision."""
     half = "learning.compression.name=float16"
     world = build_small(*STRETCHES, half, playing(Negator, 2), "protocol.steps=12")
     liar = next(peer for peer in world.peers if peer.index not in world.honest)
@@ -258,10 +262,10 @@ class Immune(DataAttack):
 
 
 @pytest.mark.parametrize("noise", [1e14, 1e30, 3e37])
-def test_huge_private_examples_do_not_make_every_gradient_right(
+def test_huge_private_samples_do_not_widen_the_tolerance_to_admit_any_gradient(
     noise: float, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The tolerance was a part of the whole gradient, and so larger than all that can be sent."""
+    """The tolerance is relative to the gradient's norm, which must be bounded by what a message can hold."""
     monkeypatch.setattr(Immune, "noise", noise)
     world, result = run_small(playing(Immune, 1), *JOB, "learning.privacy.data=private")
     assert removed(result, "banned", byzantine=True) == set(liars_of(world))
@@ -269,7 +273,9 @@ def test_huge_private_examples_do_not_make_every_gradient_right(
 
 
 @pytest.mark.parametrize("size", [1e8, 1e12, 1e30, 3e38, np.inf, np.nan])
-def test_honest_devices_agree_on_a_gradient_of_any_size_and_on_nothing_else(size: float) -> None:
+def test_at_any_magnitude_the_tolerance_admits_an_honest_device_and_rejects_an_unrelated_vector(
+    size: float,
+) -> None:
     devices = Tolerant(1e-3, np.full(2, 1e-5), np.arange(2), Rng(1))
     gradient = np.float32(size) * np.logspace(-12, 0, 100, dtype=np.float32)
     ours, theirs = (bounded(devices.on_device(peer, gradient, b"")) for peer in range(2))
@@ -278,8 +284,8 @@ def test_honest_devices_agree_on_a_gradient_of_any_size_and_on_nothing_else(size
 
 
 @pytest.mark.slow
-def test_a_run_in_stretches_says_how_seldom_a_lie_is_found() -> None:
-    """A liar need be wrong in only one of them."""
+def test_the_reported_detection_probability_is_divided_by_the_number_of_segments() -> None:
+    """An attacker needs to cheat in only one segment of local steps, and a validator repeats only one."""
     rounds = "learning.local_steps={{count: 4, stretches: {}}}"
     whole, parts = (run_small(*JOB, rounds.format(count), "protocol.steps=1")[1].assurance[0] for count in (1, 4))
     assert parts["detection_probability"] == pytest.approx(whole["detection_probability"] / 4)
@@ -311,8 +317,8 @@ class BehindASpike(DataAttack):
 
 
 @pytest.mark.slow
-def test_one_huge_private_pixel_does_not_make_every_message_in_half_precision_right() -> None:
-    """The tolerance was a part of 1e9, and the message is cut at 65,504: all that was sent lay within it."""
+def test_one_huge_private_pixel_does_not_make_every_half_precision_message_valid() -> None:
+    """Messages saturate at 65,504, so a tolerance relative to the true gradient would cover them all."""
     job = (DEVICES_DIFFER, "contracts.assumed_byzantine=2", "protocol.validators=4", "protocol.steps=20")
     private = ("learning.privacy.data=private", "learning.compression.name=float16")
     world, result = run_small(playing(BehindASpike, 2), *job, *private)
@@ -321,8 +327,8 @@ def test_one_huge_private_pixel_does_not_make_every_message_in_half_precision_ri
     assert removed(result, "banned", byzantine=True) == liars_of(world)
 
 
-def test_a_run_with_compression_promises_no_limit_to_what_liars_can_do_for_free() -> None:
-    """Within the tolerance, a liar can have wholly other values sent."""
+def test_a_run_with_compression_reports_no_bound_on_undetectable_errors() -> None:
+    """A change within the tolerance can make top-k send entirely different entries."""
     whole, packed = (
         run_small(*JOB, f"learning.compression.name={name}", "protocol.steps=1")[1].assurance[0]["free_budget"]
         for name in ("none", "top_k")
@@ -330,7 +336,7 @@ def test_a_run_with_compression_promises_no_limit_to_what_liars_can_do_for_free(
     assert (whole > 0, packed) == (True, None)
 
 
-def test_devices_do_not_differ_by_less_than_rounding() -> None:
-    """With such a tolerance, an honest validator was banned."""
+def test_a_relative_error_below_float32_rounding_is_refused() -> None:
+    """So small a tolerance could get an honest validator banned."""
     with pytest.raises(UserError, match="relative_error"):
         build_small("protocol.arithmetic={name: tolerant, relative_error: 3.0e-11}")

@@ -1,4 +1,4 @@
-"""Attacks that worked once with full blocks, or with calls that need too much gas."""
+"""Attacks on block space: censorship by full blocks, and transactions that need too much gas."""
 
 from __future__ import annotations
 
@@ -62,8 +62,11 @@ class Crowder(Byzantine):
             yield powers.next_block()
 
 
-def test_who_fills_all_blocks_while_dealings_are_checked_does_not_go_free() -> None:
-    """One liar ended the job for the gas of five blocks, and kept its deposit."""
+def test_filling_blocks_does_not_save_the_dealer_of_an_invalid_transcript() -> None:
+    """The attacker tries to censor the fraud proof until the phase ends.
+
+    It must be banned, and the job complete.
+    """
     world, result = run_small(playing(Crowder), "protocol.steps=4")
     assert world.chain is not None
     blocks = world.chain.blocks
@@ -89,8 +92,8 @@ class Patient(Crowder):
         yield from ()
 
 
-def test_who_has_other_calls_to_make_in_every_block_proves_a_dealing_wrong() -> None:
-    """Peers put off such a proof while any call of theirs waited, and one liar ended the job."""
+def test_peers_submit_a_fraud_proof_even_while_other_transactions_of_theirs_are_pending() -> None:
+    """During training there is always one, so an invalid transcript for a later epoch would go unproven."""
     _, result = run_small(playing(Patient), "protocol.steps=12")
     assert reasons(result) == {"invalid dealing"}
     assert result.completed
@@ -122,16 +125,15 @@ class Bouncer(Byzantine):
 
 
 @pytest.mark.parametrize("forks", ["[]", "[{at_s: 1000000, depth: 3}]"])
-def test_who_fills_all_blocks_keeps_no_secret_out_of_them(forks: str) -> None:
-    """A liar took the seats of three honest peers and an eighth of their deposits, and ended the job."""
+def test_fee_bumps_get_honest_secrets_past_an_attacker_that_fills_all_blocks(forks: str) -> None:
+    """Otherwise, the censored peers would be ejected and fined."""
     chain = ("chain.gas_limit=17_000_000", f"chain.reorgs={forks}", "contracts.deal_s=54")
     world, result = run_small(playing(Bouncer), *chain, "protocol.steps=4", "beacon.epoch_outputs=16")
     assert result.summary["raised_bids"] > 0
     assert (result.completed, result.removals, events(world, "Fined")) == (True, [], [])
 
 
-def test_who_repeats_old_calls_of_a_peer_keeps_no_new_one_out(monkeypatch: pytest.MonkeyPatch) -> None:
-    """They took all places that one sender has, for nothing, and the peer missed its deadline."""
+def test_replayed_old_transactions_do_not_use_up_a_peers_mempool_slots(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("simdfl.chain.mempool.MOST_WAITING", 4)  # for the usual limit the job must be long
     world = build_small("protocol.steps=8")
     heard: list[Message] = []
@@ -163,11 +165,8 @@ class Litterer(Byzantine):
 
 
 @pytest.mark.slow
-def test_who_proves_many_dealings_wrong_does_not_fill_the_blocks() -> None:
-    """Each peer proved each of them, and paid for that. So no other call got into a block for minutes.
-
-    With 60 peers, six honest ones lost their seats and an eighth of their deposits.
-    """
+def test_fraud_proofs_against_many_invalid_transcripts_do_not_congest_the_chain() -> None:
+    """If every peer submitted every proof, honest transactions would miss their deadlines."""
     chain = ("chain.profile=ethereum_l1", "contracts.deal_s=120", "beacon.epoch_outputs=8")
     world, result = run_small(playing(Litterer, 12), *chain, "peers.count=40", "contracts.assumed_byzantine=12")
     assert len(removed(result, "banned", byzantine=True)) == len(result.removals) == 12
@@ -185,11 +184,8 @@ class Scribbler(Byzantine):
         return dealer.transcript[:-1]
 
 
-def test_who_deals_nonsense_does_not_fill_the_blocks() -> None:
-    """Each peer made a call for each of them, and its own secret had to wait behind all these.
-
-    With 60 peers and blocks of 17 million gas, half of the secrets came too late, and the job ended.
-    """
+def test_malformed_transcripts_are_excluded_without_any_fraud_proof() -> None:
+    """A transaction from each peer for each of them would delay the honest secrets."""
     world, result = run_small(playing(Scribbler, 3), "protocol.steps=4")
     assert (result.completed, result.removals, dealers(world)) == (True, [], world.honest)
     assert world.chain is not None
@@ -198,8 +194,8 @@ def test_who_deals_nonsense_does_not_fill_the_blocks() -> None:
     assert "dispute" not in dict(map(reversed, calls))
 
 
-def test_who_lacks_all_gradients_has_enough_gas_to_open_its_secret() -> None:
-    """In a job of 150 peers it had not. Who does not open its secret loses its seat and a part of its deposit."""
+def test_the_gas_limit_of_a_reveal_covers_reporting_all_150_gradients_missing() -> None:
+    """Running out of gas would count as withholding the secret."""
     chain = build_small("peers.count=150", "contracts.deal_s=90", "protocol.steps=4").peers[0].chain
     room = Counting(150)
     for act in ("register", "deal"):
@@ -219,8 +215,8 @@ class Miser(Byzantine):
         return turn.step != 2
 
 
-def test_who_recovers_many_secrets_does_not_fill_the_blocks() -> None:
-    """Each peer made a long call for each of them. If there is no time for all, the job ends."""
+def test_each_withheld_secret_is_recovered_by_about_one_transaction() -> None:
+    """If every peer submitted every recovery, they would not fit into the blocks before the deadline."""
     more = ("peers.count=30", "contracts.assumed_byzantine=9", "contracts.deal_s=80", "protocol.steps=4")
     world, result = run_small(playing(Miser, 9), *more)
     assert len(events(world, "Recovered")) == len(result.removals) == 9
@@ -230,10 +226,10 @@ def test_who_recovers_many_secrets_does_not_fill_the_blocks() -> None:
 
 
 @pytest.mark.slow
-def test_the_least_time_for_recoveries_is_enough_where_a_block_takes_one_of_them() -> None:
-    """If more peers are late than there can be liars, half of it is over before anybody begins.
+def test_the_shortest_recovery_deadline_suffices_if_a_block_holds_only_one_recovery() -> None:
+    """With more than b secrets missing, peers first wait for half of the deadline.
 
-    And peers bid against each other when all of them called at once.
+    They must not outbid each other.
     """
     more = ("peers.count=40", "contracts.assumed_byzantine=12", "contracts.deal_s=120", "protocol.steps=4")
     settings = (playing(Miser, 12), *more, "chain.gas_limit=17_000_000")
@@ -250,11 +246,8 @@ def test_the_least_time_for_recoveries_is_enough_where_a_block_takes_one_of_them
 
 
 @pytest.mark.slow
-def test_who_recovers_many_secrets_on_a_slow_chain_makes_no_call_too_late() -> None:
-    """While a call waited for a block, its sender made more of them, and each asked for nearly a whole block.
-
-    So these calls filled all blocks for a quarter of an hour, no other call came in time, and the job ended.
-    """
+def test_many_recoveries_on_a_slow_chain_make_no_honest_transaction_late() -> None:
+    """Each needs nearly a whole block, so peers must not submit more while theirs is pending."""
     chain = ("chain.profile=ethereum_l1", "chain.gas_limit=17_000_000")
     deadlines = ("contracts.deal_s=400", "contracts.recover_s=252")
     more = ("peers.count=40", "contracts.assumed_byzantine=12", "protocol.steps=4")
@@ -286,8 +279,11 @@ class Plaintiff(Byzantine):
 
 
 @pytest.mark.slow
-def test_who_accuses_many_peers_at_once_keeps_no_secret_out_of_the_blocks() -> None:
-    """All secrets had to wait behind the votes of all judges about all these cases, and came too late."""
+def test_votes_on_many_simultaneous_disputes_make_no_secret_late() -> None:
+    """Attack: challenge many peers just before secrets are due.
+
+    The shortest allowed deadline must cover all votes.
+    """
     jobs = ("peers.count=80", "contracts.assumed_byzantine=25", "beacon.epoch_outputs=64", "protocol.steps=5")
     chain = ("chain.profile=ethereum_l1", "chain.gas_limit=17_000_000", "contracts.deal_s=1100")
     times = ["contracts.commit_s=266", "contracts.reveal_s=207"]
@@ -301,8 +297,8 @@ def test_who_accuses_many_peers_at_once_keeps_no_secret_out_of_the_blocks() -> N
     assert not events(world, "Withheld")
 
 
-def test_the_smallest_blocks_that_are_allowed_take_every_call():
-    """Some calls asked for more than a block had, waited for ever, and the job ended before its first step."""
+def test_a_job_completes_with_the_smallest_allowed_block_gas_limit():
+    """A transaction that asks for more gas than a block has would wait for ever."""
     with pytest.raises(UserError, match="use at least") as refused:
         build_small("beacon.scheme=ideal", "chain.gas_limit=16_000_000")
     least = str(refused.value).split()[-1]
@@ -310,8 +306,8 @@ def test_the_smallest_blocks_that_are_allowed_take_every_call():
     assert result.outcome == "completed"
 
 
-def test_a_trusted_dealer_asks_for_as_much_gas_as_a_call_may_have() -> None:
-    """Liars decide how much it needs, by naming gradients as missing. With 1,300 peers it had too little."""
+def test_the_trusted_dealer_uses_the_largest_gas_limit_of_a_transaction() -> None:
+    """Attackers determine how much it needs, by reporting gradients as missing."""
     world, _ = run_small("beacon.scheme=ideal", "protocol.steps=2")
     assert world.chain is not None
     calls = [receipt for block in world.chain.blocks for receipt in block.receipts]
@@ -335,8 +331,8 @@ class Spendthrift(Byzantine):
         return range(len(turn.roster)) if turn.step == 0 else missing
 
 
-def test_who_puts_the_last_secret_together_has_enough_gas_to_open_the_next_step() -> None:
-    """With four validators in place of two it had not. The job ended, and nobody paid for it."""
+def test_the_last_recovery_has_enough_gas_to_open_the_next_step() -> None:
+    """That also samples four validators, and suspends the attackers whose gradients are missing."""
     sizes = ("peers.count=12", "protocol.validators=4", "contracts.assumed_byzantine=2", "protocol.steps=3")
     world, result = run_small(playing(Spendthrift, 2), *sizes)
     assert (result.completed, len(events(world, "Recovered"))) == (True, 1)
@@ -355,8 +351,8 @@ class Doorman(Byzantine):
             yield powers.next_block()
 
 
-def test_nobody_keeps_a_trusted_dealer_out_with_small_calls() -> None:
-    """Its call asks for much gas: so it tips little, and only an empty block of 17 million had room for it."""
+def test_small_transactions_cannot_censor_the_trusted_dealer() -> None:
+    """Its gas limit is large and its priority fee low, so the smallest allowed block must have room beside it."""
     with pytest.raises(UserError, match="use at least") as refused:
         build_small("beacon.scheme=ideal", "chain.gas_limit=17_000_000")
     least = str(refused.value).split()[-1]
@@ -364,13 +360,15 @@ def test_nobody_keeps_a_trusted_dealer_out_with_small_calls() -> None:
     assert result.completed
 
 
-def test_blocks_must_have_room_beside_the_call_that_recovers_a_secret() -> None:
+def test_a_block_gas_limit_that_leaves_no_room_beside_a_recovery_is_refused() -> None:
     with pytest.raises(UserError, match="only into empty blocks"):
         build_small("peers.count=200", "contracts={}", "chain.gas_limit=17_000_000")
 
 
-def test_a_call_that_nobody_needs_any_more_is_taken_back(monkeypatch: pytest.MonkeyPatch) -> None:
-    """While a liar kept them out, all peers made that long call. Then their commitments waited behind these."""
+def test_pending_recoveries_are_cancelled_once_another_peers_has_succeeded(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """Otherwise, each peer's next commitment would wait behind its large, useless transaction."""
     monkeypatch.setattr(Member, "turns_before", lambda *arguments: 0)
     world = build_small(attack("withhold_reveal", 1), "protocol.steps=4")
     chain: Any = world.chain

@@ -49,8 +49,10 @@ def hold_up_higher_offers(world: Any) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("profile", ["app_chain", "optimism"])
-def test_calls_that_wait_behind_one_that_is_held_up_cost_less_than_the_full_blocks(profile: str) -> None:
-    """After one block that outbid them they made up for eight, and peers paid five times their rewards."""
+def test_fee_bumps_behind_a_delayed_transaction_cost_less_than_the_attackers_full_blocks(profile: str) -> None:
+    """Attack: delay the bumped copies and fill cheap blocks, so that queued transactions catch up
+    with a huge bid.
+    """
     world = usual_world("protocol.steps=17", f"chain.profile={profile}", playing(Wedger))
     hold_up_higher_offers(world)
     assert world.run().completed
@@ -73,8 +75,8 @@ class Plugger(Byzantine):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("depth", [4, 6])
-def test_where_forks_happen_full_blocks_cost_their_filler_more_than_the_others(depth: int) -> None:
-    """Peers made up for all blocks that did not count yet, and these had cost next to nothing."""
+def test_with_forks_full_blocks_cost_the_attacker_more_than_all_other_peers(depth: int) -> None:
+    """Peers also bump for blocks that are not yet final, which must not be a cheap way to drive up their fees."""
     forks = f"chain.reorgs=[{{at_s: 1000000, depth: {depth}}}]"
     world = usual_world("protocol.steps=16", forks, playing(Plugger))
     assert world.run().completed
@@ -132,8 +134,11 @@ class Outbidder(Byzantine):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("fork", "held_blocks"), [(0, 8), (4, 8), (4, 2)])
-def test_to_keep_secrets_out_costs_more_than_it_harms(fork: int, held_blocks: int) -> None:
-    """Tips grew only with every other block, or every fifth: four seats and 16 ETH cost as little as 0.06."""
+def test_censoring_secrets_costs_over_ten_times_the_victims_fines(fork: int, held_blocks: int) -> None:
+    """The attackers delay four reveals, then outbid them in every block.
+
+    Bids must grow per block, also with forks.
+    """
     forks = [f"chain.reorgs=[{{at_s: 1000000, depth: {fork}}}]"] if fork else []
     world = usual_world("protocol.steps=5", "chain.profile=optimism", playing(Outbidder, LIARS), *forks)
     chain, env, block_s = world.chain, world.env, world.chain.profile.block_time_s
@@ -153,8 +158,8 @@ def test_to_keep_secrets_out_costs_more_than_it_harms(fork: int, held_blocks: in
     assert paid_wei > 10 * sum(fine["amount"] for fine in events(world, "Fined")) > 0
 
 
-def test_calls_that_are_held_up_cost_no_more_where_forks_happen() -> None:
-    """Every block counted as full there, so tips grew 65,536-fold. Peers spent all that they had."""
+def test_with_forks_a_delay_without_full_blocks_raises_the_priority_fee_at_most_once() -> None:
+    """Blocks that are not yet final must not all count as full."""
     world = usual_world("peers.count=8", "protocol.steps=3", "chain.reorgs=[{at_s: 1000000, depth: 1}]")
     delay_calls(world, world.honest, 8 * world.chain.profile.block_time_s)
     assert world.run().completed
@@ -173,8 +178,8 @@ class FreeFiller(Byzantine):
                 yield powers.next_block()
 
 
-def test_blocks_that_are_full_of_cheaper_calls_raise_no_tip() -> None:
-    """While honest calls were held up, a liar filled blocks for nothing. Peers paid 100 times their reward."""
+def test_blocks_full_of_cheaper_transactions_raise_the_priority_fee_at_most_once() -> None:
+    """Attack: fill blocks without any priority fee while honest transactions are delayed."""
     world = usual_world("peers.count=8", "protocol.steps=2", playing(FreeFiller))
     profile = world.chain.profile
     delay_calls(world, world.honest, 8 * profile.block_time_s)
@@ -210,8 +215,7 @@ class Latecomer(Byzantine):
                 call_nonsense(powers, max(tips, default=0) // profile.priority_fee_wei + 2)
 
 
-def test_a_few_full_blocks_after_a_hold_up_make_no_secret_late() -> None:
-    """Five were enough, for 0.02 ETH: six of twelve honest peers had to rest."""
+def test_a_delay_of_eight_blocks_and_seven_full_blocks_make_no_secret_late() -> None:
     world = usual_world("protocol.steps=5", playing(Latecomer, 4), "chain.profile=optimism", seed=1)
     victims = sorted(world.honest)[:6]
 
@@ -241,8 +245,8 @@ class Buyer(Byzantine):
             call_nonsense(powers, max(tips, default=0) // profile.priority_fee_wei + 2)
 
 
-def test_a_few_full_blocks_after_a_hold_up_make_no_commitment_late() -> None:
-    """On a slow chain four were enough. Those that rested then let liars spoil half of all steps."""
+def test_a_delay_of_eight_blocks_and_seven_full_blocks_make_no_commitment_late() -> None:
+    """The chain is slow here, so a deadline that is fixed in seconds would span too few blocks."""
     world = usual_world("protocol.steps=4", playing(Buyer), "chain.block_time_s=12", seed=1)
     victims = sorted(world.honest)[:4]
 

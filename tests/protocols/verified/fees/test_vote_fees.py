@@ -1,4 +1,4 @@
-"""Liars accuse each other at no cost, so that every judge has many votes to make at once."""
+"""Byzantine peers challenge each other at no cost, so that every voter has many votes to send at once."""
 
 from __future__ import annotations
 
@@ -122,8 +122,8 @@ def dilute(peers: int) -> Any:
 
 
 @pytest.mark.slow
-def test_to_keep_secrets_out_costs_more_than_it_harms_though_many_votes_wait() -> None:
-    """What a peer offered for its secret was divided by the number of its waiting calls: 55 ETH took 56."""
+def test_censoring_secrets_stays_unprofitable_while_the_victims_have_many_pending_votes() -> None:
+    """A peer's highest bid for its secret must not be diluted by its other pending transactions."""
     world = dilute(60)
     fines_wei = sum(fine["amount"] for fine in events(world, "Fined") if fine["peer"] in world.honest)
     assert fees_wei(world, liars_of(world)) > 5 * fines_wei > 0
@@ -158,8 +158,8 @@ class Auctioneer(Diluter):
 
 
 @pytest.mark.parametrize("peers", [60, pytest.param(100, marks=pytest.mark.slow)])
-def test_who_fills_blocks_pays_more_than_the_judges(peers: int) -> None:
-    """Votes filled blocks, and so judges outbid each other: with 100 peers, 0.16 ETH cost them 6.2."""
+def test_attackers_that_fill_blocks_pay_more_than_the_honest_voters(peers: int) -> None:
+    """The votes themselves fill blocks, and voters must not outbid each other for that."""
     world = private_world(peers, Auctioneer)
     assert world.run().completed
     assert len(events(world, "Voted")) > len(world.honest) * len(liars_of(world)) / 2
@@ -181,7 +181,7 @@ def votes_sent(
     return world, sent
 
 
-def test_votes_of_all_judges_on_the_cases_of_all_liars_leave_room_in_each_block() -> None:
+def test_votes_on_many_disputes_are_paced_to_a_quarter_of_each_block() -> None:
     world, sent = votes_sent([(number, Finding.NOT_GUILTY) for number in range(40)])
     profile = world.chain.profile
     blocks = (sent[-1][0] - sent[0][0]) / profile.block_time_s
@@ -190,13 +190,13 @@ def test_votes_of_all_judges_on_the_cases_of_all_liars_leave_room_in_each_block(
 
 
 @pytest.mark.parametrize("peers", [100, 200])
-def test_no_vote_misses_its_hearing_however_many_wait(peers: int) -> None:
+def test_paced_votes_all_leave_within_the_voting_period_however_many_there_are(peers: int) -> None:
     world, sent = votes_sent([(number, Finding.NOT_SHOWN) for number in range(1000)], peers)
     assert len(sent) == 1000
     assert sent[-1][0] + 2 * world.chain.profile.answer_s(8) < world.job.terms.vote_s
 
 
-def test_a_vote_that_convicts_waits_for_no_other_and_a_verdict_replaces_what_still_waits() -> None:
+def test_a_guilty_vote_is_sent_at_once_and_a_newer_vote_replaces_a_queued_one() -> None:
     waiting = [(number, Finding.NOT_SHOWN) for number in range(3)]
     _, sent = votes_sent([*waiting, (2, Finding.GUILTY), (1, Finding.NOT_GUILTY), (3, Finding.NEITHER)])
     order = [(2, Finding.GUILTY), (0, Finding.NOT_SHOWN), (1, Finding.NOT_GUILTY), (3, Finding.NEITHER)]
@@ -205,6 +205,6 @@ def test_a_vote_that_convicts_waits_for_no_other_and_a_verdict_replaces_what_sti
     assert sent[3][0] == pytest.approx(3 * sent[2][0])
 
 
-def test_nobody_pays_for_a_vote_whose_case_has_ended_while_it_waited() -> None:
+def test_a_queued_vote_is_dropped_when_its_dispute_closes() -> None:
     _, sent = votes_sent([(number, Finding.NOT_GUILTY) for number in range(3)], ended=1)
     assert [number for _, number, _ in sent] == [0, 2]

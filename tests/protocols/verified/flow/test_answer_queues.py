@@ -41,7 +41,7 @@ def test_a_recently_served_requester_is_served_last(monkeypatch: pytest.MonkeyPa
 
 
 def test_timing_a_request_gains_no_priority(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Nor to ask for one thing after the other, to get a new place each time."""
+    """Peers that keep sending new requests must not push a waiting requester to the end of the queue."""
     world, places = build_small(), []
     answered, requests = note_answers(world, monkeypatch), Requests(world.peers[0])
     pause_s = 3 * 8.0 * 10**5 / world.network.conditions.up_bps[0]
@@ -57,7 +57,9 @@ def test_timing_a_request_gains_no_priority(monkeypatch: pytest.MonkeyPatch) -> 
 
 
 def test_repeated_requests_get_a_fifth_of_the_uplink_time(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Judges that did so took two thirds of a suspect's time. But a peer may also have been offline."""
+    """Repeats must not crowd out first responses, but are still served, since the requester may
+    have been offline.
+    """
     world = build_small()
     answered = note_answers(world, monkeypatch)
     requests = Requests(world.peers[0])
@@ -74,7 +76,7 @@ def test_repeated_requests_get_a_fifth_of_the_uplink_time(monkeypatch: pytest.Mo
 
 
 @pytest.mark.parametrize(("cases", "share"), [((1, 2), 1 / 2), ((1, 1), 1 / 3), ((1, 2, 1), 1 / 3)])
-def test_evidence_for_another_dispute_is_not_a_repeat(
+def test_evidence_for_another_dispute_is_not_throttled_as_a_repeat(
     cases: tuple[int, ...], share: float, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     world = build_small()
@@ -103,7 +105,7 @@ def test_a_challenged_peer_tags_evidence_with_its_dispute() -> None:
 
 
 def test_a_repeated_response_queues_only_within_its_topic(monkeypatch: pytest.MonkeyPatch) -> None:
-    """And all topics together take no more than a fifth of the time."""
+    """The repeats of all topics together take at most a fifth of the time."""
     world = build_small()
     answered, requests = note_answers(world, monkeypatch), Requests(world.peers[0])
     all_s = 100 * 8.0 * 10**5 / world.network.conditions.up_bps[0]
@@ -132,7 +134,7 @@ def test_a_repeated_control_response_does_not_wait_for_bulk_ones(monkeypatch: py
 
 
 def test_a_rare_state_sync_request_overtakes_frequent_requesters(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Not even for the pause after an answer to such a peer. But one that has waited long is seldom again."""
+    """It is answered at once, without waiting for the pause that follows a response to one of those."""
     world = build_small()
     answered, giver = note_answers(world, monkeypatch), world.peers[0]
     giver.records.update({step: StepRecord(step, giver.state, b"", []) for step in range(600)})
@@ -150,7 +152,7 @@ def test_a_rare_state_sync_request_overtakes_frequent_requesters(monkeypatch: py
 def test_final_weights_are_served_promptly_after_a_recent_state_sync(
     last: int, is_prompt: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """It waits for them only as long as a round of prompt answers takes."""
+    """The requester waits for them only as long as one round of prompt responses takes."""
     world = build_small(f"protocol.steps={last}")
     answered, giver = note_answers(world, monkeypatch), world.peers[0]
     giver.records.update({step: StepRecord(step, giver.state, b"", []) for step in range(3)})
@@ -197,7 +199,7 @@ def test_responses_leave_bandwidth_for_a_peers_own_gradients(
 
 
 def test_a_control_response_slows_bulk_ones_only_while_it_is_sent(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Liars asked for some bytes just before each gradient left: the next one then waited twice as long."""
+    """Attack: request a few bytes just before each bulk response, to halve the rate of the next one."""
     world = build_small()
     answered = note_answers(world, monkeypatch)
     requests = Requests(world.peers[0])
@@ -211,7 +213,7 @@ def test_a_control_response_slows_bulk_ones_only_while_it_is_sent(monkeypatch: p
 
 
 def test_a_control_response_does_not_cost_priority_for_bulk_responses(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A liar repeated a peer's signed request for a dealing again and again: that peer got no gradients."""
+    """Attack: keep replaying a peer's small request, so that it always counts as recently served."""
     world = build_small()
     answered = note_answers(world, monkeypatch)
     requests = Requests(world.peers[0])

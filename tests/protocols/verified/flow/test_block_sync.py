@@ -1,4 +1,4 @@
-"""A peer gets from the chain the blocks that it has missed, and nobody can fill a line by asking for them."""
+"""A peer fetches missed blocks from the chain node, and such requests cannot saturate a link."""
 
 from __future__ import annotations
 
@@ -26,7 +26,9 @@ def blocks_sent_to(world: World, peer: int) -> list[int]:
 
 
 def test_a_rate_limited_block_request_cannot_be_replayed_later() -> None:
-    """Liars noted those that were refused as too early. Much later, each one brought all blocks since then."""
+    """Attack: record requests that were refused as too frequent, and replay them to have all blocks
+    sent again.
+    """
     world, requests = build_small("protocol.steps=40"), []
     send = world.network.send
     world.network.send = lambda message, *to, **more: (requests.append(message), send(message, *to, **more))[1]
@@ -45,8 +47,8 @@ def test_a_rate_limited_block_request_cannot_be_replayed_later() -> None:
 
 @pytest.mark.parametrize("for_s", [30.0, 59.0, 61.0, 100.0])
 def test_a_returning_peer_gets_each_block_once_despite_link_outages(for_s: float) -> None:
-    """Attack: interrupt four narrow links every two seconds. Without the defence, each time their peers were
-    sent again the blocks that were still on their way, fell further behind, and lost their seats.
+    """Attack: keep interrupting a slow link, so that blocks in transit are sent again and the peer
+    falls behind.
     """
     world = build_small("protocol.steps=40", "network.downlink_mbps=1")
     numbers = blocks_sent_to(world, 3)
@@ -58,7 +60,7 @@ def test_a_returning_peer_gets_each_block_once_despite_link_outages(for_s: float
     assert sorted(numbers) == [block.number for block in world.chain.blocks if block.events]
 
 
-def test_blocks_that_were_sent_again_and_lost_again_come_a_third_time() -> None:
+def test_blocks_lost_in_two_successive_outages_are_sent_a_third_time() -> None:
     """Also if another peer has just been sent them."""
     world = build_small("protocol.steps=60")
     world.env.at(20.5, partial(stay_offline, world, 3, 100.0))
@@ -83,7 +85,6 @@ class Reader(Byzantine):
 
 
 def test_repeated_block_requests_cannot_saturate_the_chain_nodes_uplink() -> None:
-    """Else nobody got new ones."""
     world, _ = run_small(playing(Reader), "protocol.steps=4")
     received = world.network.received_by_class()["chain"]
     assert received.max() < 10 * np.median(received)

@@ -1,4 +1,4 @@
-"""Liars delay honest calls by as many blocks as the deadlines leave time for."""
+"""Honest peers are not penalised if the adversary delays their transactions within the synchrony bound."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from tests.support.small_runs import events, playing, rested, usual_world
 @pytest.mark.parametrize("liar", [Mute, Silent])
 @pytest.mark.parametrize("victims", [2, 7])
 @pytest.mark.parametrize("block_s", [2, 12])
-def test_transactions_delayed_by_eight_blocks_cost_nothing(
+def test_transactions_delayed_by_eight_blocks_get_no_honest_peer_penalised(
     liar: type[Byzantine], victims: int, block_s: int
 ) -> None:
     more = ("peers.count=9", "protocol.steps=10", "beacon.epoch_outputs=8", f"chain.block_time_s={block_s}")
@@ -80,7 +80,9 @@ class Starver(Byzantine):
 
 @pytest.mark.slow
 def test_waiting_for_a_byzantine_gradient_leaves_time_to_reveal() -> None:
-    """Two blocks of liars made it late. When enough honest peers rested, the liars spoiled steps."""
+    """Attackers send their gradients to only b + 1 honest peers, keep those busy, and delay the
+    others' transactions.
+    """
     lines = ("network.uplink_mbps=100", "network.downlink_mbps=100", "learning.nominal_parameters=4000000")
     world = usual_world(playing(Starver, 5), "peers.count=20", "protocol.steps=2", *lines)
     delay_calls(world, sorted(world.honest)[6:], 2 * SPARE_BLOCKS)
@@ -108,8 +110,8 @@ class Teaser(Starver):
 
 
 @pytest.mark.slow
-def test_fetching_a_gradient_leaves_time_for_the_transaction() -> None:
-    """The deadline had the same spare blocks for both. Honest peers were late, and liars spoiled steps."""
+def test_fetching_a_gradient_leaves_time_for_a_delayed_transaction() -> None:
+    """Attackers force peers to fetch and also delay their transactions, so the deadline must allow for both."""
     world = usual_world(playing(Teaser, 5), "peers.count=20", "protocol.steps=20", "chain.block_time_s=4")
     delay_calls(world, sorted(world.honest)[6:], 4 * SPARE_BLOCKS)
     world.run()
@@ -118,8 +120,8 @@ def test_fetching_a_gradient_leaves_time_for_the_transaction() -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("block_s", [2, 12])
-def test_fetching_a_gradient_survives_a_delay_and_twelve_more_blocks(block_s: int) -> None:
-    """Each peer that it had to ask left one block less to pay for: a rest cost 3 ETH in place of 1,000."""
+def test_a_commitment_is_on_time_after_a_fetch_a_delay_and_twelve_censored_blocks(block_s: int) -> None:
+    """Fetching a withheld gradient must not reduce the number of blocks that a censor has to buy."""
     world = usual_world(playing(Teaser, 6), "peers.count=21", "protocol.steps=5", f"chain.block_time_s={block_s}")
 
     def is_commitment(message: Any) -> bool:
@@ -150,7 +152,7 @@ def requests_for_gradients(*changes: str) -> tuple[Any, list[dict[tuple[int, int
 
 @pytest.mark.slow
 def test_a_small_included_gradient_is_fetched_within_three_tries() -> None:
-    """Liars saw whom it would ask, and gave theirs to others: it took 21 tries, and a rest cost 1 ETH."""
+    """Requests go only to peers that reported having it, and to more of them on each try."""
     world, (_, later) = requests_for_gradients()
     assert max(len({at_s for at_s, _ in requests}) for requests in later.values()) == 3  # 1 + 2 + 4 are b + 1
     lacks = {(said["output"] - 1, said["dealer"]): said["missing"] for said in events(world, "Revealed")}
@@ -169,7 +171,7 @@ def test_earlier_requests_do_not_reveal_whom_a_peer_will_ask() -> None:
 
 
 def test_requests_are_sequential_until_the_included_gradients_are_known() -> None:
-    """Else a gradient that is sent to nobody would have all peers ask all others, again and again."""
+    """Otherwise, a gradient that is sent to nobody would make all peers flood each other with requests."""
     _, (before, _) = requests_for_gradients()
     assert max(len(requests) for requests in before.values()) > 10
     assert all(len(dict(requests)) == len(requests) for requests in before.values())
@@ -186,7 +188,7 @@ def test_parallel_requests_for_large_gradients_fit_the_downlink() -> None:
 
 
 def test_a_newcomer_with_delayed_transactions_joins_the_active_set() -> None:
-    """Others waited for it for less than five blocks."""
+    """The other peers must wait for its commitments for the whole synchrony bound."""
     joining = ("contracts.probation_steps=1", "membership=[{join_step: 7}]", "beacon.epoch_outputs=16")
     world = usual_world("peers.count=8", "protocol.steps=50", "chain.profile=ethereum_l1", *joining)
     delay_calls(world, world.chain.job.terms.latecomers, 12 * SPARE_BLOCKS)
@@ -214,8 +216,8 @@ class SuddenNewcomer(Byzantine):
 
 
 @pytest.mark.parametrize("step", [7, 8])
-def test_all_wait_equally_long_for_a_newcomer(step: int) -> None:
-    """Those that did not wait set a pace by which the others were late, when liars held them up a little more."""
+def test_all_peers_wait_equally_long_for_a_silent_newcomer(step: int) -> None:
+    """Lateness is relative to the fastest peers, so those that did not wait could make the others late."""
     liar = f"adversaries=[{{name: '{__name__}:SuddenNewcomer', peers: [7], params: {{step: {step}}}}}]"
     world = usual_world(liar, "peers.count=8", "protocol.steps=9", "contracts.probation_steps=3")
     block_s, began_s = world.chain.profile.block_time_s, []
@@ -246,7 +248,7 @@ def test_all_wait_equally_long_for_a_newcomer(step: int) -> None:
     ],
     ids=["it is on time", "the closing step"],
 )
-def test_nobody_waits_for_a_newcomer_without_need(settings: tuple[str, ...]) -> None:
+def test_nobody_waits_for_a_newcomer_that_is_on_time_or_in_the_closing_step(settings: tuple[str, ...]) -> None:
     world = usual_world("peers.count=8", "contracts.probation_steps=20", *settings)
     assert world.run().completed
     assert world.chain.history.candidates
@@ -285,7 +287,9 @@ def hold_blocks_before_rest_ends(world: Any, victim: int) -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", [0, 9])
 def test_state_sync_after_a_suspension_has_time_for_silent_peers(seed: int) -> None:
-    """It waited two blocks for each one that gave no answer, however slow the chain was."""
+    """Byzantine peers ignore its requests, and the timeout for each must not grow with a slow
+    chain's block time.
+    """
     more = ("peers.count=20", "protocol.steps=14", "chain.block_time_s=12")
     world = usual_world(playing(Cold, 5), *more, seed=seed)
     victim = min(world.honest)

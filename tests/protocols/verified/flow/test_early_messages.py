@@ -7,7 +7,7 @@ from functools import partial
 from simdfl.peers.early import EarlyMessages
 
 
-def test_messages_are_taken_once_with_their_block_and_in_the_order_of_arrival() -> None:
+def test_early_messages_are_delivered_once_with_their_block_and_in_order_of_arrival() -> None:
     early, taken = EarlyMessages(), []
     for name, block in (("a", 3), ("b", 0), ("c", 5), ("d", 2)):
         early.offer(1, block, 10, partial(taken.append, name))
@@ -30,7 +30,7 @@ def test_a_source_that_names_a_far_future_block_fills_only_its_own_quota() -> No
     assert taken == ["honest"]
 
 
-def test_the_quota_is_free_again_after_the_block() -> None:
+def test_a_senders_quota_of_early_messages_is_freed_when_their_block_arrives() -> None:
     early, taken = EarlyMessages(most_messages=2, most_bytes=100), []
     for block in range(1, 6):
         for _ in range(2):

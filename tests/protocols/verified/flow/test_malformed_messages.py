@@ -1,6 +1,6 @@
-"""Whatever a liar sends, honest peers go on as if it had sent nothing.
+"""Whatever a Byzantine peer sends, honest peers continue as if it had sent nothing.
 
-It takes every kind of message that it sees, changes one field after the other in every way, and sends it on.
+The attacker takes every kind of message that it sees, changes one field at a time, and sends it on.
 """
 
 from __future__ import annotations
@@ -85,10 +85,7 @@ def end_of(liar: type[Byzantine], settings: tuple[str, ...]) -> tuple[World, Run
     ],
 )
 def test_malformed_messages_do_not_change_a_run(settings: tuple[str, ...]) -> None:
-    """Attack: send messages with fields of wrong types, of steps that will never come, or about nothing.
-    Without the defence, whoever got them crashed, or looked for ever for a gradient before step
-    2<sup>60</sup>.
-    """
+    """Wrong types, impossible steps and unknown topics must neither crash nor stall their receivers."""
     world, result = end_of(Scrambler, settings)
     assert np.array_equal(result.params, end_of(Bystander, settings)[1].params)
     kept = [message for peer in world.honest for message in world.peers[peer].inbox.everything()]
@@ -110,7 +107,7 @@ class Notary(Byzantine):
 
 
 def test_forged_attributes_of_a_gradient_do_not_reach_the_receiver() -> None:
-    """Else honest peers took it for the right one."""
+    """Attack: send a false gradient whose cached Merkle root is the committed one."""
     settings = ("protocol.steps=4",)
     assert np.array_equal(end_of(Notary, settings)[1].params, end_of(Bystander, settings)[1].params)
 
@@ -129,14 +126,12 @@ class Boundless(Byzantine):
 
 
 def test_overflowing_counts_of_outputs_or_peers_stop_nobody() -> None:
-    """Attack: say that one's dealings serve more outputs than a machine can count, or name as many peers in a
-    call. Without the defence, whoever got that crashed.
-    """
+    """Attack: claim 2^70 outputs in a transcript, or 2^60 peers in a transaction, to crash the receivers."""
     end_of(Boundless, ("protocol.steps=2",))
 
 
 def test_a_message_cannot_carry_its_own_methods() -> None:
-    """A liar sent a call that said itself what had been signed, and so accused in the name of an honest peer."""
+    """Otherwise, a subclass could override its own hash, and so forge an honest peer's signature."""
 
     class Forged(Gradient):
         def root(self, run: bytes, step: int, maker: int) -> bytes:

@@ -1,4 +1,4 @@
-"""Should liars find anything that peers pass on without a limit, it must not cost one of these its seat."""
+"""Even if attackers find a broadcast that is relayed without limit, the relay must not be penalised."""
 
 from __future__ import annotations
 
@@ -33,16 +33,14 @@ def flooded_world() -> tuple[Any, int]:
 
 
 def test_a_relay_flooded_with_broadcasts_is_not_penalised() -> None:
-    """Attack: find anything that peers pass on without a limit, and hand one of them thousands when its secret
-    is due. Without the defence, it lost its seat.
-    """
+    """Bandwidth DoS: send a peer thousands of broadcasts to relay just when its secret is due."""
     world, _ = flooded_world()
     result = world.run()
     assert (result.outcome, result.removals, events(world, "Rests")) == ("completed", [], [])
 
 
 def test_the_relay_queue_fits_the_shortest_deadline_even_with_large_gradients() -> None:
-    """It could last longer than all the time for putting a secret together."""
+    """The limit must follow the short recovery deadline, not the long one for exchanging gradients."""
     world = usual_world(*NARROW, "learning.nominal_parameters=1000000")
     terms, longest_s = world.job.terms, max(world.network.transport.longest_queue_ns[:16]) / 1e9
     assert 4 * longest_s < terms.recover_s < terms.reveal_s / 8

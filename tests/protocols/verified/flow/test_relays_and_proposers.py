@@ -21,14 +21,14 @@ def test_gossip_goes_around_relays_that_drop(name: str) -> None:
     assert result.summary["transmissions"] < calm.summary["transmissions"]
 
 
-def test_an_eclipse_by_relays_spares_the_chain_and_direct_connections() -> None:
+def test_an_eclipse_attack_on_gossip_neither_aborts_the_job_nor_bans_an_honest_peer() -> None:
     _, result = run_small("protocol.steps=6", "adversaries=[{name: eclipse, count: 4}]")
     assert result.completed
     assert removed(result, "banned", False) == set()
 
 
 @pytest.mark.slow
-def test_censors_make_steps_slower_and_nobody_late() -> None:
+def test_censoring_proposers_slow_steps_down_but_get_nobody_removed() -> None:
     _, calm = run_small("protocol.steps=20")
     _, result = run_small("protocol.steps=20", "adversaries=[{name: censoring_proposer, count: 4}]")
     assert result.removals == []
@@ -50,13 +50,13 @@ def test_censoring_leaders_delay_honest_calls_as_empty_slots_do_and_nobody_is_la
     assert waits[0] > 4.0
 
 
-def test_leaders_propose_in_place_of_peers() -> None:
+def test_censoring_proposers_are_refused_with_a_shared_sequencer() -> None:
     lane = LANE.replace("ACTS", "empty").replace("MORE", "seed: 2")
     with pytest.raises(UserError, match="with a shared sequencer its leaders propose blocks, not the peers"):
         run_small(lane, "beacon.epoch_outputs=80", *DEADLINES, attack("censoring_proposer", 2))
 
 
-def test_a_front_runner_steals_the_reward_and_saves_nobody() -> None:
+def test_a_front_running_proposer_steals_the_reporters_reward_but_prevents_no_ban() -> None:
     groups = (
         "adversaries=[{name: invalid_dealing, count: 1, start_step: 0}, {name: front_running_proposer, count: 3}]"
     )
@@ -70,7 +70,7 @@ def test_a_front_runner_steals_the_reward_and_saves_nobody() -> None:
     assert False in reporters
 
 
-def test_junk_fills_blocks_and_empties_the_spammers_pockets() -> None:
+def test_block_spam_slows_steps_and_costs_the_spammers_ten_times_the_honest_fees() -> None:
     # contracts.deposit_wei leaves room for fees; a block takes four such calls
     spam = attack("block_spam", 2, calls=6, call_bytes=100_000)
     small_blocks = "chain.gas_limit=17_000_000"

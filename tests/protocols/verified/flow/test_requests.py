@@ -1,4 +1,4 @@
-"""Attacks with requests and answers that worked once: they fill the lines of others, or give false weights."""
+"""Attacks by requests and responses: saturating honest links, and serving forged weights."""
 
 from __future__ import annotations
 
@@ -68,7 +68,10 @@ class Impostor(Beggar):
 
 @pytest.mark.parametrize("liar", [Beggar, Impostor])
 def test_request_floods_cannot_saturate_honest_links(liar: type[Byzantine]) -> None:
-    """Else no gradient came in time, and a single liar stopped the training."""
+    """One attacker keeps requesting all gradients, in its own name or in those of others.
+
+    Nobody may be suspended.
+    """
     world, result = run_small(playing(liar), "protocol.steps=6", "learning.nominal_parameters=2000000")
     assert len(result.steps) == 6
     assert all(fields["counted"] for fields in events(world, "Counted"))
@@ -93,7 +96,7 @@ class Glutton(Byzantine):
 
 @pytest.mark.slow
 def test_requests_for_gradients_and_weights_share_one_bandwidth_limit() -> None:
-    """Each took a third of all lines, gradients came too late, and nearly all steps changed nothing."""
+    """If each kind took a third of the uplink, a peer's own gradients would be late."""
     lines = ("learning.nominal_parameters=3000000", "contracts.assumed_byzantine=2")
     world, _ = run_small(playing(Glutton, 2), *lines, "contracts.reveal_s=179", "protocol.steps=8")
     assert all(fields["counted"] for fields in events(world, "Counted"))
@@ -156,7 +159,7 @@ def repeat_requests(world: World, topics: tuple[str, ...], times: int = 1) -> No
 
 
 def test_replayed_requests_cannot_saturate_their_signers_links() -> None:
-    """Else these missed their deadlines."""
+    """Reflection: the attacker replays honest peers' signed requests, so that the responses flood them."""
     large = ("learning.nominal_parameters=2000000", "contracts.assumed_byzantine=2")
     world = build_small(playing(Partial), *large, "protocol.steps=8")
     repeat_requests(world, ("WANT",))
@@ -182,10 +185,7 @@ class Distractor(Byzantine):
 
 @pytest.mark.slow
 def test_state_sync_requests_do_not_starve_gradient_requests() -> None:
-    """Else gradients, which are short where they are compressed, came too late, and honest peers had to rest.
-
-    So had validators and those whom they check: what these must show came late, too.
-    """
+    """Compressed gradients and evidence must not queue behind large weights that attackers keep requesting."""
     lines = ("network.uplink_mbps=300", "network.downlink_mbps=300")
     world = build_small(playing(Distractor, 2), *LARGE, *lines, "protocol.steps=5", seed=2)
     for liar in set(range(10)) - set(world.honest):
@@ -198,7 +198,7 @@ def test_state_sync_requests_do_not_starve_gradient_requests() -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("times_as_long", [1, 1000])
 def test_unsolicited_weights_are_rejected(times_as_long: int) -> None:
-    """A liar sent everybody the right ones, in all names. Their lines were full, and nearly all had to rest."""
+    """Bandwidth DoS: send everybody the true weights, in the names of all peers."""
     large = ("learning.nominal_parameters=1000000", "contracts.assumed_byzantine=2", "contracts.deal_s=null")
     world = build_small(playing(Partial), *large, "protocol.steps=6")
     [liar] = set(range(10)) - set(world.honest)
@@ -241,7 +241,7 @@ class Suspect(Byzantine):
 
 
 def test_a_request_on_another_topic_does_not_admit_weights() -> None:
-    """Honest peers could not show their validators anything in time, and both had to rest."""
+    """Bandwidth DoS: challenged attackers answer requests for evidence with gigabytes labelled as weights."""
     world, _ = run_small(playing(Suspect, 2), *LARGE, "protocol.steps=8", seed=2)
     resting = [set(read_mask(fields["peers"])) for fields in events(world, "Rests")]
     assert resting  # validators of the liars do
@@ -249,9 +249,7 @@ def test_a_request_on_another_topic_does_not_admit_weights() -> None:
 
 
 def test_replayed_block_requests_cannot_saturate_a_link() -> None:
-    """Attack: repeat a peer's request for the blocks that it missed while it was offline. Without the defence,
-    its link was full of old blocks.
-    """
+    """Attack: replay a peer's request for the blocks that it missed, to flood it with old blocks."""
     world = build_small(playing(Partial), AWAY, "contracts.assumed_byzantine=2", "protocol.steps=10")
     repeat_requests(world, ("SYNC",), times=20)
     assert world.run().completed
@@ -272,7 +270,7 @@ def interrupt_step(world: World, peer: int, step: int, for_s: float) -> None:
 
 @pytest.mark.slow
 def test_state_sync_does_not_try_all_byzantine_peers_first() -> None:
-    """Else it got the weights too late, missed its deadline again, and lost its seat."""
+    """The five peers after it by index ignore requests. It must still get the weights before it is ejected."""
     world = build_small("peers.count=16", "contracts.assumed_byzantine=5", "protocol.steps=22")
     for liar in range(4, 9):
         world.peers[liar].inbox.listen("STATE?", lambda step, asker, request: None)
@@ -282,7 +280,7 @@ def test_state_sync_does_not_try_all_byzantine_peers_first() -> None:
 
 @pytest.mark.slow
 def test_a_slow_state_sync_does_not_restart_for_newer_weights() -> None:
-    """Liars did not answer. So the weights were old when they came, and it began again until it lost its seat."""
+    """Silent peers make the weights old on arrival. Restarting each time would get the returning peer ejected."""
     large = (*LARGE, "network.uplink_mbps=150", "network.downlink_mbps=150", "contracts.deal_s=null")
     jobs = ("peers.count=16", "contracts.assumed_byzantine=4", "protocol.steps=15")
     world = build_small(*jobs, *large, seed=5)
@@ -294,7 +292,7 @@ def test_a_slow_state_sync_does_not_restart_for_newer_weights() -> None:
 
 @pytest.mark.slow
 def test_state_sync_on_a_fast_link_has_short_timeouts() -> None:
-    """It waited for each as if it had a slow one: eleven minutes for weights that take half of one."""
+    """The wait for each silent peer must follow the actual bandwidth, or the returning peer is ejected."""
     jobs = ("peers.count=16", "contracts.assumed_byzantine=4", "protocol.steps=15")
     world = build_small(*LARGE, *jobs, "contracts.deal_s=null", seed=6)
     for liar in range(4, 8):
@@ -316,7 +314,7 @@ class Miser(Byzantine):
 
 @pytest.mark.slow
 def test_a_returning_peer_fetches_small_gradients_instead_of_large_weights() -> None:
-    """When these came, it lacked liars' newer gradients, and asked for newer weights, until it lost its seat."""
+    """Attackers withhold their gradients from it. Syncing state for each gap would never catch up."""
     adam = "learning.optimiser={name: adam, learning_rate: 0.01}"
     jobs = ("peers.count=16", "contracts.assumed_byzantine=4", "protocol.steps=17", "contracts.deal_s=null")
     liars = f"adversaries=[{{name: '{__name__}:Miser', peers: [4, 5, 6, 7]}}]"
@@ -384,17 +382,8 @@ class JunkSender(Byzantine):
 )
 @pytest.mark.slow
 def test_oversized_junk_cannot_saturate_honest_links(liar: str) -> None:
-    """Attack: send messages of many gigabytes that are good for nothing, where gradients have megabytes.
-    Without the defence, links were full, and peers missed their deadlines. With one Byzantine peer, 8 of 19
-    honest peers lost their seats, and most steps changed nothing.
-
-    Attack: send junk that is as long as a gradient, and say that it is one, in the names of all others.
-    Only simulated peers could tell without reading it. Without the defence, they knew what was in it, and
-    who lied. On real links, three Byzantine peers of ten peers stopped the training.
-
-    Attack: send endless requests, signed as those of honest peers are; or keep all gradients, and send the
-    old ones when new ones travel. Without the defence, others took them to the end, and one Byzantine peer
-    stopped the training.
+    """The attacks send gigabytes on any topic, padded signed requests, hoarded old gradients, or gradient-sized
+    junk in the names of others. Receivers must reject all of them by the header, so that steps barely slow down.
     """
     large = ("learning.nominal_parameters=1000000", "protocol.steps=16")
     (_, calm), (world, result) = calm_run(*large), run_small(liar, *large)
@@ -424,7 +413,10 @@ class Drainer(Byzantine):
 
 @pytest.mark.slow
 def test_a_former_validator_cannot_claim_five_sixths_of_an_uplink() -> None:
-    """What it showed took a half and other answers a third: its gradient came late, and it had to rest."""
+    """It keeps requesting evidence, which has half of the uplink, and weights, which have a third.
+
+    The victim's own gradient must still be on time.
+    """
     lines = ("learning.nominal_parameters=25000000", "network.uplink_mbps=100", "network.downlink_mbps=1000")
     job = ("contracts.assumed_byzantine=null", "protocol.steps=16", playing(Drainer, 2))
     world = build(load("tolerant_devices", [*lines, *job]).scenario)
@@ -472,7 +464,7 @@ class Mirror(Byzantine):
 
 @pytest.mark.slow
 def test_replayed_requests_for_control_messages_cannot_saturate_a_link() -> None:
-    """Nobody can hang up on a short message: all others sent the victim a third of their lines."""
+    """Small responses bypass admission control, so all other peers would flood the requests' signer."""
     lines = ("network.uplink_mbps=1", "network.downlink_mbps=2.2")  # both liars together are narrower
     world = build(
         load("canaries", [seated_at(Mirror, [5, 6]), "peers.count=24", "protocol.steps=14", *lines]).scenario
@@ -525,7 +517,7 @@ class Hoarder(Byzantine):
 
 @pytest.mark.slow
 def test_peers_on_probation_cannot_saturate_links_with_hoarded_gradients() -> None:
-    """Six of 21 peers (3b < n - m), with the same lines as all others; simdfl chooses all deadlines."""
+    """Six of 21 peers withhold their gradients, and send ten at once to everybody in every tenth step."""
     job = ("peers.count=21", "contracts.assumed_byzantine=null", "contracts.deal_s=null", "protocol.steps=12")
     lines = ("learning.nominal_parameters=100000000", "network.uplink_mbps=100", "network.downlink_mbps=100")
     world = build_small(playing(Hoarder, 6), *job, *lines, "contracts.probation_steps=1")
@@ -553,14 +545,16 @@ class Courier(Byzantine):
 
 
 def test_a_gradient_cannot_travel_in_fewer_bytes_than_it_has() -> None:
-    """Only simulated lines allowed that. Such gradients set the pace, and all others came too late."""
+    """Otherwise, attackers could relay some gradients impossibly fast in simulation, and make all
+    others seem late.
+    """
     large = ("learning.nominal_parameters=25000000", "network.uplink_mbps=100", "network.downlink_mbps=100")
     job = ("contracts.assumed_byzantine=2", "contracts.deal_s=null", "protocol.steps=3")
     world, _ = run_small(playing(Courier, 2), *large, *job)
     assert not rested(world)
 
 
-def test_dealings_cannot_travel_in_fewer_bytes_than_they_have(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_transcripts_cannot_travel_in_fewer_bytes_than_they_have(monkeypatch: pytest.MonkeyPatch) -> None:
     world, sent = build_small(), []
     monkeypatch.setattr(world.network, "send", lambda message, *more, **named: sent.append(message))
     dealt = DealtEpoch(bytes(32), 0, range(1), (bytes(5000),), (b"",))
@@ -591,7 +585,7 @@ def test_evidence_cannot_travel_in_fewer_bytes_than_it_has(topic: str, job: tupl
 
 
 def test_request_orders_are_independent_across_topics() -> None:
-    """A peer asked for the gradients and for the weights of step 3 in the order in which it offered dealings."""
+    """The order in which a peer asks for one thing must not reveal its order for another."""
     peer: Any = build_small().peers[0]
     occasions = [("ask for gradients", 3), ("ask for weights", 3), ("ask for weights", 4)]
     orders = [peer.shuffled(range(10), *occasion) for occasion in (*occasions, occasions[0])]
@@ -618,7 +612,7 @@ class OpensLongShares(Byzantine):
 
 @pytest.mark.parametrize("liar", [SendsAtOnce, OpensLongShares])
 def test_bulk_junk_is_rejected_after_its_header_however_it_is_sent(liar: type[Byzantine]) -> None:
-    """Thousands of such messages stayed on their lines for the whole job, and blocks waited behind them."""
+    """That includes junk sent before the receiver has started, and junk in place of a secret share."""
     world, result = run_small("protocol.steps=2", seated_at(liar, [0, 1]))
     assert result.completed
     assert sum(world.network.received_by_class().values())[sorted(world.honest)].max() < 10**6

@@ -65,8 +65,10 @@ class Ticker(Byzantine):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("others_mbps", [None, 10.0])
-def test_a_block_in_every_round_harms_no_line_that_the_channel_allows(others_mbps: float | None) -> None:
-    """On a third of it, peers fell hundreds of blocks behind, and lost their seats and 4 ETH each."""
+def test_the_slowest_link_that_the_sidechain_allows_keeps_up_with_a_block_in_every_round(
+    others_mbps: float | None,
+) -> None:
+    """An attacker forces those blocks with useless transactions. No honest peer may be penalised."""
     channel = "protocol.anchoring.policy=epoch", "protocol.steps=4", playing(Ticker)
     with pytest.raises(UserError, match="need links of") as refused:
         usual_world(*channel, *lines(10), slow_link(0.001))
@@ -102,8 +104,8 @@ class Quarreller(Byzantine):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("share", "uplink_mbps"), [(0.1, 100), (0.5, 100), (0.1, 1000)])
-def test_a_peer_with_a_narrow_line_comes_back_from_its_rest(share: float, uplink_mbps: int) -> None:
-    """Gradients piled up while it rested. So it was late after each rest, and then lost its seat."""
+def test_a_peer_on_a_slow_link_catches_up_after_a_suspension(share: float, uplink_mbps: int) -> None:
+    """Nobody waits for it meanwhile, so a backlog of gradients must not make it late again."""
     large = "learning.privacy.data=private", "learning.nominal_parameters=10000000", "protocol.steps=60"
     speeds = f"network.uplink_mbps={uplink_mbps}", "network.downlink_mbps=100"
     world = usual_world(*large, *speeds, slow_link(share), playing(Quarreller, 3))
@@ -116,10 +118,10 @@ def test_a_peer_with_a_narrow_line_comes_back_from_its_rest(share: float, uplink
     ("peers", "share", "others_share"),
     [(20, 0.6, 1), (40, 0.6, 1), (20, 0.75, 1), (10, 0.02, 1), (14, 0.1, 0.15)],
 )
-def test_a_peer_that_has_missed_a_deadline_is_in_time_after_its_rest(
+def test_a_slow_peer_suspended_for_a_missed_deadline_is_on_time_afterwards(
     peers: int, share: float, others_share: float
 ) -> None:
-    """It was sent all gradients if its line was half as broad as that of another peer, and so lost its seat."""
+    """Whatever its bandwidth relative to the others, their gradients must not pile up on its link."""
     job = f"peers.count={peers}", "contracts.assumed_byzantine=1", "protocol.steps=13"
     world = usual_world(*job, "learning.nominal_parameters=10000000", *lines(100), slow_link(share))
     world.network.narrow_line(1, others_share)
@@ -158,8 +160,8 @@ class Timer(Quarreller):
 
 
 @pytest.mark.slow
-def test_a_resting_peer_does_not_wait_for_gradients_that_it_will_not_get() -> None:
-    """It waited for them while the next steps opened, came back too late, and lost its seat."""
+def test_a_suspended_peer_does_not_wait_for_gradients_that_it_will_not_get() -> None:
+    """Attackers time the last step of its suspension so that waiting would make it miss its next deadline."""
     job = "learning.privacy.data=private", "protocol.steps=40", "contracts.reveal_s=200", *lines(100)
     world = usual_world(*job, slow_link(0.4), seated_at(Timer, [1, 2, 3]), seed=4)
     world.peers[1].behaviour.coalition.notes["victim"] = world.peers[0]
@@ -193,8 +195,8 @@ class Lullaby(Quarreller):
 
 
 @pytest.mark.slow
-def test_a_peer_that_has_hung_up_asks_as_soon_as_its_step_opens() -> None:
-    """It slept on for a tenth of reveal_s, which is longer than commit_s here, and lost its seat."""
+def test_a_peer_that_has_rejected_early_gradients_requests_them_as_soon_as_their_step_opens() -> None:
+    """Its usual pause, a tenth of `reveal_s`, is longer than `commit_s` here, and would get it ejected."""
     job = "peers.count=20", "learning.privacy.data=private", "protocol.steps=36", "contracts.reveal_s=1200"
     liars = seated_at(Lullaby, [1, 2, 3, 4])
     world = usual_world(*job, "learning.nominal_parameters=100000", *lines(100), liars, seed=5)
@@ -218,8 +220,8 @@ class Keeper(Byzantine):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("is_least", [False, True])
-def test_a_resting_peer_does_not_ask_for_gradients_that_are_on_their_way(is_least: bool) -> None:
-    """Its own requests kept its line full, so one rest followed the other."""
+def test_a_suspended_peer_does_not_request_gradients_that_are_in_transit(is_least: bool) -> None:
+    """The duplicates would saturate its link, and lead to another suspension."""
     job = ["peers.count=20", "contracts.assumed_byzantine=1", "learning.nominal_parameters=3000000"]
     job += ["protocol.steps=21", "network.uplink_mbps=1000", "network.downlink_mbps=100", slow_link(0.1)]
     if is_least:
@@ -262,14 +264,14 @@ def rest_on_a_narrow_line(seed: int) -> Any:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", [13, 58])
-def test_a_resting_peer_that_needs_long_weights_is_in_time(seed: int) -> None:
-    """It took gradients for as long as weights take, and then waited behind them for a liar's answer."""
+def test_a_suspended_peer_on_a_slow_link_syncs_large_weights_in_time(seed: int) -> None:
+    """Neither a backlog of gradients nor an attacker's late junk response may make it miss its next deadline."""
     world = rest_on_a_narrow_line(seed)
     assert (rests_of_the_first(world), honest_losses(world)) == (["late"], [])
 
 
-def test_a_liar_that_has_given_no_weights_is_not_asked_again_at_once() -> None:
-    """With this seed, chance makes it the first to be asked in two steps. That cost the seat."""
+def test_a_peer_that_failed_to_serve_weights_is_not_asked_again_at_once() -> None:
+    """With this seed, the attacker would be asked first in two steps, and the requester ejected."""
     world = rest_on_a_narrow_line(94)
     assert (rests_of_the_first(world), honest_losses(world)) == (["late", "late"], [])
 
@@ -298,8 +300,8 @@ class Pesterer(Keeper):
                 powers.send(0, "GRADIENT", slot, None, size_bytes=size_bytes)
 
 
-def test_nonsense_does_not_make_a_resting_peer_hang_up_on_honest_gradients() -> None:
-    """It then needed weights, waited for them behind liars, and lost its seat. So liars could end a job."""
+def test_junk_does_not_make_a_suspended_peer_reject_honest_gradients() -> None:
+    """It would then need a state sync, which attackers can delay until it is ejected."""
     world = resting_behind_liars(Pesterer)
     delay_messages(world, 8, lambda sent, _: (sent.topic, sent.sender) == ("WANT", 0))
     wanted = watch_requests(world)
@@ -322,8 +324,8 @@ def watch_requests(world: Any) -> list[tuple[str, int, Any]]:
     return wanted
 
 
-def test_a_judge_stops_asking_for_weights_that_it_has_made_itself() -> None:
-    """Liars saw to it that all who were asked answered at once, just before the judge's rest ended."""
+def test_a_voter_stops_requesting_weights_once_it_has_computed_them_itself() -> None:
+    """Otherwise, attackers could time the responses to saturate its link just before its suspension ends."""
     world = resting_behind_liars()
     judge, wanted, got = world.peers[0], watch_requests(world), []
     delay_messages(world, 1e6, lambda sent, _: (sent.topic, sent.sender) == ("STATE?", 0))
@@ -339,8 +341,7 @@ def test_a_judge_stops_asking_for_weights_that_it_has_made_itself() -> None:
     assert wanted.count(("STATE?", 6, None)) == 1
 
 
-def test_weights_for_a_case_do_not_keep_a_resting_peer_from_its_gradients() -> None:
-    """It neither asked for gradients nor took any until all copies of these weights had come."""
+def test_a_suspended_voter_keeps_fetching_gradients_while_it_downloads_weights_for_a_dispute() -> None:
     world = resting_behind_liars()
     judge, wanted = world.peers[0], watch_requests(world)
     delay_messages(world, 8, lambda sent, _: (sent.topic, sent.sender) == ("WANT", 0))
@@ -357,7 +358,7 @@ def test_weights_for_a_case_do_not_keep_a_resting_peer_from_its_gradients() -> N
 
 
 @pytest.mark.parametrize("share", [0.3, 0.6, 0.75])
-def test_a_resting_peer_is_sent_hardly_anything_twice(share: float) -> None:
+def test_a_suspended_peer_is_sent_few_duplicate_gradients_or_weights(share: float) -> None:
     job = "peers.count=20", "contracts.assumed_byzantine=1", "protocol.steps=10", "learning.optimiser.name=adam"
     world = usual_world(*job, "learning.nominal_parameters=10000000", *lines(100), slow_link(share))
     direct, copies = world.network.transport.direct, Counter[Any]()
@@ -376,8 +377,8 @@ def test_a_resting_peer_is_sent_hardly_anything_twice(share: float) -> None:
     assert sum(weights) <= len(weights) + 1  # they are slow if their giver sends its gradient at that time
 
 
-def test_a_peer_knows_that_weights_fill_its_line_until_they_have_come() -> None:
-    """Else it would take gradients, or ask for more, that only hold the weights up."""
+def test_a_download_of_weights_counts_towards_a_peers_estimate_of_its_backlog() -> None:
+    """Otherwise, it would accept or request gradients that only delay the weights."""
     late = "membership=[{join_step: 2}]", "contracts.probation_steps=3", "protocol.steps=4"
     world = usual_world(*late, *lines(100), "learning.nominal_parameters=10000000")
     newcomer, busy_s = world.peers[min(world.chain.job.terms.latecomers)], []
@@ -394,8 +395,8 @@ def test_a_peer_knows_that_weights_fill_its_line_until_they_have_come() -> None:
     assert busy_s[0] == pytest.approx(1.0, rel=0.3)
 
 
-def test_a_newcomer_on_a_usual_line_soon_keeps_up() -> None:
-    """It does not hang up on gradients just because its first weights are still on their way."""
+def test_a_newcomer_with_ordinary_bandwidth_soon_keeps_up() -> None:
+    """It must not reject gradients merely because its first weights are still in transit."""
     late = "membership=[{join_step: 1}]", "contracts.probation_steps=3", "protocol.steps=8"
     world = usual_world(*late, *lines(100), "learning.nominal_parameters=10000000")
     world.run()
@@ -421,17 +422,15 @@ NARROW_DOWNLINKS = (
 
 
 @pytest.mark.slow
-def test_honest_suspects_keep_their_seats_where_downlinks_are_narrower_than_uplinks() -> None:
-    """Attack: say "not shown" where downlinks are much narrower than uplinks. Without the defence, judges got
-    nothing in time, and honest suspects lost their seats.
-    """
+def test_challenged_honest_peers_are_not_ejected_when_downlinks_are_the_bottleneck() -> None:
+    """Validators falsely report evidence as unavailable, so voting periods must cover the voters' downloads."""
     world = usual_world(*NARROW_DOWNLINKS, "protocol.steps=80", playing(Denier, 3))
     result = world.run()
     assert (result.outcome, len(honest_losses(world))) == ("completed", 0)
 
 
-def test_judges_wait_until_all_other_peers_have_shown_them_something() -> None:
-    """With many planted errors nearly all are suspects, and a judge reads with half of its line."""
+def test_voters_wait_long_enough_to_download_evidence_from_all_other_peers() -> None:
+    """With frequent canaries nearly all peers are challenged, and a voter uses only half of its link."""
     world = usual_world(*NARROW_DOWNLINKS)
     one_s = 8 * world.training.shown_bytes(False) / 20e6
     assert JUDGES_PATIENCE * world.job.terms.vote_s > 2 * (world.job.terms.n_peers - 1) * one_s
@@ -453,10 +452,8 @@ class Asker(Byzantine):
 
 
 @pytest.mark.slow
-def test_the_first_gradient_of_a_newcomer_arrives() -> None:
-    """Attack: ask a newcomer for weights, so that the gradients of its probation pile up in front of its first
-    real one.
-    """
+def test_a_newcomers_first_real_gradient_is_on_time_despite_requests_for_weights() -> None:
+    """Attack: keep its uplink busy, so that the gradients of its probation pile up before that one."""
     late = "membership=[{join_step: 1}]", "contracts.probation_steps=3", "protocol.steps=36"
     world = usual_world(*late, *lines(100), "learning.nominal_parameters=10000000", playing(Asker))
     world.run()
@@ -478,8 +475,8 @@ class LateCommitter(Byzantine):
 
 
 @pytest.mark.slow
-def test_proofs_in_blocks_cost_a_peer_with_a_narrow_line_no_seat() -> None:
-    """Attack: commit late, so that the lock comes behind all proofs of dealings on a narrow link."""
+def test_blocks_full_of_transcript_proofs_do_not_get_a_peer_on_a_slow_link_penalised() -> None:
+    """Attack: commit late, so that the block that ends the commit phase queues behind all those blocks."""
     proven = "beacon.verification=on_chain", "peers.count=64", "protocol.steps=34"
     world = usual_world(*proven, *lines(10), slow_link(0.01), playing(LateCommitter))
     start(world)
@@ -538,10 +535,10 @@ def queue_up(powers: Powers, giver: int, step: int) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("are_all_late", [False, True])
-def test_who_rests_and_is_online_keeps_its_seat(are_all_late: bool) -> None:
-    """It gave up on a gradient one step before the others forget it, and took none that came a step late.
+def test_a_suspended_peer_that_stays_online_is_not_ejected_despite_delayed_gradients(are_all_late: bool) -> None:
+    """It must keep fetching a gradient while others have it, and accept late ones.
 
-    So it needed all weights, and these came too late for its next step.
+    Otherwise, it would need a state sync, which the attackers delay.
     """
     job = ("chain.profile=ethereum_l1", "protocol.steps=30", "beacon.epoch_outputs=32", "output.audit=false")
     small = ("learning.dataset={name: digits}", "learning.model={name: logistic}", "learning.local_steps.count=2")
@@ -588,8 +585,8 @@ def test_who_rests_and_is_online_keeps_its_seat(are_all_late: bool) -> None:
     assert (result.completed, result.removals) == (True, [])
 
 
-def test_who_waits_for_weights_takes_no_old_gradients() -> None:
-    """Else liars could save up theirs, and fill its line just then."""
+def test_a_peer_in_state_sync_rejects_gradients_of_the_steps_that_it_skips() -> None:
+    """Otherwise, attackers could hoard theirs, and saturate its link just then."""
     world = usual_world("peers.count=10", "protocol.steps=8")
     peer, history, taken = world.peers[0], world.chain.history, []
 

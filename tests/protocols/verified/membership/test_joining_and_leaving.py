@@ -1,4 +1,4 @@
-"""Who comes late, leaves, crashes, and comes back."""
+"""Peers that join late, leave, crash and return."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ from tests.support.small_runs import (
 JOINS = ("contracts.probation_steps=2", "protocol.steps=24", "membership=[{count: 1, join_step: 2}]")
 
 
-def test_who_joins_late_works_unused_before_it_counts() -> None:
+def test_a_latecomer_completes_its_probation_before_its_gradients_are_used() -> None:
     world = build_small(*JOINS)
     [late] = [peer for peer in world.peers if peer.membership._plan.join_step]
     submit = late.chain.submit
@@ -57,8 +57,8 @@ def test_who_joins_late_works_unused_before_it_counts() -> None:
     assert max(probed) < min(committed)
 
 
-def test_who_commits_to_no_private_data_is_banned_and_lets_no_validator_rest() -> None:
-    """Nobody can ever check its gradients; each validator that was drawn for one had to rest with it."""
+def test_a_peer_without_a_commitment_to_its_private_data_is_banned_and_no_validator_is_suspended() -> None:
+    """Nobody can ever check its gradients, so this must not be treated as unavailable evidence."""
     world = build_small(*JOINS, "learning.privacy.data=private")
     [late] = [peer for peer in world.peers if peer.membership._plan.join_step]
     submit, late.has_data = late.chain.submit, lambda peer: True
@@ -73,8 +73,8 @@ def test_who_commits_to_no_private_data_is_banned_and_lets_no_validator_rest() -
     assert events(world, "Rests") == []
 
 
-def test_who_commits_to_its_private_data_when_it_is_accused_harms_no_validator() -> None:
-    """Its validator found that there were none, and lost its deposit when the judges then saw them."""
+def test_committing_to_private_data_after_being_challenged_is_refused() -> None:
+    """Otherwise, the voters would see the commitment, and slash the validator that had found none."""
     world = build_small(*JOINS, "learning.privacy.data=private")
     [late] = [peer for peer in world.peers if peer.membership._plan.join_step]
     submit, late.has_data, powers = late.chain.submit, lambda peer: True, Powers(late)
@@ -99,7 +99,7 @@ def test_who_commits_to_its_private_data_when_it_is_accused_harms_no_validator()
     assert {(row["peer"], row["kind"]) for row in result.removals} == {(late.index, "banned")}
 
 
-def test_who_leaves_gets_its_deposit_back_when_nothing_can_be_disputed_any_more() -> None:
+def test_a_peer_that_leaves_gets_back_its_stake_and_its_rewards() -> None:
     world, result = run_small("membership=[{count: 1, leave_step: 3}]", "protocol.steps=24")
     [left] = events(world, "Left")
     [paid] = [fields for fields in events(world, "Withdrawn") if fields["peer"] == left["peer"]]
@@ -135,7 +135,7 @@ class Debtor(Quitter):
         return turn.step < 2
 
 
-def test_who_leaves_and_keeps_its_last_secret_is_listed_with_its_fine() -> None:
+def test_a_peer_that_leaves_and_withholds_its_last_secret_is_listed_with_its_fine() -> None:
     world, result = run_small(playing(Debtor), "protocol.steps=5", "contracts.assumed_byzantine=2")
     [fine] = events(world, "Fined")
     [row] = result.removals
@@ -143,10 +143,8 @@ def test_who_leaves_and_keeps_its_last_secret_is_listed_with_its_fine() -> None:
     assert [step["removed"] for step in result.steps] == [0] * 5
 
 
-def test_liars_that_leave_before_the_latecomers_are_there_do_not_end_the_job() -> None:
-    """Attack: leave, together with all colluding peers, before those are there that join later. Without the
-    defence, the job counted them already when it chose how many Byzantine peers it stands, so it ended.
-    """
+def test_attackers_that_leave_before_the_latecomers_join_cannot_abort_the_job() -> None:
+    """The default Byzantine bound must be derived from the founders alone."""
     job = ("peers.count=12", "contracts.assumed_byzantine=null", "contracts.probation_steps=2")
     late = "membership=[{count: 2, join_step: 6}]"
     liars = build_small(*job, late).job.terms.byzantine
@@ -156,22 +154,22 @@ def test_liars_that_leave_before_the_latecomers_are_there_do_not_end_the_job() -
 
 
 @pytest.mark.slow
-def test_liars_that_leave_do_not_end_the_shipped_job_with_latecomers() -> None:
-    """It was to stand more liars than its founders can, and an honest peer leaves, too."""
+def test_the_shipped_membership_scenario_completes_if_its_attackers_leave() -> None:
+    """An honest peer leaves too, so the scenario must not assume more attackers than its founders can spare."""
     world = build(load("membership", [playing(Quitter, 2)]).scenario)
     result = world.run()
     assert len(events(world, "Left")) == 3
     assert result.completed
 
 
-def test_who_leaves_delays_nobody() -> None:
-    """Found by a free play: it got no gradients any more, and all others waited for its last secret."""
+def test_a_leaving_peer_does_not_slow_the_steps() -> None:
+    """It still owes a last secret, so it must get the gradients for which it waits before revealing that."""
     _, result = run_small("membership=[{count: 1, leave_step: 3}]", "protocol.steps=8")
     assert result.summary["step_s"] == pytest.approx(4.0, abs=0.1)
 
 
 @pytest.mark.parametrize("where", [(), CHANNEL], ids=["chain", "channel"])
-def test_a_crash_costs_the_seat_in_the_end_and_never_the_deposit(where: tuple[str, ...]) -> None:
+def test_a_crashed_peer_is_eventually_ejected_but_neither_fined_nor_slashed(where: tuple[str, ...]) -> None:
     crash = "faults=[{name: crash, count: 1, start_step: 2}]"
     world, result = run_small(crash, "protocol.steps=16", *where)
     assert result.completed
@@ -193,8 +191,8 @@ def test_a_peer_that_was_away_catches_up_and_works_again() -> None:
     assert set(range(20, 29)) == (committed | checked) - set(range(20))
 
 
-def test_who_finds_nobody_to_ask_for_the_weights_asks_again_later(monkeypatch: pytest.MonkeyPatch) -> None:
-    """It asked again at the same moment, without end, when all others had left."""
+def test_a_failed_state_sync_is_retried_only_after_time_has_passed(monkeypatch: pytest.MonkeyPatch) -> None:
+    """With nobody left to ask, an immediate retry would loop for ever."""
     asked_s = []
 
     def fetch(membership: Membership, step: int, is_for_newest: bool = False) -> Any:
@@ -210,8 +208,10 @@ def test_who_finds_nobody_to_ask_for_the_weights_asks_again_later(monkeypatch: p
     assert asked_s
 
 
-def test_who_waits_for_weights_asks_for_the_newest_and_takes_any(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Answers wait behind those to liars. So a latecomer only got weights for which it waited no longer."""
+def test_state_sync_requests_the_newest_weights_but_uses_older_ones_that_arrive(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """Responses can queue for longer than a step, so a latecomer would otherwise never get usable weights."""
     world = build_small(*JOINS, "protocol.steps=8", "learning.nominal_parameters=10_000")
     [late] = [peer for peer in world.peers if peer.membership._plan.join_step]
     held: list[Message] = []
@@ -234,7 +234,7 @@ def test_who_waits_for_weights_asks_for_the_newest_and_takes_any(monkeypatch: py
     assert min(late.records) == held[0].step
 
 
-def test_a_judge_takes_the_weights_for_its_case_also_when_it_catches_up_with_newer_ones() -> None:
+def test_a_voter_still_accepts_weights_for_a_dispute_while_it_syncs_newer_ones() -> None:
     world = build_small(*JOINS, "learning.nominal_parameters=10_000")
     peer, patience_s = world.peers[0], world.peers[0].membership._patience_s()
     peer.history.seated.update((1, 2))
@@ -245,8 +245,8 @@ def test_a_judge_takes_the_weights_for_its_case_also_when_it_catches_up_with_new
     assert peer.inbox.expects("STATE", 0, 1, 100)
 
 
-def test_who_has_got_weights_takes_no_copies_of_them() -> None:
-    """It has asked one peer after the other, and they would fill its line."""
+def test_a_peer_rejects_further_copies_of_weights_that_it_has_received() -> None:
+    """It has asked several peers in turn, and their responses would saturate its link."""
     world = build_small(*JOINS, "learning.nominal_parameters=10_000")
     peer, weights = world.peers[0], Message("STATE", 0, 1, world.peers[1].state, 100, Traffic.GRADIENT)
     peer.history.seated.update((1, 2))
@@ -258,8 +258,8 @@ def test_who_has_got_weights_takes_no_copies_of_them() -> None:
     assert not peer.inbox.expects("STATE", 0, 2, 100)
 
 
-def test_a_request_lets_a_maker_send_one_long_message() -> None:
-    """It could send two, one as the maker and one as an answer, and so fill twice as much of a line."""
+def test_a_request_to_an_author_admits_only_one_bulk_message() -> None:
+    """The author must not get one admission as the author, and another as the responder."""
     world = build_small()
     peer, nonsense = world.peers[0], Message("LONG", 0, 1, None, 1_000_000, Traffic.CONTROL)
     peer.become(peer.behaviour)  # as it does when the run begins
@@ -280,7 +280,7 @@ def lose_secret(world: World) -> None:
     world.chain.on_block.append(interrupt)
 
 
-def test_who_has_lost_its_seat_pays_what_its_deposit_lacks_and_gets_another_one() -> None:
+def test_an_ejected_and_fined_peer_tops_up_its_stake_and_rejoins() -> None:
     world = build_small("contracts.probation_steps=1", "protocol.steps=17")
     lose_secret(world)
     world.run()
@@ -288,8 +288,8 @@ def test_who_has_lost_its_seat_pays_what_its_deposit_lacks_and_gets_another_one(
     assert [fields["peer"] for fields in events(world, "Joined")] == [0]
 
 
-def test_who_is_offline_for_a_second_when_it_has_lost_its_seat_gets_another_one() -> None:
-    """It was taken for a peer that has crashed for ever, which does not even ask for its deposit."""
+def test_an_ejected_peer_rejoins_although_it_is_briefly_offline_at_that_moment() -> None:
+    """It must not be mistaken for a peer that has crashed for good."""
     world = build_small("contracts.probation_steps=1", "protocol.steps=17")
     lose_secret(world)
     membership = world.peers[0].membership
@@ -322,10 +322,7 @@ class Obstructor(Byzantine):
                     return
 
 
-def test_who_is_accused_just_before_it_takes_its_deposit_takes_it_later() -> None:
-    """Attack: accuse a peer in the block in which it takes its deposit, or comes back after an outage. Without
-    the defence, its call failed, and it never tried again.
-    """
+def test_a_withdrawal_blocked_by_a_front_running_challenge_is_retried() -> None:
     world, _ = run_small("membership=[{count: 1, leave_step: 3}]", "protocol.steps=24", playing(Obstructor))
     [left] = events(world, "Left")
     assert [fields["suspect"] for fields in events(world, "Accused")] == [left["peer"]]
@@ -333,7 +330,7 @@ def test_who_is_accused_just_before_it_takes_its_deposit_takes_it_later() -> Non
 
 
 @pytest.mark.slow
-def test_who_is_accused_just_before_it_comes_back_comes_later() -> None:
+def test_a_return_blocked_by_a_front_running_challenge_is_retried() -> None:
     world = build_small("contracts.probation_steps=1", "protocol.steps=80", playing(Obstructor))
     lose_secret(world)
     world.run()
@@ -349,8 +346,8 @@ class Stranger(Byzantine):
         return [0 for _ in amounts]
 
 
-def test_contributions_are_paid_although_some_peers_rest() -> None:
-    """Those had no say, and with some liars nobody was paid."""
+def test_contribution_rewards_are_paid_although_some_peers_are_suspended() -> None:
+    """Three attackers propose other amounts, so the majority needs the suspended peers."""
     paid = ("contracts.contribution={percent: 50, every: 2}", "protocol.steps=12")
     world = build_small(playing(Stranger, 3), *paid)
     for peer in sorted(world.honest)[:2]:
@@ -368,8 +365,8 @@ class Few(Silent):
         return turn.step < 16 or turn.peer != min(self.accomplices())
 
 
-def test_no_liar_can_keep_its_secret_when_some_have_left() -> None:
-    """Two thirds of those who were left had to put it together, and so many were not honest."""
+def test_a_withheld_secret_is_recoverable_after_several_peers_have_left() -> None:
+    """The reconstruction threshold must not exceed the number of remaining honest peers."""
     few = ("peers.count=20", "protocol.steps=18", "contracts.deal_s=30", "contracts.assumed_byzantine=5")
     world = build_small(playing(Few, 5), *few, "membership=[{count: 6, leave_step: 3}]")
     result = world.run()
@@ -386,8 +383,8 @@ class Late(Silent):
 
 
 @pytest.mark.slow
-def test_no_liar_can_keep_its_secret_when_some_have_left_and_switched_off() -> None:
-    """They took their deposits while they had parts of secrets that others might have to put together."""
+def test_a_withheld_secret_is_recoverable_after_peers_have_left_and_gone_offline() -> None:
+    """They go offline after withdrawing, so they must not withdraw while their shares may be needed."""
     few = ("peers.count=20", "protocol.steps=23", "contracts.deal_s=30", "contracts.assumed_byzantine=5")
     world = build_small(playing(Late, 5), *few, "membership=[{count: 2, leave_step: 8}]")
 
@@ -400,22 +397,21 @@ def test_no_liar_can_keep_its_secret_when_some_have_left_and_switched_off() -> N
     assert world.run().completed
 
 
-def test_a_liar_that_waits_for_ever_keeps_no_job_from_ending() -> None:
-    """All others had gone, and the run was said to have been aborted."""
+def test_a_run_completes_although_a_byzantine_peer_never_finishes() -> None:
     world = build_small(attack("sign_flip", 1))
     [liar] = [peer for peer in world.peers if peer.index not in world.honest]
     liar.membership.withdraw = lambda: iter([world.env.event()])
     assert world.run().outcome == "completed"
 
 
-def test_deposits_come_back_where_several_blocks_have_the_same_time() -> None:
-    """Blocks have whole seconds. All peers asked for their deposits in the last one in which they could not."""
+def test_stakes_are_withdrawn_when_several_blocks_share_a_timestamp() -> None:
+    """Timestamps are whole seconds, so a withdrawal in the last locked second would fail."""
     world, _ = run_small("chain.profile=arbitrum", "beacon.scheme=ideal", "protocol.steps=4")
     assert {fields["peer"] for fields in events(world, "Withdrawn")} == world.honest
 
 
-def test_a_newcomer_gets_a_seat_although_it_is_slower_than_all_others() -> None:
-    """Their last commitment always ended the phase before it had made its own."""
+def test_a_newcomer_joins_although_it_is_slower_than_all_others() -> None:
+    """The others must wait for it, since their last commitment ends the phase."""
     joins = (
         "contracts.probation_steps=1",
         "membership=[{count: 1, join_step: 1}]",
@@ -430,8 +426,7 @@ def test_a_newcomer_gets_a_seat_although_it_is_slower_than_all_others() -> None:
     assert not events(world, "Rests")
 
 
-def test_a_party_of_a_case_lets_time_pass_while_it_waits_for_its_deposit() -> None:
-    """A liar that had come back behind the back of its own protocol waited in a loop that never ended."""
+def test_a_party_to_a_dispute_waits_for_its_stake_without_a_busy_loop() -> None:
     world = build_small("protocol.steps=2")
     peer, asked = world.peers[0], []
 
@@ -453,14 +448,14 @@ def test_a_party_of_a_case_lets_time_pass_while_it_waits_for_its_deposit() -> No
         ("faults=[{name: crash, count: 8, start_step: 3}]", attack("sign_flip", 2), *CHANNEL),
     ],
 )
-def test_a_job_that_all_honest_peers_have_given_up_is_not_completed(settings: tuple[str, ...]) -> None:
-    """Nobody is there who would tell the contracts that it is over."""
+def test_a_run_is_aborted_when_all_honest_peers_have_crashed(settings: tuple[str, ...]) -> None:
+    """Nobody is left to tell the contracts, so the simulator must report it."""
     _, result = run_small(*settings)
     assert result.outcome == "aborted: no honest peer is left (step 3)"
 
 
-def test_a_run_with_latecomers_says_how_seldom_a_lie_is_found() -> None:
-    """While the founders are alone, the contracts draw one validator and not three."""
+def test_the_reported_detection_probability_is_that_before_latecomers_join() -> None:
+    """While the founders are alone, the contracts sample one validator, not three."""
     late = ("membership=[{count: 2, join_step: 3}]", "contracts.probation_steps=1", "protocol.steps=4")
     _, result = run_small(*late, "protocol.validators=3")
     assert result.assurance[0]["detection_probability"] == pytest.approx(1 / 7 * 5 / 7)

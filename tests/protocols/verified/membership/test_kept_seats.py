@@ -1,4 +1,4 @@
-"""A peer that is online keeps its seat, however far liars make it fall behind while it rests."""
+"""``keep_seat``: an online peer is not ejected, however far attackers make it fall behind while suspended."""
 
 from __future__ import annotations
 
@@ -39,8 +39,8 @@ def watch_calls(world: Any) -> list[Any]:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("policy", ["step", "epoch"])
-def test_who_gets_no_weights_after_its_rests_keeps_its_seat(policy: str) -> None:
-    """Liars held up gradients, so that it needed weights, and asked everybody for these. It lost its seat."""
+def test_a_peer_starved_of_weights_is_suspended_again_instead_of_ejected(policy: str) -> None:
+    """Once gradients and weights reach it again, it must contribute as before."""
     world = after_a_rest(f"protocol.anchoring.policy={policy}", "output.audit=true", steps=32)
     starve(world, until_step=22)
     result = world.run()
@@ -50,7 +50,7 @@ def test_who_gets_no_weights_after_its_rests_keeps_its_seat(policy: str) -> None
     assert weights_agree(world, result)
 
 
-def test_it_keeps_its_seat_though_its_call_is_held_up_for_most_of_the_deadline() -> None:
+def test_keep_seat_prevents_ejection_even_if_it_is_delayed_for_most_of_the_deadline() -> None:
     world = after_a_rest()
     starve(world)
     held_s = 0.7 * world.job.terms.commit_s
@@ -59,7 +59,7 @@ def test_it_keeps_its_seat_though_its_call_is_held_up_for_most_of_the_deadline()
     assert events(world, "SeatKept") == [{"peer": 0}]
 
 
-def test_a_validator_that_lacks_only_the_weights_of_the_step_before_keeps_its_seat() -> None:
+def test_a_validator_that_lacks_only_the_previous_steps_weights_is_not_ejected() -> None:
     world = after_a_rest("protocol.validators=3", seed=6)
     peer, history, keep = world.peers[0], world.chain.history, world.peers[0].keep
     starve(world, ("STATE",))
@@ -76,8 +76,8 @@ def test_a_validator_that_lacks_only_the_weights_of_the_step_before_keeps_its_se
     assert (rests_of_the_first(world), result.removals) == (["late", "no commitment"], [])
 
 
-def test_who_is_ready_after_its_rest_pays_for_no_call() -> None:
-    """Also if the step lasts long, as another peer is away."""
+def test_a_peer_that_is_ready_after_its_suspension_sends_no_keep_seat_transaction() -> None:
+    """That holds even if another peer's outage prolongs the step."""
     world = after_a_rest()
     stay_offline_at(world, [1], 0.4 * world.job.terms.commit_s, "StepOpened", step=BACK)
     calls = watch_calls(world)
@@ -85,14 +85,14 @@ def test_who_is_ready_after_its_rest_pays_for_no_call() -> None:
     assert (rests_of_the_first(world), calls) == (["late"], [])
 
 
-def test_who_has_long_forgotten_the_step_after_its_rest_pays_for_no_call() -> None:
+def test_discarding_the_records_of_old_steps_triggers_no_keep_seat_transaction() -> None:
     world = after_a_rest("contracts.commit_s=300", steps=40)
     calls = watch_calls(world)
     world.run()
     assert (rests_of_the_first(world), calls) == (["late"], [])
 
 
-def test_who_is_behind_while_it_rests_pays_for_no_call() -> None:
+def test_a_lagging_peer_sends_no_keep_seat_transaction_before_its_suspension_ends() -> None:
     world = after_a_rest(steps=BACK - 1)
     starve(world)
     stay_offline_at(world, [1], 0.4 * world.job.terms.commit_s, "StepOpened", step=6)
@@ -101,15 +101,15 @@ def test_who_is_behind_while_it_rests_pays_for_no_call() -> None:
     assert calls == []
 
 
-def test_who_is_offline_after_its_rest_still_loses_its_seat() -> None:
+def test_a_peer_that_is_offline_after_its_suspension_is_still_ejected() -> None:
     world = after_a_rest()
     starve(world)
     stay_offline_at(world, [0], 1.5 * world.job.terms.commit_s, "StepOpened", step=BACK)
     assert [(row["peer"], row["reason"]) for row in world.run().removals] == [(0, "no commitment")]
 
 
-def test_who_has_lost_its_seat_pays_for_no_call() -> None:
-    """For the contracts, it is back from another rest some steps later."""
+def test_an_ejected_peer_sends_no_further_keep_seat_transactions() -> None:
+    """The contracts still record a suspension for it, which ends some steps later."""
     world = after_a_rest(steps=2 * BACK + 2)
     starve(world)
     stay_offline_at(world, [0], 1.5 * world.job.terms.commit_s, "StepOpened", step=BACK)

@@ -29,7 +29,7 @@ from tests.support.small_runs import (
 
 
 def test_the_job_goes_on_when_all_peers_were_offline_at_a_deadline() -> None:
-    """Each of them missed its turn to end the phase, and did not try again."""
+    """Each has missed its slot for ending the overdue phase, and must retry."""
     world = build_small("protocol.steps=6", "faults=[{name: crash, count: 1, start_step: 2}]")
     offline: list[Any] = []
 
@@ -50,8 +50,8 @@ def test_the_job_goes_on_when_all_peers_were_offline_at_a_deadline() -> None:
 
 
 @pytest.mark.slow
-def test_a_liar_is_banned_although_half_of_its_judges_get_the_weights_after_its_hearings() -> None:
-    """Liars kept so many resting judges waiting for weights. They lied then, and were never punished."""
+def test_an_attacker_is_banned_although_half_of_the_voters_vote_after_the_voting_periods() -> None:
+    """Attackers can delay voters' state sync, so the dispute must be adjourned, not dismissed."""
     world = usual_world(attack("sign_flip", count=1), "protocol.steps=90", "output.audit=true")
 
     def judge_late(judge: Any, *case: Any) -> Any:
@@ -66,8 +66,8 @@ def test_a_liar_is_banned_although_half_of_its_judges_get_the_weights_after_its_
 
 
 @pytest.mark.slow
-def test_a_judge_whose_weights_come_late_gives_the_suspect_its_whole_time() -> None:
-    """It said that it was shown nothing as soon as it had asked."""
+def test_a_voter_whose_weights_arrive_late_still_waits_fully_for_the_evidence() -> None:
+    """It must not vote that evidence is unavailable just after requesting it."""
     world = usual_world(attack("sign_flip", count=1), "learning.privacy.data=private", "protocol.steps=40")
 
     def get_late(record_of: Any, step: int) -> Any:
@@ -84,8 +84,8 @@ def test_a_judge_whose_weights_come_late_gives_the_suspect_its_whole_time() -> N
     }
 
 
-def test_a_hearing_ends_although_all_peers_were_offline_when_its_time_was_over() -> None:
-    """Else its parties waited for ever for their deposits."""
+def test_a_dispute_is_decided_although_all_peers_were_offline_at_its_deadline() -> None:
+    """Otherwise, its parties could never withdraw their stakes."""
     world = build_small(attack("sign_flip", count=2), *SOON)
     assert world.chain is not None
     hearings: list[int] = []
@@ -116,8 +116,7 @@ def test_a_hearing_ends_although_all_peers_were_offline_when_its_time_was_over()
 
 
 @pytest.mark.parametrize("function", ["commit", "reveal", "withdraw"])
-def test_who_is_offline_for_a_second_when_it_makes_a_call_makes_it_then(function: str) -> None:
-    """Else it lost its work, its seat, or all of its money."""
+def test_a_transaction_submitted_during_a_brief_outage_is_sent_afterwards(function: str) -> None:
     world = build_small("protocol.steps=8")
     chain, missed = world.peers[3].chain, []
     submit = chain.submit
@@ -136,8 +135,8 @@ def test_who_is_offline_for_a_second_when_it_makes_a_call_makes_it_then(function
 
 
 @pytest.mark.slow
-def test_who_is_offline_when_an_epoch_is_anchored_gets_its_stake_back() -> None:
-    """Its call got lost, and all later ones waited for that for ever."""
+def test_a_peer_that_is_briefly_offline_while_posting_an_anchor_still_withdraws_its_stake() -> None:
+    """A lost transaction would leave a gap in its nonces, and block all later ones."""
     world = build_small(*CHANNEL, "protocol.steps=16")
     assert world.chains is not None
     assert world.chains.base is not None
@@ -159,8 +158,7 @@ def test_who_is_offline_when_an_epoch_is_anchored_gets_its_stake_back() -> None:
 
 
 @pytest.mark.parametrize("lost_s", [60.0, 60.1])
-def test_who_is_offline_for_a_second_while_gradients_travel_delays_nobody(lost_s: float) -> None:
-    """It waited for them until the deadline, and all others waited for its secret."""
+def test_a_brief_outage_during_the_gradient_exchange_does_not_slow_the_steps(lost_s: float) -> None:
     world = build_small("protocol.steps=8")
     world.env.at(lost_s, lambda: stay_offline(world, 3, 1.0))
     result = world.run()
@@ -175,8 +173,11 @@ class Barrier(Silent):
         return False
 
 
-def test_a_secret_is_recovered_although_who_stands_between_the_others_is_offline() -> None:
-    """Their parts of it did not reach each other, and two liars that passed nothing on ended the job."""
+def test_a_secret_is_recovered_although_the_gossip_overlay_is_cut() -> None:
+    """On a ring, two attackers relay nothing and one honest peer is offline.
+
+    Shares must still reach everybody.
+    """
     ring = ("topology={name: ring, params: {}}", "protocol.steps=6", "contracts.assumed_byzantine=2")
     world = build_small(*ring, f"adversaries=[{{name: '{__name__}:Barrier', peers: [0, 1]}}]")
     assert world.chain is not None
@@ -190,8 +191,10 @@ def test_a_secret_is_recovered_although_who_stands_between_the_others_is_offline
     assert events(world, "Recovered")
 
 
-def test_who_deals_when_all_its_neighbours_are_offline_for_a_second_need_not_rest() -> None:
-    """The others asked everybody for its dealings, but not itself."""
+def test_a_dealer_is_not_suspended_if_its_honest_neighbours_are_briefly_offline() -> None:
+    """Its broadcast may then reach nobody, so others must also be able to fetch the transcript from
+    the dealer.
+    """
     few = ("peers.count=8", "protocol.validators=1", "contracts.assumed_byzantine=2", "protocol.steps=2")
     world = build_small(playing(Barrier, 2), *few)
     near = {peer: world.honest & set(world.network.neighbours(peer)) for peer in world.honest}
@@ -212,8 +215,8 @@ def test_who_deals_when_all_its_neighbours_are_offline_for_a_second_need_not_res
 
 
 @pytest.mark.parametrize(("lost", "liar"), [("advance", "withhold_reveal"), ("close", "sign_flip")])
-def test_a_call_that_somebody_must_make_is_made_again(lost: str, liar: str) -> None:
-    """Each peer made it once. When all of these failed, the job stood still, or its court."""
+def test_transactions_that_end_a_phase_or_a_dispute_are_retried(lost: str, liar: str) -> None:
+    """Every peer's first attempt is lost, and the job must not stall."""
     world, has_lost = build_small(attack(liar, 2), "protocol.steps=12"), set[int]()
 
     def lose_first(peer: int, submit: Any, *call: Any, **more: Any) -> None:
@@ -229,8 +232,8 @@ def test_a_call_that_somebody_must_make_is_made_again(lost: str, liar: str) -> N
     assert len(events(world, "Closed")) == len(events(world, "Accused"))
 
 
-def test_who_is_offline_for_a_second_need_not_rest_where_blocks_are_short() -> None:
-    """Others waited for its gradient for no longer than three blocks, which take a quarter of a second each."""
+def test_a_one_second_outage_causes_no_suspension_on_a_chain_with_very_short_blocks() -> None:
+    """Blocks take a quarter of a second here, so waiting for a fixed number of them would not suffice."""
     world = build_small("chain.profile=arbitrum", "contracts.deal_s=null", "protocol.steps=8")
     assert world.chain is not None
     turns = iter(range(1000))
@@ -272,8 +275,8 @@ class QuickBlinker(Blinker):
 
 @pytest.mark.parametrize("liar", [Blinker, pytest.param(QuickBlinker, marks=pytest.mark.slow)])
 @pytest.mark.slow
-def test_liars_that_are_offline_save_up_no_answers(liar: type[Byzantine]) -> None:
-    """All that they had missed was sent again whenever they were back. Four of 16 spoiled nearly all steps."""
+def test_attackers_cannot_hoard_responses_by_going_offline_repeatedly(liar: type[Byzantine]) -> None:
+    """Bandwidth DoS: resending all that they have missed at each return would saturate the victim's uplink."""
     world = usual_world(playing(liar, 4), "protocol.steps=8", "learning.nominal_parameters=1000000")
     assert world.run().completed
     assert not rested(world) & world.honest
@@ -294,8 +297,8 @@ class Fetcher(Byzantine):
 
 
 @pytest.mark.slow
-def test_a_liar_that_comes_and_goes_is_not_sent_the_same_blocks_again_and_again() -> None:
-    """Each of its neighbours sent 18 MB in place of 0.4 MB, and had to rest."""
+def test_a_peer_that_reconnects_repeatedly_is_not_sent_the_same_blocks_each_time() -> None:
+    """Bandwidth DoS: 3,000 reconnections must not saturate its neighbours on the sidechain."""
     lines = ("network.uplink_mbps=1", "network.downlink_mbps=20")
     few = "topology={name: random_regular, params: {degree: 3}}"
     world = default_channel(playing(Fetcher), "peers.count=10", "protocol.steps=10", few, *lines)

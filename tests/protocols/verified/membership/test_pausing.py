@@ -43,7 +43,7 @@ def names(run, key):
     return sum(key in notice for notice in run.notices)
 
 
-def test_a_calm_job_takes_the_same_time_and_little_more_gas():
+def test_without_outages_the_pause_policy_costs_no_time_and_little_gas():
     usual, pausing = (silo({"peers.speed_spread": 0}, policy) for policy in ({}, PAUSE))
     assert pausing.figures["step_s"] == pytest.approx(usual.figures["step_s"], rel=0.01)
     assert pausing.figures["gas"] < 1.1 * usual.figures["gas"]
@@ -52,7 +52,7 @@ def test_a_calm_job_takes_the_same_time_and_little_more_gas():
 
 
 @pytest.mark.parametrize("span", ["137-237", "133-237"])
-def test_in_any_job_a_returning_peer_requests_what_it_has_lost(span):
+def test_a_returning_peer_requests_lost_gradients_at_once_also_without_the_pause_policy(span):
     run = silo(away(span), {"contracts.reveal_s": 3600})
     assert 237 < run.steps.finished_s[0] < 237 + 20
 
@@ -62,7 +62,7 @@ def test_in_any_job_a_returning_peer_requests_what_it_has_lost(span):
     [away("137-400"), away("137-400", *["137-900"] * 12), NARROW],
     ids=["outage", "blackout", "bandwidth"],
 )
-def test_what_harms_a_penalising_job_is_said_and_does_not_harm_a_pausing_one(weather):
+def test_the_pause_policy_survives_outages_that_harm_the_default_and_a_notice_recommends_it(weather):
     harmed, run = silo(weather), silo(weather, PAUSE)
     assert not is_unharmed(harmed)
     assert names(harmed, "contracts.absence: pause")
@@ -70,12 +70,12 @@ def test_what_harms_a_penalising_job_is_said_and_does_not_harm_a_pausing_one(wea
     assert min(run.accounts.reward_wei) > 2.9e15  # of five steps' rewards
 
 
-def test_on_narrow_links_a_step_takes_as_long_as_its_bytes():
+def test_after_a_drop_in_bandwidth_a_pausing_jobs_step_takes_compute_plus_transfer_time():
     run = silo(NARROW, PAUSE)
     assert run.figures["step_s"] == pytest.approx(64 + 12 * 800 / 50, rel=0.05)
 
 
-def test_a_job_survives_as_many_absent_peers_as_it_says_and_else_ends_in_time():
+def test_a_pausing_job_survives_its_stated_number_of_absent_peers_and_aborts_with_one_more():
     enough, too_few = (silo(away(*["100-"] * gone), PAUSE, {"contracts.pause_s": 900}) for gone in (3, 4))
     assert enough.assurance.most_absent[0] == 3
     assert is_unharmed(enough)
@@ -86,7 +86,7 @@ def test_a_job_survives_as_many_absent_peers_as_it_says_and_else_ends_in_time():
     assert not any(too_few.accounts.slashed_wei)
 
 
-def test_a_straggler_keeps_its_seat_and_is_awaited_once_in_a_window():
+def test_a_straggler_is_not_ejected_and_delays_only_one_step_per_dispute_window():
     slow = {"faults": [{"name": "straggler", "peers": [0], "params": {"factor": 8}}], "protocol.steps": 12}
     run = silo(slow, PAUSE)
     assert is_unharmed(run)
@@ -140,7 +140,7 @@ def test_summary_and_replay_show_a_pause(tmp_path):
         "beacon.scheme=ideal",
     ],
 )
-def test_what_cannot_pause_is_refused(setting):
+def test_settings_incompatible_with_the_pause_policy_are_refused(setting):
     with pytest.raises(UserError, match=f"contracts.absence: .*{setting.partition('=')[0]}"):
         build_small("contracts.absence=pause", setting)
 
@@ -158,11 +158,11 @@ def test_a_standstill_counts_as_a_pause_although_no_contract_logs_one(spans):
     assert 1500 < run.figures["paused_s"] < 2200
 
 
-def test_a_run_tells_of_a_peer_that_missed_registration():
+def test_a_run_has_a_notice_if_a_peer_missed_registration():
     assert names(silo(away("0-400"), PAUSE, {"contracts.pause_s": 400}), "contracts.register_s")
 
 
-def test_the_advice_to_pause_names_what_else_must_change():
+def test_the_advice_to_pause_names_the_other_settings_that_must_change():
     assert names(silo(away("137-900"), {"beacon.scheme": "commit_reveal"}), "beacon.scheme: pvss_ldei")
 
 

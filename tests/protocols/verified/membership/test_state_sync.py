@@ -1,4 +1,4 @@
-"""Liars that ask everybody for weights and gradients, so that honest peers have to wait for theirs."""
+"""Attackers flood everybody with requests, so that honest peers must queue for weights and gradients."""
 
 from __future__ import annotations
 
@@ -62,12 +62,10 @@ class Clogger(Byzantine):
 
 
 @pytest.mark.parametrize(("peers", "liars", "seed"), [(20, 4, 4), (40, 9, 1)])
-def test_a_resting_peer_keeps_its_seat_when_liars_ask_for_weights_first(
+def test_a_suspended_peer_is_not_ejected_when_attackers_queue_for_weights_before_it(
     peers: int, liars: int, seed: int
 ) -> None:
-    """Attack: let a resting peer fall behind, and ask everybody for weights just before it does. It lost its
-    seat.
-    """
+    """Attack: let it fall behind, and request weights from everybody just before it does."""
     job = ("beacon.group=ideal", "learning.model.name=logistic", "protocol.steps=24", "chain.profile=arbitrum")
     model = ("learning.compression.name=top_k", "learning.nominal_parameters=5000000", "peers.device=gpu_h100")
     lines = ("network.uplink_mbps=100", "network.downlink_mbps=1000", f"peers.count={peers}")
@@ -101,8 +99,8 @@ class Queuer(Byzantine):
                     ask_for_all(powers, self.coalition.members, event.fields["step"])
 
 
-def test_liars_that_ask_for_weights_keep_no_latecomer_out() -> None:
-    """Weights came, but never those for which a latecomer had asked last."""
+def test_latecomers_join_despite_a_flood_of_requests_for_weights() -> None:
+    """Their responses are slow, so they must also accept weights older than those that they last requested."""
     job = (playing(Queuer, 2), "faults=[]", "contracts.commit_s=null", "contracts.deal_s=null")
     world = build(load("membership", [*LINES, *job]).scenario)
     world.run()
@@ -119,8 +117,8 @@ class Doorkeeper(Queuer):
         return receiver in turn.roster
 
 
-def test_liars_that_ask_for_weights_keep_no_latecomer_out_where_gradients_are_compressed() -> None:
-    """Its weights came after the others had stopped waiting for it, in each of these steps."""
+def test_latecomers_join_despite_a_request_flood_when_weights_are_much_larger_than_gradients() -> None:
+    """Attackers also withhold their compressed gradients from them, so each gap needs a prompt state sync."""
     job = ("peers.count=18", "membership=[{count: 2, join_step: 7}]", "contracts.probation_steps=3")
     large = ("learning.nominal_parameters=100000000", "network.uplink_mbps=100", "network.downlink_mbps=100")
     packed = "learning.compression={name: top_k, error_feedback: 0, params: {chunk: 256, keep: 32}}"
@@ -139,8 +137,11 @@ class LateQueuer(Clogger):
         ask_for_all(powers, liars, step, powers.index == min(liars) or step >= back - 5)
 
 
-def test_a_resting_peer_gets_weights_although_liars_ask_for_them() -> None:
-    """On the default chain, without compression. It asked for half an hour, and weights take 16 s."""
+def test_a_suspended_peer_syncs_uncompressed_weights_despite_a_request_flood() -> None:
+    """Attackers first crowd the queues for gradients until it lags, then those for weights.
+
+    It must not be ejected.
+    """
     job = ("peers.count=20", "contracts.assumed_byzantine=null", "protocol.steps=24", "seed=4")
     world = build(load("private_data", [*LINES, *job, playing(LateQueuer, 4)]).scenario)
     result = world.run()
@@ -208,8 +209,8 @@ class FirstInLine(Byzantine):
         return []
 
 
-def test_liars_that_are_first_in_every_queue_make_nobody_rest() -> None:
-    """The deadline left just the time that this takes, but peers count as late after half of it."""
+def test_attackers_that_are_first_in_every_response_queue_get_no_honest_peer_suspended() -> None:
+    """Fetching their gradients must fit into half of the deadline, after which a peer counts as late."""
     job = ("beacon.group=ideal", "learning.model.name=logistic", "peers.count=20", playing(FirstInLine, 5))
     world = build(loads("name: x", "x", (*job, *LINES, "protocol.steps=5"), seed=1).scenario)
     world.run()
@@ -240,8 +241,8 @@ class Ender(Repeater):
         ask_for_all(powers, self.coalition.members, step)
 
 
-def test_liars_that_ask_for_weights_do_not_end_the_job() -> None:
-    """Seven of 16 honest peers lost their seats, one after the other."""
+def test_repeated_suspensions_and_request_floods_cannot_abort_the_job() -> None:
+    """Attack: get honest peers suspended and then ejected one by one, and leave when too few remain."""
     job = ("beacon.group=ideal", "learning.model.name=logistic", "protocol.steps=160", "chain.profile=arbitrum")
     model = ("learning.compression.name=top_k", "learning.nominal_parameters=10000000", "peers.device=gpu_h100")
     adam = ("learning.optimiser.name=adam", "learning.optimiser.learning_rate=0.003", "output.audit=false")
@@ -265,8 +266,8 @@ class Lagger(Repeater):
             ask_for_all(powers, liars, step)
 
 
-def test_a_validator_that_is_back_from_its_rest_asks_for_weights_until_its_deadline() -> None:
-    """It asked everybody once, gave up after 11 s of 120, said nothing, and lost its seat."""
+def test_a_validator_back_from_suspension_requests_weights_until_its_deadline() -> None:
+    """Giving up after one round of requests would get it ejected."""
     job = ("peers.count=20", "contracts.assumed_byzantine=null", "protocol.steps=34", "output.audit=false")
     model = ("learning.nominal_parameters=3000000", "learning.compression.name=float16")
     adam = ("learning.optimiser.name=adam", "learning.optimiser.learning_rate=0.003")
@@ -290,8 +291,8 @@ class LastRest(Clogger):
         return turn.step == self.steps - 9 and target not in self.coalition.members
 
 
-def test_who_catches_up_in_the_closing_step_confirms_the_weights() -> None:
-    """It made the closing step as an ordinary one: its call failed, and all waited until the deadline."""
+def test_a_peer_that_catches_up_in_the_closing_step_confirms_the_final_weights() -> None:
+    """It must not treat that step as an ordinary one, or its transaction fails and all others wait."""
     world = build(
         load("private_data", [playing(LastRest, 3), "protocol.steps=12", "output.audit=false", "seed=5"]).scenario
     )
@@ -309,8 +310,8 @@ class Stonewaller(Repeater):
         self.refuse_requests(powers)
 
 
-def test_who_rests_at_the_end_gets_the_final_weights() -> None:
-    """It was online and had its seat, but gave up the liars' last gradients when the job was done."""
+def test_a_peer_that_is_suspended_at_the_end_gets_the_final_weights() -> None:
+    """Attackers withhold their last gradients from it, so it must keep fetching after the job is done."""
     world = build(load("private_data", [playing(Stonewaller, 3), "seed=1"]).scenario)
     assert world.run().completed
     final = world.chain.history.states[world.job.terms.steps]
@@ -342,8 +343,8 @@ class LastWord(Byzantine):
                     ask(powers, honest, "WANT", step, maker)
 
 
-def test_who_rests_at_the_end_waits_for_final_weights_over_narrow_uplinks() -> None:
-    """It had asked everybody before the first answer came, and gave up."""
+def test_a_peer_that_is_suspended_at_the_end_waits_for_final_weights_over_slow_uplinks() -> None:
+    """It must not give up because it has asked everybody before the first response arrives."""
     job = ("peers.count=12", "protocol.steps=10", "learning.privacy.data=private")
     slow = ("network.uplink_mbps=2", "network.downlink_mbps=16", "learning.nominal_parameters=1000000")
     world = usual_world(playing(LastWord, 2), *job, *slow)
@@ -360,7 +361,7 @@ class QuietLastWord(LastWord):
         refuse_requests(powers, self.coalition.members)
 
 
-def test_the_final_weights_come_though_requests_are_held_up_for_seven_slow_blocks() -> None:
+def test_the_final_weights_arrive_although_requests_are_delayed_by_seven_slow_blocks() -> None:
     job = ("peers.count=12", "protocol.steps=10", "learning.privacy.data=private", "chain.profile=ethereum_l1")
     world = usual_world(playing(QuietLastWord, 2), *job)
     held = {("WANT", 9), ("STATE?", 10)}
@@ -388,8 +389,10 @@ class Hoarder(Byzantine):
         self.coalition.notes["answered"] = True
 
 
-def test_suspects_cannot_save_up_the_requests_of_their_judges() -> None:
-    """Three of them filled all lines: two rounds changed nothing, and all honest peers had to rest."""
+def test_challenged_peers_cannot_hoard_their_voters_requests() -> None:
+    """Bandwidth DoS: ignore requests for evidence, then answer them all with junk just before
+    gradients are sent.
+    """
     world = build(load("assurance", ["protocol.steps=140", "seed=2", playing(Hoarder, 3)]).scenario)
     world.run()
     assert events(world, "Adjourned")
@@ -415,8 +418,8 @@ class Jumper(Byzantine):
         return True
 
 
-def test_a_validator_does_not_wait_behind_the_judges_of_its_suspect() -> None:
-    """It was shown nothing in time, and both had to rest."""
+def test_a_validators_request_for_evidence_does_not_queue_behind_those_of_voters() -> None:
+    """Attack: challenge a peer just as an honest validator is sampled for it, to get both suspended."""
     world = build(load("assurance", [playing(Jumper), "peers.count=40", "protocol.steps=6"], seed=1).scenario)
     world.run()
     assert events(world, "Accused")

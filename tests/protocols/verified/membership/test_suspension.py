@@ -1,4 +1,4 @@
-"""Liars that let honest peers rest, or keep them from work, mostly by sending their own gradients to few."""
+"""Attempts to get honest peers suspended or kept on probation, mostly by selective delivery of gradients."""
 
 from __future__ import annotations
 
@@ -47,9 +47,10 @@ class Staller(Byzantine):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("liars", "assumed", "least"), [(3, "null", 1.0), (4, "4", 0.6)])
-def test_as_many_liars_as_simdfl_assumes_spoil_no_round_of_a_large_job(
+def test_attackers_within_the_default_bound_force_no_skipped_update_in_a_job_with_evidence(
     liars: int, assumed: str, least: float
 ) -> None:
+    """With one attacker more, at least 60 % of the updates must still be made."""
     job = (f"contracts.assumed_byzantine={assumed}", "protocol.steps=40")
     world = build(load("assurance", [*job, playing(Staller, liars)]).scenario)
     result = world.run()
@@ -73,10 +74,9 @@ SLOW_LINES = ("peers.count=20", "learning.nominal_parameters=10000")
         ("five_continents", SLOW_LINES, 6, range(1)),
     ],
 )
-def test_how_many_steps_liars_stop_that_send_nothing(
+def test_withholding_gradients_forces_skipped_updates_only_above_the_default_byzantine_bound(
     name: str, more: tuple[str, ...], liars: int, stopped: range
 ) -> None:
-    """Attackers that send nothing force skipped updates only above the default b."""
     job = ("beacon.group=ideal", "protocol.steps=60", f"contracts.assumed_byzantine={liars}")
     world: Any = build(load(name, [*more, *job, playing(Mute, liars)]).scenario)
     assert world.run().removals == []
@@ -102,8 +102,10 @@ class Late(Byzantine):
         peer.checks._evidence.show = show_late
 
 
-def test_who_hears_late_that_a_phase_has_begun_is_not_late_itself() -> None:
-    """Where blocks count after some others, validators waited until they were, and rested for eight steps."""
+def test_validators_are_not_late_when_finality_delays_the_news_of_a_phase() -> None:
+    """Attackers disclose evidence at the last moment, so the wait for it must count from the
+    phase's real start.
+    """
     late = ("chain.finality_blocks=4", "contracts.assumed_byzantine=null", "protocol.steps=12", playing(Late, 2))
     world = build(load("private_data", [*late]).scenario)
     world.run()
@@ -170,13 +172,16 @@ def outrun(liar: type[Byzantine], seed: int) -> tuple[World, RunResult]:
 
 
 @pytest.mark.slow
-def test_who_is_back_from_its_rest_does_not_wait_for_a_majority_that_needs_it() -> None:
-    """It took only the weights of the newest step, which no majority named without it. So it lost its seat."""
+def test_peers_back_from_suspension_do_not_wait_for_a_confirmation_that_needs_their_own_votes() -> None:
+    """Attackers commit to other weights, so the newest ones have no majority.
+
+    State sync must accept older ones.
+    """
     assert outrun(Outrunner, 1)[1].removals == []
 
 
-def test_a_lie_is_punished_also_in_the_step_in_which_peers_come_back() -> None:
-    """All honest peers were online, a validator found the lie, and the case ended without a verdict."""
+def test_an_invalid_gradient_is_convicted_in_the_step_in_which_suspended_voters_return() -> None:
+    """A majority needs their votes, so they must obtain that step's weights."""
     world, _ = outrun(LyingOutrunner, 3)
     assert {fields["finding"] for fields in events(world, "Closed")} == {Finding.GUILTY}
 
@@ -190,8 +195,8 @@ class Snob(Byzantine):
 
 
 @pytest.mark.slow
-def test_liars_do_not_keep_all_latecomers_on_probation() -> None:
-    """These had to ask for gradients, so they were later than the last commitment, which ends the phase."""
+def test_latecomers_join_although_attackers_withhold_gradients_from_them() -> None:
+    """Fetching makes them slower than the active peers, whose last commitment would end the phase."""
     lines = ("learning.nominal_parameters=25000000", "network.uplink_mbps=100", "network.downlink_mbps=1000")
     job = (playing(Snob, 2), "faults=[]", "contracts.commit_s=null", "contracts.deal_s=null")
     world = build(load("membership", [*lines, *job]).scenario)
@@ -231,8 +236,10 @@ class Pacemaker(Byzantine):
                         ask(powers, victim, "STATE?", event.fields["step"], None)
 
 
-def test_who_has_the_same_line_as_most_need_not_rest() -> None:
-    """The first 2b + 1 gradients set the pace: one's own, those of b liars, and those of b fast peers."""
+def test_a_peer_with_ordinary_bandwidth_is_not_suspended_because_others_are_faster() -> None:
+    """Attackers send early, so that they and a few fast peers supply the first 2b + 1 gradients and
+    set the pace.
+    """
     job = ("peers.count=20", "contracts.assumed_byzantine=null", "contracts.deal_s=null", "protocol.steps=6")
     lines = ("learning.nominal_parameters=25000000", "network.uplink_mbps=100", "network.downlink_mbps=10000")
     world = build_small(seated_at(Pacemaker, [15, 16, 17, 18, 19]), *job, *lines)
@@ -257,8 +264,8 @@ class ColdShoulder(Byzantine):
 
 
 @pytest.mark.slow
-def test_liars_do_not_keep_newcomers_on_probation_on_a_fast_chain() -> None:
-    """Newcomers waited for the agreed weights of the very step in which all others waited for them."""
+def test_newcomers_join_on_a_fast_chain_although_attackers_serve_them_nothing() -> None:
+    """They must not wait for the confirmed weights of the very step in which all others wait for them."""
     job = ("peers.count=22", "protocol.steps=100", "chain.profile=arbitrum", playing(ColdShoulder, 5))
     late = ("contracts.probation_steps=5", "membership=[{count: 2, join_step: 3}]")
     world = build_small(
@@ -286,8 +293,8 @@ class Leaver(Byzantine):
 
 
 @pytest.mark.slow
-def test_a_liar_that_rests_and_leaves_makes_no_second_peer_rest() -> None:
-    """The limit 4b < n - m counts on one honest peer for each liar."""
+def test_a_suspended_attacker_that_leaves_gets_no_second_honest_peer_suspended() -> None:
+    """The bound 4b < n - m assumes that each attacker keeps at most one honest peer suspended at a time."""
     for seed in range(1, 9):
         job = ("protocol.steps=12", "protocol.validators=4", "contracts.assumed_byzantine=null", f"seed={seed}")
         world = build(load("private_data", [*job, playing(Leaver)]).scenario)
@@ -313,8 +320,8 @@ class Returner(Staller):
 
 
 @pytest.mark.slow
-def test_liars_that_cut_their_rest_short_spoil_no_step() -> None:
-    """4b < n - m holds: three liars, 15 peers, two validators."""
+def test_leaving_and_rejoining_during_a_suspension_forces_no_skipped_update() -> None:
+    """The bound 4b < n - m holds here, with three attackers, 15 peers and two validators."""
     job = ("peers.count=15", "protocol.steps=60", "contracts.assumed_byzantine=null", playing(Returner, 3))
     world: Any = build(
         load("private_data", [*job, "contracts.probation_steps=1", "beacon.epoch_outputs=4"]).scenario
@@ -340,9 +347,12 @@ class LateTogether(Byzantine):
 
 
 @pytest.mark.parametrize(("liars", "validators"), [(5, 2), (6, 1)])
-def test_only_more_liars_than_simdfl_assumes_can_have_fewer_gradients_checked(
+def test_attackers_reduce_the_number_of_validators_only_above_the_default_bound(
     liars: int, validators: int
 ) -> None:
+    """They all cheat in one step and get themselves suspended, so that fewer active peers are left
+    to validate.
+    """
     job = ("peers.count=20", f"contracts.assumed_byzantine={liars}", "protocol.steps=2", "contracts.commit_s=90")
     world = build_small(*job, playing(LateTogether, liars))
     world.run()
@@ -375,8 +385,8 @@ class Shifts(Byzantine):
 
 
 @pytest.mark.slow
-def test_a_liar_on_probation_keeps_no_honest_peer_from_contributing() -> None:
-    """One more validator was drawn, so that every contributor was needed. Three steps of four changed nothing."""
+def test_an_attacker_on_probation_cannot_force_skipped_updates() -> None:
+    """An extra validator for it would leave too few contributors while its colluders withhold their gradients."""
     job = ("peers.count=21", "contracts.probation_steps=1", "protocol.steps=30", playing(Shifts, 6))
     world = build(loads("name: x", "x", (*job, "beacon.group=ideal", "learning.model.name=logistic")).scenario)
     world.run()
@@ -404,8 +414,8 @@ class Starver(Byzantine):
 
 
 @pytest.mark.slow
-def test_a_peer_that_gets_no_gradients_of_liars_while_it_rests_keeps_its_seat() -> None:
-    """It made up for eight steps one by one, and waited two seconds for each liar that it asked."""
+def test_a_suspended_peer_catches_up_although_sixteen_attackers_serve_it_nothing() -> None:
+    """Replaying eight steps with a timeout for each silent peer must not get it ejected."""
     job = ("beacon.group=ideal", "chain.profile=arbitrum", "learning.compression.name=top_k", "protocol.steps=45")
     sizes = ("peers.count=40", "contracts.assumed_byzantine=16", playing(Starver, 16), "contracts.commit_s=68")
     world = build(loads("name: x", "x", (*job, *sizes)).scenario)

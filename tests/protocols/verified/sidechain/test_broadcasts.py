@@ -1,4 +1,4 @@
-"""Liars keep the broadcasts of the peers' own channel back, and let honest peers pass them on all at once."""
+"""Bandwidth DoS on the sidechain: attackers hoard broadcasts, so that honest peers relay them all at once."""
 
 from __future__ import annotations
 
@@ -50,8 +50,8 @@ def forget_what_was_passed_on(world: World) -> None:
 
 
 @pytest.mark.parametrize("topic", ["PROPOSAL", "CERTIFICATE"])
-def test_of_all_blocks_that_liars_have_kept_back_a_peer_passes_on_the_last_two_once(topic: str) -> None:
-    """It passed on those of half an hour. Its secret waited behind them, and it lost its seat."""
+def test_of_hoarded_blocks_a_peer_relays_only_the_last_two_and_only_once(topic: str) -> None:
+    """Otherwise, its own transactions would queue behind them."""
     world, sent = played(4)
     old = [message for message in sent if message.topic == topic]
     assert len(old) > 5
@@ -61,7 +61,9 @@ def test_of_all_blocks_that_liars_have_kept_back_a_peer_passes_on_the_last_two_o
 
 @pytest.mark.parametrize("topic", ["PROPOSAL", "CERTIFICATE"])
 @pytest.mark.parametrize("change", [{"content": None}, {"payload_bytes": 2_500}, {"step": 1 << 40}], ids=str)
-def test_a_false_block_is_not_passed_on_and_keeps_no_true_one_back(topic: str, change: dict[str, Any]) -> None:
+def test_a_forged_block_is_not_relayed_and_does_not_suppress_the_true_one(
+    topic: str, change: dict[str, Any]
+) -> None:
     world, sent = played(1)
     last = [message for message in sent if message.topic == topic][-1]
     forget_what_was_passed_on(world)
@@ -69,7 +71,7 @@ def test_a_false_block_is_not_passed_on_and_keeps_no_true_one_back(topic: str, c
 
 
 @pytest.mark.parametrize(("after_s", "is_old"), [(30.0, False), (61.0, True)])
-def test_who_is_handed_old_blocks_does_not_send_them_to_a_neighbour_that_lacks_them(
+def test_blocks_older_than_a_minute_are_not_pushed_to_a_lagging_neighbour_except_the_last_two(
     after_s: float, is_old: bool
 ) -> None:
     world, _ = played(2)
@@ -83,7 +85,7 @@ def test_who_is_handed_old_blocks_does_not_send_them_to_a_neighbour_that_lacks_t
     assert sorted(set(copies)) == [block.number for block in (blocks[-2:] if is_old else blocks)]
 
 
-def test_no_certificate_is_passed_on_of_a_block_that_has_none_yet() -> None:
+def test_a_certificate_for_an_uncertified_block_is_not_relayed() -> None:
     world, sent = played(1)
     last = [message for message in sent if message.topic == "CERTIFICATE"][-1]
     forget_what_was_passed_on(world)
@@ -91,7 +93,7 @@ def test_no_certificate_is_passed_on_of_a_block_that_has_none_yet() -> None:
     assert not passed_on(world, [last])
 
 
-def test_of_all_anchors_that_a_liar_signs_a_peer_passes_on_those_of_two_epochs_once() -> None:
+def test_a_peer_relays_one_anchor_signature_per_signer_for_only_two_epochs() -> None:
     world, _ = played(7)
     [liar] = liars_of(world)
     forget_what_was_passed_on(world)

@@ -1,4 +1,4 @@
-"""Attacks on the anchors of the peers' own channel, and on the stakes that the base chain holds."""
+"""Attacks on the sidechain's checkpoints (*anchors*), and on the stakes that the base chain holds."""
 
 from __future__ import annotations
 
@@ -53,8 +53,8 @@ class Usurper(Byzantine):
         yield powers.next_block()
 
 
-def test_nobody_signs_anchors_in_the_names_of_others() -> None:
-    """Else none would ever come, and the banned got their stakes back."""
+def test_forged_anchor_signatures_do_not_displace_the_real_ones() -> None:
+    """Without an anchor, banned peers would get their stakes back."""
     world, _ = run_small(playing(Usurper), *CHANNEL, "protocol.steps=4")
     assert world.chains is not None
     base = [event.name for event in base_events(world)]
@@ -75,8 +75,8 @@ class LastMinute(Byzantine):
         powers.call("court", "accuse", 1, 3, victim, tips=9)
 
 
-def test_who_is_accused_at_the_very_end_gets_its_deposit_where_blocks_come_by_chance() -> None:
-    """It tried too early, as its case was in a block that did not count yet, and never again."""
+def test_a_peer_challenged_at_the_last_moment_withdraws_its_stake_on_a_chain_with_forks() -> None:
+    """Its first attempt fails on a dispute that is not yet final, so it must retry."""
     seconds = [f"contracts.{phase}_s=150" for phase in ("register", "commit", "reveal", "recover", "vote")]
     chain = ("chain.source={name: poisson, params: {propagation_s: 0.5}}", "contracts.deal_s=300", *seconds)
     world, _ = run_small(playing(LastMinute), "protocol.steps=4", "beacon.epoch_outputs=30", *chain, seed=20)
@@ -86,7 +86,7 @@ def test_who_is_accused_at_the_very_end_gets_its_deposit_where_blocks_come_by_ch
 
 @pytest.mark.parametrize("trouble", [playing(LastMinute), "faults=[{name: crash, count: 1, start_step: 3}]"])
 def test_the_last_anchor_pays_all_honest_peers(trouble: str) -> None:
-    """Also who is accused or offline at the end."""
+    """That includes a peer that is challenged or offline at the end."""
     world, result = run_small(*CHANNEL, "protocol.steps=4", "peers.device=tests.support.small_runs:SLOW", trouble)
     assert world.chains is not None
     assert world.chains.base is not None
@@ -108,8 +108,8 @@ class Donor(Byzantine):
             yield powers.sleep(0.1)
 
 
-def test_nobody_divides_those_who_sign_the_last_anchor() -> None:
-    """Attack: change the channel in every block, so that no two peers sign the same last anchor."""
+def test_constant_state_changes_cannot_split_the_signers_of_the_last_anchor() -> None:
+    """Attack: donate a wei in every block, so that no two peers see the same payouts."""
     world, _ = run_small(*CHANNEL, "protocol.steps=4", "network.latency_ms=200", playing(Donor))
     assert world.chains is not None
     base = [event.name for event in base_events(world)]
@@ -127,8 +127,10 @@ class Leaver(Byzantine):
 
 
 @pytest.mark.slow
-def test_nobody_divides_those_who_sign_the_anchor_of_an_epoch() -> None:
-    """Without anchors for long enough, all stakes are paid back: those of the banned too, and no rewards."""
+def test_leaving_at_an_epochs_end_cannot_split_the_signers_of_its_anchor() -> None:
+    """Without anchors, all stakes are eventually returned, even those of banned peers, and no
+    rewards are paid.
+    """
     world, _ = run_small(*CHANNEL, "protocol.steps=16", "network.latency_ms=200", playing(Leaver))
     assert world.chains is not None
     base = base_events(world)
@@ -147,8 +149,8 @@ class Latecomer(Byzantine):
 
 
 @pytest.mark.slow
-def test_anchors_say_only_what_their_signers_can_know() -> None:
-    """Who makes a block can keep its certificate from half of the others: they signed what they saw just then."""
+def test_peers_sign_anchors_only_with_an_active_set_from_blocks_that_they_have() -> None:
+    """A proposer can withhold a certificate, so signers must not read state beyond their own head."""
     world = build_small(playing(Latecomer), *CHANNEL, "protocol.steps=16")
     broadcast, signed = world.network.broadcast, []
 
@@ -195,8 +197,8 @@ def spends_its_stake_twice(world: World, liar: int) -> None:
 
 
 @pytest.mark.parametrize("lie", [stakes_nothing, spends_its_stake_twice])
-def test_who_has_no_stake_does_not_enter_the_channel(lie: Any) -> None:
-    """Else no anchor could name it, none ever came, and the banned got their stakes back."""
+def test_a_peer_without_a_final_stake_does_not_enter_the_sidechain(lie: Any) -> None:
+    """It stakes nothing, or double-spends its stake in a fork. No anchor that names it could be accepted."""
     world = build_small(*CHANNEL, "protocol.steps=4", "chain.reorgs=[{at_s: 3.5, depth: 1}]")
     lie(world, 3)
     result = world.run()
@@ -217,8 +219,8 @@ class NonSigner(Byzantine):
         return (b"\1" * 32, *content[1:])
 
 
-def test_the_last_anchor_comes_although_peers_were_offline_when_it_was_signed() -> None:
-    """They never signed it again, and all stakes were lost."""
+def test_the_last_anchor_is_posted_although_signers_were_briefly_offline() -> None:
+    """Three attackers do not sign, so the two interrupted signatures must still arrive."""
     world = build_small(playing(NonSigner, 3), *CHANNEL, "protocol.steps=4")
     assert world.chains is not None
     assert world.chains.base is not None
@@ -256,8 +258,8 @@ def lose_line_at(world: World, topic: str, peers: list[int]) -> set[int]:
 
 
 @pytest.mark.slow
-def test_the_anchor_of_an_epoch_comes_although_peers_were_offline_when_it_was_signed() -> None:
-    """Without anchors for long enough, all stakes are paid back: those of the banned too, and no rewards."""
+def test_an_epochs_anchor_is_posted_although_signers_were_briefly_offline() -> None:
+    """Three attackers do not sign, so the two interrupted signatures must still arrive."""
     short = ("beacon.epoch_outputs=20", "protocol.steps=32", "contracts.commit_s=30")
     world = build_small(playing(NonSigner, 3), *CHANNEL, *short)
     assert world.chains is not None
@@ -271,8 +273,8 @@ def test_the_anchor_of_an_epoch_comes_although_peers_were_offline_when_it_was_si
 
 
 @pytest.mark.slow
-def test_who_is_left_gets_its_stake_back_when_most_peers_have_gone_before_the_last_anchor() -> None:
-    """They asked once, while an anchor could still have come."""
+def test_remaining_peers_get_their_stakes_back_if_too_few_are_left_for_the_last_anchor() -> None:
+    """They must withdraw once the base chain has stopped waiting for it."""
     world = build_small(*CHANNEL, "protocol.steps=4")
     assert world.chain is not None
     assert world.chains is not None
@@ -289,7 +291,7 @@ def test_who_is_left_gets_its_stake_back_when_most_peers_have_gone_before_the_la
     assert {event.fields["peer"] for event in base if event.name == "Withdrawn"} == set(range(5, 10))
 
 
-def test_anchors_are_signed_by_those_who_have_a_seat_though_others_sign_too() -> None:
+def test_anchors_are_accepted_although_peers_that_have_left_sign_them_too() -> None:
     leaving = ("contracts.assumed_byzantine=2", "protocol.steps=14", "membership=[{count: 3, leave_step: 1}]")
     world, _ = run_small(*CHANNEL, *leaving)
     assert world.chains is not None
@@ -298,8 +300,8 @@ def test_anchors_are_signed_by_those_who_have_a_seat_though_others_sign_too() ->
 
 
 @pytest.mark.parametrize("is_offline", [False, True])
-def test_the_last_to_take_its_stake_gets_it_where_the_base_chain_has_deep_forks(is_offline: bool) -> None:
-    """The run was over before that call counted, and sooner if the peer was offline for a second at the end."""
+def test_all_stakes_are_withdrawn_on_a_base_chain_with_deep_forks(is_offline: bool) -> None:
+    """The run must last until the last withdrawal is final, also if its sender is briefly offline."""
     world = build_small(*CHANNEL, "protocol.steps=4", "chain.reorgs=[{at_s: 30, depth: 12}]")
     assert world.chains is not None
     assert world.chains.base is not None
@@ -317,8 +319,8 @@ def test_the_last_to_take_its_stake_gets_it_where_the_base_chain_has_deep_forks(
     assert {event.fields["peer"] for event in base if event.name == "Withdrawn"} == set(range(10))
 
 
-def test_nobody_is_left_out_because_others_have_staked_a_block_earlier() -> None:
-    """Where stakes counted only after the deadline for registering, the first in the channel ended that phase."""
+def test_the_registration_deadline_covers_the_finality_of_stakes_on_the_base_chain() -> None:
+    """Otherwise, the first peers on the sidechain could end registration before the others' stakes are final."""
     slow = ("chain.block_time_s=12", "chain.reorgs=[{at_s: 30, depth: 30}]")
     with pytest.raises(UserError, match="register_s: 90 s is too short"):
         build_small(*CHANNEL, *slow, "contracts.register_s=90")
@@ -328,8 +330,8 @@ def test_nobody_is_left_out_because_others_have_staked_a_block_earlier() -> None
 
 
 @pytest.mark.slow
-def test_who_is_left_gets_its_stake_back_when_the_channel_stands_still() -> None:
-    """Too few were there to certify blocks, so the job never ended, and nobody asked for its stake."""
+def test_remaining_peers_get_their_stakes_back_when_the_sidechain_halts() -> None:
+    """Too few are online to certify blocks, so the job never ends there."""
     world = build_small(*CHANNEL, "protocol.steps=14", "faults=[{name: crash, count: 4, start_step: 2}]")
     assert world.chains is not None
     assert world.chains.base is not None
@@ -340,8 +342,10 @@ def test_who_is_left_gets_its_stake_back_when_the_channel_stands_still() -> None
     assert {event.fields["peer"] for event in base if event.name == "Withdrawn"} == set(range(10)) - gone
 
 
-def test_no_job_begins_in_the_channel_before_its_owner_has_really_paid(monkeypatch: pytest.MonkeyPatch) -> None:
-    """There its money costs nothing: it got a trained model, and nobody was paid."""
+def test_a_sidechain_job_does_not_begin_until_its_owner_has_funded_the_base_chain(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """Funds on the sidechain alone are worthless, so the owner would get a trained model for free."""
     fund = chains.fund_rewards
     in_channel = lambda chain, owner: fund(chain, owner) if isinstance(chain, PeerChannel) else None  # noqa: E731
     monkeypatch.setattr(sys.modules["simdfl.simulation.setups.verified.setup"], "fund_rewards", in_channel)
@@ -357,8 +361,10 @@ class LastKeeper(Byzantine):
         return turn.step != 7
 
 
-def test_an_anchor_names_who_has_lost_its_seat_since_the_lock() -> None:
-    """Else liars had honest peers lose theirs just then, and were most of those who sign the next anchor."""
+def test_an_anchor_still_names_a_peer_ejected_since_the_epochs_last_commit_phase() -> None:
+    """Otherwise, attackers could get honest peers ejected just then, and be a majority of the next
+    anchor's signers.
+    """
     epochs = ("protocol.anchoring.policy=epoch", "contracts.deal_s=14", "beacon.epoch_outputs=8")
     world, result = run_small(playing(LastKeeper), *epochs, "protocol.steps=10")
     assert [row["kind"] for row in result.removals] == ["unseated"]
@@ -379,7 +385,7 @@ SHORT = (
 def test_a_run_whose_last_anchor_pays_nothing_is_not_clean(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
-    """That takes most keys. But the audit said clean, although nobody got a reward."""
+    """Signing such an anchor takes a majority of the keys, and leaves everybody without a reward."""
     monkeypatch.setattr(Behaviour, "anchors", lambda self, epoch, content: (*content[:3], []))
     _, result = run_small(*CHANNEL, "protocol.steps=2")
     write_publication(tmp_path, result)
@@ -388,8 +394,8 @@ def test_a_run_whose_last_anchor_pays_nothing_is_not_clean(
 
 
 @pytest.mark.slow
-def test_who_is_left_gets_its_stake_back_from_a_fast_base_chain() -> None:
-    """All asked for it in the second in which the last anchor could still have come, and never again."""
+def test_remaining_peers_get_their_stakes_back_from_a_base_chain_with_subsecond_blocks() -> None:
+    """A withdrawal fails in the last second in which an anchor could still come."""
     away = "faults=[{name: crash, count: 6, start_step: 1}]"
     world = default_channel("protocol.steps=4", "chain.profile=arbitrum", *SHORT, away)
     base = [event for block in world.run().base_blocks for event in block.events]
@@ -409,13 +415,13 @@ class Debtor(Byzantine):
         powers.call("registry", "rejoin", value_wei=fines[0].fields["amount"])
 
 
-def test_nobody_fills_up_its_deposit_with_money_that_only_the_channel_has() -> None:
-    """From its ninth fine on, a liar had a seat and nothing to lose."""
+def test_a_fined_peer_cannot_top_up_its_stake_with_money_that_exists_only_on_the_sidechain() -> None:
+    """Otherwise, repeated fines would leave it a member with nothing at stake on the base chain."""
     world, _ = run_small(*CHANNEL, "contracts.probation_steps=1", "protocol.steps=4", playing(Debtor))
     assert (len(events(world, "Fined")), events(world, "Rejoined")) == (1, [])
 
 
-def test_who_cannot_pay_for_coming_back_gets_the_rest_of_its_stake() -> None:
+def test_a_fined_peer_that_cannot_rejoin_the_sidechain_withdraws_the_rest_of_its_stake() -> None:
     world, result = run_small(
         *CHANNEL, "contracts.probation_steps=1", "protocol.steps=4", attack("withhold_reveal", 1)
     )
@@ -424,8 +430,8 @@ def test_who_cannot_pay_for_coming_back_gets_the_rest_of_its_stake() -> None:
     assert balances == pytest.approx([1028.0] + [1032.0] * 9, abs=0.1)
 
 
-def test_no_channel_begins_whose_blocks_need_the_vote_of_a_liar() -> None:
-    """Liars stopped it as soon as one of them was checked, and got all their stakes back."""
+def test_a_sidechain_is_refused_if_its_quorum_would_need_a_byzantine_vote() -> None:
+    """Attackers could otherwise halt it when one of them is checked, and get their stakes back."""
     job = (*CHANNEL, "contracts.assumed_byzantine=4")
     assert build_small(*job, "peers.count=13")
     with pytest.raises(UserError, match="could halt"):
@@ -435,8 +441,8 @@ def test_no_channel_begins_whose_blocks_need_the_vote_of_a_liar() -> None:
 
 
 @pytest.mark.slow
-def test_nobody_goes_on_when_the_stakes_have_been_paid_back() -> None:
-    """After a long outage the channel went on, banned liars that had nothing to lose, and was "completed"."""
+def test_the_sidechain_does_not_resume_after_the_base_chain_has_released_the_stakes() -> None:
+    """After so long an outage, attackers would have nothing to lose. The run must end as aborted."""
     job = (*CHANNEL, "protocol.steps=14", "protocol.validators=3")
     away_s = anchor_window_s(build_small(*job).job.terms) + 100
     away = f"faults=[{{name: crash, count: 4, start_step: 2, params: {{return_after_s: {away_s}}}}}]"
@@ -463,8 +469,8 @@ def sign_at_last(peer: Any, epoch: int, content: Any) -> Any:
 
 
 @pytest.mark.slow
-def test_an_old_anchor_in_the_last_moment_keeps_nobody_from_its_stake() -> None:
-    """Its block did not count yet: all asked for their stakes in vain, and the run was "completed"."""
+def test_an_old_anchor_posted_at_the_last_moment_does_not_lock_honest_stakes() -> None:
+    """It extends the base chain's deadline before its block is final, so failed withdrawals must be retried."""
     job = (*CHANNEL, "beacon.epoch_outputs=4", "contracts.deal_s=null", "protocol.steps=6")
     forks = ("chain.source={name: poisson, params: {propagation_s: 1}}", "chain.block_time_s=8")
     world = build_small(*job, *forks, playing(Stayer, 3), "faults=[{name: crash, count: 2, start_step: 1}]")
@@ -488,8 +494,10 @@ class LastAccuser(Byzantine):
 
 
 @pytest.mark.parametrize(("hearings", "is_paid"), [(3, True), (8, False)])
-def test_the_last_anchor_leaves_time_to_a_case_that_waits(hearings: int, is_paid: bool, tmp_path: Path) -> None:
-    """It was made as soon as the case began to wait, and gave its honest suspect nothing."""
+def test_the_last_anchor_waits_a_limited_time_for_an_adjourned_dispute(
+    hearings: int, is_paid: bool, tmp_path: Path
+) -> None:
+    """An offline challenged peer is paid if it returns after three voting periods, but not after eight."""
     world = build_small(playing(LastAccuser), *CHANNEL, "protocol.steps=4", "learning.privacy.data=private")
 
     def cut_off(block: Any) -> None:
@@ -508,7 +516,7 @@ def test_the_last_anchor_leaves_time_to_a_case_that_waits(hearings: int, is_paid
 
 
 @pytest.mark.slow
-def test_a_channel_that_too_many_have_left_for_good_ends_for_want_of_an_anchor() -> None:
-    """It was said to make no progress, which does not tell what becomes of the stakes."""
+def test_a_halted_sidechain_is_reported_as_aborted_for_lack_of_an_anchor() -> None:
+    """That tells the user what becomes of the stakes, which a mere lack of progress would not."""
     _, result = run_small(*CHANNEL, "faults=[{name: crash, count: 4, start_step: 2}]")
     assert result.outcome == "aborted: no anchor came in time (step 2)"

@@ -1,4 +1,4 @@
-"""Liars that hold up blocks of the peers' own channel, whose clock stands still then."""
+"""Attackers delay the sidechain's blocks. Its clock must stop meanwhile, so that no deadline passes."""
 
 from __future__ import annotations
 
@@ -59,8 +59,11 @@ class Staller(Byzantine):
 
 
 @pytest.mark.slow
-def test_who_holds_up_the_channel_while_some_are_offline_costs_no_other_peer_money() -> None:
-    """Without the votes of liars no block came, and a deadline passed: five secrets that waited were too late."""
+def test_withholding_block_votes_past_a_deadline_gets_no_peer_fined() -> None:
+    """Three peers are offline, so blocks need the attackers' votes.
+
+    The clock must stop while secrets are pending.
+    """
     job = ("protocol.anchoring.policy=epoch", "peers.count=20", "contracts={}", "beacon.epoch_outputs=16")
     offline = "faults=[{name: crash, count: 3, start_step: 1}]"
     world, _ = run_small(playing(Staller, 5), *job, "protocol.steps=5", offline)
@@ -95,12 +98,10 @@ class LateVoter(Byzantine):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("peers", "liars", "offline"), [(20, 5, 3), (16, 4, 2)])
-def test_who_holds_up_the_block_with_the_lock_costs_no_online_peer_money(
+def test_delaying_the_block_that_opens_the_reveal_phase_gets_no_peer_fined(
     peers: int, liars: int, offline: int
 ) -> None:
-    """Attack: delay the block with a lock until the deadline for secrets is over, and leave five of them out
-    of the next block. Without the defence, their dealers lost seats and money.
-    """
+    """Attack: certify it only after the reveal deadline, and censor some secrets in the next block."""
     job = ("protocol.anchoring.policy=epoch", f"peers.count={peers}", "contracts={}", "beacon.epoch_outputs=16")
     away = f"faults=[{{name: crash, count: {offline}, start_step: 1}}]"
     world, _ = run_small(playing(LateVoter, liars), *job, "protocol.steps=6", away, seed=2)
@@ -170,10 +171,8 @@ OF_24 = [(3.5, "block"), (6.5, "block"), (22.5, "block"), (24.0, "advance")]
 @pytest.mark.parametrize(
     ("peers", "liars", "moves"), [(16, [1, 8, 9, 15], OF_16), (24, [1, 7, 8, 14, 20, 21, 22], OF_24)]
 )
-def test_liars_do_not_end_a_job_in_the_channel_while_all_are_online(peers: int, liars: Any, moves: Any) -> None:
-    """Attack: make three slow blocks in a row whenever dealing begins. Without the defence, no honest dealing
-    was in time, and the job ended.
-    """
+def test_a_series_of_slow_blocks_during_dealing_cannot_abort_the_job(peers: int, liars: Any, moves: Any) -> None:
+    """Attackers chain their proposals whenever dealing begins, to make every honest transcript late."""
     agree(is_on=False, first=1, moves=moves, lead_s=0.065)
     relay = seated_at(Relay, liars)
     world = default_channel(f"peers.count={peers}", "protocol.steps=20", relay)
@@ -208,9 +207,9 @@ class Seer(Byzantine):
 
 
 @pytest.mark.slow
-def test_who_holds_up_two_blocks_learns_no_later_secrets() -> None:
-    """Attack: leave out all honest secrets in this way, and delay the next block too. Without the defence,
-    honest peers recovered each other's secrets, and Byzantine peers learned later outputs.
+def test_delaying_two_blocks_does_not_expose_future_beacon_outputs() -> None:
+    """Attack: censor all honest secrets and delay the next block, so that peers reconstruct each
+    other's packed ones.
     """
     job = ("protocol.anchoring.policy=epoch", "peers.count=20", "contracts={}", "beacon.epoch_outputs=16")
     away = "faults=[{name: crash, count: 3, start_step: 1}]"
@@ -239,8 +238,9 @@ MOMENTS = {
 
 @pytest.mark.parametrize("moment", MOMENTS)
 @pytest.mark.slow
-def test_a_job_goes_on_where_it_was_held_up(moment: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The block after that moment has one call, and no votes for longer than any deadline."""
+def test_a_job_resumes_without_penalties_after_a_block_stalls_beyond_every_deadline(
+    moment: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
     job = ("protocol.anchoring.policy=epoch", "contracts={}", "beacon.epoch_outputs=8", "protocol.steps=12")
     world, vote, held = build_small(*job), ChannelClient.vote, {}
     channel = world.chain
@@ -297,10 +297,8 @@ def run_tickers(n: int, liars: list[int], epoch: int, steps: int, seed: int = 1)
 
 
 @pytest.mark.slow
-def test_who_stops_the_clock_again_and_again_does_not_keep_others_from_confirming() -> None:
-    """Attack: stop the channel's clock for a moment again and again. Without the defence, honest peers waited
-    for a dealing for ever, and confirmed none.
-    """
+def test_repeated_short_stops_of_the_clock_do_not_keep_peers_from_confirming_transcripts() -> None:
+    """Their wait for an attacker's missing transcript must still end."""
     world, result = run_tickers(16, [0, 4, 8, 12], 0, 6)
     assert result.completed, events(world, "Aborted")
 
@@ -321,7 +319,7 @@ class Quitter(Byzantine):
 
 
 @pytest.mark.slow
-def test_a_run_ends_whose_channel_stops_after_the_last_step() -> None:
+def test_a_run_terminates_if_its_sidechain_halts_after_the_last_step() -> None:
     away = "faults=[{name: crash, count: 2, start_step: 3}]"
     world = default_channel("protocol.steps=4", playing(Quitter, 4), away)
 
@@ -371,10 +369,8 @@ def run_patient(hold_s: float, seed: int) -> Any:
 
 
 @pytest.mark.slow
-def test_who_holds_up_a_block_and_then_shows_it_to_most_makes_no_online_peer_rest() -> None:
-    """Attack: hold a block up until peers ask for votes only seldom, and then show it to all but four. Without
-    the defence, these had to rest.
-    """
+def test_a_long_delayed_certificate_hidden_from_four_peers_gets_none_of_them_suspended() -> None:
+    """Attack: stall a block until peers have backed off, then send its certificate to all but the victims."""
     world = run_patient(20.0, seed=1)
     assert not rested(world) & set(PLAN["victims"])
 
@@ -414,10 +410,8 @@ def run_blinkers(n: int, liars: int, victims: int, seed: int = 1) -> Any:
 
 
 @pytest.mark.slow
-def test_short_interruptions_do_not_stop_the_channel_for_good() -> None:
-    """Attack: interrupt two honest links for 0.2 s whenever all vote again, and do not vote. Without the
-    defence, the channel stood still for good.
-    """
+def test_brief_outages_at_every_revote_do_not_halt_the_sidechain() -> None:
+    """Attack: withhold one's own votes, and interrupt two honest links for 0.2 s whenever peers vote again."""
     world, result = run_blinkers(16, 4, 2)
     assert result.completed
     assert world.chains.base.job.anchor.is_settled
@@ -441,8 +435,8 @@ class Snail(Byzantine):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("liars", [[0, 1, 2, 3, 4, 5], [0, 7, 14]])
-def test_liars_cannot_slow_the_clock_so_much_that_the_base_chain_stops_waiting(liars: list[int]) -> None:
-    """A hidden block waited longer with each liar that was asked to show it."""
+def test_hidden_blocks_cannot_slow_the_sidechain_until_the_base_chain_stops_waiting(liars: list[int]) -> None:
+    """The delay of a hidden block must not grow with the number of consecutive Byzantine proposers."""
     world = default_channel("peers.count=21", "protocol.steps=6", seated_at(Snail, liars))
     channel, stops_s = world.chain, []
     channel.on_block.append(lambda block: stops_s.append(channel.stopped_s))
@@ -453,8 +447,8 @@ def test_liars_cannot_slow_the_clock_so_much_that_the_base_chain_stops_waiting(l
 
 
 @pytest.mark.slow
-def test_nobody_rests_with_the_shortest_time_for_secrets() -> None:
-    """The block with the lock came so late that nobody waited for any gradient."""
+def test_the_shortest_allowed_reveal_deadline_covers_blocks_that_attackers_hide() -> None:
+    """After the delayed block that opens the phase, there must still be time to wait for gradients."""
     with pytest.raises(UserError, match="reveal_s") as refusal:
         default_channel("contracts.reveal_s=1")
     least_s = enough(refusal.value)["reveal_s"]
@@ -483,8 +477,8 @@ class Sitter(Byzantine):
 
 
 @pytest.mark.slow
-def test_who_waits_for_a_channel_that_stands_still_loses_nothing() -> None:
-    """Honest peers tried to end the phase until a call was dropped. None of their later ones got in."""
+def test_peers_lose_no_transactions_while_the_sidechain_is_halted_for_over_an_hour() -> None:
+    """Their retries must not overflow the mempool, where a dropped transaction would block all later ones."""
     away = "faults=[{name: crash, count: 2, start_step: 1}]"
     world = default_channel("protocol.steps=3", "contracts.vote_s=20", playing(Sitter, 4), away)
     assert (world.run().completed, events(world, "Fined")) == (True, [])
@@ -510,8 +504,8 @@ class TurnTaker(Byzantine):
 
 
 @pytest.mark.parametrize("part_of_a_turn", [0.04, 1.0])
-def test_no_deadline_passes_while_every_peer_is_offline_at_its_turn(part_of_a_turn: float) -> None:
-    """No block was made, but the clock went on. Then a liar made one, and three secrets were too late."""
+def test_no_deadline_passes_while_every_proposer_is_offline_in_its_round(part_of_a_turn: float) -> None:
+    """Otherwise, an attacker could propose the first block after the deadline, and make pending secrets late."""
     world = default_channel(playing(TurnTaker), "peers.count=10", "protocol.steps=4")
     chain, [liar], round_s = world.chain, liars_of(world), world.chain.profile.block_time_s
 
@@ -570,14 +564,14 @@ class Freezer(Secretive):
             client._network.set_down(powers.index, False)
 
 
-def test_turns_that_are_missed_just_after_a_block_do_not_stop_the_clock() -> None:
-    """Liars kept each block from the next proposers, and made another one: no deadline ever came."""
+def test_rounds_missed_just_after_a_block_do_not_stop_the_clock() -> None:
+    """Attack: hide each block from the next proposers and add another, so that no deadline ever passes."""
     agree(is_on=False)
     world = default_channel(seated_at(Freezer, [0, 4, 8, 12]), "protocol.steps=8")
     assert slowness(world, 60.0, 110.0) < 5
 
 
-def test_the_turns_of_who_has_crashed_count_while_no_call_is_overdue() -> None:
+def test_a_crashed_proposer_does_not_stop_the_clock_while_no_transaction_is_overdue() -> None:
     world = default_channel(
         "peers.count=10", "protocol.steps=3", "faults=[{name: crash, count: 1, start_step: 1}]"
     )
@@ -605,8 +599,8 @@ class Abstainer(Secretive):
 
 
 @pytest.mark.slow
-def test_who_is_offline_for_a_moment_whenever_a_round_begins_still_votes() -> None:
-    """Two such peers were never asked again, and without the votes of liars the channel stood still for good."""
+def test_a_peer_that_is_briefly_offline_at_the_start_of_every_round_still_votes() -> None:
+    """The attackers withhold their votes, so the sidechain would halt without those of two such peers."""
     agree(is_on=False)
     world = default_channel(playing(Abstainer, 4), "protocol.steps=4")
     for number in range(1, 400):
@@ -636,8 +630,8 @@ class Plaintiff(Byzantine):
 
 
 @pytest.mark.slow
-def test_a_suspect_that_was_away_only_while_the_clock_stood_still_is_asked_again_in_time() -> None:
-    """Its judges had doubled their pauses all the while. It lost its seat, long after it was back."""
+def test_a_challenged_peer_that_is_offline_only_while_the_clock_is_stopped_is_not_ejected() -> None:
+    """The voters' back-off must not grow meanwhile, so that they request its evidence again in time."""
     world = default_channel("protocol.steps=8", "learning.privacy.data=private", seated_at(Plaintiff, [0, 4, 8]))
     stay_offline_at(world, [5], 3000.0, "Hearing", hearing=1)
 

@@ -1,4 +1,4 @@
-"""Liars that keep blocks, votes or certificates of the peers' own channel from some peers."""
+"""Attackers withhold the sidechain's blocks, votes or certificates from some peers."""
 
 from __future__ import annotations
 
@@ -36,8 +36,8 @@ from tests.support.small_runs import (
 
 
 @pytest.mark.slow
-def test_the_first_to_register_does_not_stop_the_channel() -> None:
-    """It made all blocks until others had registered: who then went offline let nobody in."""
+def test_the_sidechain_continues_if_the_first_peer_to_register_goes_offline() -> None:
+    """It must not be the only proposer until the others have registered."""
     world = build_small(*CHANNEL, "protocol.steps=4", "contracts.assumed_byzantine=2")
     assert world.chain is not None
     usual = world.peers[0].device
@@ -66,8 +66,7 @@ class Inventor(Byzantine):
             powers.send([peer for peer in range(10) if peer != powers.index], "PROPOSAL", number, invented)
 
 
-def test_nobody_votes_for_a_block_that_a_liar_has_made_up() -> None:
-    """Attack: make up a block of the peers' channel. Without the defence, all others signed it."""
+def test_nobody_votes_for_a_forged_block() -> None:
     world = build_small(playing(Inventor), *CHANNEL, "protocol.steps=2")
     voted, signatures, proposals = set(), set(), []
 
@@ -89,16 +88,15 @@ def test_nobody_votes_for_a_block_that_a_liar_has_made_up() -> None:
     assert signatures == {7}, "three liars and half of the seven others could sign two different blocks"
 
 
-def test_blocks_are_certified_although_lines_are_slow() -> None:
-    """Votes take longer than the first who collects them has, so the next ones must have more time."""
+def test_blocks_are_certified_despite_a_latency_of_one_second() -> None:
+    """Votes take longer than the first collector's timeout, so later timeouts must grow."""
     channel = ("protocol.anchoring.policy=epoch", "contracts.deal_s=60", "beacon.epoch_outputs=14")
     world = build_small(*channel, "network.latency_ms=1000", "protocol.steps=1")
     world.env.at(100.0, lambda: None if events(world, "Locked") else pytest.fail("no block has got its votes"))
     world.run()
 
 
-def test_a_block_whose_maker_is_offline_for_a_second_is_not_late() -> None:
-    """Everybody waited ten seconds for it: no dealings came in time, all counted as void, and the job ended."""
+def test_a_proposers_outage_of_one_second_makes_no_dealer_late() -> None:
     world = build_small(*CHANNEL, "network.latency_ms=200", "protocol.steps=4")
     chain: Any = world.chain
     makers: list[int] = []
@@ -127,8 +125,8 @@ class Quiet(Byzantine):
         return []
 
 
-def test_who_was_offline_when_a_block_was_proposed_votes_for_it_when_it_is_back() -> None:
-    """Liars kept their votes, and each interruption of one line cost twice as much time as the last."""
+def test_a_briefly_offline_peer_votes_on_the_pending_block_when_it_returns() -> None:
+    """The attackers withhold their votes, so its vote is needed, and must arrive without a round of revoting."""
     world = build_small(playing(Quiet, 3), *CHANNEL, "protocol.steps=4")
     chain: Any = world.chain
     gossip, proposals = chain._gossip, []
@@ -156,8 +154,8 @@ class Barrier(Quiet):
 
 
 @pytest.mark.slow
-def test_who_lacks_a_block_as_all_honest_neighbours_were_offline_asks_for_it() -> None:
-    """It waited for that block until the end of the job, and lost its seat, though its own line worked."""
+def test_a_peer_requests_blocks_that_it_missed_while_its_honest_neighbours_were_offline() -> None:
+    """Its own link works throughout, so it must not be ejected."""
     world = build_small(playing(Barrier, 2), *CHANNEL, "contracts.assumed_byzantine=2", "protocol.steps=16")
     near = {peer: world.honest & set(world.network.neighbours(peer)) for peer in world.honest}
     alone = min(near, key=lambda peer: len(near[peer]))
@@ -168,8 +166,7 @@ def test_who_lacks_a_block_as_all_honest_neighbours_were_offline_asks_for_it() -
 
 
 @pytest.mark.slow
-def test_a_block_whose_maker_falls_silent_with_its_certificate_stops_nobody() -> None:
-    """One liar that went offline then was enough: nobody else had that block, and nobody got a stake back."""
+def test_the_sidechain_continues_if_a_proposer_crashes_before_sending_its_certificate() -> None:
     world, silent = build_small(*CHANNEL, "protocol.steps=4"), set()
     assert world.chains is not None
     assert world.chains.base is not None
@@ -189,8 +186,8 @@ def test_a_block_whose_maker_falls_silent_with_its_certificate_stops_nobody() ->
 
 
 @pytest.mark.slow
-def test_who_keeps_the_votes_on_a_block_does_not_stop_the_channel() -> None:
-    """It was always one of these five to whom the others sent their votes next, and so for ever."""
+def test_five_collectors_that_discard_votes_do_not_halt_the_sidechain() -> None:
+    """They sit where a back-off over single collectors would always pick one of them."""
     channel = ("protocol.anchoring.policy=epoch", "contracts.deal_s=60", "beacon.epoch_outputs=64")
     world = build_small(*channel, "peers.count=20", "contracts.assumed_byzantine=5", "protocol.steps=4")
     chain: Any = world.chain
@@ -210,8 +207,8 @@ def test_who_keeps_the_votes_on_a_block_does_not_stop_the_channel() -> None:
     assert rested(world) <= keepers
 
 
-def test_liars_that_choose_who_collects_the_votes_do_not_stop_the_channel() -> None:
-    """Some of them were offline for a moment, so that the turn was always a liar's, until a deadline was over."""
+def test_a_block_is_certified_promptly_even_if_its_first_five_vote_collectors_are_byzantine() -> None:
+    """Attackers can influence who collects by going offline briefly, so that choice must not matter."""
     channel = ("protocol.anchoring.policy=epoch", "contracts.deal_s=60", "beacon.epoch_outputs=64")
     world = build_small(*channel, "peers.count=20", "contracts.assumed_byzantine=5", "protocol.steps=2")
     chain: Any = world.chain
@@ -280,17 +277,15 @@ def run_lockers(steps: int, seed: int, locked: set[int], silent: set[int], *more
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", [1, 2])
-def test_who_keeps_a_certificate_from_some_peers_does_not_make_them_rest(seed: int) -> None:
-    """Attack: send the certificate of the block with a lock to all but four honest peers. Without the defence,
-    these had to rest.
-    """
+def test_withholding_a_certificate_from_four_peers_gets_none_of_them_suspended(seed: int) -> None:
+    """It is that of the block that opens the gradient exchange."""
     world = run_lockers(6, seed, {2}, set())
     assert not rested(world) & world.honest
 
 
 @pytest.mark.slow
-def test_who_keeps_certificates_from_some_peers_does_not_stop_the_training() -> None:
-    """When four honest peers rest, liars send their gradients to nobody. Then all are called back, and so on."""
+def test_withholding_certificates_repeatedly_forces_no_skipped_update() -> None:
+    """Attack: get four honest peers suspended that way, then withhold one's own gradients."""
     world = run_lockers(24, 1, set(range(0, 24, 4)), {step for step in range(24) if step % 4 == 2})
     counted = [len(read_mask(fields["counted"])) for fields in events(world, "Counted")]
     assert all(counted)
@@ -305,7 +300,7 @@ class Stingy(Locker):
 
 
 @pytest.mark.slow
-def test_who_lacks_a_certificate_gets_it_although_too_few_vote_again() -> None:
+def test_a_peer_gets_a_withheld_certificate_even_without_a_quorum_of_revotes() -> None:
     world = run_lockers(6, 1, {3}, set(), "faults=[{name: crash, count: 2, start_step: 1}]", liar=Stingy)
     assert len(rested(world) & world.honest) == 2
 
@@ -338,8 +333,8 @@ def run_eclipse(liar: type[Eclipser], calls: int = 1) -> Any:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("calls", [1, 70])
-def test_who_shows_its_blocks_to_a_quorum_only_costs_no_online_peer_money(calls: int) -> None:
-    """Peers hang up on long messages that they do not expect, and did so on long blocks, too."""
+def test_sending_blocks_to_only_a_quorum_gets_no_excluded_peer_fined(calls: int) -> None:
+    """They must get the blocks from others, and admission control must not reject large ones."""
     world, _ = run_eclipse(Eclipser, calls)
     assert not events(world, "Fined")
 
@@ -359,10 +354,8 @@ class Hider(Byzantine):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("n", "liars"), [(12, [0, 6]), (18, [0, 6, 12])])
-def test_a_block_that_nobody_is_shown_does_not_stop_the_channel(n: int, liars: list[int]) -> None:
-    """Attack: show a block to nobody, from seats at which it is always a Byzantine peer's turn to show it
-    again. Without the defence, the channel stood still for good.
-    """
+def test_a_block_that_is_sent_to_nobody_does_not_halt_the_sidechain(n: int, liars: list[int]) -> None:
+    """The attackers are spaced so that every retry falls into a Byzantine proposer's round."""
     world = default_channel(f"peers.count={n}", "protocol.steps=8", seated_at(Hider, liars))
     assert world.run().completed, f"stood still for {world.chain.stopped_s:.0f} s"
 
@@ -375,7 +368,7 @@ class Ender(Eclipser):
 
 
 @pytest.mark.slow
-def test_who_shows_its_blocks_to_a_quorum_only_does_not_end_the_job() -> None:
+def test_sending_blocks_to_only_a_quorum_and_withholding_shares_cannot_abort_the_job() -> None:
     _, result = run_eclipse(Ender)
     assert result.completed, (result.outcome, result.removals)
 
@@ -419,10 +412,8 @@ def run_sleepers(n: int, liars: list[int], victims: list[int], seed: int = 1) ->
 
 
 @pytest.mark.slow
-def test_liars_that_are_offline_in_their_turns_make_nobody_rest() -> None:
-    """Attack: keep a certificate from five peers, and be offline in one's turns, so that nobody begins to
-    collect votes. Without the defence, these peers had to rest.
-    """
+def test_a_withheld_certificate_suspends_nobody_even_if_the_next_proposers_are_offline() -> None:
+    """The attackers skip their rounds, so that none of them starts the collection of votes."""
     world, _ = run_sleepers(32, [0, *range(6, 14)], [1, 2, 3, 4, 5])
     assert not rested(world) & world.honest
 
@@ -452,10 +443,10 @@ class Stacker(Locker):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("n", "liars"), [(16, [0, 5, 11, 12]), (20, [0, 5, 11, 12, 13])])
-def test_who_hides_a_block_on_top_of_a_kept_certificate_makes_nobody_rest(n: int, liars: list[int]) -> None:
-    """Attack: keep a certificate from four peers, and hide a new block just before all would vote again.
-    Without the defence, these peers had to rest.
-    """
+def test_a_hidden_block_on_top_of_a_withheld_certificate_suspends_no_honest_peer(
+    n: int, liars: list[int]
+) -> None:
+    """Attack: keep a certificate from four peers, and hide a new block just before all would vote again."""
     agree(steps={2}, silent=set(), victims=[1, 2, 3, 4])
     world = default_channel(f"peers.count={n}", "protocol.steps=5", seated_at(Stacker, liars))
     world.run()
@@ -472,7 +463,7 @@ class Deserter(Byzantine):
 
 
 @pytest.mark.slow
-def test_who_was_offline_gets_its_blocks_although_its_first_neighbours_are_liars() -> None:
+def test_a_returning_peer_gets_its_missed_blocks_although_its_first_neighbours_are_byzantine() -> None:
     world = build_small(
         seated_at(Deserter, [1, 2, 3]), *CHANNEL, "topology={name: complete}", "protocol.steps=40"
     )
@@ -511,7 +502,7 @@ def ask_for_blocks(world: Any, asker: int, giver: int, head: int, last: int) -> 
     client.head = head
 
 
-def test_nobody_gives_a_block_that_it_does_not_have() -> None:
+def test_a_peer_serves_only_blocks_that_it_has() -> None:
     world, sent = after_a_run()
     world.chain.clients[1].head = 2
     for giver in (1, 2):
@@ -521,8 +512,8 @@ def test_nobody_gives_a_block_that_it_does_not_have() -> None:
     assert given == [(1, 1), (1, 2), (2, 1), (2, 2), (2, 3), (2, 4), (2, 5)]
 
 
-def test_old_blocks_take_a_small_part_of_a_line_however_often_liars_ask() -> None:
-    """A liar asked for thousands, and the secret of an honest peer waited behind them until it lost its seat."""
+def test_serving_old_blocks_takes_a_fixed_small_share_of_the_uplink() -> None:
+    """Otherwise, requests for thousands of them could delay the peer's own transactions."""
     world, sent = after_a_run()
     for asker in [1, 2, 3] * 3:
         ask_for_blocks(world, asker, 0, 0, 10)
@@ -531,7 +522,7 @@ def test_old_blocks_take_a_small_part_of_a_line_however_often_liars_ask() -> Non
     assert sent_bps == pytest.approx(world.network.conditions.up_bps[0] / 18)
 
 
-def test_who_lacks_one_block_does_not_wait_until_a_liar_has_all() -> None:
+def test_a_request_for_one_block_does_not_wait_behind_a_request_for_many() -> None:
     world, sent = after_a_run()
     ask_for_blocks(world, 1, 0, 0, 10)
     ask_for_blocks(world, 2, 0, 9, 10)
@@ -540,7 +531,7 @@ def test_who_lacks_one_block_does_not_wait_until_a_liar_has_all() -> None:
     assert [peer for _, _, peer in sent].index(2) <= 2
 
 
-def test_old_blocks_do_not_pile_up_while_their_giver_is_offline() -> None:
+def test_responses_with_old_blocks_do_not_pile_up_while_their_sender_is_offline() -> None:
     world, sent = after_a_run()
     ask_for_blocks(world, 1, 0, 0, 10)
     world.network.set_down(0, True)
@@ -552,8 +543,8 @@ def test_old_blocks_do_not_pile_up_while_their_giver_is_offline() -> None:
 
 
 @pytest.mark.slow
-def test_who_missed_a_block_for_long_gets_it_when_all_vote_again() -> None:
-    """Its vote is needed, and its own turn to propose is far away."""
+def test_peers_that_missed_a_proposal_get_it_at_the_next_revote() -> None:
+    """Their votes are needed for a quorum, and their own rounds as proposers are far away."""
     world = build_small(
         seated_at(Quiet, [*range(9)]), "peers.count=30", "contracts={}", CHANNEL[0], "protocol.steps=1"
     )
@@ -577,7 +568,7 @@ class Whisperer(Byzantine):
 
 
 def test_a_certificate_that_one_honest_peer_has_reaches_all_without_new_votes() -> None:
-    """At first only one block is made, and by a liar."""
+    """At first there is only one block, whose Byzantine proposer sends the certificate to a single peer."""
     world = build_small(seated_at(Whisperer, [0, 1]), *CHANNEL, "protocol.steps=4")
     channel: Any = world.chain
     channel._take_over = lambda: None
@@ -590,7 +581,7 @@ def test_a_certificate_that_one_honest_peer_has_reaches_all_without_new_votes() 
     assert heads == [1] * 8
 
 
-def test_who_has_lost_its_seat_makes_no_more_blocks() -> None:
+def test_peers_that_have_left_are_removed_from_the_proposers() -> None:
     world, _ = run_small(*CHANNEL, "contracts.assumed_byzantine=2", "membership=[{count: 2, leave_step: 1}]")
     channel: Any = world.chain
     assert channel.roster == sorted(channel.history.seated) != list(range(10))
@@ -627,22 +618,22 @@ class NearOnly(Byzantine):
 
 
 @pytest.mark.slow
-def test_two_liars_that_hide_two_blocks_make_no_distant_peer_rest() -> None:
-    """Who lacked two blocks got them a second later than its neighbour: at the seventh hop that was too late."""
+def test_two_hidden_blocks_get_no_distant_peer_on_a_ring_suspended() -> None:
+    """Catching up on two blocks must not add a second at every hop."""
     job = ("peers.count=30", "protocol.steps=6", "topology.name=ring", "learning.dataset.name=synthetic")
     world = default_channel(*job, seated_at(NearOnly, [0, 1]))
     world.run()
     assert not rested(world) & world.honest
 
 
-def test_gossip_that_sends_each_call_dozens_of_times_is_refused() -> None:
-    """With push, the calls that liars may make filled all lines: steps were spoiled, and seats lost."""
+def test_push_gossip_is_refused_on_the_sidechain() -> None:
+    """It sends each transaction dozens of times, so even rate-limited attackers could saturate all links."""
     with pytest.raises(UserError, match="many times"):
         default_channel("network.gossip.name=push")
 
 
 @pytest.mark.parametrize("name", ["announce_pull", "gossipsub"])
-def test_other_gossip_is_taken_only_if_it_says_that_it_sends_once(
+def test_the_sidechain_accepts_only_gossip_strategies_that_declare_sends_once(
     name: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     default_channel(f"network.gossip.name={name}")
@@ -651,8 +642,8 @@ def test_other_gossip_is_taken_only_if_it_says_that_it_sends_once(
         default_channel(f"network.gossip.name={name}")
 
 
-def test_lines_that_are_too_narrow_for_the_channel_are_refused() -> None:
-    """Peers asked for votes again before their last messages had left, so no gradient came in time."""
+def test_links_too_slow_for_the_sidechain_are_refused_with_a_bandwidth_that_suffices() -> None:
+    """On slower ones, revotes would pile up and keep gradients from arriving in time."""
     job = ("peers.count=10", "protocol.steps=1")
     with pytest.raises(UserError, match="need links of") as refused:
         default_channel(*job, "network.uplink_mbps=0.01")

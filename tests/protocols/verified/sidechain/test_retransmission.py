@@ -1,4 +1,4 @@
-"""Gossip loses a message where relays go offline just then. In the peers' own channel that must cost nothing."""
+"""Gossip loses messages when relays go offline, so sidechain peers resend transactions and signatures."""
 
 from __future__ import annotations
 
@@ -43,8 +43,8 @@ def lose(world: World, is_lost: Callable[[Message], bool]) -> None:
 
 
 @pytest.mark.slow
-def test_a_call_that_gossip_has_lost_costs_no_seat() -> None:
-    """Only its sender had it, and liars let that peer's turns pass until its secret was overdue."""
+def test_a_transaction_lost_in_gossip_is_resent_before_its_deadline() -> None:
+    """Attackers make its sender miss its own rounds as proposer, so other peers must learn of it."""
     world = default_channel("protocol.steps=2", playing(Smotherer, 4), seed=2)
     victim = next(peer for peer in sorted(world.honest) if (peer - 1) % len(world.peers) not in world.honest)
     lose(
@@ -56,19 +56,16 @@ def test_a_call_that_gossip_has_lost_costs_no_seat() -> None:
     assert not events(world, "Rests")
 
 
-def test_an_anchor_comes_although_gossip_loses_all_signatures() -> None:
-    """Without it, banned liars got their stakes back, and nobody got a reward.
-
-    With four neighbours each, it would not be enough to send the signatures to these.
-    """
+def test_an_anchor_is_posted_although_gossip_loses_all_signatures() -> None:
+    """Peers must resend them to everybody: their four neighbours alone would not make a majority."""
     world = default_channel("protocol.steps=2", "topology={name: random_regular, params: {degree: 4}}")
     lose(world, lambda sent: sent.topic == "ANCHOR")
     assert world.run().completed
 
 
 @pytest.mark.slow
-def test_an_anchor_comes_when_peers_are_back_before_the_base_chain_gives_up() -> None:
-    """Their pauses had doubled, so that none of them tried again in the last hours."""
+def test_an_anchor_is_posted_if_peers_return_shortly_before_the_base_chains_deadline() -> None:
+    """Their back-off must not have grown beyond the time that remains."""
     world = build_small(*CHANNEL, "protocol.steps=2", "beacon.epoch_outputs=9")
     away_s, has_left = 0.9 * anchor_window_s(world.job.terms), set[int]()
     broadcast = world.network.broadcast
@@ -103,7 +100,7 @@ def dispute(world: World, size_bytes: int = 0, gas_limit: int = 5_000_000) -> No
 
 
 @pytest.mark.parametrize(("size_bytes", "gas_limit"), [(0, 5_000_000), (60_000, 5_000_000), (0, 1)])
-def test_a_call_is_not_sent_again_if_it_has_come_or_is_on_its_way_or_is_invalid(
+def test_a_transaction_is_not_resent_if_it_has_arrived_or_is_in_transit_or_is_invalid(
     size_bytes: int, gas_limit: int
 ) -> None:
     world, copies = without_blocks(None, *NARROW)
@@ -113,8 +110,8 @@ def test_a_call_is_not_sent_again_if_it_has_come_or_is_on_its_way_or_is_invalid(
 
 
 @pytest.mark.parametrize("for_s", [100.0, 800.0, 1000.0])
-def test_a_peer_that_was_offline_for_long_has_a_waiting_call_as_soon_as_it_is_back(for_s: float) -> None:
-    """Pauses had doubled while the channel stood still. Then liars kept secrets out until these were overdue."""
+def test_a_peer_back_from_a_long_outage_gets_a_pending_transaction_at_once(for_s: float) -> None:
+    """The sender's back-off must stay bounded while the sidechain is halted."""
     world, copies = without_blocks([])
     dispute(world)
     stay_offline(world, 5, for_s)
@@ -126,7 +123,7 @@ def test_a_peer_that_was_offline_for_long_has_a_waiting_call_as_soon_as_it_is_ba
     assert times_s[-1] < for_s
 
 
-def test_a_call_is_not_sent_again_when_another_one_has_taken_its_place() -> None:
+def test_a_transaction_is_not_resent_once_its_nonce_is_used() -> None:
     world, copies = without_blocks([])
     dispute(world)
     world.env.run(until=1.0)
@@ -135,7 +132,7 @@ def test_a_call_is_not_sent_again_when_another_one_has_taken_its_place() -> None
     assert not copies
 
 
-def test_copies_of_a_call_do_not_pile_up_while_its_sender_is_offline() -> None:
+def test_copies_of_a_transaction_do_not_pile_up_while_its_sender_is_offline() -> None:
     world, copies = without_blocks([])
     dispute(world)
     world.env.run(until=1.0)
@@ -144,7 +141,7 @@ def test_copies_of_a_call_do_not_pile_up_while_its_sender_is_offline() -> None:
     assert sorted(copy.target for copy in copies) == list(range(1, len(world.peers)))
 
 
-def test_calls_are_sent_again_no_faster_than_new_ones() -> None:
+def test_resent_transactions_obey_the_rate_limit_of_new_ones() -> None:
     world, copies = without_blocks([], *NARROW)
     stay_offline(world, 5, 10_000.0)
     for _ in range(20):
@@ -155,7 +152,7 @@ def test_calls_are_sent_again_no_faster_than_new_ones() -> None:
     assert np.diff(times_s).min() == pytest.approx(world.chain.profile.sending_s(copies[0].message.size_bytes))
 
 
-def test_a_lost_call_does_not_wait_for_a_long_one_that_all_have() -> None:
+def test_resending_a_lost_transaction_does_not_wait_for_a_large_one_that_all_peers_have() -> None:
     first_hops = [1]
     world, copies = without_blocks(first_hops, *NARROW)
     dispute(world, 60_000)
@@ -167,7 +164,7 @@ def test_a_lost_call_does_not_wait_for_a_long_one_that_all_have() -> None:
     assert copies[-1].message.content.nonce > copies[0].message.content.nonce
 
 
-def test_calls_leave_in_their_order_and_their_sender_knows_when_the_last_one_does() -> None:
+def test_transactions_leave_in_nonce_order_and_at_the_time_that_their_sender_predicts() -> None:
     world, copies = without_blocks(None, *NARROW)
     for size_bytes in (3_000, 1_000, 2_000):
         dispute(world, size_bytes)

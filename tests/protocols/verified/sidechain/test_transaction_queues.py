@@ -1,6 +1,6 @@
-"""Liars choose the moment at which a peer's call waits behind a long one of its own, in the peers' channel.
+"""On the sidechain, attackers make a peer's urgent transaction queue behind a large one of its own.
 
-One of them has a narrow line. As all calls must fit through it, those of all peers then take long.
+One attacker has a very slow link. The rate limit follows the slowest link, so all transactions take long.
 """
 
 from __future__ import annotations
@@ -62,7 +62,7 @@ def put_behind_long_call(world: World, peer: int, function: str, number: int) ->
 
 @pytest.mark.slow
 @pytest.mark.parametrize("function", ["commit", "reveal"])
-def test_a_call_is_in_time_behind_the_longest_one(function: str) -> None:
+def test_a_commitment_or_reveal_is_on_time_behind_the_largest_transaction(function: str) -> None:
     world = default_channel("peers.count=30", "protocol.steps=3", liars((Narrow, 1)))
     long_calls = put_behind_long_call(world, min(world.honest), function, 1)
     result = world.run()
@@ -70,7 +70,7 @@ def test_a_call_is_in_time_behind_the_longest_one(function: str) -> None:
     assert not (rested(world) | {row["peer"] for row in result.removals}) & world.honest
 
 
-def test_peers_stop_waiting_for_others_while_their_call_can_still_pass_a_long_one() -> None:
+def test_peers_stop_waiting_early_enough_for_their_transaction_to_queue_behind_a_large_one() -> None:
     world = default_channel("peers.count=30", liars((Narrow, 1)))
     peer, deadline_s = world.peers[min(world.honest)], world.job.terms.reveal_s
     peer.phase = SeenPhase(Phase.REVEAL, 1, deadline_s)
@@ -86,7 +86,7 @@ class NarrowAndSilent(Narrow):
 
 
 @pytest.mark.slow
-def test_a_confirmation_is_in_time_behind_the_longest_call() -> None:
+def test_a_confirmation_of_transcripts_is_on_time_behind_the_largest_transaction() -> None:
     world = default_channel("peers.count=30", "protocol.steps=2", liars((NarrowAndSilent, 1)))
     peer = min(world.honest)
     long_calls = put_behind_long_call(world, peer, "confirm", 0)
@@ -142,8 +142,10 @@ class Reporter(Byzantine):
 
 
 @pytest.mark.slow
-def test_who_disputes_a_dealing_keeps_its_seat() -> None:
-    """Its secret waited behind that call, and it lost an eighth of its deposit, too."""
+def test_a_peer_whose_secret_queues_behind_its_fraud_proof_is_not_ejected() -> None:
+    """Attack: deal an invalid transcript, and open the reveal phase just when the victim submits
+    the large proof.
+    """
     plot = liars((NarrowWithoutDealing, 1), (Bait, 1), (Reporter, 1))
     world = default_channel("peers.count=40", "protocol.steps=16", plot)
     result = world.run()
@@ -206,9 +208,9 @@ class NarrowAndLeaves(Narrow):
 
 
 @pytest.mark.slow
-def test_a_caught_liar_is_banned_though_judges_recover_secrets() -> None:
-    """Attack: with such a link, keep the secrets that judges wait for. Without the defence, their votes waited
-    behind the calls that recover these, and a Byzantine peer that was caught went free.
+def test_an_attacker_is_banned_although_votes_queue_behind_recoveries_of_secrets() -> None:
+    """Attack: withhold secrets once challenged, so that the voters' large recovery transactions
+    delay their votes.
     """
     settings = ("peers.count=18", "protocol.canary_permille=10", "protocol.steps=10")
     settings += ("contracts.commit_s=2844", "contracts.recover_s=4745")  # the draws depend on them
@@ -249,8 +251,10 @@ class FirstToRegister(Byzantine):
 
 
 @pytest.mark.slow
-def test_one_liar_does_not_end_the_registration() -> None:
-    """Its deadline left time only for the calls on the base chain."""
+def test_an_attacker_with_a_slow_link_cannot_end_registration_before_the_others() -> None:
+    """The deadline must also cover their rate-limited sidechain transactions, not only those on the
+    base chain.
+    """
     world = default_channel("learning.privacy.data=private", "protocol.steps=3", liars((FirstToRegister, 1)))
     start(world)
     world.env.run(until=3_000.0)

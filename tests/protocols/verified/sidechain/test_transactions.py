@@ -1,4 +1,4 @@
-"""Attacks with calls in the peers' own channel, where they cost nothing, and on the calls of others."""
+"""Attacks on the sidechain, where transactions are free: flooding with them, and censoring those of others."""
 
 from __future__ import annotations
 
@@ -56,8 +56,8 @@ class Talker(Byzantine):
 
 
 @pytest.mark.slow
-def test_free_calls_do_not_fill_the_lines_of_all() -> None:
-    """In the peers' channel nobody pays for them, and all others passed them on."""
+def test_free_transactions_of_a_megabyte_force_no_skipped_update() -> None:
+    """Relaying them without a limit would saturate all links."""
     lines = ("network.uplink_mbps=5", "network.downlink_mbps=5", "learning.nominal_parameters=600000")
     world, _ = run_small(playing(Talker), *lines, *CHANNEL, "protocol.steps=8", "contracts.assumed_byzantine=2")
     assert len(events(world, "Counted")) == 8
@@ -65,8 +65,8 @@ def test_free_calls_do_not_fill_the_lines_of_all() -> None:
 
 
 @pytest.mark.parametrize("quiet_s", [1.0, 3600.0])
-def test_many_small_calls_leave_most_of_every_line_free(quiet_s: float) -> None:
-    """All passed them on, until no block came any more. What liars had not sent for an hour was saved up."""
+def test_a_flood_of_small_transactions_leaves_most_of_every_uplink_free(quiet_s: float) -> None:
+    """That holds also after an idle hour, in which attackers must not accumulate allowance."""
     world = build_small(*CHANNEL, "contracts.deal_s=17", "network.uplink_mbps=2", "network.downlink_mbps=16")
     world.env.run(until=quiet_s)
     before = world.network.bytes_by_class()["chain"]
@@ -101,23 +101,23 @@ def fullest_line_bps(world: World, keep_back: Any, size_bytes: int, counted: Any
 
 @pytest.mark.parametrize("keep_back", [stay_offline, fill_own_line])
 @pytest.mark.slow
-def test_calls_that_liars_keep_back_leave_most_of_every_line_free(keep_back: Any) -> None:
-    """They came all at once, and filled every line: honest peers lost their seats, and the job ended."""
+def test_a_burst_of_hoarded_transactions_leaves_most_of_every_uplink_free(keep_back: Any) -> None:
+    """Attackers hold them back by an outage or a full uplink, so relays must enforce the rate limit too."""
     lines = ("network.uplink_mbps=2", "network.downlink_mbps=16")
     world = build_small(attack("sign_flip", 3), *CHANNEL, "contracts.deal_s=17", *lines)
     assert 0 < fullest_line_bps(world, keep_back, 2_000, world.network.bytes_by_class) < 0.25 * 2e6
 
 
-def test_long_calls_that_liars_keep_back_fill_no_downlink() -> None:
-    """They were sent to all at once, and again as they did not arrive: honest peers lost their seats."""
+def test_hoarded_large_transactions_saturate_no_downlink() -> None:
+    """Neither their first copies nor their retransmissions may all arrive at once."""
     lines = ("network.uplink_mbps=2", "network.downlink_mbps=2")
     world = build_small(attack("sign_flip", 3), *CHANNEL, "contracts={}", *lines)
     assert 0 < fullest_line_bps(world, stay_offline, 3_000, world.network.received_by_class) < 0.4 * 2e6
 
 
 @pytest.mark.parametrize("quiet_s", [0.25, 80.25])
-def test_calls_that_were_saved_up_make_one_long_block_and_then_come_as_fast_as_new_ones(quiet_s: float) -> None:
-    """Liars made every block as long as it can be: a peer with a narrow line fell behind, and lost its seat."""
+def test_hoarded_transactions_fill_one_large_block_and_are_then_rate_limited(quiet_s: float) -> None:
+    """If every block could be of the largest size, a peer on a slow link would fall behind."""
     world = build_small(*CHANNEL, "contracts={}", "network.uplink_mbps=1")
     chain, clients = world.chain, [peer.chain for peer in world.peers[:2]]
     chain.start()
@@ -137,7 +137,7 @@ def test_calls_that_were_saved_up_make_one_long_block_and_then_come_as_fast_as_n
 
 
 @pytest.mark.parametrize("size_bytes", [0, 2_000, 60_000])
-def test_all_calls_of_a_liar_are_passed_on_if_they_keep_to_its_part(size_bytes: int) -> None:
+def test_relays_drop_no_transaction_of_a_byzantine_peer_that_keeps_to_its_rate_limit(size_bytes: int) -> None:
     sent_bytes = []
     for is_doubted in (True, False):
         world = build_small(attack("sign_flip", 1), *CHANNEL, "contracts={}", "network.uplink_mbps=2")
@@ -154,10 +154,12 @@ def test_all_calls_of_a_liar_are_passed_on_if_they_keep_to_its_part(size_bytes: 
 @pytest.mark.parametrize(
     ("size_bytes", "expected"), [(40_000, 2), (LONGEST_PAYLOAD, 1), (LONGEST_PAYLOAD + 1, 0)]
 )
-def test_of_long_calls_that_come_at_once_only_few_are_passed_on(size_bytes: int, expected: int) -> None:
-    """A burst may hold 66 kB, and the 28 kB that the liar may send in 4 s here.
+def test_relays_forward_a_burst_of_large_transactions_only_up_to_the_burst_limit(
+    size_bytes: int, expected: int
+) -> None:
+    """The limit is 66 kB, plus the 28 kB that the sender may send in 4 s here.
 
-    Calls that are dropped do not count, so the liar can soon do the same again.
+    Dropped transactions are not charged, so a later burst gets the same allowance.
     """
     lines = ("network.uplink_mbps=2", "network.downlink_mbps=2")
     world, copies = build_small(attack("sign_flip", 1), *CHANNEL, "contracts={}", *lines), []
@@ -185,15 +187,12 @@ class Copier(Byzantine):
             yield powers.sleep(1.0)
 
 
-def test_a_copy_of_a_call_with_an_array_stops_nobody() -> None:
-    """Attack: send a copy of one's call with an array as an argument. Without the defence, a comparison of the
-    two ended the simulation.
-    """
+def test_a_copy_of_a_transaction_with_an_array_as_its_argument_crashes_nobody() -> None:
+    """Comparing it with the original must not raise an error."""
     assert run_small(playing(Copier), *CHANNEL, "protocol.steps=2")[1].completed
 
 
-def test_who_is_offline_when_it_makes_a_call_and_when_its_turn_comes_makes_it_then() -> None:
-    """Nobody else had heard of its secret, so it lost its seat and an eighth of its deposit."""
+def test_a_secret_is_included_although_its_sender_is_offline_when_sending_and_when_proposing() -> None:
     world, missed = build_small(*CHANNEL, "protocol.steps=4"), []
     broadcast = world.network.broadcast
 
@@ -235,10 +234,10 @@ class Censor(Secretive):
 
 @pytest.mark.parametrize(("peers", "count", "seed"), [(16, 4, 3), (6, 1, 1)])
 @pytest.mark.slow
-def test_liars_that_show_certificates_only_to_each_other_do_not_make_all_blocks(
+def test_attackers_that_share_certificates_only_among_themselves_cannot_censor_secrets(
     peers: int, count: int, seed: int
 ) -> None:
-    """Honest peers voted for all their blocks and heard of none, until all deadlines were over."""
+    """Honest peers must get to propose blocks before the reveal deadline."""
     size = (f"peers.count={peers}", f"contracts.assumed_byzantine={count}", "protocol.steps=6")
     world = build_small(playing(Censor, count), *CHANNEL, *size, seed=seed)
     assert world.run().completed
@@ -246,8 +245,8 @@ def test_liars_that_show_certificates_only_to_each_other_do_not_make_all_blocks(
 
 
 @pytest.mark.slow
-def test_no_commitment_waits_behind_many_calls_that_recover_secrets() -> None:
-    """Each took seconds to pass on, so every peer made all of them, and then missed its next deadlines."""
+def test_recovering_many_secrets_over_slow_links_makes_no_honest_peer_late() -> None:
+    """Each recovery takes seconds to relay, so peers must not all submit every one."""
     narrow = ("network.uplink_mbps=0.36", "network.downlink_mbps=0.36", "protocol.anchoring.policy=epoch")
     job = ("peers.count=20", "contracts={}", "protocol.steps=4", "beacon.epoch_outputs=16")
     world, result = run_small(*narrow, *job, attack("withhold_reveal", 5))
@@ -256,7 +255,9 @@ def test_no_commitment_waits_behind_many_calls_that_recover_secrets() -> None:
     assert sum(row["calls"] for row in result.calls if row["function"] == "recover") <= 15
 
 
-def test_a_peer_makes_no_long_call_before_its_earlier_ones_have_left(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_peer_paces_its_recoveries_by_the_time_that_its_earlier_ones_take_to_leave(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     made: dict[int, list[tuple[float, float]]] = defaultdict(list)
     narrow = ("network.uplink_mbps=0.3", "network.downlink_mbps=0.3", "protocol.anchoring.policy=epoch")
     world = build_small(*narrow, "contracts={}", "protocol.steps=4", attack("withhold_reveal", 3))
@@ -320,10 +321,8 @@ def run_deaf(seed: int) -> Any:
 
 
 @pytest.mark.slow
-def test_liars_that_take_no_notice_of_a_secret_cannot_leave_it_out() -> None:
-    """Attack: take no notice of five secrets, so that Byzantine peers counted twice among those who vote for a
-    block without them.
-    """
+def test_attackers_cannot_censor_a_secret_by_ignoring_its_transaction() -> None:
+    """They must not count twice, as colluders and as unaware peers, in the quorum for a block without it."""
     world, _ = run_deaf(seed=1)
     assert not events(world, "Fined")
 
@@ -346,10 +345,8 @@ class Doorkeeper(Secretive):
 
 
 @pytest.mark.slow
-def test_liars_cannot_keep_a_newcomer_on_probation_for_ever() -> None:
-    """Attack: make the block that ends each commit phase, and leave out who is on probation. Without the
-    defence, it never got a seat.
-    """
+def test_byzantine_proposers_cannot_keep_a_newcomer_on_probation() -> None:
+    """Attack: propose the block that ends each commit phase, and censor the newcomer's commitment."""
     joins = ("contracts.probation_steps=1", "membership=[{count: 1, join_step: 2}]", "beacon.epoch_outputs=10")
     world = default_channel("peers.count=17", "protocol.steps=21", *joins, seated_at(Doorkeeper, [0, 4, 8, 12]))
     assert world.job.terms.byzantine == 4
@@ -372,8 +369,8 @@ class Stuffer(Byzantine):
             yield powers.sleep(0.5)
 
 
-def test_calls_that_liars_hand_each_other_get_into_no_block() -> None:
-    """Their blocks had a thousand calls and filled slow lines: nearly all honest peers had to rest."""
+def test_transactions_sent_only_among_attackers_do_not_bloat_blocks() -> None:
+    """That would bypass the relays' rate limit, and the large blocks would saturate slow links."""
     _, result = run_small(*CHANNEL, "protocol.steps=4", playing(Stuffer, 2))
     assert result.completed
     assert max(len(block.receipts) for block in result.blocks) < 30
@@ -384,7 +381,7 @@ MODEST = replace(DEVICES["laptop_cpu"], flops_per_s=4e6)
 
 @pytest.mark.slow
 def test_contributions_are_paid_with_the_longest_valuation_that_is_accepted() -> None:
-    """There was no time left for the calls."""
+    """After valuing the updates, there must still be time for the transactions that pay."""
     job = ("protocol.steps=15", "network.latency_ms=20", f"peers.device={__name__}:MODEST")
     for records in range(800, 0, -25):
         with suppress(UserError):
@@ -397,8 +394,8 @@ def test_contributions_are_paid_with_the_longest_valuation_that_is_accepted() ->
 
 
 @pytest.mark.slow
-def test_a_peer_loses_no_call_if_it_makes_more_at_once_than_can_wait() -> None:
-    """Liars let hundreds of votes fall due at once. One was dropped, and no later call of that judge got in."""
+def test_a_peer_loses_no_transaction_when_it_submits_more_than_its_mempool_quota() -> None:
+    """Attackers can make hundreds of votes due at once, and one dropped nonce would block all later ones."""
     world = build_small(*CHANNEL, "protocol.steps=8", "network.uplink_mbps=1000", "network.downlink_mbps=1000")
     client = world.peers[3].chain
 

@@ -1,4 +1,4 @@
-"""What liars do to the verified protocol, and what becomes of them."""
+"""The shipped attacks against the verified protocol, and their penalties."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ from tests.support.small_runs import (
         ("replayed_dealing", "invalid dealing"),
     ],
 )
-def test_who_can_be_proven_wrong_loses_everything(name: str, reason: str) -> None:
+def test_a_provable_offence_costs_the_whole_stake_and_harms_no_honest_peer(name: str, reason: str) -> None:
     world, result = run_small(attack(name, count=2), *SOON)
     assert result.completed
     assert weights_agree(world, result)
@@ -58,16 +58,16 @@ def test_who_can_be_proven_wrong_loses_everything(name: str, reason: str) -> Non
 
 
 @pytest.mark.parametrize("name", ["withhold_part", "false_elimination", "bribed_judge", "withhold_vote"])
-def test_what_proves_nothing_changes_nothing(name: str) -> None:
-    """What one peer does not send, another one has; what fewer than half say does not count."""
+def test_unprovable_misbehaviour_of_a_minority_removes_nobody_and_barely_slows_steps(name: str) -> None:
+    """Withheld gradients are fetched from other peers, and a minority's reports and votes decide nothing."""
     world, result = run_small(attack(name, count=2))
     assert (result.completed, result.removals) == (True, [])
     assert weights_agree(world, result)
     assert result.summary["step_s"] < 6.0
 
 
-def test_bytes_that_do_not_fit_the_posted_root_count_as_none() -> None:
-    """Nobody has such a gradient: it does not count, and its maker rests for a window."""
+def test_a_gradient_that_does_not_match_its_commitment_is_treated_as_missing() -> None:
+    """It is not included, and its sender is suspended."""
     world, result = run_small(attack("wrong_part", count=1))
     [liar] = set(range(10)) - world.honest
     assert weights_agree(world, result)
@@ -76,7 +76,7 @@ def test_bytes_that_do_not_fit_the_posted_root_count_as_none() -> None:
     assert [step for step in counted if counted[step] >> liar & 1 and step >= 2] == []
 
 
-def test_a_withheld_secret_is_recovered_and_costs_the_seat_and_an_eighth() -> None:
+def test_a_withheld_secret_is_recovered_and_its_dealer_ejected_and_fined_an_eighth() -> None:
     honest, _ = run_small("protocol.steps=6")
     world, result = run_small(attack("withhold_reveal", count=1), "protocol.steps=6")
     assert result.completed
@@ -88,8 +88,8 @@ def test_a_withheld_secret_is_recovered_and_costs_the_seat_and_an_eighth() -> No
 
 
 @pytest.mark.slow
-def test_who_makes_all_others_withhold_alone_cannot_steer_the_draw() -> None:
-    """Last to open, a coalition knows the output. With randao it chooses among eight, and is hardly ever met."""
+def test_last_revealers_evade_validation_under_randao_but_not_under_pvss() -> None:
+    """Under RANDAO, three colluding peers choose among eight outputs by withholding their secrets."""
     bend = attack("bias_beacon", count=3)
     safe, weak = (
         run_small(bend, f"beacon.scheme={scheme}", "protocol.steps=30", seed=2)[1]
@@ -100,7 +100,7 @@ def test_who_makes_all_others_withhold_alone_cannot_steer_the_draw() -> None:
 
 
 @pytest.mark.slow
-def test_planted_errors_expose_who_does_not_look_and_nobody_else() -> None:
+def test_canaries_get_lazy_validators_banned_and_nobody_else() -> None:
     world, result = run_small(
         attack("lazy_validator", count=2), "protocol.canary_permille=400", "protocol.steps=40"
     )
@@ -109,8 +109,8 @@ def test_planted_errors_expose_who_does_not_look_and_nobody_else() -> None:
     assert not any(row["peer"] in world.honest for row in result.removals)
 
 
-def test_whoever_looks_at_a_gradient_takes_the_time_to_compute_it() -> None:
-    """Also who judges a validator that may have missed a planted error."""
+def test_validators_and_voters_are_charged_the_time_of_each_recomputation() -> None:
+    """That includes votes on a validator that may have missed a canary."""
     world, result = run_small(attack("lazy_validator", count=2), "protocol.canary_permille=1000")
     assert "did not look" in reasons(result)
     looked = [fields["validator"] for fields in events(world, "Attested")]
@@ -137,7 +137,7 @@ class Collector(Byzantine):
                         powers.call("court", "accuse", 1, step - 2, maker)
 
 
-def test_who_accuses_a_planted_error_that_all_can_see_pays_for_it() -> None:
+def test_challenging_a_canary_whose_seed_is_public_is_slashed_as_a_false_accusation() -> None:
     name = f"adversaries=[{{name: '{__name__}:Collector', count: 1}}]"
     world, result = run_small(name, "protocol.canary_permille=300", "protocol.steps=8")
     assert reasons(result) == {"false accusation"}
@@ -145,7 +145,7 @@ def test_who_accuses_a_planted_error_that_all_can_see_pays_for_it() -> None:
 
 
 @pytest.mark.slow
-def test_who_hides_what_convicts_it_loses_its_seat_and_gets_nothing_back() -> None:
+def test_a_peer_that_withholds_evidence_is_ejected_and_cannot_withdraw_its_stake() -> None:
     private = ("learning.privacy.data=private", "protocol.steps=60")
     world, result = run_small(attack("refuse_to_show", count=1), *private)
     assert removed(result, "unseated", byzantine=True) == set(range(10)) - world.honest
@@ -153,8 +153,8 @@ def test_who_hides_what_convicts_it_loses_its_seat_and_gets_nothing_back() -> No
     assert {fields["peer"] for fields in events(world, "Withdrawn")} == world.honest
 
 
-def test_private_records_count_once_for_each_reader(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Who is shown the same ones again learns nothing more. Nor does their owner, which judges its own case."""
+def test_disclosed_private_samples_are_counted_once_per_reader(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Neither a repeated disclosure nor one to their owner, as a voter, reveals anything new."""
     show = Evidence.show
 
     def show_more(evidence: Evidence, step: int, whom: int, what: str) -> None:
@@ -175,7 +175,9 @@ STRETCHES = (
 
 @pytest.mark.slow
 @pytest.mark.parametrize("how", [(), STRETCHES])
-def test_nobody_finds_private_data_that_were_false_from_the_start(how: tuple[str, ...]) -> None:
+def test_poisoning_from_the_start_is_detected_with_public_data_but_not_with_private_data(
+    how: tuple[str, ...],
+) -> None:
     from_the_start = "adversaries=[{name: label_flip, count: 2}]"
     _, private = run_small(from_the_start, *SOON, "learning.privacy.data=private", *how)
     assert private.removals == []
@@ -183,12 +185,12 @@ def test_nobody_finds_private_data_that_were_false_from_the_start(how: tuple[str
     assert removed(public, "banned", byzantine=True) == set(range(10)) - world.honest
 
 
-def test_who_changes_its_private_data_later_has_committed_to_others() -> None:
+def test_poisoning_private_data_after_committing_to_them_is_detected() -> None:
     world, result = run_small(attack("label_flip", count=2), *SOON, "learning.privacy.data=private")
     assert removed(result, "banned", byzantine=True) == set(range(10)) - world.honest
 
 
-def test_on_devices_that_differ_distance_decides() -> None:
+def test_tolerant_arithmetic_bans_sign_flipping_and_no_honest_peer() -> None:
     tolerant = (*SOON, "protocol.arithmetic.name=tolerant")
     honest = run_small(*tolerant)[1]
     assert honest.removals == []
@@ -215,8 +217,8 @@ class Impersonator(Byzantine):
             yield powers.next_block()
 
 
-def test_forged_messages_take_nobodys_slot() -> None:
-    """Attack: send forged messages that take the places of honest ones."""
+def test_spoofed_messages_do_not_displace_honest_ones() -> None:
+    """The attacker sends junk in every peer's name. The weights must equal those of an undisturbed run."""
     world, result = run_small(playing(Impersonator), "protocol.steps=3")
     honest, undisturbed = run_small("protocol.steps=3")
     assert (result.completed, result.removals) == (True, [])
@@ -241,7 +243,7 @@ class Leaver(Byzantine):
                     powers.call("registry", "leave")
 
 
-def test_a_gradient_that_was_found_right_fits_its_own_place_alone() -> None:
+def test_a_verified_gradient_is_not_accepted_for_another_peer_or_step() -> None:
     world, _ = run_small("protocol.steps=4")
     peer = world.peers[0]
     arrived = peer.inbox.peek("GRADIENT", 2)
@@ -251,7 +253,7 @@ def test_a_gradient_that_was_found_right_fits_its_own_place_alone() -> None:
     assert not peer.exchange._fits(1, first, arrived[first])
 
 
-def test_leaving_saves_no_liar_that_was_drawn() -> None:
+def test_leaving_does_not_save_an_attacker_once_an_honest_validator_is_sampled_for_it() -> None:
     world, result = run_small(f"adversaries=[{{name: '{__name__}:Leaver', count: 2}}]", "protocol.steps=24")
     liars = set(range(10)) - world.honest
     banned = removed(result, "banned", byzantine=True)
@@ -266,13 +268,13 @@ def test_leaving_saves_no_liar_that_was_drawn() -> None:
     assert kept & liars == liars - met
 
 
-def test_an_honest_behaviour_does_not_act_freely() -> None:
+def test_the_honest_behaviour_starts_no_adversary_process() -> None:
     assert Behaviour().acts_freely(None) is None  # type: ignore[arg-type]
     assert Message("X", 0, 0, None, 1, Traffic.CONTROL).size_bytes == 25
 
 
-def test_judges_of_a_validator_ask_for_the_gradient_that_they_lack():
-    """Else they found that no error was planted, and whoever had planted it lost its deposit."""
+def test_voters_on_a_lazy_validator_fetch_the_gradient_if_they_lack_it():
+    """Otherwise, they would find no canary, and slash the honest peer that has sent one."""
     devices = "protocol.arithmetic={name: tolerant, relative_error: 0.0001}"
     planting = ("protocol.canary_permille=500", "protocol.validators=3", "protocol.steps=14")
     world = build_small(devices, *planting, attack("lazy_validator", count=3))

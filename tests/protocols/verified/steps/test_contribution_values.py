@@ -27,7 +27,7 @@ def test_a_single_update_is_worth_the_fall_of_the_loss() -> None:
     assert values(1) == [9 - 4]
 
 
-def test_an_update_that_raises_the_loss_or_leaves_it_is_worth_nothing() -> None:
+def test_an_update_that_does_not_lower_the_loss_is_worth_nothing() -> None:
     assert values(-1) == values(0) == [0]
 
 

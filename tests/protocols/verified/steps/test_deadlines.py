@@ -1,4 +1,4 @@
-"""Deadlines that nobody has set are enough for every job, and those that are too short are refused."""
+"""Derived deadlines suffice for every job, and a user's deadlines are refused if they are too short."""
 
 from __future__ import annotations
 
@@ -63,7 +63,7 @@ def harmed(result: RunResult) -> list[int]:
         "beacon={verification: on_chain, group: ideal, threshold_percent: 50}",
     ],
 )
-def test_every_chain_gets_deadlines_that_are_enough(change: str) -> None:
+def test_derived_deadlines_suffice_on_every_kind_of_chain(change: str) -> None:
     world = make(LIARS, change)
     result = world.run()
     assert result.outcome == "completed"
@@ -74,14 +74,14 @@ def test_every_chain_gets_deadlines_that_are_enough(change: str) -> None:
     assert result.terms.recover_s >= blocks
 
 
-def test_very_short_blocks_are_no_slower_than_short_ones() -> None:
-    """Peers ended overdue phases before the second was over after which they could, and the job stood still."""
+def test_a_job_with_blocks_of_50_ms_is_faster_than_with_blocks_of_a_second() -> None:
+    """Timestamps are whole seconds, so peers must wait for the next one before ending an overdue phase."""
     short, very_short = (make(LIARS, f"chain.block_time_s={seconds}").run() for seconds in (1.0, 0.05))
     assert very_short.outcome == "completed"
     assert very_short.simulated_s < short.simulated_s
 
 
-def test_a_large_model_gets_deadlines_that_are_enough() -> None:
+def test_derived_deadlines_suffice_for_a_large_model() -> None:
     result = make(LIARS, *LARGE, "protocol.steps=18").run()  # enough for a validator to meet the attacker
     assert result.outcome == "completed"
     assert harmed(result) == []
@@ -89,7 +89,7 @@ def test_a_large_model_gets_deadlines_that_are_enough() -> None:
 
 
 @pytest.mark.parametrize("protocol", ["all_reduce", "parameter_server", "btard", "gossip_sgd"])
-def test_without_a_chain_a_large_model_learns_as_a_small_one_does(protocol: str) -> None:
+def test_in_protocols_without_a_chain_derived_timeouts_lose_no_update_of_a_large_model(protocol: str) -> None:
     name, server = f"protocol.name={protocol}", "network.server={uplink_mbps: 1000}"
     changes = (name, server) if protocol == "parameter_server" else (name,)
     small, large = make(*changes).run(), make(*changes, *LARGE).run()
@@ -98,7 +98,7 @@ def test_without_a_chain_a_large_model_learns_as_a_small_one_does(protocol: str)
         make(*changes, *LARGE, "contracts.reveal_s=3")
 
 
-def test_what_simdfl_chooses_is_declared_and_an_auditor_finds_it(tmp_path: Path) -> None:
+def test_derived_deadlines_are_declared_in_the_manifest_and_used_by_the_audit(tmp_path: Path) -> None:
     result = make(LIARS, ETHEREUM).run()
     write_publication(tmp_path, result)
     published = open_published(tmp_path)
@@ -111,24 +111,23 @@ def test_what_simdfl_chooses_is_declared_and_an_auditor_finds_it(tmp_path: Path)
 
 
 @pytest.mark.parametrize("chain", ["chain.profile=app_chain", ETHEREUM])
-def test_who_sets_what_simdfl_would_choose_gets_the_same_run(chain: str) -> None:
+def test_setting_the_derived_deadlines_explicitly_gives_the_same_run(chain: str) -> None:
     result = make(chain).run()
     same = [f"contracts.{name}={seconds}" for name, seconds in result.summary["deadlines"].items()]
     assert make(chain, *same).run().trace_digest == result.trace_digest
 
 
-def test_a_job_declares_only_deadlines_that_are_not_as_usual() -> None:
-    """Else all jobs would have other names, and so other random numbers."""
+def test_the_manifest_omits_deadlines_that_have_their_usual_values() -> None:
+    """The manifest determines a job's ID and its random numbers, which must not change with such entries."""
     assert make().manifest["configuration"]["contracts"] == {"assumed_byzantine": 2}
 
 
-def test_what_the_user_has_set_stays() -> None:
+def test_deadlines_set_by_the_user_are_kept() -> None:
     set_s = {name: 70 + place for place, name in enumerate(USUAL_S)}
     assert deadlines(make(f"contracts={set_s}").scenario) == set_s
 
 
-def test_a_deadline_that_leaves_liars_no_time_to_hold_up_calls_brings_a_notice() -> None:
-    """The least that simdfl allowed was shorter than the hold-up that the protocol bears, and nothing said so."""
+def test_a_deadline_shorter_than_the_synchrony_bound_needs_gets_a_notice_with_the_right_value() -> None:
     [notice] = make("contracts.reveal_s=20", "contracts.commit_s=500").notices
     assert "commit_s" not in notice
     [advised_s] = re.findall(r"contracts.reveal_s .* should be (\d+) s", notice)
@@ -137,8 +136,8 @@ def test_a_deadline_that_leaves_liars_no_time_to_hold_up_calls_brings_a_notice()
 
 
 @pytest.mark.parametrize(("forks", "least_s"), [("[]", 34), ("[{at_s: 20, depth: 4}]", 50)])
-def test_calls_may_not_expire_while_liars_can_hold_them_up(forks: str, least_s: int) -> None:
-    """With 1 s no call got into a block. With 2 s and forks, each block of a liar kept a secret out of six."""
+def test_a_transaction_expiry_too_short_for_censorship_and_forks_is_refused(forks: str, least_s: int) -> None:
+    """The refusal names the least expiry, with which the job must complete."""
     with pytest.raises(UserError, match=f"chain.expiry_s: .* at least {least_s}$"):
         make(f"chain.reorgs={forks}", f"chain.expiry_s={least_s - 1}")
     assert make(f"chain.reorgs={forks}", f"chain.expiry_s={least_s}").run().completed
@@ -156,8 +155,8 @@ def test_all_deadlines_that_are_too_short_are_named_at_once_with_times_that_are_
 
 
 @pytest.mark.parametrize("deadline", ["commit_s", "vote_s"])
-def test_a_liar_does_not_go_free_because_no_judge_can_compute_its_gradient_in_time(deadline: str) -> None:
-    """All cases ended without a verdict."""
+def test_a_deadline_too_short_to_recompute_a_gradient_is_refused(deadline: str) -> None:
+    """Otherwise, every dispute would end without a verdict."""
     long = ("learning.nominal_parameters=1_000_000", "learning.nominal_flops=2e12")
     with pytest.raises(UserError, match=rf"contracts\.{deadline}: 90 s is too short"):
         make(*long, f"contracts.{deadline}=90")
@@ -174,8 +173,10 @@ def test_a_liar_does_not_go_free_because_no_judge_can_compute_its_gradient_in_ti
         "protocol.anchoring.policy=epoch",
     ],
 )
-def test_all_gradients_count_with_the_shortest_deadlines_however_late_blocks_count(change: str) -> None:
-    """Peers thought that their calls take as long as the news of them, and waited for nobody's gradient."""
+def test_all_gradients_are_included_with_the_shortest_deadlines_however_slow_finality_is(change: str) -> None:
+    """A transaction needs only inclusion by its deadline, not finality, so peers still have time to
+    wait for gradients.
+    """
     with pytest.raises(UserError) as caught:
         make(change, *[f"contracts.{name}=1" for name in USUAL_S])
     world = make(change, *[f"contracts.{name}={seconds}" for name, seconds in enough(caught.value).items()])
@@ -185,22 +186,22 @@ def test_all_gradients_count_with_the_shortest_deadlines_however_late_blocks_cou
     assert not events(world, "Rests")
 
 
-def test_dealings_that_cannot_be_proven_in_time_are_refused_with_a_time_that_is_enough() -> None:
-    """A dealer proves one after the other. Nobody was ready in time, and a job without any liar ended."""
+def test_a_dealing_deadline_too_short_for_on_chain_proofs_is_refused_with_one_that_suffices() -> None:
+    """A dealer submits its proofs one after the other."""
     many = ("beacon={verification: on_chain, group: ideal, epoch_outputs: 32}", ETHEREUM, "protocol.steps=20")
     with pytest.raises(UserError, match=r"contracts\.deal_s: 200 s is too short") as caught:
         make(*many, "contracts.deal_s=200")
     assert make(*many, f"contracts.deal_s={enough(caught.value)['deal_s']}").run().outcome == "completed"
 
 
-def test_there_is_time_to_recover_the_secrets_of_all_liars() -> None:
-    """Else they end the job by keeping them all at once."""
+def test_the_recovery_deadline_grows_to_cover_the_secrets_of_all_byzantine_peers() -> None:
+    """Otherwise, they could abort the job by withholding them all at once."""
     longest_s = deadlines(make("peers.count=100", "contracts.assumed_byzantine=null", ETHEREUM).scenario)
     assert longest_s["recover_s"] > longest_s["reveal_s"]
 
 
-def test_an_epoch_may_be_over_before_the_next_dealings_are_checked() -> None:
-    """All wait for these."""
+def test_a_job_completes_if_an_epoch_ends_before_the_next_transcripts_are_verified() -> None:
+    """The next step then waits for them."""
     result = make("beacon.epoch_outputs=2", LIARS, "protocol.steps=6").run()
     assert result.outcome == "completed"
     assert harmed(result) == []
@@ -226,8 +227,8 @@ UNEVEN = ("peers.speed_spread=0.7", "learning.nominal_parameters=1000", "learnin
 
 @pytest.mark.slow
 @pytest.mark.parametrize("settings", [ROUNDS, RECORDS, UNEVEN], ids=["rounds", "records", "uneven"])
-def test_no_honest_peer_rests_or_is_accused(settings: tuple[str, ...]) -> None:
-    """It took too long to show a validator places of a round, or private records; or slow peers were too slow."""
+def test_derived_deadlines_cover_large_evidence_and_uneven_devices(settings: tuple[str, ...]) -> None:
+    """No honest peer may be suspended or challenged."""
     world = make(*settings, "protocol.steps=6")
     result = world.run()
     assert result.outcome == "completed"
@@ -238,8 +239,8 @@ def test_no_honest_peer_rests_or_is_accused(settings: tuple[str, ...]) -> None:
 
 
 @pytest.mark.slow
-def test_dealings_have_time_to_travel_over_narrow_lines() -> None:
-    """All asked all others for those that had not come. So lines were full, and some dealings did not count."""
+def test_the_dealing_deadline_covers_spreading_transcripts_over_slow_links() -> None:
+    """Premature requests for missing ones would saturate the links further."""
     narrow = ("network.uplink_mbps=0.1", "network.downlink_mbps=0.1", "topology={name: random_regular}")
     many = ("peers.count=20", "beacon.threshold_percent=50", "protocol.steps=16")
     world = make(*narrow, *many)
@@ -250,7 +251,7 @@ def test_dealings_have_time_to_travel_over_narrow_lines() -> None:
 SHARES = "contracts.contribution={percent: 50, every: 2, permutations: 2}"
 
 
-def test_contributions_are_paid_also_in_the_last_round_where_it_takes_long_to_value_them() -> None:
+def test_the_last_round_of_contributions_is_paid_although_valuation_is_slow() -> None:
     world = make(SHARES, "learning.nominal_parameters=10_000_000", "learning.nominal_flops=1e10")
     assert world.run().outcome == "completed"
     assert len(events(world, "ContributionPaid")) == 2
@@ -260,13 +261,13 @@ def test_contributions_are_paid_also_in_the_last_round_where_it_takes_long_to_va
     ("flops", "faults"), [("1.3e9", "[]"), ("3e9", "[{name: slow_link, peers: [1], params: {share: 0.1}}]")]
 )
 def test_a_job_is_refused_if_its_steps_can_be_too_short_to_value_updates(flops: str, faults: str) -> None:
-    """Steps were reckoned with busy lines, and with the narrowest one. Shorter ones left rounds unpaid."""
+    """The check must assume the fastest possible steps, not those on busy or slow links."""
     large = "learning.nominal_parameters=10000000", "network.uplink_mbps=100", "network.downlink_mbps=100"
     with pytest.raises(UserError, match="to value updates"):
         usual_world("contracts.contribution={}", *large, f"learning.nominal_flops={flops}", f"faults={faults}")
 
 
-def test_where_few_liars_are_assumed_the_chosen_time_to_commit_still_has_spare_blocks() -> None:
+def test_the_derived_commit_deadline_has_eight_spare_blocks_also_with_a_small_byzantine_bound() -> None:
     job = "peers.count=40", "contracts.assumed_byzantine=1", "learning.nominal_parameters=1000000"
     with pytest.raises(UserError, match="commit_s") as refused:
         usual_world(*job, "contracts.commit_s=20")
@@ -274,8 +275,8 @@ def test_where_few_liars_are_assumed_the_chosen_time_to_commit_still_has_spare_b
     assert world.job.terms.commit_s >= enough(refused.value)["commit_s"] + 8 * world.chain.profile.block_time_s
 
 
-def test_the_last_contributions_are_paid_if_liars_are_first_in_line_to_ask_for_it() -> None:
-    """With the least time that was allowed, it was over before the turn of an honest peer."""
+def test_the_last_contributions_are_paid_if_the_first_peers_in_the_back_off_order_stay_silent() -> None:
+    """Even the shortest allowed deadline must reach an honest peer's slot."""
     job = (SHARES, "peers.count=12", "contracts.assumed_byzantine=3")
     with pytest.raises(UserError, match="vote_s") as refused:
         make(*job, "contracts.vote_s=1")
@@ -287,8 +288,7 @@ def test_the_last_contributions_are_paid_if_liars_are_first_in_line_to_ask_for_i
     assert len(events(world, "ContributionPaid")) == 2
 
 
-def test_the_least_time_for_secrets_leaves_time_for_gradients() -> None:
-    """It was over when peers heard of the lock. They called each other's gradients missing, without any liar."""
+def test_the_shortest_allowed_reveal_deadline_covers_the_gradient_exchange_on_a_fast_chain() -> None:
     job = ("beacon.group=ideal", "protocol.steps=20", "chain.profile=arbitrum")
     with pytest.raises(UserError, match="reveal_s") as refused:
         build(loads("name: x", "x", (*job, "contracts.reveal_s=1")).scenario)
@@ -298,15 +298,14 @@ def test_the_least_time_for_secrets_leaves_time_for_gradients() -> None:
     assert not rested(world)
 
 
-def test_who_would_never_be_paid_for_contributions_is_told() -> None:
-    """It took longer to value them than the steps in which they are paid."""
+def test_a_valuation_that_takes_longer_than_its_payment_window_is_refused() -> None:
     with pytest.raises(UserError, match=r"contracts\.contribution: .* use fewer permutations or records"):
         make(SHARES, "learning.nominal_parameters=1000", "learning.nominal_flops=1e11")
 
 
 @pytest.mark.slow
-def test_every_step_counts_where_some_honest_lines_are_much_slower_than_others() -> None:
-    """Gradients of 0.4 MB, over lines as in a measured network: whoever rested made it worse for the others."""
+def test_no_update_is_skipped_when_some_honest_links_are_much_slower_than_others() -> None:
+    """Gradients of 0.4 MB travel over the bandwidths of a measured network."""
     world = make(
         *("peers.count=12", "contracts={}", "network.bandwidth=gervais2016", "protocol.steps=14"),
         "learning.nominal_parameters=100_000",
@@ -315,8 +314,8 @@ def test_every_step_counts_where_some_honest_lines_are_much_slower_than_others()
     assert all(any(fields["counted"]) for fields in events(world, "Counted"))
 
 
-def test_there_is_time_to_put_all_secrets_of_liars_together_over_narrow_lines() -> None:
-    """In the channel, 15 liars of 48 peers ended the job: each call took 13 s, and 14 were made in time."""
+def test_the_recovery_deadline_covers_all_byzantine_secrets_on_a_slow_sidechain() -> None:
+    """The rate limit makes each recovery transaction take several seconds."""
     job = ("peers.count=48", "protocol.validators=2", "protocol.anchoring.policy=epoch")
     world = build(load("home_dsl", [*job]).scenario)
     assert world.chain is not None
@@ -326,8 +325,8 @@ def test_there_is_time_to_put_all_secrets_of_liars_together_over_narrow_lines() 
 
 
 @pytest.mark.parametrize("acts", ["empty", "censor", "last"])
-def test_secrets_have_longer_than_malicious_leaders_keep_them_out(acts: str) -> None:
-    """Who puts calls last does so too: an accomplice filled its blocks, and honest peers lost their seats."""
+def test_the_reveal_deadline_outlasts_the_longest_run_of_malicious_sequencer_slots(acts: str) -> None:
+    """Leaders that only order transactions last censor too, if a colluder fills their blocks."""
     params = f"{{malicious: 0.25, slots_per_leader: 64, acts: {acts}, seed: 2}}"
     world = make(f"chain.source={{name: shared_sequencer, params: {params}}}", "contracts={}")
     source = world.chain.profile.timing
@@ -343,8 +342,8 @@ class Finisher(Byzantine):
 
 
 @pytest.mark.slow
-def test_judges_have_time_to_hash_what_they_have_computed() -> None:
-    """A hearing left time to compute a gradient, but not for the four minutes in which one core hashes it."""
+def test_the_voting_period_covers_hashing_a_huge_recomputed_gradient() -> None:
+    """With 100 billion parameters, that takes one core four minutes."""
     job = ("peers.device=node_8xh100", "learning.nominal_parameters=100000000000", "protocol.validators=3")
     for seed in range(20):  # until the lie is drawn
         world = build(load("data_centre", [*job, playing(Finisher)], seed=seed).scenario)
@@ -371,8 +370,7 @@ def test_judges_have_time_to_hash_what_they_have_computed() -> None:
     ],
     ids=["clipping", "hashing"],
 )
-def test_chosen_deadlines_leave_time_to_clip_and_to_hash(job: tuple[str, ...]) -> None:
-    """All peers were honest and online, and all had to rest."""
+def test_derived_deadlines_cover_the_time_for_clipping_and_hashing(job: tuple[str, ...]) -> None:
     world = build(load("data_centre", job).scenario)
     world.run()
     assert not rested(world)
@@ -395,8 +393,7 @@ class EarlyKeeper(Byzantine):
         powers.call("ledger", "advance")
 
 
-def test_one_liar_does_not_end_the_job_while_dealings_travel() -> None:
-    """The calls that put its secret together shared their lines with hundreds of dealings, and came too late."""
+def test_a_withheld_secret_is_recovered_while_transcripts_congest_slow_links() -> None:
     narrow = ("peers.count=40", "network.uplink_mbps=0.06", "learning.model.name=logistic", "protocol.steps=31")
     world = build(loads("name: x", "x", ("beacon.group=ideal", *narrow, playing(EarlyKeeper)), seed=1).scenario)
     start(world)
@@ -407,8 +404,8 @@ def test_one_liar_does_not_end_the_job_while_dealings_travel() -> None:
     assert not history.abort_reason
 
 
-def test_there_is_time_to_send_all_parts_of_kept_secrets() -> None:
-    """All liars can keep theirs while dealings travel, and one peer may have to make all calls."""
+def test_the_recovery_deadline_covers_sending_all_shares_and_recovery_transactions() -> None:
+    """All attackers can withhold while transcripts spread, and one peer may have to submit every recovery."""
     narrow = ("peers.count=40", "network.uplink_mbps=0.02", "topology={name: ring, params: {}}")
     world = make(*narrow, "contracts={}", "protocol.steps=1")
     terms = world.job.terms
@@ -417,8 +414,8 @@ def test_there_is_time_to_send_all_parts_of_kept_secrets() -> None:
     assert terms.recover_s / 2 > 8 * (parts_bytes + calls_bytes) / 0.02e6 + spreading_s(world)
 
 
-def test_every_deadline_outlasts_the_dealings_on_a_line() -> None:
-    """Seven peers proved a dealing wrong meanwhile. Their secrets waited for that, and they lost their seats."""
+def test_every_deadline_of_a_step_outlasts_the_spreading_of_transcripts() -> None:
+    """Transactions share slow links with the next epoch's transcripts, in any phase."""
     narrow = ("peers.count=24", "network.uplink_mbps=0.05", "topology={name: complete, params: {}}")
     world = make(*narrow, "contracts={}", "protocol.steps=1")
     terms, copies = world.job.terms, []
@@ -436,10 +433,10 @@ def test_every_deadline_outlasts_the_dealings_on_a_line() -> None:
 @pytest.mark.parametrize(
     "membership", ["{count: 5, leave_step: 1}", "{count: 1, leave_step: 1}, {count: 4, join_step: 17}"]
 )
-def test_there_is_time_for_the_dealings_that_are_made_when_the_liars_are_gone(membership: str) -> None:
-    """Each holds fewer secrets then. They filled lines for longer than peers had for their secrets.
+def test_deadlines_allow_for_the_larger_dealings_of_a_shrunken_group(membership: str) -> None:
+    """With fewer receivers, each transcript packs fewer secrets.
 
-    Who is invited for later is missing, too.
+    Latecomers that have not joined yet are absent too.
     """
     job = ("peers.count=20", "protocol.validators=1", "contracts.assumed_byzantine=4", "protocol.steps=18")
     world = make(*job, "beacon.epoch_outputs=6", "contracts.probation_steps=1", f"membership=[{membership}]")
@@ -458,8 +455,7 @@ def test_there_is_time_for_the_dealings_that_are_made_when_the_liars_are_gone(me
 
 
 @pytest.mark.parametrize("topology", ["{name: complete, params: {}}", "{name: star, params: {}}"])
-def test_deadlines_reckon_with_all_copies_that_push_sends(topology: str) -> None:
-    """They reckoned with seven, and there were fifty: blocks waited behind them, and seats were lost."""
+def test_deadlines_allow_for_all_copies_of_a_transcript_that_push_gossip_sends(topology: str) -> None:
     world = make("network.gossip.name=push", f"topology={topology}", "protocol.steps=12", "contracts={}")
     copies: Counter[tuple[int, int]] = Counter()
 
@@ -474,11 +470,8 @@ def test_deadlines_reckon_with_all_copies_that_push_sends(topology: str) -> None
 
 
 @pytest.mark.parametrize("outage_s", [0.0, 30.0])
-def test_proofs_on_chain_make_gas_no_dearer_and_come_in_time(outage_s: float) -> None:
-    """They filled block after block. So liars that had raised the price of gas a little ruined all peers.
-
-    When peers had taken turns, one delay made these fall together for good, and they outbid each other.
-    """
+def test_proofs_on_chain_are_paced_to_keep_the_base_fee_low_and_still_arrive_in_time(outage_s: float) -> None:
+    """Dealers take turns, and must spread out again after an outage has synchronised them."""
     job = ("peers.count=24", "beacon.verification=on_chain", "beacon.epoch_outputs=12", "protocol.steps=11")
     world = make(*job, "chain.gas_limit=17_000_000", "contracts={}")
     for peer in range(24 if outage_s else 0):
@@ -517,8 +510,10 @@ def test_a_dealer_that_has_missed_an_epoch_pays_for_no_more_of_its_proofs() -> N
         pytest.param(("peers.count=140", "beacon.scheme=commit_reveal"), 3, marks=pytest.mark.slow),
     ],
 )
-def test_a_large_job_makes_steps_so_long_that_gas_gets_no_dearer(changes: tuple[str, ...], blocks: int) -> None:
-    """Its own calls multiplied a price that one liar had raised."""
+def test_a_large_job_slows_its_steps_so_that_the_base_fee_does_not_rise(
+    changes: tuple[str, ...], blocks: int
+) -> None:
+    """Blocks that are over half full would multiply any price that an attacker has raised once."""
     world = make(*changes, "protocol.steps=4", "chain.gas_limit=17_000_000", "contracts={}")
     result = world.run()
     assert (result.outcome, result.removals) == ("completed", [])
@@ -528,14 +523,14 @@ def test_a_large_job_makes_steps_so_long_that_gas_gets_no_dearer(changes: tuple[
 
 
 @pytest.mark.parametrize("depth", [4, 10, 20])
-def test_where_forks_are_deep_there_is_time_to_raise_a_tip_four_times(depth: int) -> None:
-    """Each time takes until a block counts. Else liars could pay for all blocks while tips are still low."""
+def test_with_deep_forks_deadlines_allow_for_four_fee_bumps(depth: int) -> None:
+    """Each takes until a block is final. With fewer, attackers could buy all blocks while bids are still low."""
     world = make(f"chain.reorgs=[{{at_s: 1000000, depth: {depth}}}]", "contracts={}")
     terms, block_s = world.job.terms, world.chain.profile.block_time_s
     assert min(terms.commit_s, terms.reveal_s, terms.recover_s) / 2 >= (8 + 4 * (depth + 1)) * block_s
 
 
-def test_twenty_blocks_are_left_before_a_commitment_is_late_however_long_all_wait_for_a_newcomer() -> None:
+def test_waiting_for_a_newcomer_leaves_twenty_blocks_before_a_commitment_is_late() -> None:
     commit_s = make("chain.block_time_s=12", "contracts={probation_steps: 3}").job.terms.commit_s
     for waited_s in range(commit_s // 4):
         assert max(commit_s / 2, PATIENCE * waited_s) - waited_s >= 20 * 12

@@ -12,7 +12,7 @@ PRIVATE = "learning.privacy.data=private"
 
 
 @pytest.mark.parametrize("more", [[attack("sign_flip")], [attack("false_accusation"), "protocol.validators=0"]])
-def test_the_shares_are_those_of_the_distinct_samples_in_the_messages(more, monkeypatch):
+def test_the_disclosed_share_counts_the_distinct_private_samples_in_sent_evidence(more, monkeypatch):
     readers, send = defaultdict(set), Evidence._send
 
     def tapped(evidence, step, whom, what, content):
@@ -34,12 +34,12 @@ def test_the_shares_are_those_of_the_distinct_samples_in_the_messages(more, monk
         assert row["disclosed_share"] == sum(owner == peer for owner, _ in readers) / sizes[peer]
 
 
-def test_public_data_have_no_share():
+def test_a_run_on_public_data_reports_no_disclosed_share():
     assert run_small("protocol.steps=2")[1].summary["disclosed_share"] is None
 
 
 @pytest.mark.parametrize("is_asked", [False, True])
-def test_aggregates_are_stored_only_on_request_and_no_verdict_depends_on_them(is_asked, tmp_path):
+def test_aggregates_of_private_data_are_stored_only_on_request_and_change_no_verdict(is_asked, tmp_path):
     _, result = run_small(PRIVATE, "protocol.steps=3", f"output.private_aggregates={is_asked}")
     assert left_open(audit_with_head(tmp_path / "1", result, 1)) == ["private_data"]
     assert audit_with_head(tmp_path / "0", result, 0).verdict == "clean"

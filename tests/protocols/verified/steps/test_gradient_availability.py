@@ -1,4 +1,4 @@
-"""Attacks with gradients and waiting that worked once, as somebody would write them today."""
+"""Attacks on the exchange of gradients: withholding them, delaying them, and making honest peers wait."""
 
 from __future__ import annotations
 
@@ -49,10 +49,8 @@ class Herald(Byzantine):
 
 
 @pytest.mark.parametrize("policy", ["none", "epoch"])
-def test_only_blocks_tell_what_the_chain_says(policy: str) -> None:
-    """Attack: ask for the gradient of a peer whose number has some thousand digits. Without the defence,
-    whoever got that request crashed.
-    """
+def test_forged_chain_events_and_nonsensical_requests_are_ignored(policy: str) -> None:
+    """The attacker announces events that no block holds, and sends peer indices with thousands of digits."""
     anchored = (f"protocol.anchoring.policy={policy}", "contracts.deal_s=14", "beacon.epoch_outputs=14")
     world, result = run_small(playing(Herald), "protocol.steps=4", *(anchored if policy == "epoch" else ()))
     assert (result.completed, result.removals) == (True, [])
@@ -74,10 +72,7 @@ class Nobody(Byzantine):
             yield powers.next_block()
 
 
-def test_nobody_crashes_at_what_makes_no_sense() -> None:
-    """Attack: show data in the name of a peer that does not exist. Without the defence, whoever got them
-    crashed.
-    """
+def test_evidence_from_nonexistent_peers_and_impossible_nonces_crash_nobody() -> None:
     _, result = run_small(playing(Nobody), "protocol.steps=4", "learning.privacy.data=private")
     assert (result.completed, result.removals) == (True, [])
 
@@ -104,8 +99,8 @@ class Generous(Byzantine):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("liars", [(Heavy, 1), (Generous, 2)])
-def test_nobody_passes_on_what_it_would_not_take(liars: tuple[type[Byzantine], int]) -> None:
-    """Else no gradient came in time."""
+def test_oversized_transcripts_and_shares_are_not_relayed(liars: tuple[type[Byzantine], int]) -> None:
+    """They would saturate all links, and force skipped updates."""
     lines = ("network.uplink_mbps=5", "network.downlink_mbps=5", "learning.nominal_parameters=600000")
     world, _ = run_small(playing(*liars), *lines, "protocol.steps=22", "contracts.assumed_byzantine=2")
     assert all(fields["counted"] for fields in events(world, "Counted"))
@@ -120,7 +115,7 @@ class Giant(Byzantine):
 
 
 @pytest.mark.slow
-def test_a_contribution_of_any_size_moves_the_weights_little() -> None:
+def test_clipping_bounds_the_effect_of_a_huge_gradient() -> None:
     def moved(*more: str) -> float:
         ends = [run_small("protocol.steps=5", *more, *liar)[1].params for liar in ((), (playing(Giant),))]
         return float(np.linalg.norm(ends[1] - ends[0]))
@@ -158,8 +153,8 @@ class TwoRoots(Byzantine):
                     powers.call("ledger", "probe", 3, root, tips=50)
 
 
-def test_nobody_replaces_a_gradient_that_others_have() -> None:
-    """No validator ever found out: the hash on the chain was that of the right one."""
+def test_a_commitment_cannot_be_replaced_after_its_gradient_was_sent() -> None:
+    """Attack: send poison, leave and rejoin, and commit to the valid gradient on probation in the same step."""
     more = ("contracts.probation_steps=1", "contracts.assumed_byzantine=2", "protocol.steps=5")
     world, _ = run_small(playing(TwoRoots, 2), *more, seed=2)
     liar = min(set(range(10)) - world.honest)
@@ -185,7 +180,7 @@ class Newcomer(Byzantine):
 
 
 @pytest.mark.slow
-def test_who_was_not_there_judges_nobody() -> None:
+def test_a_newcomer_does_not_vote_on_steps_before_it_joined() -> None:
     joins = ("contracts.probation_steps=2", "protocol.steps=24", "membership=[{count: 1, join_step: 2}]")
     world, result = run_small(playing(Newcomer), *joins)
     [joined], [hearing] = events(world, "Joined"), events(world, "Hearing")
@@ -211,8 +206,8 @@ class Favourer(Byzantine):
         ("chain.block_time_s=12", "contracts.deal_s=150"),
     ],
 )
-def test_who_lacks_gradients_gets_them_in_time(slow: tuple[str, ...]) -> None:
-    """It asked too late and too seldom, and liars knew whom it would ask. So it missed the deadline."""
+def test_selectively_delivered_gradients_are_fetched_in_time(slow: tuple[str, ...]) -> None:
+    """Attackers send theirs to a bare availability quorum, and answer no requests. Nobody may be suspended."""
     liars = ("peers.count=20", playing(Favourer, 5), "contracts.assumed_byzantine=5")
     world = build_small(*liars, *slow, "protocol.steps=10")
     for liar in set(range(20)) - set(world.honest):
@@ -239,8 +234,8 @@ class Epicure(Favourer):
 
 
 @pytest.mark.slow
-def test_who_asks_several_peers_for_a_gradient_gets_it_once() -> None:
-    """Their lines were full of copies that nobody needed any more, and others missed their deadlines."""
+def test_asking_several_busy_peers_for_a_gradient_gets_nobody_suspended() -> None:
+    """Responses that are no longer needed must not take up their senders' uplinks."""
     liars = ("peers.count=20", playing(Epicure, 5), "contracts.assumed_byzantine=5")
     world = build_small(*liars, "learning.nominal_parameters=1000000", "protocol.steps=7")
     for liar in set(range(20)) - set(world.honest):
@@ -264,8 +259,8 @@ class Thrifty(Favourer):
 
 
 @pytest.mark.slow
-def test_who_has_asked_for_nothing_for_long_does_not_come_before_all_others() -> None:
-    """Who had got least came first. So the others got no gradients for minutes, and had to rest."""
+def test_a_long_idle_requester_gains_no_lasting_priority() -> None:
+    """Attack: request nothing for many steps, then everything, to starve the peers that have been served more."""
     liars = ("peers.count=20", playing(Thrifty, 5), "contracts.assumed_byzantine=5", "contracts.deal_s=null")
     world = build_small(*liars, "learning.nominal_parameters=1000000", "protocol.steps=27")
     for liar in set(range(20)) - set(world.honest):
@@ -331,16 +326,18 @@ class LastMoment(Byzantine):
     ],
     ids=["the shortest deadline", "large gradients"],
 )
-def test_who_gets_gradients_to_few_in_the_last_moment_makes_nobody_rest(more: tuple[str, ...]) -> None:
-    """Nine honest peers had to get five gradients each from six others, and the deadline left too little time."""
+def test_gradients_sent_to_a_bare_quorum_at_the_last_moment_get_no_honest_peer_suspended(
+    more: tuple[str, ...],
+) -> None:
+    """Nine honest peers must then fetch five gradients each from the six others, within the next deadline."""
     usual = ("contracts.assumed_byzantine=null", "contracts.deal_s=null", "beacon.epoch_outputs=16")
     world, result = run_small(playing(LastMoment, 5), "peers.count=20", "protocol.steps=10", *usual, *more)
     assert result.completed
     assert not {peer for fields in events(world, "Rests") for peer in read_mask(fields["peers"])} & world.honest
 
 
-def test_who_waits_for_large_gradients_opens_its_secret_in_time() -> None:
-    """All waited until the deadline for calls, and then had to hash what had come."""
+def test_a_peer_that_waits_for_large_gradients_still_reveals_its_secret_in_time() -> None:
+    """It must stop waiting early enough to hash those that have arrived."""
     slow = (
         "peers.device=raspberry_pi",
         "learning.nominal_flops=1",
@@ -376,8 +373,8 @@ class Censor(Mute):
         return function != "reveal" or sender not in sorted(set(range(10)) - self.coalition.members)[:2]
 
 
-def test_nobody_opens_its_secret_in_the_last_blocks_before_the_deadline() -> None:
-    """All waited so long for gradients. Whose secret liars left out lost its seat and a part of its deposit."""
+def test_peers_reveal_early_enough_to_survive_censorship_in_the_last_blocks() -> None:
+    """Attackers make all wait for a gradient, and propose the blocks just before the deadline."""
     lines = ("network.uplink_mbps=8", "network.downlink_mbps=8", "learning.nominal_parameters=1000000")
     world = build_small(playing(Censor, 2), "contracts.assumed_byzantine=2", *lines, "protocol.steps=2")
     for liar in set(range(10)) - set(world.honest):
@@ -386,8 +383,7 @@ def test_nobody_opens_its_secret_in_the_last_blocks_before_the_deadline() -> Non
     assert not removed(world.run(), "unseated", byzantine=False)
 
 
-def test_nobody_waits_for_a_gradient_until_few_blocks_are_left_where_these_are_slow() -> None:
-    """All waited for three blocks, and there were only four more before the deadline."""
+def test_on_a_slow_chain_peers_reveal_early_enough_to_survive_four_censored_blocks() -> None:
     slow = ("chain.block_time_s=12", "contracts.deal_s=130", "protocol.steps=2")
     world = build_small(playing(Censor, 2), "contracts.assumed_byzantine=2", *slow)
     let_a_liar_make_the_last_blocks(world, Phase.REVEAL, last_s=50.0)
@@ -410,8 +406,8 @@ class Hider(Byzantine):
         return function != "attest" or sender in self.coalition.members
 
 
-def test_no_validator_waits_until_the_last_blocks_before_the_deadline() -> None:
-    """It waited for a liar with a narrow line. Nobody heard that it was shown nothing, and the liar went free."""
+def test_a_validator_reports_missing_evidence_before_the_last_blocks_of_its_deadline() -> None:
+    """Attack: make it wait for a very slow link, and censor its attestation in those blocks."""
     private = ("learning.privacy.data=private", "protocol.validators=4", "protocol.steps=6")
     world = build_small(playing(Hider, 2), "contracts.assumed_byzantine=2", *private, seed=3)
     up_bps = world.network.conditions.up_bps.copy()
@@ -437,8 +433,8 @@ class Dawdler(Byzantine):
         return bool(2 * now_s > clock.began_s + clock.deadline_s)
 
 
-def test_who_waits_for_private_data_does_not_count_as_late() -> None:
-    """Validators waited for most of the time. Who did so had to rest, and the liars lost nothing."""
+def test_a_validator_that_waits_for_private_samples_is_not_counted_as_late() -> None:
+    """Attack: disclose them only after half of the deadline."""
     private = ("learning.privacy.data=private", "protocol.validators=4", "protocol.steps=8")
     world, _ = run_small(playing(Dawdler, 2), "contracts.assumed_byzantine=2", *private)
     assert events(world, "Attested")
@@ -453,7 +449,7 @@ class Saver(Byzantine):
         return turn.step % 3 != 1
 
 
-def test_liars_that_send_nothing_rest_for_it_and_those_who_wait_do_not() -> None:
+def test_peers_that_withhold_gradients_are_suspended_and_those_that_wait_are_not() -> None:
     world, result = run_small(playing(Saver, 3), "protocol.steps=10")
     assert result.completed
     assert not result.removals
@@ -462,8 +458,10 @@ def test_liars_that_send_nothing_rest_for_it_and_those_who_wait_do_not() -> None
 
 @pytest.mark.parametrize("count", [1, 3, 6])
 @pytest.mark.parametrize("delay_s", [7.0, 20.0, 40.0])
-def test_who_delays_honest_gradients_does_not_choose_which_count(count: int, delay_s: float) -> None:
-    """Peers waited for 6 s. Liars left out every gradient with an eight, and the model knew no eights."""
+def test_honest_gradients_delayed_by_less_than_half_of_the_deadline_are_included(
+    count: int, delay_s: float
+) -> None:
+    """Otherwise, an adversary that delays messages could select the batches."""
     world = build_small("protocol.steps=4")
     for maker in range(count):
         delay_next_gradient(world, maker, delay_s)
@@ -473,7 +471,7 @@ def test_who_delays_honest_gradients_does_not_choose_which_count(count: int, del
     assert weights_agree(world, result)
 
 
-def test_a_gradient_that_takes_over_half_of_the_deadline_costs_only_its_maker_a_rest() -> None:
+def test_a_gradient_delayed_by_over_half_of_the_deadline_is_excluded_and_only_its_sender_suspended() -> None:
     world = build_small("protocol.steps=4")
     delay_next_gradient(world, 0, 46.0)
     assert not world.run().removals

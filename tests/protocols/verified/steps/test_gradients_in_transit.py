@@ -5,7 +5,7 @@ from simdfl.protocols.verified.requests import Requests
 from tests.support.small_runs import run_small
 
 
-def test_gradients_on_long_connections_are_awaited_without_requests(monkeypatch):
+def test_gradients_in_transit_from_distant_peers_are_awaited_without_requests(monkeypatch):
     """Distant peers' gradients come long after the quorum; a request for each would grow with n²."""
     missed, topics, attempt = [], [], Exchange._ask
     monkeypatch.setattr(Exchange, "_ask", lambda *given: missed.extend(given[-1]) or attempt(*given))

@@ -40,7 +40,7 @@ def test_every_gradient_travels_to_everybody_once(honest_run: tuple[World, RunRe
     assert result.summary["gradient_bytes"] == pytest.approx(9 * (4 * 650 + 24) * senders_a_step / 10)
 
 
-def test_everybody_takes_back_its_deposit_with_a_reward_for_every_step(
+def test_every_peer_withdraws_its_stake_plus_a_reward_for_every_step(
     honest_run: tuple[World, RunResult],
 ) -> None:
     world, _ = honest_run
@@ -63,7 +63,7 @@ def test_same_seed_same_run_in_another_process_too() -> None:
     assert other.stdout.strip() == digests[0] != digests[1]
 
 
-def test_real_sharings_and_ideal_ones_differ_in_secrets_only() -> None:
+def test_the_real_and_the_ideal_beacon_group_cost_the_same_gas_and_bytes() -> None:
     real, ideal = (run_small("protocol.steps=3", f"beacon.group={group}") for group in ("bls12_381", "ideal"))
     for name in ("gas", "transactions", "beacon_bytes", "gradient_bytes"):
         assert real[1].summary[name] == pytest.approx(ideal[1].summary[name], rel=0.01)
@@ -71,14 +71,14 @@ def test_real_sharings_and_ideal_ones_differ_in_secrets_only() -> None:
 
 
 def test_peers_wait_for_finality_twice_a_step() -> None:
-    """They hear of the lock, and of the step that opens next, when so many blocks lie on top."""
+    """They act on the end of the commit phase, and on the next step's opening, only five blocks later."""
     chain = ("chain.finality_blocks=5", "contracts.deal_s=90", "beacon.epoch_outputs=16")
     _, result = run_small(*chain)
     assert result.summary["step_s"] == pytest.approx((2 + 2 * 5) * 2.0)
 
 
 def test_gradients_are_computed_while_a_step_becomes_final() -> None:
-    """Where that takes longer than five blocks, a step takes as much longer as the lock needs to be final."""
+    """If computing takes longer than finality, only one of a step's two waits for finality adds to its time."""
     slow = ("contracts.deal_s=90", "beacon.epoch_outputs=16", "peers.device=tests.support.small_runs:SLOW")
     at_once, later = (run_small(*slow, f"chain.finality_blocks={blocks}")[1] for blocks in (0, 5))
     assert at_once.summary["step_s"] > (2 + 5) * 2.0
@@ -86,14 +86,13 @@ def test_gradients_are_computed_while_a_step_becomes_final() -> None:
 
 
 @pytest.mark.parametrize("scheme", ["commit_reveal", "randao", "pvss_scrape", "ideal"])
-def test_other_beacons_need_nothing_but_the_steps_either(scheme: str) -> None:
+def test_an_honest_run_completes_with_each_of_the_other_beacon_schemes(scheme: str) -> None:
     world, result = run_small(f"beacon.scheme={scheme}")
     assert (result.completed, result.removals) == (True, [])
     assert weights_agree(world, result)
 
 
-def test_steps_among_the_peers_put_one_hash_an_epoch_on_the_chain() -> None:
-    """All calls of the steps run in the peers' own channel; the base chain settles what it decided."""
+def test_a_sidechain_job_posts_one_anchor_per_epoch_and_settles_on_the_base_chain() -> None:
     world, result = run_small("protocol.anchoring.policy=epoch", "contracts.deal_s=14", "beacon.epoch_outputs=14")
     assert result.completed
     assert weights_agree(world, result)
@@ -106,11 +105,8 @@ def test_steps_among_the_peers_put_one_hash_an_epoch_on_the_chain() -> None:
     world.chains.base.job.check_conservation()
 
 
-def test_what_a_small_run_costs_is_known_to_the_byte() -> None:
-    """A time not charged, a message not counted or a call too many shows here.
-
-    Gas is not exact: zero bytes of hashes are cheaper.
-    """
+def test_a_small_run_has_its_recorded_time_bytes_transactions_and_gas() -> None:
+    """Gas is compared with a tolerance, since zero bytes in hashes are cheaper."""
     _, result = run_small("protocol.steps=6")
     assert result.simulated_s == pytest.approx(170.0526, abs=1e-3)
     assert result.summary["step_s"] == pytest.approx(4.0, abs=1e-4)
@@ -144,7 +140,7 @@ def test_what_a_small_run_costs_is_known_to_the_byte() -> None:
     }
 
 
-def test_a_run_with_liars_has_a_known_digest() -> None:
+def test_a_run_with_attackers_has_its_recorded_digest_of_chain_events() -> None:
     """Any change of what happens on chain, or when, shows here. If it is meant, say so in the changelog.
 
     The digest is that of the random numbers of NumPy 2.4. It leaves out what depends on the
@@ -163,8 +159,8 @@ def test_a_run_with_liars_has_a_known_digest() -> None:
     assert result.loss == pytest.approx(1.83473, rel=1e-4)
 
 
-def test_bans_reach_the_stakes_on_the_base_chain() -> None:
-    """The banned are still among those whose signatures the next anchor needs; the others are enough."""
+def test_peers_banned_on_the_sidechain_lose_their_stakes_on_the_base_chain() -> None:
+    """They still count among the next anchor's signers, but the others make a majority without them."""
     channel = ("protocol.anchoring.policy=epoch", "contracts.deal_s=14", "beacon.epoch_outputs=8")
     world, result = run_small(*channel, "protocol.steps=20", attack("sign_flip", 3))
     banned = removed(result, "banned", byzantine=True)
@@ -176,8 +172,7 @@ def test_bans_reach_the_stakes_on_the_base_chain() -> None:
     assert {event.fields["peer"] for event in base if event.name == "Withdrawn"} == set(range(10)) - banned
 
 
-def test_long_runs_forget_what_nobody_needs_any_more() -> None:
-    """Dealings of past epochs, and who has heard of calls that are in a block, would fill the memory."""
+def test_long_runs_free_old_transcripts_and_records_of_included_transactions() -> None:
     channel = ("protocol.anchoring.policy=epoch", "contracts.deal_s=14", "beacon.epoch_outputs=8")
     world, _ = run_small(*channel, "protocol.steps=32")
     held = [thing for thing in gc.get_objects() if type(thing) is DealtEpoch and thing.run == world.job.terms.run]
@@ -185,8 +180,8 @@ def test_long_runs_forget_what_nobody_needs_any_more() -> None:
     assert len(world.chain._heard) <= len(world.chain.mempool)
 
 
-def test_a_trusted_dealer_pays_enough_where_blocks_are_full() -> None:
-    """Nobody looks after its calls, and a job ended as none of them got into a block."""
+def test_the_trusted_dealer_bids_enough_on_a_congested_chain() -> None:
+    """Nobody bumps its fees, so its first bid must get into a block."""
     full = ("chain.demand={load: 8, cap_wei: 60000000000}", "contracts.deal_s=60", "beacon.epoch_outputs=16")
     _, result = run_small("beacon.scheme=ideal", *full)
     assert result.completed

@@ -1,4 +1,7 @@
-"""The verified protocol with rounds of local steps: compressed updates, remainders bound on chain, liars met."""
+"""The verified protocol with rounds of local steps, compression and error feedback.
+
+In tolerant arithmetic a validator repeats one segment (*stretch*), between two checkpoints (*places*).
+"""
 
 from contextlib import suppress
 from dataclasses import replace
@@ -34,7 +37,7 @@ def liars(*names):
 
 
 @pytest.mark.parametrize("compression", ["learning.compression.name=int8", TOP_K])
-def test_honest_peers_agree_and_learn(compression):
+def test_honest_peers_agree_and_learn_with_compressed_rounds_of_local_steps(compression):
     world, result = run_small(*ROUNDS, compression)
     assert weights_agree(world, result)
     assert not result.removals
@@ -49,14 +52,14 @@ def test_honest_peers_agree_and_learn(compression):
         (("copy_gradient", "delayed_gradient", "refuse_to_show"), 26),
     ],
 )
-def test_liars_are_banned_and_nobody_else(names, steps):
+def test_attackers_on_rounds_of_local_steps_are_removed_and_nobody_else(names, steps):
     world, result = run_small(*ROUNDS, f"protocol.steps={steps}", "protocol.validators=3", TOP_K, liars(*names))
     assert {row["peer"] for row in result.removals} == set(range(10)) - world.honest
     assert weights_agree(world, result)
 
 
-def test_a_suspect_judges_itself_by_what_has_arrived(monkeypatch):
-    """A second copy of a liar had got from the first what it had never made itself, and the run crashed."""
+def test_a_challenged_peer_votes_in_its_own_dispute_from_received_evidence(monkeypatch):
+    """It may lack its own residuals, as when an attacker runs two copies of itself, and must not crash then."""
     left_out_before, own_cases = Evidence.left_out_before, []
 
     def without_own_notes(evidence, step, whom):
@@ -79,28 +82,28 @@ SLOW_UPLINKS = (
 )
 
 
-def test_validators_wait_as_long_as_a_slow_uplink_needs():
-    """Else honest peers rest for what they could not show so soon, and lose their pay."""
+def test_validators_wait_for_evidence_as_long_as_a_slow_uplink_needs():
+    """Otherwise, honest peers would be suspended and lose their rewards."""
     world, _ = run_small(*ROUNDS, TOP_K, *SLOW_UPLINKS, "protocol.steps=6")
     assert events(world, "Attested")
     assert not events(world, "Rests")
 
 
-def test_validators_do_not_miss_their_deadline_while_they_wait_for_a_liar():
-    """Else they rest in its place, and lose their seats when that happens again."""
+def test_validators_do_not_miss_their_deadline_while_evidence_is_withheld():
+    """They must report it as unavailable in time, since repeatedly missed deadlines lead to ejection."""
     hides = (attack("refuse_to_show", 2), "protocol.validators=4", "contracts.assumed_byzantine=2")
     world, _ = run_small(*ROUNDS, TOP_K, *SLOW_UPLINKS, *hides, "contracts.commit_s=584", "protocol.steps=8")
     rests = [fields for fields in events(world, "Rests") if world.honest.intersection(read_mask(fields["peers"]))]
     assert {fields["reason"] for fields in rests} == {"a gradient was not shown"}
 
 
-def test_a_validator_waits_for_a_suspect_only_while_it_can_still_look():
+def test_a_validator_stops_waiting_for_evidence_while_it_still_has_time_to_recompute():
     peer = build_small(*ROUNDS, TOP_K, *SLOW_UPLINKS, "learning.nominal_flops=10_000_000_000").peers[0]
     peer.phase = SeenPhase(Phase.COMMIT, 1, float(peer.job.terms.commit_s))
     assert peer.checks._waits_until_s() + peer.gradient_s(peer.job.training.engine) <= peer.latest_s()
 
 
-def test_who_rested_for_long_still_has_what_its_last_update_left_out():
+def test_a_peer_keeps_its_last_residual_through_a_long_suspension():
     peer = build_small(*ROUNDS, TOP_K).peers[0]
     for step in (1, 2):
         peer.history.roots[step][peer.index], peer.history.at_work[step] = bytes(32), [peer.index]
@@ -110,7 +113,7 @@ def test_who_rested_for_long_still_has_what_its_last_update_left_out():
 
 
 @pytest.mark.slow
-def test_who_does_not_look_is_convicted_by_judges_that_saw_the_remainder():
+def test_canaries_convict_lazy_validators_under_error_feedback_too():
     lazy = attack("lazy_validator", 3)
     _, result = run_small(*ROUNDS, "protocol.steps=17", TOP_K, "protocol.canary_permille=500", lazy)
     assert removed(result, "banned", byzantine=True)
@@ -126,7 +129,7 @@ def test_who_does_not_look_is_convicted_by_judges_that_saw_the_remainder():
     ],
     ids=["what an update left out", "the lot of a planted error", "the same where secrets are only hashed"],
 )
-def test_who_is_offline_when_the_court_needs_something_of_it_keeps_its_deposit(needed, seed):
+def test_a_peer_that_is_offline_when_its_evidence_is_needed_is_ejected_but_keeps_its_stake(needed, seed):
     away = "faults=[{name: crash, count: 1, start_step: 3, params: {return_after_s: 400}}]"
     job = ("protocol.steps=24", "protocol.validators=4", "contracts.assumed_byzantine=2")
     world, result = run_small(*needed, *job, away, seed=seed)
@@ -139,7 +142,7 @@ def test_who_is_offline_when_the_court_needs_something_of_it_keeps_its_deposit(n
 
 
 @pytest.mark.slow
-def test_one_false_remainder_pulls_for_several_rounds():
+def test_a_false_residual_in_one_round_still_raises_the_final_loss():
     def loss(*overrides):
         return run_small(*ROUNDS, TOP_K, "protocol.validators=1", *overrides)[1].steps[-1]["loss"]
 
@@ -147,7 +150,7 @@ def test_one_false_remainder_pulls_for_several_rounds():
     assert loss(once) > 1.02 * loss()
 
 
-def test_what_an_update_leaves_out_is_hashed_by_its_maker_and_by_its_validator():
+def test_hashing_a_residual_is_charged_to_its_contributor_and_its_validator():
     def work_s(feedback):
         """Return the work that goes into an update, made or made again, and a device."""
         world, _ = run_small(
@@ -163,7 +166,7 @@ def test_what_an_update_leaves_out_is_hashed_by_its_maker_and_by_its_validator()
 
 
 @pytest.mark.slow
-def test_every_place_of_a_round_is_hashed():
+def test_hashing_is_charged_for_every_checkpoint_of_a_round():
     def hashing_s(stretches):
         """Return the time for all hashes of a peer, and its device."""
         world, _ = run_small(
@@ -177,7 +180,7 @@ def test_every_place_of_a_round_is_hashed():
     assert six_s - three_s == pytest.approx(4 * 3 * device.hash_s(400_000_000) / device.cores, rel=0.01)
 
 
-def test_every_message_is_hashed_on_a_core_of_its_own():
+def test_messages_are_hashed_in_parallel_with_one_per_core():
     peer = build_small("peers.device=laptop_cpu", "learning.nominal_parameters=1_000_000").peers[0]
     one_s = peer.device.hash_s(4_000_000)
     assert [peer.durations.hashing_s(messages) for messages in (1, 4, 5)] == pytest.approx(
@@ -185,7 +188,7 @@ def test_every_message_is_hashed_on_a_core_of_its_own():
     )
 
 
-def test_everybody_hashes_all_gradients():
+def test_each_peer_is_charged_for_hashing_all_gradients():
     def hashing_s(parameters):
         """Return the time for the hashes of one step, without that for signatures."""
         world, _ = run_small(
@@ -199,7 +202,7 @@ def test_everybody_hashes_all_gradients():
     )
 
 
-def test_everybody_deals_and_checks_all_sharings_of_an_epoch():
+def test_each_peer_is_charged_for_dealing_and_for_verifying_all_transcripts_of_an_epoch():
     world, _ = run_small("protocol.steps=4", "beacon.epoch_outputs=5")  # four outputs fit into one sharing
     peer = world.peers[0]
     scheme, threshold = peer.job.scheme, peer.job.terms.threshold(10)
@@ -208,7 +211,7 @@ def test_everybody_deals_and_checks_all_sharings_of_an_epoch():
     assert peer.spent_s["beacon"] / peer.device.group_exp_s == pytest.approx(proof_of_possession + 2 * each)
 
 
-def test_validators_spend_a_whole_round():
+def test_validation_time_grows_with_the_number_of_local_steps():
     def validation_s(*overrides):
         world, _ = run_small("protocol.steps=4", "peers.device=raspberry_pi", *overrides)
         return sum(peer.spent_s["validation"] for peer in world.peers) / sum(p.validations for p in world.peers)
@@ -218,7 +221,7 @@ def test_validators_spend_a_whole_round():
 
 
 @pytest.mark.parametrize("protocol", ["btard", "all_reduce", "parameter_server", "gossip_sgd", "async_gossip"])
-def test_other_protocols_learn_by_rounds_and_send_fewer_bytes(protocol):
+def test_other_protocols_learn_with_local_steps_and_send_fewer_bytes_with_compression(protocol):
     def run(compression):
         _, result = run_small(
             f"protocol.name={protocol}", *ROUNDS, "protocol.steps=6", "learning.compression=" + compression
@@ -231,7 +234,7 @@ def test_other_protocols_learn_by_rounds_and_send_fewer_bytes(protocol):
     assert 0.2 < packed / whole < (0.75 if protocol == "btard" else 0.4)
 
 
-def test_btard_cannot_check_remainders_and_says_so():
+def test_btard_refuses_error_feedback():
     with pytest.raises(UserError, match="error_feedback"):
         run_small("protocol.name=btard", *ROUNDS, TOP_K)
 
@@ -245,7 +248,7 @@ def by_stretches(count):
 
 
 @pytest.mark.slow
-def test_devices_that_differ_are_checked_by_stretches():
+def test_validation_of_one_segment_accepts_honest_rounds_and_detects_every_canary():
     world, result = run_small(*ROUNDS, *TOLERANT, by_stretches(3), "protocol.canary_permille=200")
     assert not result.removals
     assert weights_agree(world, result)
@@ -257,8 +260,8 @@ def test_devices_that_differ_are_checked_by_stretches():
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("stretches", "steps"), [(1, 14), (3, 18)])
-def test_liars_on_devices_that_differ_are_banned(stretches, steps):
-    """A false stretch is met less often than a false round."""
+def test_attackers_on_local_steps_are_banned_in_tolerant_arithmetic(stretches, steps):
+    """With three segments a validator repeats only one, so detection takes more steps."""
     both = liars("fewer_steps", "false_remainder")
     job = (*ROUNDS, *TOLERANT, *SOON, f"protocol.steps={steps}", by_stretches(stretches))
     _, result = run_small(*job, both, seed=3)
@@ -267,7 +270,7 @@ def test_liars_on_devices_that_differ_are_banned(stretches, steps):
 
 
 @pytest.mark.slow
-def test_a_validator_of_stretches_that_does_not_look_is_convicted():
+def test_canaries_convict_lazy_validators_of_local_steps_in_tolerant_arithmetic():
     lazy = attack("lazy_validator", 3)
     more = ("protocol.validators=3", "protocol.steps=14", "protocol.canary_permille=500")
     _, result = run_small(*ROUNDS, *TOLERANT, by_stretches(1), lazy, *more)
@@ -275,13 +278,12 @@ def test_a_validator_of_stretches_that_does_not_look_is_convicted():
     assert not removed(result, "banned", byzantine=False)
 
 
-def test_whole_rounds_are_repeated_where_arithmetic_is_exact():
+def test_segments_of_local_steps_are_refused_in_exact_arithmetic():
     with pytest.raises(UserError, match="stretches"):
         run_small(*ROUNDS, by_stretches(2))
 
 
-def test_the_common_weights_are_there_after_many_stretches():
-    """Twenty stretches of ten peers took their place, and a run without any liar ended with an error."""
+def test_the_shared_weights_stay_usable_after_many_checkpoints_pass_through_the_cache():
     training = build_small(*ROUNDS).training
     for place in range(300):
         training.engine.put(training.genesis.params + np.float32(1 + place))
@@ -289,8 +291,8 @@ def test_the_common_weights_are_there_after_many_stretches():
     assert training.gradient(training.genesis, batch_seed(bytes(32), 0, 0)).any()
 
 
-def test_every_stretch_begins_with_moments_at_zero():
-    """With one step a stretch, momentum and plain descent are the same; moments that went on would show."""
+def test_every_segment_of_local_steps_resets_the_optimisers_moments():
+    """With one step per segment, momentum must therefore equal plain SGD."""
 
     def places(optimiser):
         steps = f"learning.local_steps={{count: 3, stretches: 3, optimiser: {{name: {optimiser}}}}}"
@@ -301,8 +303,7 @@ def test_every_stretch_begins_with_moments_at_zero():
     assert np.array_equal(places("momentum"), places("sgd"))
 
 
-def test_a_round_depends_on_all_that_it_is_made_of():
-    """Computed rounds are remembered: each input must be part of what they are found by."""
+def test_the_cache_of_rounds_is_keyed_by_every_input():
     job = build_small(*ROUNDS, *TOLERANT, by_stretches(3)).job
     state = job.training.genesis
     usual = {"state": state, "randomness": bytes(32), "step": 3, "peer": 1, "device": 1, "lot": None}
@@ -342,8 +343,8 @@ def without_places(gradient, left_out):
         (without_places, True, False),
     ],
 )
-def test_messages_and_remainders_of_any_bytes_harm_nobody(spoil, is_tolerant, is_taken):
-    """A liar commits to them itself, and shows all that it is asked for. Those of a wrong length nobody takes."""
+def test_malformed_updates_and_residuals_harm_no_honest_peer(spoil, is_tolerant, is_taken):
+    """The attacker commits to them and discloses them on request. Those of a wrong length must be rejected."""
     more = (*TOLERANT, by_stretches(3)) if is_tolerant else (TOP_K,)
     checks = ("protocol.steps=10", "protocol.validators=4", "contracts.assumed_byzantine=2")
     idle = "adversaries=[{name: withhold_vote, peers: [4], start_step: 99}]"  # its lie is below
@@ -373,8 +374,7 @@ def test_messages_and_remainders_of_any_bytes_harm_nobody(spoil, is_tolerant, is
     assert (4 in world.peers[0].inbox.peek("GRADIENT", step)) == is_taken
 
 
-def test_private_records_of_the_drawn_stretch_are_shown():
-    """A validator computes with what it is shown, so it must be the records of the stretch that it repeats."""
+def test_a_validator_gets_the_private_samples_of_the_segment_that_it_repeats():
     private = ("protocol.arithmetic.name=tolerant", "learning.privacy.data=private", "protocol.steps=6")
     world, result = run_small(*ROUNDS, *private, by_stretches(3))
     assert not result.removals
@@ -393,7 +393,7 @@ def test_private_records_of_the_drawn_stretch_are_shown():
     assert drawn == {0, 1, 2}
 
 
-def test_a_stretch_is_shown_as_the_root_binds_it():
+def test_disclosed_checkpoints_are_rejected_unless_they_match_the_commitment():
     world, _ = run_small(*ROUNDS, "protocol.arithmetic.name=tolerant", "protocol.steps=6", by_stretches(3))
     history, refused = world.peers[0].history, set()
     history.may_ask = history.was_drawn  # as in the step of each validator
@@ -423,8 +423,8 @@ class Vandal(Byzantine):
 
 
 @pytest.mark.slow
-def test_nobody_changes_the_updates_of_others():
-    """An honest peer sent what a liar had written into its own, and lost its deposit."""
+def test_an_attacker_cannot_overwrite_honest_updates_in_shared_memory():
+    """The honest peer would send the changed array, and be slashed."""
     _, result = run_small(*ROUNDS, "protocol.arithmetic.name=tolerant", by_stretches(3), playing(Vandal, 2))
     assert not removed(result, "banned", byzantine=False)
 
@@ -436,16 +436,19 @@ def test_all_have_committed_to_their_private_data_when_the_first_step_begins():
     assert not result.removals
 
 
-def test_nobody_can_change_a_place_afterwards():
-    """A liar spoiled its update while its validator looked, and mended it for the judges, who banned that one."""
+def test_a_checkpoint_is_a_copy_that_its_source_array_cannot_change():
+    """Otherwise, an attacker could corrupt it for the validator, and restore it for the voters."""
     kept = np.zeros(3, np.float32)
     place = Place(kept.view())
     kept[:] = 1.0
     assert not place.moved.any()
 
 
-def test_only_its_validator_takes_a_gradient_of_an_old_step():
-    """Where devices differ, it needs the gradient itself. A newcomer took all, so liars could fill its line."""
+def test_only_its_validator_accepts_a_gradient_of_an_old_step():
+    """It needs that gradient in tolerant arithmetic.
+
+    If all peers accepted it, attackers could saturate their links.
+    """
     world, _ = run_small(*ROUNDS, *TOLERANT, "protocol.steps=3")
     validator, suspect, step = world.peers[0].history.draws[3][0]
     for peer in world.peers:

@@ -38,7 +38,9 @@ def run_until(world: World, holds: Any) -> None:
         (attack("false_attestation"), "protocol.arithmetic.name=tolerant"),
     ],
 )
-def test_nobody_needs_what_its_blocks_do_not_say_yet(liars: tuple[str, ...]) -> None:
+def test_local_knowledge_with_late_blocks_gives_the_same_removals_as_shared_knowledge(
+    liars: tuple[str, ...],
+) -> None:
     shared, own = (build_small(*liars, "protocol.steps=10", *more) for more in ((), (LOCAL,)))
     for world in (shared, own):
         for peer in world.peers:
@@ -49,7 +51,7 @@ def test_nobody_needs_what_its_blocks_do_not_say_yet(liars: tuple[str, ...]) -> 
     assert ran.summary["step_s"] <= 1.15 * as_usual.summary["step_s"]
 
 
-def test_index_and_storage_end_at_the_last_delivered_block() -> None:
+def test_a_peers_view_of_events_and_storage_ends_at_its_last_delivered_block() -> None:
     world = build_small(LOCAL, "protocol.steps=2")
     late, states = world.peers[0], {}
     world.chain.on_block.append(lambda block: states.update({block.number: state_digest(world.chain.job)}))
@@ -85,7 +87,7 @@ def test_a_gradient_that_precedes_its_block_waits_for_it_and_is_not_requested_ag
     assert "WANT" not in requests
 
 
-def test_dealings_wait_for_the_block_whose_event_has_sent_them() -> None:
+def test_a_transcript_that_precedes_its_block_is_delivered_with_that_block() -> None:
     world = build_small(LOCAL, "protocol.steps=2")
     late = world.peers[0]
     get_blocks_late(world, late, 3.0)
@@ -116,7 +118,7 @@ def test_a_rejected_message_costs_what_leaves_until_the_reset_arrives(
     assert world.peers[1].inbox.peek("STATE", 0) == {}
 
 
-def test_a_copy_that_is_sent_to_each_passes_admission_control_too() -> None:
+def test_messages_sent_with_send_each_are_subject_to_admission_control_too() -> None:
     world = build_small(LOCAL, "network.uplink_mbps=8", "network.latency_ms=1")
     world.peers[0].transport.send_each(Message("STATE", 0, 0, None, 10**7, Traffic.GRADIENT), [1, 2])
     world.env.run(until=100.0)
@@ -145,15 +147,15 @@ def test_a_sidechain_is_anchored_and_settled_from_local_views() -> None:
 
 
 @pytest.mark.slow
-def test_both_engines_give_the_same_run() -> None:
+def test_both_network_engines_give_the_same_run_with_local_knowledge() -> None:
     worlds = [build_small(LOCAL, "protocol.steps=3", f"network.fidelity={kind}") for kind in ("event", "kernel")]
     for world in worlds:
         get_blocks_late(world, world.peers[0], 1.0)
     assert len({world.run().trace_digest for world in worlds}) == 1
 
 
-def test_a_validator_is_shown_something_only_in_its_own_step() -> None:
-    """Liars saved up their requests, and made them when an honest validator waited for the same peer."""
+def test_a_validator_may_request_evidence_only_in_its_own_step() -> None:
+    """Otherwise, attackers could save up requests to delay a later, honest validator of the same peer."""
     world = build_small("learning.privacy.data=private", "protocol.steps=4")
     history = world.chain.history
     start(world)

@@ -124,7 +124,7 @@ def one_huge_message_ruins_the_model() -> None:
 
 
 ATTACKS = [
-    (test_byzantine_peers.test_forged_messages_take_nobodys_slot, take_any_gradient),
+    (test_byzantine_peers.test_spoofed_messages_do_not_displace_honest_ones, take_any_gradient),
     (liars_accuse_when_the_jury_suits_them, let_a_jury_decide),
     (accomplices_cover_a_small_shift, compute_nothing_again),
     (one_huge_message_ruins_the_model, clip_nothing),
@@ -132,12 +132,12 @@ ATTACKS = [
 
 
 @pytest.mark.parametrize("play", [play for play, _ in ATTACKS[1:]])
-def test_it_fails(play: Callable[[], None]) -> None:
+def test_each_attack_fails_with_all_defences_on(play: Callable[[], None]) -> None:
     play()
 
 
 @pytest.mark.parametrize(("play", "switch_off"), ATTACKS)
-def test_it_succeeds_without_its_rule(
+def test_each_attack_succeeds_when_its_defence_is_switched_off(
     play: Callable[[], None], switch_off: Callable[[pytest.MonkeyPatch], None], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     switch_off(monkeypatch)

@@ -1,4 +1,4 @@
-"""A peer decides by values, keeps a bounded state, and takes its secrets from its seat."""
+"""A peer compares by value, keeps a bounded state, and gets its secrets through its ports (`Seat`)."""
 
 from __future__ import annotations
 
@@ -26,8 +26,8 @@ class Copying(Behaviour):
 
 
 @pytest.mark.parametrize("more", [(), pytest.param(STRETCHES, marks=pytest.mark.slow)])
-def test_a_behaviour_that_returns_equal_copies_is_honest(more: tuple[str, ...]) -> None:
-    """It plants the same canaries."""
+def test_a_behaviour_that_returns_copies_of_the_valid_gradient_counts_as_honest(more: tuple[str, ...]) -> None:
+    """It sends the same canaries, so the whole trace is the same."""
     worlds = [build_small("protocol.canary_permille=300", "protocol.steps=4", *more) for _ in range(2)]
     for peer in worlds[0].peers:
         peer.behaviour = Copying()
@@ -35,7 +35,7 @@ def test_a_behaviour_that_returns_equal_copies_is_honest(more: tuple[str, ...]) 
     assert any(peer.planted for peer in worlds[0].peers)
 
 
-def test_an_equal_copy_of_accepted_dealings_is_relayed_once_and_other_dealings_are_not() -> None:
+def test_an_equal_copy_of_an_accepted_transcript_is_relayed_once_and_a_different_one_never() -> None:
     world = build_small()
     start(world)
     peer = world.peers[0]
@@ -61,7 +61,7 @@ def test_records_of_requests_do_not_outlive_the_dispute_window() -> None:
     assert min(steps - {None}) == oldest > 0
 
 
-def test_what_a_dispute_needs_is_not_pruned() -> None:
+def test_pruning_keeps_the_request_records_of_a_disputed_step() -> None:
     world = build_small()
     peer, requests = world.peers[0], world.peers[0].beacon._requests
     for step in (1, 2, 3):
@@ -83,7 +83,7 @@ def test_a_bounded_window_lets_no_replay_through_and_allows_for_reordering() -> 
     assert len(window) == 16
 
 
-def test_a_peer_takes_its_secrets_from_its_seat() -> None:
+def test_a_peer_derives_its_keys_and_request_order_from_the_secrets_that_it_is_given() -> None:
     world = build_small()
     first = world.peers[0]
     peers = [

@@ -1,7 +1,7 @@
-"""What all peers would compute alike is computed once and remembered. It must be found by all that it depends on.
+"""Results that all peers share are computed once and cached, and each cache's key must cover every input.
 
-Each test changes one input at a time. It asks somebody who has answered the usual question before, and somebody
-who has answered none: both must say the same, and something else than to the usual question.
+Each test changes one input at a time. A warm cache and an empty one must then give the same result, and that must
+differ from the original result.
 """
 
 from __future__ import annotations
@@ -68,7 +68,7 @@ def direction(job: Job, number: int) -> np.ndarray:
 # ---- gradients and weights
 
 
-def test_what_a_peer_owes() -> None:
+def test_the_cache_of_expected_updates_is_keyed_by_every_input() -> None:
     def owed(job: Job, moved, randomness, step, peer, device, left_out, lot) -> bytes:
         record = StepRecord(step, state_after(job, moved), randomness, [])
         return b"".join(job.owed(record, peer, device, job.pack(direction(job, left_out))[1], lot)[0].parts)
@@ -80,7 +80,7 @@ def test_what_a_peer_owes() -> None:
 
 
 @pytest.mark.parametrize("how", [(DEVICES_DIFFER,), STRETCHES], ids=["a gradient", "a round"])
-def test_what_a_device_computes(how: tuple[str, ...]) -> None:
+def test_the_cache_of_device_specific_gradients_is_keyed_by_every_input(how: tuple[str, ...]) -> None:
     def computed(job: Job, moved, randomness, step, peer, device, lot) -> bytes:
         record = StepRecord(step, state_after(job, moved), randomness, [])
         return job.gradient(record, peer, device, lot=lot).tobytes()
@@ -89,7 +89,7 @@ def test_what_a_device_computes(how: tuple[str, ...]) -> None:
     vary(jobs(*how), computed, **inputs, device=(1, 2), lot=(None, 7))
 
 
-def test_an_aggregate() -> None:
+def test_the_cache_of_aggregates_is_keyed_by_every_gradient() -> None:
     def aggregate(job: Job, **numbers: int) -> tuple[bytes, bytes]:
         gradients = [job.pack(direction(job, number))[0] for number in numbers.values()]
         roots = [gradient.root(job.terms.run, 0, maker) for maker, gradient in enumerate(gradients)]
@@ -99,7 +99,7 @@ def test_an_aggregate() -> None:
     vary(jobs(), aggregate, first=(1, 4), second=(2, 5), last=(3, 6))
 
 
-def test_the_next_weights_and_their_loss() -> None:
+def test_the_caches_of_next_weights_and_loss_are_keyed_by_state_and_update() -> None:
     def update(job: Job, moved: float, along: int) -> tuple[bytes, float]:
         state = job.training.update(state_after(job, moved), direction(job, along), bytes([along]))
         return state.digest, job.training.evaluate(state).loss
@@ -107,7 +107,7 @@ def test_the_next_weights_and_their_loss() -> None:
     vary(jobs(), update, moved=(0.0, 0.1), along=(1, 2))
 
 
-def test_what_contributions_are_worth() -> None:
+def test_the_cache_of_contribution_values_is_keyed_by_every_input() -> None:
     def worth(job: Job, moved: float, randomness: bytes, maker: int, sent: int) -> dict[int, int]:
         updates = {0: direction(job, 0), maker: direction(job, sent)}
         state = job.training.update(job.training.genesis, moved * direction(job, 9), repr(moved).encode())
@@ -121,7 +121,7 @@ def test_what_contributions_are_worth() -> None:
 # ---- signatures and proofs
 
 
-def test_who_has_signed() -> None:
+def test_the_cache_of_recovered_signers_is_keyed_by_digest_and_signature() -> None:
     one, other = Keypair.from_seed(bytes(32)), Keypair.from_seed(b"k" * 32)
     signature = one.sign(bytes(32))
     assert recover(bytes(32), signature) == one.address
@@ -129,7 +129,7 @@ def test_who_has_signed() -> None:
     assert recover(bytes(32), other.sign(bytes(32))) == other.address
 
 
-def test_whether_a_request_is_signed() -> None:
+def test_the_cache_of_request_authentication_is_keyed_by_every_signed_field() -> None:
     world = build_small()
     signed = world.job.messenger.make(world.peers[1], "WANT", 3, None, 8, bytes(32), Traffic.CONTROL)
 
@@ -152,12 +152,12 @@ SETTING = {"context": (b"c" * 48, b"d" * 48), "receivers": (KEYS[:6], KEYS[1:])}
 DEALT, OTHER = (beacon().deal(b"c" * 48, KEYS[:6], 3, bytes([number]) * 32) for number in (1, 2))
 
 
-def test_what_a_peer_deals() -> None:
+def test_the_cache_of_dealt_transcripts_is_keyed_by_every_input() -> None:
     vary(beacon, BeaconScheme.deal, **SETTING, threshold=(3, 2), seed=(bytes(32), b"s" * 32))
 
 
 @pytest.mark.parametrize("has_dealt_it", [False, True])
-def test_whether_a_dealing_is_right(has_dealt_it: bool) -> None:
+def test_the_cache_of_transcript_verification_is_keyed_by_every_input(has_dealt_it: bool) -> None:
     def make() -> BeaconScheme:
         scheme = beacon()
         if has_dealt_it:
@@ -170,7 +170,7 @@ def test_whether_a_dealing_is_right(has_dealt_it: bool) -> None:
     vary(make, BeaconScheme.verify_dealing, **SETTING, **inputs)
 
 
-def test_whether_a_secret_was_dealt() -> None:
+def test_the_cache_of_verified_reveals_is_keyed_by_commitment_and_secret() -> None:
     commitments = tuple(beacon().commitment(6, 3, dealing.transcript) for dealing in (DEALT, OTHER))
 
     def is_open(scheme: BeaconScheme, commitment: bytes, secret: int) -> bool:
@@ -179,7 +179,7 @@ def test_whether_a_secret_was_dealt() -> None:
     vary(beacon, is_open, commitment=commitments, secret=(DEALT.secrets[0], OTHER.secrets[0]))
 
 
-def test_whether_a_part_of_a_secret_is_right() -> None:
+def test_the_cache_of_share_verification_is_keyed_by_every_input() -> None:
     def decrypt(position: int) -> bytes:
         setting = b"c" * 48, KEYS[:6], 3, DEALT.transcript
         return beacon().decrypt_share(*setting, position, SECRET_KEYS[position - 1], bytes(32))
@@ -191,7 +191,7 @@ def test_whether_a_part_of_a_secret_is_right() -> None:
 # ---- whose turn it is
 
 
-def test_whose_turn_it_is() -> None:
+def test_the_cache_of_the_back_off_order_is_keyed_by_every_input() -> None:
     def turns(world: Any, randomness: bytes, task: str, seated: range) -> list[int]:
         history = world.peers[0].history
         history.randomness[-1], history.seated = randomness, set(seated)
@@ -213,7 +213,7 @@ def test_whose_turn_it_is() -> None:
     ],
     ids=["lies", "kept secrets", "wrong dealings"],
 )
-def test_a_run_is_the_same_if_nothing_is_remembered(
+def test_a_run_is_identical_with_its_caches_disabled(
     settings: tuple[str, ...], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     _, usual = run_small(*settings)
@@ -223,8 +223,8 @@ def test_a_run_is_the_same_if_nothing_is_remembered(
     assert (forgetful.trace_digest, forgetful.blocks[-1].hash) == (usual.trace_digest, usual.blocks[-1].hash)
 
 
-def test_a_poison_without_a_name_replaces_no_honest_gradient() -> None:
-    """A liar asked what others would owe with other labels, and they were banned for what they then sent."""
+def test_a_poison_with_an_empty_repr_does_not_share_a_cache_entry_with_the_honest_gradient() -> None:
+    """Otherwise, an attacker's query could make honest peers send poisoned gradients."""
 
     class Nameless(Relabel):
         def __repr__(self) -> str:

@@ -30,19 +30,19 @@ def outcome(trial: int, reveals: tuple[int, ...]) -> bytes:
     return hashlib.sha256(f"{trial}/{reveals}".encode()).digest()
 
 
-def test_a_fair_beacon_lets_an_honest_validator_look_at_a_byzantine_peer_in_26_percent_of_steps() -> None:
+def test_a_fair_beacon_pairs_an_honest_validator_with_a_byzantine_peer_in_26_percent_of_steps() -> None:
     assert pytest.approx(0.2625) == FAIR
     hits = sum(is_honest_catch(outcome(trial, ())) for trial in range(4000))
     assert_rate(hits, 4000, FAIR)
 
 
-def test_one_re_roll_brings_it_to_7_percent() -> None:
+def test_one_reroll_of_the_beacon_lowers_the_detection_rate_to_7_percent() -> None:
     """A coalition that may abort once keeps the better of two outcomes."""
     hits = sum(all(is_honest_catch(outcome(trial, (roll,))) for roll in range(2)) for trial in range(4000))
     assert_rate(hits, 4000, FAIR**2)
 
 
-def test_skipping_withheld_reveals_leaves_nothing() -> None:
+def test_a_beacon_that_skips_withheld_secrets_lets_seven_attackers_evade_all_detection() -> None:
     """With skipping, the last revealers choose among 2^7 outcomes; the chance that all are bad is below 1e-70."""
     subsets = list(itertools.product((0, 1), repeat=B))
     hits = sum(all(is_honest_catch(outcome(trial, subset)) for subset in subsets) for trial in range(300))
@@ -87,7 +87,7 @@ def stop_when_clean(world):  # type: ignore[no-untyped-def]
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("validators", "expected"), [(1, 37.0), (2, 18.0)])
-def test_steps_until_the_last_ban(validators: int, expected: float) -> None:
+def test_the_mean_number_of_steps_until_the_last_ban_matches_theory(validators: int, expected: float) -> None:
     """The mean lies in the 99 % band around the derived value plus the step that validation lags behind.
 
     False-alarm rate 1 % by the normal approximation of the mean over 120 runs; power above 99 % against a mean
@@ -100,7 +100,7 @@ def test_steps_until_the_last_ban(validators: int, expected: float) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(1, 11))
-def test_the_shipped_byzantine_scenario_over_ten_seeds(seed: int) -> None:
+def test_the_demo_bans_exactly_its_attackers_and_keeps_its_accuracy_on_ten_seeds(seed: int) -> None:
     cheaper = ["beacon.group=ideal", "protocol.arithmetic.name=exact"]
     loaded = load(SCENARIOS / "byzantine_30pct.yaml", cheaper, seed=seed)
     runs = {"main": loaded.scenario, **loaded.baselines}

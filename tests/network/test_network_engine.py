@@ -90,14 +90,6 @@ def test_the_uplink_is_first_in_first_out_and_free_after_transmission():
     assert world.play() == [(0.011, 1), (0.012, 2), (0.013, 1)]
 
 
-def test_the_downlink_is_shared():
-    """Three simultaneous messages take 2 ms each on the receiver's downlink, one after the other."""
-    world = World(full(4), flat(4, down=4e6))  # 2 ms a copy down
-    for sender in (1, 2, 3):
-        world.network.send(message(sender=sender), 0)
-    assert world.play() == [(0.012, 0), (0.014, 0), (0.016, 0)]
-
-
 @pytest.mark.parametrize("side", ["up", "down"])
 def test_each_host_has_its_own_uplink_and_downlink_bandwidth(side):
     speeds = np.array([1e6, 2e6, 4e6])

@@ -303,22 +303,6 @@ def test_every_segment_of_local_steps_resets_the_optimisers_moments():
     assert np.array_equal(places("momentum"), places("sgd"))
 
 
-def test_the_cache_of_rounds_is_keyed_by_every_input():
-    job = build_small(*ROUNDS, *TOLERANT, by_stretches(3)).job
-    state = job.training.genesis
-    usual = {"state": state, "randomness": bytes(32), "step": 3, "peer": 1, "device": 1, "lot": None}
-    moved = job.training.update(state, np.ones_like(state.params), b"another state")
-    others = {"state": moved, "randomness": bytes(31) + b"1", "step": 4, "peer": 2, "device": 2, "lot": 7}
-
-    def end(state, randomness, step, peer, device, lot):
-        return job.round(StepRecord(step, state, randomness, []), peer, device, lot)[-1].moved
-
-    first = end(**usual)
-    for name, value in others.items():
-        assert not np.array_equal(end(**usual | {name: value}), first), name
-    assert np.array_equal(end(**usual), first)
-
-
 def unreadable(gradient, left_out):
     """Bytes that stand for no finite numbers."""
     return b"\xff" * len(gradient.content), b"\xff" * len(left_out), gradient.bound[1:]

@@ -1,0 +1,66 @@
+"""The table of links and the limits of transfers, between three peers with 1 MB/s and a latency of 10 ms."""
+
+from types import SimpleNamespace
+
+import networkx as nx
+import numpy as np
+import pytest
+
+from simdfl.kernel import Environment
+from simdfl.network import Conditions, Message, Network, Traffic
+from simdfl.network.message import HEADER_BYTES
+from simdfl.rng import Rng
+from simdfl.simulation.analysis.link_usage import link_rows, transfer_limits
+
+SERVER = 3
+
+
+def world_after(sendings, until_s):
+    """Return a world in which messages of (source, target, bytes) have travelled; downlinks have 2 MB/s."""
+    env = Environment()
+    regions = (np.zeros(3, int), np.full((1, 1), 0.01), np.zeros((1, 1)))
+    conditions = Conditions(*regions, np.zeros(3), np.full(3, 8e6), np.full(3, 16e6))
+    network = Network(env, nx.path_graph(3), conditions, Rng(1), 0.0)
+    for source, target, size_bytes in sendings:
+        network.send(Message("X", 0, source, None, size_bytes - HEADER_BYTES, Traffic.CONTROL), target)
+    env.run(until=until_s)
+    return SimpleNamespace(env=env, network=network)
+
+
+def used_links(world):
+    rows = [row for row in link_rows(world) if row["bytes"]]
+    return {(row["source"], row["target"]): (row["bytes"], row["utilisation"], row["limiting_s"]) for row in rows}
+
+
+def test_a_transfer_is_booked_on_each_of_its_links_and_its_time_on_the_slowest():
+    assert used_links(world_after([(1, 2, 2_500_000)], until_s=10)) == {
+        (1, -1): pytest.approx((2_500_000, 0.25, 2.5)),
+        (-1, 2): pytest.approx((2_500_000, 0.125, 0)),
+        (1, 2): (2_500_000, None, 0),
+    }
+
+
+def test_control_messages_that_are_still_queued_are_not_booked():
+    assert used_links(world_after([(0, 1, 1000)] * 100, until_s=0.04))[0, -1] == pytest.approx((40_000, 1, 0))
+
+
+@pytest.mark.parametrize(("source", "target"), [(0, 1), (1, 2), (2, 0), (0, SERVER), (SERVER, 0)])
+def test_the_servers_links_are_listed_only_if_it_has_sent_or_received(source, target):
+    rows = link_rows(world_after([(source, target, 1000)], until_s=1))
+    uplinks = [row["source"] for row in rows if row["kind"] == "uplink"]
+    assert uplinks == [0, 1, 2] + [SERVER] * (SERVER in (source, target))
+
+
+def test_the_time_of_transfers_is_shared_among_five_causes():
+    """Two peers and the server have six access links; two of the graph, the buffer and loss follow."""
+    flows = SimpleNamespace(limiting_ns=lambda now_ns: [1, 2, 3, 4, 5, 6, 7, 8, 9, 10])
+    bulk = SimpleNamespace(flows=flows, repair_ns=15, latency_ns=30)
+    network = SimpleNamespace(host=2, transport=SimpleNamespace(bulk=bulk))
+    shares = transfer_limits(SimpleNamespace(env=Environment(), network=network))
+    assert shares == {
+        "access_link": 0.21,
+        "graph_link": 0.15,
+        "socket_buffer": 0.09,
+        "loss": 0.25,
+        "latency": 0.3,
+    }

@@ -1,4 +1,8 @@
-"""Data that come in parts: what each file's site is called, and which parts are for testing."""
+"""Data that come in parts: what each file's site is called.
+
+:mod:`simdfl.inputs.splits` decides which parts are for testing. The functions here that do so know only whole
+names such as ``test``, as the revisions without ``reads_split_names`` did.
+"""
 
 from __future__ import annotations
 
@@ -7,10 +11,23 @@ from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
 from simdfl.errors import UserError
+from simdfl.inputs.split_names import ENDING
+from simdfl.releases.revisions import in_force
 
 TEST_SPLITS = ("test", "validation", "valid", "val", "dev")
 """Names of parts that are never trained on; the first that has labels is tested on."""
-ENDING = re.compile(r"(\.[a-z]+)?(\.(gz|bz2|xz|zip))?$", re.IGNORECASE)
+
+
+class FileKey(str):
+    """The shortest name that tells a file from the others of a list, which also holds the `file`'s whole name."""
+
+    file: str
+
+    def __new__(cls, short: str, file: str = "") -> FileKey:
+        """Return the key of a file."""
+        key = super().__new__(cls, short)
+        key.file = file
+        return key
 
 
 def natural_key(name: object) -> str:
@@ -40,6 +57,8 @@ def by_site(files: Any) -> dict[str, str]:
         return {str(site): files[site] for site in sorted(files, key=lambda site: (natural_key(site), str(site)))}
     names = [getattr(file, "name", file) for file in listed]  # that of a NamedFile is the same on every machine
     sites = _site_names(names) if len(names) > 1 else names
+    if in_force().reads_split_names:
+        return dict(zip(map(FileKey, sites, names), listed))
     _refuse_test_sites(dict(zip(sites, names)))
     return dict(zip(sites, listed))
 

@@ -20,6 +20,9 @@ FIRST = "0.2.0.dev0"
 AS_LIBRARIES_DO = "0.5.0.dev1"
 """The revision from which optimisers, modules, files and names mean what they do in their own libraries."""
 
+NAMED_SPLITS = "0.6.0.dev0"
+"""The revision from which a word in the name of a file or table says whether it is trained or tested on."""
+
 _OF_FIRST = Rulebook()
 _OF_LIBRARIES = replace(
     _OF_FIRST,
@@ -40,7 +43,12 @@ _OF_LIBRARIES = replace(
     lowers_regression_rate=True,
     digests_reset_moments=True,
 )
-RULEBOOKS: Mapping[str, Rulebook] = {FIRST: _OF_FIRST, AS_LIBRARIES_DO: _OF_LIBRARIES}
+_OF_NAMED_SPLITS = replace(_OF_LIBRARIES, reads_split_names=True)
+RULEBOOKS: Mapping[str, Rulebook] = {
+    FIRST: _OF_FIRST,
+    AS_LIBRARIES_DO: _OF_LIBRARIES,
+    NAMED_SPLITS: _OF_NAMED_SPLITS,
+}
 """The behaviours of each revision of the rules, oldest first. A released record never changes."""
 
 RULES = list(RULEBOOKS)[-1]
@@ -244,6 +252,15 @@ CORRECTIONS: tuple[Correction, ...] = (
         "0.5.0",
         "neighbours' rows that an own gossip rule keeps are no longer overwritten",
         lambda scenario: "gossip" in scenario.protocol.name and ":" in scenario.protocol.rule.name,
+    ),
+    Correction(
+        NAMED_SPLITS,
+        "data named as test or validation data are never trained on, and a site is tested on its own",
+        lambda scenario: (
+            not isinstance(scenario.learning.dataset.params.get("file", ""), str)
+            or not isinstance(scenario.learning.dataset.params.get("test_file") or "", str)
+            or ":" in scenario.learning.dataset.name
+        ),
     ),
 )
 """Every change of results since :data:`FIRST`, oldest first. In doubt, `affects` says yes."""

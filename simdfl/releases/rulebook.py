@@ -31,6 +31,8 @@ class Rulebook:
     """A column that numbers the rows is no feature."""
     checks_test_labels: bool = False
     """The labels of the test set are checked against those of the training set."""
+    reads_split_names: bool = False
+    """A word in a name, as in ``east_test.csv``, gives its role and site; otherwise only a whole name does."""
     scales_targets: bool = False
     """A table's targets are standardised for the squared error."""
 

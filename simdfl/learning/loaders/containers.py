@@ -8,7 +8,7 @@ from typing import Any
 import numpy as np
 
 from simdfl.errors import UserError
-from simdfl.inputs.sites import split_keys
+from simdfl.inputs.splits import count_trained
 from simdfl.learning.loaders.own_arrays import PARTS, is_pairs
 from simdfl.learning.loaders.splitting import WHERE
 from simdfl.learning.loaders.tables import is_tables
@@ -57,7 +57,7 @@ def count_sites(data: Any, has_test: bool) -> int:
     if not isinstance(parts, (Mapping, list, tuple)) or not (is_tables(parts) or is_pairs(parts)):
         return 1
     if isinstance(parts, Mapping):
-        return len(split_keys(parts)[0])
+        return count_trained(parts)
     return 1 if is_pairs([parts]) or (len(parts) == 2 and not has_test) else len(parts)
 
 

@@ -18,8 +18,9 @@ from typing import Any
 import numpy as np
 
 from simdfl.errors import UserError
-from simdfl.inputs.named_files import named_file
+from simdfl.inputs.named_files import NamedFile, named_file
 from simdfl.learning.data import Dataset
+from simdfl.learning.loaders.named_splits import check_apart, divide_files
 from simdfl.learning.loaders.own_arrays import from_parts
 from simdfl.learning.loaders.splitting import WHERE
 from simdfl.notices import notify
@@ -64,6 +65,8 @@ def load_leaf(
     shape : list of int, optional
         Of one sample, such as ``[28, 28, 1]`` for FEMNIST.
     """
+    file, test_file = divide_files(file, test_file)
+    check_apart(_found(file, "file", folder), _found(test_file or [], "test_file", folder))
     users = _read_users(file, "file", folder)
     parts = {f" of user {user!r}": pair for user, pair in users.items()}
     tested = {} if test_file is None else _read_users(test_file, "test_file", folder)
@@ -78,10 +81,15 @@ def load_leaf(
     )
 
 
+def _found(files: str | list[str], key: str, folder: Path) -> list[NamedFile]:
+    listed = [files] if isinstance(files, str) else files
+    return [named_file(file, f"{WHERE}.params.{key}", folder) for file in listed]
+
+
 def _read_users(files: str | list[str], key: str, folder: Path) -> dict[str, tuple[list[Any], list[Any]]]:
     """Return samples and labels by user, in the files' order; a user may stand in several."""
     users: dict[str, tuple[list[Any], list[Any]]] = {}
-    for file in [files] if isinstance(files, str) else files:
+    for file in _found(files, key, folder):
         name, content = read_json(file, f"{WHERE}.params.{key}", folder)
         data = content.get("user_data") if isinstance(content, dict) else None
         order = content.get("users", list(data)) if isinstance(data, dict) else None

@@ -10,7 +10,8 @@ import numpy as np
 from simdfl.errors import UserError
 from simdfl.learning.data import Dataset
 from simdfl.learning.loaders.labels import read_labels
-from simdfl.learning.loaders.splitting import WHERE, hold_out, note_own_test, sort_splits, split, user_numbers
+from simdfl.learning.loaders.named_splits import divide, tests_by_site
+from simdfl.learning.loaders.splitting import WHERE, hold_out, note_own_test, split, user_numbers
 from simdfl.notices import notify
 
 PARTS = ("x_train", "y_train", "x_test", "y_test")
@@ -68,20 +69,21 @@ def from_pairs(
         Draws the test samples.
     classes : bool
         Whether the targets are classes.
-    test : pair, optional
-        Test samples.
+    test : pair or dict of pairs, optional
+        Test samples, of all or by site.
     test_fraction : float, optional
         Part of all samples that is held out if there are no test samples; 0.2 unless given.
     """
-    trained, held = ({"": data}, {}) if _is_pair(data) else sort_splits(data, test is None)
-    parts = {_suffix(key): pair for key, pair in trained.items()}
-    test = next(iter(held.values()), test)
-    if test is not None and not _is_pair(test):
+    given = tests_by_site(test)
+    if not all(map(_is_pair, given.values())):
         raise UserError(f"{WHERE}.params.test: must be a pair (x, y), got a {type(test).__name__}")
-    tests = {} if test is None else {"_test": test}
+    trained, tested = divide({"": data} if _is_pair(data) else data, given)
+    parts = {_suffix(key): pair for key, pair in trained.items()}
+    tests = {"_test" + (_suffix(key) if len(tested) > 1 else ""): pair for key, pair, _ in tested}
     users = [str(key) for key in trained] if len(trained) > 1 else []
-    dataset = from_parts("own", parts, tests, rng, classes, test_fraction, users)
-    if test is None and test_fraction is None:
+    owners = [one.owner for one in tested] if users else []
+    dataset = from_parts("own", parts, tests, rng, classes, test_fraction, users, owners)
+    if not tests and test_fraction is None:
         notify(
             f"{WHERE}: {len(dataset.y_test)} of the samples are held out for testing; set params.test_fraction, "
             "or give params.test: (x, y).",

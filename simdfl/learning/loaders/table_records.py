@@ -107,7 +107,7 @@ def make_dataset(
 def _owners(test: Source, name: str | None, user: list[str], names: list[str]) -> np.ndarray:
     """Return whose each row (n,) of a test table is, by its column `user` or else its name; -1 if unknown."""
     if not (user and test.has_column(user[0])):
-        return np.full(len(test.frame), names.index(name) if name in names else -1)
+        return np.full(len(test.frame), names.index(name) if name and name in names else -1)
     texts = as_texts(test.frame[test.column(user[0], "test_file")]).tolist()
     as_integers = user_numbers((text.removesuffix(".0") for text in texts), names)  # files give them as floats
     return np.where(np.isin(texts, names), user_numbers(texts, names), as_integers)

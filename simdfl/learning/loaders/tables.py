@@ -12,10 +12,11 @@ from typing import Any, Literal
 import numpy as np
 
 from simdfl.errors import UserError
-from simdfl.inputs.named_files import named_file
+from simdfl.inputs.named_files import NamedFile, named_file
 from simdfl.inputs.sites import by_site
 from simdfl.learning.data import Dataset
-from simdfl.learning.loaders.splitting import WHERE, sort_splits
+from simdfl.learning.loaders.named_splits import check_apart, divide, tests_by_site
+from simdfl.learning.loaders.splitting import WHERE
 
 Scale = Literal["standard", "min_max", "none"]
 Column = str | int
@@ -78,6 +79,8 @@ def load_table(
     roles = Roles.of(label, features, ignore, categorical, user)
     layout = {"header": header, "separator": separator, "decimal": decimal, "encoding": encoding}
 
+    file_of: dict[int, NamedFile] = {}
+
     def sources(key: str, given: Any) -> dict[str, Any]:
         if _is_table(given):
             return {"": as_source(given, "the table" if key == "file" else "the test table", roles)}
@@ -85,15 +88,17 @@ def load_table(
         if not named:
             raise UserError(f"{where}: must name a file or list some, got a {type(given).__name__}")
         files = [named_file(name, where, folder) for name in named.values()]
-        return dict(zip(named, read_sources(files, roles, layout)))
+        read = read_sources(files, roles, layout)
+        file_of.update(zip(map(id, read), files))
+        return dict(zip(named, read))
 
     tests = {} if test_file is None else sources("test_file", test_file)
-    trained = sources("file", file)
-    if len(trained) > 1:
-        trained, held = sort_splits(trained, not tests, lambda source: source.is_filled())
-        tests |= held
+    trained, tested = divide(sources("file", file), tests, lambda source: source.is_filled())
+    if not _is_table(file) and not _is_table(test_file):
+        check_apart(*([file_of[id(source)] for source in some.values()] for some in (trained, tests)))
+    owners = [one.owner for one in tested]
     return make_dataset(
-        trained, list(tests.values()), roles, rng, classes, test_fraction, scale, scale_target, list(tests)
+        trained, [one.part for one in tested], roles, rng, classes, test_fraction, scale, scale_target, owners
     )
 
 
@@ -134,8 +139,8 @@ def from_tables(
         Draws the test samples.
     classes : bool
         Whether the targets are classes.
-    test : table, optional
-        Test rows.
+    test : table or dict of tables, optional
+        Test rows, of all or by site.
     label, test_fraction, features, ignore, categorical, user, scale, scale_target : optional
         See :func:`load_table`.
     """
@@ -143,14 +148,18 @@ def from_tables(
     from simdfl.learning.loaders.table_records import make_dataset
 
     roles = Roles.of(label, features, ignore, categorical, user)
-    if _is_table(data):
-        trained, tests = {"": as_source(data, "the table", roles)}, []
-    else:
-        parts, held = sort_splits(data, test is None, lambda part: as_source(part, "a split").is_filled())
-        trained = {str(key): as_source(part, f"the table {key!r}", roles) for key, part in parts.items()}
-        tests = [as_source(part, f"the table {key!r}", roles) for key, part in held.items()]
-    if test is not None:
-        if not _is_table(test):
-            raise UserError(f"{WHERE}.params.test: must be a table, got a {type(test).__name__}")
-        tests = [as_source(test, "the test table", roles)]
-    return make_dataset(trained, tests, roles, rng, classes, test_fraction, scale, scale_target)
+    given = tests_by_site(test)
+    if not all(map(_is_table, given.values())):
+        raise UserError(f"{WHERE}.params.test: must be a table, got a {type(test).__name__}")
+    parts, tested = divide(
+        {"": data} if _is_table(data) else data, given, lambda part: as_source(part, "a split").is_filled()
+    )
+    trained = {
+        str(key): as_source(part, "the table" if key == "" else f"the table {key!r}", roles)
+        for key, part in parts.items()
+    }
+    tests = [
+        as_source(part, "the test table" if key == "" else f"the table {key!r}", roles) for key, part, _ in tested
+    ]
+    owners = [one.owner for one in tested]
+    return make_dataset(trained, tests, roles, rng, classes, test_fraction, scale, scale_target, owners)

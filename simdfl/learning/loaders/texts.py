@@ -16,8 +16,9 @@ import numpy as np
 
 from simdfl.errors import UserError
 from simdfl.learning.data import Dataset, choose
+from simdfl.learning.loaders.named_splits import divide
 from simdfl.learning.loaders.published_files import Checking, PublishedFile, name_data, obtain
-from simdfl.learning.loaders.splitting import sort_splits
+from simdfl.learning.loaders.splitting import user_numbers
 from simdfl.learning.loaders.text_files import read_texts
 from simdfl.learning.portable.streams import is_portable, not_portable
 from simdfl.notices import notify
@@ -165,7 +166,7 @@ def windows_by_site(
 ) -> dict[str, Any]:
     """Return the samples and users of a :class:`Dataset`, by field, for the tokens (n,) of one or more sites.
 
-    The end of each site's text is for testing, unless one part is called ``test``.
+    The end of each site's text is for testing, unless some parts are named as test or validation data.
     """
     stride = context if stride is None else stride
     if context < 1 or stride < 1 or not 0 < test_fraction < 1:
@@ -173,10 +174,12 @@ def windows_by_site(
             f"{WHERE}: context and stride must be at least 1 and test_fraction between 0 and 1, "
             f"got {context}, {stride}, {test_fraction}"
         )
-    trained, tested = sort_splits(parts, True) if len(parts) > 1 else (dict(parts), {})
+    trained, held = divide(parts) if len(parts) > 1 else (dict(parts), [])
+    tested = {one.key: one.part for one in held}
+    owners = user_numbers([one.owner for one in held] or trained, list(trained))
     if tested:
         notify(
-            f"{WHERE}.file: {next(iter(tested))!r} is the test text, so test_fraction has no effect.",
+            f"{WHERE}.file: {next(iter(tested))!r} is a test text, so test_fraction has no effect.",
             "unused_parameter",
             f"{WHERE}.test_fraction",
         )
@@ -199,8 +202,8 @@ def windows_by_site(
             if len(np.unique(sites[chosen])) < len(texts):
                 raise UserError(f"{WHERE}.n_train: {count} samples leave a file without any; draw more")
             samples |= {"users": sites[chosen], "user_names": tuple(texts)}
-        elif len(texts) > 1:
-            samples["test_users"] = sites[chosen]
+        elif len(trained) > 1 and owners.max() >= 0:
+            samples["test_users"] = owners[sites[chosen]]
     return samples
 
 

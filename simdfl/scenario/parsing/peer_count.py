@@ -13,7 +13,8 @@ from typing import TYPE_CHECKING, Any
 
 from simdfl.errors import UserError
 from simdfl.inputs.named_files import NamedFile, named_file
-from simdfl.inputs.sites import by_site, split_keys
+from simdfl.inputs.sites import by_site
+from simdfl.inputs.splits import count_trained
 from simdfl.plugins.references import Reference
 from simdfl.plugins.registry import bind_rest, find, is_own, parameters_of, read_parameters
 from simdfl.scenario.data_forms import dataset_of_file
@@ -101,7 +102,7 @@ def _sites(learning: Any) -> int:
     if not is_by_site or params.get("user") is not None:
         return 0
     if name in ("table", "text", "tokens"):
-        return len(split_keys(by_site(params.get("file")))[0])
+        return count_trained(by_site(params.get("file")))
     if not isinstance(name, Reference) or callable(name.target):
         return 0
     from simdfl.learning.loaders.containers import count_sites

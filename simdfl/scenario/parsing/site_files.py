@@ -12,6 +12,7 @@ from typing import Any
 from simdfl.errors import UserError
 from simdfl.inputs.named_files import NamedFile, is_file, portable_name
 from simdfl.inputs.sites import natural_key
+from simdfl.inputs.split_names import ROLES, words_of
 
 
 def matching(pattern: str, folders: Sequence[Path]) -> list[str] | None:
@@ -34,11 +35,17 @@ def matching(pattern: str, folders: Sequence[Path]) -> list[str] | None:
 
 
 def told_apart(files: list[Any]) -> list[Any]:
-    """Return files named with their folders, where they have one name and their paths were left out of it."""
+    """Return files named with the folders that were left out of their names, if these tell sites or roles."""
     paths = [file.path for file in files if isinstance(file, NamedFile) and file.path is not None]
-    if len(set(paths)) < len(files) or len({path.name for path in paths}) == len(paths):
+    if (
+        len(files) < 2
+        or len(set(paths)) < len(files)
+        or any("/" in portable_name(file.written) for file in files)
+    ):
         return files
-    if any("/" in portable_name(file.written) for file in files):
+    common = os.path.commonpath(paths)
+    names = [portable_name(os.path.relpath(path, common)) for path in paths]
+    has_roles = any(word in ROLES for name in names for word in words_of(os.path.dirname(name)))
+    if len({path.name for path in paths}) == len(paths) and not has_roles:
         return files
-    names = [portable_name(os.path.relpath(path, os.path.commonpath(paths))) for path in paths]
     return [NamedFile(replace(file.found, name=name)) for file, name in zip(files, names)]

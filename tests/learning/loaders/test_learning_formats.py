@@ -424,6 +424,5 @@ def test_a_counter_with_repeated_values_is_no_feature(name, values):
 
 def test_no_sites_test_file_is_trained_on():
     files = [saved(f"{site}_{split}.csv", TABLE) for site in ("bern", "chur") for split in ("train", "test")]
-    with pytest.raises(UserError, match="bern_test"):
-        load(files)
+    assert load(files)[0].n_train == 2 * len(TABLE)
     assert load([*files[::2], saved("test.csv", TABLE)])[0].n_train == 2 * len(TABLE)

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any
 
 from simdfl.errors import UserError
 from simdfl.support.interrupts import held
+from simdfl.support.shadowing import check_siblings
 
 # What else is needed is imported later, while other processes start.
 with held(signal.SIGINT):
@@ -76,6 +77,7 @@ def simulate(
     >>> run = simulate("quick", {"protocol.steps": 2})  # doctest: +SKIP
     >>> run.steps["accuracy"]  # doctest: +SKIP
     """
+    check_siblings()
     with held(signal.SIGINT):
         from simdfl.execution.scenarios import run_scenarios
         from simdfl.execution.twin import run_twin
@@ -145,6 +147,7 @@ def vary(
     >>> study = vary("quick", {"peers.count": [8, 16, 32]}, seeds=5, folder="study")  # doctest: +SKIP
     >>> study.plot("step_s")  # doctest: +SKIP
     """
+    check_siblings()
     if scheduler is None:
         start_server()
     with held(signal.SIGINT):
@@ -244,6 +247,7 @@ def audit(
             f"{str(folder)!r}: Python can run code from this folder, or has done so; move it to runs/, and start "
             "Python again"
         )
+    check_siblings()
     with held(signal.SIGINT):
         from simdfl.results.audit import run_audit
     options = {"level": level, "head": head, "steps": steps, "coin": coin, "time": time, "memory": memory}

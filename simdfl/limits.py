@@ -24,18 +24,20 @@ def memory_bytes() -> int:
     return int(psutil.virtual_memory().total + psutil.swap_memory().total)
 
 
-def check_memory(n_parameters: int, n_peers: int) -> None:
-    """Refuse a model of which the machine cannot hold one update for each peer.
+def check_memory(n_parameters: int, n_peers: int, vectors: float = 1) -> None:
+    """Refuse a model of which the machine cannot hold that many `vectors` for each peer.
 
     Raises
     ------
     UserError
         With the memory that is needed and the limit.
     """
-    needed, most = PARAMETER_BYTES * n_parameters * n_peers, memory_bytes()
+    needed = round(PARAMETER_BYTES * n_parameters * n_peers * vectors)
+    most = memory_bytes()
     if needed > most:
+        kept = "" if vectors == 1 else f", kept {vectors:.3g} times,"
         raise UserError(
-            f"learning.model.params: {n_parameters:_} parameters for each of {n_peers:_} peers need "
+            f"learning.model.params: {n_parameters:_} parameters for each of {n_peers:_} peers{kept} need "
             f"{format_bytes(needed)}, and the limit is this machine's {format_bytes(most)}; use a smaller model "
             "with learning.nominal_parameters for its costs, or fewer peers"
         )

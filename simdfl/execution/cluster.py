@@ -81,6 +81,18 @@ class Cluster:
 
 
 @contextmanager
+def _quiet_log() -> Iterator[None]:
+    """Silence Dask's log during a block, whose errors are told in one sentence each."""
+    logger = logging.getLogger("distributed")
+    level = logger.level
+    logger.setLevel(logging.CRITICAL)
+    try:
+        yield
+    finally:
+        logger.setLevel(level)
+
+
+@contextmanager
 def join(scheduler: str) -> Iterator[Cluster]:
     """Yield a connection to a Dask cluster.
 
@@ -91,10 +103,9 @@ def join(scheduler: str) -> Iterator[Cluster]:
     """
     from distributed import Client
 
-    logging.getLogger("distributed").setLevel(logging.CRITICAL)
-    with _answering(scheduler):
+    with _quiet_log(), _answering(scheduler):
         client = Client(scheduler, timeout=CONNECT_S)
-    with client:
+    with _quiet_log(), client:
         with _answering(scheduler):
             client.wait_for_workers(1, timeout=CONNECT_S)
             found = {str(answer) for answer in client.run(worker_version, on_error="return").values()}

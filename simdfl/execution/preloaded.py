@@ -6,8 +6,9 @@ Nothing here may start JAX, which means that no module may compute an array or a
 import gc
 import signal
 
-from simdfl.support.interrupts import held
+from simdfl.support.interrupts import held, own_process
 
+own_process()
 with held(signal.SIGINT):
     import simdfl.results.metrics.run_metrics
     import simdfl.simulation  # noqa: F401

@@ -21,7 +21,7 @@ _WORDS = {
 }
 ROLES = {f"{word}{more}": role for role in _WORDS for word in _WORDS[role] for more in ("", "set", "data")}
 """The role that each word gives, in the order of preference."""
-WORD = re.compile(r"(?i:h[eo]ld[ _-]?out|train[_-]?val(?![a-z]))|[A-Z]+(?![^\W\d_A-Z])|[A-Z]?[^\W\d_A-Z]+|\d+")
+WORD = re.compile(r"(?i:h[eo]ld[ _-]?out|train[_-]?val(?![^/]))|[A-Z]+(?![^\W\d_A-Z])|[A-Z]?[^\W\d_A-Z]+|\d+")
 """A word ends at punctuation, at a digit, and before a capital as in ``eastTrain``."""
 ENDING = re.compile(r"(\.[a-z]+)?(\.(gz|bz2|xz|zip))?$", re.IGNORECASE)
 PUNCTUATION = " _-.=()[]"

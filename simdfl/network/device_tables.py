@@ -5,7 +5,7 @@ from __future__ import annotations
 import io
 import math
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -13,6 +13,7 @@ import numpy as np
 
 from simdfl.errors import UserError
 from simdfl.tabular import Table, from_columns, key_of, read_table
+from simdfl.tabular.json_tables import is_json, read_json_table
 from simdfl.tabular.numerals import is_missing
 from simdfl.tabular.units import BITS_PER_SECOND, SECONDS, scale, split_unit
 from topologies.objects import as_content
@@ -83,20 +84,43 @@ class Device:
 
 
 def as_table(given: Any, name: str) -> Table:
-    """Return the table of a file's bytes, a DataFrame, a mapping of columns or a list of rows."""
+    """Return the table of a file's bytes, a DataFrame, a mapping of columns or peers, or a list of rows."""
     if isinstance(given, (io.StringIO, io.BytesIO)):
         given = as_content(given, "")
     given = given.to_pandas() if hasattr(given, "to_pandas") else given
     if isinstance(given, bytes):
-        return read_table(given, name, expect=EXPECTED)
+        if not is_json(given, name):
+            return read_table(given, name, expect=EXPECTED)
+        given, _ = read_json_table(given, name)
+    if isinstance(given, Mapping) and all(isinstance(inner, Mapping) for inner in given.values()):
+        given = _labelled_rows(given)
     if isinstance(given, (list, tuple)):
+        if not all(isinstance(row, Mapping) for row in given):
+            raise UserError(f'{name}: its rows do not name their values; write each as {{"peer": 0, "speed": 2}}')
         keys = dict.fromkeys(key for row in given for key in row)
         given = {key: [row.get(key) for row in given] for key in keys}
     if hasattr(given, "reset_index") and given.index.name is not None:
         given = given.reset_index()
     if not hasattr(given, "items"):
         raise UserError(f"{name}: got a {type(given).__name__}; give a file, a DataFrame, or lists by column")
+    for column, cells in given.items():
+        if isinstance(cells, (str, Mapping)) or not isinstance(cells, Iterable):
+            raise UserError(f"{name}: {column!r:.40} is no list; give lists by column, or a record for each peer")
     return from_columns(name, given.items())
+
+
+def _labelled_rows(given: Mapping[Any, Mapping[Any, Any]]) -> list[dict[Any, Any]]:
+    """Return the rows of values by peer and column, or by column and peer as ``DataFrame.to_dict`` has them."""
+    inner = dict.fromkeys(key for values in given.values() for key in values)
+    if sum(map(_is_column, given)) > sum(map(_is_column, inner)):
+        given = {label: {column: cells.get(label) for column, cells in given.items()} for label in inner}
+    names_peers = {key_of(str(column)) for row in given.values() for column in row} & set(map(key_of, PEER))
+    return [dict(row) if names_peers else {"peer": label, **row} for label, row in given.items()]
+
+
+def _is_column(name: Any) -> bool:
+    words = ("offline", *TEXTS["region"], *TEXTS["device"])
+    return bool(_quantity_of(str(name))) or key_of(str(name)) in map(key_of, words)
 
 
 def read_devices(table: Table) -> tuple[list[Device], list[str]]:

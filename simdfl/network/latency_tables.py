@@ -5,13 +5,14 @@ from __future__ import annotations
 import re
 import unicodedata
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, BinaryIO
 
 import numpy as np
 
 from simdfl.errors import UserError
-from simdfl.tabular import Table, decode, key_of, read_matrix, read_table, unpack
+from simdfl.tabular import Table, decode, from_columns, key_of, read_matrix, read_table, unpack
+from simdfl.tabular.json_tables import is_json, read_json_table
 from simdfl.tabular.matrix import matrix_in
 from simdfl.tabular.numerals import is_missing, is_quantity
 from simdfl.tabular.parquet import PARQUET, is_parquet, parquet_head, parquet_shape
@@ -76,14 +77,60 @@ def read_latencies(raw: bytes, name: str) -> Measured:
     raw = unpack(raw, name)
     if raw.startswith(b"\x93NUMPY"):
         return _from_npy(raw, name)
+    if is_json(raw, name):
+        return _from_json(*read_json_table(raw, name), name)
     matrix = matrix_in(read_table(raw, name)) if is_parquet(raw) else read_matrix(decode(raw, name), name)
     if matrix is None or _are_pairs(matrix):
         return _from_pairs(read_table(raw, name, expect=HEADER))
-    _check_sites(len(matrix), name)
+    return _from_matrix(matrix)
+
+
+def _from_matrix(matrix: Table) -> Measured:
+    _check_sites(len(matrix), matrix.name)
     factor = _stated_unit(matrix.title)
     seconds = np.column_stack([_seconds(matrix, column, factor) for column in range(len(matrix))])
     has_unit = factor is not None or all(_have_units(cells) for cells in matrix.cells)
-    return Measured(name, matrix.columns, seconds, matrix.title, has_unit, matrix.notes)
+    return Measured(matrix.name, matrix.columns, seconds, matrix.title, has_unit, matrix.notes)
+
+
+def _from_json(value: Any, title: str, name: str) -> Measured:
+    """Return the latencies of parsed JSON; the key that wraps them may state their kind and unit."""
+    if isinstance(value, dict) and names_ends(list(map(str, value))):  # columns, perhaps by row label
+        value = {key: list(cells.values()) if isinstance(cells, dict) else cells for key, cells in value.items()}
+    elif (matrix := _square_in(value, title, name)) is not None:
+        return _from_matrix(matrix)
+    rows = list(value.values()) if isinstance(value, dict) else []
+    if rows and all(isinstance(row, dict) and names_ends(list(map(str, row))) for row in rows):
+        value = rows
+    try:
+        content = as_content(value, "value")
+    except TypeError:  # a list stands where a site should
+        content = None
+    if content is None:
+        raise UserError(
+            f'{name}: holds no latencies in a known form; give a square matrix, {{"a": {{"b": 40}}}}, or records '
+            "with from, to and rtt_ms"
+        )
+    table = read_table(content, name, header=True, separator=",")
+    return _from_pairs(replace(table, title=title, lines=list(range(1, len(table) + 1))))
+
+
+def _square_in(value: Any, title: str, name: str) -> Table | None:
+    """Return a square matrix: bare, with its rows by site, or beside a list of the sites; else None."""
+    rows = list(value.values()) if isinstance(value, dict) else value
+    if not isinstance(rows, list) or not all(isinstance(row, list) and row for row in rows):
+        return None
+    sites = list(value if isinstance(value, dict) else range(len(rows)))
+    matrices = [key for key in sites if isinstance(value[key][0], list)]
+    if len(sites) == 2 and len(matrices) == 1:
+        title = str(matrices[0])
+        [sites] = [value[key] for key in sites if key != matrices[0]]
+        rows = value[matrices[0]]
+    if len(rows) != len(sites) or not all(isinstance(row, list) and len(row) == len(sites) for row in rows):
+        return None
+    if isinstance(rows[0][0], str) and not is_quantity(rows[0][0]):  # three pairs of named sites
+        return None
+    return replace(from_columns(name, zip(sites, zip(*rows))), title=title)
 
 
 def screen_latencies(file: BinaryIO, name: str) -> None:
@@ -110,7 +157,7 @@ def _least_sites(content: BinaryIO, name: str) -> int:
         if (side := min(parquet_shape(content))) > WIDEST_PAIRS:
             return side
         head = parquet_head(content, 5 * MOST_SITES)
-    elif len(head) < HEAD_BYTES:
+    elif len(head) < HEAD_BYTES or is_json(head, name):
         return 0
     text = head.replace(b"\0", b"").decode(errors="ignore").replace("\r", "").rpartition("\n")[0]
     try:

@@ -16,6 +16,7 @@ from pydantic import PydanticUserError, TypeAdapter, ValidationError
 from simdfl.errors import UserError, nearest, place_of
 from simdfl.inputs.named_files import NamedFile
 from simdfl.inputs.quantities import QuantityError
+from simdfl.inputs.sequences import as_lists
 from simdfl.inputs.typed_values import read_typed, schema_of
 from simdfl.plugins.references import Reference, plain
 from simdfl.plugins.spelling import match
@@ -180,7 +181,7 @@ def _value(where: str, value: Any, parameter: inspect.Parameter) -> Any:
     if check is None or _passes(check, value):
         return value
     try:
-        typed = read_typed(value, where, schema_of(hint))
+        typed = read_typed(as_lists(value), where, schema_of(hint))
     except QuantityError as error:
         raise UserError(f"{where}: {error}") from None
     if _passes(check, typed):

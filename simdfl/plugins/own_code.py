@@ -23,8 +23,9 @@ from pathlib import Path
 from types import FrameType, ModuleType
 
 from simdfl.errors import SimdflError, UserError
+from simdfl.support.shadowing import SIBLINGS, check_named
 
-PACKAGES = ("simdfl", "adversaries", "topologies", "contracts_model")
+PACKAGES = ("simdfl", *SIBLINGS)
 UNKNOWN = ""
 """Stands for a source that cannot be read, or that may have changed after it was loaded: it equals nothing."""
 
@@ -146,6 +147,8 @@ def import_named(name: str) -> ModuleType:
         forget_named()
     loaded_sources()  # what is imported now was written before now
     package, folder = name.partition(".")[0], os.environ.get(_WORKING_FOLDER)
+    if folder:
+        check_named(package, folder)
     if folder and PathFinder.find_spec(package, [folder]) and not importlib.util.find_spec(package):
         sys.path.append(folder)
     before = set(sys.modules)

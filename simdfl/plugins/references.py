@@ -8,13 +8,15 @@ import os
 import pickle
 import re
 import sys
+from collections import UserList
 from collections.abc import Collection, Iterator, Mapping, Sequence, Set, ValuesView
-from functools import cached_property
+from functools import cached_property, partial
 from numbers import Integral
 from typing import Any
 
 from simdfl.errors import UserError
 from simdfl.inputs.open_files import is_file_like, path_of
+from simdfl.inputs.sequences import is_sequence
 from simdfl.inputs.sites import natural_key
 from simdfl.plugins.own_code import own_modules
 from simdfl.plugins.spelling import match
@@ -128,7 +130,7 @@ def plain(value: Any) -> Any:
     return value.tolist() if type(value).__module__ == "numpy" and hasattr(value, "tolist") else value
 
 
-def name_objects(value: Any, key: str = "") -> Any:
+def name_objects(value: Any, key: str = "", in_params: bool = False) -> Any:
     """Return settings with names in place of Python objects, as a scenario takes them.
 
     Parameters
@@ -139,17 +141,22 @@ def name_objects(value: Any, key: str = "") -> Any:
         or in place of the section that has it. NumPy's numbers become Python's.
     key : str
         Under which `value` stands.
+    in_params : bool
+        Whether that is below ``params``, where a user's own code gets a sequence in the type that it was given.
 
     >>> name_objects({"learning.model": dict, "peers.count": 8})
     {'learning.model': {'name': 'builtins:dict'}, 'peers.count': 8}
     """
     section = key.rpartition(".")[2]
+    in_params = in_params or "params" in key.split(".")
     if isinstance(value, os.PathLike) or (
         is_file_like(value) and section in (*DATA_KEYS, "partition", "initial_weights")
     ):
         return path_of(value, key)
     if section in DATA_KEYS:
         value = _as_builtin(value)
+    elif _stands_for_list(value, section, in_params):
+        value = value.tolist() if hasattr(value, "tolist") else list(value)
     if section == "dataset" and _are_files_by_site(value):
         value = {"name": "table", "params": {"file": value}}
     if section in ("file", "test_file") and _are_files_by_site(value):
@@ -165,15 +172,24 @@ def name_objects(value: Any, key: str = "") -> Any:
         return str(value.name)  # type: ignore[attr-defined]
     if not _is_data(value, section) and not _is_links(value, section):
         if isinstance(value, Mapping):
-            name = _name_options if key in VARYING else name_objects
+            name: Any = _name_options if key in VARYING else partial(name_objects, in_params=in_params)
             return {inner: name(item, str(inner)) for inner, item in value.items()}
         if isinstance(value, (list, tuple)) and not _is_record_of_functions(value):
-            return [name_objects(item, key) for item in value]
+            return [name_objects(item, key, in_params) for item in value]
         value = plain(value)
         if value is None or isinstance(value, (bool, int, float, str, list)):
             return value
     reference = Reference(value)
     return {SECTIONS[section]: reference} if section in SECTIONS else reference
+
+
+def _stands_for_list(value: Any, section: str, in_params: bool) -> bool:
+    """Return whether a sequence of another type is meant as a list; a Series of links has its ends as labels."""
+    if isinstance(value, (list, tuple)) or not is_sequence(value):
+        return False
+    if in_params:
+        return type(value) is UserList or section == "lists"
+    return not (section in NETWORK_INPUTS and _is_array(value))
 
 
 def _as_builtin(value: Any) -> Any:
@@ -195,7 +211,10 @@ def _as_builtin(value: Any) -> Any:
 def _are_files_by_site(value: Any) -> bool:
     if not isinstance(value, dict) or len(value) < 2 or _is_section(value):
         return False
-    return all(is_file_like(file) or (isinstance(file, str) and "." in file) for file in value.values())
+    return all(
+        is_file_like(file) or (isinstance(file, str) and ("." in file or os.path.isfile(file)))
+        for file in value.values()
+    )
 
 
 def _is_section(value: Mapping[Any, Any]) -> bool:
@@ -205,7 +224,8 @@ def _is_section(value: Mapping[Any, Any]) -> bool:
 
 def _name_options(values: Any, key: str) -> Any:
     """Return the values that a sweep tries for a key; a list of these is never one data set."""
-    if isinstance(values, (list, tuple)):
+    if is_sequence(values):
+        values = values.tolist() if hasattr(values, "tolist") else values
         return [name_objects(value, key) for value in values]
     return name_objects(values)
 
@@ -243,14 +263,16 @@ def _is_links(value: Any, section: str) -> bool:
     if isinstance(value, Mapping):
         is_section = any(match(str(key).partition(".")[0], ("name", "params")) for key in value)
         are_links = (
-            isinstance(key, tuple) or isinstance(near, (Mapping, list, tuple, Set)) for key, near in value.items()
+            isinstance(key, tuple) or isinstance(near, (Mapping, Set)) or is_sequence(near)
+            for key, near in value.items()
         )
         return bool(value) and not is_section and all(are_links)
     rows = value if isinstance(value, (list, tuple)) else ()
     if section == "topology":
-        return _is_array(value) or any(isinstance(row, (list, tuple)) for row in rows)
+        return _is_array(value) or any(map(is_sequence, rows))
     return any(
-        isinstance(row, (Mapping, list, tuple)) and any(isinstance(cell, str) for cell in row) for row in rows
+        (isinstance(row, Mapping) or is_sequence(row)) and any(isinstance(cell, str) for cell in row)
+        for row in rows
     )
 
 
@@ -260,7 +282,7 @@ def _is_index_lists(value: Any) -> bool:
         value = list(value.values())
     if not isinstance(value, (list, tuple)) or not value:
         return False
-    return all(_is_array(part) or isinstance(part, (list, tuple, range, Set)) for part in value)
+    return all(_is_array(part) or is_sequence(part) or isinstance(part, Set) for part in value)
 
 
 def references_in(value: Any) -> Iterator[Reference]:

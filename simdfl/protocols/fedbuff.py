@@ -65,6 +65,7 @@ class FedBuff(Node):
         while True:
             x = (yield from self.next_message("model")).content
             self.send(self.server, "update", (yield from self.local_update(x)))
+            del x  # an idle client holds no model
 
     def serve(self) -> Wait:
         """Fill a buffer, and step along its aggregate."""

@@ -19,6 +19,7 @@ class GradientTracking(Node):
     """
 
     extra_vectors = 1
+    _kept_vectors = 3  # weights, tracker and last gradient
 
     def run(self) -> Wait:
         """Correct the tracker y by the new gradient, step along it, and mix both with the neighbours'."""

@@ -24,6 +24,7 @@ class Scaffold(Node):
     """
 
     extra_vectors = 1
+    _kept_vectors = 2  # c_i, and its value before the last round
 
     def check_scenario(self, scenario: Any) -> None:
         """Say so where there is no drift to correct, or where the correction hides what an update leaks."""
@@ -71,6 +72,7 @@ class Scaffold(Node):
                 change = update / self.summed_rate - c if self.summed_rate else 0 * c
                 before, last_sent, self.c_i = self.c_i, self.step, self.c_i + change
             self.send(self.server, "update", (Update(update), Exact(change)))
+            del x, c, update, change  # an idle client holds only its control variates
 
     def train(self, x: np.ndarray, c: np.ndarray) -> Wait:
         """Return the update (d,) of the local steps from x."""

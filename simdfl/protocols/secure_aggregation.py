@@ -140,6 +140,7 @@ class SecureAggregation(Node):
                 values = self.quantise((yield from self.local_update(x)))
                 answer = Exact(masker.mask(values, sealed), masker.width)
                 operations, masks = len(sealed), len(sealed) + 1
+                del x, values  # an idle client holds no vector
             else:
                 answer, operations, masks = masker.reveal(request.content), 0, 0
             yield from self.pay(operations, masks, masker.width)

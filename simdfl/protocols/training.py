@@ -196,7 +196,12 @@ class Training:
     @property
     def keeps_peer_state(self) -> bool:
         """Whether a peer carries a vector from one of its updates to the next."""
-        return bool(self.engine.keeps_moments or self.worker_momentum or self.packing.feedback)
+        return self.kept_vectors > 0
+
+    @property
+    def kept_vectors(self) -> int:
+        """How many such vectors there are at least: moments, worker momentum and the error-feedback residual."""
+        return sum(map(bool, (self.engine.keeps_moments, self.worker_momentum, self.packing.feedback)))
 
     @property
     def stretches(self) -> int:

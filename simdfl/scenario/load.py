@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -10,6 +11,7 @@ from pydantic import ValidationError
 
 from simdfl.errors import UserError, nearest
 from simdfl.inputs.named_files import as_published, as_written, map_texts
+from simdfl.notices import notify
 from simdfl.plugins.spelling import match
 from simdfl.scenario.parsing.arithmetic_fallback import ARITHMETIC, fall_back, is_inherited
 from simdfl.scenario.parsing.error_messages import to_user_error
@@ -174,7 +176,8 @@ def _validate(tree: Tree) -> Scenario:
 def find_file(path: str | Path, folder: Path = SHIPPED) -> Path:
     """Return the path of a file, or of the one that simdfl ships in `folder` under this name.
 
-    That one comes first: a stranger may have made the file, and a scenario can call any code.
+    That one comes first: a stranger may have made the file, and a scenario can call any code. A path of the
+    repository, such as ``scenarios/quick.yaml``, means the shipped file only where there is no such file.
 
     >>> find_file("quick").name, find_file("x/quick.yaml").as_posix()
     ('quick.yaml', 'x/quick.yaml')
@@ -188,6 +191,11 @@ def find_file(path: str | Path, folder: Path = SHIPPED) -> Path:
     shipped = folder / f"{name}.yaml"
     if path.name == name and shipped.is_file():
         return shipped
+    in_repository = SHIPPED.parent / path
+    is_shipped = path.parts[:1] == (SHIPPED.name,) and ".." not in path.parts and os.path.isfile(in_repository)
+    if is_shipped and not os.path.lexists(path):
+        notify(f"There is no {path} here, so the file of that name that simdfl ships is used.", "shipped_file")
+        return in_repository
     if path.suffix or path.name != name or path.exists():
         return path
     names = sorted(file.stem for file in folder.glob("*.yaml"))

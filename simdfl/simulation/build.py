@@ -240,7 +240,9 @@ def _make_training(scenario: Scenario, byzantine: frozenset[int], rng: Rng) -> t
             )
         )
     packing = make_packing(section.compression, len(params), model.is_portable)
-    return Training(engine, optimiser, params, shards, packing, partition, momentum), notices
+    training = Training(engine, optimiser, params, shards, packing, partition, momentum)
+    check_memory(model.n_parameters, n_computing, max(1, own_states + training.kept_vectors))
+    return training, notices
 
 
 def _make_local_steps(scenario: Scenario, model: Model) -> LocalSteps | None:

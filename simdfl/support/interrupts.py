@@ -13,13 +13,21 @@ import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 
+_owns_process = False
+
+
+def own_process() -> None:
+    """Declare that this process is a command or a worker of simdfl, so that no caller's objects live in it."""
+    global _owns_process
+    _owns_process = True
+
 
 @contextmanager
 def held(*signals: signal.Signals) -> Iterator[None]:
     """Hold signals back; what has come meanwhile arrives at the end.
 
     Imports make hardly any garbage, and looking for it takes a sixth of their time. What they make stays until
-    the end, so it is not looked through later either.
+    the end, so in simdfl's :func:`own_process` it is not looked through later either.
     """
     known = len(sys.modules)
     mask = signal.pthread_sigmask(signal.SIG_BLOCK, signals)
@@ -28,7 +36,7 @@ def held(*signals: signal.Signals) -> Iterator[None]:
     try:
         yield
     finally:
-        if len(sys.modules) > known:
+        if _owns_process and len(sys.modules) > known:
             gc.freeze()
         if collects:
             gc.enable()

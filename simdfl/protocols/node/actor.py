@@ -74,6 +74,8 @@ class Node(ABC):
     """Contracts to deploy, by name. If there are any, the run has a blockchain (the section ``chain``)."""
     traits = _DerivedTraits()
 
+    _kept_vectors: ClassVar[int] = 0
+    """The vectors that a shipped peer keeps between steps, for a refusal before the run; others are measured."""
     _attached: NodePeer | None = None
 
     @abstractmethod

@@ -9,6 +9,7 @@ from typing import Any, Protocol
 
 from simdfl.aggregation import GossipRule, Rule
 from simdfl.learning.sampling import BatchSeed, batch_seed
+from simdfl.limits import check_memory
 from simdfl.plugins.protocols import Traits
 from simdfl.protocols.baseline import draw_cohort
 from simdfl.protocols.partners import Partners
@@ -77,6 +78,11 @@ class NodeJob:
     """The steps in which an honest node has made no update."""
     is_honest: Callable[[int], bool] = lambda peer: True
     _cohorts: dict[int, tuple[int, ...]] = field(default_factory=dict, repr=False)
+
+    def check_memory(self, own_vectors: float) -> None:
+        """Refuse the run if the clients that it can reach do not fit, each with its node's `own_vectors`."""
+        reached = min(len(self.peers), (self.n_sampled or len(self.peers)) * self.steps)
+        check_memory(self.training.n_parameters, reached, own_vectors + self.training.kept_vectors)
 
     def host(self, index: int) -> Any:
         """Return a peer, or the server, by its number."""

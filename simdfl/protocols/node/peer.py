@@ -31,6 +31,8 @@ class NodePeer(NodeHost):
     chain: EventClient
     generator: ClassVar[str] = "run"
     """The method of the node that it runs."""
+    own_life: Any = None
+    """The generator that this method has returned."""
 
     def __init__(self, *base: Any) -> None:
         super().__init__(*base)
@@ -57,6 +59,7 @@ class NodePeer(NodeHost):
         """
         self.begin_step(0)
         life: Any = getattr(self.node, self.generator)()
+        self.own_life = life
         value, where = None, f"protocol.name: {self.job.name}.{self.generator}"
         if not hasattr(life, "send"):
             raise UserError(f"{where} is no generator; write 'yield from self.gradient(weights)' and the like")

@@ -11,9 +11,11 @@ from simpy.events import Process
 from simdfl.kernel.actor import Life
 from simdfl.learning.engine.handles import GradientHandle
 from simdfl.learning.sampling import BatchSeed
+from simdfl.limits import PARAMETER_BYTES
 from simdfl.peers.behaviour import overrides
 from simdfl.protocols.honest_clients import HonestClients
 from simdfl.protocols.node.contents import Exact, Update
+from simdfl.protocols.node.footprint import own_bytes
 from simdfl.protocols.node.peer import NodePeer
 
 
@@ -23,6 +25,7 @@ class NodeServer(NodePeer):
     generator = "serve"
     default_marker = Exact
     life: Process
+    _has_measured = False
     _announced: tuple[int, Sequence[GradientHandle]] = -1, ()
 
     def start(self) -> Process:
@@ -46,8 +49,13 @@ class NodeServer(NodePeer):
     def begin_step(self, step: int) -> None:
         """Enter a step, and let the clients that wait for a message drop what attacks might have asked for."""
         super().begin_step(step)
-        for index in [index for index, client in self.busy.items() if client.mailbox.is_waiting]:
-            self.busy.pop(index).computer.release()
+        idle = [client for client in self.busy.values() if client.mailbox.is_waiting]
+        for client in idle:
+            self.busy.pop(client.index).computer.release()
+        if idle and self.job.n_sampled and not self._has_measured:
+            self._has_measured = True
+            kept_bytes = own_bytes(idle[0], idle[1] if len(idle) > 1 else self)
+            self.job.check_memory(kept_bytes / (PARAMETER_BYTES * self.job.training.n_parameters))
 
     def _report(self, weights: np.ndarray) -> None:
         if self.step in self.job.skipped:

@@ -23,10 +23,14 @@ from simdfl.inputs.named_files import (
     renamed,
 )
 from simdfl.inputs.open_files import Buffered
+from simdfl.plugins.foreign import foreign_name
 from simdfl.plugins.references import Reference
+from simdfl.plugins.spelling import match
+from simdfl.scenario.catalogue import names_at
 from simdfl.scenario.data_forms import FILE_DATASETS
 from simdfl.scenario.fields import Path
 from simdfl.scenario.parsing.locate import Origin, Tree
+from simdfl.scenario.parsing.normalise import PATH_BEGINNINGS
 from simdfl.scenario.parsing.site_files import matching, told_apart
 
 FILE_KEYS = {"peers.table", "learning.initial_weights"}
@@ -101,7 +105,7 @@ def _expanded(tree: Tree, path: Path, value: Any) -> Any:
         return [name for item, part in zip(value, parts) for name in ([item] if part == item else part)]
     if isinstance(value, NamedFile) and value.path is None:
         value = value.written
-    if type(value) is not str or "\0" in value or not {".", "/"} & set(value):
+    if type(value) is not str or "\0" in value or not {".", "/", "*"} & set(value):
         return value
     try:
         return matching(value, [*_folders(tree, path), data_folder()]) or value
@@ -146,12 +150,14 @@ def _file_at(tree: Tree, path: Path, text: str) -> NamedFile | None:
         return in_memory(text.name, text.content, _check_at(tree, key, names_data))
     is_parameter = "params" in words[:-1] and not NO_INPUT.fullmatch(words[-1])
     if key in NAME_OR_FILE_KEYS:
-        is_meant = ending in ENDINGS
+        is_meant = ending in ENDINGS or text.startswith(PATH_BEGINNINGS)
     else:
         is_meant = (
             names_data or key in FILE_KEYS or (is_parameter and FILE_PARAMETER.fullmatch(words[-1]) is not None)
         )
-    may_be = bool(ending) and (is_parameter or key in NAME_OR_FILE_KEYS)
+    may_be = bool(ending) and is_parameter
+    if key in NAME_OR_FILE_KEYS:
+        may_be = bool(ending) or not _is_name(key, text)
     if not (is_meant or may_be or key in FOLDER_KEYS) or not text.strip() or "\0" in text:
         return None
     folders = _folders(tree, path)
@@ -160,6 +166,13 @@ def _file_at(tree: Tree, path: Path, text: str) -> NamedFile | None:
     check = _check_at(tree, key, names_data)
     file = look_for(text, folders, data_folder() if words[0] == "learning" else None, check)
     return file if is_meant or file.path is not None else None
+
+
+def _is_name(key: str, text: str) -> bool:
+    """Return whether a text is registered at a key or names code, which comes before a file without an ending."""
+    key = key.replace("privacy.", "")
+    names = names_at(key) or names_at(f"{key}.name")
+    return ":" in text or match(text, names) is not None or bool(foreign_name(text, names))
 
 
 def _folders(tree: Tree, path: Path) -> list[FilePath]:

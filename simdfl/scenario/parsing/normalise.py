@@ -15,6 +15,7 @@ from typing import Any
 
 from simdfl.errors import UserError
 from simdfl.inputs.quantities import QuantityError
+from simdfl.inputs.sequences import as_lists, is_sequence
 from simdfl.inputs.typed_values import NOTHING, check_share, read_typed
 from simdfl.plugins.foreign import PARAMETERS, foreign_name, former_name
 from simdfl.plugins.references import Reference
@@ -28,6 +29,8 @@ from simdfl.scenario.parsing.locate import Tree
 
 NAME_KEYS = ("name", "becomes")
 """The key beside ``params`` that says whose they are."""
+PATH_BEGINNINGS = ("./", "../", "/", "~/", ".\\")
+"""A text that begins so is a path, even if the rest is a registered name."""
 
 Mistakes = list[tuple[Path, str]]
 
@@ -148,6 +151,14 @@ def _tidy_value(tree: Tree, holder: Any, path: Path, mistakes: Mistakes) -> None
 def _scalar(scenario: Any, path: Path, value: Any, mistakes: Mistakes) -> Any:
     """Return a value that is no section in its canonical form, or as it is if it has none."""
     schema = _schema(scenario, path)
+    if type(value) is str and value.startswith(PATH_BEGINNINGS):
+        return value
+    if (
+        "params" in path
+        and _holds_sequence(value)
+        and any("items" in one for one in schema.get("anyOf", [schema]))
+    ):
+        value = as_lists(value.target)
     if type(value) is str and (names := names_at(catalogue_key(path))):
         if theirs := foreign_name(value, names):
             return theirs if in_force().keeps_foreign_meanings else former_name(theirs)
@@ -160,6 +171,10 @@ def _scalar(scenario: Any, path: Path, value: Any, mistakes: Mistakes) -> Any:
     except QuantityError as error:
         mistakes.append((path, str(error)))
         return value
+
+
+def _holds_sequence(value: Any) -> bool:
+    return type(value) is Reference and is_sequence(value.target)
 
 
 def _short_key(scenario: Any, path: Path, value: Any) -> str | None:

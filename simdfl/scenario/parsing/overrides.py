@@ -16,6 +16,7 @@ from pathlib import PurePath
 from typing import Any
 
 from simdfl.errors import UserError
+from simdfl.scenario.data_forms import partition_of_lists
 from simdfl.scenario.fields import Path
 from simdfl.scenario.parsing.error_messages import default_at, describe
 from simdfl.scenario.parsing.locate import Origin, Tree, dotted, read_value
@@ -25,6 +26,15 @@ from simdfl.scenario.parsing.normalise import canonical, respelled, tidy
 AFTER_ALL_LINES = 2**31
 SIZES = {"fraction", "count", "peers"}
 """Ways to say how large a group of peers is, of which a group has one."""
+PARTITIONS = {("learning", "partition"), ("learning", "privacy", "partition")}
+"""Keys at which index lists are short for a section."""
+OF_ANY_FORM = {
+    ("peers", "table"),
+    ("learning", "privacy", "partition"),
+    ("learning", "dataset", "params", "file"),
+    ("learning", "dataset", "params", "test_file"),
+}
+"""Keys that take a mapping as well as a file or a list, so that a mapping can replace these."""
 
 
 @dataclass(frozen=True)
@@ -34,6 +44,12 @@ class Change:
     path: Path
     value: Any
     origin: Origin
+    mappings: tuple[int, ...] = ()
+    """The lengths of those beginnings of `path` at which the user wrote a mapping, and not a dot."""
+
+    def within(self, path: Path) -> Change:
+        """Return this change as a part of the mapping at `path`."""
+        return replace(self, mappings=(*self.mappings, len(path)))
 
 
 def parse_override(text: str) -> list[Change]:
@@ -67,7 +83,7 @@ def flatten(path: Path, value: Any, origin: Origin) -> Iterator[Change]:
         yield Change(path, value, origin)
         return
     for key, item in value.items():
-        yield from flatten((*path, *key.split(".")), item, origin)
+        yield from (one.within(path) for one in flatten((*path, *str(key).split(".")), item, origin))
 
 
 def block_changes(tree: Tree, root: Path) -> list[Change]:
@@ -97,7 +113,8 @@ def _located(tree: Tree, written: Path, path: Path, value: Any, root: Path) -> I
         yield Change(path, value, origin.inside(root))
         return
     for key, item in value.items():
-        yield from _located(tree, (*written, key), (*path, *key.split(".")), item, root)
+        inside = _located(tree, (*written, key), (*path, *key.split(".")), item, root)
+        yield from (one.within(path) for one in inside)
 
 
 def apply(tree: Tree, changes: Iterable[Change]) -> None:
@@ -140,7 +157,16 @@ def _walk(tree: Tree, change: Change) -> tuple[Any, Path]:
         path = (*path, key)
         if isinstance(here, list) and key == len(here):
             here.append(None)
-        if _get(here, key) is None:
+        if not str(following).isdecimal() and path in PARTITIONS and isinstance(_get(here, key), list):
+            here[key] = partition_of_lists(here[key])
+        is_replaced = (
+            path in OF_ANY_FORM and len(path) in change.mappings and not isinstance(_get(here, key), dict)
+        )
+        if is_replaced:
+            here[key] = {}
+            tree.forget(path)
+            tree.origins[path] = change.origin
+        elif _get(here, key) is None:
             here[key] = [] if str(following).isdecimal() else {}
             tree.origins[path] = change.origin
         here = here[key]

@@ -68,8 +68,8 @@ class ParameterServerSetup(Setup):
         if job.n_sampled is None:
             world.others = [ParameterServer(*base)]
             return
-        if needs_all_rows(job.rule) or world.training.keeps_peer_state:
-            check_memory(world.training.n_parameters, len(seats))
+        kept_vectors = needs_all_rows(job.rule) + world.training.kept_vectors
+        check_memory(world.training.n_parameters, len(seats), kept_vectors)
         world.others = [SamplingServer(*base, clients=clients, is_honest=lambda peer: peer in world.honest)]
         world.cohort = job.contributors
         world.observer.server = world.network.host

@@ -100,6 +100,7 @@ class NodeSetup(Setup):
         world.recorded, world.skipped = job.recorded, job.skipped
         role = NodeClient if traits.has_server else NodePeer
         job.peers += [role(seat, job, self._make(), sources[seat.index], targets[seat.index]) for seat in seats]
+        job.check_memory(self._kind._kept_vectors)
         if traits.has_server:
             self._add_server(world, job, rng)
         world.peers.extend(job.peers)

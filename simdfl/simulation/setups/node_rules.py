@@ -11,6 +11,7 @@ import numpy as np
 from simdfl.aggregation import GossipRule, Rule, make_rule
 from simdfl.aggregation.contract import needs_all_rows
 from simdfl.errors import UserError
+from simdfl.limits import check_memory
 from simdfl.protocols.partners import AllNeighbours, Partners
 from simdfl.scenario.sections import RuleConfig
 from simdfl.simulation.privacy.differential_privacy import check_rule
@@ -53,6 +54,8 @@ class NodeRules:
         return self._in_effect(rule)
 
     def _in_effect(self, rule: Rule) -> Rule:
+        if needs_all_rows(rule):
+            check_memory(self._world.training.n_parameters, self._world.scenario.peers.count)
         self._world.rule = rule
         check_rule(self._world)
         return rule

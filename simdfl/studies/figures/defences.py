@@ -16,11 +16,12 @@ from rich.console import Console
 from simdfl.execution.jobs import run_jobs
 from simdfl.execution.result_cache import ResultCache
 from simdfl.scenario import Scenario, load
+from simdfl.scenario.load import SHIPPED
 from simdfl.scenario.schema import scenario_digest
 from simdfl.simulation.build import build
 from simdfl.studies.figures.style import DASHES, SHADES
 
-SCENARIO = Path("scenarios") / "attack_table.yaml"
+SCENARIO = SHIPPED / "attack_table.yaml"
 TRIALS = 1
 """Seeds; the mean over them is drawn."""
 LABELS = {

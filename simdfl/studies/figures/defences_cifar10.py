@@ -10,12 +10,13 @@ from pathlib import Path
 
 import pandas as pd
 
+from simdfl.scenario.load import SHIPPED
 from simdfl.studies.figures import defences
 from simdfl.studies.figures.defences import TRIALS, draw
 
 __all__ = ["SCENARIO", "TRIALS", "compute", "draw"]
 
-SCENARIO = Path("scenarios") / "attack_table_cifar10.yaml"
+SCENARIO = SHIPPED / "attack_table_cifar10.yaml"
 
 
 def compute(trials: int, seed: int, cache: Path) -> pd.DataFrame:

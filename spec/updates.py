@@ -97,6 +97,12 @@ def fold(rows: np.ndarray) -> Any:
 
 def centered_clip(rows: np.ndarray, radius: float) -> np.ndarray:
     """Return the aggregate of rows (n, d) with d up to 2^23."""
+    factors, _ = clip_factors(rows, radius)
+    return np.asarray(fold(rows.astype(float) * (factors / fold(factors))[:, None]), F)
+
+
+def clip_factors(rows: np.ndarray, radius: float) -> tuple[np.ndarray, np.ndarray]:
+    """Return the pulls of the last iteration, and the lengths of the rounded rows."""
     rows = rows.astype(float)
     units = np.ldexp(1.0, np.frexp(abs(rows).max(axis=1))[1] - 15)
     whole = np.rint(rows / units[:, None]).astype(np.int64)
@@ -110,7 +116,7 @@ def centered_clip(rows: np.ndarray, radius: float) -> np.ndarray:
             break
         images = fold(gram * shares[:, None])
         distances = np.sqrt(np.maximum(squares - 2 * images + fold(images * shares), 0))
-    return np.asarray(fold(rows * shares[:, None]), F)
+    return pulls, np.sqrt(squares)
 
 
 # ---- the optimiser of the protocol's steps

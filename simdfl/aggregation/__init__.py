@@ -2,9 +2,9 @@
 
 ``contract`` says what an aggregator is, and ``rules`` registers them by name; most other files hold one family.
 ``neighbourhood``, ``mixing`` and ``gossip`` are the same for gossip learning. ``clipping`` and ``same_bits``
-compute CenteredClip, and ``tolerance`` chooses f.
+compute CenteredClip, ``checked_sum`` does so for a partitioned exchange, and ``tolerance`` chooses f.
 
-It may import only the bottom layer of simdfl.
+It may import ``crypto`` and the bottom layer.
 """
 
 from __future__ import annotations

@@ -23,10 +23,17 @@ STANDSTILL = 1e-6
 
 def clip_to_same_bits(rows: np.ndarray, tau: float) -> np.ndarray:
     """Return CenteredClip (d,) float32 of rows (n, d) float32."""
-    shares = _find_shares(_multiply(rows), tau)[:, None]
+    factors, _ = factors_and_lengths(rows, tau)
+    shares = (factors / _add(factors))[:, None]
     return np.concatenate(
         [_add(np.multiply(part, shares, out=part)).astype(np.float32) for part in _blocks(rows)]
     )
+
+
+def factors_and_lengths(rows: np.ndarray, tau: float) -> tuple[np.ndarray, np.ndarray]:
+    """Return the clip factors (n,) of rows (n, d) float32 at the fixed point, and the rows' norms (n,)."""
+    products = _multiply(rows)
+    return _find_factors(products, tau), np.sqrt(np.diagonal(products))
 
 
 def _blocks(rows: np.ndarray) -> Iterator[np.ndarray]:
@@ -58,8 +65,8 @@ def _add(rows: np.ndarray) -> np.ndarray:
     return rows[0]
 
 
-def _find_shares(products: np.ndarray, tau: float) -> np.ndarray:
-    """Return which part each row has in the fixed point (n,), given their inner products (n, n)."""
+def _find_factors(products: np.ndarray, tau: float) -> np.ndarray:
+    """Return the rows' clip factors (n,) at the fixed point, given their inner products (n, n)."""
     squares = np.diagonal(products)
     distances, shares = np.sqrt(squares), np.zeros(len(squares))
     for _ in range(MOST_ITERATIONS):
@@ -69,4 +76,4 @@ def _find_shares(products: np.ndarray, tau: float) -> np.ndarray:
             break
         images = _add(products * shares[:, None])
         distances = np.sqrt(np.maximum(squares - 2.0 * images + _add(images * shares), 0.0))
-    return shares
+    return pulls

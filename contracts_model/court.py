@@ -32,7 +32,7 @@ from contracts_model.ledger import StepLedger
 from contracts_model.registry import Registry
 from contracts_model.runtime import Context, Contract, external, linked, require
 from contracts_model.storage import Machine, Mapping, PeerSets, Variable
-from contracts_model.terms import Finding, Phase, Terms
+from contracts_model.terms import ENDED, Finding, Terms
 
 HEARINGS = 2
 """Voting periods per dispute. Canary seeds are revealed by the end of the first; the second leaves time to
@@ -192,7 +192,7 @@ class Court(Contract):
         self.registry.member(ctx)
         held = self._require_open(case)
         require(held.deadline_s and ctx.timestamp_s > held.deadline_s, "no hearing is overdue")
-        lots_are_open = self.beacon.output(lot_output(held.step)) or self.ledger.phase() >= Phase.DONE
+        lots_are_open = self.beacon.output(lot_output(held.step)) or self.ledger.phase() in ENDED
         require(lots_are_open, "judges cannot know yet whether the error was planted")
         if held.hearing < HEARINGS:
             self._hear(ctx, case, held)

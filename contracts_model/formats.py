@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
-from contracts_model.merkle import hash_leaf, merkle_root, root_of_hashes
+from contracts_model.merkle import hash_leaf, merkle_root, root_of_hashes, verify_path
 from contracts_model.runtime import Mask
 from contracts_model.storage import WORD_BITS, members
 
@@ -39,6 +39,13 @@ def gradient_root(run: bytes, step: int, maker: int, parts: Sequence[bytes]) -> 
     return root_of_hashes(
         [hash_leaf(_part_place(run, step, maker, part), content) for part, content in enumerate(parts)]
     )
+
+
+def proves_last_part(
+    root: bytes, run: bytes, step: int, maker: int, parts: int, last: bytes, sibling: bytes
+) -> bool:
+    """Return whether a commitment to two or three parts ends with this one; its path is one hash."""
+    return verify_path(root, part_leaf(run, step, maker, parts - 1, last), parts - 1, parts, [sibling])
 
 
 def remainder_hash(content: bytes) -> bytes:

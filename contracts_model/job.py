@@ -16,7 +16,7 @@ from contracts_model.proving_beacon import ProvingBeacon
 from contracts_model.registry import Registry
 from contracts_model.rewards import Rewards
 from contracts_model.runtime import Context, Contract
-from contracts_model.terms import Phase, Withheld
+from contracts_model.terms import ENDED, Withheld
 
 __all__ = ["Call", "Job", "Outcome"]
 
@@ -46,7 +46,7 @@ class Job(Deployment):
         disclosing its evidence.
         """
         clock = self.ledger.clock
-        if clock.phase < Phase.DONE:
+        if clock.phase not in ENDED:
             return False
         ends_s = clock.deadline_s + (self.terms.court_s if any(self.court.cases.data.values()) else 0)
         return time_s > ends_s and not self.is_judging()

@@ -5,6 +5,9 @@ The ledger then *locks* the next beacon output: the next step's active peers and
 before the first secret is revealed. In REVEAL gradients are exchanged and secrets revealed. The output samples
 the validators, and the next step begins.
 
+With a partitioned exchange, SUM follows the lock: peers add up the gradients, and endorse the sum that they have
+checked. If a quorum endorses one, all gradients are included, and REVEAL has no exchange.
+
 Output t opens step t. The step after the last one is the closing step, for the last attestations and the final
 weights.
 """
@@ -21,13 +24,15 @@ from contracts_model.formats import mask_bytes
 from contracts_model.registry import Registry
 from contracts_model.runtime import Context, Contract, Logged, external, linked, require
 from contracts_model.storage import Machine, Mapping, PeerSet, PeerSets, Variable, mask_of, members
-from contracts_model.terms import PATIENCE, Finding, Phase, Terms
+from contracts_model.terms import ENDED, PATIENCE, Finding, Phase, Terms
 from contracts_model.treasury import Treasury
 
 ADVANCE_GAS, LOCK_GAS, OPENING_GAS, DRAW_GAS = 50_000, 70_000, 100_000, 5_000
 """Lower bounds on gas, for refunds: to end an overdue phase, to lock an output, to open a step, and per
 validator.
 """
+OBJECTION = bytes(32)
+"""In place of a header's digest: an owner's refusal to endorse a sum, or the result of SUM without a quorum."""
 
 
 class Clock(NamedTuple):
@@ -43,7 +48,7 @@ class Clock(NamedTuple):
     workers: int = 0
     """Number of peers that act in this phase."""
     silent: int = 0
-    """Number of them that had not revealed by the deadline."""
+    """Number of them that had not revealed by the deadline; in SUM, the most endorsements of one header."""
     liars: int = 0
     """The current bound b on the number of Byzantine peers."""
 
@@ -80,7 +85,7 @@ class StepLedger(Contract):
     clock = Variable(Clock())
     seated = PeerSets()  # step (ring buffer) -> the active set at its lock, which votes on it
     at_work = PeerSet()  # the peers active in this step; from the lock on, in the next
-    awaited = PeerSet()  # who has not acted in this step
+    awaited = PeerSet()  # who has not acted in this step's COMMIT, or SUM
     validators = PeerSet()  # of this step
     draws = Mapping(empty=None)  # validator -> whom it checks
     contributors = PeerSet()  # of the step that was locked last
@@ -93,6 +98,8 @@ class StepLedger(Contract):
     work = Mapping(empty=None)  # peer -> Work
     paused_since_s = Mapping()  # stage -> the missed deadline with which its pause began
     agreed = Variable()  # where phases wait for that: the last round whose weights are confirmed
+    endorsements = Mapping(keys=2)  # step, digest of a header -> votes
+    summed = Variable()  # the last round whose sum was accepted
     absence: Absence
     court: _Court
 
@@ -113,7 +120,7 @@ class StepLedger(Contract):
     def is_running(self) -> bool:
         """Return whether steps are being made."""
         clock = self.clock
-        return clock.round > 0 and clock.phase < Phase.DONE
+        return clock.round > 0 and clock.phase not in ENDED
 
     @linked
     def step(self) -> int:
@@ -124,14 +131,14 @@ class StepLedger(Contract):
     def ended_s(self) -> int:
         """Return when the job has ended, or 0."""
         clock = self.clock
-        return clock.began_s if clock.phase >= Phase.DONE else 0
+        return clock.began_s if clock.phase in ENDED else 0
 
     @linked
     def electorate(self, ctx: Context, step: int) -> int:
         """Return the voters on a step: its active set. Reverts outside the dispute window."""
         clock = self.clock
         require(step + 1 < clock.round <= step + 1 + self.terms.window, "not a recent step")
-        require(clock.phase < Phase.DONE or ctx.timestamp_s <= clock.deadline_s, "the job has ended")
+        require(clock.phase not in ENDED or ctx.timestamp_s <= clock.deadline_s, "the job has ended")
         return self.seated[self._place(step)].mask()
 
     @linked
@@ -347,8 +354,51 @@ class StepLedger(Contract):
             makers=mask_bytes(makers),
         )
         self.doubted.write(0)
-        self._enter(ctx, Phase.REVEAL, self.terms.reveal_s, workers=dealers.bit_count(), liars=roster.liars)
+        if self.terms.sum_s and contributors.bit_count() > 2 * roster.liars:
+            self.awaited.write(acted)
+            self.log(ctx, "SumOpened", step=output - 1, owners=mask_bytes(acted))
+            self._enter(ctx, Phase.SUM, self.terms.sum_s, workers=acted.bit_count(), liars=roster.liars)
+        else:
+            self._enter(ctx, Phase.REVEAL, self.terms.reveal_s, workers=dealers.bit_count(), liars=roster.liars)
         self.treasury.refund(ctx, LOCK_GAS)
+
+    # ---- SUM: it never pauses or punishes, as a Byzantine contributor can make an honest owner fail
+
+    @external
+    def endorse(self, ctx: Context, step: Uint, header: Bytes32) -> None:
+        """Vote for the header of the sum that one has checked, or object with zeros.
+
+        The phase ends once a quorum exists or is impossible; later votes do nothing. Owners and b were fixed at
+        the lock, so an owner that was banned since still votes.
+        """
+        clock = self.clock
+        require(self.terms.sum_s and step < clock.round, "no such sum")
+        if clock.phase != Phase.SUM or step != clock.round - 1:
+            return
+        peer = self.registry.number(ctx)
+        require(peer in self.awaited, "not an owner, or it has voted")
+        self.awaited.discard(peer)
+        self.log(ctx, "Endorsed", step=step, peer=peer, header=header)
+        most = clock.silent
+        if header != OBJECTION:
+            votes = self.endorsements[step, header] + 1
+            self.endorsements[step, header] = votes
+            most = max(most, votes)
+        if clock.is_majority(most):
+            self.summed = clock.round
+            self._end_sum(ctx, header)
+        elif clock.is_majority(most + self.awaited.mask().bit_count()):
+            self.clock = clock._replace(silent=most)
+        else:
+            self._end_sum(ctx, OBJECTION)
+
+    def _end_sum(self, ctx: Context, header: bytes) -> None:
+        self.log(ctx, "Summed", step=self.clock.round - 1, header=header)
+        self._enter(ctx, Phase.REVEAL, self.terms.reveal_s, workers=self.beacon.closed(), silent=0)
+
+    def _is_summed(self, clock: Clock) -> bool:
+        """Return whether this step's sum was accepted, which REVEAL cannot undo."""
+        return bool(self.terms.sum_s and self.summed == clock.round)
 
     # ---- REVEAL and RECOVER
 
@@ -356,7 +406,7 @@ class StepLedger(Contract):
     def after_opening(self, ctx: Context, missing: int, left: int) -> None:
         """Count the missing gradients reported with a reveal (called by the beacon)."""
         clock = self.clock
-        doubted = missing & self.contributors.mask() if missing else 0
+        doubted = missing & self.contributors.mask() if missing and not self._is_summed(clock) else 0
         for contributor in members(doubted):
             self.missed_by[clock.round, contributor] += 1
             self.doubted.add(contributor)
@@ -422,7 +472,8 @@ class StepLedger(Contract):
         2b + 1 included gradients the update is skipped.
         """
         contributors, openers = self.contributors.mask(), clock.workers - clock.silent
-        unseen, can_tell = self.unavailable(clock, openers), clock.is_majority(openers)
+        unseen = self.unavailable(clock, openers)
+        can_tell = clock.is_majority(openers) or self._is_summed(clock)
         counted = contributors & ~unseen if can_tell else 0
         if counted.bit_count() <= 2 * clock.liars:
             counted = 0
@@ -456,11 +507,13 @@ class StepLedger(Contract):
         """End or pause the present phase, if its deadline has passed; any member may call."""
         self.registry.member(ctx)
         clock = self.clock
-        require(clock.phase < Phase.DONE and ctx.timestamp_s > clock.deadline_s, "nothing is overdue")
+        require(clock.phase not in ENDED and ctx.timestamp_s > clock.deadline_s, "nothing is overdue")
         self.treasury.refund(ctx, ADVANCE_GAS)
-        if self.absence.prolongs(ctx):
+        if clock.phase == Phase.SUM:
+            self._end_sum(ctx, OBJECTION)
+        elif self.absence.prolongs(ctx):
             return
-        if clock.phase == Phase.REGISTER:
+        elif clock.phase == Phase.REGISTER:
             self.end_registration(ctx)
         elif clock.phase == Phase.DEAL:
             self._lock_when_dealt(ctx)
@@ -532,7 +585,7 @@ class StepLedger(Contract):
 
     def _require_undisputed(self, ctx: Context, peer: int, work: Work) -> None:
         clock = self.clock
-        if clock.phase >= Phase.DONE:
+        if clock.phase in ENDED:
             require(ctx.timestamp_s > clock.deadline_s, "cases may still be opened")
         else:
             require(not self.registry.is_there(peer), "the sender has a seat, or is on probation")
@@ -549,7 +602,7 @@ class StepLedger(Contract):
         """
         clock, banned = self.clock, self.registry.banned_peers() | self.registry.absent_peers()
         ended_s = clock.deadline_s + self.terms.court_s
-        is_over = clock.phase >= Phase.DONE or clock.phase == Phase.REGISTER
+        is_over = clock.phase in ENDED or clock.phase == Phase.REGISTER
         require(is_over and ctx.timestamp_s > ended_s, "the job or its court may go on")
         unpaid = sum(
             (self.work[peer] or Work()).steps for peer in members((1 << self.terms.n_peers) - 1 & ~banned)

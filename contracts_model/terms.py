@@ -19,6 +19,12 @@ class Phase(IntEnum):
     RECOVER = 4
     DONE = 5
     ABORTED = 6
+    SUM = 7
+    """In a partitioned exchange, between COMMIT and REVEAL. Stored chains fix the others' numbers."""
+
+
+ENDED = (Phase.DONE, Phase.ABORTED)
+"""The phases after which no step follows."""
 
 
 class Finding(IntEnum):
@@ -90,6 +96,8 @@ class Terms:
         Whether every sharing is verified on chain before it counts.
     pause_s : int
         How long the job waits for a quorum; with 0, it penalises absence (:mod:`contracts_model.absence`).
+    sum_s : int
+        The maximum length of the phase SUM; with 0 there is none, and gradients are exchanged whole.
     """
 
     run: bytes
@@ -120,6 +128,7 @@ class Terms:
     contribution_every: int = 0
     proves_dealings: bool = False
     pause_s: int = 0
+    sum_s: int = 0
 
     @property
     def n_peers(self) -> int:
@@ -219,6 +228,7 @@ class Terms:
             (not 0 <= self.contribution_every <= self.steps, "contribution_every must lie in 0..steps"),
             (self.proves_dealings and not self.has_proofs, "only unpacked sharings can be proven on chain"),
             (self.pause_s < 0, "pause_s must not be negative"),
+            (self.sum_s < 0, "sum_s must not be negative"),
             (self.pause_s > 0 and not self.has_proofs, "only a job with unpacked sharings can pause"),
             (not 0 <= self.canary_permille <= 1000, "canary_permille must lie in 0..1000"),
         ]

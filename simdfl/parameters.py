@@ -33,6 +33,8 @@ CROWDING = 3
 """Slowdown of fetching what few peers hold, while most others and the adversary request it too."""
 MOST_ASKED = 10
 """Peers that one may have to ask in turn for a gradient."""
+SUM_ROUND_TRIPS = 12
+"""Round trips in the phase SUM: its four messages in sequence, three of them in TCP's slow start."""
 BLOCKS_PER_STEP = 2
 """Blocks that a step takes at least: one for commitments, one for secrets."""
 
@@ -77,6 +79,8 @@ VOTES_SHARE = 0.25
 """Fraction of a block's gas that all votes together may use, so that voters do not bid against each other."""
 STEP_GAS = 150_000
 """Upper bound on the gas of a peer's two transactions in a step."""
+ENDORSEMENT_GAS = 50_000
+"""The same for its third one, in a partitioned exchange."""
 MOST_VOTE_GAS = 80_000
 """Upper bound on the gas of a vote."""
 ORDINARY_GAS = 100_000

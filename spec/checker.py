@@ -4,7 +4,7 @@ It is written from ``docs/published-format.md`` and ``docs/portable-format.md``.
 weights, beacon outputs and every update, and looks each result up among the commitments on chain. It verifies
 no signature and executes no contract: that is level 0 of ``simdfl audit``. So it takes the included updates of
 a step to be the largest set of committed ones that leads to the state named in the next. Give it only folders
-that you trust.
+that you trust. It cannot derive an accepted sum of invalid updates, which no honest peer has received.
 """
 
 from __future__ import annotations
@@ -36,6 +36,7 @@ from spec.encoding import (
     words,
 )
 from spec.operations import F, add, div, exp, flush, mul, product, sqrt, sub, total
+from spec.sums import checked_sum, first_sketch
 from spec.updates import State, centered_clip, compress, decompress, left_to_right
 
 COMMIT, ATTEST, REVEAL, RECOVER = (
@@ -239,6 +240,16 @@ def name_run(manifest: dict[str, Any], deployment: dict[str, Any], profile: str)
     return tagged("simdfl/run", tagged("simdfl/manifest", canonical_json(declared)), profile.encode(), address)
 
 
+def possible_aggregates(job: Job, output: bytes, rows: list[np.ndarray]) -> Iterator[np.ndarray]:
+    """Yield the aggregates of ever smaller sets of a step's updates, by each exchange that the job has."""
+    radius = float(job["protocol.clip_radius"])
+    sizes = range(len(rows), max(0, len(rows) - MOST_EXCLUDED - 1), -1)
+    for included in (np.array(chosen) for size in sizes for chosen in combinations(rows, size)):
+        if job["protocol.exchange"] == "partitioned":
+            yield checked_sum(output, included, radius)
+        yield centered_clip(included, radius)
+
+
 def derive(folder: Path) -> Derived:
     """Compute all steps of a run again, or raise :class:`NotDerived`."""
     manifest, deployment = (json.loads((folder / f"{n}.json").read_text()) for n in ("manifest", "deployment"))
@@ -265,8 +276,13 @@ def derive(folder: Path) -> Derived:
     feedback = job["learning.compression.error_feedback"]
     feedback = 0.95 * (how["name"] == "top_k") if feedback is None else feedback
     message, residual = compress(x, b"", feedback, **how)  # for their lengths
-    exceptions = records(folder / "exceptions.bin", len(message) + 32 * bool(residual))
-    published = records(folder / "remainders.bin", 32 + len(residual))
+    has_sums = job["protocol.exchange"] == "partitioned"
+    exceptions = records(folder / "exceptions.bin", len(message) + 32 * bool(residual) + 32 * has_sums)
+    path_bytes = 32 + 32 * has_sums
+    published = records(folder / "remainders.bin", path_bytes + len(residual))
+    require(
+        not records(folder / "sketches.bin", 8192 + 32), "this checker does not cover sums of invalid updates"
+    )
     residuals, met = defaultdict[int, list[bytes]](lambda: [b""]), Counter[str]()
 
     for step in range(job["protocol.steps"]):
@@ -279,11 +295,13 @@ def derive(folder: Path) -> Derived:
             update = job.update(state.x, tagged("seed", output, *place))
             candidates = [("valid", old, *compress(update, old, feedback, **how)) for old in residuals[peer]]
             if (step, peer) in exceptions:
-                invalid = exceptions[step, peer][: len(message)], published.get((step, peer), b"")[32:]
+                invalid = exceptions[step, peer][: len(message)], published.get((step, peer), b"")[path_bytes:]
                 candidates.append(("invalid", residuals[peer][0], *invalid))
             for kind, before, sent, left in candidates:
                 pieces = [left[at : at + 2**20] for at in range(0, len(left), 2**20)]
                 parts = [sent, merkle(pieces)] if left else [sent]
+                if has_sums:
+                    parts.append(sha256(first_sketch(output, decompress(sent, len(x), **how))).digest())
                 root = merkle([b"".join([run, b"part", *place, pack("<I", k), p]) for k, p in enumerate(parts)])
                 if root in roots[step]:
                     roots[step].remove(root)
@@ -294,9 +312,7 @@ def derive(folder: Path) -> Derived:
         [(wanted, _)] = named[step + 1].most_common(1)
         if wanted == job.digest(state):  # the update was skipped
             continue
-        sizes = range(len(rows), max(0, len(rows) - MOST_EXCLUDED - 1), -1)
-        for included in (chosen for size in sizes for chosen in combinations(rows, size)):
-            aggregate = centered_clip(np.array(included), float(job["protocol.clip_radius"]))
+        for aggregate in possible_aggregates(job, output, rows):
             if job.digest(reached := job.step(state, aggregate)) == wanted:
                 state, aggregates = reached, aggregates + vector(aggregate)
                 break

@@ -26,6 +26,7 @@ class Code(StrEnum):
     EXTRA_AGGREGATES = "extra_aggregates"
     WRONG_AGGREGATE = "wrong_aggregate"
     UNEXPLAINED_AGGREGATE = "unexplained_aggregate"
+    WRONG_PLAN = "wrong_plan"
     WRONG_MAJORITY = "wrong_majority"
     WRONG_VERDICT = "wrong_verdict"
     WRONG_EJECTION = "wrong_ejection"

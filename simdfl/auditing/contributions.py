@@ -6,65 +6,27 @@ For an invalid gradient the audit uses the published bytes, after checking them 
 from __future__ import annotations
 
 from collections.abc import Collection
-from pathlib import Path
 
 import numpy as np
 
 from contracts_model.draw import lot_output
 from contracts_model.formats import gradient_root, part_leaf, remainder_hash
 from contracts_model.merkle import merkle_path, verify_path
+from simdfl.aggregation.checked_sum import first_sketch
 from simdfl.auditing.facts import Facts
-from simdfl.auditing.findings import Damaged
 from simdfl.auditing.judging import LIES, GradientStatus, Slot
 from simdfl.auditing.learning import Learning, State
 from simdfl.auditing.published import Published
-from simdfl.auditing.reading import open_file, size_of
+from simdfl.auditing.records import HEAD_BYTES as HEAD_BYTES
+from simdfl.auditing.records import Records
+from simdfl.auditing.sums import Sums
+from simdfl.crypto.hashing import sha256
 from simdfl.units import HASH_BYTES
-
-HEAD_BYTES = 12
-"""Size of a record's header: step and contributor."""
 
 
 def hashes(data: bytes) -> list[bytes]:
     """Split concatenated hashes."""
     return [data[at : at + HASH_BYTES] for at in range(0, len(data), HASH_BYTES)]
-
-
-class Records:
-    """A file of fixed-size records, keyed by step and contributor.
-
-    Parameters
-    ----------
-    folder : Path
-        The run folder.
-    name : str
-        The file's name.
-    size : int
-        Bytes of a record behind its head.
-    most : int
-        Maximum number of records.
-    """
-
-    def __init__(self, folder: Path, name: str, size: int, most: int) -> None:
-        self._folder, self._name, self._size = folder, name, size
-        self.places: dict[Slot, int] = {}
-        total, record = size_of(folder, name), HEAD_BYTES + size
-        if total % record or total > record * most:
-            raise Damaged(f"{name}: truncated, or longer than all gradients")
-        with open_file(folder, name) as file:
-            for at in range(0, total, record):
-                file.seek(at)
-                head = file.read(HEAD_BYTES)
-                slot = int.from_bytes(head[:8], "little"), int.from_bytes(head[8:], "little")
-                self.places[slot] = at + HEAD_BYTES
-
-    def read(self, slot: Slot) -> bytes | None:
-        """Return the record of a step and contributor, or None if there is none."""
-        if slot not in self.places:
-            return None
-        with open_file(self._folder, self._name) as file:
-            file.seek(self.places[slot])
-            return file.read(self._size)
 
 
 class Contributions:
@@ -96,6 +58,7 @@ class Contributions:
         self._parts = 1 + learning.bound_hashes
         size = self._content_bytes + HASH_BYTES * learning.bound_hashes
         self._exceptions = Records(published.folder, "exceptions.bin", size, most)
+        self.sums = Sums(published, facts, self._parts)
         if self._has_remainders:
             self._path_bytes = HASH_BYTES * len(merkle_path([b""] * self._parts, 1))
             size = self._path_bytes + packing.remainder.size_bytes(published.n_parameters)
@@ -103,7 +66,8 @@ class Contributions:
 
     def published(self) -> list[Slot]:
         """Return the gradients published as invalid; none under tolerant arithmetic, where all are published."""
-        steps, slots = self._facts.steps, () if self._learning.is_tolerant else self._exceptions.places
+        steps = self._facts.steps
+        slots = [] if self._learning.is_tolerant else [*self._exceptions.places, *self.sums.sketched]
         trained = set(self._facts.trained)
         return [(step, maker) for step, maker in slots if step in trained and maker in steps[step].roots]
 
@@ -133,20 +97,21 @@ class Contributions:
             return GradientStatus.HIDDEN, self._published_one(step, maker)
         self._follow(step, maker, owed)
         parts, value, left_out = self._learning.send(owed, before)
-        if self._fits(step, maker, parts):
+        if self._is_sent(step, maker, parts, value):
             return GradientStatus.OWED, value
         lot, randomness = self._lot(step, maker), self._facts.steps[step].randomness
         if lot is not None:
             planted = self._learning.owed(state, randomness, step, [maker], lot)[maker]
             parts, value, _ = self._learning.send(planted, before)
-            if self._fits(step, maker, parts):
+            if self._is_sent(step, maker, parts, value):
                 return GradientStatus.PLANTED, value
         if left_out and not self._learning.is_tolerant:  # with a tolerance, bits may differ
             self._honest.setdefault(maker, (step, left_out))
         published = self._published_one(step, maker)
         if self._lacks_lot(step, maker) and not self._learning.is_tolerant:
             return GradientStatus.HIDDEN, published
-        return GradientStatus.UNSHOWN if published is None else GradientStatus.WRONG, published
+        is_shown = published is not None or self.sums.first_sketch(step, maker) is not None
+        return GradientStatus.WRONG if is_shown else GradientStatus.UNSHOWN, published
 
     def _follow(self, step: int, maker: int, update: np.ndarray) -> None:
         """Compute what an update would be if its contributor had always been honest."""
@@ -154,6 +119,12 @@ class Contributions:
         if left_out and last == self._facts.posted_before(step, maker):
             _, self.instead[maker], left_out = self._learning.send(update, left_out)
             self._honest[maker] = step, left_out
+
+    def _is_sent(self, step: int, maker: int, parts: list[bytes], value: np.ndarray) -> bool:
+        """Return whether a contributor committed to this update (d,), and made no false report on it."""
+        if self._published.terms.sum_s:
+            parts = [*parts, sha256(first_sketch(self._facts.steps[step].randomness, value))]
+        return self._fits(step, maker, parts) and not self.sums.has_false_report(step, maker, value)
 
     def _fits(self, step: int, maker: int, parts: list[bytes]) -> bool:
         """Return whether these bytes match their contributor's commitment."""

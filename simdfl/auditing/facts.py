@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 from contracts_model.court import Kind
 from contracts_model.draw import Draw, count_checks, is_canary, lot_output, read_draws
 from contracts_model.formats import read_mask
+from contracts_model.ledger import OBJECTION
 from contracts_model.other_beacons import KEPT_SECRET
 from contracts_model.runtime import Event
 from contracts_model.terms import Finding, Phase, Terms
@@ -46,6 +47,8 @@ class Step:
     counted: list[int] | None = None
     agreed: bytes = b""
     """Digest of the weights at its beginning, for which a majority vouches."""
+    header: bytes = b""
+    """Digest of the header of its accepted sum, if it has one."""
 
     @property
     def workers(self) -> set[int]:
@@ -118,6 +121,8 @@ class Facts:
                 self._closing_draws = self.steps[f["round"] - 1].draws
             case "StateAgreed":
                 self.steps[f["step"]].agreed = f["state"]
+            case "Summed" if f["header"] != OBJECTION:
+                self.steps[f["step"]].header = f["header"]
             case "Counted":
                 self.steps[f["step"]].counted = read_mask(f["counted"])
             case "Dealt":

@@ -18,7 +18,7 @@ from contracts_model.formats import read_words
 from contracts_model.incentives import finding_probability
 from contracts_model.job import Job
 from contracts_model.storage import members
-from contracts_model.terms import Phase, Terms
+from contracts_model.terms import ENDED, Phase, Terms
 from simdfl.auditing.chain import Chain, Executed
 from simdfl.auditing.codes import Code
 from simdfl.auditing.facts import Facts, Step
@@ -256,7 +256,7 @@ def _execute(published: Published, outcome: Outcome, progress: Progress) -> Fact
     read_lots(published, job, facts, outcome.request.until_s)
     phase = job.ledger.phase()
     outcome.is_aborted = phase == Phase.ABORTED
-    if phase < Phase.DONE:
+    if phase not in ENDED:
         findings.leave_open("this copy of the chain stops before the job ends", code=Code.TRUNCATED_CHAIN)
     elif chain.time_s <= job.ledger.clock.deadline_s or job.is_judging():
         findings.leave_open(

@@ -25,6 +25,7 @@ UNPUBLISHED = (
     "an update cannot be recomputed, as exceptions.bin lacks an included gradient, or its bytes do not match "
     "its commitment"
 )
+UNPUBLISHED_SKETCH = "some sums were not checked: sketches.bin lacks the committed sketch of an invalid gradient"
 HIDDEN_VERDICTS = "a verdict cannot be checked, as the evidence on its gradient is not published"
 MOST_CATCHES = 3
 """Cap on the detections credited per attacker: an undelayed, honest dispute bans it before there are more."""

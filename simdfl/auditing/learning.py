@@ -69,7 +69,7 @@ class Learning:
         steps = self.engine.local_steps
         stretches = 1 if steps is None else steps.stretches
         shows_rounds = self.is_tolerant and (stretches > 1 or not self.packing.is_whole)
-        return (self.packing.feedback > 0) + stretches * shows_rounds
+        return (self.packing.feedback > 0) + stretches * shows_rounds + (self.protocol.exchange == "partitioned")
 
     def digest(self, state: State) -> bytes:
         """Return the digest of a state."""

@@ -10,7 +10,7 @@ from typing import Any
 from simdfl import __version__
 from simdfl.auditing.codes import Code
 from simdfl.auditing.inspection import Outcome
-from simdfl.auditing.judging import UNPUBLISHED, name_fault
+from simdfl.auditing.judging import name_fault
 from simdfl.auditing.weaknesses import limits_of, warnings_of
 from simdfl.releases.old_modules import moved_from
 from simdfl.support.formatting import percent
@@ -139,7 +139,8 @@ def _exceptions(outcome: Outcome) -> list[dict[str, Any]]:
     sidechain only if all anchors are present.
     """
     may_be_forged = not outcome.is_derived if outcome.channel else outcome.verdict == "violation"
-    is_sure = outcome.has_given_head and not may_be_forged and UNPUBLISHED not in outcome.findings.not_derived
+    lacks_records = Code.UNPUBLISHED_GRADIENT in outcome.findings.not_derived_codes
+    is_sure = outcome.has_given_head and not may_be_forged and not lacks_records
     return [vars(one) | ({} if is_sure and not one.is_hidden else {"maker": None}) for one in outcome.wrong]
 
 

@@ -20,6 +20,7 @@ import jax.numpy as jnp
 import numpy as np
 
 from contracts_model.terms import Withheld
+from simdfl.aggregation.checked_sum import sketched_clip
 from simdfl.aggregation.clipping import MOST_ITERATIONS
 from simdfl.aggregation.same_bits import BITS
 from simdfl.auditing.codes import Code
@@ -186,7 +187,7 @@ class Steps:
                 if maker in (found.counted or ()):
                     rows.append(values)
             if rows:
-                state = learning.update(state, learning.aggregate(rows))
+                state = learning.update(state, self._aggregate(step, rows))
         return state.params
 
     def _test(self, without_lies: np.ndarray | None) -> Quality | None:
@@ -256,10 +257,33 @@ class Steps:
             "gradients of a step", 2 * shown < len(makers), otherwise, step, code=Code.WRONG_MAJORITY
         )
         gradients = {maker: known[maker] for maker in makers if maker in known}
+        if self._facts.steps[step].header:
+            valid = {maker: row for maker, row in gradients.items() if maker not in wrong}
+            self._contributions.sums.check(step, valid, aggregate, findings)
+        else:
+            self._check_clipping(step, makers, gradients, wrong, aggregate)
+            if not gradients:
+                return aggregate
+        instead = self._contributions.instead
+        if instead.keys().isdisjoint(makers):
+            return aggregate
+        right = gradients | instead
+        return self._aggregate(step, [right[maker] for maker in makers if maker in right])
+
+    def _check_clipping(
+        self,
+        step: int,
+        makers: list[int],
+        gradients: dict[int, np.ndarray],
+        wrong: set[int],
+        aggregate: np.ndarray,
+    ) -> None:
+        """Check the aggregate of a whole exchange against those of its `gradients` (d,) that are known."""
+        findings = self._findings
         if len(gradients) < len(makers):
             findings.leave_open(UNPUBLISHED, code=Code.UNPUBLISHED_GRADIENT)
         if not gradients:
-            return aggregate
+            return
         rows, unknown = list(gradients.values()), len(makers) - len(gradients)
         radius = self._learning.protocol.clip_radius
         if not unknown:
@@ -277,11 +301,13 @@ class Steps:
             if not is_explained(aggregate, right_rows, wrong_rows, unknown, radius):
                 otherwise = f"no value of {unknown} unpublished gradients explains the aggregate"
                 findings.require("aggregates", False, otherwise, step, code=Code.UNEXPLAINED_AGGREGATE)
-        instead = self._contributions.instead
-        if instead.keys().isdisjoint(makers):
-            return aggregate
-        right = gradients | instead
-        return self._learning.aggregate([right[maker] for maker in makers if maker in right])
+
+    def _aggregate(self, step: int, rows: list[np.ndarray]) -> np.ndarray:
+        """Return the aggregate (d,) that a step's exchange makes of these gradients."""
+        found = self._facts.steps[step]
+        if found.header:
+            return sketched_clip(found.randomness, rows, self._learning.protocol.clip_radius)
+        return self._learning.aggregate(rows)
 
     def _measure_effect(self, state: State, aggregate: np.ndarray, instead: np.ndarray) -> None:
         """Advance the shadow state by the aggregate `instead`, and track its distance from the real one."""

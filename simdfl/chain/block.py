@@ -19,6 +19,7 @@ WAKING_EVENTS = {
     "StepOpened": (None, "step"),
     "StateAgreed": (None, "step"),
     "Locked": (None, "output"),
+    "Summed": (None, "step"),
     "Paused": ("phase", "round"),
     "Withheld": (None, "output"),
     "EpochOpened": (None, "epoch"),

@@ -37,8 +37,8 @@ from simdfl.trace import Tracer
 BLOCK_HEADER_BYTES = 512
 EVENT_BYTES = 96
 """A log entry as a light client receives it: topic, address and the proof's share."""
-BARRIERS = {"Locked", "StepOpened"}
-"""Events that let a step go on: all commitments, or the beacon's output are there."""
+BARRIERS = {"Locked", "Summed", "StepOpened"}
+"""Events that let a step go on: all commitments, the votes on a sum, or the beacon's output are there."""
 
 
 def is_call(nonce: int, sender: int, message: Message) -> bool:

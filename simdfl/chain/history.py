@@ -14,6 +14,7 @@ from contracts_model import Event
 from contracts_model.court import Kind
 from contracts_model.draw import Draw, read_draws
 from contracts_model.formats import read_mask
+from contracts_model.ledger import OBJECTION
 from contracts_model.terms import Finding
 from simdfl.chain.transaction import Receipt
 
@@ -41,6 +42,12 @@ class ChainHistory:
         self.roots: dict[int, dict[int, bytes]] = defaultdict(dict)
         self.posted: dict[int, dict[int, bytes]] = {}
         self.counted: dict[int, list[int]] = {}
+        self.owners: dict[int, list[int]] = {}
+        """By step with a phase SUM, the peers that add up one partition each."""
+        self.endorsed: dict[int, dict[int, bytes]] = defaultdict(dict)
+        """By step and owner, its vote."""
+        self.sums: dict[int, bytes] = {}
+        """By step, the result of SUM: the digest of the accepted header, or zeros for a fallback."""
         self.states: dict[int, bytes] = {}
         self.randomness: dict[int, bytes] = {}
         self.at_work: dict[int, list[int]] = {}
@@ -96,6 +103,10 @@ class ChainHistory:
     def followers(self) -> set[int]:
         """The peers that follow the job: the active set, and those on probation."""
         return self.seated | self.candidates
+
+    def is_summed(self, step: int) -> bool:
+        """Return whether a step's aggregate is an accepted sum of partitions."""
+        return self.sums.get(step, OBJECTION) != OBJECTION
 
     def cases_against(self, suspect: int) -> int:
         """Return the number of open disputes against a peer."""
@@ -195,6 +206,15 @@ class ChainHistory:
         self.posted[step] = {maker: self.roots[step][maker] for maker in read_mask(fields["contributors"])}
         self.makers[fields["output"]] = read_mask(fields["makers"])
         self.at_work[fields["output"]] = read_mask(fields["at_work"])
+
+    def _on_sumopened(self, fields: dict[str, Any]) -> None:
+        self.owners[fields["step"]] = read_mask(fields["owners"])
+
+    def _on_endorsed(self, fields: dict[str, Any]) -> None:
+        self.endorsed[fields["step"]][fields["peer"]] = fields["header"]
+
+    def _on_summed(self, fields: dict[str, Any]) -> None:
+        self.sums[fields["step"]] = fields["header"]
 
     def _on_counted(self, fields: dict[str, Any]) -> None:
         self.counted[fields["step"]] = read_mask(fields["counted"])

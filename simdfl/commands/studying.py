@@ -47,16 +47,17 @@ def matrix(arguments: argparse.Namespace) -> int:
     with held(signal.SIGINT, signal.SIGTERM):
         from rich.console import Console
 
+        from simdfl.scenario import load
         from simdfl.studies.matrix import all_cells, run_matrix
         from simdfl.studies.matrix_page import write_matrix
     look_in_working_folder()
-    cells = all_cells(arguments.attacks, arguments.protocols)
+    cells = all_cells(arguments.attacks, arguments.protocols, load(arguments.scenario).scenario.protocol.exchange)
     rows = run_matrix(
         cells, arguments.scenario, arguments.seed, arguments.out, workers=arguments.workers, console=Console()
     )
     base = "" if arguments.scenario == "matrix" else f" {arguments.scenario}"
     write_matrix(rows, arguments.out, f"simdfl matrix{base} --seed {arguments.seed}")
-    print(f"{len(cells)} cells; the tables are in {arguments.out}")
+    print(f"{len(rows)} cells; the tables are in {arguments.out}")
     return DONE
 
 

@@ -4,6 +4,6 @@ The peers are the simulator's own. Only their ports differ: ``clock`` is the wal
 ``wire`` are sockets, and ``replica`` follows the node. ``supervisor`` starts everything, and ``merging`` turns
 what happened into a run like any other. It is not a product for deployment: all keys follow from the seed.
 
-It may import ``chain``, ``crypto``, ``execution``, ``kernel``, ``learning``, ``network``, ``peers``,
-``protocols``, ``scenario``, ``simulation`` and the bottom layer.
+It may import ``aggregation``, ``chain``, ``crypto``, ``execution``, ``kernel``, ``learning``, ``network``,
+``peers``, ``protocols``, ``scenario``, ``simulation`` and the bottom layer.
 """

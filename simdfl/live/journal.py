@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 import numpy as np
 
+from simdfl.aggregation.checked_sum import Header
 from simdfl.live.deployment import Deployed
 from simdfl.live.rpc import Json
 from simdfl.network import Traffic
@@ -42,12 +43,13 @@ class Traced(NamedTuple):
 
 
 class Finished(NamedTuple):
-    """The end of a step that began at the state ``before``, and whose gradients had ``arrived``."""
+    """The end of a step that began at the state ``before``, with the gradients that had ``arrived``, or a sum."""
 
     at_s: float
     event: StepFinished
     before: bytes
     arrived: list[int]
+    header: Header | None = None
 
 
 class Sent(NamedTuple):

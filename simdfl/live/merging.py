@@ -11,6 +11,8 @@ from dataclasses import dataclass, field, fields
 from functools import partial
 from typing import Any
 
+import numpy as np
+
 from simdfl.chain.ethereum import TRANSACTIONS
 from simdfl.errors import SimdflError
 from simdfl.live import journal
@@ -20,6 +22,7 @@ from simdfl.network import Message, Traffic
 from simdfl.notices import Notice
 from simdfl.protocols.training import ModelState
 from simdfl.protocols.verified.job import Gradient, StepRecord
+from simdfl.protocols.verified.partitioned.messages import PART
 from simdfl.simulation import RunResult, World
 from simdfl.simulation.world import Chains
 
@@ -94,7 +97,8 @@ class _Replayed(World):
             case journal.Posted(_, nonce):
                 chain.note_arrival(peer.keypair.address, nonce)
             case journal.Sent(_, step, content, instead):
-                own = peer.own_gradients[step] = Gradient(content)
+                own = peer.job.bind_sketch(Gradient(content), peer.history.randomness[step])
+                peer.own_gradients[step] = own
                 peer.show_gradient(step, peer.job.values(own) if instead is None else instead)
             case journal.Finished():
                 self._finish(peer, entry)
@@ -108,7 +112,11 @@ class _Replayed(World):
         for maker in finished.arrived:  # it has matched the commitment, so it is the one in the maker's journal
             own = peers[maker].own_gradients[step]
             peer.inbox.learn("GRADIENT", step, maker, Message("GRADIENT", step, maker, own, 0, Traffic.GRADIENT))
-        if counted := history.counted[step]:
+        record.header = finished.header
+        if record.header is not None:
+            record.aggregate = self._add_up(peer, record)
+            state = self.training.update(state, record.aggregate, history.sums[step])
+        elif counted := history.counted[step]:
             roots = [history.roots[step][maker] for maker in counted]
             record.aggregate, name = job.aggregate(roots, lambda: peer.arrived_gradients(step, counted))
             state = self.training.update(state, record.aggregate, name)
@@ -116,3 +124,17 @@ class _Replayed(World):
             raise SimdflError(f"the weights of peer {peer.index} after step {step} cannot be computed again")
         peer.state = self._states[state.digest] = state
         self.observer(self.env.now, finished.event)
+
+    def _add_up(self, peer: Any, record: StepRecord) -> np.ndarray:
+        """Return an accepted aggregate (d,), and give the peer its first sketches; live reports are true."""
+        assert record.header is not None
+        peers = list[Any](self.peers)
+        rows = []
+        for maker in record.contributors:
+            own = peers[maker].own_gradients[record.step]
+            pieces = b"", *peer.job.prove_sketch(own, record.randomness, record.step, maker)
+            peer.inbox.learn(
+                PART, record.step, maker, Message(PART, record.step, maker, pieces, 0, Traffic.GRADIENT)
+            )
+            rows.append(peer.job.values(own))
+        return record.header.plan.decode(record.header.plan.add(rows))

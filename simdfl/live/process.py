@@ -160,7 +160,9 @@ class PeerProcess:
             return
         peer, record = self._peer, self._peer.records[event.step]
         arrived = sorted({*record.contributors} - {*peer.missing_gradients(event.step, record.contributors)})
-        self._pipe.send(journal.Finished(self._clock.wall_s(), event, record.state.digest, arrived))
+        self._pipe.send(
+            journal.Finished(self._clock.wall_s(), event, record.state.digest, arrived, record.header)
+        )
         self._report_totals()
 
     def _note_gradient(self, step: int, peer: int, sent: np.ndarray) -> None:

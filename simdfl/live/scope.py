@@ -46,6 +46,10 @@ def check_scenario(scenario: Scenario) -> None:
         raise UserError(f"peers.count: a live run has {MOST_PEERS} peers at most; use fewer, {CURE}")
     if scenario.learning.compression.feedback:
         raise UserError(f"learning.compression.error_feedback: a live run has none; set it to 0, {CURE}")
+    if scenario.protocol.exchange == "partitioned" and scenario.learning.compression.name != "none":
+        raise UserError(
+            f"learning.compression: a live run does not compress partitions; use protocol.exchange: whole, {CURE}"
+        )
     if (scenario.beacon.threshold_percent or 100) > HALF_PERCENT:
         raise UserError(
             f"beacon.threshold_percent: no contract verifies packed PVSS transcripts; "

@@ -31,6 +31,7 @@ from simdfl.network import Message, Traffic
 from simdfl.protocols.training import ModelState, Training
 from simdfl.protocols.verified.beacon.state import DealtEpoch
 from simdfl.protocols.verified.job import Gradient
+from simdfl.protocols.verified.partitioned.messages import TOPICS, piece_lengths
 from simdfl.protocols.verified.requests import REQUEST_BYTES
 
 LENGTH_BYTES = 4
@@ -79,6 +80,10 @@ class _Request(_Record, tag=4):
     what: Index | Word | None
 
 
+class _Pieces(_Record, tag=5):
+    pieces: Annotated[tuple[bytes, ...], msgspec.Meta(max_length=3)]
+
+
 class _Body(msgspec.Struct, array_like=True, forbid_unknown_fields=True):
     block: Index
     is_broadcast: bool
@@ -88,7 +93,7 @@ class _Body(msgspec.Struct, array_like=True, forbid_unknown_fields=True):
     traffic: Traffic
     digest: Short
     signature: Short
-    payload: _Gradient | _Dealings | _Checkpoint | _Share | _Request
+    payload: _Gradient | _Dealings | _Checkpoint | _Share | _Request | _Pieces
 
 
 class Received(NamedTuple):
@@ -117,7 +122,9 @@ class Wire:
         self._decoder = msgspec.msgpack.Decoder(_Body)
         dealing_bytes = transcript_bytes(terms.n_peers, terms.n_peers) + ELEMENT_BYTES + 2 * ITEM_BYTES
         dealings_bytes = len(terms.outputs_of(0)) * dealing_bytes
-        payloads = training.message_bytes(), training.state_bytes(training.genesis), dealings_bytes
+        payloads = [training.message_bytes(), training.state_bytes(training.genesis), dealings_bytes]
+        if terms.sum_s:
+            payloads += [sum(piece_lengths(training, topic, owners=1)) for topic in TOPICS]
         self.most_bytes = max(payloads) + ENVELOPE_BYTES
         """The size limit of a frame."""
 
@@ -184,6 +191,8 @@ class Wire:
                 return state, self._training.state_bytes(state)
             case _Share(share):
                 return share, len(share)
+            case _Pieces(pieces):
+                return pieces, sum(map(len, pieces))
         assert isinstance(payload, _Request)
         return payload.what, REQUEST_BYTES
 
@@ -205,6 +214,8 @@ def _payload(content: object) -> Any:
             return _Checkpoint(_raw(content.params), tuple(map(_raw, jax.tree.leaves(content.opt_state))))
         case bytes():
             return _Share(content)
+        case tuple():
+            return _Pieces(content)
         case int() | str() | None:
             return _Request(content)
     raise TypeError(f"a {type(content).__name__} has no wire format")

@@ -40,6 +40,8 @@ OF_ANY_PEER = frozenset(
 OF_NEIGHBOURS = frozenset({"vector_for", "sends_part"})
 OF_AGGREGATORS = frozenset({"sends_part", "aggregate", "sends_aggregate"})
 OF_REPORTS = frozenset(["other_gradient", "aggregate_for", "report", "sends_report", "complains", "opens_parts"])
+OF_SUMS = OF_AGGREGATORS | OF_REPORTS - {"complains", "opens_parts"}
+"""Those that ``protocol.exchange: partitioned`` adds."""
 OF_CHECKS = frozenset(
     [
         "sends_part",
@@ -157,6 +159,12 @@ class Traits:
         entries = [entry for entry in OPTIONAL_KEYS if f"{key}.".startswith(f"{entry}.")]
         return not entries or max(entries, key=len) in self.keys
 
+    def with_exchange(self, exchange: str) -> Traits:
+        """Return the traits under a value of ``protocol.exchange``."""
+        if exchange == "whole" or not self.uses("protocol.exchange"):
+            return self
+        return replace(self, decisions=self.decisions | OF_SUMS)
+
     def to_store(self) -> dict[str, Any]:
         """Return what a run folder keeps of an own protocol, so that it opens without that protocol's code."""
         return {name: getattr(self, name) for name in _STORED}
@@ -210,7 +218,7 @@ REGISTERED: Mapping[str, tuple[str, Traits]] = {
             has_stakes=True,
             twin="all_reduce",
             keys=_CHECKED_KEYS
-            | {"protocol.anchoring", "protocol.canary_permille", "network.knowledge"}
+            | {"protocol.anchoring", "protocol.exchange", "protocol.canary_permille", "network.knowledge"}
             | {"protocol.arithmetic.device_classes", "protocol.arithmetic.relative_error"}
             | {
                 "membership",

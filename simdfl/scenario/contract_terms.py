@@ -9,6 +9,7 @@ from contracts_model import Terms, Withheld
 from contracts_model.terms import most_liars
 from simdfl.crypto.hashing import digest
 from simdfl.errors import UserError
+from simdfl.plugins.protocols import known_traits
 from simdfl.support.canonical import canonical_json
 
 WITHHELD = {
@@ -26,6 +27,8 @@ WINDOW_STEPS = 8
 
 USUAL_S = {"register_s": 90, "deal_s": 60, "commit_s": 120, "reveal_s": 90, "recover_s": 90, "vote_s": 90}
 """Deadlines of a job that needs no longer ones and declares none; `deal_s` shrinks with short epochs."""
+USUAL_WITH_SUM_S = USUAL_S | {"sum_s": 90}
+"""The same with a partitioned exchange; `sum_s` shrinks to its need, as a saboteur makes all wait for it."""
 
 
 def name_manifest(manifest: dict[str, Any]) -> bytes:
@@ -84,7 +87,33 @@ def threshold_percent(settings: Any, n_peers: int) -> int:
 
 def deadlines(settings: Any) -> dict[str, int]:
     """Return how long each phase and a hearing may last, by key: as declared, or as usual."""
-    return {name: getattr(settings.contracts, name) or usual_s for name, usual_s in USUAL_S.items()}
+    usual = USUAL_WITH_SUM_S if is_partitioned(settings) else USUAL_S
+    return {name: getattr(settings.contracts, name) or usual_s for name, usual_s in usual.items()}
+
+
+def is_partitioned(settings: Any) -> bool:
+    """Return whether a job's steps have a phase SUM."""
+    protocol = settings.protocol
+    return protocol.exchange == "partitioned" and known_traits(protocol.name).uses("protocol.exchange")
+
+
+def obstacle_to_partitions(settings: Any) -> tuple[str, str] | None:
+    """Return why a job could not use the partitioned exchange, and the setting that removes this obstacle."""
+    if settings.protocol.arithmetic.name == "tolerant":
+        why = "validators of a partitioned exchange recompute reports bit for bit, which tolerant devices cannot"
+        return why, "protocol.arithmetic.name: portable"
+    if settings.contracts.contribution is not None:
+        why = "contribution rewards need every update, and in a partitioned exchange no peer has them"
+        return why, "contracts.contribution: null"
+    if settings.protocol.anchoring.policy == "epoch":
+        return "the sidechain does not support a partitioned exchange", "protocol.anchoring.policy: step"
+    return None
+
+
+def check_exchange(settings: Any) -> None:
+    """Raise a :class:`UserError` if a job is to use the partitioned exchange, and cannot."""
+    if is_partitioned(settings) and (obstacle := obstacle_to_partitions(settings)):
+        raise UserError("protocol.exchange: {}; use {}, or protocol.exchange: whole".format(*obstacle))
 
 
 def pause_s(settings: Any) -> int:
@@ -168,6 +197,7 @@ def make_terms(settings: Any, run: bytes, owner: bytes, members: Sequence[bytes]
     late : sequence of int
         Those of them who may join only while steps run.
     """
+    check_exchange(settings)
     c, p = settings.contracts, settings.protocol
     rounds = settings.learning.local_steps
     if rounds is not None and rounds.stretches > 1 and p.arithmetic.name != "tolerant":

@@ -30,6 +30,9 @@ ASKED_BY: Mapping[str, frozenset[str]] = {
 ABOUT_STAKES = ("false_remainder", "early_decryption", "reentry", "block_spam")
 """Attacks that need simdfl's contracts, although their decisions alone do not tell."""
 
+ABOUT_DISTANCES = ("lying_norm",)
+"""Attacks on reported distances, which only a protocol with complaints about distances has."""
+
 COVER = frozenset({"report", "opens_parts", "votes", "goal", "deals_late", "down_s", "sends_finite"})
 """Hooks that conceal or measure an attack; they count as the attack only if it overrides no other."""
 
@@ -67,6 +70,8 @@ def affects(name: str, traits: Traits) -> bool:
     else:
         attack = find("attack", name, ADVERSARIES, Byzantine)
         decisions = changes(attack, Byzantine) if isinstance(attack, type) else frozenset({"gradient"})
+    if name in ABOUT_DISTANCES:
+        decisions |= {"complains"}
     # A Byzantine peer that changes nothing covers for its coalition, as all do.
     deviations = decisions - COVER or decisions or {"attests"}
     return deviations <= traits.decisions and (traits.has_stakes or name not in ABOUT_STAKES)
@@ -75,6 +80,7 @@ def affects(name: str, traits: Traits) -> bool:
 def idle_behaviours(scenario: Scenario, traits: Traits, *sections: str) -> dict[str, str]:
     """Return by key the names of the attacks, faults or turns in `sections` that have no effect in a protocol."""
     idle = {}
+    traits = traits.with_exchange(scenario.protocol.exchange)
     for section in sections:
         for index, entry in enumerate(getattr(scenario, section)):
             name = entry.becomes if section == "turns" else entry.name
@@ -84,7 +90,7 @@ def idle_behaviours(scenario: Scenario, traits: Traits, *sections: str) -> dict[
     return idle
 
 
-def concerns(name: str, protocols: Iterable[str] = SHIPPED) -> tuple[str, ...]:
+def concerns(name: str, protocols: Iterable[str] = SHIPPED, exchange: str = "whole") -> tuple[str, ...]:
     """Return those of the protocols in which an attack or a fault has any effect, in their order.
 
     >>> concerns("withhold_reveal"), concerns("dissensus")
@@ -95,7 +101,7 @@ def concerns(name: str, protocols: Iterable[str] = SHIPPED) -> tuple[str, ...]:
     UserError
         If there is no such attack.
     """
-    return tuple(protocol for protocol in protocols if affects(name, traits_of(protocol)))
+    return tuple(protocol for protocol in protocols if affects(name, traits_of(protocol).with_exchange(exchange)))
 
 
 def without_effect(scenario: Scenario, others: Iterable[str] = ()) -> Iterator[tuple[str, frozenset[str]]]:
@@ -148,8 +154,17 @@ def check_effects(scenarios: Iterable[Scenario]) -> None:
     """
     scenarios = list(scenarios)
     running = {scenario.protocol.name for scenario in scenarios}
+    has_sums = any(scenario.protocol.exchange == "partitioned" for scenario in scenarios)
     for scenario in scenarios:
-        for sentence, protocols in without_effect(scenario, running):
+        for sentence, protocols in without_effect(_partitioned(scenario) if has_sums else scenario, running):
             if not running & protocols:
                 known = " or ".join(name for name in SHIPPED if name in protocols)
+                if sentence not in dict(without_effect(_partitioned(scenario))):
+                    known += " or protocol.exchange: partitioned"
                 raise UserError(f"{sentence}; leave it out, or use {known}")
+
+
+def _partitioned(scenario: Scenario) -> Scenario:
+    return scenario.model_copy(
+        update={"protocol": scenario.protocol.model_copy(update={"exchange": "partitioned"})}
+    )

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from simdfl.notices import Notice
 from simdfl.plugins.protocols import traits_if_valid, traits_of
 from simdfl.scenario import Scenario
-from simdfl.scenario.contract_terms import USUAL_S
+from simdfl.scenario.contract_terms import USUAL_WITH_SUM_S
 from simdfl.scenario.inert_keys import inert_keys, inert_notices
 from simdfl.simulation.effects import idle_behaviours, too_late
 from simdfl.simulation.recording.result import RunResult
@@ -96,7 +96,7 @@ def unreached(scenario: Scenario, result: RunResult, peers: object = None) -> It
         )
     ends = [0.0, *(row["first_finished_s"] for row in result.steps)]
     longest_s = max((row["finished_s"] - begun for begun, row in zip(ends, result.steps)), default=0.0)
-    for name, usual_s in USUAL_S.items():
+    for name, usual_s in USUAL_WITH_SUM_S.items():
         key, seconds = f"contracts.{name}", getattr(scenario.contracts, name)
         # Some waits last half of a deadline.
         if seconds is not None and key not in inert and 2 * longest_s < min(seconds, usual_s):

@@ -41,12 +41,18 @@ NETWORKS = {"near": (1, 100), "far": (100, 25), "narrow": (40, 8)}
 """One-way latency in ms, and uplink in Mbit/s. Seven copies of a gradient take 0.11, 0.46 and 1.43 s."""
 KILLED_PEER, KILLED_AFTER_STEPS = 3, 3
 KILLED_COMMIT_S = 27
-CASES = (*(f"{network}-{cast}" for network in NETWORKS for cast in ("honest", "attacked")), "far-killed")
+CASES = (
+    *(f"{network}-{cast}" for network in NETWORKS for cast in ("honest", "attacked")),
+    "far-killed",
+    "far-partitioned",
+)
 USUAL = tuple(case for case in CASES if case != "far-honest")
-"""The cases that run unless others are named, in about six minutes; ``far-killed`` has no attacker either."""
+"""The cases that run unless others are named, in about seven minutes; ``far-killed`` has no attacker either."""
 LIMIT_S = 100.0
 """A live job that takes longer is given up; the longest is predicted to take about a minute."""
 PHASE = "EXCHANGE"
+EXCHANGES = (PHASE, "SUM")
+"""The phases that count as the exchange; SUM ends with the block of its votes."""
 HEADER = (
     "| case | step, s | exchange, s | sent, MB | gas, millions | slashed: attackers | honest | same weights |"
 )
@@ -71,7 +77,9 @@ def scenario_of(case: str, **more: Any) -> Scenario:
     network, _, cast = case.partition("-")
     latency_ms, uplink_mbps = NETWORKS[network]
     changes: dict[str, Any] = JOB | {"network.latency_ms": latency_ms, "network.uplink_mbps": uplink_mbps}
-    if cast == "attacked":
+    if cast == "partitioned":
+        changes["protocol.exchange"] = "partitioned"
+    if cast in ("attacked", "partitioned"):
         changes["adversaries.0.count"] = 2
     else:
         changes["adversaries"] = []
@@ -117,7 +125,7 @@ def predict(case: str, device: DeviceProfile) -> Figures:
     exchanges: list[tuple[int, float]] = []
 
     def watch(peer: int, track: str, name: str, began_s: float, ended_s: float) -> None:
-        if name == PHASE:
+        if name in EXCHANGES:
             exchanges.append((peer, ended_s - began_s))
 
     for peer in world.peers:
@@ -136,7 +144,7 @@ def measure(case: str, anvil: str) -> Figures:
         (peer, entry.duration_s)
         for peer, journal in enumerate(recording.journals)
         for entry in journal.entries
-        if isinstance(entry, Lasted) and entry.phase == PHASE
+        if isinstance(entry, Lasted) and entry.phase in EXCHANGES
     ]
     return figures_of(result, exchanges)
 

@@ -16,7 +16,13 @@ from simdfl.plugins.protocols import SHIPPED
 from simdfl.plugins.registry import find
 from simdfl.protocols import PROTOCOLS
 from simdfl.scenario import Scenario, load, scenario_digest
-from simdfl.scenario.contract_terms import obstacle_to_pausing, pause_s
+from simdfl.scenario.contract_terms import (
+    check_exchange,
+    is_partitioned,
+    obstacle_to_partitions,
+    obstacle_to_pausing,
+    pause_s,
+)
 from simdfl.simulation import RunResult, build
 from simdfl.simulation.effects import concerns
 from simdfl.studies.cells import pace_of, setting_of
@@ -59,7 +65,9 @@ def without_attack(cell: Cell) -> Cell:
     return Cell("none", cell.protocol, tuple(kept))
 
 
-def all_cells(attacks: Iterable[str] | None = None, protocols: Sequence[str] | None = None) -> list[Cell]:
+def all_cells(
+    attacks: Iterable[str] | None = None, protocols: Sequence[str] | None = None, exchange: str = "whole"
+) -> list[Cell]:
     """Return the cells of attacks in the protocols that they concern, after the runs that they are compared with.
 
     Parameters
@@ -68,6 +76,8 @@ def all_cells(attacks: Iterable[str] | None = None, protocols: Sequence[str] | N
         Attacks and faults by name, or a user's own as ``module:Class``; all that are known unless given.
     protocols : sequence of str, optional
         By name, or a user's own as ``module:Class``; all shipped ones unless given.
+    exchange : str
+        The base scenario's ``protocol.exchange``: more attacks concern a partitioned one.
 
     Raises
     ------
@@ -82,7 +92,7 @@ def all_cells(attacks: Iterable[str] | None = None, protocols: Sequence[str] | N
         if attack not in known and ":" not in attack:
             raise unknown_name("attack", attack, known)
     ordered = [name for name in dict.fromkeys([*SHIPPED, *protocols]) if name in protocols]
-    cells = [make_cell(a, p) for a in attacks for p in concerns(a, ordered)]
+    cells = [make_cell(a, p) for a in attacks for p in concerns(a, ordered, exchange)]
     return [*dict.fromkeys(without_attack(cell) for cell in cells), *cells]
 
 
@@ -129,7 +139,7 @@ def run_matrix(
 ) -> list[Row]:
     """Run all cells that are not done yet; return the rows of all, in their order.
 
-    If the base scenario pauses, cells are left out whose settings cannot.
+    If the base scenario pauses or has a partitioned exchange, cells are left out whose settings cannot.
 
     Parameters
     ----------
@@ -144,9 +154,10 @@ def run_matrix(
     """
     jobs = {}
     pause_s(load(path).scenario)  # it refuses a base that cannot pause
+    check_exchange(load(path).scenario)
     for cell in cells:
         scenario = load(path, cell.overrides, seed=seed).scenario
-        if scenario.contracts.absence == "pause" and (obstacle := obstacle_to_pausing(scenario)):
+        if obstacle := _obstacle(scenario):
             if console is not None and cell.attack != "none":
                 console.print(f"{cell.attack} is left out: {obstacle[0]}.", markup=False)
             continue
@@ -154,6 +165,11 @@ def run_matrix(
     with ResultCache(folder / "finished.sqlite") as kept:
         rows = run_jobs(run_cell, jobs, title="cells", kept=kept, workers=workers, console=console)
     return compare(list(rows.values()))
+
+
+def _obstacle(scenario: Scenario) -> tuple[str, str] | None:
+    to_pausing = obstacle_to_pausing(scenario) if scenario.contracts.absence == "pause" else None
+    return to_pausing or (obstacle_to_partitions(scenario) if is_partitioned(scenario) else None)
 
 
 def compare(rows: list[Row]) -> list[Row]:

@@ -9,6 +9,7 @@ from contracts_model import Phase
 from contracts_model.formats import mask_words
 from contracts_model.rewards import payout_digest
 from contracts_model.storage import mask_of, members
+from contracts_model.terms import ENDED
 from tests.evm.double import DEPOSIT, STRANGER, Double, h
 
 BIG = (255, 256, 2**40, 2**64 - 1, 2**64, 2**255, 2**256 - 1)
@@ -26,6 +27,8 @@ SETTINGS: tuple[dict[str, Any], ...] = (
     {"n": 10, "shows": True, "steps": 6, "window": 3},
     {"n": 7, "byzantine": 2, "steps": 6, "window": 2, "pause_s": 1003},
     {"n": 8, "validators": 2, "shows": True, "steps": 5, "pause_s": 450},
+    {"n": 7, "steps": 6, "sum_s": 70},
+    {"n": 8, "validators": 2, "byzantine": 2, "steps": 5, "sum_s": 70, "pause_s": 450},
 )
 """Jobs of all kinds that have compiled twins."""
 
@@ -43,7 +46,7 @@ class Play:
         after = 0
         while len(self.d.made) < calls and after < 40:
             self.d.now += self.random.choice([0, 0, 0, 1, 3] if self.is_calm else [0, 1, 10])
-            after += self.d.phase >= Phase.DONE
+            after += self.d.phase in ENDED
             lines = [self.line] * (60 if self.is_calm else 30)
             self.random.choice([*lines, *[self.judge] * 6, *[self.accuse] * 2, *[self.wrong] * 3, self.dawdle])()
 
@@ -62,9 +65,11 @@ class Play:
             self.deal(epoch)
         elif phase in (Phase.COMMIT, Phase.REVEAL) and d.awaited:
             self.act(self.random.choice(d.awaited))
+        elif phase == Phase.SUM:
+            self.endorse()
         elif phase == Phase.RECOVER:
             self.recover()
-        elif phase >= Phase.DONE:
+        elif phase in ENDED:
             d.call(self.peer(), self.random.choice(["ledger.withdraw", "ledger.close_books"]))
         if "rewards" in d.job.contracts and self.random.random() < 0.3:
             self.contribute()
@@ -113,6 +118,16 @@ class Play:
             d.call(self.peer(), "registry.keep_seat")
         if self.random.random() < 0.2:
             d.call(self.peer(), "ledger.probe", step, h("probe"))
+
+    def endorse(self) -> None:
+        """Vote on a sum: mostly for the same header, and sometimes out of turn."""
+        d = self.d
+        header = self.random.choice([h("header")] * 4 + [h("other"), bytes(32)])
+        d.call(
+            self.random.choice(list(members(d.job.ledger.awaited.mask()))), "ledger.endorse", d.current, header
+        )
+        if self.random.random() < 0.2:
+            d.call(self.peer(), "ledger.endorse", abs(d.current + self.random.choice([-1, 0, 0, 1])), header)
 
     def recover(self) -> None:
         """Recover a withheld secret."""

@@ -94,6 +94,15 @@ def play_proofs() -> list[Measured]:
     return Double(EelsEvm(), n=6, proves_dealings=True).until_step(0).rows
 
 
+def play_sum() -> list[Measured]:
+    """Let all owners endorse a sum."""
+    job = Double(EelsEvm(), n=9, sum_s=70).until_step(0)
+    job.commit(*job.awaited)
+    for owner in range(9):
+        job.do(owner, "ledger.endorse", 0, h("header"))
+    return job.rows[-9:]
+
+
 def play_anchor() -> list[Measured]:
     """Anchor two epochs and take the stakes back."""
     base = AnchorDouble(EelsEvm())
@@ -109,7 +118,7 @@ def play_anchor() -> list[Measured]:
 def main() -> None:
     """Write the table."""
     above: dict[tuple[str, str], list[int]] = defaultdict(list)
-    plays = play_job, play_hidden, play_unchecked, play_rest, play_proofs, play_anchor
+    plays = play_job, play_hidden, play_unchecked, play_rest, play_proofs, play_sum, play_anchor
     for row in [row for play in plays for row in play()]:
         if row.outcome.succeeded:
             place = row.code, row.call.function

@@ -46,7 +46,12 @@ def check_aggregates(world: World, liars: frozenset[int]) -> None:
                 continue  # somebody has forgotten its gradient since
             lengths = [_length(maker.own_gradients[step].values) for maker in makers]
             n_liars = len(liars.intersection(counted))
-            most = longest_aggregate(max(lengths), len(lengths), n_liars, peer.job.clip_radius)
+            if record.header is None:
+                most = longest_aggregate(max(lengths), len(lengths), n_liars, peer.job.clip_radius)
+            else:  # near the honest gradients' mean, weighted by their clip factors
+                factors = dict(zip(counted, record.header.plan.factors, strict=True))
+                honest = sum(factors[maker.index] for maker in makers)
+                most = max(lengths) + 1.25 * n_liars * peer.job.clip_radius / honest
             length = _length(record.aggregate)
             if length > most * (1 + ROUNDING):
                 numbers = f"step {step}: its length is {length:.4g}, at most {most:.4g} is possible"

@@ -47,6 +47,8 @@ def changed(answer: Any, kind: str, row: Row, turn: Turn | None) -> Any:
         return type(answer)(answer + WAITS_S[row.pick(len(WAITS_S))])
     if isinstance(answer, np.ndarray):
         return _other_vector(answer, row, turn)
+    if isinstance(answer, tuple) and answer and isinstance(answer[0], np.ndarray):  # a report
+        return _other_vector(answer[0], row, None), *answer[1:]
     if isinstance(answer, bytes):
         return (answer[:-1] + bytes([answer[-1] ^ 1]) if answer else b"\x01", b"", answer[:-1])[row.pick(3)]
     if isinstance(answer, (list, tuple)) and all(isinstance(peer, int) for peer in answer) and turn is not None:

@@ -89,7 +89,7 @@ def choose(player: Player, setting: str, *choices: Choice) -> Choice:
     return choices[tape.at(moment).pick(len(choices))]
 
 
-def make_kind(player: Player, pauses: bool = False) -> Kind:
+def make_kind(player: Player, pauses: bool = False, has_sums: bool = False) -> Kind:
     """Return the kind of run that the tape names. In a job that `pauses`, all honest peers may be away."""
     n = choose(player, "peers", 5, 6, 7, 8, 9, 10)
     m = choose(player, "validators", 1, 2)
@@ -98,7 +98,7 @@ def make_kind(player: Player, pauses: bool = False) -> Kind:
     finality = choose(player, "blocks until peers hear of one", 0, 1, 3)
     deepest_fork = choose(player, "blocks that a fork can undo", 0, 1, 3)
     beacon = choose(player, "beacon", *(BEACONS[:5] if pauses else BEACONS))
-    in_channel = choose(player, "contracts run among the peers", False, True) and not pauses
+    in_channel = choose(player, "contracts run among the peers", False, True) and not (pauses or has_sums)
     outputs = choose(player, "outputs of an epoch", 16, 8) * (1 + in_channel)  # there, steps are short
     waits = deepest_fork + max(deepest_fork, finality)
     chain = choose(player, "chain", *CHAINS) or (
@@ -132,14 +132,16 @@ def make_kind(player: Player, pauses: bool = False) -> Kind:
         f"protocol.canary_permille={planted}",
         f"learning.privacy.data={data}",
         f"protocol.anchoring.policy={('step', 'epoch')[in_channel]}",
-        *choose(player, "updates", *UPDATES),
+        *choose(player, "updates", *(UPDATES[:2] if has_sums else UPDATES)),
         *chain,
         *beacon,
         *lines,
         *choose(player, "devices", *DEVICES),
         *members,
-        *choose(player, "rewards", *REWARDS),
+        *choose(player, "rewards", *(REWARDS[:1] if has_sums else REWARDS)),
     ]
+    if has_sums:
+        changes.append("protocol.exchange=partitioned")
     if pauses:
         changes += ["contracts.absence=pause", "contracts.pause_s=4000"]
     if liars:

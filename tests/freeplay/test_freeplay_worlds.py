@@ -21,7 +21,7 @@ from tests.freeplay.campaign import Player, replay, search
 from tests.freeplay.folders import folders
 from tests.freeplay.free_peer import FreePeer
 from tests.freeplay.tape import Rows
-from tests.freeplay.worlds import whole_world
+from tests.freeplay.worlds import partitioned_world, whole_world
 
 WORLDS, MANY_WORLDS = 3, 2_000
 FOLDERS, MANY_FOLDERS = 5, 500
@@ -260,3 +260,9 @@ def test_it_finds_a_slip_that_run_and_audit_share(monkeypatch: pytest.MonkeyPatc
     for module in (job, learning):
         monkeypatch.setattr(module, "clip_to_same_bits", lambda rows, radius: clip_to_same_bits(rows, radius / 2))
     assert broken_rule(folders, {"folder": (2, 0)}) == "U1"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("first", range(0, 200, 50))
+def test_the_fuzzer_breaks_no_property_of_the_partitioned_exchange(first):
+    assert search(partitioned_world, range(first, first + 50)) is None

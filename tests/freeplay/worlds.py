@@ -24,7 +24,7 @@ from simdfl.simulation import RunResult, World, build
 from tests.freeplay.campaign import Player, Violation
 from tests.freeplay.clipping_bound import check_aggregates
 from tests.freeplay.free_peer import FreePeer
-from tests.freeplay.kinds import Kind, make_kind
+from tests.freeplay.kinds import Kind, choose, make_kind
 from tests.freeplay.pace import Pace
 from tests.freeplay.peer_twins import add_twin
 from tests.freeplay.surroundings import Surroundings
@@ -114,9 +114,9 @@ def check_audit(result: RunResult, is_derivable: bool, lies: set[tuple[int, int]
         raise Violation("U2", f"an honest run is not {expected} for an audit", "; ".join(reasons))
 
 
-def whole_world(player: Player, pauses: bool = False) -> None:
+def whole_world(player: Player, pauses: bool = False, has_sums: bool = False) -> None:
     """Live through a whole job."""
-    kind = make_kind(player, pauses)
+    kind = make_kind(player, pauses, has_sums)
     world = make_world(player, kind)
     surroundings = Surroundings(player, world, kind)
     assert world.chains is not None
@@ -167,3 +167,8 @@ def whole_world(player: Player, pauses: bool = False) -> None:
 
 
 pausing_world = partial(whole_world, pauses=True)
+
+
+def partitioned_world(player: Player) -> None:
+    """Live through a job with the partitioned exchange, under either policy on absence."""
+    whole_world(player, choose(player, "the job can pause", False, True), has_sums=True)

@@ -19,7 +19,7 @@ SIMULATOR = ("simdfl.chain", "simdfl.network", "simdfl.kernel", "simdfl.peers", 
 VALUES = {
     *("Message", "Traffic", "Block", "ChainProfile", "ProofPrices", "SeenPhase", "dear_blocks", "Life", "IsPast"),
     *("Backlog", "Pauses", "Queue", "ReplayWindow", "fetch", "backoff"),
-    *("Peer", "Seat", "Messenger", "Behaviour", "Turn", "ForesightSource", "DealingView"),
+    *("Peer", "Seat", "Messenger", "Behaviour", "Turn", "ForesightSource", "DealingView", "overrides"),
 }
 """What may be imported from those packages beside ports and constants: data, and one peer's own mechanisms."""
 FORBIDDEN = {"network", "blockchain", "contracts", "conditions", "mempool", "wallets", "inboxes", "_seat"}

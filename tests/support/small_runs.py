@@ -32,6 +32,8 @@ COMMIT_S = USUAL_S["commit_s"]
 SOON = ("protocol.steps=14", "protocol.validators=4", "contracts.assumed_byzantine=2")
 """So many validators that each of two liars is met within these steps, but for once in 500 runs."""
 
+PARTITIONED = "protocol.exchange=partitioned"
+
 TUNED = ("network.socket_buffer_mb=32", "network.connections=8")
 """Hosts whose connections are as fast as their links."""
 

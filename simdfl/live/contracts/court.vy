@@ -74,6 +74,7 @@ NEITHER: constant(uint256) = 3
 NOT_SHOWN: constant(uint256) = 4
 
 DONE: constant(uint256) = 5
+ABORTED: constant(uint256) = 6
 HEARINGS: constant(uint256) = 2
 VOTE_GAS: constant(uint256) = 45_000
 CHECK_GAS: constant(uint256) = 150_000
@@ -229,7 +230,8 @@ def close(case: uint256):
     c: Case = self._case(case)
     assert c.deadline != 0 and block.timestamp > c.deadline, "no hearing is overdue"
     if staticcall Beacon(BEACON).output(c.step + 2) == empty(bytes32):
-        assert staticcall Ledger(LEDGER).phase() >= DONE, "judges cannot know yet whether the error was planted"
+        phase: uint256 = staticcall Ledger(LEDGER).phase()
+        assert phase in [DONE, ABORTED], "judges cannot know yet whether the error was planted"
     if c.hearing < HEARINGS:
         self._hear(case, c)
     else:

@@ -14,6 +14,7 @@ interface Treasury:
 interface Registry:
     def is_resting(peer: uint256) -> bool: view
     def member(account: address) -> uint256: view
+    def number(account: address) -> uint256: view
     def is_there(peer: uint256) -> bool: view
     def banned_peers() -> uint256: view
     def seated() -> uint256: view
@@ -77,6 +78,19 @@ event Locked:
     at_work: uint256
     makers: uint256
 
+event SumOpened:
+    step: uint256
+    owners: uint256
+
+event Endorsed:
+    step: uint256
+    peer: uint256
+    header: bytes32
+
+event Summed:
+    step: uint256
+    header: bytes32
+
 event Counted:
     step: uint256
     counted: uint256
@@ -119,6 +133,7 @@ struct Terms:
     recover_s: uint256
     vote_s: uint256
     pause_s: uint256
+    sum_s: uint256
 
 struct Clock:
     phase: uint256
@@ -137,6 +152,7 @@ REVEAL: constant(uint256) = 3
 RECOVER: constant(uint256) = 4
 DONE: constant(uint256) = 5
 ABORTED: constant(uint256) = 6
+SUM: constant(uint256) = 7
 
 GUILTY: constant(uint256) = 1
 NOT_GUILTY: constant(uint256) = 2
@@ -180,6 +196,8 @@ states: HashMap[uint256, HashMap[bytes32, uint256]]
 work: HashMap[uint256, uint256]
 paused_since_s: HashMap[uint256, uint256]
 agreed: uint256
+endorsements: HashMap[uint256, HashMap[bytes32, uint256]]
+summed: uint256
 
 
 @deploy
@@ -242,7 +260,7 @@ def phase() -> uint256:
 def is_running() -> bool:
     """Whether steps are being made."""
     word: uint256 = self.clock
-    return (word >> 8) & M40 != 0 and word & 255 < DONE
+    return (word >> 8) & M40 != 0 and (word & 255) not in [DONE, ABORTED]
 
 
 @external
@@ -257,7 +275,7 @@ def step() -> uint256:
 def ended_s() -> uint256:
     """When the job has ended, or 0."""
     c: Clock = self._clock()
-    return c.began if c.phase >= DONE else 0
+    return c.began if c.phase in [DONE, ABORTED] else 0
 
 
 @external
@@ -266,7 +284,7 @@ def electorate(step: uint256) -> uint256:
     """Who decides on matters of a step: who had a seat then. Reverts if it is not recent."""
     c: Clock = self._clock()
     assert step + 1 < c.round and c.round <= step + 1 + TERMS.window, "not a recent step"
-    assert c.phase < DONE or block.timestamp <= c.deadline, "the job has ended"
+    assert c.phase not in [DONE, ABORTED] or block.timestamp <= c.deadline, "the job has ended"
     return self.seated[self._place(step)]
 
 
@@ -482,20 +500,65 @@ def _lock():
         self.makers[self._place(output - 1)] = makers
     self.at_work = coming
     log Locked(output=output, dealers=dealers, contributors=contributors, at_work=coming, makers=makers)
-    self._begin_reveal(bits.count(dealers), liars)
+    self.doubted = 0
+    c: Clock = self._clock()
+    c.liars = liars
+    if TERMS.sum_s != 0 and bits.count(contributors) > 2 * liars:
+        self.awaited = acted
+        log SumOpened(step=output - 1, owners=acted)
+        c.workers = bits.count(acted)
+        self._enter(c, SUM, TERMS.sum_s)
+    else:
+        c.workers = bits.count(dealers)
+        self._enter(c, REVEAL, TERMS.reveal_s)
     extcall Treasury(TREASURY).refund(LOCK_GAS, skip_contract_check=True)
 
 
-# ---- REVEAL and RECOVER
+# ---- SUM
+
+
+@external
+def endorse(step: uint256, header: bytes32):
+    """Vote for the header of the sum that one has checked, or object with zeros. A late vote does nothing."""
+    c: Clock = self._clock()
+    assert TERMS.sum_s != 0 and step < c.round, "no such sum"
+    if c.phase != SUM or step + 1 != c.round:
+        return
+    peer: uint256 = staticcall Registry(REGISTRY).number(msg.sender)
+    assert self.awaited & (1 << peer) != 0, "not an owner, or it has voted"
+    self.awaited &= ~(1 << peer)
+    log Endorsed(step=step, peer=peer, header=header)
+    if header != empty(bytes32):
+        votes: uint256 = self.endorsements[step][header] + 1
+        self.endorsements[step][header] = votes
+        c.silent = max(c.silent, votes)
+    half: uint256 = max(c.workers // 2, c.liars)
+    if c.silent > half:
+        self.summed = c.round
+        self._end_sum(header)
+    elif c.silent + bits.count(self.awaited) > half:
+        self._set_clock(c)
+    else:
+        self._end_sum(empty(bytes32))
 
 
 @internal
-def _begin_reveal(workers: uint256, liars: uint256):
-    self.doubted = 0
+def _end_sum(header: bytes32):
     c: Clock = self._clock()
-    c.workers = workers
-    c.liars = liars
+    log Summed(step=c.round - 1, header=header)
+    c.workers = staticcall Beacon(BEACON).closed()
+    c.silent = 0
     self._enter(c, REVEAL, TERMS.reveal_s)
+
+
+@internal
+@view
+def _is_summed(round: uint256) -> bool:
+    """Whether this step's sum was accepted, which REVEAL cannot undo."""
+    return TERMS.sum_s != 0 and self.summed == round
+
+
+# ---- REVEAL and RECOVER
 
 
 @external
@@ -503,7 +566,7 @@ def after_opening(missing: uint256, left: uint256):
     """Take what came with an opened secret: whose gradients did not arrive."""
     assert msg.sender == BEACON
     c: Clock = self._clock()
-    if missing != 0:
+    if missing != 0 and not self._is_summed(c.round):
         rest: uint256 = missing & self.contributors
         for _: uint256 in range(256):
             if rest == 0:
@@ -577,7 +640,7 @@ def _count_gradients(c: Clock):
     counted: uint256 = self.contributors
     openers: uint256 = c.workers - c.silent
     unseen: uint256 = self._unavailable(c, openers)
-    if 2 * openers <= max(c.workers, 2 * c.liars):
+    if 2 * openers <= max(c.workers, 2 * c.liars) and not self._is_summed(c.round):
         counted = 0
         unseen = 0
     if bits.count(counted & ~unseen) <= 2 * c.liars:
@@ -673,11 +736,13 @@ def advance():
     """End or pause the present phase, if its deadline has passed; any member may call."""
     caller: uint256 = staticcall Registry(REGISTRY).member(msg.sender)
     c: Clock = self._clock()
-    assert c.phase < DONE and block.timestamp > c.deadline, "nothing is overdue"
+    assert c.phase not in [DONE, ABORTED] and block.timestamp > c.deadline, "nothing is overdue"
     extcall Treasury(TREASURY).refund(ADVANCE_GAS, skip_contract_check=True)
-    if TERMS.pause_s != 0 and self._prolongs(c):
+    if c.phase == SUM:
+        self._end_sum(empty(bytes32))
+    elif TERMS.pause_s != 0 and self._prolongs(c):
         return
-    if c.phase == REGISTER:
+    elif c.phase == REGISTER:
         self._end_registration()
     elif c.phase == DEAL:
         self._lock_when_dealt()
@@ -860,7 +925,7 @@ def withdraw():
     peer: uint256 = staticcall Registry(REGISTRY).member(caller)
     c: Clock = self._clock()
     work: uint256 = self.work[peer]
-    if c.phase >= DONE:
+    if c.phase in [DONE, ABORTED]:
         assert block.timestamp > c.deadline, "cases may still be opened"
     else:
         assert not staticcall Registry(REGISTRY).is_there(peer), "the sender has a seat, or is on probation"
@@ -881,7 +946,7 @@ def withdraw():
 def close_books():
     """Send the job's owner what is left in the pot when all can be paid that is owed; anybody may call."""
     c: Clock = self._clock()
-    is_over: bool = c.phase >= DONE or c.phase == REGISTER
+    is_over: bool = c.phase in [DONE, ABORTED] or c.phase == REGISTER
     assert is_over and block.timestamp > c.deadline + COURT_TAKES * TERMS.vote_s, "the job or its court may go on"
     banned: uint256 = staticcall Registry(REGISTRY).banned_peers()
     unpaid: uint256 = 0

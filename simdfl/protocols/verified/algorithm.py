@@ -15,7 +15,8 @@ This file says what happens in a step. These modules say how:
 * :mod:`~simdfl.protocols.verified.job`: state shared by all peers of a run.
 * :mod:`~simdfl.protocols.verified.peer`: the state of one peer, and its view of the chain.
 * :mod:`~simdfl.protocols.verified.choice`: which gradient a peer commits to.
-* :mod:`~simdfl.protocols.verified.exchange`: gradient dissemination.
+* :mod:`~simdfl.protocols.verified.exchange`: the whole exchange, in which every peer gets every gradient.
+* :mod:`~simdfl.protocols.verified.partitioned.summing`: the partitioned exchange, a checked all-reduce.
 * :mod:`~simdfl.protocols.verified.requests`: requests and responses for missing data.
 * :mod:`~simdfl.network.flow.pacing`: rate limits of responses on the uplink.
 * :mod:`~simdfl.protocols.verified.beacon.state`: a peer's beacon secrets, and the dealings of others.
@@ -71,6 +72,9 @@ from simdfl.protocols.verified.disputes.evidence import evidence_bytes
 from simdfl.protocols.verified.exchange import Exchange
 from simdfl.protocols.verified.job import Job, StepRecord
 from simdfl.protocols.verified.observed import ObservedChecks, ObservedEvidence
+from simdfl.protocols.verified.partitioned.accepted import AcceptedSums
+from simdfl.protocols.verified.partitioned.deviations import DeviantPartitionedExchange
+from simdfl.protocols.verified.partitioned.messages import SumMessages
 from simdfl.protocols.verified.payout import Payout
 from simdfl.protocols.verified.peer import Member, Removed
 
@@ -100,9 +104,12 @@ class VerifiedPeer(Member):
         self.recovery = Recovery(self, self.beacon)
         self.choice = Choice(self, self.beacon)
         self.exchange = Exchange(self, requests)
+        messages = SumMessages(self, self.exchange)
+        self.sums = AcceptedSums(self, messages, requests)
+        self.partitioned = DeviantPartitionedExchange(self, messages, self.sums)
         self.membership = DeviantMembership(self, self.beacon, requests)
         evidence = ObservedEvidence(self, self.beacon, requests)
-        self.checks = ObservedChecks(self, evidence, self.membership)
+        self.checks = ObservedChecks(self, evidence, self.membership, self.sums)
         self.court = DeviantCourt(self, self.checks, evidence)
         self.attendance = Attendance(self)
         self.payout = Payout(self)
@@ -155,7 +162,12 @@ class VerifiedPeer(Member):
         yield from self.attendance.attend(record, work)
         self.ahead_s = 0.0  # none of the following work was precomputed
         yield from self.during("LOCK", self.until("Locked", record.step + 1))  # the lock before output step + 1
-        missing = yield from self.during("EXCHANGE", self.exchange_gradients(record))
+        record.at_work = self.history.at_work[record.step]  # a pause may have recalled more
+        record.contributors = list(self.history.posted[record.step])
+        if record.step in self.history.owners and (yield from self.during("SUM", self.partitioned.run(record))):
+            missing = []
+        else:
+            missing = yield from self.during("EXCHANGE", self.exchange_gradients(record))
         yield from self.during("REVEAL", self.reveal(record, missing))
         yield from self.during("UPDATE", self.update(record))
 
@@ -190,6 +202,8 @@ class VerifiedPeer(Member):
         self.job.training.announce(record.state, record.randomness, record.step, turn.contributors)
         yield from self.compute_gradient(self.job.training.engine, turn)
         gradient = self.own_gradients[record.step] = self.choice.gradient(record)
+        if self.job.terms.sum_s:
+            yield self.spend("projection", self.durations.sketching_s())
         yield self.spend("hash", self.durations.binding_s(self.job.training.stretches) + self.device.sign_s)
         yield from self.hold_back(turn)
         root = gradient.root(run, record.step, self.index)
@@ -222,8 +236,6 @@ class VerifiedPeer(Member):
 
     def exchange_gradients(self, record: StepRecord) -> Life:
         """EXCHANGE: send the own gradient to all and collect theirs; return the missing contributors."""
-        record.at_work = self.history.at_work[record.step]  # a pause may have recalled more
-        record.contributors = list(self.history.posted[record.step])
         own = self.own_gradients.get(record.step)
         if own is not None:
             self.exchange.send(record, own)
@@ -249,17 +261,31 @@ class VerifiedPeer(Member):
         """
         counted = self.history.counted[record.step]
         if counted:
-            self.has_weights = yield from self.exchange.fetch(record, counted)
-            if not self.has_weights:
+            aggregation = self.take_sum if self.history.is_summed(record.step) else self.clip
+            found = yield from aggregation(record)
+            self.has_weights = found is not None
+            if found is None:
                 return  # too far behind: it syncs from a checkpoint before the next step
-            yield self.spend("aggregation", self.durations.clipping_s(len(counted)))
-            roots = [self.history.roots[record.step][maker] for maker in counted]
-            record.aggregate, name = self.job.aggregate(
-                roots, lambda: self.arrived_gradients(record.step, counted)
-            )
-            self.state = self.job.training.update(record.state, record.aggregate, name)
+            record.aggregate, _ = found
+            self.state = self.job.training.update(record.state, *found)
             self.payout.after(record, counted)
         self.job.trace(self.env.now, StepFinished(record.step, self.index, self.state.digest))
+
+    def clip(self, record: StepRecord) -> Life:
+        """Return the aggregate (d,) of whole gradients and its digest; None if they are no longer stored."""
+        counted = self.history.counted[record.step]
+        if not (yield from self.exchange.fetch(record, counted)):
+            return None
+        yield self.spend("aggregation", self.durations.clipping_s(len(counted)))
+        roots = [self.history.roots[record.step][maker] for maker in counted]
+        return self.job.aggregate(roots, lambda: self.arrived_gradients(record.step, counted))
+
+    def take_sum(self, record: StepRecord) -> Life:
+        """Return the accepted aggregate (d,) and its digest; None if it is no longer stored."""
+        if (found := (yield from self.sums.aggregate(record.step))) is None:
+            return None
+        record.header, aggregate = found
+        return aggregate, self.history.sums[record.step]
 
     def close(self, record: StepRecord) -> Life:
         """Run the closing step: the last attestations are posted, and a majority confirms the weights.

@@ -17,7 +17,7 @@ from functools import partial
 from contracts_model.anchor import SLOWEST_CLOCK, anchor_body
 from contracts_model.formats import mask_words
 from contracts_model.storage import mask_of
-from contracts_model.terms import Phase
+from contracts_model.terms import ENDED
 from simdfl.chain.block import Block
 from simdfl.crypto.hashing import sha256
 from simdfl.kernel.actor import Life
@@ -151,7 +151,7 @@ class Anchoring:
         peer, storage = self._peer, self._peer.chain.storage
         if self._last or not block.receipts:  # empty blocks are not delivered to peers
             return
-        if storage.phase().phase < Phase.DONE:
+        if storage.phase().phase not in ENDED:
             opened = [event.fields["step"] for event in block.waking_events if event.name == "StepOpened"]
             if any(step % peer.job.terms.epoch_outputs == 0 for step in opened):
                 self._contents[block.number] = self._content(block, ())

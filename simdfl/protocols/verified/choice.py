@@ -54,6 +54,7 @@ class Choice:
             gradient, left_out = job.owed(record, me, me, before, lot)
         else:
             gradient, left_out = job.pack(chosen, before)
+            gradient = job.bind_sketch(gradient, record.randomness)
         if lot is not None:
             peer.planted.add(record.step)
             chosen = job.gradient(record, me, me, lot=lot)

@@ -1,4 +1,4 @@
-"""Gradient dissemination: contributors send to all peers, and any holder serves a peer that missed one.
+"""The whole exchange: contributors send to all peers, and any holder serves a peer that missed one.
 
 A message is accepted only if it matches the commitment (*root*) that its contributor posted on chain, whoever
 sends it. So gradients cannot be spoofed, and any peer can relay them.
@@ -91,9 +91,13 @@ class Exchange:
         """
         if not self._is_posted(step, maker, size_bytes):
             return False
+        return self.will_use(step) or self._peer.history.may_ask(self._peer.index, maker, step)
+
+    def will_use(self, step: int) -> bool:
+        """Return whether this peer is going to make a step's update, and has room to download it."""
         peer = self._peer
         first = peer.newest_step if peer.skips_steps or not self._is_kept(peer.own_step) else peer.own_step
-        return (step >= first and not self._piles_up(step)) or peer.history.may_ask(peer.index, maker, step)
+        return step >= first and not self._piles_up(step)
 
     def _piles_up(self, step: int) -> bool:
         """Return whether a lagging peer rejects gradients of a future step, as its downlink is backlogged.
@@ -145,7 +149,8 @@ class Exchange:
         peer, turn = self._peer, self._peer.turn(record)
         instead = peer.behaviour.sent_gradient(turn)
         gradient = gradient if instead is None else peer.job.pack(instead)[0]
-        peer.show_gradient(record.step, peer.job.values(gradient))
+        if record.step not in peer.history.owners:  # else its partitions have been seen
+            peer.show_gradient(record.step, peer.job.values(gradient))
         message = Message(TOPIC, record.step, peer.index, gradient, self._size_bytes, Traffic.GRADIENT)
         if peer.index not in record.at_work:  # it is on probation
             peer.transport.send(message, peer.index)

@@ -12,9 +12,10 @@ import numpy as np
 from contracts_model import Terms
 from contracts_model.formats import WORD_BYTES, gradient_root, part_leaf, remainder_hash
 from contracts_model.merkle import merkle_path, verify_path
+from simdfl.aggregation.checked_sum import Header, first_sketch
 from simdfl.aggregation.same_bits import clip_to_same_bits
 from simdfl.crypto.beacon import RandomBeacon
-from simdfl.crypto.hashing import digest
+from simdfl.crypto.hashing import digest, sha256
 from simdfl.learning.engine.gradients import REMEMBERED_STEPS
 from simdfl.learning.poison import Poison
 from simdfl.learning.sampling import batch_seed
@@ -39,13 +40,15 @@ class Gradient:
         The message.
     bound : tuple of bytes
         Further hashes that the commitment binds: of the error-feedback residual, and of the intermediate
-        checkpoints of a round.
+        checkpoints of a round or the first sketch of a partitioned exchange.
     """
 
     content: bytes
     bound: tuple[bytes, ...] = ()
     values: np.ndarray | None = field(default=None, init=False)
     """The decoded vector (d,), cached by :meth:`Job.values`."""
+    sketch: bytes = field(default=b"", init=False, repr=False)
+    """The first sketch, cached by :meth:`Job.bind_sketch`."""
     _roots: dict[tuple[bytes, int, int], bytes] = field(default_factory=dict, init=False, repr=False)
 
     @property
@@ -65,9 +68,10 @@ class Gradient:
             self._roots[slot] = gradient_root(run, step, maker, self.parts)
         return self._roots[slot]
 
-    def path(self, run: bytes, step: int, maker: int) -> tuple[bytes, ...]:
-        """Return the Merkle path from the residual's hash to the commitment."""
-        return merkle_path([part_leaf(run, step, maker, part, held) for part, held in enumerate(self.parts)], 1)
+    def path(self, run: bytes, step: int, maker: int, leaf: int = 1) -> tuple[bytes, ...]:
+        """Return the Merkle path from a leaf, by default the residual's hash, to the commitment."""
+        leaves = [part_leaf(run, step, maker, part, held) for part, held in enumerate(self.parts)]
+        return merkle_path(leaves, leaf)
 
 
 @dataclass(frozen=True)
@@ -100,7 +104,7 @@ class Job:
     validator, suspect, agreed) of all validations under tolerant arithmetic. ``transcripts`` holds what each
     dealer published for an output, for attacks that copy it. ``shown_lots`` holds the canary seeds disclosed to
     voters, by step and contributor; they are published with the run. ``computed`` caches what all peers derive
-    identically, such as decoded dealings.
+    identically, such as decoded dealings, and ``sums`` the plans and checks of SUM by all their inputs.
     """
 
     terms: Terms
@@ -121,6 +125,7 @@ class Job:
     computed: Memo = field(default_factory=lambda: Memo(4096), repr=False)
     _rounds: Memo = field(default_factory=lambda: Memo(256), repr=False)
     _aggregates: Memo = field(default_factory=lambda: Memo(8), repr=False)
+    sums: Memo = field(default_factory=lambda: Memo(8), repr=False)
 
     def gradient(
         self,
@@ -166,7 +171,7 @@ class Job:
     def lengths(self) -> list[int]:
         """Size in bytes of each leaf of a gradient's commitment."""
         packing = self.training.packing
-        hashes = (packing.feedback > 0) + self.training.stretches * self.shows_rounds
+        hashes = (packing.feedback > 0) + self.training.stretches * self.shows_rounds + (self.terms.sum_s > 0)
         return [packing.compression.size_bytes(packing.size), *[WORD_BYTES] * hashes]
 
     @property
@@ -195,8 +200,11 @@ class Job:
 
         def compute() -> tuple[Gradient, bytes]:
             if device is None:
-                return self.pack(self.training.gradient(state, seed), left_out)
-            return self.pack(self.gradient(record, peer, device, lot=lot), left_out)
+                update = self.training.gradient(state, seed)
+            else:
+                update = self.gradient(record, peer, device, lot=lot)
+            gradient, residual = self.pack(update, left_out)
+            return self.bind_sketch(gradient, record.randomness), residual
 
         kind = b"" if device is None else self.arithmetic.device_key(device)
         return self._gradients.get((state.digest, seed, kind, left_out), compute)
@@ -209,6 +217,21 @@ class Job:
         if packing.is_whole:  # its values were bounded before encoding
             gradient.values = packing.compression.unpack(content, packing.size)
         return gradient, left_out
+
+    def bind_sketch(self, gradient: Gradient, randomness: bytes) -> Gradient:
+        """Return a gradient whose last leaf is the hash of its first sketch, if the exchange is partitioned."""
+        if not self.terms.sum_s:
+            return gradient
+        sketch = first_sketch(randomness, self.values(gradient))
+        bound = Gradient(gradient.content, (*gradient.bound, sha256(sketch)))
+        bound.values = gradient.values
+        bound.sketch = sketch
+        return bound
+
+    def prove_sketch(self, gradient: Gradient, randomness: bytes, step: int, maker: int) -> tuple[bytes, bytes]:
+        """Return a gradient's first sketch, and the one hash of its Merkle path."""
+        [sibling] = gradient.path(self.terms.run, step, maker, len(gradient.bound))
+        return gradient.sketch or first_sketch(randomness, self.values(gradient)), sibling
 
     def aggregate(
         self, roots: Sequence[bytes], gradients: Callable[[], Sequence[Gradient]]
@@ -232,7 +255,7 @@ class StepRecord:
 
     ``state`` holds the weights at its beginning, and ``at_work`` the peers that contribute or validate in it. A
     validator checks its ``suspect``'s gradient of the previous step. ``contributors`` have committed in time.
-    ``aggregate`` (d,) is None if the update was skipped.
+    ``aggregate`` (d,) is None if the update was skipped. ``header`` is that of an accepted sum.
     """
 
     step: int
@@ -242,3 +265,4 @@ class StepRecord:
     suspect: int | None = None
     contributors: list[int] = field(default_factory=list)
     aggregate: np.ndarray | None = None
+    header: Header | None = None

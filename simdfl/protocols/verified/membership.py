@@ -186,11 +186,11 @@ class Membership:
         timeout per step. They can also request checkpoints, which puts about two responses ahead of this peer's.
         """
         peer, training = self._peer, self._peer.job.training
-        steps, counted = range(step, peer.newest_step), peer.history.counted
-        lacking = sum(len(peer.missing_gradients(each, counted[each])) for each in steps)
+        steps = range(step, peer.newest_step)
+        lacking = [size_bytes for each in steps for size_bytes in peer.missing_bytes(each)]
         weights_s = self._patience_s() + 2 * self._answer_s()
-        is_shorter = lacking * training.message_bytes() < training.state_bytes(peer.state)
-        return is_shorter and min(lacking, len(steps)) * peer.chain.pause_s < weights_s
+        is_shorter = sum(lacking) < training.state_bytes(peer.state)
+        return is_shorter and min(len(lacking), len(steps)) * peer.chain.pause_s < weights_s
 
     def _answer_s(self) -> float:
         """Return the rate-limited time to serve one checkpoint, on an uplink like this peer's."""

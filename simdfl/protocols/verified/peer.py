@@ -11,6 +11,7 @@ from simpy.events import Event
 
 from contracts_model import Phase
 from contracts_model.draw import lot_output
+from contracts_model.terms import ENDED
 from simdfl.chain.history import SeenPhase
 from simdfl.crypto.hashing import digest
 from simdfl.errors import ProtocolAborted
@@ -20,6 +21,7 @@ from simdfl.learning.sampling import batch_seed
 from simdfl.network import Message
 from simdfl.network.flow.backlog import Backlog
 from simdfl.parameters import (
+    ENDORSEMENT_GAS,
     JOB_SHARE,
     PROOFS_SHARE,
     QUEUE_SHARE,
@@ -35,6 +37,11 @@ from simdfl.protocols.training import ModelState
 from simdfl.protocols.verified.disputes.stretches import Place
 from simdfl.protocols.verified.durations import Durations
 from simdfl.protocols.verified.job import Gradient, Job, LeftOut, StepRecord
+
+TOTAL = "SUM TOTAL"
+AGGREGATE = "SUM AGGREGATE"
+UPDATES = ("GRADIENT", TOTAL, AGGREGATE)
+"""The topics that bring a step's update: whole gradients, the sums of partitions, or a fetched aggregate."""
 
 
 class Removed(Exception):
@@ -116,8 +123,8 @@ class Member(Peer):
             self.rounds.pop(step, None)
         before = {history.posted_before(self.index, step) for step in (oldest, *disputed)}
         self.left_out = {step: rest for step, rest in self.left_out.items() if step >= oldest or step in before}
-        of_chain = ("Locked", "StepOpened", "Phase", "StateAgreed", "Withheld", "Paused")
-        by_step = ("GRADIENT", "SHOWN", "STATE", *(f"chain:{event}" for event in of_chain))
+        of_chain = ("Locked", "StepOpened", "Phase", "StateAgreed", "Withheld", "Paused", "Summed")
+        by_step = ("GRADIENT", "SHOWN", "STATE", "SUM", *(f"chain:{event}" for event in of_chain))
         self.inbox.forget(by_step, oldest, disputed)
 
     @property
@@ -147,6 +154,21 @@ class Member(Peer):
         """Return those of the contributors whose gradients have not arrived."""
         arrived = self.inbox.peek("GRADIENT", step)
         return [maker for maker in makers if maker not in arrived]
+
+    def missing_bytes(self, step: int) -> list[int]:
+        """Return the size of each message that this peer must still fetch for a step's update."""
+        training = self.job.training
+        if not self.history.is_summed(step):
+            return [training.message_bytes()] * len(self.missing_gradients(step, self.history.counted[step]))
+        has_all = len(self.inbox.peek(TOTAL, step)) == len(self.history.owners[step])
+        return [] if has_all else [training.sizes.vector_bytes()]
+
+    def unwanted(self, contributors: Sequence[int]) -> list[int]:
+        """Return whose gradients must not be included: distrusted peers, and contributors without data.
+
+        Excluding distrusted peers keeps one that withholds evidence from poisoning until its dispute times out.
+        """
+        return [*self.history.distrusted, *(maker for maker in contributors if not self.has_data(maker))]
 
     def has_data(self, peer: int) -> bool:
         """Return whether a peer has committed to its declared private data, if any; honest peers always do."""
@@ -199,9 +221,9 @@ class Member(Peer):
 
     def _note_taken(self, topic: str, size_bytes: int) -> None:
         times_s = self.env.now, self.receiving_s(size_bytes), self.connection_s(size_bytes)
-        if topic in ("GRADIENT", "STATE"):
+        if topic in (*UPDATES, "STATE"):
             self._backlog.add(*times_s)
-        if topic == "GRADIENT":
+        if topic in UPDATES:
             self._gradient_backlog.add(*times_s)
 
     # ---- the chain
@@ -215,7 +237,7 @@ class Member(Peer):
         """Record phase and deadline, and schedule a timeout transaction in case the phase overruns."""
         fields = event.fields
         self.phase = SeenPhase(fields["phase"], fields["round"], float(fields["deadline"]))
-        if fields["phase"] >= Phase.DONE:
+        if fields["phase"] in ENDED:
             if not self.over.triggered:
                 self.over.succeed()
             return
@@ -355,7 +377,8 @@ class Member(Peer):
         The deadline counts from the phase's block, so a peer that learns of it late has less time.
         """
         (phase, _, deadline_s), terms = self.phase, self.job.terms
-        lasts_s = {Phase.COMMIT: terms.commit_s, Phase.REVEAL: terms.reveal_s}.get(Phase(phase), terms.recover_s)
+        lengths_s = {Phase.COMMIT: terms.commit_s, Phase.SUM: terms.sum_s, Phase.REVEAL: terms.reveal_s}
+        lasts_s = lengths_s.get(Phase(phase), terms.recover_s)
         if terms.pause_s:  # a pause is no reason to wait longer than usual
             deadline_s = min(deadline_s, self.env.now + lasts_s)
         return self.chain.when_s(deadline_s) - (1.0 - WAITING_SHARE) * lasts_s - self.chain.inclusion_s
@@ -369,9 +392,10 @@ class Member(Peer):
         profile, opened = self.chain.profile, self.chain.opened_in.get(step)
         if opened is None or not profile.base_fee_wei:
             return
-        full = len(self.history.seated) * STEP_GAS / profile.gas_limit
+        has_sum = self.job.terms.sum_s > 0
+        full = len(self.history.seated) * (STEP_GAS + has_sum * ENDORSEMENT_GAS) / profile.gas_limit
         share = (JOB_SHARE - PROOFS_SHARE * self.job.terms.proves_dealings) * 2 / profile.elasticity
-        wait_s = (ceil(full / share) - max(2, ceil(full))) * profile.block_time_s  # a step takes two or more
+        wait_s = (ceil(full / share) - max(2 + has_sum, ceil(full))) * profile.block_time_s  # a block a phase
         opened_s = self.chain.when_s(opened.timestamp_s)
         until_s = min(opened_s + wait_s, (opened_s + self.latest_s()) / 2.0)
         if until_s > self.env.now:

@@ -564,6 +564,12 @@ _FIGURES = (
         label="updates skipped",
         dtype="Int64",
     ),
+    Column(
+        "fallback_steps",
+        "steps that sent whole updates, as no sum was accepted (protocol.exchange: partitioned)",
+        label="fallbacks",
+        dtype="Int64",
+    ),
     *_UPDATES,
     *_DISCLOSURE,
     *_PRIVACY,

@@ -18,7 +18,7 @@ NOBODY = -1
 """Sender of calls that no member of the job made, such as its owner's."""
 MASKS = {
     *("at_work", "receivers", "dealers", "contributors", "makers", "counted"),
-    *("judges", "peers", "missing", "roster", "bans"),
+    *("owners", "judges", "peers", "missing", "roster", "bans"),
 }
 """Fields of events that name peers by a bit mask."""
 

@@ -19,6 +19,7 @@ PHASE_OF_CALL = {
     **dict.fromkeys(("deal", "prove", "confirm", "dispute"), "deal"),
     **dict.fromkeys(("commit", "attest", "probe", "keep_seat", "leave", "rejoin"), "commit"),
     **dict.fromkeys(("reveal", "publish"), "beacon"),
+    "endorse": "exchange",
     "recover": "recover",
     **dict.fromkeys(("post", "pay"), "update"),
     **dict.fromkeys(("accuse", "check", "vote", "close"), "court"),
@@ -30,6 +31,7 @@ PHASE_ON_CHAIN = {
     Phase.REGISTER: "register",
     Phase.DEAL: "deal",
     Phase.COMMIT: "commit",
+    Phase.SUM: "exchange",
     Phase.REVEAL: "beacon",
     Phase.RECOVER: "recover",
     Phase.DONE: "end",
@@ -131,6 +133,12 @@ class Chronicle:
 
     def _on_stateagreed(self, f: dict[str, Any]) -> None:
         self._step.state = f["state"]
+
+    def _on_sumopened(self, f: dict[str, Any]) -> None:
+        self._step.owners = f["owners"]
+
+    def _on_summed(self, f: dict[str, Any]) -> None:
+        self._step.header = f["header"] if int(f["header"], 16) else ""
 
     def _on_counted(self, f: dict[str, Any]) -> None:
         self._step.counted = f["counted"]

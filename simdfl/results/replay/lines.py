@@ -225,6 +225,8 @@ class Lines:
             "pairs": [[validator, target, step.found.get(validator)] for validator, target in step.pairs],
             "drawn": step.drawn,
             "contributors": step.contributors,
+            "owners": step.owners,
+            "is_summed": bool(step.header) or None,
             "dealers": step.dealers,
             "silent": step.withheld,
             "joined": step.joined,

@@ -35,6 +35,7 @@ def event_label(phase: str, step: Step) -> str:
     removed = [removal.peer for removal in step.removals if not removal.in_recovery]
     labels = {
         "commit": f"{peers_named(wrong)} accused" if wrong else "",
+        "exchange": "no sum is accepted" if step.owners and not step.header else "",
         "court": f"{peers_named(removed)} removed" if removed else "a case in court",
         "recover": f"{peers_named(step.withheld)} silent" if step.withheld else "",
         "end": "the end",
@@ -52,6 +53,7 @@ def written(phase: str, step: Step) -> str:
         "register": f"{len(step.roster)} stakes",
         "deal": f"{step.dealt} dealings",
         "commit": f"{len(step.roots)} roots",
+        "exchange": f"sum {short(step.header)}" if step.header else "no sum" if step.owners else "",
         "beacon": "a secret is missing" if step.withheld else output,
         "recover": output,
         "court": f"guilty: {listed(guilty[:FEW])}" if guilty else f"{votes} votes" if step.cases else convicted,
@@ -150,6 +152,11 @@ def _exchange(step: Step, terms: Terms) -> str:
         f"All hashes are final now, so gradients may travel: each of {len(step.contributors)} contributors sends "
         "gᵢ to everybody, who compares it with the hash cᵢ."
     )
+    if step.owners:
+        text = f"Each of {len(step.owners)} owners adds up one partition of all clipped gᵢ, and sends it to all."
+        if step.header:
+            return f"{text} Fresh sketches of the gᵢ add up to that of the sum ĝ, and a quorum endorses it."
+        text += " No quorum endorses the sum, so each contributor sends its whole gᵢ to everybody."
     unseen = [peer for peer in step.contributors if peer not in step.counted] if step.counted else []
     return f"{text} Too few got that of {peers_named(unseen)}: it does not count." if unseen else text
 
@@ -192,6 +199,8 @@ def _recover(step: Step, terms: Terms) -> str:
 def _update(step: Step, terms: Terms) -> str:
     now, then = raised(step.number), raised(step.number + 1)
     text = f"All clip and average what counts to ĝ, and take the same step: x{then} = optimiser(x{now}, ĝ)."
+    if step.header:
+        text = f"All take the same step along the endorsed sum: x{then} = optimiser(x{now}, ĝ)."
     if not step.counted:
         text = "Too few gradients count: the weights stay as they are."
     if step.accuracy is not None:

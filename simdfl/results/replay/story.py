@@ -136,3 +136,7 @@ class Step:
     """By peer, how its gradient compares with the others': relative length and cosine."""
     pauses: dict[str, Pause] = field(default_factory=dict)
     """By phase."""
+    owners: list[int] = field(default_factory=list)
+    """Who adds up one partition each, in a partitioned exchange."""
+    header: str = ""
+    """Digest of the header of the accepted sum; empty if gradients travel whole."""

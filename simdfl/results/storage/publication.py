@@ -45,6 +45,9 @@ def write_publication(folder: Path, result: RunResult) -> None:
         file.writelines(publication.aggregates)
     write_records(folder / "exceptions.bin", publication.exceptions)
     write_records(folder / "remainders.bin", publication.remainders)
+    if publication.headers:
+        (folder / "headers.bin").write_bytes(b"".join(publication.headers))
+        write_records(folder / "sketches.bin", publication.sketches)
     if publication.lots:
         write_lines(folder / "lots.jsonl.gz", (lot_record(*lot) for lot in publication.lots.items()))
 

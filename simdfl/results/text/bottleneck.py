@@ -1,4 +1,4 @@
-"""The sentence that says what limited a run's transfers most."""
+"""The sentences that say what limited a run's transfers most, and which exchange would be faster."""
 
 from __future__ import annotations
 
@@ -30,6 +30,15 @@ def bottleneck_sentence(tables: RunTables) -> str:
     if not links:
         return f"{sentence}."
     return f"{sentence}, led by {link_name(tables, max(links, key=lambda link: link['limiting_s']))}."
+
+
+def exchange_sentence(tables: RunTables) -> str:
+    """Return how much time the other exchange would save the main run; nothing unless that is much."""
+    figures = tables.figures(tables.main)
+    if not (faster := figures.get("faster_exchange")):
+        return ""
+    share = faster["saves_s"] / figures["step_s"]
+    return f"protocol.exchange: {faster['name']} would save about {5 * round(20 * share)} % of a step's time."
 
 
 def link_name(tables: RunTables, link: dict[str, Any]) -> str:

@@ -8,7 +8,7 @@ from decimal import Context
 from simdfl.results.metrics.run_overhead import lead_sentence
 from simdfl.results.storage.leakage import leakage_text
 from simdfl.results.storage.tables import RunTables
-from simdfl.results.text.bottleneck import bottleneck_sentence
+from simdfl.results.text.bottleneck import bottleneck_sentence, exchange_sentence
 from simdfl.results.text.model_sheets import score
 from simdfl.results.text.privacy import privacy_sentence
 from simdfl.units import format_wei
@@ -45,6 +45,7 @@ def sentences(tables: RunTables) -> list[str]:
     makers = (
         setting_sentence,
         bottleneck_sentence,
+        exchange_sentence,
         removal_sentence,
         resting_sentence,
         leaving_sentence,

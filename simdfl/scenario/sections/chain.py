@@ -80,14 +80,16 @@ class Contribution(Section):
 
 
 def _sets_no_deadline(scenario: Any) -> bool:
-    from simdfl.scenario.contract_terms import (
-        USUAL_S,  # imports the contracts, which loading a scenario does not need
-    )
+    # It imports the contracts, which loading a scenario does not need.
+    from simdfl.scenario.contract_terms import USUAL_WITH_SUM_S
 
-    return not any(getattr(scenario.contracts, name) for name in USUAL_S)
+    return not any(getattr(scenario.contracts, name) for name in USUAL_WITH_SUM_S)
 
 
 _WITHOUT_DEADLINES = NoEffect("unless a deadline is set", _sets_no_deadline)
+_UNLESS_PARTITIONED = NoEffect(
+    "unless protocol.exchange is partitioned", lambda s: s.protocol.exchange != "partitioned"
+)
 _UNLESS_PAUSING = NoEffect("unless contracts.absence is pause", lambda s: s.contracts.absence != "pause")
 
 
@@ -136,6 +138,9 @@ class Contracts(Section):
     )
     commit_s: Annotated[Count | None, LIVE] = Field(
         default=None, description=f"Time for committing to gradients, {CHOSEN}."
+    )
+    sum_s: Annotated[Count | None, LIVE, _UNLESS_PARTITIONED] = Field(
+        default=None, description=f"Time for adding up partitions; peers give up after half of it, {CHOSEN}."
     )
     reveal_s: Annotated[Count | None, LIVE] = Field(
         default=None, description=f"Time for exchanging gradients and revealing secrets, {CHOSEN}."

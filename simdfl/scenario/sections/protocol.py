@@ -126,6 +126,11 @@ class Protocol(Section):
         description="Radius of CenteredClip, units of the gradient's norm (tau); inf is the mean. "
         "btard clips each of n partitions at tau / sqrt(n).",
     )
+    exchange: Annotated[Literal["whole", "partitioned"], LIVE] = Field(
+        default="whole",
+        description="How verified exchanges updates: each to every peer (whole), or as an all-reduce whose sum "
+        "is checked with sketches, and which falls back to whole updates if the check fails (partitioned).",
+    )
     max_deviation: Annotated[Positive, UNDECLARED, MUST_APPLY] = Field(
         default=10.0, description="Distance from the aggregate, in gradient units, above which a peer complains."
     )

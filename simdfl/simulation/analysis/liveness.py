@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from contracts_model import Phase
 from contracts_model.other_beacons import KEPT_SECRET
+from contracts_model.terms import ENDED
 from simdfl.notices import Notice
 from simdfl.scenario.contract_terms import obstacle_to_pausing
 from simdfl.simulation.world import World
@@ -37,7 +38,7 @@ def paused_s(world: World) -> float | None:
             elif name == "Phase":
                 begun.setdefault((fields["phase"], fields["round"]), (block.timestamp_s, fields["deadline"]))
     ends_s = [*(began_s for began_s, _ in begun.values()), world.env.now][1:]
-    overruns_s = {phase: end_s - begun[phase][1] for phase, end_s in zip(begun, ends_s) if phase[0] < Phase.DONE}
+    overruns_s = {phase: end_s - begun[phase][1] for phase, end_s in zip(begun, ends_s) if phase[0] not in ENDED}
     long_s = terms.recover_s + 2 * terms.deal_s
     return float(sum(over_s for phase, over_s in overruns_s.items() if phase in paused or over_s > long_s))
 

@@ -19,6 +19,7 @@ from simdfl.network import Traffic
 from simdfl.plugins.own_code import loaded_sources
 from simdfl.scenario.contract_terms import deadlines
 from simdfl.simulation.analysis.accuracy_breakdown import add_peer_accuracy, class_breakdown
+from simdfl.simulation.analysis.exchange_choice import fallback_notices, fallback_steps, faster_exchange
 from simdfl.simulation.analysis.link_usage import link_rows, network_notices, transfer_limits
 from simdfl.simulation.analysis.liveness import liveness_notices, paused_s, skipped_steps
 from simdfl.simulation.analysis.model_quality import quality_figures
@@ -63,6 +64,7 @@ def collect_result(world: World, outcome: str) -> RunResult:
             world.publication.last_block = base.history.anchors[max(base.history.anchors)]
     fates = fates_of(world)
     world.notices += [*network_notices(world), *liveness_notices(world, outcome), *update_notices(world, fates)]
+    world.notices += fallback_notices(world)
     final = observer.outcome()
     world.notices += health_notices(world, final)
     steps, peers = observer.step_rows(), peer_rows(world)
@@ -251,6 +253,8 @@ def summarise(world: World, steps: list[Row]) -> dict[str, Any]:
     return {
         "steps": len(steps),
         "skipped_steps": skipped_steps(world),
+        "fallback_steps": fallback_steps(world),
+        "faster_exchange": faster_exchange(world, step_s),
         "paused_s": paused_s(world),
         "step_s": step_s,
         **time_split(world, steps, step_s),

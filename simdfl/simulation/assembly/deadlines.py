@@ -15,7 +15,7 @@ from simdfl.notices import Notice
 from simdfl.plugins.registry import find_object
 from simdfl.releases.old_modules import moved_from
 from simdfl.scenario import Scenario
-from simdfl.scenario.contract_terms import USUAL_S
+from simdfl.scenario.contract_terms import USUAL_WITH_SUM_S
 from simdfl.simulation.world import World
 
 OR_LENGTHEN = " (or set contracts.short_deadlines: lengthen)"
@@ -66,7 +66,7 @@ def set_deadlines(world: World, find_needs: Callable[[World], dict[str, Need]] |
     chosen: dict[str, object] = {}
     refused, tight = [], []
     for name, need in world.needs.items():
-        seconds, usual_s, least_s = getattr(scenario.contracts, name), USUAL_S[name], round(need.least_s)
+        seconds, usual_s, least_s = getattr(scenario.contracts, name), USUAL_WITH_SUM_S[name], round(need.least_s)
         if seconds is None:
             seconds = math.ceil(max(need.ample_s, min(usual_s, need.worth_s)))
         elif seconds < least_s and scenario.contracts.short_deadlines == "lengthen":

@@ -14,6 +14,7 @@ from simdfl.protocols.training import ModelState, Training
 from simdfl.protocols.verified import VerifiedPeer
 from simdfl.protocols.verified.beacon.state import ShownSecret
 from simdfl.protocols.verified.job import Gradient, Job, LeftOut, StepRecord
+from simdfl.protocols.verified.partitioned.messages import PART
 from simdfl.simulation.recording.spool import Spool
 
 
@@ -26,6 +27,8 @@ class Publication:
     peer receives them. Those of private data stay unpublished, as they leak samples.
     ``remainders`` are disclosed error-feedback residuals: step, contributor, sibling hash, bytes.
     ``lots`` are the canaries' secret seeds with their proofs, by step and contributor.
+    ``headers`` are those of accepted sums. Of their invalid gradients, honest peers have only the first
+    ``sketches``: step, contributor, sketch and sibling hash.
     ``last_block`` is the hash of the block with which an anchor has closed the sidechain, if one has.
     ``transactions`` names the form in which they were signed, unless it is the simulator's.
     """
@@ -36,6 +39,8 @@ class Publication:
     lots: dict[tuple[int, int], ShownSecret] = field(default_factory=dict)
     last_block: bytes = b""
     transactions: str = field(default="", kw_only=True)
+    headers: list[bytes] = field(default_factory=list, kw_only=True)
+    sketches: Spool[tuple[int, int, bytes]] = field(default_factory=Spool, kw_only=True)
     keeps_aggregates: bool = field(default=True, kw_only=True)
     """Those of private data reveal samples, and no audit reads them."""
     weights: bytes = b""
@@ -60,11 +65,17 @@ class Publication:
             self.aggregates.append(canonical_float32(np.asarray(record.aggregate)))
         if job.training.shards is None:
             shown_gradients = _shown_gradients(peers, peer, record)
-            for contributor in peer.history.roots[step]:
-                gradient = shown_gradients.get(contributor)
-                if gradient is not None:
-                    is_first = peer.history.posted_before(contributor, step) is None
-                    before = b"" if is_first else self._left_out.get(contributor, b"")
+            if record.header is not None:
+                self.headers.append(record.header.content)
+            for contributor, root in peer.history.roots[step].items():
+                is_first = peer.history.posted_before(contributor, step) is None
+                before = b"" if is_first else self._left_out.get(contributor, b"")
+                if record.header is not None and contributor in record.contributors:
+                    if _is_valid_term(job, record, contributor, root, before):
+                        continue
+                    if proof := _first_sketch(peers, step, contributor):
+                        self.sketches.append((step, contributor, proof))
+                elif (gradient := shown_gradients.get(contributor)) is not None:
                     if _is_owed(job, record, contributor, gradient, before):
                         continue
                     self.exceptions.append((step, contributor, b"".join(gradient.parts)))
@@ -118,3 +129,18 @@ def _is_owed(job: Job, record: StepRecord, contributor: int, gradient: Gradient,
         return False
     owed, _ = job.owed(record, contributor, None, before)
     return gradient is owed or gradient.parts == owed.parts
+
+
+def _is_valid_term(job: Job, record: StepRecord, contributor: int, root: bytes, before: bytes | None) -> bool:
+    """Return whether a contributor's commitment, and its report on the accepted sum, can be recomputed."""
+    if before is None or record.header is None:
+        return False
+    owed, _ = job.owed(record, contributor, None, before)
+    is_committed = owed.root(job.terms.run, record.step, contributor) == root
+    return is_committed and record.header.has_report(record.contributors.index(contributor), job.values(owed))
+
+
+def _first_sketch(peers: Sequence[VerifiedPeer], step: int, contributor: int) -> bytes:
+    """Return a contributor's first sketch with its sibling hash, as any owner has received them."""
+    parts = (peer.inbox.peek(PART, step).get(contributor) for peer in peers)
+    return next((b"".join(part.content[1:]) for part in parts if part is not None), b"")

@@ -51,14 +51,9 @@ class Opening:
         self._open(record.step + 1, missing)
 
     def _name(self, turn: Turn, missing: list[int]) -> list[int]:
-        """Return the contributors to report as missing: also distrusted peers and those without data.
-
-        Excluding distrusted peers keeps one that withholds evidence from poisoning until its dispute times out. A
-        peer without data is one that has not committed to its declared private data.
-        """
+        """Return the contributors to report as missing: also distrusted peers and those without data."""
         peer = self._peer
-        undeclared = [maker for maker in turn.contributors if not peer.has_data(maker)]
-        return list(peer.behaviour.names_missing(turn, [*missing, *peer.history.distrusted, *undeclared]))
+        return list(peer.behaviour.names_missing(turn, [*missing, *peer.unwanted(turn.contributors)]))
 
     def _open(self, output: int, missing: list[int]) -> None:
         """Reveal the own secret for an output."""

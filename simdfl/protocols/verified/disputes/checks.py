@@ -1,7 +1,8 @@
 """Verification by recomputation: validators and voters compare a committed gradient with the correct one.
 
-With bitwise reproducible arithmetic the commitments must be equal. Otherwise the gradients must agree within a
-tolerance, and nobody is slashed for a deviation between the margins of acquittal and conviction.
+With bitwise reproducible arithmetic the commitments must be equal, and so must the reports on an accepted sum.
+Otherwise the gradients must agree within a tolerance, and nobody is slashed for a deviation between the margins
+of acquittal and conviction.
 """
 
 from __future__ import annotations
@@ -26,6 +27,7 @@ from simdfl.protocols.verified.disputes.evidence import Evidence
 from simdfl.protocols.verified.disputes.stretches import Stretch, is_same_stretch, make_stretch
 from simdfl.protocols.verified.job import StepRecord
 from simdfl.protocols.verified.membership import Membership
+from simdfl.protocols.verified.partitioned.accepted import AcceptedSums
 from simdfl.protocols.verified.peer import Member
 
 
@@ -40,10 +42,15 @@ class Checks:
         Fetches evidence from the peer under check.
     membership : Membership
         Fetches the weights of steps that this peer missed.
+    sums : AcceptedSums, optional
+        Fetches the headers of a partitioned exchange.
     """
 
-    def __init__(self, peer: Member, evidence: Evidence, membership: Membership) -> None:
+    def __init__(
+        self, peer: Member, evidence: Evidence, membership: Membership, sums: AcceptedSums | None = None
+    ) -> None:
         self._peer, self._evidence, self._membership = peer, evidence, membership
+        self._sums = sums
 
     # ---- validation
 
@@ -78,16 +85,21 @@ class Checks:
         return None if is_right is None else Finding.NOT_GUILTY if is_right else Finding.GUILTY
 
     def record_of(self, step: int) -> Life:
-        """Return the record of a step under check, or None if its weights are unavailable.
+        """Return the record of a step under check, or None if its weights or its header are unavailable.
 
-        A peer that missed the step fetches the weights from others.
+        A peer that missed the step fetches them from others. Without them it abstains.
         """
-        if step in self._peer.records:
-            return self._peer.records[step]
-        state, history = (yield from self._membership.fetch(step)), self._peer.history
-        if state is None:
-            return None
-        return StepRecord(step, state, history.randomness[step], history.at_work[step])
+        history = self._peer.history
+        record = self._peer.records.get(step)
+        if record is None:
+            if (state := (yield from self._membership.fetch(step))) is None:
+                return None
+            record = StepRecord(step, state, history.randomness[step], history.at_work[step])
+        if self._sums is not None and history.is_summed(step) and record.header is None:
+            if (header := (yield from self._sums.header(step))) is None:
+                return None
+            record.header = header
+        return record
 
     def _examine(self, record: StepRecord, suspect: int, until_s: float, wide: float, narrow: float) -> Life:
         """Return the finding on the gradient that `suspect` committed to in a step.
@@ -115,6 +127,8 @@ class Checks:
         work_s = peer.recomputing_s(job.training.engine, maker) / (
             job.training.stretches if job.shows_rounds else 1
         )
+        if job.terms.sum_s:  # the first sketch and the report
+            work_s += 2 * peer.durations.sketching_s()
         yield peer.spend("validation", work_s + peer.durations.binding_s(SHOWN_PLACES))
         peer.gradients_computed += 1
 
@@ -134,7 +148,12 @@ class Checks:
         if job.arithmetic.shows:
             sent = job.values(self._evidence.shown(*slot, "GRADIENT"))
             return is_within(margin * tolerance(job.arithmetic, job.values(owed)), sent, job.values(owed))
-        return owed.root(job.terms.run, *slot) == peer.history.roots[record.step][suspect]
+        if owed.root(job.terms.run, *slot) != peer.history.roots[record.step][suspect]:
+            return False
+        contributors = list(peer.history.posted.get(record.step, ()))
+        if record.header is None or suspect not in contributors:  # a fallback, or probation
+            return True
+        return record.header.has_report(contributors.index(suspect), job.values(owed))
 
     def _is_close(self, record: StepRecord, suspect: int, shown: Stretch, margin: float, lot: int | None) -> bool:
         """Return whether the recomputed segment leads from its disclosed start to its disclosed end.

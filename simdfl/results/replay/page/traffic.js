@@ -4,12 +4,13 @@ const SHAPES = {
   deposit: "M-6 0A6 6 0 1 0 6 0A6 6 0 1 0-6 0Z", hash: "M-4-4H4V4H-4Z",
   gradient: "M-5 0A5 5 0 1 0 5 0A5 5 0 1 0-5 0Z", model: "M-5 0A5 5 0 1 0 5 0A5 5 0 1 0-5 0Z",
   secret: "M0-7L6 0L0 7L-6 0Z", share: "M0-7L6 0L0 7L-6 0Z", vote: "M0-6L6 5H-6Z",
-  message: "M-6-4H6V4H-6Z",
+  message: "M-6-4H6V4H-6Z", partition: "M-4 4V-4A8 8 0 0 1 4 4Z",
 };
 const SHAPE_NAMES = {
   deposit: ["deposit", "stake"], hash: ["fingerprint", "hash"], gradient: ["proposal", "gradient"],
   model: ["model", "weights"], secret: ["secret number", "secret"],
   share: ["piece of a secret", "share of a secret"], vote: ["vote", "vote"], message: ["message", "message"],
+  partition: ["piece of a proposal", "partition"],
 };
 const MOST_FLIGHTS = 420; // above, a token stands for several
 
@@ -27,6 +28,7 @@ function trafficOf(stage, { step, scene }) {
       if (run.pattern === "server") return send(step.contributors, "gradient");
       const kind = { models: "model", messages: "message" }[run.sends] ?? "gradient";
       if (run.pattern === "neighbours") return gossip(stage, kind, 0, 1);
+      if (step.owners) return summing(stage, step);
       return allToAll(stage, step.contributors, active, kind, 0, 1);
     },
     court: () => send([...new Set(step.cases.flatMap(([, , judges]) => judges))], "vote", 0.2, 0.8),
@@ -35,6 +37,17 @@ function trafficOf(stage, { step, scene }) {
     update: () => (run.pattern === "server" ? send(active, "gradient").map(turned) : []),
   };
   return phases[scene.phase]?.() ?? [];
+}
+
+function summing(stage, { contributors, owners, roster, is_summed }) {
+  // Partitions go to their owners, their sums to all, and votes on chain; whole gradients follow a failed check.
+  const share = is_summed ? 1 / 3 : 1 / 4;
+  return [
+    ...allToAll(stage, contributors, owners, "partition", 0, share),
+    ...allToAll(stage, owners, roster, "partition", share, 2 * share),
+    ...toCentre(stage, owners, "vote", 2 * share, 3 * share),
+    ...(is_summed ? [] : allToAll(stage, contributors, roster, "gradient", 3 * share, 1)),
+  ];
 }
 
 const turned = (flight) => ({ ...flight, from: flight.to, to: flight.from });

@@ -29,6 +29,7 @@ from simdfl.parameters import (
     MOST_VOTE_GAS,
     SPARE_BLOCKS,
     SPARE_S,
+    SUM_ROUND_TRIPS,
     TURN_BLOCKS,
     VOTES_A_CASE,
     WAITING_SHARE,
@@ -37,8 +38,9 @@ from simdfl.protocols.training import SHOWN_PLACES
 from simdfl.protocols.verified.beacon.preparation import proof_turn_s
 from simdfl.protocols.verified.disputes.court import between_votes_s
 from simdfl.protocols.verified.durations import Durations
+from simdfl.protocols.verified.partitioned.messages import TOPICS, payload_bytes
 from simdfl.scenario import Scenario
-from simdfl.scenario.contract_terms import WINDOW_STEPS, assumed_liars, pause_s
+from simdfl.scenario.contract_terms import WINDOW_STEPS, assumed_liars, check_exchange, is_partitioned, pause_s
 from simdfl.simulation.assembly.deadlines import (
     Need,
     busy,
@@ -62,6 +64,7 @@ from simdfl.simulation.world import World
 
 def needs_of(world: World) -> dict[str, Need]:
     """Return what each phase of the verified protocol needs, by the key of its deadline."""
+    check_exchange(world.scenario)
     chain = chain_profile(world.scenario)
     main = main_profile(world, chain)
     needs = {
@@ -71,6 +74,8 @@ def needs_of(world: World) -> dict[str, Need]:
         "recover_s": recovering(world, main),
         "vote_s": hearing(world, main),
     }
+    if is_partitioned(world.scenario):
+        needs["sum_s"] = summing(world, main)
     queued = queued_s(world, main)
     if pause_s(world.scenario):
         needs["commit_s"], queued["commit_s"] = committing_or_pausing(world, main), judging_s(world)
@@ -96,6 +101,7 @@ def queued_s(world: World, chain: ChainProfile) -> dict[str, float]:
     return {
         "deal_s": short_s,
         "commit_s": passes_s,
+        "sum_s": 0.0,
         "reveal_s": 0.0,
         "recover_s": beacon_s,
         "vote_s": passes_s + computing_s(world),
@@ -165,7 +171,7 @@ def committing(world: World, chain: ChainProfile) -> Need:
     """
     liars = most_liars(world)
     others_s = sending_s(world, copies=world.scenario.peers.count - 1)
-    fetching_s = max(CROWDING * ANSWERING_SLOWDOWN * sending_s(world, copies=liars), others_s)
+    fetching_s = max(CROWDING * ANSWERING_SLOWDOWN * sending_s(world, fetched_bytes(world), liars), others_s)
     own_s = durations(world).clipping_s(world.scenario.peers.count) + computing_s(world) + binding_s(world)
     work_s = (fetching_s + busy(world) * showing_s(world, 1) + own_s) / WAITING_SHARE
     full, spare = full_of_votes(world, chain), spare_in_commit(world, chain)
@@ -189,10 +195,17 @@ def committing_or_pausing(world: World, chain: ChainProfile) -> Need:
     """
     n = world.scenario.peers.count
     own_s = durations(world).clipping_s(n) + computing_s(world) + binding_s(world)
-    work_s = sending_s(world, copies=n - 1) + (2 + busy(world)) * showing_s(world, 1) + own_s
+    fetching_s = max(sending_s(world, copies=n - 1), sending_s(world, fetched_bytes(world)))
+    work_s = fetching_s + (2 + busy(world)) * showing_s(world, 1) + own_s
     what = "to download missing gradients and compute one"
     need = phase_need(chain, what, work_s, full_of_votes(world, chain), spare_in_commit(world, chain))
     return need.beyond_spare(asking_s(world, chain), "after requesting these gradients")
+
+
+def fetched_bytes(world: World) -> int:
+    """Return the size of a message that a peer may have to fetch for an update; an accepted sum is dense."""
+    training = world.training
+    return max(training.message_bytes(), is_partitioned(world.scenario) * training.sizes.vector_bytes())
 
 
 def asking_s(world: World, chain: ChainProfile) -> float:
@@ -208,6 +221,23 @@ def spare_in_commit(world: World, chain: ChainProfile) -> int:
     """
     spare = dear_blocks(chain)
     return spare + (CALL_BLOCKS + spare) // 2 if world.scenario.contracts.probation_steps else spare
+
+
+def summing(world: World, chain: ChainProfile) -> Need:
+    """Return the need of adding up partitions and checking the sum; owners object after a part of the phase.
+
+    A miss costs only the fallback, and one silent peer makes all wait. So this deadline has little to spare.
+    It allows for the larger partitions of a step in which b peers own none.
+    """
+    n = world.scenario.peers.count
+    times = durations(world)
+    sizes = [payload_bytes(world.training, topic, max(1, n - most_liars(world))) for topic in TOPICS]
+    transfer_s = sum(sending_s(world, size_bytes, n - 1) for size_bytes in sizes)
+    own_s = sum(times.signing_s(n, size_bytes) + times.verifying_s(n, size_bytes) for size_bytes in sizes)
+    own_s += times.adding_s(n, n) + times.sketching_s() + times.checking_s(n)
+    work_s = transfer_s + own_s + SUM_ROUND_TRIPS * world.pace.hops * world.pace.round_trip_s
+    need = phase_need(chain, "to add up partitions and check the sum", work_s / WAITING_SHARE)
+    return need._replace(ample_s=need.ample_s - work_s / WAITING_SHARE, worth_s=0.0)
 
 
 def revealing(world: World, chain: ChainProfile) -> Need:
@@ -339,8 +369,10 @@ def durations(world: World) -> Durations:
 
 
 def binding_s(world: World) -> float:
-    """Return how long a contributor, validator or voter needs to hash what it has computed."""
-    return durations(world).binding_s(max(SHOWN_PLACES, world.training.stretches))
+    """Return how long a contributor, validator or voter needs to hash and sketch its result."""
+    times = durations(world)
+    sketches = 2 * is_partitioned(world.scenario)
+    return times.binding_s(max(SHOWN_PLACES, world.training.stretches)) + sketches * times.sketching_s()
 
 
 def count_outputs(scenario: Scenario) -> int:

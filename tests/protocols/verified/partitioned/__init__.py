@@ -1,0 +1,1 @@
+"""The partitioned exchange: checked sums, fallbacks, and attacks on both."""

@@ -1,0 +1,113 @@
+"""Undisturbed jobs with the partitioned exchange: weights, costs, and the settings that it works with."""
+
+import pytest
+
+import simdfl
+from simdfl.errors import UserError
+from simdfl.results.replay.calls import told_blocks
+from simdfl.results.replay.chronicle import Chronicle
+from simdfl.results.replay.scenes import scenes_of
+from simdfl.results.text.bottleneck import exchange_sentence
+from tests.support.audited_run import audit_with_head
+from tests.support.plain_job import plain_weights
+from tests.support.small_runs import PARTITIONED, TUNED, attack, build_small, events, run_small, weights_agree
+
+LARGE = ("learning.nominal_parameters=25000000", "network.uplink_mbps=20", "network.downlink_mbps=20", *TUNED)
+FEATURES = {
+    "local steps": ["learning.local_steps={count: 2, optimiser: {name: sgd, learning_rate: 0.1}}"],
+    "error feedback": ["learning.compression={name: top_k, params: {chunk: 64, keep: 8}}"],
+    "int8": ["learning.compression.name=int8"],
+    "private data": ["learning.privacy.data=private"],
+    "canaries": ["protocol.canary_permille=400"],
+    "newcomer": ["membership=[{join_step: 1}]", "contracts.probation_steps=2", "protocol.steps=20"],
+    "leaver": ["membership=[{leave_step: 2}]"],
+    "pause": ["contracts.absence=pause"],
+    "overlay": ["network.routing=overlay", *LARGE],
+    "local knowledge": ["network.knowledge=local"],
+    "forks": ["chain.reorgs=[{at_s: 120, depth: 2}]", "contracts.deal_s=null", "chain.finality_blocks=2"],
+    "trusted dealer": ["beacon.scheme=ideal"],
+    "no clipping": ["protocol.clip_radius=.inf"],
+}
+
+
+def test_a_plain_loop_reproduces_the_weights():
+    """The radius clips every gradient, so that exact CenteredClip would give other weights."""
+    world, result = run_small(PARTITIONED, "protocol.clip_radius=0.2", "protocol.steps=4")
+    assert result.summary["fallback_steps"] == result.summary["failed_transactions"] == 0
+    assert result.params == pytest.approx(plain_weights(world, range(4)), abs=1e-6)
+    world.chain.history.sums.clear()
+    assert result.params != pytest.approx(plain_weights(world, range(4)), abs=1e-5)
+
+
+@pytest.mark.parametrize("feature", FEATURES)
+@pytest.mark.extended
+def test_a_calm_job_never_falls_back_and_is_clean(feature, tmp_path):
+    world, result = run_small(PARTITIONED, "contracts.assumed_byzantine=2", *FEATURES[feature])
+    assert (result.outcome, result.summary["fallback_steps"], result.removals) == ("completed", 0, [])
+    assert weights_agree(world, result)
+    assert bool(events(world, "Joined")) == (feature == "newcomer")
+    assert bool(events(world, "Accused")) == (feature == "canaries")
+    assert audit_with_head(tmp_path / "run", result, 0 if feature == "private data" else 2).verdict == "clean"
+    assert (tmp_path / "run/headers.bin").exists() == (feature != "private data")
+
+
+@pytest.mark.extended
+def test_bytes_work_and_time_follow_from_the_partitions():
+    """Ten owners and no validators: each sends nine partitions and nine sums of 10 MB, at 20 Mbit/s."""
+    _, result = run_small(
+        PARTITIONED, *LARGE, "protocol.validators=0", "protocol.steps=3", "learning.nominal_flops=1"
+    )
+    frame = 24 + 65
+    figures = result.summary
+    assert figures["gradient_bytes"] == 9 * (2 * 10**7 + 8192 + 32 + 32 + 2 * frame)
+    assert figures["control_bytes"] == 9 * (32 + 32 + 16384 + 2 * frame)
+    sketch_s = 16 * 25e6 / 1.4e9 / 4 + 16 * 25e6 / 50e9
+    assert result.peers[0]["projection_s"] / 3 == pytest.approx(3 * sketch_s + 1e8 / 1.4e9, rel=0.01)
+    assert 0 < figures["step_s"] - 2 * 9 * 4 <= 4 * 2
+
+
+@pytest.mark.extended
+def test_the_summary_names_the_exchange_that_saves_much():
+    small = {"beacon.group": "ideal", "learning.model.name": "logistic", "peers.count": 10, "protocol.steps": 3}
+    large = small | {"learning.nominal_parameters": 25_000_000, "network.uplink_mbps": 20}
+    for settings, better, worse in ((large, "partitioned", "whole"), (small, "whole", "partitioned")):
+        fast, slow = (
+            simdfl.simulate(settings, {"protocol.exchange": name}, baselines=False) for name in (better, worse)
+        )
+        saved_s = slow.figures["step_s"] - fast.figures["step_s"]
+        assert slow.figures["faster_exchange"]["saves_s"] == pytest.approx(saved_s, rel=0.1)
+        assert f"protocol.exchange: {better}" in exchange_sentence(slow._tables)
+        assert not exchange_sentence(fast._tables)
+
+
+@pytest.mark.parametrize(
+    "setting",
+    ["protocol.arithmetic.name=tolerant", "contracts.contribution={every: 2}", "protocol.anchoring.policy=epoch"],
+)
+def test_settings_that_need_whole_updates_are_refused(setting):
+    with pytest.raises(UserError, match=rf"protocol\.exchange: .*{setting.partition('=')[0]}"):
+        build_small(PARTITIONED, setting)
+
+
+@pytest.mark.parametrize(
+    ("settings", "key"),
+    [
+        ((PARTITIONED, "protocol.name=all_reduce"), "protocol.exchange"),
+        (("contracts.sum_s=100",), "contracts.sum_s"),
+        ((attack("withhold_report"),), "adversaries.0"),
+        ((PARTITIONED, attack("lying_norm")), "adversaries.0"),
+    ],
+)
+def test_a_setting_without_effect_gets_a_notice(settings, key):
+    assert any(key in notice for notice in build_small(*settings).notices)
+
+
+def test_the_replay_shows_owners_accepted_sums_and_fallbacks():
+    world, result = run_small(PARTITIONED, "protocol.steps=3", attack("withhold_report"))
+    chronicle = Chronicle(world.job.terms)
+    for block in told_blocks(result.blocks, world.job.terms.members):
+        chronicle.take(block)
+    for step in chronicle.steps[1:4]:
+        [scene] = [scene for scene in scenes_of(step, world.job.terms, 0) if scene.phase == "exchange"]
+        assert (step.owners, scene.calls) == (list(range(10)), 10)
+        assert bool(scene.event) == (not step.header) == (step.number == 2)

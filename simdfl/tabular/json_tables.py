@@ -12,7 +12,8 @@ from simdfl.errors import UserError
 from simdfl.tabular.records import read_records
 from simdfl.tabular.rows import beginning_of, decode
 
-BEGINNING = re.compile(r'\s*(\{\s*["}]|\[\s*[\[{\]])')
+BEGINNING = re.compile(r'\s*((//|```).*\n\s*)*(\{\s*["}]|\[\s*[\[{\]])')
+"""A comment or a code fence before it is taken in, so that the error names JSON."""
 
 
 def is_json(raw: bytes, name: str) -> bool:

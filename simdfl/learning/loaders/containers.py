@@ -79,6 +79,15 @@ def _is_single(value: Any) -> bool:
     return value is None or np.isscalar(value) or getattr(value, "ndim", None) == 0
 
 
+def _unnested(parts: dict[Any, Any]) -> dict[Any, Any]:
+    """Return splits by site, or sites by split, under keys such as ``bern/train``."""
+    flat = {}
+    for key, part in parts.items():
+        is_nested = isinstance(part, Mapping) and (is_tables(part) or is_pairs(part))
+        flat.update({f"{key}/{inner}": one for inner, one in part.items()} if is_nested else {key: part})
+    return flat
+
+
 def _of_mapping(data: Mapping[Any, Any]) -> Any:
     by_word = {str(key).lower(): value for key, value in data.items()}
     if by_word.keys() == set(PARTS):
@@ -93,7 +102,7 @@ def _of_mapping(data: Mapping[Any, Any]) -> Any:
     values = list(data.values())
     are_columns = all(_is_sequence(value) and len(value) and not is_tables(value) for value in values)
     if not are_columns or not any(_is_single(next(iter(value))) for value in values):
-        return {key: in_usual_form(value) for key, value in data.items()}
+        return _unnested({key: in_usual_form(value) for key, value in data.items()})
     if len(set(map(len, values))) > 1:
         told = ", ".join(f"{key} has {len(value)}" for key, value in data.items())
         raise UserError(f"{WHERE}: the columns must be equally long, but {told}")

@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 from simdfl.errors import UserError
 from simdfl.inputs.named_files import NamedFile
 from simdfl.inputs.sites import FileKey, by_site
-from simdfl.inputs.split_names import ROLES, TEST
+from simdfl.inputs.split_names import ROLES, TEST, words_of
 from simdfl.inputs.splits import HeldOut, find_splits, names_of, written
 from simdfl.learning.loaders.splitting import WHERE, sort_splits
 from simdfl.notices import notify
@@ -110,6 +110,7 @@ def check_apart(trained: Sequence[NamedFile], tested: Sequence[NamedFile]) -> No
     UserError
         That names the file.
     """
+    _note_test_names(trained)
     known = {(file.name, file.digest) for file in trained}
     both = known & {(file.name, file.digest) for file in tested}
     if not both or not in_force().reads_split_names:
@@ -118,6 +119,17 @@ def check_apart(trained: Sequence[NamedFile], tested: Sequence[NamedFile]) -> No
     if both != known:
         raise UserError(f"{sentence}; leave it out of {WHERE}.params.file")
     notify(f"{sentence}, so the accuracy is not that on held-out samples.", "tested_on_training", WHERE)
+
+
+def _note_test_names(trained: Sequence[NamedFile]) -> None:
+    """Give a notice if the key of a mapping has made a site of a file that is named as test data."""
+    names = [file.name for file in trained if TEST in map(ROLES.get, words_of(file.name))]
+    if 0 < len(names) < len(trained):
+        notify(
+            f"{WHERE}: {names[0]} is trained on, as its key names a site; to test on it, move it to test_file.",
+            "test_name_trained",
+            WHERE,
+        )
 
 
 def _tell(trained: Mapping[Any, Any], tested: Sequence[HeldOut], unused: Sequence[Any]) -> None:

@@ -33,6 +33,7 @@ OF_ANY_FORM = {
     ("learning", "privacy", "partition"),
     ("learning", "dataset", "params", "file"),
     ("learning", "dataset", "params", "test_file"),
+    ("learning", "dataset", "params", "test"),
 }
 """Keys that take a mapping as well as a file or a list, so that a mapping can replace these."""
 

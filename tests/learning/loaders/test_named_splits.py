@@ -142,6 +142,10 @@ FORMS = {
         Path(saved(f"{name[5:]}/{name[:4]}.csv", table(rows))).absolute() for name, rows in SIZES.items()
     ],
     "tables": lambda: {name: table(rows) for name, rows in SIZES.items()},
+    "nested tables": lambda: {
+        "east": {"train": table(10), "test": table(4)},
+        "west": {"train": table(12), "test": table(6)},
+    },
     "tables apart": lambda: {
         "name": {"east": table(10), "west": table(12)},
         "params": {"test": {"west": table(6), "east": table(4)}},
@@ -205,3 +209,15 @@ def test_a_sites_accuracy_is_that_of_the_weights_on_its_test_file_and_the_run_is
     outputs = np.array(doses) @ run.weights["layers.0.weight"] + run.weights["layers.0.bias"]
     assert list(run.peers["accuracy"]) == pytest.approx((outputs.argmax(2) == labels).mean(1))
     assert simdfl.audit(run.save("runs/sites"), 2, head=run.head).verdict == "clean"
+
+
+def test_sites_may_be_numbers():
+    data, _ = load({"name": {1: table(10), 2: table(12)}, "params": {"test": {2: table(6), 1: table(4)}}})
+    assert np.bincount(data.test_users).tolist() == [4, 6]
+
+
+def test_a_test_file_that_a_mapping_makes_a_site_gets_a_notice():
+    _, scenario = load({"a": saved("a.csv", table(10)), "b": saved("a_test.csv", table(12))})
+    with collecting() as said:
+        load_data(scenario.learning, 2, Rng(1))
+    assert "test_name_trained" in [notice.code for notice in said]

@@ -15,7 +15,7 @@ import sys
 import threading
 from collections.abc import Callable, Collection, Iterator, Mapping
 from concurrent.futures import FIRST_EXCEPTION, BrokenExecutor, wait
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from functools import partial
 from multiprocessing import Pipe, get_context
 from multiprocessing.connection import Connection
@@ -132,9 +132,10 @@ def _run_one(
         if checkpoints is not None and (step + 1) % checkpoints.every == 0:
             checkpoints.flush(store)
 
-    world = build(scenario, report, store)
-    world.observer.on_evaluation = ask
-    result = world.run()
+    with closing(store):
+        world = build(scenario, report, store)
+        world.observer.on_evaluation = ask
+        result = world.run()
     if store.failure:
         result.summary["notices"].append(failure_notice(store))
     return result

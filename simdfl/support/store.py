@@ -59,6 +59,9 @@ class Nothing:
     def flush(self) -> None:
         """Do nothing."""
 
+    def close(self) -> None:
+        """Do nothing."""
+
 
 NOTHING = Nothing()
 

@@ -18,6 +18,9 @@ import pytest
 from pyarrow import parquet
 
 import simdfl
+from simdfl.inputs.named_files import copy_files
+from simdfl.scenario.from_python import load_given
+from simdfl.scenario.private_data import private_inputs, without_inputs, without_quotations
 from simdfl.support.cache_bounds import tidy
 from tests.execution.sweeping import started
 
@@ -179,3 +182,33 @@ def test_after_a_kill_only_the_owner_can_read_a_copy_and_the_next_run_removes_it
     assert copy.stat().st_mode & 0o077 == copy.parents[1].stat().st_mode & 0o077 == 0
     simdfl.simulate(PUBLIC)
     assert marked(disk) == []
+
+
+def loaded(changes):
+    return load_given(PUBLIC, changes, None, ()).scenario
+
+
+@pytest.mark.parametrize("prompts", [None, ["Once"]])
+def test_generated_text_is_kept_only_if_its_prompts_are_not_from_the_private_text(prompts):
+    scenario = loaded(PRIVATE | {"learning.dataset": {"name": "tokens", "params": {"prompts": prompts}}})
+    kept = without_quotations({"notices": [], "samples": [{"prompt": "Once", "text": "upon"}]}, scenario)
+    assert ("samples" in kept, len(kept["notices"])) == ((True, 0) if prompts else (False, 1))
+
+
+def test_private_content_is_withheld_under_any_name_and_other_files_are_not(disk):
+    model = {"name": "mine:model", "params": {"file": saved("copy.csv"), "sizes_file": saved("sizes.txt", "8")}}
+    scenario = loaded(PRIVATE | {"learning.dataset": saved("t.csv"), "learning.model": model})
+    copy_files(without_inputs(scenario, private_inputs(scenario)).model_dump(), disk)
+    assert os.listdir(disk / "inputs") == ["sizes.txt"]
+
+
+def test_a_large_buffer_is_copied_no_more_than_a_large_file(disk, monkeypatch):
+    monkeypatch.setattr("simdfl.inputs.named_files.COPIED_BYTES", len(CSV) - 1)
+    copy_files(loaded({"learning.dataset": io.StringIO(CSV)}).model_dump(), disk)
+    assert marked(disk) == []
+
+
+@pytest.mark.extended
+def test_privacy_is_not_called_without_effect_where_it_withholds_a_file():
+    run = simdfl.simulate(PUBLIC | PRIVATE, {"learning.dataset": saved("t.csv"), "learning.partition": "iid"})
+    assert not any("learning.privacy.data" in notice.key for notice in run.notices)

@@ -107,3 +107,11 @@ def test_machine_code_runs_where_it_cannot_be_kept(refused, monkeypatch):
 
     monkeypatch.setattr(f"numba.core.caching.{refused}", full_disk)
     assert cached_if_possible(njit(lambda x: x + 1))(1) == 2
+
+
+@pytest.mark.extended
+def test_a_run_brings_the_cache_within_its_bounds(cache, monkeypatch):
+    monkeypatch.setattr(simdfl, "SETTINGS_HOLD", True)
+    expired = aged(cache / "progress" / ("0" * 64) / "main.store", 31)
+    assert main(RUN) == 0
+    assert not expired.exists()

@@ -80,7 +80,7 @@ VOTES_SHARE = 0.25
 STEP_GAS = 150_000
 """Upper bound on the gas of a peer's two transactions in a step."""
 ENDORSEMENT_GAS = 50_000
-"""The same for its third one, in a partitioned exchange."""
+"""Upper bound on the mean gas of its third one, in a partitioned exchange."""
 MOST_VOTE_GAS = 80_000
 """Upper bound on the gas of a vote."""
 ORDINARY_GAS = 100_000

@@ -40,7 +40,7 @@ OF_ANY_PEER = frozenset(
 OF_NEIGHBOURS = frozenset({"vector_for", "sends_part"})
 OF_AGGREGATORS = frozenset({"sends_part", "aggregate", "sends_aggregate"})
 OF_REPORTS = frozenset(["other_gradient", "aggregate_for", "report", "sends_report", "complains", "opens_parts"])
-OF_SUMS = OF_AGGREGATORS | OF_REPORTS - {"complains", "opens_parts"}
+OF_SUMS = OF_AGGREGATORS | (OF_REPORTS - {"complains", "opens_parts"})
 """Those that ``protocol.exchange: partitioned`` adds."""
 OF_CHECKS = frozenset(
     [

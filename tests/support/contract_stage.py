@@ -12,6 +12,7 @@ from contracts_model.draw import Draw, read_draws
 from contracts_model.formats import dealing_context, dealing_leaf, mask_words, read_mask
 from contracts_model.merkle import merkle_path, merkle_root
 from contracts_model.storage import mask_of, members
+from contracts_model.terms import ENDED
 from simdfl.chain.host import ChainHost
 from simdfl.crypto.beacon import make_beacon
 from simdfl.crypto.signatures import Keypair
@@ -319,7 +320,7 @@ class Stage:
 
     def play_step(self) -> Stage:
         """Play one step, or the rest of it, with everybody honest."""
-        assert self.phase < Phase.DONE
+        assert self.phase not in ENDED
         self.until_opening()
         if self.phase == Phase.REVEAL:
             self.reveal()

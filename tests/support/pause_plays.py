@@ -2,6 +2,7 @@
 
 from contracts_model import Finding, Phase
 from contracts_model.beacon import MOST_CHANCES, RECOVERY_GAS, SHARE_GAS
+from contracts_model.terms import ENDED
 from tests.support.contract_stage import DEPOSIT, PHASE_S, REWARD, Stage, h
 
 PAUSE_S = 2000
@@ -30,7 +31,7 @@ def step_without(stage, *absent):
 
 
 def wait_out(stage):
-    while stage.phase < Phase.DONE:
+    while stage.phase not in ENDED:
         stage.deadline()
     return stage.now
 

@@ -531,7 +531,7 @@ def endorse(step: uint256, header: bytes32):
     if header != empty(bytes32):
         votes: uint256 = self.endorsements[step][header] + 1
         self.endorsements[step][header] = votes
-        c.silent = max(c.silent, votes)
+        c.silent = max(c.silent, votes)  # in SUM, this field holds the most endorsements of one header
     half: uint256 = max(c.workers // 2, c.liars)
     if c.silent > half:
         self.summed = c.round

@@ -51,6 +51,7 @@ Gorbunov, Borzunov, Diskin, Ryabinin, "Secure distributed training at scale", IC
 
 from __future__ import annotations
 
+from simdfl.aggregation.checked_sum import hash_aggregate
 from simdfl.errors import ProtocolAborted
 from simdfl.kernel.actor import Life
 from simdfl.peers.behaviour import Behaviour
@@ -285,7 +286,7 @@ class VerifiedPeer(Member):
         if (found := (yield from self.sums.aggregate(record.step))) is None:
             return None
         record.header, aggregate = found
-        return aggregate, self.history.sums[record.step]
+        return aggregate, hash_aggregate(aggregate)
 
     def close(self, record: StepRecord) -> Life:
         """Run the closing step: the last attestations are posted, and a majority confirms the weights.

@@ -20,7 +20,7 @@ from simdfl.results.replay.chronicle import ANY, PHASE_OF_CALL, Chronicle
 from simdfl.results.replay.scenes import Scene, scenes_of, scenes_without_chain
 from simdfl.results.replay.story import SETUP, Removal, Step
 from simdfl.results.replay.verdicts import CHARGES
-from simdfl.results.replay.words import WITHOUT_SHARES, short, words_of
+from simdfl.results.replay.words import WITH_SUMS, WITHOUT_SHARES, short, words_of
 from simdfl.simulation.recording.result import Row
 from simdfl.units import format_wei
 
@@ -145,6 +145,8 @@ class Lines:
         place = "" if terms is None else "channel" if about.is_anchored else "chain"
         lacks_shares = terms is not None and terms.withheld != Withheld.RECOVER
         phases = words_of(about.traits) | (WITHOUT_SHARES if lacks_shares else {})
+        if terms is not None and terms.sum_s:
+            phases |= WITH_SUMS
         run = {
             "name": about.name,
             "protocol": about.protocol,

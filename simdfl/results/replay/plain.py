@@ -27,7 +27,7 @@ def plainly_written(phase: str, step: Step) -> str:
         "register": f"{len(step.roster)} deposits",
         "deal": f"{step.dealt} closed secrets",
         "commit": f"{len(step.roots)} fingerprints",
-        "exchange": "the sum is right" if step.header else "the sum is refused" if step.owners else "",
+        "exchange": "the sum is accepted" if step.header else "the sum is refused" if step.owners else "",
         "beacon": "a secret is missing" if step.withheld else _drawn(step),
         "recover": _drawn(step),
         "court": f"guilty: {listed(guilty[:FEW])}" if guilty else "the others judge",
@@ -99,10 +99,10 @@ def _exchange(step: Step, terms: Terms) -> str:
         "that points up agrees with the others."
     )
     if step.owners:
-        text = "Each peer adds up one piece of all proposals, and all test the sum with random probes (sketches)."
+        text = "Each peer adds up one piece of all proposals."
         if step.header:
-            return f"{text} Most find it right. The arrows show how long each proposal is."
-        text += " Too few find it right, so each peer sends its whole proposal to all others."
+            return f"{text} Random probes (sketches) test the sum, and most accept it."
+        text += " A piece is missing or the test fails, so each sends its whole proposal to all."
     unseen = [peer for peer in step.contributors if peer not in step.counted] if step.counted else []
     return f"{text} Too few peers got that of {peers_named(unseen)}, so it does not count." if unseen else text
 

@@ -142,6 +142,16 @@ WITHOUT_SHARES = {
     ),
 }
 """What differs where secrets are not shared."""
+WITH_SUMS = {
+    "exchange": Phase(
+        ("Add up", "Sum"),
+        (
+            "Pieces travel faster than whole proposals. But a peer could add wrongly, so all test the sum.",
+            "The sketch is drawn after the sum is fixed, so a false sum passes only with a false report.",
+        ),
+    ),
+}
+"""What differs in a partitioned exchange."""
 
 
 _OF_ITS_OWN = ("This is a protocol of the user's own.", "The protocol's own code decides this.")

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from statistics import fmean
 
+from contracts_model.ledger import OBJECTION
 from simdfl.notices import Notice
 from simdfl.protocols.verified.partitioned.messages import TOPICS, payload_bytes
 from simdfl.scenario.contract_terms import obstacle_to_partitions
@@ -17,19 +19,31 @@ WORTH_NAMING = 0.2
 
 def fallback_steps(world: World) -> int | None:
     """Return in how many steps no sum was accepted; None unless the exchange is partitioned."""
-    if world.job is None or world.chain is None or not world.job.terms.sum_s:
-        return None
-    history = world.chain.history
-    return sum(not history.is_summed(step) for step in history.sums.keys() & world.observer.steps.keys())
+    return len(_wasted_s(world)) if world.job is not None and world.job.terms.sum_s else None
+
+
+def _wasted_s(world: World) -> list[int]:
+    """Return how long SUM lasted in each finished step that fell back."""
+    if world.job is None or world.chain is None:
+        return []
+    wasted_s = []
+    opened_s = 0
+    for block in world.chain.blocks:
+        for _, name, fields in block.events:
+            if name == "SumOpened":
+                opened_s = block.timestamp_s
+            elif name == "Summed" and fields["header"] == OBJECTION and fields["step"] in world.observer.steps:
+                wasted_s.append(block.timestamp_s - opened_s)
+    return wasted_s
 
 
 def fallback_notices(world: World) -> Iterator[Notice]:
     """Yield a notice if steps have fallen back to the whole exchange."""
-    if count := fallback_steps(world):
+    if wasted_s := _wasted_s(world):
         yield Notice(
-            f"{count} of {len(world.observer.steps)} steps fell back to whole updates (fallback_steps), as one "
-            "absent, slow or Byzantine peer can keep a sum from being accepted; raise contracts.sum_s for slow "
-            "peers, or use protocol.exchange: whole if most steps fall back.",
+            f"{len(wasted_s)} of {len(world.observer.steps)} steps fell back to whole updates (fallback_steps), "
+            f"after {fmean(wasted_s):.0f} s in vain on average; one absent, slow or Byzantine peer suffices, and "
+            "a longer contracts.sum_s helps only against a slow one.",
             "fallbacks",
             "protocol.exchange",
         )
@@ -38,7 +52,7 @@ def fallback_notices(world: World) -> Iterator[Notice]:
 def faster_exchange(world: World, step_s: float) -> Row | None:
     """Return the ``name`` of the other exchange and the seconds that it ``saves_s`` in a step, if that is much.
 
-    It is an estimate for undisturbed steps, from the bytes on the slowest path.
+    Undisturbed steps are estimated from the bytes on the slowest path; the cost of fallbacks is measured.
     """
     if world.job is None or world.chain is None or obstacle_to_partitions(world.scenario):
         return None
@@ -49,5 +63,9 @@ def faster_exchange(world: World, step_s: float) -> Row | None:
     sum_s = sum(world.pace.seconds(payload_bytes(world.training, topic, n), n - 1) for topic in TOPICS)
     sum_s += 2 * times.sketching_s() + times.checking_s(n) + (1 + profile.confirmations) * profile.block_time_s
     name = "whole" if world.job.terms.sum_s else "partitioned"
-    saves_s = sum_s - whole_s if name == "whole" else whole_s - sum_s
+    saves_s = whole_s - sum_s
+    if name == "whole":
+        wasted_s = _wasted_s(world)
+        steps = max(1, len(world.observer.steps))
+        saves_s = (sum(wasted_s) + (steps - len(wasted_s)) * (sum_s - whole_s)) / steps
     return {"name": name, "saves_s": saves_s} if WORTH_NAMING * step_s < saves_s < step_s else None

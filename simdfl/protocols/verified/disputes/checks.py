@@ -73,7 +73,7 @@ class Checks:
         The sampled peer's uplink may be saturated by requests of others.
         """
         peer = self._peer
-        looking_s = peer.recomputing_s(peer.job.training.engine) + peer.durations.binding_s(SHOWN_PLACES)
+        looking_s = peer.recomputing_s(peer.job.training.engine) + self._comparing_s()
         return max(peer.env.now + SHOWING_BLOCKS * peer.chain.block_time_s, peer.latest_s() - looking_s)
 
     def _say(self, turn: Turn, suspect: int, found: Finding) -> Finding | None:
@@ -127,10 +127,14 @@ class Checks:
         work_s = peer.recomputing_s(job.training.engine, maker) / (
             job.training.stretches if job.shows_rounds else 1
         )
-        if job.terms.sum_s:  # the first sketch and the report
-            work_s += 2 * peer.durations.sketching_s()
-        yield peer.spend("validation", work_s + peer.durations.binding_s(SHOWN_PLACES))
+        yield peer.spend("validation", work_s + self._comparing_s())
         peer.gradients_computed += 1
+
+    def _comparing_s(self) -> float:
+        """Return the time to hash a recomputed gradient, and to make its first sketch and report, if any."""
+        durations = self._peer.durations
+        sketches = 2 if self._peer.job.terms.sum_s else 0
+        return durations.binding_s(SHOWN_PLACES) + sketches * durations.sketching_s()
 
     def _is_right(self, record: StepRecord, suspect: int, margin: float, lot: int | None = None) -> bool:
         """Return whether `suspect` sent the correct gradient, within `margin` tolerances if any apply.

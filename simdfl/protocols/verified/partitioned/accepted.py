@@ -74,6 +74,7 @@ class AcceptedSums:
             if not (yield from self._fetch(HEADER, step, cycle(self._holders(step)), gives_up)):
                 return None
             yield from self._assemble(step)
+        if self._held(AGGREGATE, step) is None:
             if not (yield from self._fetch(AGGREGATE, step, cycle(self._holders(step)), gives_up)):
                 return None
             yield peer.spend("hash", peer.durations.hashing_vector_s())
@@ -92,6 +93,7 @@ class AcceptedSums:
                 "hash", peer.durations.verifying_s(len(owners), self._messages.size_bytes(TOTAL, step))
             )
             content = canonical_float32(header.plan.decode(join_totals(totals, peer.job.training.n_parameters)))
+            yield peer.spend("hash", peer.durations.hashing_vector_s())
             if sha256(content) == header.aggregate:
                 self._keep(AGGREGATE, step, content)
 

@@ -80,13 +80,14 @@ class SumMessages:
             peer.inbox.admit(topic, self._fits, partial(self._is_expected, topic))
 
     def send(self, topic: str, step: int, pieces: Pieces, receivers: Sequence[int]) -> None:
-        """Sign and send a message; a peer that owns no partition may reject it after the header."""
+        """Sign and send a message; a receiver that owns no partition may refuse to download it."""
         peer = self._peer
         owners = peer.history.owners[step]
         size_bytes = self.size_bytes(topic, step)
         traffic = Traffic.GRADIENT if topic in (PART, TOTAL) else Traffic.CONTROL
         body = _body(topic, pieces, receivers[0])
         message = peer.job.messenger.make(peer, topic, step, pieces, size_bytes, body, traffic)
+        # Relays may share a message for several receivers; one for a single receiver takes its own path.
         awaiting = [other for other in receivers if other in owners] if len(receivers) > 1 else []
         peer.transport.send_each(message, awaiting)
         for other in receivers:
@@ -113,7 +114,7 @@ class SumMessages:
         if owners is None or sender not in self.senders(topic, step):
             return False
         is_for_me = topic == TOTAL or self._peer.index in owners
-        return is_for_me and size_bytes <= self.size_bytes(topic, step)
+        return is_for_me and size_bytes == self.size_bytes(topic, step)
 
     def _is_expected(self, topic: str, step: int, sender: int, size_bytes: int) -> bool:
         return self._is_due(topic, step, sender, size_bytes) and self._whole.will_use(step)

@@ -56,6 +56,7 @@ class PartitionedExchange:
         """Take part in a step's SUM until its result is final; return whether a sum was accepted."""
         peer = self._peer
         step = record.step
+        peer.inbox.forget((PART, NONCE, REPORT), step)  # disputes need only the header
         turn = replace(peer.turn(record), roster=tuple(peer.history.owners[step]))
         if step in peer.own_gradients:
             peer.show_gradient(step, self._sent_values(turn))

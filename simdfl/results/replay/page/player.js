@@ -143,7 +143,8 @@ function clockOf({ run, steps }, { step }) {
   // What the network makes of a step; the first one has the setup in it.
   const brief = (time) => (time < 1 ? `${Number((1000 * time).toPrecision(3))} ms` : `${Number(time.toPrecision(3))} s`);
   const before = steps.find(({ number }) => number === step.number - 1)?.finished_s;
-  const waits = run.place ? ", as it waits for the chain's blocks" : "";
+  const fallsBack = step.owners && !step.is_summed;
+  const waits = fallsBack ? ", with a sum that fails" : run.place ? ", as it waits for the chain's blocks" : "";
   const took = !step.finished_s ? "" : before ? `This step takes ${brief(step.finished_s - before)}${waits}.` : `This step ends ${brief(step.finished_s)} after the start.`;
   return `${run.latency_s ? `A message travels for ${brief(run.latency_s)}.` : ""} ${took}`.trim();
 }

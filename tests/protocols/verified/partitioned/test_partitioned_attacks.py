@@ -42,6 +42,7 @@ def test_an_invalid_gradient_is_clipped_and_slashed_without_a_fallback(name):
 def test_a_saboteur_forces_the_fallback_and_changes_no_weight(name):
     world, result = run_small(*SHORT, "protocol.validators=0", attack(name, 1))
     assert result.summary["fallback_steps"] == 2
+    assert result.summary["faster_exchange"]["name"] == "whole"
     assert "fallbacks" in {notice.code for notice in result.summary["notices"]}
     assert result.params == pytest.approx(plain_weights(world, range(4)), abs=1e-6)
     assert weights_agree(world, result)

@@ -111,3 +111,18 @@ def test_the_replay_shows_owners_accepted_sums_and_fallbacks():
         [scene] = [scene for scene in scenes_of(step, world.job.terms, 0) if scene.phase == "exchange"]
         assert (step.owners, scene.calls) == (list(range(10)), 10)
         assert bool(scene.event) == (not step.header) == (step.number == 2)
+
+
+def test_partitions_are_compressed_and_sums_are_not():
+    _, result = run_small(
+        PARTITIONED, *LARGE, "protocol.validators=0", "protocol.steps=2", "learning.compression.name=float16"
+    )
+    assert result.summary["gradient_bytes"] == pytest.approx(9 * (5e6 + 10e6), rel=1e-3)
+
+
+def test_a_peer_on_probation_gets_the_sums_without_asking():
+    world, _ = run_small(PARTITIONED, "contracts.assumed_byzantine=2", *FEATURES["newcomer"], "protocol.steps=6")
+    [newcomer] = [world.peers[index] for index in world.job.terms.latecomers]
+    assert newcomer.index not in world.chain.history.owners[5]
+    assert newcomer.records[5].aggregate is not None
+    assert not [slot for slot in +newcomer.inbox.asked if slot[1:3] == ("SUM AGGREGATE", 5)]

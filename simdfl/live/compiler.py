@@ -12,7 +12,7 @@ from importlib.metadata import version
 from pathlib import Path
 from typing import Any
 
-from simdfl.support.folders import cache_folder, write_whole
+from simdfl.support.folders import cache_folder, make_cache_folder, write_whole
 
 SOURCES = Path(__file__).parent / "contracts"
 
@@ -46,7 +46,10 @@ def compile_vyper(path: Path, optimise: str = "gas", kept_in: Path | None = None
         return _program(json.loads(kept.read_bytes()))
     made = _compile(path, optimise)
     with suppress(OSError):  # a read-only home is no reason not to run
-        kept.parent.mkdir(parents=True, exist_ok=True)
+        if kept_in is None:
+            make_cache_folder("vyper")
+        else:
+            kept_in.mkdir(parents=True, exist_ok=True)
         write_whole(kept, json.dumps(made).encode())
     return _program(made)
 

@@ -4,13 +4,15 @@ from __future__ import annotations
 
 import math
 import os
+import stat
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
-from simdfl.support.folders import cache_folder, is_in_use, make_cache_folder
+from simdfl.support.folders import cache_folder, close_to_others, is_in_use
+from simdfl.support.store import MAGIC
 from simdfl.support.temporary_copies import COPIES, remove_abandoned
 
 DAY_S = 86_400
@@ -19,17 +21,18 @@ _HEX = "[0-9a-f]"
 
 @dataclass(frozen=True)
 class Bound:
-    """The total size and the age of the files that match a pattern; no other file is ever removed."""
+    """The total size and age of simdfl's files, which a `pattern` and their `first_bytes` tell from others."""
 
     pattern: str
     most_bytes: int
     most_age_s: float = math.inf
+    first_bytes: bytes = b""
 
 
 BOUNDS = {
-    "compiled": Bound(f"{_HEX * 16}*/*-cache", 2**30),
-    "progress": Bound(f"{_HEX * 64}/*.store", 16 * 2**30, 30 * DAY_S),
-    "vyper": Bound(f"{_HEX * 64}.json", 64 * 2**20),
+    "compiled": Bound(f"{_HEX * 16}*/*-{_HEX * 64}-cache", 2**30),
+    "progress": Bound(f"{_HEX * 64}/*.store", 16 * 2**30, 30 * DAY_S, MAGIC),
+    "vyper": Bound(f"{_HEX * 64}.json", 64 * 2**20, first_bytes=b'{"bytecode": '),
 }
 """By folder in the cache. ``data`` has none: it holds a fixed list of downloads, and the user's own files."""
 
@@ -49,17 +52,31 @@ def tidy() -> None:
     remove_abandoned()
     for purpose, bound in BOUNDS.items():
         with suppress(OSError):
-            if files := _newest_first(cache_folder(purpose), bound.pattern):
-                make_cache_folder(purpose)  # an earlier release may have left it open to others
-                _trim(files, bound)
+            folder = cache_folder(purpose)
+            files = _newest_first(folder, bound)
+            for inner in {file.parent for file, _ in files} - {folder}:
+                close_to_others(inner)
+            _trim(files, bound)
 
 
-def _newest_first(folder: Path, pattern: str) -> list[tuple[Path, os.stat_result]]:
+def _newest_first(folder: Path, bound: Bound) -> list[tuple[Path, os.stat_result]]:
+    """Return the files that simdfl has cached for this user; no link inside the folder is followed."""
     files = []
-    for file in folder.glob(pattern):
-        with suppress(FileNotFoundError):  # another process tidies too
-            files.append((file, file.lstat()))
+    for file in folder.glob(bound.pattern):
+        with suppress(OSError):  # another process tidies too
+            about = file.lstat()
+            is_inside = file.parent == folder or not file.parent.is_symlink()
+            is_own_file = stat.S_ISREG(about.st_mode) and about.st_uid == os.getuid()
+            if is_inside and is_own_file and _begins_with(file, bound.first_bytes):
+                files.append((file, about))
     return sorted(files, key=lambda entry: -entry[1].st_mtime)
+
+
+def _begins_with(file: Path, first_bytes: bytes) -> bool:
+    if not first_bytes:
+        return True
+    with file.open("rb") as opened:
+        return opened.read(len(first_bytes)) == first_bytes
 
 
 def _trim(files: list[tuple[Path, os.stat_result]], bound: Bound) -> None:

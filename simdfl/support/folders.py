@@ -38,14 +38,22 @@ def cache_folder(purpose: str) -> Path:
 
 
 def make_cache_folder(purpose: str) -> Path:
-    """Return :func:`cache_folder`, made if need be, and closed to other users; raise OSError if that fails."""
+    """Return :func:`cache_folder`, made for its owner alone if it is missing; raise OSError if that fails.
+
+    An existing folder keeps its mode, since ``SIMDFL_CACHE`` may name a place that has other uses.
+    """
     folder = cache_folder(purpose)
     folder.parent.mkdir(OWNER_FOLDER, parents=True, exist_ok=True)
     folder.mkdir(OWNER_FOLDER, exist_ok=True)
-    if (mode := folder.stat().st_mode) & 0o077:
-        with suppress(OSError):  # some file systems have no modes
-            folder.chmod(mode & OWNER_FOLDER)
     return folder
+
+
+def close_to_others(path: Path) -> None:
+    """Take all rights from other users, as earlier releases did not; a link or their own file is left alone."""
+    with suppress(OSError):  # some file systems have no modes
+        about = path.lstat()
+        if about.st_mode & 0o077 and about.st_uid == os.getuid() and not path.is_symlink():
+            path.chmod(about.st_mode & OWNER_FOLDER)
 
 
 def use_compilation_cache() -> None:
@@ -70,6 +78,8 @@ def use_compilation_cache() -> None:
         folder.mkdir(OWNER_FOLDER, parents=True, exist_ok=True)
     except OSError:  # a read-only home is no reason not to run
         return
+    if chosen == "on":
+        close_to_others(folder)
     os.environ["JAX_COMPILATION_CACHE_DIR"] = str(folder.absolute())
     os.environ.setdefault("JAX_PERSISTENT_CACHE_MIN_COMPILE_TIME_SECS", "0.3")
 

@@ -1,13 +1,14 @@
 """Copies on disk of files that are only in memory, for code that needs a path.
 
 They lie in a temporary folder that only its owner can enter, and end with the last run of this process. The
-process holds a lock on the folder, so a later one can tell that of a killed process, and remove it.
+process locks and marks the folder, so a later one can tell that of a killed process, and remove it.
 """
 
 from __future__ import annotations
 
 import atexit
 import fcntl
+import hashlib
 import os
 import shutil
 import tempfile
@@ -59,6 +60,7 @@ class TemporaryCopies:
         self._cleanup.callback(shutil.rmtree, self._folder, ignore_errors=True)
         with suppress(OSError):  # some network file systems have no locks
             fcntl.flock(descriptor, fcntl.LOCK_EX)
+            _mark_of(self._folder).touch(OWNER_FILE)
         return self._folder
 
     @contextmanager
@@ -84,11 +86,19 @@ COPIES = TemporaryCopies()
 atexit.register(COPIES.remove)
 
 
+def _mark_of(folder: Path) -> Path:
+    """Return the file which says that simdfl has made and locked this very folder, on this machine.
+
+    It is valid neither in a user's copy of the folder, nor on another machine, which might not see the lock.
+    """
+    place = os.fsencode(f"{os.uname().nodename}/{folder.name}")
+    return folder / f".locked-{hashlib.sha256(place).hexdigest()[:16]}"
+
+
 def remove_abandoned() -> None:
     """Remove the copies that killed processes of this user have left."""
     with suppress(OSError):  # there may be no temporary folder at all
         for folder in Path(tempfile.gettempdir()).glob(f"{PREFIX}*"):
             with suppress(OSError):
-                # An empty folder may be about to be locked.
-                if folder.lstat().st_uid == os.getuid() and any(folder.iterdir()) and not is_in_use(folder):
+                if folder.lstat().st_uid == os.getuid() and _mark_of(folder).exists() and not is_in_use(folder):
                     shutil.rmtree(folder)

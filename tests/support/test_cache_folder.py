@@ -2,7 +2,9 @@
 
 import errno
 import os
+import shutil
 import time
+from dataclasses import replace
 
 import pytest
 
@@ -10,9 +12,9 @@ import simdfl
 from simdfl.cli import main
 from simdfl.support import cache_bounds
 from simdfl.support.cache_bounds import BOUNDS, DAY_S, Bound, tidy
-from simdfl.support.folders import make_cache_folder
+from simdfl.support.folders import make_cache_folder, use_compilation_cache
 from simdfl.support.numba_cache import cached_if_possible
-from simdfl.support.store import Store
+from simdfl.support.store import MAGIC, Store
 from simdfl.support.temporary_copies import TemporaryCopies
 
 RUN = ["run", "quick", "--protocol", "parameter_server", "--set", "protocol.steps=2", "--no-baselines"]
@@ -25,9 +27,9 @@ def cache(tmp_path, monkeypatch):
     return tmp_path / "cache"
 
 
-def aged(file, days):
+def aged(file, days, content=MAGIC):
     file.parent.mkdir(parents=True, exist_ok=True)
-    file.write_bytes(bytes(100))
+    file.write_bytes(content.ljust(100))
     os.utime(file, (time.time() - days * DAY_S,) * 2)
     return file
 
@@ -38,9 +40,10 @@ def full_disk(*arguments):
 
 def test_folders_and_checkpoints_are_closed_to_others_also_those_of_an_earlier_release(cache):
     folder = make_cache_folder("progress")
-    old = aged(folder / "old.store", 0)
+    old = aged(folder / ("0" * 64) / "old.store", 0)
     old.chmod(0o644)
-    folder.chmod(0o755)
+    old.parent.chmod(0o755)
+    tidy()
     new = make_cache_folder("progress") / "run/new.store"
     for file in (old, new):
         Store(file, bytes(32), 1000, resume=False).close()
@@ -49,7 +52,7 @@ def test_folders_and_checkpoints_are_closed_to_others_also_those_of_an_earlier_r
 
 def test_the_oldest_programs_go_beyond_the_bound_and_a_users_files_never(cache, monkeypatch):
     monkeypatch.setitem(cache_bounds.BOUNDS, "compiled", Bound(BOUNDS["compiled"].pattern, 200))
-    programs = [aged(cache / f"compiled/{'a' * 16}-cpython/{days}-cache", days) for days in (1, 2, 3)]
+    programs = [aged(cache / f"compiled/{'a' * 16}-cpython/f{days}-{'0' * 64}-cache", days) for days in (1, 2, 3)]
     others = [aged(cache / name, 99) for name in ("compiled/mine/a-cache", "progress/mine/a.store", "data/a.csv")]
     tidy()
     assert [file.exists() for file in programs] == [True, True, False]
@@ -115,3 +118,50 @@ def test_a_run_brings_the_cache_within_its_bounds(cache, monkeypatch):
     expired = aged(cache / "progress" / ("0" * 64) / "main.store", 31)
     assert main(RUN) == 0
     assert not expired.exists()
+
+
+def test_what_is_not_simdfls_keeps_its_content_and_its_mode(cache, tmp_path, monkeypatch):
+    digest = "0" * 64
+    for name in (f"compiled/{digest}/my-cache", f"progress/{digest}/a.store", f"vyper/{digest}.json", "spool/a"):
+        aged(cache / name, 99, b"mine")
+    saved = aged(tmp_path / "saved/main.store", 99)
+    (cache / "progress" / ("1" * 64)).symlink_to(saved.parent)
+    (cache / "progress" / digest / "link.store").symlink_to(saved)
+    paths = list(tmp_path.rglob("*"))
+    for path in paths:
+        path.chmod(0o755)
+    for purpose, bound in BOUNDS.items():
+        monkeypatch.setitem(BOUNDS, purpose, replace(bound, most_bytes=0))
+    monkeypatch.setattr(os, "environ", {"SIMDFL_CACHE": str(cache)})
+    use_compilation_cache()
+    for purpose in (*BOUNDS, "spool"):
+        make_cache_folder(purpose)
+    tidy()
+    assert {path.stat().st_mode & 0o777 for path in paths} == {0o755}
+
+
+def test_only_the_copies_of_a_dead_process_are_removed_and_no_folder_of_a_similar_name(tmp_path, monkeypatch):
+    monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
+    copies = TemporaryCopies()
+    with copies.during_run():
+        folder = copies.path_of("a.csv", "digest", b"1").parents[1]
+        backup = shutil.copytree(folder, tmp_path / "simdfl-copies-backup")
+        tidy()
+        assert folder.exists()
+    shutil.copytree(backup, folder)  # as a killed process leaves it
+    tidy()
+    assert list(tmp_path.iterdir()) == [backup]
+
+
+@pytest.mark.extended
+def test_compiled_contracts_are_closed_to_others_and_bounded(cache, tmp_path, monkeypatch):
+    pytest.importorskip("vyper")
+    from simdfl.live.compiler import compile_vyper
+
+    (tmp_path / "tiny.vy").write_text("x: public(uint256)")
+    compile_vyper(tmp_path / "tiny.vy")
+    [kept] = cache.glob("vyper/*")
+    assert kept.parent.stat().st_mode & 0o077 == 0
+    monkeypatch.setitem(BOUNDS, "vyper", replace(BOUNDS["vyper"], most_bytes=0))
+    tidy()
+    assert not kept.exists()

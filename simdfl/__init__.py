@@ -41,6 +41,7 @@ os.environ.setdefault("VECLIB_MAXIMUM_THREADS", "1")  # the BLAS of numpy on mac
 import_module("simdfl.support.folders").use_compilation_cache()
 import_module("simdfl.support.accelerators").configure()
 import_module("simdfl.releases.old_modules").install()
+import_module("simdfl.support.shadowing").install()
 
 __version__ = "0.5.0"
 __all__ = ["UserError", "audit", "load", "simulate", "vary"]

@@ -247,7 +247,7 @@ def audit(
             f"{str(folder)!r}: Python can run code from this folder, or has done so; move it to runs/, and start "
             "Python again"
         )
-    check_siblings()
+    check_siblings(["contracts_model"])
     with held(signal.SIGINT):
         from simdfl.results.audit import run_audit
     options = {"level": level, "head": head, "steps": steps, "coin": coin, "time": time, "memory": memory}

@@ -38,7 +38,6 @@ from simdfl.notices import brief_warnings
 from simdfl.releases.old_flags import current_words
 from simdfl.support.interrupts import own_process
 from simdfl.support.machine import check_system
-from simdfl.support.shadowing import check_siblings
 
 __all__ = [
     "DONE",
@@ -93,7 +92,6 @@ def _main(argv: list[str] | None) -> int:
         arguments = parser.parse_args(current_words(sys.argv[1:] if argv is None else argv, parser.commands))
         interrupted, made_safe = arguments.interrupted, arguments.made_safe
         check_system()
-        check_siblings()
         if arguments.limit_message and not (arguments.time > 0 and arguments.memory > 0):
             raise UserError("--time and --memory take numbers above 0")
         if arguments.limit_message and argv is None:

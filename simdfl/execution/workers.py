@@ -23,6 +23,7 @@ from simdfl.support.accelerators import has_one_owner, usable_gpus
 from simdfl.support.accelerators import visible_gpus as visible_gpus
 from simdfl.support.interrupts import held
 from simdfl.support.machine import usable_cores
+from simdfl.support.shadowing import check_siblings
 
 PRELOADED = "simdfl.execution.preloaded"
 MEMORY_SHARES = ("XLA_CLIENT_MEM_FRACTION", "XLA_PYTHON_CLIENT_MEM_FRACTION")
@@ -102,6 +103,7 @@ def warm_workers(
 
 def start_server() -> None:
     """Start the server that workers are forked from, unless it runs; it finds modules where this process does."""
+    check_siblings()
     forkserver.set_forkserver_preload([PRELOADED])
     ours = {"PYTHONPATH": os.pathsep.join(path for path in sys.path if path), "PYTHONSAFEPATH": "1"}
     before = {name: os.environ.get(name) for name in ours}

@@ -148,7 +148,7 @@ def import_named(name: str) -> ModuleType:
     loaded_sources()  # what is imported now was written before now
     package, folder = name.partition(".")[0], os.environ.get(_WORKING_FOLDER)
     if folder:
-        check_named(package, folder)
+        check_named(name, folder)
     if folder and PathFinder.find_spec(package, [folder]) and not importlib.util.find_spec(package):
         sys.path.append(folder)
     before = set(sys.modules)

@@ -24,12 +24,8 @@ from simdfl.plugins.references import NAMELESS, Reference
 from simdfl.plugins.spelling import match
 from simdfl.plugins.subclasses import check_methods as check_methods
 from simdfl.releases.old_modules import moved_from
-from simdfl.support.shadowing import check_siblings
 
 T = TypeVar("T")
-
-# A script may import a part of simdfl and pass no entry point; every part that takes names needs this module.
-check_siblings()
 
 
 def find(where: str, name: Any, known: Mapping[str, T], kind: type | None = None, ready: Any = ()) -> T:

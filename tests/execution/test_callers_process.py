@@ -54,11 +54,24 @@ def test_a_module_that_hides_a_package_of_simdfl_is_named(name):
     assert (done.returncode, done.stderr.count("\n"), name in done.stderr) == (2, 1, True)
     for script in (
         "import simdfl; simdfl.simulate('quick')",
-        "import simdfl.scenario",
-        "import simdfl.protocols.node",
+        f"import {Path(name).stem}, simdfl.simulation",
     ):
         last = python("-c", script).stderr.splitlines()[-1]
         assert ("UserError" in last, name in last) == (True, True)
+
+
+@pytest.mark.extended
+def test_a_namesake_stays_the_users_until_simdfl_needs_its_package():
+    Path("adversaries.py").write_text("MINE = 7")
+    Path("topologies.py").touch()
+    script = """
+import simdfl.scenario, adversaries
+print(simdfl.scenario.load("quick").scenario.name, adversaries.MINE)
+import simdfl.network.device_tables
+"""
+    done = python("-c", script)
+    assert done.stdout.split() == ["quick", "7"]
+    assert "topologies.py: has the name" in done.stderr
 
 
 def test_a_scenario_never_gets_the_shipped_object_in_place_of_the_users_namesake(tmp_path, monkeypatch):
@@ -66,6 +79,7 @@ def test_a_scenario_never_gets_the_shipped_object_in_place_of_the_users_namesake
     Path("adversaries").mkdir()  # a folder without code hides nothing
     Path("topologies.py").touch()
     assert find("x", "adversaries:ADVERSARIES", {}, ready=object)
+    assert find("x", "topologies.regions:load_latency", {}, ready=object)
     with pytest.raises(UserError, match=r"topologies\.py"):
         find("x", "topologies:TOPOLOGIES", {}, ready=object)
 

@@ -20,7 +20,7 @@ from simdfl.execution.cluster import worker_arithmetic
 from simdfl.execution.jobs import run_jobs
 from simdfl.execution.result_cache import FAILED, Entry, ResultCache
 from simdfl.notices import CODES, pack_codes
-from simdfl.releases.revisions import COMMITS, RULES, revisions
+from simdfl.releases.revisions import COMMITS, FIRST, RULEBOOKS, RULES, revisions
 from simdfl.scenario import Scenario
 from simdfl.scenario.private_data import has_private_data, reason_without_quotations, without_quotations
 from simdfl.scenario.sweeps.points import Plan
@@ -180,10 +180,12 @@ def check_folder(folder: Path, plan: Plan) -> None:
 
 
 def _has_former_meaning(folder: Path, plan: Plan) -> bool:
-    """Return whether a folder holds this sweep from before a name or a default in it was corrected."""
+    """Return whether a folder holds this sweep under another digest, which an earlier revision gave it."""
     try:
         facts = json.loads((folder / MARKER).read_text(encoding="utf-8"))
-        return "rules" not in facts and plan.digest != facts["sweep_digest"] == plan.former_digest
+        rules = facts.get("rules", FIRST)
+        is_earlier = rules in RULEBOOKS and rules != RULES
+        return is_earlier and plan.digest != facts["sweep_digest"] == plan.digest_under(rules)
     except (OSError, ValueError, LookupError, TypeError):
         return False
 

@@ -18,6 +18,7 @@ from pathlib import Path, PurePosixPath
 from typing import Any, BinaryIO
 
 from simdfl.errors import UserError, nearest
+from simdfl.inputs.open_files import Buffered, former_path
 from simdfl.plugins.references import Reference, references_in
 from simdfl.support.folders import cache_folder
 from simdfl.support.temporary_copies import COPIES
@@ -216,13 +217,15 @@ def look_for(
     return NamedFile(Found(name, written, path, digest, size_bytes, content, remark))
 
 
-def in_memory(name: str, content: bytes, check: Callable[[BinaryIO, str], None] | None = None) -> NamedFile:
+def in_memory(buffer: Buffered, check: Callable[[BinaryIO, str], None] | None = None) -> NamedFile:
     """Return the content of a buffer as a file; `check` is as for :func:`look_for`."""
-    path = NOWHERE / name.lstrip("/")
+    path = NOWHERE / buffer.name.lstrip("/")
+    content = buffer.content
     if check is not None:
         check(io.BytesIO(content), path.name)
     digest = hashlib.sha256(content).hexdigest()
-    return NamedFile(Found(portable_name(path.name), path.name, path, digest, len(content), content))
+    written = former_path(buffer) or path.name
+    return NamedFile(Found(portable_name(path.name), written, path, digest, len(content), content))
 
 
 def look_for_folder(written: str, folders: Sequence[Path]) -> NamedFile | None:

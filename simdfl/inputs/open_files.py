@@ -10,6 +10,9 @@ from pathlib import PurePath
 from typing import Any
 
 from simdfl.errors import UserError
+from simdfl.inputs.split_names import ROLES, words_of
+from simdfl.releases.revisions import in_force
+from simdfl.support.folders import cache_folder
 
 
 class Buffered(str):
@@ -17,6 +20,13 @@ class Buffered(str):
 
     name: str
     content: bytes
+
+
+def former_path(text: str) -> str | None:
+    """Return the path that stood for a buffer under an earlier revision, if one is in force; no file is made."""
+    if not isinstance(text, Buffered) or in_force().names_buffers_by_content:
+        return None
+    return str(cache_folder("inputs") / hashlib.sha256(text.content).hexdigest() / PurePath(text).name)
 
 
 def is_file_like(value: Any) -> bool:
@@ -54,6 +64,10 @@ def path_of(file: Any, where: str) -> str:
     digits = hashlib.sha256(raw).hexdigest()[:8]
     has_name = bool(PurePath(name).suffix)
     buffered = Buffered(f"{digits}/{PurePath(name).name}" if has_name else f"{digits}.dat")
-    buffered.name = name if has_name else str(buffered)
+    # A name without an ending is typically a random one, and is kept only if it says training or test.
+    has_role = type(file).__module__ != "tempfile" and any(
+        word in ROLES for word in (*words_of(PurePath(name).name), PurePath(name).parent.name.lower())
+    )
+    buffered.name = name if has_name or has_role else str(buffered)
     buffered.content = raw
     return buffered

@@ -74,7 +74,14 @@ def read_names(names: Sequence[str], stems: Sequence[str]) -> list[SplitName]:
     """
     stems = _unglued(stems)
     shared = reduce(and_, (Counter(words_of(stem)) for stem in stems))
-    return [_read(name, stem, shared.copy()) for name, stem in zip(names, stems, strict=True)]
+    have_one_name = len({words_of(stem.rpartition("/")[2]) for stem in stems}) == 1
+    read = []
+    for name, stem in zip(names, stems, strict=True):
+        folder, _, last = stem.rpartition("/")
+        # A bare "test" keeps its role beside "blood_test_bern".
+        is_bare = last.lower() in ROLES and not have_one_name
+        read.append(_read(name, stem, shared & Counter(words_of(folder if is_bare else stem))))
+    return read
 
 
 def _unglued(stems: Sequence[str]) -> list[str]:

@@ -17,7 +17,9 @@ from simdfl.releases.revisions import in_force
 OF_NO_SITE = frozenset({"all", "global", "common", "shared", "central", "pooled", "server", "data", "set"})
 """Words of a test set that all sites share."""
 ALSO_IN_NAMES = ("val", "dev")
-"""In a key such as ``Val Gardena`` or ``dev1``, these give no role unless the other keys suggest it."""
+"""In a name such as ``Val Gardena`` or ``dev1``, these give no role unless the other names suggest it."""
+OF_A_SPLIT = OF_NO_SITE | {"split", "fold", "part", "samples", "rows", "dataset", "external", "internal", "final"}
+"""Words before which ``val`` or ``dev`` is not taken for the beginning of a site's name."""
 CURE = "name each site's data as in SITE_train and SITE_test, or give a mapping from the sites to their data"
 
 
@@ -32,11 +34,15 @@ class HeldOut:
 
 @dataclass(frozen=True)
 class Splits:
-    """The keys that are `trained` on by site, the `held` ones among them, and those `given` apart as tests."""
+    """The keys that are `trained` on by site, the `held` ones among them, and those `given` apart as tests.
+
+    The `doubtful` keys are trained on although a word in them can also mean validation data.
+    """
 
     trained: dict[Any, Any]
     held: list[HeldOut] = field(default_factory=list)
     given: list[HeldOut] = field(default_factory=list)
+    doubtful: list[Any] = field(default_factory=list)
 
 
 def count_trained(keys: Collection[Any]) -> int:
@@ -58,8 +64,7 @@ def find_splits(keys: Collection[Any], test_keys: Collection[Any] = ()) -> Split
     UserError
         If nothing is left to train on, or the names allow several readings.
     """
-    names = dict(zip(keys, names_of(keys)))
-    names |= {key: names_of([key])[0] for key in _misread_sites(names)}
+    names, doubtful = roles_of(keys)
     trained = {key: name for key, name in names.items() if not name.is_held_out}
     if not trained or all(not isinstance(key, FileKey) and str(key).lower() in TEST_SPLITS for key in trained):
         raise UserError(
@@ -67,7 +72,9 @@ def find_splits(keys: Collection[Any], test_keys: Collection[Any] = ()) -> Split
             "one of them alone"
         )
     # Beside a part that is just called "train", others such as "unsupervised" are no sites.
-    whole = {key: name for key, name in trained.items() if ROLES.get(str(key).lower()) == TRAIN}
+    # Without any held-out part, "training" may be a site like "sales".
+    bare = ROLES if test_keys or len(trained) < len(names) else {"train": TRAIN}
+    whole = {key: name for key, name in trained.items() if bare.get(str(key).lower()) == TRAIN}
     trained = whole or trained
     # A word that all training files have, as in *_train.csv, tells them apart only from the test files.
     beside_tests = names_of([*keys, *test_keys])
@@ -89,7 +96,7 @@ def find_splits(keys: Collection[Any], test_keys: Collection[Any] = ()) -> Split
     is_paired = len(trained) > 1 and any(one.site is not None for one in (*held, *given))
     called = sites.names() if is_paired else {key: str(key) if isinstance(key, str) else key for key in trained}
     held, given = ([replace(one, site=called.get(one.site)) for one in some] for some in (held, given))
-    return Splits({called[key]: key for key in trained}, held, given)
+    return Splits({called[key]: key for key in trained}, held, given, doubtful)
 
 
 def written(key: Any) -> str:
@@ -103,17 +110,39 @@ def names_of(keys: Collection[Any]) -> list[SplitName]:
     return read_names([written(key) for key in keys], stems)
 
 
+def roles_of(keys: Collection[Any]) -> tuple[dict[Any, SplitName], list[Any]]:
+    """Return :func:`names_of` by key, with sites such as ``val_gardena`` put right, and the doubtful of these."""
+    names = dict(zip(keys, names_of(keys)))
+    misread = _misread_sites(names)
+    doubtful = [key for key in misread if not _says_training(names[key])]
+    return names | {key: names_of([key])[0] for key in misread}, doubtful
+
+
 def _misread_sites(names: dict[Any, SplitName]) -> list[Any]:
     """Return the keys in which ``val`` or ``dev`` is only a part of a site's name."""
     if any(name.role == TRAIN for name in names.values()):
         return []
     sites = {_words(name) for name in names.values() if not name.word}
+    as_roles = {name.word for name in names.values() if _words(name) in sites}
     return [
         key
         for key, name in names.items()
-        if name.word in ALSO_IN_NAMES and (not isinstance(key, FileKey) or _says_training(name))
+        if name.word in ALSO_IN_NAMES
+        if _says_training(name) or (name.word not in as_roles and _may_name_site(key, name.word, sites))
         if _words(name) not in sites and not OF_NO_SITE.issuperset(_words(name))
     ]
+
+
+def _may_name_site(key: Any, word: str, sites: Collection[tuple[str, ...]]) -> bool:
+    """Return whether a key is a mapping's, or begins like ``val_gardena`` or the numbered device ``dev1``."""
+    if not isinstance(key, FileKey):
+        return True
+    words = words_of(stem_of(key))
+    if len(words) < 2 or words[0] != word or words[1] in OF_A_SPLIT:
+        return False
+    if words[1].isdecimal():
+        return word == "dev"
+    return not any(site[1 - len(words) :] == words[1:] for site in sites)
 
 
 def _says_training(name: SplitName) -> bool:

@@ -43,7 +43,13 @@ _OF_LIBRARIES = replace(
     lowers_regression_rate=True,
     digests_reset_moments=True,
 )
-_OF_NAMED_SPLITS = replace(_OF_LIBRARIES, reads_split_names=True)
+_OF_NAMED_SPLITS = replace(
+    _OF_LIBRARIES,
+    reads_split_names=True,
+    tests_despite_empty_features=True,
+    names_buffers_by_content=True,
+    seals_private_samples=True,
+)
 RULEBOOKS: Mapping[str, Rulebook] = {
     FIRST: _OF_FIRST,
     AS_LIBRARIES_DO: _OF_LIBRARIES,

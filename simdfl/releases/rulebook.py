@@ -33,6 +33,8 @@ class Rulebook:
     """The labels of the test set are checked against those of the training set."""
     reads_split_names: bool = False
     """A word in a name, as in ``east_test.csv``, gives its role and site; otherwise only a whole name does."""
+    tests_despite_empty_features: bool = False
+    """A test table is passed over only if its labels are empty, and not for any empty column."""
     scales_targets: bool = False
     """A table's targets are standardised for the squared error."""
 
@@ -55,3 +57,7 @@ class Rulebook:
     """Regression on a table with an MLP has a default learning rate of its own."""
     digests_reset_moments: bool = False
     """``moments: reset`` is part of a scenario's digest; in the first revision it was the default."""
+    names_buffers_by_content: bool = False
+    """A sweep's digest has a buffer under its own name, and not under the path of a copy in the cache folder."""
+    seals_private_samples: bool = False
+    """Private samples among a data set's parameters count as an object in digests, and not as settings."""

@@ -19,6 +19,7 @@ from simdfl.errors import UserError, may_quote_data
 from simdfl.inputs.named_files import NamedFile, files_in, withheld
 from simdfl.notices import Notice, as_notice
 from simdfl.plugins.references import Reference, references_in
+from simdfl.releases.revisions import in_force
 from simdfl.scenario.parsing.locate import Origin, Tree
 from simdfl.scenario.parsing.normalise import tidy
 from simdfl.scenario.parsing.overrides import baseline_tree
@@ -42,7 +43,7 @@ def has_private_data(scenarios: Iterable[Scenario]) -> bool:
 
 def seal_samples(settings: dict[str, Any]) -> list[Any]:
     """Replace private samples among the settings by objects, of which only a name is stored; return them."""
-    samples = _inline_samples(settings) if _is_private(settings) else {}
+    samples = _inline_samples(settings) if _is_private(settings) and in_force().seals_private_samples else {}
     for key, value in samples.items():
         settings["learning"]["dataset"]["params"][key] = Reference(value)
     return list(samples.values())

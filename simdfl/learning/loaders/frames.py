@@ -49,6 +49,16 @@ class Source:
         """Return whether every column holds some value; the test splits of contests have no labels."""
         return bool(self.frame.notna().any().all())
 
+    def has_labels(self, roles: Roles) -> bool:
+        """Return whether it can be tested on, which a feature that a site has not measured does not prevent."""
+        if not in_force().tests_despite_empty_features:
+            return self.is_filled()
+        try:
+            labels = [self.column(name, "label") for name in roles.label] or [self.label_column()]
+        except UserError:
+            return self.is_filled()
+        return bool(self.frame[labels].notna().any().all())
+
     def has_column(self, name: str) -> bool:
         """Return whether :meth:`column` finds one."""
         return bool(_matching(list(self.frame.columns), [name]))

@@ -10,7 +10,7 @@ from simdfl.errors import UserError
 from simdfl.inputs.named_files import NamedFile
 from simdfl.inputs.sites import FileKey, by_site
 from simdfl.inputs.split_names import ROLES, TEST, words_of
-from simdfl.inputs.splits import HeldOut, find_splits, names_of, written
+from simdfl.inputs.splits import HeldOut, find_splits, roles_of, written
 from simdfl.learning.loaders.splitting import WHERE, sort_splits
 from simdfl.notices import notify
 from simdfl.plugins.references import Reference
@@ -51,6 +51,7 @@ def divide(
         trained, held = sort_splits(parts, not tests, has_labels) if len(parts) > 1 else (dict(parts), {})
         return trained, [Tested(key, part, str(key)) for key, part in {**tests, **held}.items()]
     splits = find_splits(parts, tests)
+    _note_doubtful(splits.doubtful)
     chosen = splits.given or _preferred(splits.held, lambda key: has_labels(parts[key]))
     used = {*splits.trained.values(), *(() if tests else (one.key for one in chosen))}
     given = set(map(written, tests))
@@ -91,11 +92,12 @@ def _preferred(held: Sequence[HeldOut], has_labels: Callable[[Any], bool]) -> li
 def divide_files(files: Any, test_files: Any) -> tuple[Any, Any]:
     """Return training and test files of a format that names its users itself, so that only roles matter."""
     named = by_site(files) if in_force().reads_split_names else {}
-    names = names_of(named) if named else []
-    held = [HeldOut(key, name) for key, name in zip(named, names) if name.is_held_out]
+    names, doubtful = roles_of(named) if named else ({}, [])
+    _note_doubtful(doubtful)
+    held = [HeldOut(key, name) for key, name in names.items() if name.is_held_out]
     if not held:
         return files, test_files
-    trained = [key for key, name in zip(named, names) if not name.is_held_out]
+    trained = [key for key, name in names.items() if not name.is_held_out]
     tested = by_site(test_files) or {one.key: named[one.key] for one in _preferred(held, lambda key: True)}
     used = set(map(written, tested))
     _tell_roles(trained, map(written, tested), [one.key for one in held if written(one.key) not in used])
@@ -119,6 +121,17 @@ def check_apart(trained: Sequence[NamedFile], tested: Sequence[NamedFile]) -> No
     if both != known:
         raise UserError(f"{sentence}; leave it out of {WHERE}.params.file")
     notify(f"{sentence}, so the accuracy is not that on held-out samples.", "tested_on_training", WHERE)
+
+
+def _note_doubtful(keys: Sequence[Any]) -> None:
+    if keys:
+        notify(
+            f"{WHERE}: 'val' or 'dev' is taken for part of a site's name in "
+            f"{_named(list(map(written, keys)))}, whose rows are trained on; to hold them out, name "
+            "them just val, or as in SITE_val.",
+            "read_as_site",
+            WHERE,
+        )
 
 
 def _note_test_names(trained: Sequence[NamedFile]) -> None:

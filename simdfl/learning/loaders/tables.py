@@ -93,7 +93,7 @@ def load_table(
         return dict(zip(named, read))
 
     tests = {} if test_file is None else sources("test_file", test_file)
-    trained, tested = divide(sources("file", file), tests, lambda source: source.is_filled())
+    trained, tested = divide(sources("file", file), tests, lambda source: source.has_labels(roles))
     if not _is_table(file) and not _is_table(test_file):
         check_apart(*([file_of[id(source)] for source in some.values()] for some in (trained, tests)))
     owners = [one.owner for one in tested]
@@ -152,7 +152,7 @@ def from_tables(
     if not all(map(_is_table, given.values())):
         raise UserError(f"{WHERE}.params.test: must be a table, got a {type(test).__name__}")
     parts, tested = divide(
-        {"": data} if _is_table(data) else data, given, lambda part: as_source(part, "a split").is_filled()
+        {"": data} if _is_table(data) else data, given, lambda part: as_source(part, "a split").has_labels(roles)
     )
     trained = {
         str(key): as_source(part, "the table" if key == "" else f"the table {key!r}", roles)

@@ -147,7 +147,7 @@ def _file_at(tree: Tree, path: Path, text: str) -> NamedFile | None:
     words, names_data = _words(path), _names_data(tree, path)
     key, ending = ".".join(words), FilePath(text).suffix.lower()
     if isinstance(text, Buffered):
-        return in_memory(text.name, text.content, _check_at(tree, key, names_data))
+        return in_memory(text, _check_at(tree, key, names_data))
     is_parameter = "params" in words[:-1] and not NO_INPUT.fullmatch(words[-1])
     if key in NAME_OR_FILE_KEYS:
         is_meant = ending in ENDINGS or text.startswith(PATH_BEGINNINGS)

@@ -13,6 +13,7 @@ from simdfl.errors import UserError
 from simdfl.inputs.named_files import NamedFile, is_file, portable_name
 from simdfl.inputs.sites import natural_key
 from simdfl.inputs.split_names import ROLES, words_of
+from simdfl.releases.revisions import in_force
 
 
 def matching(pattern: str, folders: Sequence[Path]) -> list[str] | None:
@@ -46,6 +47,6 @@ def told_apart(files: list[Any]) -> list[Any]:
     common = os.path.commonpath(paths)
     names = [portable_name(os.path.relpath(path, common)) for path in paths]
     has_roles = any(word in ROLES for name in names for word in words_of(os.path.dirname(name)))
-    if len({path.name for path in paths}) == len(paths) and not has_roles:
+    if len({path.name for path in paths}) == len(paths) and not (has_roles and in_force().reads_split_names):
         return files
     return [NamedFile(replace(file.found, name=name)) for file, name in zip(files, names)]

@@ -15,6 +15,7 @@ from typing import Any
 
 from simdfl.errors import UserError, nearest
 from simdfl.inputs.named_files import NamedFile, as_written, map_texts
+from simdfl.inputs.open_files import former_path
 from simdfl.notices import collecting
 from simdfl.plugins.references import references_in
 from simdfl.releases.old_names import warn_once
@@ -110,7 +111,11 @@ class Plan:
     @cached_property
     def former_digest(self) -> str | None:
         """Return the digest that the sweep had while its names and defaults had their first meaning, if any."""
-        with following(FIRST), collecting(), suppress(UserError):
+        return self.digest_under(FIRST)
+
+    def digest_under(self, rules: str) -> str | None:
+        """Return the digest that a revision of the rules gives this sweep; None if it refuses the sweep."""
+        with following(rules), collecting(), suppress(UserError):
             return None if self.plan_again is None else self.plan_again().digest
         return None
 
@@ -167,6 +172,7 @@ class Plan:
         content = [
             [run.point, run.seed, f"{run.outline or run.digest}-{run.run}", run.varied] for run in self.runs
         ]
+        content = map_texts(content, lambda text: former_path(text) or text)
         canonical = json.dumps([FIRST, content], sort_keys=True, separators=(",", ":"))
         return hashlib.sha256(canonical.encode()).hexdigest()
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import io
 import json
 from pathlib import Path
 
@@ -88,6 +89,11 @@ def test_each_site_is_tested_on_its_own_file_in_one_list_or_in_two(layout):
     [
         ("latest contest valencia strain", "latest contest valencia strain", {}),
         ("dev1 dev2", "dev1 dev2", {}),
+        ("dev1 dev2 test", "dev1 dev2", {"test": ""}),
+        ("sales training legal", "sales training legal", {}),
+        ("blood_test_a blood_test_b test", "blood_test_a blood_test_b", {"test": ""}),
+        ("bern chur val_bern", "bern chur", {"val_bern": "bern"}),
+        ("in/bern in/chur out/val_bern", "in/bern in/chur", {"out/val_bern": "bern"}),
         ("a b global_test", "a b", {"global_test": ""}),
         ("sites/a sites/b other/test", "sites/a sites/b", {"other/test": ""}),
         ("a_train b_train external_validation", "a_train b_train", {"external_validation": ""}),
@@ -108,7 +114,11 @@ def test_test_data_come_before_validation_data_and_neither_is_trained_on(files, 
         ("east_train east_test west_train wset_test", "wset_test"),
         ("east_train east_test west_train west_test pooled", "pooled"),
         ("east_train east_training east_test", "east_training"),
-        ("bern chur val_gardena", "val_gardena"),
+        ("bern chur val_bern val_chru", "val_chru"),
+        ("bern chur val_external", "val_external"),
+        ("bern chur val_2020", "val_2020"),
+        ("bern chur basel_val", "basel_val"),
+        ("bern chur test_basel", "test_basel"),
         ("a_train b_train c_test d_test", "c_test"),
         ("a_train_test b", "a_train_test"),
         ("a_test a_val", "a_test"),
@@ -117,6 +127,14 @@ def test_test_data_come_before_validation_data_and_neither_is_trained_on(files, 
 def test_an_ambiguous_set_is_refused_with_the_file_that_makes_it_so(files, cause):
     with pytest.raises(UserError, match=cause):
         roles(files.split())
+
+
+@pytest.mark.parametrize("layout", ["{}.csv", "sites/{}.csv", "{}/data.csv"])
+@pytest.mark.parametrize("site", ["val_gardena", "Val-d'Or", "dev_team", "dev3"])
+def test_a_name_that_begins_with_val_or_dev_and_fits_no_other_site_is_a_site_with_a_notice(site, layout):
+    trained, owners, said = roles([layout.format("bern"), layout.format(site)])
+    assert (list(trained), owners) == (["bern", site], {})
+    assert site in said["read_as_site"]
 
 
 def test_a_mapping_names_a_site_whose_file_looks_held_out():
@@ -136,7 +154,14 @@ def leaf(name, rows):
     return saved(f"{name}.json", json.dumps({"user_data": {name[:4]: samples}}))
 
 
+def buffer(name, rows):
+    file = io.StringIO(table(rows).to_csv(index=False))
+    file.name = name
+    return file
+
+
 FORMS = {
+    "open files without endings": lambda: [buffer(name, rows) for name, rows in SIZES.items()],
     "files": lambda: [saved(f"{name}.csv", table(rows)) for name, rows in SIZES.items()],
     "absolute paths": lambda: [
         Path(saved(f"{name[5:]}/{name[:4]}.csv", table(rows))).absolute() for name, rows in SIZES.items()
@@ -167,6 +192,15 @@ def test_every_form_of_data_follows_the_rule(form):
     assert (data.user_names, scenario.peers.count) == (("east", "west"), 2)
     assert (np.bincount(data.users).tolist(), np.bincount(data.test_users).tolist()) == ([10, 12], [4, 6])
     assert any("never trained on" in one.what for one in corrections_since("0.5.0", scenario))
+
+
+@pytest.mark.parametrize("form", ["files", "tables"])
+@pytest.mark.parametrize(("empty", "tested"), [("dose", "east_test"), ("label", "east_val")])
+def test_a_test_table_is_passed_over_for_empty_labels_but_not_for_an_empty_feature(form, empty, tested):
+    tables = {name: table(rows) for name, rows in SIZES.items()}
+    tables["east_test"][empty] = np.nan
+    data, _ = load(tables if form == "tables" else [saved(f"{name}.csv", one) for name, one in tables.items()])
+    assert np.bincount(data.test_users).tolist() == [SIZES[tested], 6]
 
 
 def test_held_out_files_of_leaf_are_not_trained_on():

@@ -141,7 +141,7 @@ def test_hugging_face_splits_images_and_class_names():
     data, said = load(splits)
     assert (data.class_names, data.y_test.tolist(), data.input_shape) == (("dog", "cat"), [1], (2, 3, 1))
     np.testing.assert_allclose(data.x_train[:, 0, 0, 0], [0.2, 0.4, 0.4, 0.2])
-    assert "'test' left out" in said
+    assert "left out 'test'" in said
     assert load(splits["train"].select([0, 1, 2]))[0].n_train == 2
 
 

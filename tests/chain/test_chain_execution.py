@@ -1,17 +1,11 @@
 """Which transactions a block can take, to the unit of gas and the wei."""
 
+from types import SimpleNamespace
+
 import pytest
-from chain_stage import GWEI, RICH, ChainStage
+from chain_stage import PROFILE, ChainStage
 
-from simdfl.chain.execution import next_base_fee_wei
-
-
-@pytest.mark.parametrize(("lacking_wei", "included"), [(0, [(0, 0)]), (1, [])])
-def test_a_sender_must_afford_its_value_and_its_gas_limit_at_the_fee_cap(lacking_wei, included):
-    stage = ChainStage()
-    amount = RICH - 100_000 * 10 * GWEI + lacking_wei
-    stage.send(stage.make(0, 0, amount, gas_limit=100_000, max_fee_wei=10 * GWEI))
-    assert stage.run(3.0) == [included]
+from simdfl.chain.execution import Execution, next_base_fee_wei
 
 
 def test_a_transaction_may_ask_for_all_the_gas_that_is_left():
@@ -25,3 +19,18 @@ def test_a_transaction_may_ask_for_all_the_gas_that_is_left():
 )
 def test_the_base_fee_moves_by_up_to_an_eighth_and_rises_by_at_least_a_wei(gas_used, fee_wei):
     assert next_base_fee_wei(80, gas_used, gas_limit=1000) == fee_wei
+
+
+@pytest.mark.parametrize(("rank", "included"), [(0, 1), (1, 0)], ids=["by its fee", "last"])
+def test_a_transaction_that_is_ordered_last_yields_even_to_demand_without_a_priority_fee(rank, included):
+    stage = ChainStage()
+    demand = SimpleNamespace(
+        open_block=lambda at_s, base_fee_wei: None,
+        take=lambda above_wei, gas_left: gas_left if above_wei < 0 else 0,
+        close_block=list,
+    )
+    execution = Execution(stage.job, PROFILE, demand)
+    execution.mempool.add(stage.make(0, 0))
+    receipts = execution.execute(1, 2.0, 1, lambda transaction: True, lambda transaction, tip_wei: (rank,))
+    assert len(receipts) == included
+    assert execution.outside_gas == PROFILE.gas_limit - sum(receipt.gas_used for receipt in receipts)

@@ -250,3 +250,25 @@ def test_an_unsaturated_link_gets_back_the_capacity_of_a_flow_that_stops():
         link.send(flow, 10_000, now_ns=0)
     link.stop(0, now_ns=100)
     assert link.idle_ns(0, now_ns=300) == pytest.approx(0.5 * 100 + 0.7 * 200)
+
+
+def test_more_simultaneous_ends_than_the_heap_holds_all_come_on_time(monkeypatch):
+    monkeypatch.setattr(flows, "NEAR_FLOWS", 2)
+    link = flows.Flows([100.0])
+    for _ in range(20):
+        flow = link.add([0])
+        link.set_cap(flow, 2.0, cause=0)
+        link.send(flow, 1000, now_ns=0)
+    for _ in range(20):
+        assert link.head_ns() == 500
+        link.stop(link.advance(500), 500)
+
+
+def test_a_new_flow_waits_for_the_link_that_offers_it_the_smallest_share():
+    """It would get all 6 bytes/ns of the first link, and half of the second's 10."""
+    links = flows.Flows([6.0, 10.0])
+    for path in ([1], [0, 1]):
+        flow = links.add(path)
+        links.set_cap(flow, np.inf, cause=0)
+        links.send(flow, 1000, now_ns=0)
+    assert links.limiting_ns(now_ns=7) == [0, 2 * 7]

@@ -15,11 +15,11 @@ from simdfl.simulation.analysis.link_usage import link_rows, transfer_limits
 SERVER = 3
 
 
-def world_after(sendings, until_s):
+def world_after(sendings, until_s, down_bps=16e6):
     """Return a world in which messages of (source, target, bytes) have travelled; downlinks have 2 MB/s."""
     env = Environment()
     regions = (np.zeros(3, int), np.full((1, 1), 0.01), np.zeros((1, 1)))
-    conditions = Conditions(*regions, np.zeros(3), np.full(3, 8e6), np.full(3, 16e6))
+    conditions = Conditions(*regions, np.zeros(3), np.full(3, 8e6), np.full(3, down_bps))
     network = Network(env, nx.path_graph(3), conditions, Rng(1), 0.0)
     for source, target, size_bytes in sendings:
         network.send(Message("X", 0, source, None, size_bytes - HEADER_BYTES, Traffic.CONTROL), target)
@@ -38,6 +38,11 @@ def test_a_transfer_is_booked_on_each_of_its_links_and_its_time_on_the_slowest()
         (-1, 2): pytest.approx((2_500_000, 0.125, 0)),
         (1, 2): (2_500_000, None, 0),
     }
+
+
+def test_an_unlimited_link_has_its_exact_bytes_and_no_utilisation():
+    links = used_links(world_after([(0, 2, 1000)], until_s=1, down_bps=np.inf))
+    assert links == {(0, -1): (1000, pytest.approx(0.001), 0), (-1, 2): (1000, None, 0)}
 
 
 def test_control_messages_that_are_still_queued_are_not_booked():

@@ -132,3 +132,12 @@ def test_who_had_no_seat_in_a_round_has_no_say_in_it() -> None:
     made = stage(n=7, latecomers=(6,), probation_steps=1)
     made.register(6)
     made.refuse("no seat in this round", 6, "rewards.post", 0, body(0, [1] * 7))
+
+
+def test_a_payout_is_refunded_per_round_and_per_payment_and_below_its_gas() -> None:
+    made = stage(base_fee_wei=1)
+    agree(made, AMOUNTS)
+    made.do(4, "rewards.pay", 0, AMOUNTS)
+    function, used, refunded = made.refunds[-1]
+    assert (function, refunded) == ("rewards.pay", 40_000 + 4 * 10_000)
+    assert refunded < used

@@ -1,8 +1,8 @@
 # yaml-language-server: $schema=../sweep.schema.json
 name: cost_of_verification
 description: >-
-  Where verification is cheap: verified and btard against plain all-reduce over sixty rounds, by bandwidth, number
-  of peers and compression.
+  Where verification is cheap: verified with each exchange, and btard, against plain all-reduce over sixty rounds,
+  by bandwidth, number of peers and compression.
 base: ../cross_silo.yaml
 # Durations hardly depend on chance, except those of disputes.
 seeds: 1
@@ -15,6 +15,7 @@ set:
 variants:
   training:
     verified: {}
+    partitioned: {protocol.exchange: partitioned}
     btard: {protocol.name: btard}
   # The twin compresses too. There is no error feedback, as btard has none.
   updates:
@@ -24,6 +25,8 @@ variants:
   # Each job is to tolerate about 30 % Byzantine peers.
   peers:
     13 with 4 attackers: {adversaries: [{name: sign_flip, count: 4, start_step: 2, params: {scale: 5}}]}
+    # It withholds its partition, or its update, from one peer in every round.
+    13 with 1 saboteur: {adversaries: [{name: withhold_part, count: 1, start_step: 2}]}
     "13": {}
     "32": {peers.count: 32, contracts.assumed_byzantine: 9}
     "64": {peers.count: 64, contracts.assumed_byzantine: 19}

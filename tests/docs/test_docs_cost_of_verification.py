@@ -23,8 +23,8 @@ def test_the_page_says_what_the_table_says():
     """Run ``simdfl figures cost_of_verification`` if this fails."""
     page = (DOCS / "claim.md").read_text(encoding="utf-8")
     assert fill(page, figure.tables(KEPT)) == page
-    assert (KEPT["accuracy"] - KEPT["twin_accuracy"]).abs().max() < 0.012
-    assert KEPT["last_ban_step"].max() < 21
+    assert (KEPT["accuracy"] - KEPT["twin_accuracy"]).abs().max() < 0.014
+    assert KEPT["last_ban_step"].max() < 25
     assert KEPT.query("training == 'btard'")["time_ratio"].max() < figure.CHEAP
 
 
@@ -34,6 +34,22 @@ def test_a_round_takes_its_computing_and_its_uploads(n, updates, mbps):
     assert 0 < cell["round_s"] - SLOWEST_S[n] - (n - 1) * size * 8 / mbps < 4.5  # at most two blocks
     twins_s = SLOWEST_S[n] + (n - 1) / n * (size + min(100, n * size)) * 8 / mbps
     assert cell["twin_round_s"] == pytest.approx(twins_s, abs=0.5)
+
+
+@pytest.mark.parametrize(("n", "mbps"), list(product(SLOWEST_S, (20, 100, 1000))))
+def test_a_calm_partitioned_job_costs_little_more_than_all_reduce(n, mbps):
+    links = "1 Gbit/s" if mbps == 1000 else f"{mbps} Mbit/s"
+    cell, whole = (CELLS.loc[training, "whole", str(n), links] for training in ("partitioned", "verified"))
+    assert 0 < cell["round_s"] - SLOWEST_S[n] - 2 * (n - 1) / n * 800 / mbps < 7  # at most three blocks
+    assert 1.035 < cell["time_ratio"] < 1.115
+    assert cell["round_bytes"] / cell["twin_round_bytes"] == pytest.approx((2 * n - 2) / (2 * n), abs=0.01)
+    assert cell["round_gas"] / whole["round_gas"] == pytest.approx(1.25, abs=0.03)
+
+
+def test_only_the_saboteur_causes_fallbacks_or_a_costly_partitioned_job():
+    rows = KEPT.query("training == 'partitioned'")
+    is_sabotaged = rows["peers"].str.contains("saboteur")
+    assert list(rows["fallback_steps"] > 0) == list(is_sabotaged) == list(rows["time_ratio"] > figure.CHEAP)
 
 
 @pytest.mark.parametrize("n", SLOWEST_S)
@@ -48,13 +64,14 @@ def test_one_off_and_recurring_costs_add_up_to_the_maps_ratio():
 
 
 @pytest.mark.extended
-def test_the_table_is_that_of_the_shipped_sweep():
+@pytest.mark.parametrize("training", ["verified", "partitioned"])
+def test_the_table_is_that_of_the_shipped_sweep(training):
     runs = {
         tuple(run.varied[f"variants.{axis}"] for axis in figure.AXES): run for run in plan(figure.NAME, 1, 1).runs
     }
     assert list(runs) == list(CELLS.index)
-    cell = "verified", "top-k", "13", "20 Mbit/s"
+    cell = training, "top-k", "13", "20 Mbit/s"
     once_s, round_s = figure.split_costs([row["finished_s"] for row in build(runs[cell].scenario).run().steps])
     assert round_s == pytest.approx(CELLS.loc[cell, "round_s"], abs=0.5)
     assert once_s == pytest.approx(CELLS.loc[cell, "once_s"], abs=20)
-    assert len(figure.draw(KEPT).axes) == 4
+    assert len(figure.draw(KEPT).axes) == 6

@@ -27,6 +27,9 @@ TRIALS = 1
 AXES = ["training", "updates", "peers", "links"]
 CHEAP, COSTLY = 1.25, 2.0
 BANDS = {f"below {CHEAP:g} times": "#9ecae1", f"{CHEAP:g} to {COSTLY:g} times": "#fdf0c4", "more": "#f4a582"}
+COUNTS = ("byzantine_removed", "last_ban_step", "fallback_steps")
+NAMES = {"verified": "verified, whole exchange", "partitioned": "verified, partitioned", "btard": "btard"}
+UPDATES = {"whole": "uncompressed", "top-k": "top-k"}
 TABULATED_LINKS = "100 Mbit/s"
 
 
@@ -50,7 +53,7 @@ def compute(trials: int, seed: int, cache: Path) -> pd.DataFrame:
             for unit, column in COSTS.items():
                 costs = split_costs([step[column] or 0.0 for step in result["steps"]])
                 row[f"{prefix}once_{unit}"], row[f"{prefix}round_{unit}"] = costs
-        rows.append(row | {key: ours["figures"][key] for key in ("byzantine_removed", "last_ban_step")})
+        rows.append(row | {key: ours["figures"].get(key) for key in COUNTS})
     by_point = pd.DataFrame(rows).set_index(AXES).astype(float).groupby(AXES, sort=False)
     is_whole = by_point.count().eq(by_point.size(), axis=0)  # a mean of the lucky seeds would flatter
     return by_point.mean().where(is_whole).reset_index()
@@ -58,7 +61,7 @@ def compute(trials: int, seed: int, cache: Path) -> pd.DataFrame:
 
 def draw(table: pd.DataFrame) -> Figure:
     """Return the map: the job's time over its twin's by peers and links, for each protocol and kind of update."""
-    figure = Figure(figsize=(7.2, 4.8), layout="constrained")
+    figure = Figure(figsize=(7.2, 7.6), layout="constrained")
     panels = figure.subplots(table["training"].nunique(), table["updates"].nunique(), sharex=True, sharey=True)
     peers, links = table["peers"].unique(), table["links"].unique()
     colours, norm = ListedColormap(list(BANDS.values())), BoundaryNorm([0, CHEAP, COSTLY, 1e9], len(BANDS))
@@ -70,7 +73,9 @@ def draw(table: pd.DataFrame) -> Figure:
             axes.text(column + 0.5, row + 0.5, text, ha="center", va="center", weight=weight)
         axes.set_xticks(np.arange(len(links)) + 0.5, links)
         axes.set_yticks(np.arange(len(peers)) + 0.5, peers)
-        axes.set(title=f"{training}, {updates} updates", ylim=(len(peers), 0), frame_on=False)
+        axes.set(
+            title=f"{NAMES[str(training)]}\n{UPDATES[str(updates)]} updates", ylim=(len(peers), 0), frame_on=False
+        )
         axes.tick_params(length=0)
     figure.supylabel("peers", size="medium")
     handles = [Patch(color=colour, label=label) for label, colour in BANDS.items()]
@@ -91,8 +96,8 @@ def _line(row: dict[Any, Any]) -> list[str]:
         f"{row[key] / 1e6:.1f} million" if row["round_gas"] else "–" for key in ("once_gas", "round_gas")
     )
     return [
-        f"`{row['training']}`",
-        row["updates"],
+        NAMES[row["training"]],
+        UPDATES[row["updates"]],
         row["peers"],
         f"{round(row['once_s']):,} s",
         once,

@@ -98,6 +98,8 @@ class Terms:
         How long the job waits for a quorum; with 0, it penalises absence (:mod:`contracts_model.absence`).
     sum_s : int
         The maximum length of the phase SUM; with 0 there is none, and gradients are exchanged whole.
+    rollback_steps : int
+        The steps that a state must survive to be settled; 0 if nothing is rolled back. No contract reads it.
     """
 
     run: bytes
@@ -129,6 +131,7 @@ class Terms:
     proves_dealings: bool = False
     pause_s: int = 0
     sum_s: int = 0
+    rollback_steps: int = 0
 
     @property
     def n_peers(self) -> int:
@@ -228,6 +231,7 @@ class Terms:
             (not 0 <= self.contribution_every <= self.steps, "contribution_every must lie in 0..steps"),
             (self.proves_dealings and not self.has_proofs, "only unpacked sharings can be proven on chain"),
             (self.pause_s < 0, "pause_s must not be negative"),
+            (0 < self.rollback_steps <= self.window, "rollback_steps must exceed the dispute window"),
             (self.sum_s < 0, "sum_s must not be negative"),
             (self.pause_s > 0 and not self.has_proofs, "only a job with unpacked sharings can pause"),
             (not 0 <= self.canary_permille <= 1000, "canary_permille must lie in 0..1000"),

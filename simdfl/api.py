@@ -198,6 +198,7 @@ def audit(
     model: str | Path | None = None,
     base: str | Path | None = None,
     trust_code: str | Path | None = None,
+    settled: bool = False,
 ) -> Audit:
     """Check a run folder as ``simdfl audit`` does, treating its files as untrusted.
 
@@ -224,6 +225,8 @@ def audit(
         The run's pretrained model: a folder, or a name on the Hub that may be downloaded.
     trust_code : str or Path, optional
         The Python file of the run's own model or data. It runs if its hash is the manifest's.
+    settled : bool
+        Whether to judge the settled weights of a job with rollbacks, in place of the final ones.
 
     Returns
     -------
@@ -251,7 +254,8 @@ def audit(
     with held(signal.SIGINT):
         from simdfl.results.audit import run_audit
     options = {"level": level, "head": head, "steps": steps, "coin": coin, "time": time, "memory": memory}
-    return run_audit(Path(folder), options | {"model": model, "base": base, "trust-code": trust_code})
+    named = {"model": model, "base": base, "trust-code": trust_code}
+    return run_audit(Path(folder), options | named, ["--settled"] if settled else [])
 
 
 def _is_imported_from(folder: Path) -> bool:

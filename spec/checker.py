@@ -64,6 +64,7 @@ COVERED: dict[str, tuple[Any, ...]] = {
     "protocol.arithmetic.name": ("portable",),
     "protocol.anchoring.policy": (None,),
     "protocol.canary_permille": (None,),
+    "protocol.rollback_steps": (None,),
     "beacon.scheme": ("pvss_ldei", "pvss_scrape", "pvss_schoenmakers"),
     "learning.dataset.name": ("digits", "synthetic"),
     "learning.model.name": ("mlp", "logistic"),

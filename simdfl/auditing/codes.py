@@ -23,6 +23,7 @@ class Code(StrEnum):
     DATASET_NAME = "dataset_name"
     INITIAL_WEIGHTS = "initial_weights"
     WRONG_STATE = "wrong_state"
+    MISSING_ROLLBACK = "missing_rollback"
     EXTRA_AGGREGATES = "extra_aggregates"
     WRONG_AGGREGATE = "wrong_aggregate"
     UNEXPLAINED_AGGREGATE = "unexplained_aggregate"

@@ -45,6 +45,9 @@ def audit_folder(arguments: Namespace) -> int:
         raise UserError("--certificate: says where to write one; give the key that signs it with --certify")
     if arguments.coin is not None and arguments.certify is not None:
         raise UserError("--coin: a certificate needs an unpredictable sample of steps; leave --coin out")
+    settled = getattr(arguments, "settled", False)
+    if settled and arguments.certify is not None:
+        raise UserError("--settled: a certificate is about a run's final weights; leave out one of the two flags")
     if not os.path.isdir(arguments.folder):
         raise UserError(f"{arguments.folder}: is no folder; give one that 'simdfl run' has written")
     key = None if arguments.certify is None else read_key(arguments.certify)
@@ -57,7 +60,7 @@ def audit_folder(arguments: Namespace) -> int:
     coin = fresh_seed() if arguments.coin is None else arguments.coin
     steps = arguments.steps or Request.steps
     request = Request(arguments.folder, arguments.level, steps, coin, arguments.head or "")
-    request = replace(request, provided=provided, model=arguments.model)
+    request = replace(request, provided=provided, model=arguments.model, settled=settled)
     outcome = inspect_in_time(request, arguments)
     is_too_old = FIRST_FORMAT in outcome.findings.not_derived
     print(f"NOT DERIVED: {FIRST_FORMAT}\n" if is_too_old else as_text(outcome), end="")

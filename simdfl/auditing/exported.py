@@ -51,7 +51,9 @@ def exported(section: Any, model: Model, data: Dataset, weights: np.ndarray) -> 
     return Exported(for_inference(model, weights, data).tensors(weights), config, model.has_statistics)
 
 
-def compare_export(folder: Path, expected: Exported, head: str, findings: Findings) -> None:
+def compare_export(
+    folder: Path, expected: Exported, head: str, findings: Findings, which: str = "weights of this run"
+) -> None:
     """Check that an untrusted folder holds this export, with a statement about its files and this chain head.
 
     Raises
@@ -68,7 +70,7 @@ def compare_export(folder: Path, expected: Exported, head: str, findings: Findin
             "the exported model's folder holds further files, which are unchecked and which a loader may prefer",
             code=Code.UNCHECKED_FILES,
         )
-    _compare_tensors(folder, expected, findings)
+    _compare_tensors(folder, expected, findings, which)
     if expected.adapter_config is not None:
         same = _read_json(folder, ADAPTER_CONFIG) == expected.adapter_config
         findings.require(
@@ -101,9 +103,9 @@ def _read_json(folder: Path, name: str) -> dict[str, Any]:
     return parse_json(name, read_bytes(folder, name, MAX_JSON_BYTES))
 
 
-def _compare_tensors(folder: Path, expected: Exported, findings: Findings) -> None:
+def _compare_tensors(folder: Path, expected: Exported, findings: Findings, which: str) -> None:
     name, wanted = expected.files[0], expected.tensors
-    otherwise = f"the exported {name} does not hold the weights of this run"
+    otherwise = f"the exported {name} does not hold the {which}"
     if size_of(folder, name) > MAX_JSON_BYTES + sum(tensor.nbytes for tensor in wanted.values()):
         findings.require(CHECK, False, otherwise, code=Code.EXPORTED_MODEL)
         return

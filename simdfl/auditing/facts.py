@@ -14,6 +14,7 @@ from contracts_model.ledger import OBJECTION
 from contracts_model.other_beacons import KEPT_SECRET
 from contracts_model.runtime import Event
 from contracts_model.terms import Finding, Phase, Terms
+from simdfl.chain.rollback import Rollbacks
 
 
 class Case(NamedTuple):
@@ -63,9 +64,12 @@ class Facts:
     ----------
     has_remainders : bool
         Whether error feedback adds the residual of a contributor's previous update to each gradient.
+    rollback_steps : int
+        K of the job's rollbacks, or 0.
     """
 
-    def __init__(self, has_remainders: bool = False) -> None:
+    def __init__(self, has_remainders: bool = False, rollback_steps: int = 0) -> None:
+        self.rollbacks = Rollbacks(rollback_steps)
         self._has_remainders = has_remainders
         self.steps: dict[int, Step] = defaultdict(Step)
         self.secrets: dict[tuple[int, int], int] = {}
@@ -106,6 +110,7 @@ class Facts:
     def record(self, event: Event) -> None:
         """Take one event into the index."""
         f: dict[str, Any] = event.fields
+        self.rollbacks.record(event)
         match event.name:
             case "StepOpened":
                 step = self.steps[f["step"]]
@@ -194,12 +199,14 @@ class Facts:
     def posted_before(self, step: int, maker: int) -> int | None:
         """Return the step whose residual a contributor carries into this one, or None.
 
-        That is the last step in which it committed, unless it was on probation then.
+        That is the last step in which it committed, unless it was on probation then, or a rollback has followed.
         """
         last = next(
             (k for k in range(step - 1, -1, -1) if k in self.steps and maker in self.steps[k].roots), None
         )
-        return last if last is not None and maker in self.steps[last].workers else None
+        if last is None or self.rollbacks.has_one_between(last, step):
+            return None
+        return last if maker in self.steps[last].workers else None
 
     def has_dealt_before(self, step: int, epoch: int, dealer: int) -> bool:
         """Return whether a peer dealt for an epoch before anybody could know a step's batches."""
@@ -229,6 +236,12 @@ class Facts:
         """Return whether a contributor's seed is known, and required a canary in this step."""
         lot, randomness = self.lot(step, maker), self.steps[step].randomness
         return lot is not None and is_canary(terms.run, randomness, step, lot, terms.canary_permille)
+
+    def dropped(self, of_settled: bool = False) -> set[int]:
+        """Return the steps that rollbacks keep out of the published weights, or out of the settled ones."""
+        end = self.newest_agreed
+        unsettled = range(self.rollbacks.marks(end).settled, max(self.steps, default=0) + 1) if of_settled else ()
+        return self.rollbacks.undone(end).union(unsettled)
 
     def count_unused(self, step: int) -> int:
         """Return how many gradients were due in a step but not included.

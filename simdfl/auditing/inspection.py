@@ -28,6 +28,7 @@ from simdfl.auditing.lots import read_lots
 from simdfl.auditing.provided import Provided
 from simdfl.auditing.published import Published, open_published, state_digest
 from simdfl.auditing.reading import read_bytes, read_weights, require_whole_state
+from simdfl.auditing.undoing import Undoing, check_rollbacks
 from simdfl.crypto.encoding import canonical_float32
 from simdfl.rng import Rng
 
@@ -44,6 +45,9 @@ OTHER_STORY = (
 )
 EXIT_STATUS = {"clean": 0, "violation": 1, "not derived": 2, "derived with lies": 3}
 """Exit status by verdict. Only a clean run gives 0, since any invalid gradient could have planted a backdoor."""
+FINAL_FILES = ("model.npy", "optimiser.bin")
+SETTLED_FILES = ("settled.npy", "settled_optimiser.bin")
+NOTHING_SETTLED = "--settled: only a verified job with protocol.rollback_steps has settled weights; leave it out"
 Progress = Callable[[str, int, int], None]
 
 
@@ -65,6 +69,8 @@ class Request:
     provided: Provided = field(default_factory=Provided)
     model: Path | None = None
     """A folder that ``simdfl export`` is said to have written for this run."""
+    settled: bool = False
+    """Whether to judge the settled weights of a job with rollbacks, in place of the final ones."""
 
 
 @dataclass
@@ -99,6 +105,7 @@ class Outcome:
     """The data set's name as its loader gives it; empty if nothing was recomputed."""
     tested: Quality | None = None
     wrong: list[WrongGradient] = field(default_factory=list)
+    undoing: Undoing | None = None
 
     @property
     def has_given_head(self) -> bool:
@@ -147,6 +154,8 @@ def _inspect(outcome: Outcome, progress: Progress) -> None:
     published = open_published(request.folder)
     terms = published.terms
     outcome.run, outcome.liars, outcome.settings = terms.run.hex(), terms.byzantine, published.settings
+    if request.settled and not terms.rollback_steps:
+        raise Unusable(NOTHING_SETTLED)
     facts = _execute(published, outcome, progress)
     outcome.peers = len(facts.voters) if any(step.at_work for step in facts.steps.values()) else 0
     outcome.only_invited = terms.n_peers - outcome.peers
@@ -155,15 +164,12 @@ def _inspect(outcome: Outcome, progress: Progress) -> None:
     counted = [facts.steps[step].counted for step in facts.applied]
     outcome.steps, outcome.gradients = sum(map(bool, counted)), sum(len(makers or ()) for makers in counted)
     outcome.unused = sum(map(facts.count_unused, facts.applied))
-    weights = read_weights(request.folder, "model.npy", published.n_parameters)
-    limit = 12 * published.n_parameters + OPTIMISER_FRAME_BYTES
-    optimiser = read_bytes(request.folder, "optimiser.bin", limit)
-    outcome.weights = state_digest(canonical_float32(weights), optimiser).hex()
-    agreed = facts.steps[newest].agreed.hex() if newest >= 0 else published.manifest["genesis"]
-    if outcome.weights != agreed:
-        require_whole_state("optimiser.bin", optimiser, published.settings.learning.optimiser.name)
-    otherwise = "model.npy and optimiser.bin do not hold the state that the last majority committed to"
-    findings.require("final weights", outcome.weights == agreed, otherwise, code=Code.FINAL_WEIGHTS)
+    weights, outcome.weights = _read_state(published, facts, findings, FINAL_FILES, newest)
+    if terms.rollback_steps:
+        outcome.undoing = check_rollbacks(facts, published.manifest["genesis"], findings, request.settled)
+        settled = _read_state(published, facts, findings, SETTLED_FILES, outcome.undoing.settled_step)
+        if request.settled:
+            weights, outcome.weights = settled
     _take_the_word_of_peers(published, facts, outcome)
     if not outcome.peers:
         findings.leave_open("this job never began, so there is no training to check", code=Code.NEVER_BEGAN)
@@ -174,10 +180,40 @@ def _inspect(outcome: Outcome, progress: Progress) -> None:
             "no majority has committed to the initial weights; --level 1 recomputes them",
             code=Code.UNCONFIRMED_INITIAL_WEIGHTS,
         )
+    _drop_undone(facts, outcome)
     if len(facts.proven_liars) > terms.byzantine:
         findings.leave_open(TOO_MANY_LIARS, code=Code.TOO_MANY_BYZANTINE)
     if request.model is not None:
         _compare_model(published, outcome, weights, request.model)
+
+
+def _read_state(
+    published: Published, facts: Facts, findings: Findings, files: tuple[str, str], step: int
+) -> tuple[np.ndarray, str]:
+    """Return published weights (d,) and their state's digest, which must be the one confirmed in a step."""
+    weights = read_weights(published.folder, files[0], published.n_parameters)
+    optimiser = read_bytes(published.folder, files[1], 12 * published.n_parameters + OPTIMISER_FRAME_BYTES)
+    found = state_digest(canonical_float32(weights), optimiser).hex()
+    agreed = facts.steps.get(step, Step()).agreed.hex() or published.manifest["genesis"]
+    if found != agreed:
+        require_whole_state(files[1], optimiser, published.settings.learning.optimiser.name)
+    which = "state that the last majority committed to" if files == FINAL_FILES else "settled state"
+    otherwise = f"{' and '.join(files)} do not hold the {which}"
+    findings.require("final weights", found == agreed, otherwise, code=Code.FINAL_WEIGHTS)
+    return weights, found
+
+
+def _drop_undone(facts: Facts, outcome: Outcome) -> None:
+    """Keep only the invalid gradients that are in the audited weights, and count the others."""
+    if (undoing := outcome.undoing) is None:
+        return
+    dropped = facts.dropped(outcome.request.settled)
+    undoing.invalid_undone = sum(lie.step in dropped for lie in outcome.wrong)
+    outcome.wrong = [lie for lie in outcome.wrong if lie.step not in dropped]
+    undoing.invalid_settled = sum(lie.step < undoing.settled_step for lie in outcome.wrong)
+    if outcome.request.level < 2:
+        culprits, surviving = facts.rollbacks.culprits, set(facts.applied) - dropped
+        undoing.unchecked = sum(len(culprits.intersection(facts.steps[step].counted or ())) for step in surviving)
 
 
 def _compare_model(published: Published, outcome: Outcome, weights: np.ndarray, folder: Path) -> None:
@@ -187,7 +223,12 @@ def _compare_model(published: Published, outcome: Outcome, weights: np.ndarray, 
 
     _, data, _, model = rebuild(published, outcome.request.provided)
     expected = exported(published.settings.learning, model, data, weights)
-    compare_export(folder, expected, outcome.head, outcome.findings)
+    which = "weights of this run"
+    if outcome.request.settled:
+        which = "settled weights of this run; for its final ones, leave out --settled"
+    elif outcome.undoing is not None:
+        which = "final weights of this run; for its settled ones, add --settled"
+    compare_export(folder, expected, outcome.head, outcome.findings, which)
 
 
 # ---- level 0
@@ -197,12 +238,16 @@ def _take_the_word_of_peers(published: Published, facts: Facts, outcome: Outcome
     """List the invalid gradients that the chain records; levels 1 and 2 replace the list by their own."""
     convicted = sorted(facts.convicted)
     # A peer that was banned before its dispute has no verdict, but the run is not clean.
-    makers = {maker for _, maker in convicted}
+    dropped = facts.dropped(outcome.request.settled)
+    makers = {maker for step, maker in convicted if step not in dropped}
     unheard = sorted(slot for slot in facts.unheard & facts.attested.keys() if slot[1] not in makers)
     outcome.wrong = [WrongGradient(*slot, was_caught=True) for slot in convicted]
     outcome.wrong += [WrongGradient(*slot, was_caught=True, is_hidden=True) for slot in unheard]
     listed = {lie.maker for lie in outcome.wrong}
-    undecided = {maker for _, maker in facts.unjudged} - listed
+    in_weights = {lie.maker for lie in outcome.wrong if lie.step not in dropped}
+    undecided = {
+        maker for step, maker in facts.unjudged if maker not in (listed if step in dropped else in_weights)
+    }
     if (undecided or facts.last_suspects - listed) and not (outcome.request.level or outcome.request.head):
         outcome.findings.leave_open(
             "the verdict of a dispute is unconfirmed, as anybody can drop votes from a copy of the chain; give "
@@ -235,7 +280,8 @@ def _least_chance(published: Published, facts: Facts) -> Fraction:
 
 def _execute(published: Published, outcome: Outcome, progress: Progress) -> Facts:
     """Execute the contracts again, and see where they stand at the end."""
-    findings, facts = outcome.findings, Facts(published.settings.learning.compression.feedback > 0)
+    findings = outcome.findings
+    facts = Facts(published.settings.learning.compression.feedback > 0, published.terms.rollback_steps)
     base = _execute_base(published, outcome) if published.is_anchored else None
     chain = Chain(published, "chain", findings)
     job = chain.job
@@ -442,7 +488,7 @@ def _train(published: Published, facts: Facts, outcome: Outcome, weights: np.nda
         bound = [step for step in facts.applied if facts.steps[step].counted]
         order = Rng(request.coin).stream("audit-steps").permutation(len(bound))
         chosen = [bound[int(at)] for at in order[: request.steps]] + chosen[len(bound) :]
-    steps = Steps(published, facts, findings, learning, weights)
+    steps = Steps(published, facts, findings, learning, weights, facts.dropped(request.settled))
     found = steps.run(set(chosen), request.until_s, lambda step: progress("steps", step + 1, len(facts.trained)))
     outcome.checked, outcome.wrong, outcome.effect = found.checked, found.wrong, found.effect
     outcome.tested = found.tested

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Mapping
+from dataclasses import asdict
 from math import inf, isfinite
 from typing import Any
 
@@ -38,7 +39,7 @@ HIDDEN = "hidden: the evidence to judge it is not published"
 CANNOT_BE_PREVENTED = (
     "If more peers are Byzantine than the job tolerates, everything can be wrong.",
     "If a third of the peers pool their secret shares, they may know beacon outputs early.",
-    "An invalid gradient stays in the weights, even if detected. It is clipped, but a backdoor needs little.",
+    "An invalid gradient stays in the weights unless rolled back. It is clipped, but a backdoor needs little.",
     "Byzantine peers can keep valid gradients from being included, and so choose among the samples.",
     "A copy of a chain proves only that it is consistent: compare its head with that of the real chain.",
     "A copy does not show whether the real chain has the block times and fees that the run declares.",
@@ -185,6 +186,8 @@ def as_record(outcome: Outcome) -> dict[str, Any]:
         "limits": limits_of(outcome),
         "cannot_be_prevented": list(CANNOT_BE_PREVENTED),
     }
+    if outcome.undoing is not None:
+        record["rollback"] = asdict(outcome.undoing)
     honest, forged = meaning_of(record) if outcome.is_derived else ("nothing", "nothing")
     return record | {"shows": {"if_no_more_liars_than_assumed": honest, "if_one_party_held_all_keys": forged}}
 
@@ -202,6 +205,8 @@ def as_text(outcome: Outcome) -> str:
         lines.append(f"and {findings.count - len(violations):,} more violations")
     if outcome.is_derived and outcome.request.level == 0:
         lines.append(ONLY_LATER)
+    if outcome.undoing is not None and not findings.violations:
+        lines += outcome.undoing.sentences()
     lines += [*lies_of(record), *quality_of(record), ""]
     lines += [f"Not derived: {reason}" for reason in findings.not_derived]
     if _needs_portable(outcome):

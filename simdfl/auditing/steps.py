@@ -75,13 +75,22 @@ class Steps:
         The arithmetic.
     final : (d,) float32 array
         The published weights.
+    dropped : collection of int
+        The steps that are not in these weights. They are checked too, but their invalid gradients do no harm.
     """
 
     def __init__(
-        self, published: Published, facts: Facts, findings: Findings, learning: Learning, final: np.ndarray
+        self,
+        published: Published,
+        facts: Facts,
+        findings: Findings,
+        learning: Learning,
+        final: np.ndarray,
+        dropped: Collection[int] = (),
     ) -> None:
         self._published, self._facts, self._findings, self._learning = published, facts, findings, learning
         self._final = final
+        self._dropped = dropped
         self._size = 4 * published.n_parameters
         self._contributions = Contributions(published, facts, learning)
         self._known = self._contributions.known
@@ -108,7 +117,8 @@ class Steps:
         if not terms.shows:  # the record cannot show which evidence voters received
             judge_adjournments(facts, self._known, findings)
         is_complete = training.checked == sum(bool(facts.steps[step].counted) for step in facts.applied)
-        without_lies = self._train_without_lies(until_s) if training.wrong and is_complete else None
+        is_harmed = any(lie.step not in self._dropped for lie in training.wrong)
+        without_lies = self._train_without_lies(until_s) if is_harmed and is_complete else None
         training.effect, training.tested = self._effect(without_lies), self._test(without_lies)
         is_fair = self._has_fair_draws()
         judge_exceptions(facts, training.wrong, training.effect, terms.byzantine, findings, is_fair)
@@ -122,6 +132,7 @@ class Steps:
         """Go through all steps, and compute the chosen ones; return whether that has come to the end."""
         facts, findings, training = self._facts, self._findings, self._training
         last = facts.newest_agreed  # what comes later is in no published weights
+        saved = {0: training.last}
         with open_file(self._published.folder, "aggregates.f32") as file:
             for step in facts.trained:
                 if time.monotonic() > until_s:
@@ -145,8 +156,9 @@ class Steps:
                     if step in chosen:
                         instead = self._check_step(step, found.counted, lies, gradients, aggregate)
                         training.checked += step < last
-                    if step < last:
+                    if step < last and step not in self._dropped:
                         self._measure_effect(state, aggregate, instead)
+                training.last, saved = facts.rollbacks.carry(step + 1, training.last, saved)
                 tick(step)
             findings.require(
                 "updates",
@@ -168,7 +180,7 @@ class Steps:
         """Return the weights (d,) that the same steps give if all peers are honest; None if the time is over."""
         facts, learning = self._facts, self._learning
         state, left_out = learning.initial, defaultdict[int, bytes](bytes)
-        for step in facts.applied:
+        for step in sorted(set(facts.applied).difference(self._dropped)):
             if time.monotonic() > until_s:
                 self._findings.leave_open(
                     "the time limit was reached before the effect of invalid gradients was measured; raise it "

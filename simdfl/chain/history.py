@@ -16,6 +16,7 @@ from contracts_model.draw import Draw, read_draws
 from contracts_model.formats import read_mask
 from contracts_model.ledger import OBJECTION
 from contracts_model.terms import Finding
+from simdfl.chain.rollback import Rollbacks
 from simdfl.chain.transaction import Receipt
 
 
@@ -38,7 +39,8 @@ class ChainHistory:
     validator, its voters (``judges``), their last ``votes``, and, once ``closed``, the verdict.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, rollback_steps: int = 0) -> None:
+        self.rollbacks = Rollbacks(rollback_steps)
         self.roots: dict[int, dict[int, bytes]] = defaultdict(dict)
         self.posted: dict[int, dict[int, bytes]] = {}
         self.counted: dict[int, list[int]] = {}
@@ -137,11 +139,14 @@ class ChainHistory:
         """Return the step whose error-feedback residual a peer's update of `step` includes, or None.
 
         It is the last step in which the peer committed, unless it was on probation then. Probation gradients are
-        optional, so their residuals would let it choose which samples reach the model.
+        optional, so their residuals would let it choose which samples reach the model. A rollback drops all
+        residuals, as they carry the undone steps.
         """
         steps = (earlier for earlier in range(step - 1, -1, -1) if maker in self.roots.get(earlier, ()))
         last = next(steps, None)
-        return last if last is not None and maker in self.at_work[last] else None
+        if last is None or self.rollbacks.has_one_between(last, step):
+            return None
+        return last if maker in self.at_work[last] else None
 
     def was_drawn(self, validator: int, suspect: int, step: int) -> bool:
         """Return whether a validator was sampled to check a peer's gradient of a step."""
@@ -188,6 +193,7 @@ class ChainHistory:
         handler = getattr(self, f"_on_{event.name.lower()}", None)
         if handler is not None:
             handler(event.fields)
+        self.rollbacks.record(event)
 
     def _on_committed(self, fields: dict[str, Any]) -> None:
         self.roots[fields["step"]][fields["peer"]] = fields["root"]

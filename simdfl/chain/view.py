@@ -171,7 +171,9 @@ class LocalView(SharedView):
 
     def __init__(self, changes: StateChanges) -> None:
         self._changes, self._replica, self._head = changes, changes.chain.job.copy(), 0
-        self.history, self.storage, self.handlers = ChainHistory(), ContractStorage(self._replica), []
+        self.history = ChainHistory(self._replica.terms.rollback_steps)
+        self.storage = ContractStorage(self._replica)
+        self.handlers = []
         for event in self._replica.genesis_events:
             self.history.record(event)
 

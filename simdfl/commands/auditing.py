@@ -36,6 +36,7 @@ def add_audit(commands: Any) -> None:
     parser.add_argument(
         "--model", type=Path, metavar="FOLDER", help="check that this export holds the run's weights"
     )
+    _add_settled(parser)
     _add_provided(parser)
     add_budget(parser, "NOT DERIVED: the audit")
     parser.add_argument("--json", type=Path, metavar="FILE", help="write the report as JSON")
@@ -50,6 +51,14 @@ def add_audit(commands: Any) -> None:
         type=Path,
         metavar="FILE",
         help="where to write the certificate (default RUN_FOLDER.certificate.json)",
+    )
+
+
+def _add_settled(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument(
+        "--settled",
+        action="store_true",
+        help="take the settled weights of a job with rollbacks, not the final ones",
     )
 
 
@@ -104,6 +113,7 @@ def add_export(commands: Any) -> None:
         "--level", type=int, choices=(0, 1, 2), default=0, help="level of the audit for the card (default 0)"
     )
     parser.add_argument("--head", metavar="HASH", help="hash of the real chain's last block")
+    _add_settled(parser)
     _add_provided(parser)
     add_budget(parser, "simdfl: the export")
 

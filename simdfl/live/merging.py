@@ -66,11 +66,13 @@ class _Replayed(World):
 
     recording: journal.Recording = field(init=False)
     _states: dict[bytes, ModelState] = field(init=False, default_factory=dict)
+    _saved: dict[int, ModelState] = field(init=False, default_factory=dict)
+    """All states that were ever saved for a rollback, by step."""
 
     def _run(self) -> None:
         recording, chain = self.recording, self.chain
         assert isinstance(chain, Replica)
-        self._states[self.training.genesis.digest] = self.training.genesis
+        self._states[self.training.genesis.digest] = self._saved[0] = self.training.genesis
         for at_s, real in recording.blocks:
             self.env.at(at_s, partial(chain.follow, real, recording.deployed, at_s))
         for peer, told in zip(self.peers, recording.journals, strict=True):
@@ -120,6 +122,8 @@ class _Replayed(World):
             roots = [history.roots[step][maker] for maker in counted]
             record.aggregate, name = job.aggregate(roots, lambda: peer.arrived_gradients(step, counted))
             state = self.training.update(state, record.aggregate, name)
+        state, peer.saved = history.rollbacks.carry(step + 1, state, self._saved)
+        self._saved |= peer.saved
         if state.digest != finished.event.state:
             raise SimdflError(f"the weights of peer {peer.index} after step {step} cannot be computed again")
         peer.state = self._states[state.digest] = state

@@ -84,6 +84,10 @@ class _Pieces(_Record, tag=5):
     pieces: Annotated[tuple[bytes, ...], msgspec.Meta(max_length=3)]
 
 
+class _Checkpoints(_Record, tag=6):
+    states: Annotated[tuple[_Checkpoint, ...], msgspec.Meta(max_length=3)]
+
+
 class _Body(msgspec.Struct, array_like=True, forbid_unknown_fields=True):
     block: Index
     is_broadcast: bool
@@ -93,7 +97,7 @@ class _Body(msgspec.Struct, array_like=True, forbid_unknown_fields=True):
     traffic: Traffic
     digest: Short
     signature: Short
-    payload: _Gradient | _Dealings | _Checkpoint | _Share | _Request | _Pieces
+    payload: _Gradient | _Dealings | _Checkpoint | _Share | _Request | _Pieces | _Checkpoints
 
 
 class Received(NamedTuple):
@@ -123,6 +127,8 @@ class Wire:
         dealing_bytes = transcript_bytes(terms.n_peers, terms.n_peers) + ELEMENT_BYTES + 2 * ITEM_BYTES
         dealings_bytes = len(terms.outputs_of(0)) * dealing_bytes
         payloads = [training.message_bytes(), training.state_bytes(training.genesis), dealings_bytes]
+        if terms.rollback_steps:
+            payloads.append(3 * training.state_bytes(training.genesis))
         if terms.sum_s:
             payloads += [sum(piece_lengths(training, topic, owners=1)) for topic in TOPICS]
         self.most_bytes = max(payloads) + ENVELOPE_BYTES
@@ -189,6 +195,9 @@ class Wire:
             case _Checkpoint(params, optimiser):
                 state = self._state(params, optimiser)
                 return state, self._training.state_bytes(state)
+            case _Checkpoints(several):
+                states = tuple(self._state(one.params, one.optimiser) for one in several)
+                return states, sum(map(self._training.state_bytes, states))
             case _Share(share):
                 return share, len(share)
             case _Pieces(pieces):
@@ -214,6 +223,8 @@ def _payload(content: object) -> Any:
             return _Checkpoint(_raw(content.params), tuple(map(_raw, jax.tree.leaves(content.opt_state))))
         case bytes():
             return _Share(content)
+        case (ModelState(), *_):
+            return _Checkpoints(tuple(map(_payload, content)))
         case tuple():
             return _Pieces(content)
         case int() | str() | None:

@@ -218,7 +218,8 @@ REGISTERED: Mapping[str, tuple[str, Traits]] = {
             has_stakes=True,
             twin="all_reduce",
             keys=_CHECKED_KEYS
-            | {"protocol.anchoring", "protocol.exchange", "protocol.canary_permille", "network.knowledge"}
+            | {"protocol.exchange", "protocol.rollback_steps"}
+            | {"protocol.anchoring", "protocol.canary_permille", "network.knowledge"}
             | {"protocol.arithmetic.device_classes", "protocol.arithmetic.relative_error"}
             | {
                 "membership",

@@ -58,7 +58,7 @@ def _findings_of(record: Mapping[str, Any]) -> pd.DataFrame:
     return pd.DataFrame(rows, columns=list(FINDINGS)).astype(FINDINGS)
 
 
-def run_audit(folder: Path, options: Mapping[str, object]) -> Audit:
+def run_audit(folder: Path, options: Mapping[str, object], flags: Iterable[str] = ()) -> Audit:
     """Run ``simdfl audit`` with the options that are not None, in a process of its own.
 
     Only there can its time and memory be limited, and only there does it surely compute as the run did.
@@ -67,7 +67,7 @@ def run_audit(folder: Path, options: Mapping[str, object]) -> Audit:
         report = Path(place, "report.json")
         words = [f"--{name}={value}" for name, value in {**options, "json": report}.items() if value is not None]
         # With -P, Python imports nothing from the working folder, which may be a stranger's.
-        command = [sys.executable, "-P", "-m", "simdfl", "audit", *words, "--", str(folder)]
+        command = [sys.executable, "-P", "-m", "simdfl", "audit", *words, *flags, "--", str(folder)]
         with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
             try:
                 text, complaint = process.communicate()

@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from copy import deepcopy
+from math import floor, log
 from typing import Any
 
 from contracts_model import Terms, Withheld
+from contracts_model.incentives import finding_probability
 from contracts_model.terms import most_liars
 from simdfl.crypto.hashing import digest
 from simdfl.errors import UserError
@@ -24,6 +27,8 @@ LARGEST_PACKED = 200
 """Among more peers, no call has enough gas to recover a secret from two thirds of the shares."""
 WINDOW_STEPS = 8
 """Steps within which a step can be disputed, and for which a late peer is suspended."""
+SURVIVAL = 0.01
+"""With ``rollback_steps: auto``, the probability with which a steady attacker survives K steps at most."""
 
 USUAL_S = {"register_s": 90, "deal_s": 60, "commit_s": 120, "reveal_s": 90, "recover_s": 90, "vote_s": 90}
 """Deadlines of a job that needs no longer ones and declares none; `deal_s` shrinks with short epochs."""
@@ -47,8 +52,15 @@ def name_run(
     All random draws depend on this name. So it leaves out what the manifest says of versions, source files
     and the processor: a seed gives the same draws wherever data and first weights are the same. The chain binds
     all of the manifest: see :func:`name_manifest`.
+
+    It leaves out ``protocol.rollback_steps`` too, so that a job runs the same with it until its first rollback.
     """
     job = {key: value for key, value in manifest.items() if key not in ("version", "arithmetic", "code")}
+    if "rollback_steps" in job.get("configuration", {}).get("protocol", {}):
+        sections = job["configuration"] = deepcopy(job["configuration"])
+        del sections["protocol"]["rollback_steps"]
+        if not sections["protocol"]:
+            del sections["protocol"]
     latecomers = b"".join(peer.to_bytes(4, "little") for peer in late)
     address = digest("simdfl/contract", owner, latecomers, *members)[-20:]
     return digest("simdfl/run", name_manifest(job), chain.encode(), address)
@@ -142,6 +154,37 @@ def obstacle_to_pausing(settings: Any) -> tuple[str, str] | None:
         why = "under pause, recovering a packed secret would expose its dealer's next ones"
         return why, f"beacon.threshold_percent: {HALF_PERCENT}"
     return None
+
+
+def rollback_steps(settings: Any, sizes: Sequence[int], liars: int) -> int:
+    """Return K for a job that may have any of these numbers of peers; 0 if it rolls nothing back.
+
+    Raises
+    ------
+    UserError
+        If K is within the dispute window, or nobody could be convicted.
+    """
+    declared = settings.protocol.rollback_steps
+    validators = settings.protocol.validators
+    if declared and not validators:
+        raise UserError("protocol.rollback_steps: nobody is convicted without protocol.validators; use 1 or more")
+    if declared != "auto":
+        if 0 < declared <= WINDOW_STEPS:
+            raise UserError(
+                f"protocol.rollback_steps: a gradient can be challenged for {WINDOW_STEPS} steps, so {declared} "
+                f"would settle it too early; use auto, or at least {WINDOW_STEPS + 1}"
+            )
+        return int(declared)
+    stretches = getattr(settings.learning.local_steps, "stretches", 1)
+    capped = {n: min(validators, n - 2 * liars - 1) for n in sizes}
+    # An attacker sends no gradient in the steps in which it validates.
+    caught = min(finding_probability(n, liars, drawn, stretches) * (n - drawn) / n for n, drawn in capped.items())
+    if caught <= 0:
+        raise UserError(
+            f"protocol.rollback_steps: nobody validates among fewer than {2 * liars + 2} peers; add peers, "
+            "or lower contracts.assumed_byzantine"
+        )
+    return max(WINDOW_STEPS, floor(log(SURVIVAL) / log(1 - caught))) + 1
 
 
 def beacon_terms(settings: Any, n_peers: int) -> dict[str, Any]:
@@ -241,6 +284,7 @@ def make_terms(settings: Any, run: bytes, owner: bytes, members: Sequence[bytes]
             shows=_shows(settings),
             probation_steps=c.probation_steps,
             pause_s=pause_s(settings),
+            rollback_steps=rollback_steps(settings, (founders, len(members)), liars),
             **longest_s,
             **beacon_terms(settings, len(members)),
             **contribution_terms(settings),

@@ -69,11 +69,16 @@ def _keep_reference(value: Any, check: ValidatorFunctionWrapHandler) -> Any:
     return value if isinstance(value, Reference) else check(value)
 
 
-def _check_batch_size(value: Any, check: ValidatorFunctionWrapHandler) -> Any:
-    try:
-        return check(value)
-    except ValidationError:  # it has a mistake for each side of the union
-        raise mistake(f"got {value!r:.40}; allowed is a whole number of at least 1, or the word full") from None
+def _one_of(allowed: str) -> WrapValidator:
+    """Return a validator that gives a union one message, in place of one for each of its sides."""
+
+    def validate(value: Any, check: ValidatorFunctionWrapHandler) -> Any:
+        try:
+            return check(value)
+        except ValidationError:
+            raise mistake(f"got {value!r:.40}; allowed is {allowed}") from None
+
+    return WrapValidator(validate)
 
 
 def _read_radius(value: Any) -> Any:
@@ -157,8 +162,9 @@ def _as_written(value: Any) -> Any:
 
 
 Count = Annotated[int, Field(ge=1, le=MAX_WHOLE)]
-BatchSize = Annotated[Count | Literal["full"], WrapValidator(_check_batch_size)]
+BatchSize = Annotated[Count | Literal["full"], _one_of("a whole number of at least 1, or the word full")]
 Whole = Annotated[int, Field(ge=0, le=MAX_WHOLE)]
+WholeOrAuto = Annotated[Whole | Literal["auto"], _one_of("a whole number from 0 on, or the word auto")]
 Wei = Annotated[int, Field(ge=0, le=MAX_WEI), BeforeValidator(_as_written)]
 Nominal = Annotated[int, Field(ge=1, le=10**12)]
 BlockGas = Annotated[int, Field(ge=2_000_000, le=MAX_WHOLE)]

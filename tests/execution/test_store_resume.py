@@ -19,6 +19,7 @@ from simdfl.learning.engine.lanes import Lanes
 from simdfl.scenario import Scenario, loads
 from simdfl.simulation import RunResult, build
 from simdfl.support.store import NOTHING, Nothing
+from tests.support.small_runs import ROLLING_BACK, SMALL, attack
 
 ROOT = Path(__file__).resolve().parents[2]
 TEXT = """
@@ -141,3 +142,23 @@ def test_a_store_is_dropped_when_the_users_own_code_has_changed(
         assert store.find("result", [b"x"]) == kept
         store.keep("result", [b"x"], b"1")
         store.close()
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("exchange", ["whole", "partitioned"])
+def test_a_job_is_resumed_across_a_rollback(exchange, tmp_path):
+    job = loads(
+        SMALL,
+        "small",
+        [*ROLLING_BACK, attack("sign_flip", 2), "protocol.steps=14", f"protocol.exchange={exchange}"],
+    ).scenario
+    results = []
+    for resume in (False, True):
+        store = Checkpoints(tmp_path, 1, resume=resume).open("main", job)
+        results.append(build(job, store=store).run())
+        store.close()
+        kept = (tmp_path / "main.store").read_bytes()
+        (tmp_path / "main.store").write_bytes(kept[: 3 * len(kept) // 4])
+    assert store.found > 10
+    assert results[0].summary["undone_steps"] > 0
+    assert same(*results)

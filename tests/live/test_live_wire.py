@@ -16,6 +16,8 @@ from simdfl.live.wire import LENGTH_BYTES, BadFrame, Wire  # noqa: E402
 from simdfl.network import Message, Traffic  # noqa: E402
 from simdfl.protocols.verified.beacon.state import DealtEpoch  # noqa: E402
 from simdfl.protocols.verified.job import Gradient  # noqa: E402
+from simdfl.scenario import load  # noqa: E402
+from simdfl.simulation import build  # noqa: E402
 
 BODY = LENGTH_BYTES + 65
 
@@ -165,3 +167,20 @@ def test_fuzzed_frames_of_a_member_are_dropped_or_harmless_to_a_peer(world, wire
 def test_random_bytes_are_unsigned(wire) -> None:
     rng = Random(72)
     assert {reason(wire, bytes(LENGTH_BYTES) + rng.randbytes(size)) for size in range(200)} == {"unsigned"}
+
+
+def test_the_pieces_of_a_sum_and_three_states_fit_into_frames():
+    settings = ["protocol.exchange=partitioned", "protocol.rollback_steps=9", "learning.model.params.hidden=[64]"]
+    world = build(load("live_small", settings).scenario)
+    wire = Wire(world.job.terms, world.training)
+
+    def carry(content):
+        frame = wire.encode(Message("any", 1, 2, content, 0, Traffic.GRADIENT), world.peers[2].keypair, 0)
+        assert reason(wire, frame) == "taken"
+        return wire.decode(frame[LENGTH_BYTES:]).message
+
+    report = carry((bytes(32), bytes(16384)))
+    assert (report.content, report.payload_bytes) == ((bytes(32), bytes(16384)), 16416)
+    checkpoint = carry((world.training.genesis,) * 3)
+    assert [state.digest for state in checkpoint.content] == [world.training.genesis.digest] * 3
+    assert checkpoint.payload_bytes == world.job.checkpoint_bytes

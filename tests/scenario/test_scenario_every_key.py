@@ -132,6 +132,7 @@ TRIALS = {
     "protocol.gossip.partners": Trial("one_peer_exponential", {"topology": "exponential"}),
     "protocol.gossip.degree": [Trial(1), Trial(1, {"protocol.gossip.partners": "random_neighbours"})],
     "protocol.canary_permille": Trial(500),
+    "protocol.rollback_steps": Trial("auto"),
     "contracts.sum_s": [Trial(100), Trial(100, {"protocol.exchange": "partitioned"}, ("verified",))],
     "protocol.arithmetic.name": [Trial("tolerant"), Trial("portable")],
     "protocol.arithmetic.device_classes": [Trial(2), Trial(2, TOLERANT)],

@@ -34,6 +34,9 @@ SOON = ("protocol.steps=14", "protocol.validators=4", "contracts.assumed_byzanti
 
 PARTITIONED = "protocol.exchange=partitioned"
 
+ROLLING_BACK = ("protocol.rollback_steps=9", "protocol.validators=4", "contracts.assumed_byzantine=2")
+"""The least K, and enough validators to catch a steady attacker within it."""
+
 TUNED = ("network.socket_buffer_mb=32", "network.connections=8")
 """Hosts whose connections are as fast as their links."""
 

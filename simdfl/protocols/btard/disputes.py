@@ -33,6 +33,10 @@ class Case:
         return {"step": self.record.step, "suspect": self.target, "accuser": self.accuser}
 
 
+FAILED_VALIDATION = "failed validation"
+"""The reason of a ban for an invalid gradient or report."""
+
+
 class Disputes:
     """One peer's side of the disputes, as a voter and as a challenged aggregator."""
 
@@ -71,7 +75,7 @@ class Disputes:
         yield self._peer.spend("court", self._peer.recomputing_s(self._job.training.engine, case.target))
         self._peer.gradients_computed += 1
         if not self._peer.is_gradient_right(case.record, case.target):
-            return {case.target: "failed validation"}
+            return {case.target: FAILED_VALIDATION}
         wrong = self._peer.wrong_entries(case.record, case.target)
         if not wrong:
             return dict.fromkeys(case.accusers, "false accusation")

@@ -182,7 +182,7 @@ class VerifiedPeer(Member):
             raise Removed(self.history.unseated[self.index])
         randomness, at_work = self.history.randomness[step], self.history.at_work[step]
         drawn = {draw.validator: draw.suspect for draw in self.history.draws[step]}
-        record = StepRecord(step, self.state, randomness, at_work, drawn.get(self.index))
+        record = StepRecord(step, self.state, randomness, at_work, drawn.get(self.index), saved=self.saved)
         self.keep(record)
         self.beacon.forget()
         self.court.after_step_opened(step)
@@ -258,7 +258,8 @@ class VerifiedPeer(Member):
 
         A gradient is included if it has an availability quorum: more than half of the peers that must reveal a
         secret report having it, and more than b. With fewer than 2b + 1 included gradients the update is skipped.
-        Updates are never rolled back: clipping bounds a Byzantine peer's influence until it is convicted.
+        Clipping bounds a Byzantine peer's influence until it is convicted. With ``protocol.rollback_steps``, the
+        step of a conviction then ends with the settled state (:mod:`simdfl.chain.rollback`).
         """
         counted = self.history.counted[record.step]
         if counted:
@@ -270,6 +271,7 @@ class VerifiedPeer(Member):
             record.aggregate, _ = found
             self.state = self.job.training.update(record.state, *found)
             self.payout.after(record, counted)
+        self.state, self.saved = self.history.rollbacks.carry(record.step + 1, self.state, self.saved)
         self.job.trace(self.env.now, StepFinished(record.step, self.index, self.state.digest))
 
     def clip(self, record: StepRecord) -> Life:

@@ -113,7 +113,7 @@ class Exchange:
         peer = self._peer
         if step <= peer.own_step:
             return False
-        weights_s, now_s = peer.download_s(peer.job.training.state_bytes(peer.state)), peer.env.now
+        weights_s, now_s = peer.download_s(peer.job.checkpoint_bytes), peer.env.now
         if peer.skips_steps:  # tolerate the checkpoint's own download, but nothing that delays it
             has_room = peer.free_at_s <= now_s + weights_s
         else:

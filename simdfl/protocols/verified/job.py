@@ -174,6 +174,11 @@ class Job:
         hashes = (packing.feedback > 0) + self.training.stretches * self.shows_rounds + (self.terms.sum_s > 0)
         return [packing.compression.size_bytes(packing.size), *[WORD_BYTES] * hashes]
 
+    @cached_property
+    def checkpoint_bytes(self) -> int:
+        """The size of a checkpoint: one state or, in a job with rollbacks, also the two saved ones."""
+        return (3 if self.terms.rollback_steps else 1) * self.training.state_bytes(self.training.genesis)
+
     @property
     def shows_rounds(self) -> bool:
         """Whether rounds are verified by segments, because no other device can reproduce the message."""
@@ -255,7 +260,8 @@ class StepRecord:
 
     ``state`` holds the weights at its beginning, and ``at_work`` the peers that contribute or validate in it. A
     validator checks its ``suspect``'s gradient of the previous step. ``contributors`` have committed in time.
-    ``aggregate`` (d,) is None if the update was skipped. ``header`` is that of an accepted sum.
+    ``aggregate`` (d,) is None if the update was skipped. ``header`` is that of an accepted sum. ``saved`` has the
+    settled state and the candidate, by the steps that began with them.
     """
 
     step: int
@@ -266,3 +272,4 @@ class StepRecord:
     contributors: list[int] = field(default_factory=list)
     aggregate: np.ndarray | None = None
     header: Header | None = None
+    saved: dict[int, ModelState] = field(default_factory=dict)

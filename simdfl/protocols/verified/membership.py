@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from functools import partial
+from typing import Any
 
 from contracts_model import Phase
 from simdfl.kernel.actor import Life
@@ -134,8 +135,11 @@ class Membership:
                 asked.append(agreed)
                 yield from self.fetch(agreed, is_for_newest=True)
                 for each in reversed(asked):  # an older checkpoint may have arrived meanwhile
-                    if (state := self._arrived(each)) is not None:
-                        peer.state, peer.has_weights = state, True
+                    if checkpoint := self._checkpoint(each):
+                        peer.state, *saved = checkpoint
+                        if saved:
+                            peer.saved = dict(zip(peer.history.rollbacks.marks(each), saved, strict=True))
+                        peer.has_weights = True
                         self._tried.clear()
                         return each
             yield peer.env.sleep(peer.chain.block_time_s)  # there may be nobody to ask
@@ -185,17 +189,17 @@ class Membership:
         Byzantine peers may withhold their gradients from this peer alone and ignore its requests, which costs one
         timeout per step. They can also request checkpoints, which puts about two responses ahead of this peer's.
         """
-        peer, training = self._peer, self._peer.job.training
+        peer = self._peer
         steps = range(step, peer.newest_step)
         lacking = [size_bytes for each in steps for size_bytes in peer.missing_bytes(each)]
         weights_s = self._patience_s() + 2 * self._answer_s()
-        is_shorter = sum(lacking) < training.state_bytes(peer.state)
+        is_shorter = sum(lacking) < peer.job.checkpoint_bytes
         return is_shorter and min(len(lacking), len(steps)) * peer.chain.pause_s < weights_s
 
     def _answer_s(self) -> float:
         """Return the rate-limited time to serve one checkpoint, on an uplink like this peer's."""
         peer = self._peer
-        return ANSWERING_SLOWDOWN * peer.sending_s(peer.job.training.state_bytes(peer.state))
+        return ANSWERING_SLOWDOWN * peer.sending_s(peer.job.checkpoint_bytes)
 
     def take_final_weights(self) -> Life:
         """Fetch the final weights if the job ended before this peer caught up, as after a suspension.
@@ -243,16 +247,28 @@ class Membership:
         return self._arrived(step) if has_arrived else None
 
     def _arrived(self, step: int) -> ModelState | None:
-        """Return the confirmed checkpoint of a step, if it has arrived or was computed locally by now."""
+        """Return the confirmed state of a step, if it has arrived or was computed locally by now."""
+        return next(iter(self._checkpoint(step)), None)
+
+    def _checkpoint(self, step: int) -> tuple[ModelState, ...]:
+        """Return the confirmed checkpoint of a step as its states; none if it is not here."""
         own = self._peer.records.get(step)
         if own is not None and own.state.digest == self._peer.history.states.get(step):
-            return own.state
-        return next((message.content for message in self._peer.inbox.peek("STATE", step).values()), None)
+            return _states_in(self._content(own))
+        return next(
+            (_states_in(message.content) for message in self._peer.inbox.peek("STATE", step).values()), ()
+        )
+
+    def _content(self, record: StepRecord) -> ModelState | tuple[ModelState, ...]:
+        """Return a step's checkpoint: its state and, with rollbacks, the settled one and the candidate."""
+        if not self._peer.job.terms.rollback_steps:
+            return record.state
+        return record.state, *(record.saved[mark] for mark in self._peer.history.rollbacks.marks(record.step))
 
     def _patience_s(self) -> float:
         """Return the timeout of a checkpoint request; it does not grow with a slow chain."""
         peer = self._peer
-        receiving_s = peer.download_s(peer.job.training.state_bytes(peer.state))
+        receiving_s = peer.download_s(peer.job.checkpoint_bytes)
         return 2.0 * min(peer.chain.block_time_s, peer.chain.pause_s) + 2.0 * receiving_s
 
     def _is_expected(self, step: int, sender: int, size_bytes: int) -> bool:
@@ -265,20 +281,29 @@ class Membership:
 
     def _was_asked(self, step: int, sender: int, size_bytes: int) -> bool:
         """Return whether a checkpoint was requested from `sender`: unsolicited ones allow bandwidth DoS."""
-        longest = self._peer.job.training.state_bytes(self._peer.state)
+        longest = self._peer.job.checkpoint_bytes
         return bool(self._peer.inbox.asked[sender, "STATE", step, sender]) and size_bytes <= longest
 
     def _is_agreed(self, step: int, sender: int, message: Message) -> bool:
         """Return whether a message holds the checkpoint that a majority has confirmed."""
-        state, was_asked = message.content, self._was_asked(step, sender, message.payload_bytes)
-        is_state = was_asked and self._peer.job.training.has_made(state)
-        return is_state and state.digest == self._peer.history.states.get(step)
+        job = self._peer.job
+        history = self._peer.history
+        states = _states_in(message.content)
+        if not self._was_asked(step, sender, message.payload_bytes) or not all(
+            map(job.training.has_made, states)
+        ):
+            return False
+        marks = history.rollbacks.marks(step) if job.terms.rollback_steps else ()
+        saved = [history.states.get(mark) if mark else job.training.genesis.digest for mark in marks]
+        return [state.digest for state in states] == [history.states.get(step), *saved]
 
     def _serve(self, step: int, sender: int, message: Message) -> None:
         record = self._peer.records.get(step)
         if record is not None:
-            size_bytes = self._peer.job.training.state_bytes(record.state)
-            weights = Message("STATE", step, self._peer.index, record.state, size_bytes, Traffic.GRADIENT)
+            size_bytes = self._peer.job.checkpoint_bytes
+            weights = Message(
+                "STATE", step, self._peer.index, self._content(record), size_bytes, Traffic.GRADIENT
+            )
             terms = self._peer.job.terms  # the final weights cannot be requested again in a later step
             once_in_s = 0.0 if step == terms.steps else PROMPT_ONCE_IN * terms.n_peers * self._answer_s()
             self._requests.answer(sender, weights, once_in_s=once_in_s)
@@ -326,3 +351,7 @@ class Membership:
             while peer.transport.is_offline or (peer.chain.has_waiting_calls() and peer.env.now < until_s):
                 yield peer.env.sleep(peer.chain.answer_s)
             is_done = is_done or not peer.chain.storage.deposit_wei(peer.index)
+
+
+def _states_in(checkpoint: Any) -> tuple[ModelState, ...]:
+    return checkpoint if type(checkpoint) is tuple else (checkpoint,)

@@ -68,6 +68,8 @@ class Member(Peer):
         self.job, self.secrets = job, self.secrets_in(job)
         self.durations = Durations(self.device, job.training, job.shows_rounds)
         self.state: ModelState = job.training.genesis
+        self.saved = {0: self.state}
+        """The settled state and the candidate, by the steps that began with them."""
         self.has_crashed = False
         """Whether the peer has crashed for good."""
         self.skips_steps = True

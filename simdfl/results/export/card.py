@@ -92,9 +92,10 @@ def _evaluation(trained: Trained) -> str:
 
 
 def _audit(outcome: Outcome) -> list[str]:
+    settled = " --settled" if outcome.request.settled else ""
     return [
         f"Verdict: **{outcome.verdict}**, at level {outcome.request.level}. The report:",
         _block("text", as_text(outcome)),
         "Anybody can edit this card. This checks the run's folder, and ties these files to its chain:",
-        _block("sh", f"simdfl audit RUN --level 2 --model THIS_FOLDER --head {outcome.head}"),
+        _block("sh", f"simdfl audit RUN --level 2 --model THIS_FOLDER --head {outcome.head}{settled}"),
     ]

@@ -13,7 +13,8 @@ import numpy as np
 
 from simdfl.auditing.command import check_head, inspect_in_time, provided_by
 from simdfl.auditing.exported import ADAPTER_CONFIG, CARD, STATEMENT, exported, subjects
-from simdfl.auditing.inspection import Outcome, Request
+from simdfl.auditing.inspection import FINAL_FILES, NOTHING_SETTLED, SETTLED_FILES, Outcome, Request
+from simdfl.auditing.published import open_published
 from simdfl.auditing.report import as_text
 from simdfl.errors import UserError, on_one_line
 from simdfl.learning.pretrained.hub import library
@@ -31,9 +32,17 @@ def export_folder(arguments: Namespace) -> int:
     if os.path.lexists(out) and not (os.path.isdir(out) and not os.listdir(out)):
         raise UserError(f"{out}: exists, and is no empty folder; name a new one")
     outcome = None
+    settled = getattr(arguments, "settled", False)
+    if settled and not (has_chain(folder) and open_published(folder).terms.rollback_steps):
+        raise UserError(NOTHING_SETTLED)
     if has_chain(folder):
         request = Request(
-            folder, arguments.level, coin=fresh_seed(), head=arguments.head or "", provided=provided
+            folder,
+            arguments.level,
+            coin=fresh_seed(),
+            head=arguments.head or "",
+            provided=provided,
+            settled=settled,
         )
         outcome = inspect_in_time(request, arguments)
         if outcome.findings.violations:
@@ -41,10 +50,17 @@ def export_folder(arguments: Namespace) -> int:
             return outcome.exit_status
     elif os.path.isdir(folder) and (arguments.level or arguments.head):
         raise UserError("--level and --head: this run has published no chain to audit; leave them out")
-    names = write_export(out, folder, open_trained(folder, provided), outcome)
+    names = write_export(out, folder, open_trained(folder, provided, _weights_file(outcome)), outcome)
     verdict = "not audited" if outcome is None else f"{outcome.verdict} at level {outcome.request.level}"
     print(on_one_line(f"The model is in {out}: {', '.join(names)}. Its card says: {verdict}."))
+    if outcome is not None and outcome.undoing is not None:
+        for sentence in outcome.undoing.sentences():
+            print(sentence)
     return 0
+
+
+def _weights_file(outcome: Outcome | None) -> str:
+    return (SETTLED_FILES if outcome is not None and outcome.request.settled else FINAL_FILES)[0]
 
 
 def write_export(out: Path, folder: Path, trained: Trained, outcome: Outcome | None) -> list[str]:
@@ -66,7 +82,7 @@ def write_export(out: Path, folder: Path, trained: Trained, outcome: Outcome | N
         (partial / export.files[0]).write_bytes(content)
         if export.adapter_config is not None:
             _write_json(partial / ADAPTER_CONFIG, export.adapter_config)
-        files, weights = subjects(partial, export.files), subjects(folder, ["model.npy"])
+        files, weights = subjects(partial, export.files), subjects(folder, [_weights_file(outcome)])
         _write_json(partial / STATEMENT, make_statement(trained, outcome, files, weights))
         (partial / CARD).write_text(make_card(trained, export, outcome), encoding="utf-8")
         partial.replace(place)

@@ -52,8 +52,8 @@ def has_chain(folder: Path) -> bool:
     return os.path.lexists(folder / "manifest.json")
 
 
-def open_trained(folder: Path, provided: Provided) -> Trained:
-    """Return the final model of a run folder.
+def open_trained(folder: Path, provided: Provided, file: str = "model.npy") -> Trained:
+    """Return the model of a run folder, with the weights in one of its files.
 
     Raises
     ------
@@ -74,7 +74,7 @@ def open_trained(folder: Path, provided: Provided) -> Trained:
             data, model = _data_and_model(section, settings)
     else:
         raise UserError(f"{folder}: holds no run; give a folder that 'simdfl run' has written")
-    weights = read_weights(folder, "model.npy", model.n_parameters)
+    weights = read_weights(folder, file, model.n_parameters)
     commits = recorded_commits(folder) or commits_of(settings.learning)  # earlier releases recorded none
     return Trained(settings, declared, data, model, weights, commits.get("model"))
 

@@ -175,6 +175,11 @@ OF_TABLE: dict[str, tuple[Column, ...]] = {
             "digest of the model and optimiser state that most honest peers hold after the step; in gossip of "
             "the first honest peer's parameters",
         ),
+        Column(
+            "rolled_back_to",
+            "the first step that a rollback at the end of this one has undone; empty without a rollback",
+            dtype="Int64",
+        ),
         Column("distinct_models", "different states among honest peers after the step; 1 unless they diverge"),
         *_UPDATES,
         Column(
@@ -562,6 +567,12 @@ _FIGURES = (
         "skipped_steps",
         "steps without an update, as too few gradients were included (verified, secure_aggregation)",
         label="updates skipped",
+        dtype="Int64",
+    ),
+    Column(
+        "undone_steps",
+        "steps that rollbacks have undone; empty without protocol.rollback_steps",
+        label="steps undone",
         dtype="Int64",
     ),
     Column(

@@ -199,6 +199,8 @@ class Lines:
         row = self._rows.pop(step.number, None)
         if row is not None:
             step.accuracy, step.digest = _number(row["accuracy"], 4), str(row["state"])
+            target = _number(row.get("rolled_back_to"), 0)
+            step.rolled_back_to = None if target is None else int(target)
             step.finished_s = _number(row.get("first_finished_s"), 4)
 
     def _scenes(self, step: Step) -> list[Scene]:
@@ -229,6 +231,7 @@ class Lines:
             "contributors": step.contributors,
             "owners": step.owners,
             "is_summed": bool(step.header) or None,
+            "rolled_back_to": step.rolled_back_to,
             "dealers": step.dealers,
             "silent": step.withheld,
             "joined": step.joined,

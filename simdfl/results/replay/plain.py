@@ -144,6 +144,11 @@ def _recover(step: Step, terms: Terms) -> str:
 
 
 def _update(step: Step, terms: Terms) -> str:
+    if step.rolled_back_to is not None:
+        text = (
+            f"To undo the harm, all go back to the model with which step {step.rolled_back_to} began (rollback)."
+        )
+        return text + accuracy_sentence(step)
     text = "Proposals that are too long are shortened. The model follows the average of all."
     if not step.counted:
         text = "Too few proposals count: the model stays as it is."

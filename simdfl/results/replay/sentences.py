@@ -38,6 +38,7 @@ def event_label(phase: str, step: Step) -> str:
         "exchange": "no sum is accepted" if step.owners and not step.header else "",
         "court": f"{peers_named(removed)} removed" if removed else "a case in court",
         "recover": f"{peers_named(step.withheld)} silent" if step.withheld else "",
+        "update": "" if step.rolled_back_to is None else f"back to step {step.rolled_back_to}",
         "end": "the end",
     }
     return opened("the job pauses" if phase in step.pauses else labels.get(phase, ""))
@@ -203,6 +204,10 @@ def _update(step: Step, terms: Terms) -> str:
         text = f"All take the same step along the endorsed sum: x{then} = optimiser(x{now}, ĝ)."
     if not step.counted:
         text = "Too few gradients count: the weights stay as they are."
+    if step.rolled_back_to is not None:
+        text = (
+            f"All roll back to the settled weights and optimiser state: x{then} = x{raised(step.rolled_back_to)}."
+        )
     if step.accuracy is not None:
         text += f" The model now gets {100 * step.accuracy:.1f} % of the test records right."
     text += f" Its digest is {short(step.digest)}." if step.digest else ""

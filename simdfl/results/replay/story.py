@@ -140,3 +140,5 @@ class Step:
     """Who adds up one partition each, in a partitioned exchange."""
     header: str = ""
     """Digest of the header of the accepted sum; empty if gradients travel whole."""
+    rolled_back_to: int | None = None
+    """The first step that a rollback at the end of this one undoes."""

@@ -83,6 +83,7 @@ def draw_steps(axes: Axes, tables: RunTables, column: str, over_time: bool = Fal
             if start <= steps["step"].max():
                 ends_s = steps.set_index("step")["finished_s"]
                 starts[look["color"]] = step_start_s(ends_s, start) if over_time else start
+    _shade_undone(axes, tables, over_time)
     mark_attack(axes, starts)
     label(axes, title, TIME_AXIS if over_time else "step", unit)
     if not over_time:
@@ -94,6 +95,16 @@ def draw_steps(axes: Axes, tables: RunTables, column: str, over_time: bool = Fal
         axes.set_ylim(top=1.0)
     elif tables.frames["steps"][column].dtype.kind == "i":
         axes.yaxis.set_major_locator(MaxNLocator(integer=True))
+
+
+def _shade_undone(axes: Axes, tables: RunTables, over_time: bool) -> None:
+    """Shade the steps of the main run that rollbacks have undone."""
+    rows = tables.rows(tables.main, "steps")
+    lasts = {row["rolled_back_to"]: row["step"] for row in rows if row.get("rolled_back_to") is not None}
+    ends_s = {row["step"]: row["finished_s"] for row in rows}
+    for number, (first, last) in enumerate(lasts.items()):
+        span = (ends_s.get(first - 1, 0.0), ends_s[last]) if over_time else (first, last)
+        axes.axvspan(*span, color=BLUE, alpha=0.12, linewidth=0, label=None if number else "undone steps")
 
 
 def _run_look(index: int) -> dict[str, Any]:
@@ -112,9 +123,12 @@ def _attack_step(tables: RunTables, run: str) -> float:
 
 
 def learning_picture(tables: RunTables) -> Picture:
-    """Return accuracy and loss over the steps of every run, and accuracy over simulated time."""
+    """Return accuracy, loss and any attack's success over the steps of every run, and accuracy over time."""
     steps = tables.frames["steps"].dropna(subset=["accuracy"])
-    figure, (left, right, timed) = canvas(3, height=3.2, width=12.0)
+    is_targeted = bool(steps["attack_success"].notna().any())
+    figure, (left, right, timed, *more) = canvas(3 + is_targeted, height=3.2, width=12.0)
+    for axes in more:
+        draw_steps(axes, tables, "attack_success")
     draw_steps(left, tables, "accuracy")
     draw_steps(timed, tables, "accuracy", over_time=True)
     name = score_name(tables).capitalize()

@@ -121,7 +121,9 @@ def curves_of(tables: SweepTables, column: str) -> pd.DataFrame:
         return pd.DataFrame(columns=names)
     runs["group"] = group_names(runs, [*tables.keys, "run"])
     same = ["point", "seed", "run"]
-    steps = tables.steps.reindex(columns=list(dict.fromkeys([*same, "step", "finished_s", stored_as])))
+    steps = tables.steps.reindex(
+        columns=list(dict.fromkeys([*same, "step", "finished_s", "rolled_back_to", stored_as]))
+    )
     steps[column] = steps[stored_as]
     steps.attrs = {}
     steps = runs.loc[runs["completed"], [*same, "group"]].merge(steps, on=same)
@@ -131,7 +133,11 @@ def curves_of(tables: SweepTables, column: str) -> pd.DataFrame:
         ends = members.groupby("step")["finished_s"].mean()
         start = starts.get((members["run"].iloc[0], members["point"].iloc[0]), np.nan)
         attack = (start, step_start_s(ends, start)) if start <= members["step"].max() else (np.nan, np.nan)
-        for step, part in members.dropna(subset=[column]).groupby("step"):
+        # A rollback adds an evaluation to its own run, which is no mean of the group.
+        known = members[column].notna()
+        is_regular = (known & members["rolled_back_to"].isna()).groupby(members["step"]).transform("any")
+        is_shared = known.groupby(members["step"]).transform("all")
+        for step, part in members[known & (is_regular | is_shared)].groupby("step"):
             rows.append((group, step, ends[step], *_shown(part, column), *attack))
     return pd.DataFrame(rows, columns=names).dropna(subset=["mean"])
 

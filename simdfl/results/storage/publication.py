@@ -41,6 +41,9 @@ def write_publication(folder: Path, result: RunResult) -> None:
     if result.base_blocks:
         write_lines(folder / "base_chain.jsonl.gz", map(block_record, result.base_blocks))
     (folder / "optimiser.bin").write_bytes(publication.optimiser)
+    if publication.settled is not None:
+        np.save(folder / "settled.npy", np.frombuffer(publication.settled[0], dtype="<f4"))
+        (folder / "settled_optimiser.bin").write_bytes(publication.settled[1])
     with (folder / "aggregates.f32").open("wb") as file:
         file.writelines(publication.aggregates)
     write_records(folder / "exceptions.bin", publication.exceptions)

@@ -21,6 +21,7 @@ from simdfl.results.text.headline import cost, finding
 from simdfl.results.text.model_sheets import metrics_sheet, samples_sheet, score_name
 from simdfl.results.text.next_steps import after_run, print_next_steps
 from simdfl.results.text.privacy import privacy_sentence
+from simdfl.results.text.rollback import rollback_sentence
 from simdfl.results.text.run_sentences import (
     disclosure_sentence,
     leakage_sentence,
@@ -108,7 +109,7 @@ def print_run(console: Console, tables: RunTables, folder: Path, details: bool =
         opening=[f"{tables.title}: {what_ran(tables)}", finding(tables)],
         sheet=_runs_sheet(console, tables),
         extras=[sheet for make in (metrics_sheet, samples_sheet) if (sheet := make(tables))],
-        closing=[cost(tables), exchange_sentence(tables), *_guarantees(tables)],
+        closing=[rollback_sentence(tables), cost(tables), exchange_sentence(tables), *_guarantees(tables)],
         notices=[*ended, *tables.notices],
         footer=[f"Trace digest {tables.about(tables.main)['trace_digest']}"],
         rest="The full summary is in summary.txt; --details prints it.",

@@ -11,6 +11,7 @@ from simdfl.results.storage.tables import RunTables
 from simdfl.results.text.bottleneck import bottleneck_sentence, exchange_sentence
 from simdfl.results.text.model_sheets import score
 from simdfl.results.text.privacy import privacy_sentence
+from simdfl.results.text.rollback import rollback_sentence
 from simdfl.units import format_wei
 
 
@@ -47,6 +48,7 @@ def sentences(tables: RunTables) -> list[str]:
         bottleneck_sentence,
         exchange_sentence,
         removal_sentence,
+        rollback_sentence,
         resting_sentence,
         leaving_sentence,
         absence_sentence,

@@ -57,7 +57,7 @@ DETAILS = {
         "Robustness in numbers",
         (
             *("byzantine", "byzantine_removed", "honest_banned", "honest_unseated", "honest_suspended"),
-            *("skipped_steps", "fallback_steps", "last_ban_s", "attack_success"),
+            *("skipped_steps", "fallback_steps", "undone_steps", "last_ban_s", "attack_success"),
         ),
     ),
     "breakdown": ("Accuracy in detail", tuple(BREAKDOWN)),

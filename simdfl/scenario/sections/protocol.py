@@ -17,6 +17,7 @@ from simdfl.scenario.fields import (
     Registered,
     Section,
     Whole,
+    WholeOrAuto,
 )
 
 
@@ -130,6 +131,11 @@ class Protocol(Section):
         default="whole",
         description="How verified exchanges updates: each to every peer (whole), or as an all-reduce whose sum "
         "is checked with sketches, and which falls back to whole updates if the check fails (partitioned).",
+    )
+    rollback_steps: Annotated[WholeOrAuto, LIVE] = Field(
+        default=0,
+        description="K: a conviction restores the last weights that have survived K steps without one. auto: the "
+        "least K that a steady attacker survives with a probability under 1 %; 0: nothing is rolled back.",
     )
     max_deviation: Annotated[Positive, UNDECLARED, MUST_APPLY] = Field(
         default=10.0, description="Distance from the aggregate, in gradient units, above which a peer complains."

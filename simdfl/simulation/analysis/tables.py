@@ -23,6 +23,7 @@ from simdfl.simulation.analysis.exchange_choice import fallback_notices, fallbac
 from simdfl.simulation.analysis.link_usage import link_rows, network_notices, transfer_limits
 from simdfl.simulation.analysis.liveness import liveness_notices, paused_s, skipped_steps
 from simdfl.simulation.analysis.model_quality import quality_figures
+from simdfl.simulation.analysis.rollback_figures import rollback_figures, rollback_notices
 from simdfl.simulation.analysis.settings_used import settings_in_effect
 from simdfl.simulation.analysis.training_health import health_notices
 from simdfl.simulation.analysis.update_counts import add_counts, fates_of, update_notices
@@ -58,13 +59,14 @@ def collect_result(world: World, outcome: str) -> RunResult:
     observer, scenario = world.observer, world.scenario
     if world.publication is not None and world.job is not None and world.chain is not None:
         agreed = {-1: world.job.training.genesis.digest, **world.chain.history.states}
-        world.publication.close(world.job, agreed[max(agreed)])
+        settled_step = world.chain.history.rollbacks.marks(max(agreed)).settled
+        world.publication.close(world.job, agreed[max(agreed)], settled_step)
         base = world.chains and world.chains.base
         if base and isinstance(base.job, AnchorJob) and base.job.anchor.is_settled:
             world.publication.last_block = base.history.anchors[max(base.history.anchors)]
     fates = fates_of(world)
     world.notices += [*network_notices(world), *liveness_notices(world, outcome), *update_notices(world, fates)]
-    world.notices += fallback_notices(world)
+    world.notices += [*fallback_notices(world), *rollback_notices(world)]
     final = observer.outcome()
     world.notices += health_notices(world, final)
     steps, peers = observer.step_rows(), peer_rows(world)
@@ -255,6 +257,7 @@ def summarise(world: World, steps: list[Row]) -> dict[str, Any]:
         "skipped_steps": skipped_steps(world),
         "fallback_steps": fallback_steps(world),
         "faster_exchange": faster_exchange(world, step_s),
+        **rollback_figures(world),
         "paused_s": paused_s(world),
         "step_s": step_s,
         **time_split(world, steps, step_s),

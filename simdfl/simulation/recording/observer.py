@@ -83,6 +83,8 @@ class Observer:
         """The host of a server that ends each step itself, as it may have sampled no honest client."""
         self.has_server = False
         """If so, a client whose update the server has left out does not prolong the step."""
+        self.rollback_targets: Mapping[int, int] = {}
+        """By each step that begins with a rollback, the step whose state it restores."""
         self.goal: Records | None = None
         self.publish: Callable[[int, int, ModelState], None] | None = None
         self.step_begins: Callable[[int], None] | None = None
@@ -171,7 +173,8 @@ class Observer:
             self.final_state = state
 
     def _evaluated(self, step: int, state: ModelState) -> Row:
-        if step % self._every and step != self._last:
+        # Restored weights are always evaluated, so that no undone target counts as reached.
+        if step % self._every and step != self._last and step + 1 not in self.rollback_targets:
             return {}
         found = self._training.evaluate(state)
         return {"accuracy": found.accuracy, "loss": found.loss, "attack_success": self.attack_success(state)}
@@ -199,6 +202,7 @@ class Observer:
             "finished_s": now_s,
             **dict.fromkeys(EVALUATED),
             "removed": self.removed_count,
+            "rolled_back_to": self.rollback_targets.get(step + 1),
             "state": state.digest.hex(),
             "models": Counter([model]),
         }

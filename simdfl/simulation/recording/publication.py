@@ -45,11 +45,15 @@ class Publication:
     """Those of private data reveal samples, and no audit reads them."""
     weights: bytes = b""
     optimiser: bytes = b""
+    settled: tuple[bytes, bytes] | None = field(default=None, kw_only=True)
+    """In a job with rollbacks, the settled weights and their optimiser's state."""
     members: tuple[bytes, ...] = ()
     owner: bytes = b""
     latecomers: tuple[int, ...] = ()
     _states: list[ModelState] = field(default_factory=list, repr=False)
     """Since the last one on which a majority agreed."""
+    _saved: dict[int, ModelState] = field(default_factory=dict, repr=False, kw_only=True)
+    """The states saved for rollbacks, since the one that was settled when a majority last agreed."""
     _left_out: dict[int, bytes | None] = field(default_factory=dict, repr=False)
     """By contributor, the residual of its last update; None if it has not disclosed it."""
 
@@ -57,8 +61,11 @@ class Publication:
         """Keep what a peer has of a step that it has just finished with these weights."""
         peer = peers[index]
         record, job = peer.records[step], peer.job
-        agreed = set(peer.history.states.values())
-        while len(self._states) > 1 and any(later.digest in agreed for later in self._states[1:]):
+        newest = max(peer.history.states, default=0)
+        agreed = peer.history.states.get(newest)
+        oldest = peer.history.rollbacks.marks(newest).settled
+        self._saved = {mark: saved for mark, saved in (self._saved | peer.saved).items() if mark >= oldest}
+        while len(self._states) > 1 and any(later.digest == agreed for later in self._states[1:]):
             self._states.pop(0)
         self._states.append(state)
         if record.aggregate is not None and self.keeps_aggregates:
@@ -89,8 +96,8 @@ class Publication:
                     self.remainders.append((step, contributor, b"".join(shown.path) + shown.content))
                     self._left_out[contributor] = shown.content
 
-    def close(self, job: Job, agreed: bytes) -> None:
-        """Add the weights that have this digest, or the newest ones, and who took part."""
+    def close(self, job: Job, agreed: bytes, settled_step: int = 0) -> None:
+        """Add the weights that have this digest, or the newest ones, the settled weights, and who took part."""
         training: Training = job.training
         states = [training.genesis, *self._states]
         final = next((state for state in states if state.digest == agreed), states[-1])
@@ -98,7 +105,11 @@ class Publication:
         self.optimiser = training.optimiser.state_bytes(final.opt_state)
         self.members, self.owner, self.latecomers = job.terms.members, job.terms.owner, job.terms.latecomers
         self.lots = dict(sorted((self.lots | job.shown_lots).items()))
+        settled = self._saved.get(settled_step) if settled_step else training.genesis
+        if job.terms.rollback_steps and settled is not None:
+            self.settled = canonical_float32(settled.params), training.optimiser.state_bytes(settled.opt_state)
         self._states.clear()
+        self._saved.clear()
 
 
 def _shown_gradients(

@@ -106,6 +106,7 @@ def test_rows_and_notices_without_room_are_counted():
 
 def test_privacy_keeps_its_terms():
     terms = {"epsilon": 2.5, "delta": 1e-5, "dp_unit": "sample", "dp_observer": "anybody", "noise_multiplier": 1}
+    terms["harm_remains"] = None  # no protocol with differential privacy convicts anybody
     text = shown(changed(small_tables(), **terms, disclosed_share=0.421, disclosed_to_byzantine_share=0.1))
     assert all(words in text for words in ("ε = 2.5", "δ = 1e-05", "one sample", "anybody", "42.1 %"))
 

@@ -16,6 +16,7 @@ function drawCurve(svg, shown) {
   svg.setAttribute("viewBox", `0 0 ${width} ${height}`);
   svg.replaceChildren();
   drawGrid(field);
+  drawUndone(field, shown[0]);
   const now = Math.max(...shown.map(({ moment }) => moment.step.number));
   const ends = shown.flatMap(({ story, moment, title }, index) => {
     const others = index ? [] : story.run.others.map((name, k) =>
@@ -55,6 +56,16 @@ function drawGrid({ svg, x, y, right, bottom, first, last }) {
   }
 }
 
+function drawUndone({ svg, x, bottom, first }, { story, moment }) {
+  // Shade the steps that rollbacks have undone so far.
+  const rollbacks = story.steps.filter((step) => step.rolled_back_to >= 0 && isOver(step.number, "update", moment));
+  for (const [from, to] of new Map(rollbacks.map((step) => [Math.max(first, step.rolled_back_to), step.number]))) {
+    const width = Math.max(0, x(to) - x(from));
+    draw(svg, "rect", { x: x(from), y: FIELD.top, width, height: bottom - FIELD.top, class: "undone" });
+    if (width > 60) draw(svg, "text", { x: x(from) + width / 2, y: bottom - 5, "text-anchor": "middle" }, "undone");
+  }
+}
+
 function drawPoints({ svg, x, y }, { points, look }) {
   const line = points.map(([step, accuracy]) => `${x(step).toFixed(1)},${y(accuracy).toFixed(1)}`).join(" ");
   draw(svg, "polyline", { points: line, class: `curve ${look}` });
@@ -73,14 +84,16 @@ function drawMark(svg, look, x, y) {
 function drawRemovals({ svg, x, bottom }, removals) {
   // Above each step the peers that are out since then; those of the second run alone are told apart.
   const [first, second = []] = removals;
-  for (const step of new Set(removals.flat().map((removal) => removal.step))) {
+  let text = null, end = -Infinity; // a label that would overprint the one before continues it
+  for (const step of new Set(removals.flat().map((removal) => removal.step).sort((a, b) => a - b))) {
     const peersOf = (list) => list.filter((removal) => removal.step === step).map(({ peer }) => peer);
     const both = peersOf(first), more = peersOf(second).filter((peer) => !both.includes(peer)), at = x(step);
     draw(svg, "path", { d: `M${at} ${FIELD.top}V${bottom}`, class: "removal" });
-    const text = draw(svg, "text", { x: at, y: 13, "text-anchor": "middle", class: "gone" }, "×");
+    if (at - 8 > end) text = draw(svg, "text", { x: at - 4, y: 13, class: "gone" }, "×");
     for (const [peers, look] of [[both, ""], [more, "second"]]) {
       if (peers.length) draw(text, "tspan", { class: look }, ` ${peers.join(" ")}`);
     }
+    end = Number(text.getAttribute("x")) + 7 * text.textContent.length;
   }
 }
 

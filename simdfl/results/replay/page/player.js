@@ -36,7 +36,8 @@ function player(root, run, options = {}) {
     const manner = look.exact ? EXACT : PLAIN, { scene } = moment, phase = run.phases[scene.phase];
     name.textContent = phase.name[manner];
     text.replaceChildren(...typeset(textOf(story, moment, manner)));
-    why.textContent = phase.why[manner];
+    const isRollback = scene.phase === "update" && moment.step.rolled_back_to != null;
+    why.textContent = isRollback ? "Only a sample is checked, so the cheater may have cheated before." : phase.why[manner];
     clock.textContent = clockOf(story, moment);
     cost.textContent = run.place ? costOf(scene) : "";
     if (look.exact) drawBlocks(strip, story, moment, chooseCall);

@@ -80,6 +80,7 @@ class Verified(Setup):
             game=None if valuation is None else ContributionGame(world.training, valuation),
             store=store,
         )
+        world.observer.rollback_targets = chains.main.history.rollbacks.targets
         world.others = list(chains.all)
         if scenario.network.knowledge == "local":
             seats = [*map(LocalKnowledge(world.network, chains.all).seat, seats)]

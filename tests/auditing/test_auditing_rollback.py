@@ -1,0 +1,86 @@
+"""The audit and the export of jobs with rollbacks. A patched rule stands for a forger that holds all keys."""
+
+from functools import cache
+
+import numpy as np
+import pytest
+
+import simdfl
+from simdfl.chain.rollback import Rollbacks
+from simdfl.cli import main
+from tests.support.audited_run import Forger, audit, found, publish
+from tests.support.plain_job import plain_weights
+from tests.support.small_runs import ROLLING_BACK, attack, calm_run, run_small
+
+JOB = (*ROLLING_BACK, "protocol.steps=20")
+
+
+@cache
+def cheating_in(*steps):
+    """Return a run whose one attacker cheats in these steps, of which only the last is sampled."""
+    history = calm_run(*JOB)[0].chain.history
+    sampled = [{draw.suspect for draw in history.draws[step + 1]} for step in steps]
+    unseen = [set(history.counted[step]) - seen for step, seen in zip(steps[:-1], sampled)]
+    peer = min(sampled[-1].intersection(*unseen))
+    schedule = f"start_step: {steps[0]}, period: {steps[-1] - steps[0] or 99}"
+    return run_small(*JOB, f"adversaries=[{{name: sign_flip, peers: [{peer}], {schedule}}}]")
+
+
+def test_an_omitted_rollback_is_a_violation_at_level_0(monkeypatch, tmp_path):
+    with monkeypatch.context() as patch:
+        patch.setattr(Rollbacks, "_has_contributed", lambda *_: False)
+        _, result = run_small(*ROLLING_BACK, attack("sign_flip", 2))
+    assert "missing_rollback" in found(audit(publish(tmp_path / "run", result)))
+
+
+def test_a_rollback_without_a_conviction_is_a_violation(monkeypatch, tmp_path):
+    with monkeypatch.context() as patch:
+        patch.setattr(Rollbacks, "_has_contributed", lambda rule, peers, first, until: until == 4)
+        _, result = run_small(*ROLLING_BACK)
+    assert found(audit(publish(tmp_path / "run", result), 1, steps=1)) == ["wrong_state"]
+
+
+def test_the_chain_binds_k_and_the_settled_weights(tmp_path):
+    folder = publish(tmp_path / "run", calm_run(*JOB)[1])
+    assert audit(folder).verdict == "clean"
+    forger = Forger(folder, tmp_path / "copy")
+    forger.json_of("manifest.json", lambda manifest: manifest["configuration"]["protocol"].pop("rollback_steps"))
+    assert audit(forger.folder).verdict == "violation"
+    np.save(folder / "settled.npy", np.load(folder / "model.npy"))
+    assert found(audit(folder)) == ["final_weights"]
+
+
+def test_after_a_conviction_in_the_closing_step_only_the_settled_weights_are_clean(tmp_path):
+    world, result = cheating_in(19)
+    assert (result.summary["undone_steps"], result.summary["harm_remains"]) == (0, "final")
+    folder = publish(tmp_path / "run", result)
+    final = audit(folder, 2)
+    assert (final.verdict, final.undoing.is_late, final.undoing.settled_step) == ("derived with lies", True, 9)
+    assert simdfl.audit(folder, 2, settled=True).verdict == "clean"
+    assert np.load(folder / "settled.npy") == pytest.approx(plain_weights(world, range(9)), abs=1e-5)
+
+
+def test_the_export_offers_the_settled_weights_and_the_audit_tells_them_apart(tmp_path, capfd):
+    pytest.importorskip("safetensors")
+    folder = publish(tmp_path / "run", cheating_in(19)[1])
+    assert main(["export", str(folder), str(tmp_path / "final")]) == 0
+    assert "--settled" in capfd.readouterr().out
+    assert main(["export", str(folder), str(tmp_path / "settled"), "--settled"]) == 0
+    assert not found(audit(folder, model=tmp_path / "settled", settled=True))
+    assert "exported_model" in found(audit(folder, model=tmp_path / "settled"))
+
+
+def test_an_invalid_gradient_that_was_settled_outlives_the_rollback(tmp_path):
+    _, result = cheating_in(4, 18)
+    assert (result.summary["undone_steps"], result.summary["harm_remains"]) == (11, "settled")
+    outcome = audit(publish(tmp_path / "run", result), 2)
+    assert (outcome.verdict, [lie.step for lie in outcome.wrong]) == ("derived with lies", [4])
+    assert (outcome.undoing.invalid_undone, outcome.undoing.invalid_settled) == (1, 1)
+
+
+def test_level_0_counts_the_gradients_of_convicts_that_it_cannot_judge(tmp_path):
+    world, result = cheating_in(4, 18)
+    [ban] = result.removals
+    undoing = audit(publish(tmp_path / "run", result)).undoing
+    assert undoing.unchecked == sum(ban["peer"] in world.chain.history.counted[step] for step in range(9)) > 0
+    assert any("--level 2" in sentence for sentence in undoing.sentences())

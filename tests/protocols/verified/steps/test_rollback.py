@@ -1,0 +1,150 @@
+"""Jobs with ``protocol.rollback_steps``: a conviction leaves weights that only valid gradients have made."""
+
+from dataclasses import replace
+
+import pytest
+
+from simdfl.errors import UserError
+from simdfl.network import Message, Traffic
+from simdfl.results.metrics.overhead import Target, reached
+from simdfl.scenario.contract_terms import rollback_steps
+from tests.support.audited_run import audit_with_head
+from tests.support.plain_job import plain_weights
+from tests.support.small_runs import (
+    PARTITIONED,
+    ROLLING_BACK,
+    build_small,
+    calm_run,
+    events,
+    run_small,
+    weights_agree,
+)
+
+ATTACK = "adversaries=[{name: sign_flip, peers: [9], start_step: 19, params: {scale: 5}}]"
+JOB = (*ROLLING_BACK, "protocol.steps=32", ATTACK)
+TOP_K = "learning.compression={name: top_k, params: {chunk: 64, keep: 8}}"
+
+
+@pytest.mark.parametrize("more", [(), (PARTITIONED,), ("contracts.absence=pause",), ("network.knowledge=local",)])
+def test_the_weights_are_those_of_a_plain_loop_over_the_surviving_steps(more, tmp_path):
+    """With K = 9, step 9 is settled from step 18 to step 26."""
+    world, result = calm_run(*JOB, *more)
+    [ban] = result.removals
+    surviving = [*range(9), *range(ban["step"] + 1, 32)]
+    assert result.params == pytest.approx(plain_weights(world, surviving), abs=1e-5)
+    assert (result.summary["undone_steps"], result.summary["harm_remains"]) == (32 - len(surviving), None)
+    assert weights_agree(world, result)
+    outcome = audit_with_head(tmp_path / "run", result)
+    assert (outcome.verdict, outcome.effect, outcome.undoing.undone) == ("clean", 0, [[9, ban["step"]]])
+
+
+def test_residuals_restart_with_a_rollback(tmp_path):
+    rounds = "learning.local_steps={count: 2, optimiser: {name: sgd, learning_rate: 0.1}}"
+    world, result = run_small(*JOB, TOP_K, rounds, "contracts.assumed_byzantine=1")
+    [step] = world.chain.history.rollbacks.targets
+    peer = world.peers[world.chain.history.counted[step][0]]
+    assert peer.history.posted_before(peer.index, step) is None
+    assert peer.history.posted_before(peer.index, step + 1) == step
+    assert audit_with_head(tmp_path / "run", result).verdict == "clean"
+
+
+def test_withheld_evidence_rolls_back_without_a_verdict():
+    hiding = "adversaries=[{name: refuse_to_show, peers: [9], start_step: 2}]"
+    world, result = run_small(*ROLLING_BACK, hiding, "learning.privacy.data=private", "protocol.steps=60")
+    assert events(world, "Adjourned")
+    assert not events(world, "Banned")
+    assert list(world.chain.history.rollbacks.targets.values()) == [0]
+    assert weights_agree(world, result)
+
+
+def test_a_calm_job_has_the_same_times_and_weights_as_without_the_key():
+    runs = (run_small("protocol.steps=20", *key)[1] for key in ((), ("protocol.rollback_steps=9",)))
+    without, with_key = ([(row["finished_s"], row["state"]) for row in run.steps] for run in runs)
+    assert without == with_key
+
+
+def test_a_target_that_was_undone_is_not_reached():
+    _, result = calm_run(*JOB)
+    [rollback] = [row for row in result.steps if row["rolled_back_to"] is not None]
+    target = Target("loss", result.steps[16]["loss"])
+    assert reached(result.steps[:17], target) is not None
+    assert reached(result.steps[: rollback["step"] + 1], target) is None
+
+
+@pytest.mark.parametrize("exchange", ["whole", "partitioned"])
+def test_a_peer_that_was_offline_across_a_rollback_syncs_and_follows_the_next(exchange):
+    """It misses both the settling of step 9 and the first rollback, and needs that state for the second."""
+    attacks = ATTACK[:-1] + ", {name: sign_flip, peers: [8], start_step: 36}]"
+    world = build_small(
+        *JOB, attacks, "protocol.steps=48", "contracts.absence=pause", f"protocol.exchange={exchange}"
+    )
+    sizes = []
+    world.peers[0].inbox.on_taken = lambda topic, size_bytes: sizes.append((topic, size_bytes))
+    world.observer.step_begins = lambda step: world.network.set_down(
+        0, 5 <= max(world.observer.steps, default=0) < 30
+    )
+    result = world.run()
+    first, second = world.chain.history.rollbacks.targets
+    assert first < 30 < second
+    assert weights_agree(world, result)
+    assert world.peers[0].state.digest == world.chain.history.states[48]
+    assert 0 in world.chain.history.at_work[second]
+    assert dict(sizes)["STATE"] == pytest.approx(3 * 2 * 4 * 650, rel=0.02)  # three states with momentum
+
+
+def test_a_checkpoint_counts_only_with_all_three_confirmed_states():
+    world, _ = calm_run(*ROLLING_BACK, "protocol.steps=20")
+    peer = world.peers[0]
+    record = peer.records[19]
+    states = record.state, record.saved[9], record.saved[18]
+    peer.inbox.asked[1, "STATE", 19, 1] = 1
+    message = Message("STATE", 19, 1, states, 100, Traffic.GRADIENT)
+    assert peer.inbox.admits("STATE", 19, 1, message)
+    other = peer.records[17].state
+    forged = [(*states[:at], other, *states[at + 1 :]) for at in range(3)]
+    for content in (*forged, states[0], (*states[:2], replace(other, digest=states[2].digest))):
+        assert not peer.inbox.admits("STATE", 19, 1, replace(message, content=content))
+
+
+def test_auto_is_the_least_k_that_an_attacker_survives_once_in_a_hundred():
+    """It contributes in 11 of 13 steps, is sampled with 2 / 11, and 9 of its 12 validators are honest."""
+    world = build_small("protocol.rollback_steps=auto", "peers.count=13", "contracts.assumed_byzantine=4")
+    escape = 1 - 11 / 13 * 2 / 11 * 9 / 12
+    assert escape**38 < 0.01 < escape**37
+    assert world.job.terms.rollback_steps == 38
+
+
+@pytest.mark.parametrize(
+    "settings", [["protocol.rollback_steps=8"], ["protocol.rollback_steps=auto", "protocol.validators=0"]]
+)
+def test_a_k_that_protects_nothing_is_refused(settings):
+    with pytest.raises(UserError, match=r"protocol\.rollback_steps"):
+        build_small(*settings)
+
+
+@pytest.mark.parametrize("protocol", ["verified", "btard"])
+def test_without_the_key_a_conviction_leaves_its_harm(protocol):
+    _, result = run_small(
+        f"protocol.name={protocol}", "protocol.validators=3", ATTACK.replace("19", "0"), "protocol.steps=12"
+    )
+    assert (result.summary["undone_steps"], result.summary["harm_remains"]) == (None, "final")
+
+
+def test_auto_counts_only_the_validators_that_the_contracts_draw():
+    """With 7 of 16 peers Byzantine they draw one, which samples an attacker with 1 / 16."""
+    settings = build_small("protocol.rollback_steps=auto").scenario
+    escape = 1 - 1 / 16 * 9 / 15
+    assert escape**121 < 0.01 < escape**120
+    assert rollback_steps(settings, [16], 7) == 121
+
+
+@pytest.mark.parametrize("value", ["-1", "9.5", "true", "often"])
+def test_a_value_that_is_no_k_is_refused_with_the_choices(value):
+    with pytest.raises(UserError, match=r"protocol\.rollback_steps: .*auto"):
+        build_small(f"protocol.rollback_steps={value}")
+
+
+def test_a_job_too_short_to_settle_anything_says_so():
+    for steps, is_short in ((8, True), (20, False)):
+        world, _ = calm_run(*ROLLING_BACK, f"protocol.steps={steps}")
+        assert any("settled" in notice for notice in world.notices) == is_short

@@ -8,6 +8,8 @@ import json
 import sys
 from pathlib import Path
 
+import numpy as np
+
 import simdfl
 from simdfl.scenario import load
 from simdfl.simulation import build
@@ -31,6 +33,10 @@ def outcome_of(name, *settings):
     result = build(load(file_of(name), list(settings)).scenario).run()
     return {
         "weights": hashlib.sha256(result.params.tobytes()).hexdigest(),
+        "sample": result.params[np.linspace(0, result.params.size - 1, 24, dtype=int)]
+        .astype(float)
+        .round(6)
+        .tolist(),
         "step_ends_us": [round(row["finished_s"] * 1e6) for row in result.steps],
         "trace": result.trace_digest,
     }

@@ -21,6 +21,8 @@ VARIANTS = {
 }
 """The quick scenarios hardly show transfer times: their models fit two packets, or steps end with blocks."""
 PORTABLE = [*(name for name in QUICK if name != "tolerant_devices"), "cross_silo", *VARIANTS]
+BY_BLAS = {"cnn_digits", "fedavg", "gossip_learning", "rules_parameter_server", *VARIANTS}
+"""Their aggregators round as the processor's BLAS kernel does, so a sample of weights stands for the digest."""
 
 
 def recorded():
@@ -30,6 +32,7 @@ def recorded():
 def portable_outcome(name, *settings):
     outcome = outcome_of(*VARIANTS.get(name, [name]), "protocol.arithmetic.name=portable", *settings)
     del outcome["trace"]  # it covers the chain, whose manifest names the versions of libraries
+    del outcome["weights" if name in BY_BLAS else "sample"]
     return outcome
 
 

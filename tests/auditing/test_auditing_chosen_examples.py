@@ -39,7 +39,7 @@ def test_a_run_that_skips_every_batch_of_one_class_is_not_derived(tmp_path: Path
 
 
 @pytest.mark.parametrize(("spoiled", "verdict"), [(2, "clean"), (3, "not derived")])
-def test_an_audit_counts_excluded_gradients_and_tolerates_up_to_a_quarter(
+def test_a_run_with_over_a_quarter_of_its_gradients_excluded_is_not_derived_at_levels_1_and_2(
     tmp_path: Path, spoiled: int, verdict: str
 ) -> None:
     world = build_run(*ALL_ARE_NEEDED, "protocol.steps=9")

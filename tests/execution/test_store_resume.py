@@ -18,7 +18,7 @@ from simdfl.execution.checkpoints import Checkpoints, run_context
 from simdfl.learning.engine.lanes import Lanes
 from simdfl.scenario import Scenario, loads
 from simdfl.simulation import RunResult, build
-from simdfl.support.store import NOTHING, Nothing
+from simdfl.support.store import NOTHING, Nothing, Store
 from tests.support.small_runs import ROLLING_BACK, SMALL, attack
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -154,7 +154,7 @@ def test_a_job_is_resumed_across_a_rollback(exchange, tmp_path):
     ).scenario
     results = []
     for resume in (False, True):
-        store = Checkpoints(tmp_path, 1, resume=resume).open("main", job)
+        store = Store(tmp_path / "main.store", run_context(job), 2**30, resume)
         results.append(build(job, store=store).run())
         store.close()
         kept = (tmp_path / "main.store").read_bytes()

@@ -12,12 +12,20 @@ from simdfl.studies.live_comparison import CASES, Figures, predict, scenario_of
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("case", CASES)
+@pytest.mark.parametrize("case", [case for case in CASES if case != "far-partitioned"])
 def test_the_prediction_slashes_all_attackers_and_nobody_else(case: str) -> None:
     check_scenario(scenario_of(case))
     figures = predict(case, DEVICES["raspberry_pi"])
     assert (figures.attackers_slashed, figures.honest_slashed) == (2 * case.endswith("attacked"), 0)
     assert (figures.exchange_s > 1.0) == case.startswith("narrow")  # only there it takes longer than a block
+
+
+@pytest.mark.slow
+def test_the_partitioned_case_has_a_conviction_and_a_step_of_three_blocks() -> None:
+    check_scenario(scenario_of("far-partitioned"))
+    figures = predict("far-partitioned", DEVICES["laptop_cpu"])
+    assert (figures.attackers_slashed, figures.honest_slashed) == (1, 0)
+    assert figures.step_s == pytest.approx(3, abs=0.05)
 
 
 @pytest.mark.parametrize("failing", ["predict", "measure"])

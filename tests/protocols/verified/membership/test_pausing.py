@@ -145,7 +145,7 @@ def test_settings_incompatible_with_the_pause_policy_are_refused(setting):
         build_small("contracts.absence=pause", setting)
 
 
-def test_needed_peers_that_leave_after_their_commitments_cost_one_quarter_of_a_pause():
+def test_a_job_waits_at_most_a_quarter_of_pause_s_for_needed_peers_that_commit_and_leave():
     run = silo(away(*["215-"] * 3), PAUSE)
     assert run.outcome == "completed"
     assert run.figures["paused_s"] < 1.1 * 3600

@@ -148,3 +148,17 @@ def test_a_job_too_short_to_settle_anything_says_so():
     for steps, is_short in ((8, True), (20, False)):
         world, _ = calm_run(*ROLLING_BACK, f"protocol.steps={steps}")
         assert any("settled" in notice for notice in world.notices) == is_short
+
+
+def test_auto_allows_for_validators_that_recompute_half_a_round():
+    halves = "learning.local_steps={count: 2, stretches: 2}", "protocol.arithmetic.name=tolerant"
+    settings = build_small("protocol.rollback_steps=auto", *halves).scenario
+    escape = 1 - 2 / 13 * 9 / 12 / 2
+    assert escape**78 < 0.01 < escape**77
+    assert rollback_steps(settings, [13], 4) == 78
+
+
+def test_restored_weights_are_evaluated_between_the_regular_evaluations():
+    _, result = run_small(*JOB, "learning.evaluate_every=16")
+    [rollback] = [row for row in result.steps if row["rolled_back_to"] is not None]
+    assert [row["step"] for row in result.steps if row["loss"] is not None] == [0, 16, rollback["step"], 31]

@@ -17,7 +17,6 @@ from simdfl.results.sweeps.estimates import has_values, twin_of
 from simdfl.results.sweeps.sweep_setup import setup_sentences, setup_sheets
 from simdfl.results.text.headline import cost, finding
 from simdfl.results.text.html import render
-from simdfl.results.text.rollback import rollback_sentence
 from simdfl.results.text.run_sentences import headline, leading, sentences, threat_model_sentence
 from simdfl.results.text.run_sheets import all_sheets, tiles
 from simdfl.results.text.sweep_findings import findings
@@ -89,7 +88,7 @@ def render_run(tables: RunTables, pictures: list[Picture]) -> str:
         about=headline(tables),
         warning=threat_model_sentence(tables),
         setup=[],
-        findings=list(filter(None, [finding(tables), rollback_sentence(tables), cost(tables)])),
+        findings=list(filter(None, [finding(tables), cost(tables)])),
         sentences=[*leading(tables), *sentences(tables)],
         tiles=tiles(tables),
         pictures=pictures,

@@ -29,7 +29,6 @@ from simdfl.results.report.sweep_pictures import bands_picture, facets_picture
 from simdfl.results.storage.folder_reader import read_folder
 from simdfl.results.storage.tables import RunTables, SweepTables
 from simdfl.results.text.headline import cost, finding
-from simdfl.results.text.rollback import rollback_sentence
 from simdfl.results.text.run_sheets import all_sheets
 from simdfl.results.text.sweep_sheets import points_sheet
 from tests.results.recorded_run import small_run, small_tables, write_small
@@ -150,8 +149,7 @@ def test_every_section_is_there(page: ET.Element) -> None:
 
 def test_the_page_opens_with_finding_cost_and_chart(page: ET.Element) -> None:
     first = page.find(f".//{HTML}section")
-    expected = [say(small_tables()) for say in (finding, rollback_sentence, cost)]
-    assert [item.text for item in first.iter(f"{HTML}li")] == expected
+    assert [item.text for item in first.iter(f"{HTML}li")] == [finding(small_tables()), cost(small_tables())]
     assert first.find(f".//*[@id='figure-learning']//{HTML}img") is not None
 
 

@@ -107,7 +107,8 @@ def rules(registry: Mapping[str, Any]) -> Iterator[str]:
     for name in registry:
         is_first = name in PRE_AGGREGATORS
         rule: Any = make_rule(name, {}, 11, 2, RuleConfig(name="centered_clip") if is_first else None)
-        yield f"| `{name}` | {', '.join(sorted((rule.first if is_first else rule).breaks))} |"
+        broken = ", ".join(sorted((rule.first if is_first else rule).breaks))
+        yield f"| `{name}` | {broken.replace('liars', 'robustness')} |"
     yield ""
     yield from entries(registry)
 

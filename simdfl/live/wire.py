@@ -30,7 +30,7 @@ from simdfl.learning.engine.gradients import TrainingDivergedError
 from simdfl.network import Message, Traffic
 from simdfl.protocols.training import ModelState, Training
 from simdfl.protocols.verified.beacon.state import DealtEpoch
-from simdfl.protocols.verified.job import Gradient
+from simdfl.protocols.verified.job import Gradient, checkpoint_bytes
 from simdfl.protocols.verified.partitioned.messages import TOPICS, piece_lengths
 from simdfl.protocols.verified.requests import REQUEST_BYTES
 
@@ -126,9 +126,7 @@ class Wire:
         self._decoder = msgspec.msgpack.Decoder(_Body)
         dealing_bytes = transcript_bytes(terms.n_peers, terms.n_peers) + ELEMENT_BYTES + 2 * ITEM_BYTES
         dealings_bytes = len(terms.outputs_of(0)) * dealing_bytes
-        payloads = [training.message_bytes(), training.state_bytes(training.genesis), dealings_bytes]
-        if terms.rollback_steps:
-            payloads.append(3 * training.state_bytes(training.genesis))
+        payloads = [training.message_bytes(), checkpoint_bytes(terms, training), dealings_bytes]
         if terms.sum_s:
             payloads += [sum(piece_lengths(training, topic, owners=1)) for topic in TOPICS]
         self.most_bytes = max(payloads) + ENVELOPE_BYTES

@@ -176,8 +176,8 @@ class Job:
 
     @cached_property
     def checkpoint_bytes(self) -> int:
-        """The size of a checkpoint: one state or, in a job with rollbacks, also the two saved ones."""
-        return (3 if self.terms.rollback_steps else 1) * self.training.state_bytes(self.training.genesis)
+        """The size of a checkpoint."""
+        return checkpoint_bytes(self.terms, self.training)
 
     @property
     def shows_rounds(self) -> bool:
@@ -273,3 +273,8 @@ class StepRecord:
     aggregate: np.ndarray | None = None
     header: Header | None = None
     saved: dict[int, ModelState] = field(default_factory=dict)
+
+
+def checkpoint_bytes(terms: Terms, training: Training) -> int:
+    """Return the size of a checkpoint: one state or, in a job with rollbacks, also the two saved ones."""
+    return (3 if terms.rollback_steps else 1) * training.state_bytes(training.genesis)

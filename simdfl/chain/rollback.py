@@ -12,7 +12,7 @@ from typing import NamedTuple, TypeVar
 
 from contracts_model import Event, Finding
 from contracts_model.court import Kind
-from contracts_model.formats import read_mask
+from contracts_model.storage import mask_of
 
 State = TypeVar("State")
 
@@ -51,7 +51,8 @@ class Rollbacks:
         self._marks: dict[int, Marks] = {}
         self._counted_from = 0
         self._confirmed = {0}
-        self._included: dict[int, list[int]] = {}
+        self._included: dict[int, int] = {}
+        """By step, the bit mask of the contributors whose gradients are included."""
         self._disputes: dict[int, Dispute] = {}
         self._adjourned: dict[int, list[int]] = {}
         """By peer, its disputes that were adjourned."""
@@ -89,7 +90,8 @@ class Rollbacks:
 
     def _has_contributed(self, peers: set[int], first: int, until: int) -> bool:
         surviving = set(range(first, until)) - self.undone(until)
-        return any(peers.intersection(self._included.get(step, ())) for step in surviving)
+        mask = mask_of(peers)
+        return any(mask & self._included.get(step, 0) for step in surviving)
 
     # ---- events
 
@@ -100,7 +102,7 @@ class Rollbacks:
             case "StateAgreed":
                 self._confirmed.add(fields["step"])
             case "Counted":
-                self._included[fields["step"]] = read_mask(fields["counted"])
+                self._included[fields["step"]] = int.from_bytes(fields["counted"], "little")
             case "Accused" if fields["kind"] == Kind.GRADIENT:
                 self._disputes[fields["case"]] = Dispute(fields["step"], fields["suspect"])
             case "Adjourned" if fields["case"] in self._disputes:

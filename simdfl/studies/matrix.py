@@ -153,8 +153,9 @@ def run_matrix(
         See :func:`~simdfl.execution.jobs.run_jobs`.
     """
     jobs = {}
-    pause_s(load(path).scenario)  # it refuses a base that cannot pause
-    check_exchange(load(path).scenario)
+    base = load(path).scenario
+    pause_s(base)  # it refuses a base that cannot pause
+    check_exchange(base)
     for cell in cells:
         scenario = load(path, cell.overrides, seed=seed).scenario
         if obstacle := _obstacle(scenario):

@@ -51,7 +51,6 @@ Gorbunov, Borzunov, Diskin, Ryabinin, "Secure distributed training at scale", IC
 
 from __future__ import annotations
 
-from simdfl.aggregation.checked_sum import hash_aggregate
 from simdfl.errors import ProtocolAborted
 from simdfl.kernel.actor import Life
 from simdfl.peers.behaviour import Behaviour
@@ -287,8 +286,9 @@ class VerifiedPeer(Member):
         """Return the accepted aggregate (d,) and its digest; None if it is no longer stored."""
         if (found := (yield from self.sums.aggregate(record.step))) is None:
             return None
-        record.header, aggregate = found
-        return aggregate, hash_aggregate(aggregate)
+        header, aggregate = found
+        record.header = header
+        return aggregate, header.aggregate
 
     def close(self, record: StepRecord) -> Life:
         """Run the closing step: the last attestations are posted, and a majority confirms the weights.

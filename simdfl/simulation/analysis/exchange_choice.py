@@ -24,7 +24,7 @@ def fallback_steps(world: World) -> int | None:
 
 def _wasted_s(world: World) -> list[int]:
     """Return how long SUM lasted in each finished step that fell back."""
-    if world.job is None or world.chain is None:
+    if world.job is None or world.chain is None or not world.job.terms.sum_s:
         return []
     wasted_s = []
     opened_s = 0

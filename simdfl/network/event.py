@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from array import array
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from heapq import heappop, heappush
@@ -16,20 +17,6 @@ from simdfl.network.transport import Sending, Transport
 from simdfl.rng import Rng
 
 ARRIVE, COMPLETE, RELAY, AGAIN = range(4)
-
-
-@dataclass(slots=True)
-class Line:
-    """A link's queue of control messages: their total transmission time, and when it drains."""
-
-    given_ns: int = 0
-    through_ns: int = 0
-
-    def carry(self, now_ns: int, own_ns: int) -> int:
-        """Return when a message that needs `own_ns` is through."""
-        self.given_ns += own_ns
-        self.through_ns = max(now_ns, self.through_ns) + own_ns
-        return self.through_ns
 
 
 @dataclass(slots=True)
@@ -52,7 +39,13 @@ class EventTransport(Transport):
         self, env: Environment, conditions: Conditions, neighbours: Sequence[Sequence[int]], rng: Rng
     ) -> None:
         super().__init__(env, conditions, neighbours, rng)
-        self._lines = [Line() for _ in self.links.byte_ps]
+        n_links = len(self.links.byte_ps)
+        times_ns = memoryview(array("q", [0] * 2 * n_links))
+        self._given_ns = times_ns[:n_links]
+        self._through_ns = times_ns[n_links:]
+        """By link, the total transmission time of control messages, and when their queue drains."""
+        places = [(link, n_links + link) for link in range(n_links)]
+        self._open_bulk(times_ns, places, is_compiled=False)
         self._connections: dict[int, Connection] = {}
         self._heap: list[tuple[int, int, int, int, int, Copies]] = []
         self._sequence = 0
@@ -66,8 +59,14 @@ class EventTransport(Transport):
 
     def control_ns(self, link: int) -> tuple[int, int]:
         """Return a link's total transmission time of control messages, and when their queue drains."""
-        line = self._lines[link]
-        return line.given_ns, line.through_ns
+        return self._given_ns[link], self._through_ns[link]
+
+    def _carry(self, link: int, now_ns: int, own_ns: int) -> int:
+        """Queue a message that needs `own_ns` on a link; return when it is through."""
+        self._given_ns[link] += own_ns
+        free_ns = self._through_ns[link]
+        through_ns = self._through_ns[link] = (now_ns if now_ns > free_ns else free_ns) + own_ns
+        return through_ns
 
     def _accept(self, sendings: list[Sending]) -> None:
         for time_ns, message, source, targets, validate_ns, is_frame in sendings:
@@ -93,7 +92,7 @@ class EventTransport(Transport):
         """Let the first bit of a copy leave; it arrives after the link's latency."""
         links, size, connection = self.links, copies.size_bytes, self._connection(source, target)
         own_ns, round_trip_ns = transmission_ns(size, links.up_ps[source]), 2 * connection.latency_ns
-        start_ns = self._lines[source].carry(now_ns, own_ns) - own_ns
+        start_ns = self._carry(source, now_ns, own_ns) - own_ns
         place, connection.place = connection.place, (connection.place + PACE) & MASK
         self.count_sent(copies.message.traffic, source, size)
         connection.carried += size
@@ -105,13 +104,13 @@ class EventTransport(Transport):
         needs_ns, late_ns, resent = max(own_ns, transmission_ns(size, links.down_ps[target])), 0, 0
         for link in connection.graph_links:
             link_ns = transmission_ns(size, links.byte_ps[link])
-            late_ns = max(late_ns, max(link_ns, self._lines[link].carry(now_ns, link_ns) - start_ns) - needs_ns)
+            late_ns = max(late_ns, max(link_ns, self._carry(link, now_ns, link_ns) - start_ns) - needs_ns)
         if links.is_lossy:
             repair_ns, _, resent = links.repair(size, needs_ns, round_trip_ns, place)
             self.count_sent(copies.message.traffic, source, resent)
             connection.carried += resent
             for link in (source, *connection.graph_links) if resent else ():
-                self._lines[link].carry(now_ns, transmission_ns(resent, links.byte_ps[link]))
+                self._carry(link, now_ns, transmission_ns(resent, links.byte_ps[link]))
             late_ns += repair_ns
         jitter_ns = (connection.spread_ns * links.jitter[place]) >> BINARY_PLACES
         arrives_ns = start_ns + connection.latency_ns + jitter_ns + late_ns
@@ -146,7 +145,7 @@ class EventTransport(Transport):
         """Carry a copy over the downlink; a duplicate takes its time too."""
         links, size = self.links, copies.size_bytes
         self.received[copies.message.traffic, target] += size
-        end_ns = self._lines[self._n + target].carry(time_ns, transmission_ns(size, links.down_ps[target]))
+        end_ns = self._carry(self._n + target, time_ns, transmission_ns(size, links.down_ps[target]))
         if copies.is_new_to(target):
             last_bit_ns = time_ns + transmission_ns(size, links.up_ps[source])
             self._push(max(end_ns, last_bit_ns), COMPLETE, source, target, copies)

@@ -8,7 +8,7 @@ Links are numbered: the n uplinks, the n downlinks, then each direction of the g
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 from math import inf, isinf, log1p
@@ -159,16 +159,7 @@ class Links:
 
     def repair(self, size_bytes: int, span_ns: int, round_trip_ns: int, place: int) -> tuple[int, int, int]:
         """Draw the losses of a message that leaves in `span_ns`; return its delay, timeouts and resent bytes."""
-        packets, delay_ns, timeouts, resent = -(-size_bytes // PACKET_BYTES), 0, 0, 0
-        for _ in range(MAXIMUM_ROUNDS):
-            place = (place * PACE + 30011) & MASK
-            if self.losses[place] > packets * self.loss_rate:
-                break
-            behind = int(self.losses[place] / self.loss_rate)
-            more_ns, timeouts = repair(behind, packets, span_ns, round_trip_ns, timeouts)
-            packets = max(1, int(packets * self.loss)) if behind else 1
-            delay_ns, resent, span_ns = delay_ns + more_ns, resent + packets, 0
-        return delay_ns, timeouts, resent * PACKET_BYTES
+        return draw_repairs(self.losses, self.loss, self.loss_rate, size_bytes, span_ns, round_trip_ns, place)
 
     def is_cut(self, source: int, target: int) -> bool:
         """Return whether a partition separates two hosts."""
@@ -182,6 +173,31 @@ class Links:
     def heal(self) -> None:
         """End the partition."""
         self.side = [EVERYWHERE] * self.n
+
+
+def draw_repairs(
+    draws: Sequence[float],
+    loss: float,
+    loss_rate: float,
+    size_bytes: int,
+    span_ns: int,
+    round_trip_ns: int,
+    place: int,
+) -> tuple[int, int, int]:
+    """Do :meth:`Links.repair` on plain numbers, which numba can compile."""
+    packets = -(-size_bytes // PACKET_BYTES)
+    delay_ns = timeouts = resent = 0
+    for _ in range(MAXIMUM_ROUNDS):
+        place = (place * PACE + 30011) & MASK
+        if draws[place] > packets * loss_rate:
+            break
+        behind = int(draws[place] / loss_rate)
+        more_ns, timeouts = repair(behind, packets, span_ns, round_trip_ns, timeouts)
+        packets = max(1, int(packets * loss)) if behind else 1
+        delay_ns += more_ns
+        resent += packets
+        span_ns = 0
+    return delay_ns, timeouts, resent * PACKET_BYTES
 
 
 def first_place(pair: int) -> int:

@@ -25,8 +25,7 @@ from typing import Any, NamedTuple
 import numpy as np
 
 from simdfl.kernel import Environment, Inbox
-from simdfl.network.bulk.connection import Transfer
-from simdfl.network.bulk.transfers import Transfers
+from simdfl.network.bulk.transfers import Pair, Transfers
 from simdfl.network.clock import NEVER_NS, duration_ns, first_ns, last_ns, to_seconds
 from simdfl.network.conditions import Conditions
 from simdfl.network.links import Links, transmission_ns
@@ -90,6 +89,7 @@ class Transport(ABC):
     """
 
     name: str
+    bulk: Transfers
 
     def __init__(
         self, env: Environment, conditions: Conditions, neighbours: Sequence[Sequence[int]], rng: Rng
@@ -103,8 +103,10 @@ class Transport(ABC):
         """By host, the transmission time of its control frames in the outbox."""
         env.engine = self._run
         self.inboxes: list[Inbox | None] = [None] * self._n
-        self.sent = np.zeros((len(Traffic), self._n), dtype=np.int64)
-        self.received = np.zeros((len(Traffic), self._n), dtype=np.int64)
+        # Strided like the compiled engine's counts, so that flows need the same machine code in both.
+        counts = np.zeros((self._n, 2, len(Traffic)), dtype=np.int64)
+        self.sent = counts[:, 0].T
+        self.received = counts[:, 1].T
         self._metered: set[int] = set()
         self._metered_bytes = 0
         self.down: set[int] = set()
@@ -130,10 +132,13 @@ class Transport(ABC):
         """By host that is offline, the copies that wait for it, and until when."""
         self.on_change: Callable[[], object] = lambda: None
         """Called when links have changed, or a host has gone or come back."""
-        self.bulk = Transfers(self)
-        self._bulk_relays: list[tuple[int, int, Transfer]] = []
+        self._bulk_relays: list[tuple[int, int, Copies, Pair]] = []
         """A heap of the bulk broadcasts that their receivers are validating."""
         self._relay_numbers = count()
+
+    def _open_bulk(self, control_ns: Sequence[int], places: list[tuple[int, int]], is_compiled: bool) -> None:
+        """Create :attr:`bulk`, once the engine has the memory that it shares: see :class:`Transfers`."""
+        self.bulk = Transfers(self, control_ns, places, is_compiled)
 
     # ---- sending
 
@@ -180,12 +185,28 @@ class Transport(ABC):
             env.engine_s = to_seconds(head_ns) if head_ns < NEVER_NS else inf
             if env.now < env.engine_s >= env.peek():
                 return
+            limit_ns = max(last_ns(env.now) + 1, first_ns(env.peek()), head_ns + 1)
             if control_ns == head_ns:
-                self._advance(min(max(last_ns(env.now) + 1, first_ns(env.peek())), bulk_ns + 1, relay_ns + 1))
+                self._advance(min(limit_ns, bulk_ns + 1, relay_ns + 1))
             elif relay_ns == head_ns:
-                self._relay_bulk(head_ns, heappop(self._bulk_relays)[2])
-            elif (arrived := self.bulk.advance(head_ns)) is not None:
-                self._complete_bulk(head_ns, arrived)
+                self._relay_bulk(head_ns, *heappop(self._bulk_relays)[2:])
+            else:
+                self._advance_bulk(min(limit_ns, control_ns, relay_ns))
+
+    def _advance_bulk(self, limit_ns: int) -> None:
+        """Deliver the bulk messages that arrive before `limit_ns`, until one has caused an earlier event."""
+        env = self._env
+        next_s = env.peek()
+        env.engine_s = inf  # whoever sends a message or changes the network resets this
+        while env.engine_s == inf and env.peek() == next_s and (arrived := self.bulk.advance(limit_ns)):
+            time_ns, copies, pair = arrived
+            if not copies.is_new_to(pair.target):
+                continue
+            if copies.validate_ns != NOT_RELAYED:
+                relay_ns = time_ns + copies.validate_ns
+                heappush(self._bulk_relays, (relay_ns, next(self._relay_numbers), copies, pair))
+                limit_ns = min(limit_ns, relay_ns)
+            self._deliver(time_ns, pair.source, pair.target, copies.message, copies.is_frame)
 
     def _hand_over(self) -> None:
         if not self._outbox:
@@ -200,21 +221,12 @@ class Transport(ABC):
 
     def _accept_bulk(self, sending: Sending) -> None:
         copies = Copies(sending.message, sending.source, sending.validate_ns, sending.is_frame)
-        for target in sending.targets:
-            self.bulk.send(copies, sending.source, target, sending.time_ns)
+        self.bulk.send(copies, sending.source, sending.targets, sending.time_ns)
 
-    def _complete_bulk(self, time_ns: int, transfer: Transfer) -> None:
-        copies, connection = transfer.copies, transfer.connection
-        if copies.is_new_to(connection.target):
-            if copies.validate_ns != NOT_RELAYED:
-                heappush(self._bulk_relays, (time_ns + copies.validate_ns, next(self._relay_numbers), transfer))
-            self._deliver(time_ns, connection.source, connection.target, copies.message, copies.is_frame)
-
-    def _relay_bulk(self, time_ns: int, transfer: Transfer) -> None:
-        copies, peer = transfer.copies, transfer.connection.target
-        onward = self._onward(time_ns, transfer.connection.source, peer, copies.message, copies.origin)
-        for neighbour in () if peer in self.down else onward:
-            self.bulk.send(copies, peer, neighbour, time_ns)
+    def _relay_bulk(self, time_ns: int, copies: Copies, pair: Pair) -> None:
+        onward = self._onward(time_ns, pair.source, pair.target, copies.message, copies.origin)
+        if pair.target not in self.down:
+            self.bulk.send(copies, pair.target, onward, time_ns)
 
     @abstractmethod
     def _accept(self, sendings: list[Sending]) -> None:
@@ -396,11 +408,12 @@ class Transport(ABC):
     def meter(self, hosts: Collection[int]) -> None:
         """Add what these hosts send from now on to :attr:`metered_bytes`."""
         self._metered.update(hosts)
+        self.bulk.meter(hosts)
 
     @property
     def metered_bytes(self) -> int:
         """Bytes that the metered hosts have sent, as a running total; the outbox is not flushed for it."""
-        return int(self._metered_bytes)
+        return int(self._metered_bytes + self.bulk.metered_bytes)
 
     def count_unfinished(self) -> None:
         """Count what has left of the bulk messages on their way; otherwise they count when they are through."""
@@ -428,8 +441,8 @@ class Transport(ABC):
         """Return the bytes sent so far by source and target, lost packets included."""
         self._hand_over()
         carried = Counter({(source, target): size for source, target, size in self._control_bytes()})
-        for connection in self.bulk.connections:
-            carried[connection.source, connection.target] += connection.carried
+        for pair, size_bytes in self.bulk.carried():
+            carried[pair.source, pair.target] += size_bytes
         return carried
 
     @abstractmethod

@@ -15,6 +15,7 @@ from test_network_conditions import KB, Line, go_offline
 
 from simdfl.network import Message, Traffic
 from simdfl.network.bulk import flows
+from simdfl.network.bulk.fairness import count_idle
 from simdfl.network.schedule import Schedule, Spell
 from tests.support.engines import both_engines
 
@@ -41,15 +42,6 @@ def test_a_hundred_cases_agree_with_simgrid():
         errors.append(case.largest_error(json.loads(told)))
     print(f"largest error of a case: median {np.median(errors):.2%}, at most {max(errors):.2%}")
     assert max(errors) < 0.03
-
-
-@pytest.mark.extended
-@pytest.mark.parametrize("setting", [("WORTH_COMPILING", 100), ("NEAR_FLOWS", 2)])
-def test_compiling_the_solver_or_shrinking_its_heap_changes_no_result(setting, monkeypatch):
-    cases = [Case(seed, most_peers=16) for seed in range(6)]
-    plain = [case.simulated() for case in cases]
-    monkeypatch.setattr(flows, *setting)
-    assert [case.simulated("kernel") for case in cases] == plain
 
 
 def test_an_all_to_all_exchange_needs_few_rate_computations_per_flow():
@@ -247,21 +239,10 @@ def test_an_unsaturated_link_gets_back_the_capacity_of_a_flow_that_stops():
     for cap in (2.0, 3.0):
         flow = link.add([0])
         link.set_cap(flow, cap, cause=0)
-        link.send(flow, 10_000, now_ns=0)
-    link.stop(0, now_ns=100)
-    assert link.idle_ns(0, now_ns=300) == pytest.approx(0.5 * 100 + 0.7 * 200)
-
-
-def test_more_simultaneous_ends_than_the_heap_holds_all_come_on_time(monkeypatch):
-    monkeypatch.setattr(flows, "NEAR_FLOWS", 2)
-    link = flows.Flows([100.0])
-    for _ in range(20):
-        flow = link.add([0])
-        link.set_cap(flow, 2.0, cause=0)
-        link.send(flow, 1000, now_ns=0)
-    for _ in range(20):
-        assert link.head_ns() == 500
-        link.stop(link.advance(500), 500)
+        flows.send(link.tables.rows, flow, 10_000, now_ns=0)
+    flows.stop(link.tables.rows, 0, now_ns=100)
+    count_idle(link.tables.rows.links[0], now_ns=300)
+    assert link.tables.rows.links[0].idle_ns == pytest.approx(0.5 * 100 + 0.7 * 200)
 
 
 def test_a_new_flow_waits_for_the_link_that_offers_it_the_smallest_share():
@@ -270,5 +251,58 @@ def test_a_new_flow_waits_for_the_link_that_offers_it_the_smallest_share():
     for path in ([1], [0, 1]):
         flow = links.add(path)
         links.set_cap(flow, np.inf, cause=0)
-        links.send(flow, 1000, now_ns=0)
+        flows.send(links.tables.rows, flow, 1000, now_ns=0)
     assert links.limiting_ns(now_ns=7) == [0, 2 * 7]
+
+
+@both_engines
+@pytest.mark.parametrize("cancelled", range(3))
+def test_a_queue_goes_on_after_any_of_its_messages_is_cancelled(fidelity, cancelled):
+    line = Line(fidelity, nx.complete_graph(2))
+    messages = [Message("X", step, 0, None, MB - 24, Traffic.CONTROL) for step in range(3)]
+    for message in messages:
+        line.network.send(message, 1)
+    assert line.network.transport.cancel(messages[cancelled], 0, 1) == MB
+    line.send(0.5, 0, 1, MB)
+    assert line.play() == [(1.01, 1), (2.01, 1), (3.01, 1)]
+
+
+@both_engines
+def test_an_event_that_one_delivery_causes_precedes_the_next_delivery(fidelity):
+    line = Line(fidelity, nx.complete_graph(2))
+
+    def hear(time_s, target, message):
+        line.log.append(time_s)
+        line.env.at(time_s + 0.5, lambda: line.log.append(line.env.now))
+
+    line.network.transport.on_delivery = hear
+    for _ in range(2):
+        line.send(0.0, 0, 1, MB)
+    assert line.play() == pytest.approx([1.01, 1.51, 2.01, 2.51])
+
+
+@both_engines
+def test_a_bulk_broadcast_is_relayed_while_other_flows_go_on(fidelity):
+    line = Line(fidelity, nx.path_graph(3))
+    line.network.broadcast(Message("X", 0, 0, None, MB - 24, Traffic.CHAIN))
+    line.send(0.0, 2, 0, 5 * MB)
+    assert line.play() == [(1.01, 1), (2.02, 2), (5.01, 0)]
+
+
+@both_engines
+def test_a_message_survives_a_short_outage_although_the_one_before_it_has_expired(fidelity):
+    line = Line(fidelity, nx.complete_graph(2))
+    for at_s, back_s in ((0, 100), (200, 201.5)):
+        line.send(at_s, 0, 1, MB)
+        go_offline(line, 1, (at_s + 0.5, back_s))
+    assert line.play() == [(202.01, 1)]
+
+
+@both_engines
+def test_the_meter_counts_the_lost_packets_of_its_hosts_only(fidelity):
+    line = Line(fidelity, nx.complete_graph(2), loss=0.2)
+    line.network.transport.meter([0])
+    line.send(0.0, 0, 1, MB)
+    line.send(0.0, 1, 0, 2 * MB)
+    line.play()
+    assert line.network.transport.metered_bytes == MB / 0.8

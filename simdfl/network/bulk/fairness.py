@@ -15,14 +15,14 @@ D. Bertsekas, R. Gallager, "Data Networks", 2nd edition, 1992, section 6.5.2.
 
 from __future__ import annotations
 
-from collections.abc import MutableSequence
+from collections.abc import Sequence
 from heapq import heapify, heappop, heappush
 from math import frexp
-from typing import NamedTuple
 
+from simdfl.network.bulk.agenda import Agenda, schedule, unschedule
+from simdfl.network.bulk.rows import NONE, Crossing, Flow, Link
 from simdfl.network.clock import NEVER_NS
 
-NONE = -1
 FEW_FLOWS = 24
 """Up to this many coupled flows are solved at every change."""
 PATIENCE = 1 / 128
@@ -30,64 +30,9 @@ PATIENCE = 1 / 128
 OUTSIDE, BORDER, INSIDE = range(3)
 """Whether a solution covers none, some or all of a link's flows."""
 UNSET = -1.0
-
-
-class LinkTable(NamedTuple):
-    """Columns with a row for each link; those from `scope` on are scratch space of :func:`solve`."""
-
-    capacity: MutableSequence[float]
-    load: MutableSequence[float]
-    users: MutableSequence[int]
-    first: MutableSequence[int]
-    """Head of the list of its active flows' crossings."""
-    is_bottleneck: MutableSequence[int]
-    tick_ns: MutableSequence[int]
-    """When it may be solved again."""
-    soonest_ns: MutableSequence[int]
-    """When the first of its flows ends, by the last solution."""
-    idle_ns: MutableSequence[float]
-    """Its unused capacity up to `counted_ns`, as a time."""
-    counted_ns: MutableSequence[int]
-    limiting_ns: MutableSequence[float]
-    """For how long it has limited flows, summed over these."""
-    scope: MutableSequence[int]
-    first_covered: MutableSequence[int]
-    covered: MutableSequence[int]
-    available: MutableSequence[float]
-    unset: MutableSequence[int]
-    spare: MutableSequence[float]
-
-
-class FlowTable(NamedTuple):
-    """Columns with a row for each flow; those from `is_covered` on are scratch space of :func:`solve`."""
-
-    first: MutableSequence[int]
-    end: MutableSequence[int]
-    """Its crossings are ``range(first, end)``."""
-    cap: MutableSequence[float]
-    cap_cause: MutableSequence[int]
-    """The row of the links that counts as its limit while it runs at its cap."""
-    rate: MutableSequence[float]
-    limit: MutableSequence[int]
-    left: MutableSequence[float]
-    """Bytes to go at `counted_ns`."""
-    counted_ns: MutableSequence[int]
-    began_ns: MutableSequence[int]
-    alone_ns: MutableSequence[float]
-    """Its duration on an idle network."""
-    due_ns: MutableSequence[int]
-    is_covered: MutableSequence[int]
-    new_rate: MutableSequence[float]
-
-
-class CrossingTable(NamedTuple):
-    """Columns with a row for each link of each flow, chained by link."""
-
-    flow: MutableSequence[int]
-    link: MutableSequence[int]
-    next: MutableSequence[int]
-    previous: MutableSequence[int]
-    next_covered: MutableSequence[int]
+LinkTable = Sequence[Link]
+FlowTable = Sequence[Flow]
+CrossingTable = Sequence[Crossing]
 
 
 def next_tick(now_ns: int, duration_ns: float) -> int:
@@ -107,176 +52,196 @@ def due_at(now_ns: int, left: float, rate: float) -> int:
     return now_ns + int(left / rate + 0.5)
 
 
-def count_idle(links: LinkTable, link: int, now_ns: int) -> None:
+def count_idle(link: Link, now_ns: int) -> None:
     """Bring a link's idle time up to date, before its load changes."""
-    links.idle_ns[link] += (now_ns - links.counted_ns[link]) * (1.0 - links.load[link] / links.capacity[link])
-    links.counted_ns[link] = now_ns
+    link.idle_ns += (now_ns - link.counted_ns) * (1.0 - link.load / link.capacity)
+    link.counted_ns = now_ns
 
 
-def count_progress(links: LinkTable, flows: FlowTable, flow: int, now_ns: int) -> None:
+def count_progress(links: LinkTable, flow: Flow, now_ns: int) -> None:
     """Bring a flow's bytes up to date, before its rate changes."""
-    passed_ns = now_ns - flows.counted_ns[flow]
+    passed_ns = now_ns - flow.counted_ns
     if passed_ns:
-        flows.left[flow] = max(0.0, flows.left[flow] - passed_ns * flows.rate[flow])
-        flows.counted_ns[flow] = now_ns
-        links.limiting_ns[flows.limit[flow]] += passed_ns
+        flow.left = max(0.0, flow.left - passed_ns * flow.rate)
+        flow.counted_ns = now_ns
+        links[flow.limit].limiting_ns += passed_ns
+
+
+def plan(links: LinkTable, solutions: Agenda, row: int, now_ns: int) -> None:
+    """Have a link solved at its next tick, unless that is planned for sooner."""
+    at_ns = max(now_ns, links[row].tick_ns)
+    place = solutions[row].place
+    if not place or at_ns < solutions[place].time_ns:
+        schedule(solutions, row, at_ns, row)
 
 
 def solve(
-    links: LinkTable, flows: FlowTable, crossings: CrossingTable, seed: int, now_ns: int, horizon_ns: int
-) -> tuple[list[int], list[int], list[int], int]:
-    """Give new rates to the flows of the link `seed`, and to all that depend on them and may be solved now.
+    links: LinkTable, flows: FlowTable, crossings: CrossingTable, solutions: Agenda, ends: Agenda, now_ns: int
+) -> int:
+    """Give new rates to the flows of the first link that is due, and to dependent ones that may be solved now.
 
-    Returns
-    -------
-    moved : list of int
-        The flows with a new end, if it is not after `horizon_ns`.
-    solved, deferred : list of int
-        The links that are up to date, and the bottlenecks that must be solved at their next tick.
-    work : int
-        The number of flows that were covered.
+    Their ends move, and bottlenecks that must wait are planned. Return the number of flows that were covered.
     """
-    inside, touched = [seed], [seed]
-    covered, gathered = inside[:0], 0  # an empty list of a type that numba knows
-    _touch(links, seed, now_ns)
-    links.scope[seed] = INSIDE
+    seed = solutions[1].item
+    inside = [seed]
+    touched = [seed]
+    covered = inside[:0]  # an empty list of a type that numba knows
+    gathered = 0
+    _touch(links[seed], now_ns)
+    links[seed].scope = INSIDE
     while gathered < len(inside):
         while gathered < len(inside):
             _gather(links, flows, crossings, inside[gathered], now_ns, covered, touched, inside)
             gathered += 1
-        for link in _fill(links, flows, crossings, covered, touched):
-            if links.covered[link] < links.users[link]:
-                _widen(links, link, now_ns, inside)
-    moved = _apply_rates(flows, covered, now_ns, horizon_ns)
-    solved, deferred = inside[:0], inside[:0]
-    for link in touched:
-        links.scope[link] = OUTSIDE
-        links.load[link] = links.capacity[link] - links.spare[link]
-        if links.covered[link] == links.users[link]:
-            _set_tick(links, flows, crossings, link, now_ns, len(covered) > FEW_FLOWS)
-            solved.append(link)
-        elif links.is_bottleneck[link]:
-            deferred.append(link)
-    return moved, solved, deferred, len(covered)
+        for row in _fill(links, flows, crossings, covered, touched):
+            if links[row].covered < links[row].users and _widen(links[row], now_ns):
+                inside.append(row)  # noqa: PERF401, as numba compiles no generators here
+    for row in covered:
+        flow = flows[row]
+        flow.is_covered = False
+        if flow.new_rate != flow.rate:
+            flow.rate = flow.new_rate
+            flow.due_ns = due_at(now_ns, flow.left, flow.rate)
+            schedule(ends, row, flow.due_ns, row)
+    for row in touched:
+        link = links[row]
+        link.scope = OUTSIDE
+        link.load = link.capacity - link.spare
+        if link.covered == link.users:
+            link.tick_ns = now_ns
+            if len(covered) > FEW_FLOWS:
+                _put_off_tick(links, flows, crossings, link, now_ns)
+            unschedule(solutions, row)
+        elif link.is_bottleneck:
+            plan(links, solutions, row, now_ns)
+    return len(covered)
 
 
-def _touch(links: LinkTable, link: int, now_ns: int) -> None:
-    count_idle(links, link, now_ns)
-    links.scope[link], links.covered[link], links.first_covered[link] = BORDER, 0, NONE
-    links.available[link] = links.capacity[link] - links.load[link]
+def _touch(link: Link, now_ns: int) -> None:
+    count_idle(link, now_ns)
+    link.scope = BORDER
+    link.covered = 0
+    link.first_covered = NONE
+    link.available = link.capacity - link.load
 
 
-def _widen(links: LinkTable, link: int, now_ns: int, inside: list[int]) -> None:
-    """Let the solution cover all flows of a bottleneck, unless it was solved a moment ago."""
-    if links.scope[link] == BORDER and links.tick_ns[link] <= now_ns:
-        links.scope[link] = INSIDE
-        inside.append(link)
+def _widen(link: Link, now_ns: int) -> bool:
+    """Take a bottleneck into the solution, unless it was solved a moment ago; return whether it is new there."""
+    is_new = link.scope == BORDER and link.tick_ns <= now_ns
+    if is_new:
+        link.scope = INSIDE
+    return is_new
 
 
 def _gather(
     links: LinkTable,
     flows: FlowTable,
     crossings: CrossingTable,
-    link: int,
+    row: int,
     now_ns: int,
     covered: list[int],
     touched: list[int],
     inside: list[int],
 ) -> None:
     """Cover the flows of one link: their present rates become available on all their links."""
-    entry = links.first[link]
+    entry = links[row].first
     while entry != NONE:
-        flow, entry = crossings.flow[entry], crossings.next[entry]
-        if flows.is_covered[flow]:
+        user = crossings[entry]
+        entry = user.next
+        flow = flows[user.flow]
+        if flow.is_covered:
             continue
-        flows.is_covered[flow] = True
-        covered.append(flow)
-        count_progress(links, flows, flow, now_ns)
-        for crossing in range(flows.first[flow], flows.end[flow]):
-            other = crossings.link[crossing]
-            if links.scope[other] == OUTSIDE:
-                _touch(links, other, now_ns)
-                touched.append(other)
-                if links.is_bottleneck[other]:
-                    _widen(links, other, now_ns, inside)
-            crossings.next_covered[crossing], links.first_covered[other] = links.first_covered[other], crossing
-            links.covered[other] += 1
-            links.available[other] += flows.rate[flow]
+        flow.is_covered = True
+        covered.append(user.flow)
+        count_progress(links, flow, now_ns)
+        for place in range(flow.first, flow.end):
+            crossing = crossings[place]
+            link = links[crossing.link]
+            if link.scope == OUTSIDE:
+                _touch(link, now_ns)
+                touched.append(crossing.link)
+                if link.is_bottleneck and _widen(link, now_ns):
+                    inside.append(crossing.link)
+            crossing.next_covered = link.first_covered
+            link.first_covered = place
+            link.covered += 1
+            link.available += flow.rate
 
 
 def _fill(
     links: LinkTable, flows: FlowTable, crossings: CrossingTable, covered: list[int], touched: list[int]
 ) -> list[int]:
     """Raise all covered rates together, and fix each at its cap or first full link; return these links."""
-    for link in touched:
-        links.unset[link], links.spare[link] = links.covered[link], max(0.0, links.available[link])
-        if links.covered[link] == links.users[link]:
-            links.spare[link], links.is_bottleneck[link] = links.capacity[link], False
     # A level is a link's equal share, or a flow's cap under the flow's complement. Shares only ever rise.
-    levels = [(links.spare[link] / links.unset[link], link) for link in touched if links.unset[link]]
-    for flow in covered:
-        flows.new_rate[flow] = UNSET
-        levels.append((flows.cap[flow], ~flow))
+    levels = []
+    for row in touched:
+        link = links[row]
+        link.unset = link.covered
+        link.spare = max(0.0, link.available)
+        if link.covered == link.users:
+            link.spare = link.capacity
+            link.is_bottleneck = False
+        if link.unset:
+            levels.append((link.spare / link.unset, row))
+    for row in covered:
+        flows[row].new_rate = UNSET
+        levels.append((flows[row].cap, ~row))
     heapify(levels)
-    full, unset = touched[:0], len(covered)
+    full = touched[:0]
+    unset = len(covered)
     while unset:
-        level, link = heappop(levels)
-        if link < 0:
-            unset -= _fix(links, flows, crossings, ~link, level, flows.cap_cause[~link])
-        elif links.unset[link] and links.spare[link] / links.unset[link] > level:
-            heappush(levels, (links.spare[link] / links.unset[link], link))
-        elif links.unset[link]:
-            links.is_bottleneck[link], crossing = True, links.first_covered[link]
-            full.append(link)
-            while crossing != NONE:
-                unset -= _fix(links, flows, crossings, crossings.flow[crossing], level, link)
-                crossing = crossings.next_covered[crossing]
+        level, row = heappop(levels)
+        if row < 0:
+            unset -= _fix(links, crossings, flows[~row], level, flows[~row].cap_cause)
+            continue
+        link = links[row]
+        if link.unset and link.spare / link.unset > level:
+            heappush(levels, (link.spare / link.unset, row))
+        elif link.unset:
+            link.is_bottleneck = True
+            full.append(row)
+            place = link.first_covered
+            while place != NONE:
+                unset -= _fix(links, crossings, flows[crossings[place].flow], level, row)
+                place = crossings[place].next_covered
     return full
 
 
-def _fix(links: LinkTable, flows: FlowTable, crossings: CrossingTable, flow: int, rate: float, limit: int) -> int:
+def _fix(links: LinkTable, crossings: CrossingTable, flow: Flow, rate: float, limit: int) -> int:
     """Give a flow its rate unless it has one; return how many flows got one."""
-    if flows.new_rate[flow] != UNSET:
+    if flow.new_rate != UNSET:
         return 0
-    flows.new_rate[flow], flows.limit[flow] = rate, limit
-    for crossing in range(flows.first[flow], flows.end[flow]):
-        link = crossings.link[crossing]
-        links.spare[link] -= rate
-        links.unset[link] -= 1
+    flow.new_rate = rate
+    flow.limit = limit
+    for place in range(flow.first, flow.end):
+        link = links[crossings[place].link]
+        link.spare -= rate
+        link.unset -= 1
     return 1
 
 
-def _apply_rates(flows: FlowTable, covered: list[int], now_ns: int, horizon_ns: int) -> list[int]:
-    moved = covered[:0]
-    for flow in covered:
-        flows.is_covered[flow], rate = False, flows.new_rate[flow]
-        if rate != flows.rate[flow]:
-            flows.rate[flow], due_ns = rate, due_at(now_ns, flows.left[flow], rate)
-            if due_ns != flows.due_ns[flow] and due_ns <= horizon_ns:
-                moved.append(flow)
-            flows.due_ns[flow] = due_ns
-    return moved
-
-
-def _set_tick(
-    links: LinkTable, flows: FlowTable, crossings: CrossingTable, link: int, now_ns: int, is_crowded: bool
-) -> None:
-    """Set when a link may be solved again, from two lower bounds on the duration of its flows."""
-    links.tick_ns[link], crossing = now_ns, links.first_covered[link]
-    if not is_crowded:
-        return
-    soonest_ns, latest_ns, alone_ns = NEVER_NS, 0, float(NEVER_NS)
-    while crossing != NONE:
-        flow, crossing = crossings.flow[crossing], crossings.next_covered[crossing]
+def _put_off_tick(links: LinkTable, flows: FlowTable, crossings: CrossingTable, link: Link, now_ns: int) -> None:
+    """Set when a crowded link may be solved again, from two lower bounds on the duration of its flows."""
+    soonest_ns = NEVER_NS
+    latest_ns = 0
+    alone_ns = float(NEVER_NS)
+    place = link.first_covered
+    while place != NONE:
+        flow = flows[crossings[place].flow]
+        place = crossings[place].next_covered
         # A flow that waits for a deferred link can get a higher rate at that link's tick.
-        limit, due_ns = flows.limit[flow], flows.due_ns[flow]
-        if links.covered[limit] < links.users[limit]:
-            due_ns = min(due_ns, links.tick_ns[limit])
-        if due_ns < soonest_ns:
-            soonest_ns = due_ns
-        if flows.began_ns[flow] > latest_ns:
-            latest_ns = flows.began_ns[flow]
-        if flows.alone_ns[flow] < alone_ns:
-            alone_ns = flows.alone_ns[flow]
-    links.soonest_ns[link] = soonest_ns
-    links.tick_ns[link] = next_tick(now_ns, max(alone_ns, float(soonest_ns - latest_ns)))
+        limit = links[flow.limit]
+        if limit.covered < limit.users and limit.tick_ns < soonest_ns:
+            soonest_ns = limit.tick_ns
+        if flow.due_ns < soonest_ns:
+            soonest_ns = flow.due_ns
+        if flow.began_ns > latest_ns:
+            latest_ns = flow.began_ns
+        if flow.alone_ns < alone_ns:
+            alone_ns = flow.alone_ns
+    link.soonest_ns = soonest_ns
+    link.tick_ns = next_tick(now_ns, max(alone_ns, float(soonest_ns - latest_ns)))
+
+
+WITH_LISTS = (solve, _gather, _fill)
+"""The functions that allocate memory."""

@@ -11,13 +11,17 @@ from numba import njit, typeof
 
 from simdfl.support.numba_cache import cached_if_possible
 
+SHARED = ("clock.py", "links.py", "tcp.py")
+"""The modules of the parent package whose functions and constants are compiled too."""
+
 
 def forget_old_code(folder: Path) -> None:
-    """Delete kept machine code that is older than any module in `folder`.
+    """Delete kept machine code that is older than any module in `folder`, or than a shared one.
 
     Numba itself compares a function only with its own module, not with those whose functions it calls.
     """
-    changed = max((module.stat().st_mtime for module in folder.glob("*.py")), default=0.0)
+    modules = [*folder.glob("*.py"), *(module for name in SHARED for module in folder.parent.glob(name))]
+    changed = max((module.stat().st_mtime for module in modules), default=0.0)
     for index in (folder / "__pycache__").glob("*.nbi"):
         with suppress(OSError):  # numba keeps its code elsewhere if this folder is read-only
             if index.stat().st_mtime < changed:

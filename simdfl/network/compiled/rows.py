@@ -13,7 +13,7 @@ from typing import NamedTuple
 import numpy as np
 
 # Columns of a host's row: what sending needs, what receiving needs, and the rest; each is a line of the cache.
-# UP_SHORT and UP_GIVEN are `through_ns` and `given_ns` of an uplink, see :class:`simdfl.network.event.Line`.
+# UP_SHORT and UP_GIVEN are when an uplink's queue of control messages drains, and their total transmission time.
 UP_SHORT, UP_PS, FIRST_LINK, END_LINK, SENT = range(5)
 DOWN_SHORT, DOWN_PS, DOWN_GIVEN, N_KEPT, RECEIVED = range(8, 13)
 IS_DOWN, MAY_REFUSE, SIDE, UP_GIVEN, LONGEST_QUEUE, IS_METERED = range(16, 22)

@@ -58,6 +58,10 @@ class CompiledTransport(Transport):
         write_lines(self._state, self.links)
         self.sent = self._state.hosts[:, c.SENT : c.SENT + c.TRAFFIC_COLUMNS].T
         self.received = self._state.hosts[:, c.RECEIVED : c.RECEIVED + c.TRAFFIC_COLUMNS].T
+        starts = range(0, self._state.hosts.size, c.HOST_COLUMNS)
+        places = [(start + c.UP_GIVEN, start + c.UP_SHORT) for start in starts]
+        places += [(start + c.DOWN_GIVEN, start + c.DOWN_SHORT) for start in starts]
+        self._open_bulk(self._state.hosts.reshape(-1).data, places, is_compiled=True)
         self._spare = 2 + max((len(targets) for targets in neighbours), default=0)
         self._messages = np.full(START, None, dtype=object)
         self._senders = np.full(START, None, dtype=object)

@@ -88,7 +88,7 @@ class Network(Section):
 
     fidelity: Annotated[Literal["event", "kernel"], IGNORED_LIVE] = Field(
         default="event",
-        description="Engine for control messages: in Python (event), or compiled with the same results (kernel).",
+        description="The network's engine: in Python (event), or compiled with the same results (kernel).",
     )
     knowledge: Annotated[Literal["shared", "local"], IGNORED_LIVE] = Field(
         default="shared",

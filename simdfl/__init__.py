@@ -23,14 +23,12 @@ from typing import Any
 from simdfl.errors import UserError
 
 _BLAS_THREADS = "VECLIB_MAXIMUM_THREADS" if sys.platform == "darwin" else "OPENBLAS_NUM_THREADS"
-SETTINGS_HOLD = all(
-    library not in sys.modules or os.environ.get(setting) == "1"
-    for library, setting in (("numpy", _BLAS_THREADS), ("jax", "NPROC"))
-)
+JAX_SETTINGS_HOLD = "jax" not in sys.modules or os.environ.get("NPROC") == "1"
+SETTINGS_HOLD = JAX_SETTINGS_HOLD and ("numpy" not in sys.modules or os.environ.get(_BLAS_THREADS) == "1")
 """Whether this process computes with the settings below: not where numpy or jax came first, as in notebooks."""
 
 # The size of XLA's thread pool changes the bits of its results on a CPU; one thread makes a run the same on
-# every machine of one kind, and processes, not threads, use the other cores. Read when jax is first imported.
+# every machine of one kind, and other peers compute on the other cores. Read when jax is first imported.
 os.environ.setdefault("NPROC", "1")
 # For the same reason, and because threads of a BLAS that share a core cost many times the small products of the
 # aggregation rules. Read when numpy is first imported.

@@ -4,5 +4,6 @@ from simdfl.api import simulate as simulate
 from simdfl.api import vary as vary
 from simdfl.errors import UserError as UserError
 
+JAX_SETTINGS_HOLD: bool
 SETTINGS_HOLD: bool
 __version__: str

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any
 
 from simdfl.errors import UserError
 from simdfl.support.interrupts import held
+from simdfl.support.machine import using_cores
 from simdfl.support.shadowing import check_siblings
 
 # What else is needed is imported later, while other processes start.
@@ -41,6 +42,7 @@ def simulate(
     baselines: bool = True,
     on_evaluation: Callable[[Any], object] | None = None,
     twin: bool | None = None,
+    cores: int | None = None,
 ) -> Run:
     """Run a scenario with its baselines and return what it came to.
 
@@ -61,6 +63,8 @@ def simulate(
     twin : bool, optional
         Whether to run the unverified twin afterwards, for ``run.overhead``. Unless given, it runs if the protocol
         verifies and the job is not large, but not with ``baselines=False`` or `on_evaluation`.
+    cores : int, optional
+        How many cores the run and its baselines share; all available ones unless given. No result depends on it.
 
     Returns
     -------
@@ -94,7 +98,7 @@ def simulate(
     scenarios = {"main": loaded.scenario, **loaded.baselines}
     if twin is None and (not baselines or on_evaluation is not None):
         twin = False
-    with _progress() as console:
+    with using_cores(cores), _progress() as console:
         results = run_scenarios(scenarios, console, None, on_evaluation)
         unverified = run_twin(scenarios, results, twin, perf_counter() - started, console)
     return Run(collect(loaded, results, perf_counter() - started, unverified), Finished(loaded, results))
@@ -109,6 +113,7 @@ def vary(
     folder: str | Path | None = None,
     workers: int | None = None,
     scheduler: str | None = None,
+    cores: int | None = None,
     **more: Any,
 ) -> Study:
     """Run all combinations of values on all seeds and return what they came to.
@@ -129,6 +134,8 @@ def vary(
         How many processes; one for each core unless given.
     scheduler : str, optional
         The address of a Dask scheduler whose workers are to be used.
+    cores : int, optional
+        How many cores the workers share; all available ones unless given.
     **more
         The other keys of a sweep file: ``one_at_a_time``, ``variants``, ``zip``, ``random``, ``samples``,
         ``twins``, ``unverified_twin`` and ``name``.
@@ -150,6 +157,8 @@ def vary(
     check_siblings()
     if scheduler is None:
         start_server()
+    elif cores is not None:
+        raise UserError("cores and scheduler are both given; that cluster has its own cores, keep one")
     with held(signal.SIGINT):
         from simdfl.execution.sweep import run_sweep
         from simdfl.scenario.from_python import plan_given
@@ -160,7 +169,7 @@ def vary(
         from simdfl.results.study import Study
         from simdfl.results.sweeps.sweep_tables import collect_sweep, write_sweep
     place = None if folder is None else Path(folder)
-    with _progress() as console:
+    with using_cores(cores), _progress() as console:
         done = run_sweep(plan, place, workers=workers, scheduler=scheduler, console=console)
     tables = collect_sweep(plan, done)
     if place is not None:
@@ -199,6 +208,7 @@ def audit(
     base: str | Path | None = None,
     trust_code: str | Path | None = None,
     settled: bool = False,
+    cores: int | None = None,
 ) -> Audit:
     """Check a run folder as ``simdfl audit`` does, treating its files as untrusted.
 
@@ -227,6 +237,8 @@ def audit(
         The Python file of the run's own model or data. It runs if its hash is the manifest's.
     settled : bool
         Whether to judge the settled weights of a job with rollbacks, in place of the final ones.
+    cores : int, optional
+        How many cores recompute gradients; all available ones unless given.
 
     Returns
     -------
@@ -254,7 +266,7 @@ def audit(
     with held(signal.SIGINT):
         from simdfl.results.audit import run_audit
     options = {"level": level, "head": head, "steps": steps, "coin": coin, "time": time, "memory": memory}
-    named = {"model": model, "base": base, "trust-code": trust_code}
+    named = {"model": model, "base": base, "trust-code": trust_code, "cores": cores}
     return run_audit(Path(folder), options | named, ["--settled"] if settled else [])
 
 

@@ -37,7 +37,7 @@ from simdfl.errors import UserError, WrongPlace, on_one_line
 from simdfl.notices import brief_warnings
 from simdfl.releases.old_flags import current_words
 from simdfl.support.interrupts import own_process
-from simdfl.support.machine import check_system
+from simdfl.support.machine import check_system, using_cores
 
 __all__ = [
     "DONE",
@@ -99,7 +99,8 @@ def _main(argv: list[str] | None) -> int:
 
             fork_and_watch(arguments.limit_message, arguments.time, arguments.memory)
         command: Callable[[argparse.Namespace], int] = arguments.command
-        return command(arguments)
+        with using_cores(arguments.cores, "--cores"):
+            return command(arguments)
     except UserError as error:
         option = " with --out" if isinstance(error, WrongPlace) else ""
         print(f"simdfl: {made_safe(str(error))}{option}", file=sys.stderr)

@@ -29,12 +29,14 @@ if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
 
 # Each worker has a folder of its own: JAX does not lock its files.
 worker = os.environ.get("PYTEST_XDIST_WORKER", "alone")
+WORKERS = int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1"))
 HERE = Path(__file__).parents[1] / ".pytest_cache"
 COMPILED = HERE / "compiled" / worker
 os.environ["SIMDFL_COMPILATION_CACHE"] = str(COMPILED)
 os.environ["JAX_PERSISTENT_CACHE_MIN_COMPILE_TIME_SECS"] = "0"
 STARTED_S = time.time()
 import_module("simdfl")  # it reads these settings, and must come before numpy
+import_module("simdfl.support.machine").ALLOWANCE.sharers = lambda: WORKERS
 
 
 def copy_missing(source: Path, target: Path, since_s: float = 0.0) -> None:

@@ -23,6 +23,7 @@ from simdfl.learning.engine import backend
 from simdfl.learning.engine.fingerprint import name_bits
 from simdfl.learning.engine.gradients import GradientEngine
 from simdfl.learning.engine.lanes import environment
+from simdfl.learning.engine.local_epochs import WIDEST
 from simdfl.learning.engine.local_steps import make_local_steps
 from simdfl.learning.engine.states import shared_states
 from simdfl.learning.model import Model
@@ -207,8 +208,15 @@ def set_up(published: Published, findings: Findings, provided: Provided | None =
             rounds=settings.protocol.steps,
         )
         states = shared_states(model.n_parameters)
+        widest = None if "piece_samples" in declared else WIDEST  # former releases cut alike on all devices
         engine = GradientEngine(
-            model, data, section.batch_size, states=states, local_steps=local_steps, partition=partition
+            model,
+            data,
+            section.batch_size,
+            states=states,
+            local_steps=local_steps,
+            partition=partition,
+            widest=widest,
         )
         packing = make_packing(section.compression, model.n_parameters, model.is_portable)
         params = first_weights(section, model, rng)

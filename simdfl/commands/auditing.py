@@ -10,6 +10,7 @@ from typing import Any
 from simdfl.commands.common import (
     add_budget,
     add_command,
+    add_cores,
 )
 from simdfl.support.interrupts import held
 
@@ -38,6 +39,7 @@ def add_audit(commands: Any) -> None:
     )
     _add_settled(parser)
     _add_provided(parser)
+    add_cores(parser)
     add_budget(parser, "NOT DERIVED: the audit")
     parser.add_argument("--json", type=Path, metavar="FILE", help="write the report as JSON")
     parser.add_argument(
@@ -115,6 +117,7 @@ def add_export(commands: Any) -> None:
     parser.add_argument("--head", metavar="HASH", help="hash of the real chain's last block")
     _add_settled(parser)
     _add_provided(parser)
+    add_cores(parser)
     add_budget(parser, "simdfl: the export")
 
 

@@ -37,7 +37,7 @@ def add_command(commands: Any, name: str, command: Callable[..., int], what: str
     """Add a command; `kept` says what an interrupt leaves behind."""
     parser: Parser = commands.add_parser(name, help=what, description=what)
     parser.set_defaults(command=command, interrupted=f"; {kept}" if kept else "", limit_message="")
-    parser.set_defaults(made_safe=printable)
+    parser.set_defaults(made_safe=printable, cores=None)
     return parser
 
 
@@ -58,6 +58,16 @@ def add_changes(parser: Parser) -> None:
 def add_details(parser: Parser) -> None:
     """Add the option that prints the long summary."""
     parser.add_argument("--details", action="store_true", help="print the full summary, not only one screen")
+
+
+def add_cores(parser: Parser) -> None:
+    """Add the option that limits the cores of a command and its workers."""
+    parser.add_argument(
+        "--cores",
+        type=int,
+        metavar="N",
+        help="cores to use; results do not depend on it (default: all available)",
+    )
 
 
 def add_budget(parser: argparse.ArgumentParser, what: str) -> None:

@@ -13,6 +13,7 @@ from simdfl.commands.common import (
     GIVEN_UP,
     add_changes,
     add_command,
+    add_cores,
     add_details,
     prepare_workers,
     print_file,
@@ -38,6 +39,7 @@ def add_run(commands: Any) -> None:
     parser.add_argument("scenario", nargs="?", help="scenario file (YAML), or the name of a shipped scenario")
     add_changes(parser)
     add_details(parser)
+    add_cores(parser)
     parser.add_argument("--protocol", help="use another protocol, for instance btard")
     parser.add_argument(
         "--trace",

@@ -11,6 +11,7 @@ from simdfl.commands.common import (
     DONE,
     GIVEN_UP,
     add_command,
+    add_cores,
     add_details,
     check_workers,
     prepare_workers,
@@ -34,6 +35,7 @@ def add_sweep(commands: Any) -> None:
     parser.add_argument("--out", metavar="FOLDER", help="folder of the results (default: sweeps/<name>)")
     parser.add_argument("--workers", type=int, metavar="N", help="processes (default: one per GPU, or per core)")
     parser.add_argument("--scheduler", metavar="ADDRESS", help="use the Dask cluster there, e.g. tcp://host:8786")
+    add_cores(parser)
     add_details(parser)
     parser.add_argument("--dry-run", action="store_true", help="print the plan and stop")
     parser.add_argument(
@@ -56,6 +58,8 @@ def sweep(arguments: argparse.Namespace) -> int:
     check_workers(arguments.workers)
     if arguments.workers is not None and arguments.scheduler is not None:
         raise UserError("--workers and --scheduler are both given; that cluster has its own workers, keep one")
+    if arguments.cores is not None and arguments.scheduler is not None:
+        raise UserError("--cores and --scheduler are both given; that cluster has its own cores, keep one")
     look_in_working_folder()
     if arguments.scheduler is None and not arguments.dry_run:
         prepare_workers()

@@ -19,7 +19,7 @@ from simdfl.execution.workers import default_count, warm_workers
 from simdfl.plugins.own_code import loaded_sources
 from simdfl.support.accelerators import has_one_owner, is_owned_here
 from simdfl.support.cache_bounds import tidying
-from simdfl.support.machine import usable_cores
+from simdfl.support.machine import usable_cores, using_cores
 from simdfl.support.temporary_copies import COPIES
 
 if TYPE_CHECKING:
@@ -143,7 +143,7 @@ def _run_on_cluster(
     from simdfl.execution.cluster import GONE, join
     from simdfl.execution.shipping import gather, with_modules
 
-    work = partial(with_modules, gather(jobs.values()), work)
+    work = partial(with_modules, gather(jobs.values()), partial(_on_one_core, work))
     with join(scheduler) as cluster:
         say(cluster.warning())
         try:
@@ -152,6 +152,12 @@ def _run_on_cluster(
             raise UserError(GONE) from None
         finally:
             cluster.tidy()
+
+
+def _on_one_core(work: Work, job: Any) -> Result:
+    """Do a job on a cluster, whose scheduler has given it one of a worker's threads."""
+    with using_cores(1):
+        return work(job)
 
 
 def _run_in_workers(

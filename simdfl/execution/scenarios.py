@@ -1,6 +1,6 @@
 """A scenario and its baselines: one run in this process, several in warm workers, with live progress.
 
-Runs share nothing, so their results do not depend on where they are computed. Each computes its numerics on one
+Runs share nothing, so their results do not depend on where they are computed. Each operation has one
 thread, which keeps the bits of a run independent of the machine's load and core count.
 
 A TPU has one owner. One worker computes all runs on it and then releases it, for an audit or the next call. Only

@@ -22,7 +22,7 @@ from typing import Any
 from simdfl.support.accelerators import has_one_owner, usable_gpus
 from simdfl.support.accelerators import visible_gpus as visible_gpus
 from simdfl.support.interrupts import held
-from simdfl.support.machine import usable_cores
+from simdfl.support.machine import ALLOWANCE, CORES, usable_cores
 from simdfl.support.shadowing import check_siblings
 
 PRELOADED = "simdfl.execution.preloaded"
@@ -47,19 +47,31 @@ def _without_main() -> Iterator[None]:
 
 
 class _Pool(ProcessPoolExecutor):
-    """A pool whose processes never run the user's main module."""
+    """A pool whose processes never run the user's main module, and divide the cores among those with a job."""
+
+    def __init__(self, count: int, context: Any, settings: tuple[Any, ...]) -> None:
+        self._unfinished = context.RawValue("i", 0)
+        self._counting = threading.Lock()
+        super().__init__(count, context, _begin, (self._unfinished, *settings))
 
     def submit(self, function: Callable[..., Any], /, *arguments: Any, **options: Any) -> Future[Any]:
         """Submit a call, which may start a process."""
+        self._count(1)
         with _without_main():
-            return super().submit(function, *arguments, **options)
+            future = super().submit(function, *arguments, **options)
+        future.add_done_callback(lambda _: self._count(-1))
+        return future
+
+    def _count(self, change: int) -> None:
+        with self._counting:
+            self._unfinished.value += change
 
 
 def start_process(function: Callable[..., object], *arguments: Any) -> BaseProcess:
-    """Return a new warm process that calls a function; it ends with this one at the latest."""
+    """Return a new warm process that calls a function on one core; it ends with this one at the latest."""
     start_server()
     process = multiprocessing.get_context("forkserver").Process(
-        target=_live, args=(dict(os.environ), function, arguments), daemon=True
+        target=_live, args=(os.environ | {CORES: "1"}, function, arguments), daemon=True
     )
     with _without_main():
         process.start()
@@ -89,8 +101,8 @@ def warm_workers(
     numbers = context.SimpleQueue()
     for number in range(count):
         numbers.put(number)
-    settings = (dict(os.environ), numbers, count, usable_gpus(), start, arguments)
-    pool = _Pool(count, context, _begin, settings)
+    settings = (os.environ | {CORES: str(usable_cores())}, numbers, count, usable_gpus(), start, arguments)
+    pool = _Pool(count, context, settings)
     try:
         yield pool
     except BaseException:
@@ -123,6 +135,7 @@ def start_server() -> None:
 
 
 def _begin(
+    unfinished: Any,
     environment: Mapping[str, str],
     numbers: Any,
     count: int,
@@ -130,8 +143,9 @@ def _begin(
     start: Callable[..., object] | None,
     arguments: Any,
 ) -> None:
-    """Prepare a new worker: the main process's environment, a GPU, and an end with the main process."""
+    """Prepare a new worker: the main process's environment, cores, a GPU, and an end with the main process."""
     _take_over(environment)
+    ALLOWANCE.sharers = lambda: max(1, min(count, unfinished.value))
     if not numbers.empty():
         os.environ.update(worker_environment(numbers.get(), count, gpus))
     if start is not None:

@@ -119,6 +119,8 @@ class BaselinePeer(Peer):
         randomness, turn = self.job.randomness(step), self.turn(step)
         if self.job.training.gains_by_announcing:
             self.job.training.announce(self.state, randomness, step, self.job.contributors(step))
+        elif self.job.training.engine.gains_by_threads:
+            self.job.training.anticipate(self.state, randomness, step, self.job.contributors(step))
         yield from self.compute_gradient(self.job.training.engine, turn)
         yield from self.hold_back(turn)
 

@@ -99,6 +99,7 @@ class Training:
         self._history = History()
         self._announced: tuple[bytes, bytes, int] | None = None
         self._handles: list[GradientHandle] = []
+        self._unread: set[int] = set()
         self._updates = Memo(shared_states(len(params), 64))
         self._evaluations = Memo(64)
         self._made: WeakValueDictionary[int, ModelState] = WeakValueDictionary()
@@ -336,12 +337,23 @@ class Training:
                 self._request(self._handle(state), batch_seed(randomness, step, peer)) for peer in peers
             ]
 
+    def anticipate(self, state: ModelState, randomness: bytes, step: int, peers: Sequence[int]) -> None:
+        """Ask for a step's gradients for the sake of threads alone, without peers whose last one went unread."""
+        key = (state.digest, randomness, step)
+        if self._announced != key:
+            self._announced = key
+            seeds = [batch_seed(randomness, step, peer) for peer in peers if peer not in self._unread]
+            self._handles = [self._request(self._handle(state), seed, is_made=False) for seed in seeds]
+            self._unread.update(peers)
+
     def ask(self, state: ModelState, seed: BatchSeed, poison: Poison) -> None:
         """Ask for a poisoned gradient that will be read soon, so that it is computed together with others."""
         self._request(self._handle(state), seed, poison)
 
     def gradient(self, state: ModelState, seed: BatchSeed, poison: Poison | None = None) -> np.ndarray:
         """Return the gradient (d,) of a batch, poisoned first if asked."""
+        if self._unread and poison is None:
+            self._unread.discard(seed.maker)
         return self._request(self._handle(state), seed, poison).value()
 
     def update(self, state: ModelState, aggregate: np.ndarray, aggregate_digest: bytes) -> ModelState:

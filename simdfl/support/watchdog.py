@@ -13,6 +13,8 @@ from contextlib import suppress
 
 import psutil
 
+from simdfl.support.machine import ALLOWANCE
+
 UNUSABLE = 2
 GIGABYTE = 1e9
 LOOKS_EVERY_S = 0.01
@@ -28,6 +30,7 @@ def fork_and_watch(what: str, time_s: float, memory_gb: float) -> None:
     """
     child = os.fork()
     if not child:
+        ALLOWANCE.memory_bytes = memory_gb * GIGABYTE
         signal.signal(signal.SIGINT, signal.SIG_IGN)  # the parent passes it on
         signal.alarm(int(min(LONGEST_ALARM_S, GRACE * time_s)) + 5)  # if somebody kills the parent
         return

@@ -20,16 +20,19 @@ def turns_asked(description: str) -> int:
     return parser.parse_args().turns
 
 
-def compare(rows: Mapping[str, Callable[[], float]], baseline: str, turns: int) -> None:
+def compare(rows: Mapping[str, Callable[[], float]], baseline: str, turns: int, all_cores: bool = False) -> None:
     """Print each row's median time, and the median and range of its ratios to the baseline of the same turn.
 
-    A row returns seconds, or NaN if its library is missing. Each has a process of its own with one thread.
+    A row returns seconds, or NaN if its library is missing. Each has a process of its own with one thread, and
+    measures processor time. With `all_cores`, libraries choose their threads, and rows measure wall time.
     """
-    os.environ["OMP_NUM_THREADS"] = "1"
+    if not all_cores:
+        os.environ.update(OMP_NUM_THREADS="1", SIMDFL_CORES="1")
     with ExitStack() as stack:
         pools = {name: stack.enter_context(ProcessPoolExecutor(1, get_context("spawn"))) for name in rows}
         costs = [{name: pools[name].submit(row).result() for name, row in rows.items()} for _ in range(turns)]
-    print(f"{'processor time of a round':<32}{'ms':>8}{'ratio':>7}  range")
+    title = f"{'wall' if all_cores else 'processor'} time of a round"
+    print(f"{title:<32}{'ms':>8}{'ratio':>7}  range")
     for name in rows:
         ms, ratios = 1e3 * median(turn[name] for turn in costs), [turn[name] / turn[baseline] for turn in costs]
         print(f"{name:<32}{ms:8.0f}{median(ratios):7.2f}  {min(ratios):.2f} to {max(ratios):.2f}", flush=True)

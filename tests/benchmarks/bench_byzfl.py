@@ -1,16 +1,18 @@
-"""A round of ByzFL's default workload: processor time, and its ratio to ByzFL's own.
+"""A round of ByzFL's default workload: wall time, and its ratio to ByzFL's own.
 
 Run ``python tests/benchmarks/bench_byzfl.py [--turns 5]``; ByzFL needs the extra ``peers``.
 
 Ten honest and three Byzantine peers train the CNN of 431,080 parameters on batches of 25 images, which are random
 here. A server aggregates by NNM and a trimmed mean; ``verified`` has CenteredClip, and two of its peers validate.
-The attack is a sign flip. Each row has a process of its own with one thread, and they measure in turns.
+The attack is a sign flip. Each row has a process of its own with all cores, and they measure in turns. For one
+core, put ``taskset -c 0`` before the command.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
+from time import perf_counter
 
 import numpy as np
 from alternating import compare, turns_asked
@@ -42,28 +44,7 @@ def simulated(changes: dict) -> float:
 
     x, y = images()
     data = {"learning.dataset": (x, y, x[:100], y[:100])}
-    return cost_of_run(load_given(SCENARIO, changes | data, None, ()).scenario)
-
-
-def gradients_alone() -> float:
-    import jax
-    import optax
-
-    from simdfl.learning.architectures.lenet import lenet
-
-    model, (x, y) = lenet((28, 28, 1), 10), images()
-    ends = np.cumsum([np.prod(shape) for shape in model.shapes])[:-1]
-    pieces = [
-        jax.device_put(piece.reshape(shape))
-        for piece, shape in zip(np.split(model.init(np.random.default_rng(0)), ends), model.shapes)
-    ]
-
-    @jax.jit
-    @jax.grad
-    def gradient(pieces, x, y):
-        return optax.softmax_cross_entropy_with_integer_labels(model.forward(pieces, x), y).mean()
-
-    return cost_of(lambda: [jax.block_until_ready(gradient(pieces, x[:BATCH], y[:BATCH])) for _ in range(HONEST)])
+    return cost_of_run(load_given(SCENARIO, changes | data, None, ()).scenario, clock=perf_counter)
 
 
 def byzfl() -> float:
@@ -73,7 +54,6 @@ def byzfl() -> float:
     if found is None:
         return float("nan")
     clients, servers, attackers, torch = found
-    torch.set_num_threads(1)
     x, y = images()
     records = torch.utils.data.TensorDataset(torch.tensor(x.transpose(0, 3, 1, 2).copy()), torch.tensor(y))
     loader = partial(torch.utils.data.DataLoader, records, batch_size=BATCH, shuffle=True)
@@ -96,12 +76,11 @@ def byzfl() -> float:
         for client in honest:
             client.set_model_state(state)
 
-    return cost_of(do_round)
+    return cost_of(do_round, perf_counter)
 
 
 ROWS: dict[str, Callable[[], float]] = {
     BASELINE: byzfl,
-    "ten gradients alone": gradients_alone,
     "parameter_server": partial(simulated, SERVER),
     # Attackers would be banned within the first rounds, and make the measured ones cheaper.
     "verified, all 13 honest": partial(simulated, {}),
@@ -109,4 +88,4 @@ ROWS: dict[str, Callable[[], float]] = {
 
 
 if __name__ == "__main__":
-    compare(ROWS, BASELINE, turns_asked(__doc__))
+    compare(ROWS, BASELINE, turns_asked(__doc__), all_cores=True)

@@ -1,9 +1,10 @@
-"""A round of cross-device FedAvg: processor time, and its ratio to that of Apple's pfl-research.
+"""A round of cross-device FedAvg: wall time, and its ratio to that of Apple's pfl-research.
 
 Run ``python tests/benchmarks/bench_pfl.py [--turns 5]``; pfl needs the extra ``peers``, and Python 3.12 or older.
 
 Of 1,000 or 5,000 clients with 50 random samples each, 50 make five SGD steps on batches of 10, with a perceptron
 (784, 128, 10). On both sides the set-up and the first rounds are left out, and no measured round is evaluated.
+Each side is one process with all cores; for one core, put ``taskset -c 0`` before the command.
 """
 
 from __future__ import annotations
@@ -49,7 +50,7 @@ def scenario(clients: int):
 
 
 def simulated(clients: int) -> float:
-    return cost_of_run(scenario(clients))
+    return cost_of_run(scenario(clients), clock=time.perf_counter)
 
 
 def pfl(clients: int) -> float:
@@ -71,10 +72,9 @@ def pfl(clients: int) -> float:
 
     class Clock(TrainingProcessCallback):
         def after_central_iteration(self, *news, **more):
-            ends.append(time.process_time())
+            ends.append(time.perf_counter())
             return False, Metrics()
 
-    torch.set_num_threads(1)
     net = nn.Sequential(nn.Linear(INPUTS, HIDDEN), nn.ReLU(), nn.Linear(HIDDEN, CLASSES))
     net.loss = lambda x, y, **mode: nn.functional.cross_entropy(net(x), y.long())
     net.metrics = lambda *batch, **mode: {}
@@ -102,4 +102,9 @@ def pfl(clients: int) -> float:
 if __name__ == "__main__":
     turns = turns_asked(__doc__)
     for n in (1_000, 5_000):
-        compare({"pfl": partial(pfl, n), f"simdfl, {n:,} clients": partial(simulated, n)}, "pfl", turns)
+        compare(
+            {"pfl": partial(pfl, n), f"simdfl, {n:,} clients": partial(simulated, n)},
+            "pfl",
+            turns,
+            all_cores=True,
+        )

@@ -52,14 +52,14 @@ class MissingError(Exception):
     """Something that a row needs is not installed."""
 
 
-def cost_of(do_round: Callable[[], object]) -> float:
-    """Return the processor time of a round, seconds."""
+def cost_of(do_round: Callable[[], object], clock: Callable[[], float] = time.process_time) -> float:
+    """Return the time of a round, seconds."""
     for _ in range(WARM):
         do_round()
-    start = time.process_time()
+    start = clock()
     for _ in range(ROUNDS):
         do_round()
-    return (time.process_time() - start) / ROUNDS
+    return (clock() - start) / ROUNDS
 
 
 def simulated(n: int, overrides: tuple[str, ...]) -> float:
@@ -69,21 +69,23 @@ def simulated(n: int, overrides: tuple[str, ...]) -> float:
     return cost_of_run(loads(SCENARIO + f"peers: {{count: {n}}}\n", "bench", overrides).scenario)
 
 
-def cost_of_run(scenario: Any, rounds: int = ROUNDS) -> float:
+def cost_of_run(
+    scenario: Any, rounds: int = ROUNDS, clock: Callable[[], float] = time.process_time, warm: int = WARM
+) -> float:
     """Measure a run of simdfl, from the end of a step to that of another one."""
     from simdfl.simulation import build
 
     ends: list[float] = []
 
     def note(*news: object) -> None:
-        ends.append(time.process_time())
-        if len(ends) == WARM + rounds:
+        ends.append(clock())
+        if len(ends) == warm + rounds:
             raise Enough
 
     try:
         build(scenario, note).run()
     except Enough:
-        return (ends[-1] - ends[WARM - 1]) / rounds
+        return (ends[-1] - ends[warm - 1]) / rounds
     raise AssertionError("the run ended before its time")
 
 
@@ -168,7 +170,7 @@ def main() -> None:
     parser.add_argument("--turns", type=int, default=3, help="turns of which the median counts")
     parser.add_argument("--only", nargs="+", default=list(ROWS), choices=list(ROWS), metavar="NAME")
     options = parser.parse_args()
-    os.environ["OMP_NUM_THREADS"] = "1"
+    os.environ.update(OMP_NUM_THREADS="1", SIMDFL_CORES="1")
     pools = {name: ProcessPoolExecutor(1, get_context("spawn")) for name in options.only}
     costs: dict[tuple[str, int], list[float]] = {(name, n): [] for name in options.only for n in options.n}
     missing = {}

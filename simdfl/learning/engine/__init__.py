@@ -3,6 +3,7 @@
 * ``gradients``: the engine, and the place to begin; it returns ``handles``, and keeps weights in ``states``
 * ``kernels``, ``lanes``, ``backend``: the compiled functions, their batching over devices, and the choice of CPU,
   GPU or TPU
+* ``threads``: several peers side by side on a CPU's cores
 * ``local_steps``, ``local_epochs``, ``fused_rounds``: local training, FedProx's term included
 * ``lazy_steps``, ``peer_state``: optimiser steps, moments and worker momentum of single peers
 * ``evaluation``: loss and accuracy on the test set

@@ -12,10 +12,12 @@ import jax
 from simdfl.errors import UserError, on_one_line
 from simdfl.support import accelerators
 
-OPTIONAL = ("matmul_precision", "platform_version")
+OPTIONAL = ("matmul_precision", "platform_version", "piece_samples")
 """Entries of an arithmetic class that a CPU with JAX's default settings does not have."""
 PRECISIONS = ("default", "high", "highest", "bfloat16", "tensorfloat32", "float32")
 """Those that every backend takes, so that an audit can adopt them from a manifest."""
+ACCELERATOR_PIECE = 1024
+"""Samples of a wide batch that a GPU or TPU takes in one call at most. It has not been tuned on hardware."""
 
 
 def use_cpu() -> None:
@@ -87,7 +89,8 @@ def optional_environment() -> dict[str, str]:
     """
     is_cpu = jax.default_backend() == "cpu"
     version = None if is_cpu else " ".join(jax.devices()[0].client.platform_version.split())
-    return {name: value for name, value in zip(OPTIONAL, (_chosen_precision(), version)) if value}
+    piece = None if is_cpu else str(ACCELERATOR_PIECE)
+    return {name: value for name, value in zip(OPTIONAL, (_chosen_precision(), version, piece)) if value}
 
 
 def start_as_declared(arithmetic: Mapping[str, Any]) -> None:

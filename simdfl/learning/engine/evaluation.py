@@ -10,6 +10,7 @@ import numpy as np
 from simdfl.learning.data import Dataset
 from simdfl.learning.engine import kernels
 from simdfl.learning.engine.lanes import fixed_generator
+from simdfl.learning.engine.threads import Threads, local
 from simdfl.learning.model import SCORED_TOGETHER, Model
 from simdfl.learning.poison import Records
 
@@ -33,10 +34,16 @@ def for_inference(model: Model, params: np.ndarray, dataset: Dataset) -> Model:
     return calibrated
 
 
-def accuracy_and_loss(model: Model, params: np.ndarray, pieces: Sequence[Records]) -> tuple[float, float]:
-    """Return accuracy and mean loss over all pieces."""
+def accuracy_and_loss(
+    model: Model, params: np.ndarray, pieces: Sequence[Records], threads: Threads | None = None
+) -> tuple[float, float]:
+    """Return accuracy and mean loss over all pieces, which `threads` compute side by side."""
     total = sum(len(y) for _, y in pieces)
-    scores = [(len(y) / total, *map(float, kernels.score(model, params, x, y))) for x, y in pieces]
+
+    def score(piece: Records) -> tuple[float, ...]:
+        return len(piece[1]) / total, *map(float, kernels.score(local(model), params, *local(piece)))
+
+    scores = list(map(score, pieces)) if threads is None else threads.map(score, pieces)
     return sum(share * accuracy for share, accuracy, _ in scores), sum(share * loss for share, _, loss in scores)
 
 

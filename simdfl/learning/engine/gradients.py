@@ -12,19 +12,19 @@ A poisoned request (``poison``) that changes labels alone is computed like any o
 own is computed in a batch apart, by an executable of its own: it cannot move a bit of an honest gradient, and
 runs without an attacker never compile it.
 
-Where this process has several devices, all of them compute (``lanes``).
+Where this process has several devices, all of them compute (``lanes``); so do a CPU's cores (``threads``).
 
 With rounds of local steps (:mod:`.local_steps`) a value is what the steps of a round add up to,
 and stands wherever a gradient does.
 
-Bits depend on ``model.lanes``, `own_states`, `batch_size`, the device and the number of threads: these
+Bits depend on ``model.lanes``, `own_states`, `batch_size`, the device and the threads of one operation: these
 belong in the run's arithmetic class. Those of a portable model depend on `batch_size` alone.
 """
 
 from __future__ import annotations
 
 from collections import OrderedDict
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import cached_property
 from itertools import count, islice
 from struct import Struct
@@ -50,9 +50,10 @@ from simdfl.learning.engine.evaluation import (
 from simdfl.learning.engine.fused_rounds import fused_lanes, has_state
 from simdfl.learning.engine.handles import EngineStats, Evaluation, GradientHandle, Slot
 from simdfl.learning.engine.lanes import Lanes
-from simdfl.learning.engine.local_epochs import WIDEST
+from simdfl.learning.engine.local_epochs import may_pad, steps_in_a_call, widest_piece
 from simdfl.learning.engine.local_steps import LocalSteps
 from simdfl.learning.engine.states import OwnStates, SharedStates, Vector
+from simdfl.learning.engine.threads import Threads, local
 from simdfl.learning.model import Model
 from simdfl.learning.optimisation.optimisers import encode_leaf
 from simdfl.learning.poison import Poison, Records
@@ -68,8 +69,12 @@ LOSS, SCORE = Struct("<d"), Struct("<dd")
 REMEMBERED_STEPS = 4
 """Number of steps whose gradients are cached. Validators request those of the previous step, and attackers some
 of their own. Older ones are rarely needed, and recomputing them is cheaper than touching more memory."""
+PORTABLE_WORK = 4
+"""A portable operation takes at least this many times as long as an ordinary one."""
 
 Key = tuple[bytes, bytes, type, Poison | None, bytes]
+Launch = list[tuple[int, list[Slot]]]
+"""What is under way at once: the slots for each device, by its number."""
 
 
 class TrainingDivergedError(SimdflError):
@@ -107,6 +112,8 @@ class GradientEngine:
         fill the lanes unevenly.
     partition : sequence of (k_i,) int arrays, optional
         Each peer's samples. With epochs or full batches, `sizes` and `records` are those of the largest.
+    widest : int, optional
+        With epochs or full batches, the samples in one call at most; it depends on the device, if not given.
 
     Raises
     ------
@@ -128,13 +135,15 @@ class GradientEngine:
         local_steps: LocalSteps | None = None,
         cohorts: bool = False,
         partition: Sequence[np.ndarray] | None = None,
+        widest: int | None = None,
     ) -> None:
         made, by_epochs = (1, False) if local_steps is None else (local_steps.count, local_steps.by_epochs)
         self.batching = Batching(None if batch_size == "full" else batch_size, made, by_epochs)
         self._held = [] if partition is None else [len(samples) for samples in partition]
         self.most_samples = max(self._held, default=dataset.n_train)
+        self._widest = widest or widest_piece(model)
         if batch_size == "full":
-            batch_size = min(self.most_samples, WIDEST)  # what is computed at once
+            batch_size = min(self.most_samples, self._widest)  # what is computed at once
         _check(model, dataset, batch_size, memo, states)
         self.model = model
         self.dataset = dataset
@@ -160,6 +169,7 @@ class GradientEngine:
         self._alive: WeakValueDictionary[Key, Slot] = WeakValueDictionary()
         self._pending: list[Slot] = []
         self._test = jax.device_put(in_pieces(dataset.x_test, dataset.y_test, model.scored_together))
+        self._test_threads = Threads(model.forward_flops * model.scored_together)
 
     def put(self, params: np.ndarray) -> bytes:
         """Register parameters (d,) and return their digest, SHA-256 of their canonical float32 bytes.
@@ -199,6 +209,11 @@ class GradientEngine:
         """How many gradients can be under way at once: the model's lanes on every device."""
         return (1 if self.batching.takes_all else self.model.lanes) * len(self._devices)
 
+    @property
+    def gains_by_threads(self) -> bool:
+        """Whether pending gradients are worth computing side by side. It does not depend on the cores."""
+        return self._threads.useful > 1
+
     def samples_of(self, peer: int) -> int:
         """Return how many samples a peer trains on; for a server, the most that a peer has."""
         return self._held[peer] if 0 <= peer < len(self._held) else self.most_samples
@@ -228,7 +243,32 @@ class GradientEngine:
         steps = self.local_steps
         may_fuse = self._cohorts and not self.own_states
         self._fused = fused_lanes(steps.optimiser, self.model, devices[0]) if may_fuse and steps else 0
-        self._lanes = Lanes(self.dataset, self.batch_size, self._states, devices, steps, self._fused)
+        self._lanes = Lanes(
+            self.dataset, self.batch_size, self._states, devices, steps, self._fused, self._widest
+        )
+        self._threads = self._make_threads()
+
+    @property
+    def mean_samples(self) -> int:
+        """How many samples an average peer trains on."""
+        return sum(self._held) // len(self._held) if self._held else self.most_samples
+
+    def _make_threads(self) -> Threads:
+        """Return threads for launches of a typical size."""
+        model = self.model
+        steps = self.batching.steps(self.mean_samples)
+        if self.batching.takes_all:
+            lanes = 1
+            looped = min(steps, steps_in_a_call(model, self.local_steps, self._devices[0]))
+            in_a_call = min(self.batch_size, self._widest) * looped
+        else:
+            lanes = self._fused or model.lanes
+            in_a_call = self.batch_size * (steps if self._fused else 1)
+        sample_flops = model.flops_per_sample * (PORTABLE_WORK if model.is_portable else 1)
+        calls = self.batching.records(self.mean_samples) / max(1, in_a_call)
+        unpadded = set(self._held) if self.batching.takes_all and not may_pad(model) else ()
+        sizes = {size for held in unpadded for size in self.batching.sizes(held)}
+        return Threads(lanes * in_a_call * sample_flops, calls, len(sizes))
 
     def request(
         self,
@@ -290,13 +330,22 @@ class GradientEngine:
         pending, self._pending = self._pending, []
         missing = [slot for slot in pending if self.keeps_moments or not self._is_restored(slot)]
         chunks = (chunk for group in self._groups(missing) for chunk in self._lanes.deal(group))
-        while begun := [
-            (slots, self._lanes.launch(self.model, slots, place))
-            for place, slots in islice(chunks, len(self._devices))
-        ]:
-            for slots, (losses, gradients) in begun:
-                self._finish(slots, np.atleast_1d(losses), np.atleast_2d(gradients))
+        launches = list(iter(lambda: list(islice(chunks, len(self._devices))), []))
+        launches.sort(key=_samples_of_a_slot, reverse=True)
+        for results in self._threads.map(self._compute, launches):
+            for result in results:
+                self._finish(*result)
         self._awaited.clear()
+
+    def _compute(self, launch: Launch) -> list[tuple[Slot, float, np.ndarray]]:
+        """Return each slot with its loss and its gradient (d,). Any thread may call it."""
+        begun = [(slots, self._lanes.launch(self.model, slots, place)) for place, slots in launch]
+        results = []
+        for slots, arrays in begun:
+            losses = np.atleast_1d(arrays[0])
+            gradients = np.atleast_2d(arrays[1])
+            results += [(slot, float(losses[slot.lane]), _row(gradients, slot.lane)) for slot in slots]
+        return results
 
     def evaluate(self, params: np.ndarray) -> Evaluation:
         """Return accuracy and loss of parameters (d,) on the test samples."""
@@ -306,12 +355,16 @@ class GradientEngine:
             outputs = self._outputs(model, params)
             metrics = measure(self.dataset.in_own_unit(outputs), self.dataset.in_own_unit(self.dataset.y_test))
             return Evaluation(
-                next(iter(metrics.values())), accuracy_and_loss(model, params, self._test)[1], metrics
+                next(iter(metrics.values())),
+                accuracy_and_loss(model, params, self._test, self._test_threads)[1],
+                metrics,
             )
 
         def score() -> bytes:
             return SCORE.pack(
-                *accuracy_and_loss(for_inference(self.model, params, self.dataset), params, self._test)
+                *accuracy_and_loss(
+                    for_inference(self.model, params, self.dataset), params, self._test, self._test_threads
+                )
             )
 
         return Evaluation(*SCORE.unpack(self.store.get("evaluation", [params.tobytes()], score)))
@@ -321,14 +374,19 @@ class GradientEngine:
         return self._outputs(for_inference(self.model, params, self.dataset), params)
 
     def _outputs(self, model: Model, params: np.ndarray) -> np.ndarray:
-        return np.concatenate([kernels.predict(model, params, x) for x, _ in self._test])
+        return self._by_test_piece(lambda x, _: kernels.predict(local(model), params, x))
+
+    def _by_test_piece(self, compute: Callable[[jax.Array, jax.Array], jax.Array]) -> np.ndarray:
+        return np.concatenate(
+            self._test_threads.map(lambda piece: np.asarray(compute(*local(piece))), self._test)
+        )
 
     def test_hits(self, params: np.ndarray) -> np.ndarray:
         """Return the accuracy (n_test,) of parameters (d,) on each test sample."""
         if self.dataset.has_classes:  # saves compiling a second program
             return np.asarray(self.test_outputs(params).argmax(axis=1) == self.dataset.y_test)
         model = for_inference(self.model, params, self.dataset)
-        return np.concatenate([kernels.hits(model, params, x, y) for x, y in self._test])
+        return self._by_test_piece(lambda x, y: kernels.hits(local(model), params, x, y))
 
     def loss(self, params: np.ndarray, seed: bytes, population: np.ndarray | None = None) -> float:
         """Return the mean loss of parameters (d,), registered or not, on a batch drawn as in :meth:`request`."""
@@ -413,7 +471,7 @@ class GradientEngine:
             )
         if population is None and self._held and self.batching.takes_all:
             # An update that is no peer's, such as FLTrust's root, makes as many steps as an average peer.
-            population = batch_indices(seed, self.dataset.n_train, sum(self._held) // len(self._held))
+            population = batch_indices(seed, self.dataset.n_train, self.mean_samples)
         size = self.dataset.n_train if population is None else len(population)
         indices = self.batching.indices(seed, size).astype(np.int32)
         indices = indices if population is None else population[indices]
@@ -469,18 +527,25 @@ class GradientEngine:
             )
         return list(groups.values())
 
-    def _finish(self, slots: list[Slot], losses: np.ndarray, gradients: np.ndarray) -> None:
-        for slot in slots:
-            # A view would keep all K rows alive, and to get new memory for the next ones takes longer.
-            row = gradients[slot.lane]
-            slot.gradient = row if len(gradients) == 1 else np.frombuffer(row.tobytes(), dtype=np.float32)
-            if self._first_bits is not None and slot.begun is None:
-                slot.gradient = self._first_bits.settle(hash(tuple(slot.content())), slot.gradient)
-            slot.loss = float(losses[slot.lane])
-            if self.store is not NOTHING:
-                self.store.keep("gradient", slot.content(), LOSS.pack(slot.loss) + slot.gradient.tobytes())
-            slot.params = slot.x = slot.correction = None
-        self.stats.computed += len(slots)
+    def _finish(self, slot: Slot, loss: float, gradient: np.ndarray) -> None:
+        if self._first_bits is not None and slot.begun is None:
+            gradient = self._first_bits.settle(hash(tuple(slot.content())), gradient)
+        slot.gradient = gradient
+        slot.loss = loss
+        if self.store is not NOTHING:
+            self.store.keep("gradient", slot.content(), LOSS.pack(loss) + gradient.tobytes())
+        slot.params = slot.x = slot.correction = None
+        self.stats.computed += 1
+
+
+def _samples_of_a_slot(launch: Launch) -> int:
+    _, slots = launch[0]
+    return len(slots[0].indices)
+
+
+def _row(gradients: np.ndarray, lane: int) -> np.ndarray:
+    """Return a read-only row (d,). A view would keep all K rows alive, and new memory takes longer to get."""
+    return gradients[lane] if len(gradients) == 1 else np.frombuffer(gradients[lane].tobytes(), np.float32)
 
 
 def shake(params: np.ndarray, scale: float | None, rng: np.random.Generator) -> np.ndarray:

@@ -7,7 +7,6 @@ the last bits.
 
 from __future__ import annotations
 
-import os
 import platform
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager, nullcontext
@@ -27,7 +26,7 @@ from simdfl.learning.engine import kernels
 from simdfl.learning.engine.backend import optional_environment, xla_flags
 from simdfl.learning.engine.fused_rounds import make_rounds
 from simdfl.learning.engine.handles import Slot
-from simdfl.learning.engine.local_epochs import make_passes
+from simdfl.learning.engine.local_epochs import WIDEST, make_passes
 from simdfl.learning.engine.local_steps import (
     LocalSteps,
     Terms,
@@ -37,6 +36,7 @@ from simdfl.learning.engine.local_steps import (
     make_step,
 )
 from simdfl.learning.engine.states import OwnStates, SharedStates, Vector
+from simdfl.learning.engine.threads import for_any_thread, local, operation_threads, stop_if_cancelled
 from simdfl.learning.model import Model
 from simdfl.learning.portable.compiling import portable
 
@@ -54,10 +54,7 @@ def arithmetic_flags() -> str:
 
 def threads() -> str:
     """Return how many threads XLA computes with; on a CPU it has at least one for each device."""
-    asked = os.environ.get("PJRT_NPROC") or os.environ.get("NPROC", "")
-    if jax.default_backend() == "cpu" and asked.isdigit():
-        return str(max(int(asked), jax.local_device_count()))
-    return asked
+    return operation_threads()
 
 
 def environment() -> dict[str, str]:
@@ -81,7 +78,7 @@ def fixed_generator(model: Model) -> AbstractContextManager[object]:
 
 
 class Lanes:
-    """The devices with their copies of the samples.
+    """The devices with their copies of the samples. Several threads may launch at once.
 
     Parameters
     ----------
@@ -95,6 +92,8 @@ class Lanes:
         What each lane does, if it is more than one gradient.
     fused : int
         The lanes of :mod:`~simdfl.learning.engine.fused_rounds` from a common state; 0 makes rounds step by step.
+    widest : int
+        The samples in one call of :mod:`~simdfl.learning.engine.local_epochs` at most.
     """
 
     def __init__(
@@ -105,6 +104,7 @@ class Lanes:
         devices: Sequence[jax.Device],
         local_steps: LocalSteps | None = None,
         fused: int = 0,
+        widest: int = WIDEST,
     ) -> None:
         self._dataset = dataset
         self._batch_size = batch_size
@@ -112,7 +112,8 @@ class Lanes:
         self._devices = devices
         self._local_steps = local_steps
         self._fused = fused
-        self._data: dict[int, Array] = {}
+        self._widest = widest
+        self._data = Vector(dataset.x_train)
         self._models: dict[int, Model] = {}
 
     def deal(self, slots: Iterable[Slot]) -> Iterator[tuple[int, list[Slot]]]:
@@ -134,12 +135,12 @@ class Lanes:
         Free lanes repeat the first slot's parameters on sample 0. A slot that passes over all its samples comes
         alone, and its results have no axis of lanes.
         """
-        model = self._placed(model, place)
+        model = local(self._placed(model, place))
         with fixed_generator(model):
             if slots[0].sizes is not None:
                 [slot], data = slots, self._records(place)
                 begun = self._vector(slot, place)
-                return make_passes(model, self._local_steps, self._batch_size, begun, data, slot)
+                return make_passes(model, self._local_steps, self._batch_size, begun, data, slot, self._widest)
             if self._local_steps is not None:
                 return self._make_steps(self._local_steps, model, slots, place)
             return self._make_gradients(model, slots, place)
@@ -198,7 +199,7 @@ class Lanes:
         if slots[0].x is not None:
             own = np.zeros((model.lanes, *slots[0].x.shape), dtype=np.float32)
             own[[slot.lane for slot in slots]] = [slot.x for slot in slots]
-            data = jax.device_put(own.reshape(-1, *self._dataset.input_shape), self._devices[place])
+            data = jax.device_put(own.reshape(-1, *self._dataset.input_shape), begun.device)
             lanes = np.arange(model.lanes * steps * self._batch_size, dtype=np.int32)
             indices = np.swapaxes(lanes.reshape(model.lanes, steps, -1), 0, 1)
         optimiser = local_steps.optimiser
@@ -210,9 +211,10 @@ class Lanes:
         params, states, total = begun.copy(), begin(optimiser, begun), jnp.zeros(model.lanes)
         for slot in slots:
             if slot.begun is not None:
-                states = jax.tree.map(partial(_put_lane, slot.lane), states, slot.begun)
+                states = jax.tree.map(partial(_put_lane, slot.lane), states, local(slot.begun))
         terms = _terms(local_steps, filled).anchored(begun)
         for step in range(steps):
+            stop_if_cancelled()
             losses, gradients = kernels.own_gradients(
                 model, params, data, indices[step], labels[step], keys[step]
             )
@@ -220,13 +222,11 @@ class Lanes:
             total += losses
         if local_steps.keeps_moments:
             for slot in slots:
-                slot.moments = jax.tree.map(itemgetter(slot.lane), states)
+                slot.moments = for_any_thread(jax.tree.map(itemgetter(slot.lane), states))
         return total / steps, subtract(begun, params)
 
     def _records(self, place: int) -> Array:
-        if place not in self._data:
-            self._data[place] = jax.device_put(self._dataset.x_train, self._devices[place])
-        return self._data[place]
+        return self._data.on(place, self._devices)
 
     def _vector(self, slot: Slot, place: int) -> Array:
         if isinstance(self._states, SharedStates):

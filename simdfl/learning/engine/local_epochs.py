@@ -2,7 +2,7 @@
 
 Peers differ in their number of steps and in the size of their last batch, yet one compiled program serves all. A
 batch is padded to a fixed width with samples of weight 0, a wider one is summed piece by piece, and a compiled
-loop is told how many steps to make. Peers are computed one by one, so none waits in a lane for a larger one, and
+loop is told how many steps to make. Each peer has calls of its own, so none waits in a lane for a larger one, and
 the bits of an update depend on no other peer.
 
 Padding would change the result where the samples of a batch interact, as in BatchNorm or perhaps in a user's own
@@ -19,17 +19,19 @@ import jax.numpy as jnp
 import numpy as np
 from jax import Array
 
+from simdfl.learning.engine.backend import ACCELERATOR_PIECE
 from simdfl.learning.engine.fused_rounds import loops_well
 from simdfl.learning.engine.handles import Slot
 from simdfl.learning.engine.kernels import AuditedKernel, kernel, training_loss
 from simdfl.learning.engine.local_steps import LocalSteps, RoundSums, Terms, local_step
+from simdfl.learning.engine.threads import for_any_thread, local, stop_if_cancelled
 from simdfl.learning.model import Model
 from simdfl.learning.optimisation.optimisers import Optimiser
 from simdfl.learning.portable import autodiff
 from simdfl.learning.portable.compiling import Program, portable
 
 WIDEST = 128
-"""Samples in one call at most, which bounds the memory of a full batch."""
+"""Samples in one call on a CPU at most, which bounds the memory of a full batch."""
 LOOPED_STEPS = 256
 """Steps in one call of the compiled loop at most."""
 
@@ -39,23 +41,47 @@ Batch = tuple[Any, Any, Any, Any]
 _add, _subtract = portable(jnp.add), portable(jnp.subtract)
 
 
+def widest_piece(model: Model) -> int:
+    """Return the samples in one call on this device at most. Pieces decide bits, so portable ones are fixed."""
+    return WIDEST if model.is_portable or jax.default_backend() == "cpu" else ACCELERATOR_PIECE
+
+
+def steps_in_a_call(model: Model, local_steps: LocalSteps | None, device: Any) -> int:
+    """Return how many local steps on batches of one piece are made in one call at most."""
+    if local_steps is None or local_steps.optimiser.is_interpreted:
+        return 1
+    return LOOPED_STEPS if may_pad(model) and loops_well(model, device) else 1
+
+
+def may_pad(model: Model) -> bool:
+    """Return whether samples of weight 0 leave a batch's gradient as it is."""
+    return model.objective.is_by_sample and not model.has_statistics
+
+
 def make_passes(
-    model: Model, local_steps: LocalSteps | None, batch_size: int, begun: Array, data: Array, slot: Slot
+    model: Model,
+    local_steps: LocalSteps | None,
+    batch_size: int,
+    begun: Array,
+    data: Array,
+    slot: Slot,
+    widest: int = WIDEST,
 ) -> tuple[Array, Array]:
     """Return the mean loss of a slot's batches and its update (d,) from the weights `begun` (d,)."""
     assert slot.sizes is not None
     if slot.x is not None:  # a length that is a power of two keeps the compilations few
         data = jax.device_put(_padded(slot.x, 1 << len(slot.x).bit_length()), begun.device)
-    batches = _Batches(model, batch_size, slot)
+    batches = _Batches(model, min(batch_size, widest), slot)
     if local_steps is None:
         return _summed_gradient(model, begun, data, batches.pieces(0))
     optimiser, count = local_steps.optimiser, len(slot.sizes)
     is_portable = optimiser.is_interpreted
-    state = first_state(optimiser, begun, slot.begun, count)
+    state = first_state(optimiser, begun, local(slot.begun), count)
     terms = local_steps.terms(slot).anchored(begun)
     params, total = begun, jax.device_put(np.float32(0), begun.device)
-    if batches.are_single_pieces and not is_portable and loops_well(model, begun.device):
+    if batches.are_single_pieces and steps_in_a_call(model, local_steps, begun.device) > 1:
         for first in range(0, count, LOOPED_STEPS):
+            stop_if_cancelled()
             made, some = min(LOOPED_STEPS, count - first), batches.stacked(first)
             params, state, total = loop_steps(model, optimiser, (params, state, total), terms, data, some, made)
     else:
@@ -66,7 +92,7 @@ def make_passes(
             )
             total += loss
     if local_steps.keeps_moments:
-        slot.moments = state
+        slot.moments = for_any_thread(state)
     return total / count, _subtract(begun, params) if is_portable else begun - params
 
 
@@ -81,14 +107,14 @@ def first_state(optimiser: Optimiser, begun: Array, moments: Any, count: int) ->
 class _Batches:
     """The batches of a slot in the shapes that the compiled programs take."""
 
-    def __init__(self, model: Model, batch_size: int, slot: Slot) -> None:
+    def __init__(self, model: Model, width: int, slot: Slot) -> None:
         assert slot.sizes is not None
         self._sizes, self._starts = slot.sizes, np.cumsum(slot.sizes) - slot.sizes
         self._indices = (slot.indices if slot.x is None else np.arange(len(slot.x))).astype(np.int32)
         self._labels = slot.labels.astype(np.int32 if model.objective.has_classes else np.float32)
         self._keys = slot.keys
-        self._width = min(batch_size, WIDEST, model.scored_together)
-        self._may_pad = model.objective.is_by_sample and not model.has_statistics
+        self._width = min(width, model.scored_together)
+        self._may_pad = may_pad(model)
         self.are_single_pieces = self._may_pad and slot.sizes.max() <= self._width
 
     def pieces(self, step: int) -> list[Batch]:
@@ -120,8 +146,12 @@ def _padded(rows: np.ndarray, length: int) -> np.ndarray:
 
 
 def _summed_gradient(model: Model, params: Array, data: Array, pieces: list[Batch]) -> tuple[Array, Array]:
+    def gradient(piece: Batch) -> Any:
+        stop_if_cancelled()
+        return piece_gradient(model, params, data, piece)
+
     add = partial(jax.tree.map, _add if model.is_portable else jnp.add)
-    return reduce(add, (piece_gradient(model, params, data, piece) for piece in pieces))
+    return reduce(add, map(gradient, pieces))
 
 
 def _gradient(model: Model, params: Array, data: Array, batch: Batch, interpret: Any = None) -> Any:

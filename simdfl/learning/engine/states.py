@@ -7,6 +7,7 @@ sharded by rows over the devices (:class:`OwnStates`); a gradient is computed wh
 
 from __future__ import annotations
 
+import threading
 from collections import OrderedDict
 from collections.abc import Sequence
 from functools import partial
@@ -18,12 +19,16 @@ import numpy as np
 from jax import Array
 from jax.sharding import Mesh, NamedSharding, PartitionSpec
 
+from simdfl.learning.engine.threads import local, own_device
+
 SPARE = 4
 """Peers per spare row; spare rows serve requests at a model that its peer has just replaced."""
 STATES_BYTES = 2**26
 """Memory for the weights of former steps, on the host and again on each device."""
 FEWEST_STATES = 4
 """Kept whatever their size: those of this step, and of the steps whose gradients are being checked."""
+
+_placing = threading.Lock()
 
 
 def own_rows(n_peers: int) -> int:
@@ -45,17 +50,23 @@ def shared_states(n_parameters: int, most: int = 256) -> int:
 
 
 class Vector:
-    """A vector (d,) with its copies on devices; anyone who holds it can use it whatever the caches drop."""
+    """An array with its copies on devices; anyone who holds it can use it whatever the caches drop."""
 
     def __init__(self, content: np.ndarray) -> None:
         self.content = content
         self._copies: dict[int, Array] = {}
+        self._views: dict[jax.Device, Array] = {}
 
     def on(self, place: int, devices: Sequence[jax.Device]) -> Array:
-        """Return the copy on a device, by number."""
-        if place not in self._copies:
-            self._copies[place] = jax.device_put(self.content, devices[place])
-        return self._copies[place]
+        """Return the copy on a device, by number; for a further thread, its view of that copy."""
+        with _placing:
+            if place not in self._copies:
+                self._copies[place] = jax.device_put(self.content, devices[place])
+        if (device := own_device()) is None:
+            return self._copies[place]
+        if device not in self._views:
+            self._views[device] = local(self._copies[place])
+        return self._views[device]
 
 
 class SharedStates:
@@ -162,7 +173,11 @@ class OwnStates:
     def rows(self, place: int, rows: Sequence[int]) -> Array:
         """Return rows (k, d) that lie on a device, by number."""
         within = np.array(rows, dtype=np.int32) - place * self._height
-        return _read(self._write_staged(place), within)
+        with _placing:
+            shard = self._write_staged(place)
+        if (device := own_device()) is not None:  # on the shard's device, it would wait for another's gradient
+            return jax.device_put(np.asarray(shard)[within], device)
+        return _read(shard, within)
 
     def _write_staged(self, place: int) -> Array:
         waiting = [row for row in self._staged if self.place(row) == place]

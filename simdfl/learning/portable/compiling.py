@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import weakref
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Hashable, Sequence
 from functools import update_wrapper
 from typing import Any
 
@@ -22,7 +22,7 @@ CPU_OPTIONS = {"xla_disable_hlo_passes": "tree_reduction_rewriter,cse_barrier_ex
 """For speed alone: integer sums need no tree of partial sums, and ``Ops.settle`` needs its barriers kept."""
 ZERO = np.zeros((), np.float32)
 
-_prepared: dict[tuple[int, Form], Rounded] = {}
+_prepared: dict[tuple[Hashable, Form], Rounded] = {}
 
 
 class Program:
@@ -112,12 +112,21 @@ def _prepare(ops: Ops, frozen: Sequence[Any]) -> dict[int, Rounded]:
     prepared, left_bytes = {}, PREPARED_BYTES
     for at, x in enumerate(frozen):
         if isinstance(x, jax.Array) and x.ndim > 1 and x.dtype in FLOATS and 8 * x.size <= left_bytes:
-            key, left_bytes = (id(x), ops.form), left_bytes - 8 * x.size
-            if key not in _prepared:
-                _prepared[key] = _round(ops, x)
-                weakref.finalize(x, _prepared.pop, key)
-            prepared[at] = _prepared[key]
+            key = _identity(x), ops.form
+            left_bytes -= 8 * x.size
+            rounded = _prepared.get(key)
+            if rounded is None:
+                rounded = _prepared[key] = _round(ops, x)
+                weakref.finalize(x, _prepared.pop, key, None)
+            is_here = jax.tree.leaves(rounded)[0].devices() == x.devices()
+            prepared[at] = rounded if is_here else jax.device_put(rounded, x.device)
     return prepared
+
+
+def _identity(x: jax.Array) -> Hashable:
+    """Return what is equal for an array and, on a CPU, for its views on the devices of other threads."""
+    is_on_host = [device.platform for device in x.devices()] == ["cpu"]
+    return (x.unsafe_buffer_pointer(), x.shape, x.dtype) if is_on_host else id(x)
 
 
 @jax.jit

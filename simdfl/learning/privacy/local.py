@@ -12,6 +12,7 @@ from collections import defaultdict
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
+from weakref import WeakValueDictionary
 
 import jax.numpy as jnp
 import numpy as np
@@ -19,9 +20,10 @@ import numpy as np
 from simdfl.learning.engine import local_epochs
 from simdfl.learning.engine.gradients import GradientEngine, request_key
 from simdfl.learning.engine.handles import GradientHandle, Slot
+from simdfl.learning.engine.threads import Threads, local
 from simdfl.learning.poison import Poison
 from simdfl.learning.privacy.mechanism import Gaussian
-from simdfl.learning.privacy.per_sample import clipped_sum
+from simdfl.learning.privacy.per_sample import chunk_width, clipped_sum
 from simdfl.learning.sampling import BatchSeed
 from simdfl.support.memo import Memo
 from simdfl.support.store import NOTHING
@@ -38,6 +40,15 @@ class _Request:
     moments: Any
     correction: np.ndarray | None
     number: int
+
+
+@dataclass(eq=False)
+class _Round:
+    """A request for DP-SGD from the weights `begun` (d,); its `result` is the update with the moments."""
+
+    asked: _Request
+    begun: np.ndarray
+    result: tuple[np.ndarray, Any] | None = None
 
 
 class PrivateUpdate(GradientHandle):
@@ -87,6 +98,7 @@ class LocalNoise(ABC):
         self._latest: dict[bytes, tuple[int, bytes]] = {}
         """By seed, the number and the state of its latest release."""
         self._updates = Memo(engine.capacity)
+        self._alive: WeakValueDictionary[object, PrivateUpdate] = WeakValueDictionary()
 
     def release(self, state: bytes, seed: BatchSeed) -> None:
         """Count an update that its maker is about to compute and use."""
@@ -117,7 +129,9 @@ class LocalNoise(ABC):
         correction = self._engine.as_correction(correction)
         asked = _Request(state, seed, poison, population, moments, correction, self._number(seed, state))
         key = request_key(state, seed, poison, moments, correction), asked.number
-        return self._updates.get(key, lambda: self._ask(asked))
+        update = self._updates.get(key, lambda: self._alive.get(key) or self._ask(asked))
+        self._alive[key] = update
+        return update
 
     @abstractmethod
     def _ask(self, asked: _Request) -> PrivateUpdate: ...
@@ -150,6 +164,13 @@ def expected_batch(engine: GradientEngine, samples: int) -> int:
 class BySample(LocalNoise):
     """DP-SGD: each local step noises the sum of the clipped gradients of a Poisson batch."""
 
+    def __init__(self, engine: GradientEngine, gaussian: Gaussian, secrets_of: Callable[[int], Any]) -> None:
+        super().__init__(engine, gaussian, secrets_of)
+        self._width = chunk_width(engine.model, engine.batch_size)
+        calls = engine.batching.records(engine.mean_samples) / self._width
+        self._threads = Threads(self._width * engine.model.flops_per_sample, calls)
+        self._pending: WeakValueDictionary[int, _Round] = WeakValueDictionary()
+
     def batches(self, seed: BatchSeed, population: np.ndarray, number: int = 0) -> list[np.ndarray]:
         """Return the samples of each local step of a release, out of its maker's `population` (k,)."""
         size, rng = len(population), self._stream("dp-batch", seed, number)
@@ -158,20 +179,43 @@ class BySample(LocalNoise):
 
     def _ask(self, asked: _Request) -> PrivateUpdate:
         engine = self._engine
-        begun = engine.weights(asked.state)
+        wanted = _Round(asked, engine.weights(asked.state))
+        self._pending[id(wanted)] = wanted
         engine.stats.requested += 1
 
         def compute() -> tuple[np.ndarray, Any]:
-            slot = self._draw(asked)
+            if wanted.result is None:  # some of the others may never be read, so one thread leaves them
+                self._compute(list(self._pending.values()) if self._threads.count() > 1 else [wanted])
+            assert wanted.result is not None
             engine.stats.computed += 1
-            if engine.keeps_moments or engine.store is NOTHING:
-                return self._round(asked, slot, begun)
-            name = [asked.seed, b"%d" % asked.number, *slot.content()]
-            kept = engine.store.get("private update", name, lambda: self._round(asked, slot, begun)[0].tobytes())
-            return np.frombuffer(kept, np.float32), None
+            return wanted.result
 
         drawn = asked.seed, asked.population, asked.number
         return PrivateUpdate(compute, lambda: np.concatenate(self.batches(*drawn)))
+
+    def _compute(self, rounds: list[_Round]) -> None:
+        """Give rounds their results: from the store, or else computed side by side."""
+        store = NOTHING if self._engine.keeps_moments else self._engine.store
+        slots = {one: self._draw(one.asked) for one in rounds}
+        noises = {one: self._stream("dp-noise", one.asked.seed, one.asked.number) for one in rounds}
+
+        def name(one: _Round) -> list[bytes]:
+            return [one.asked.seed, b"%d" % one.asked.number, *slots[one].content()]
+
+        for one in rounds:
+            if store is not NOTHING and (kept := store.find("private update", name(one))) is not None:
+                one.result = np.frombuffer(kept, np.float32), None
+        missing = [one for one in rounds if one.result is None]
+        missing.sort(key=lambda one: len(slots[one].indices), reverse=True)
+        results = self._threads.map(
+            lambda one: self._round(one.asked, slots[one], one.begun, noises[one]), missing
+        )
+        for one, result in zip(missing, results):
+            one.result = result
+            if store is not NOTHING:
+                store.keep("private update", name(one), result[0].tobytes())
+        for one in rounds:
+            del self._pending[id(one)]
 
     def _draw(self, asked: _Request) -> Slot:
         """Return the batches of a round, one after the other."""
@@ -189,16 +233,19 @@ class BySample(LocalNoise):
             slot.keys = rng.integers(2**32, size=(len(indices), 2), dtype=np.uint32)
         return slot
 
-    def _round(self, asked: _Request, slot: Slot, begun: np.ndarray) -> tuple[np.ndarray, Any]:
+    def _round(
+        self, asked: _Request, slot: Slot, begun: np.ndarray, noise: np.random.Generator
+    ) -> tuple[np.ndarray, Any]:
         """Return the update (d,) from the weights `begun` (d,), and the moments that the next round takes on."""
         engine, steps = self._engine, self._engine.local_steps
-        noise = self._stream("dp-noise", asked.seed, asked.number)
         expected = expected_batch(engine, len(asked.population))
 
         def gradient(params: np.ndarray, rows: slice) -> np.ndarray:
             x = engine.dataset.x_train[slot.indices[rows]] if slot.x is None else slot.x[rows]
             keys = None if slot.keys is None else slot.keys[rows]
-            total = clipped_sum(engine.model, params, x, slot.labels[rows], self.gaussian.clip, keys)
+            total = clipped_sum(
+                local(engine.model), params, x, slot.labels[rows], self.gaussian.clip, keys, self._width
+            )
             return self.gaussian.noised_mean(total, expected, noise)
 
         if steps is None:

@@ -19,11 +19,14 @@ from jax.extend.core import JaxprEqn
 
 from simdfl.learning.engine.kernels import kernel, training_loss
 from simdfl.learning.engine.lanes import fixed_generator
+from simdfl.learning.engine.threads import stop_if_cancelled
 from simdfl.learning.model import Model
 from simdfl.learning.portable import jaxprs
 
 CHUNK = 8
-"""Samples in one call, unless the model has more lanes; on a CPU, more make convolutions slower."""
+"""Samples in one call on a CPU, unless the model has more lanes; more make its convolutions slower."""
+ACCELERATOR_CHUNK = 256
+"""Samples in one call on a GPU or TPU at most. It has not been tuned on hardware."""
 CHUNK_BYTES = 2**28
 """Bound on a chunk's gradients, which binds first for large models."""
 
@@ -31,8 +34,26 @@ Factors = tuple[Array, ...]
 """A piece of a gradient: one vector with its entries, or two whose outer product it is."""
 
 
+def chunk_width(model: Model, batch_size: int = CHUNK) -> int:
+    """Return the samples in one call on this device, for Poisson batches of a mean size.
+
+    An accelerator takes most batches whole: up to two standard deviations above their mean.
+    """
+    width = max(CHUNK, model.lanes)
+    if jax.default_backend() != "cpu":
+        whole = CHUNK * math.ceil((batch_size + 2 * math.sqrt(batch_size)) / CHUNK)
+        width = max(width, min(whole, ACCELERATOR_CHUNK, model.scored_together))
+    return max(1, min(width, CHUNK_BYTES // (4 * model.n_parameters)))
+
+
 def clipped_sum(
-    model: Model, params: np.ndarray, x: np.ndarray, y: np.ndarray, clip: float, keys: np.ndarray | None = None
+    model: Model,
+    params: np.ndarray,
+    x: np.ndarray,
+    y: np.ndarray,
+    clip: float,
+    keys: np.ndarray | None = None,
+    width: int | None = None,
 ) -> np.ndarray:
     """Return the sum (d,) of the samples' gradients, each shortened to a norm of at most `clip`.
 
@@ -47,11 +68,14 @@ def clipped_sum(
     clip : float
     keys : (n, 2) uint32, optional
         For each sample's dropout, if the model takes a key.
+    width : int, optional
+        From :func:`chunk_width`.
     """
-    width = max(1, min(max(CHUNK, model.lanes), CHUNK_BYTES // (4 * len(params))))
+    width = width or chunk_width(model)
     pieces, totals = _begin(model, params)
     with fixed_generator(model):
         for start in range(0, len(y), width):
+            stop_if_cancelled()
             places = np.arange(start, start + width)
             rows = np.minimum(places, len(y) - 1)
             chunk = x[rows], y[rows], None if keys is None else keys[rows]

@@ -71,7 +71,7 @@ class NodeServer(NodePeer):
         if (
             self._announced[0] == self.step
             or not job.traits.is_synchronous
-            or training.engine.computed_together == 1
+            or (training.engine.computed_together == 1 and not training.engine.gains_by_threads)
         ):
             return
         if seed == job.batch_seed(self.step, 0, seed.maker) and np.array_equal(weights, self.state.params):

@@ -77,8 +77,8 @@ class LateSender(Fault):
 class Crash(Fault):
     """Crash before the fault's first step, for good or for a while.
 
-    In the verified protocol the peer can return, through probation if it was ejected meanwhile. In all other
-    protocols it stays away.
+    While the peer is down, it is offline and computes nothing. If ``verified`` has ejected it meanwhile, it
+    returns through probation; ``btard`` readmits nobody.
 
     Parameters
     ----------
@@ -94,8 +94,8 @@ class Crash(Fault):
         self._is_spent = False
 
     def has_crashed(self, turn: Turn) -> bool:
-        """Return whether the machine is dead."""
-        return turn.step >= self.start_step
+        """Return whether the machine is dead for good."""
+        return self._return_after_s is None and turn.step >= self.start_step
 
     def goes_down(self, turn: Turn) -> bool:
         """Return whether it stops now: once."""
@@ -131,7 +131,8 @@ class Churn(Crash):
 class Dropout(Fault):
     """Fall silent in the middle of a step, and take part in the next one again, like a phone that loses its link.
 
-    It acts in protocols that are written as a ``Node``, such as ``secure_aggregation``.
+    Each copy of an update, a partition or a model counts as a message, and in a ``Node`` all that it sends.
+    Transactions still reach a chain. ``btard`` ejects the peer for its silence.
 
     Parameters
     ----------

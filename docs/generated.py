@@ -48,10 +48,13 @@ from simdfl.learning.partitioning.partitioners import PARTITIONS
 from simdfl.names import documentation, keys, offered
 from simdfl.network.flow import shares
 from simdfl.network.strategies import STRATEGIES
+from simdfl.plugins.protocols import SHIPPED, Traits
+from simdfl.protocols.node import Node
 from simdfl.results.metrics import columns
 from simdfl.scenario.parsing.error_messages import schema_at
 from simdfl.scenario.schema import json_schema
 from simdfl.scenario.sections import RuleConfig
+from simdfl.simulation.effects import affects
 
 REFERENCE = Path(__file__).with_name("reference")
 PART = re.compile(r"<!-- generated: ([\w ]+) -->(?:(?!<!-- generated).)*?<!-- end -->", flags=re.S)
@@ -68,6 +71,25 @@ CONTRACT_PARAMETERS = {
     "simdfl.chain.profiles": ("NATURAL_DEPTH",),
 }
 """The constants of contracts and chain, by the module that enforces them."""
+FEATURES: tuple[dict[str, Callable[[Traits], bool]], ...] = (
+    {
+        "aggregator": lambda traits: traits.uses("protocol.rule"),
+        "client sampling": lambda traits: traits.uses("protocol.participation"),
+        "worker momentum": lambda traits: traits.uses("learning.worker_momentum"),
+        "local DP": lambda traits: not traits.is_checked,
+        "central DP": lambda traits: traits.adds_central_noise,
+        "hides updates": lambda traits: traits.hides_updates,
+    },
+    {
+        "synchronous": lambda traits: traits.is_synchronous,
+        "own models": lambda traits: traits.has_own_models,
+        "all faults": lambda traits: all(affects(fault, traits) for fault in FAULTS),
+        "membership": lambda traits: traits.uses("membership"),
+        "validators": lambda traits: traits.is_checked,
+        "stakes, audit": lambda traits: traits.has_stakes,
+    },
+)
+"""The columns of the tables of protocols against features."""
 
 
 def fill(text: str) -> str:
@@ -134,6 +156,21 @@ def _short(value: Any) -> str:
     if is_dataclass(value):
         return type(value).__name__
     return f"{value:,}" if isinstance(value, int) else f"{value:g}" if isinstance(value, float) else str(value)
+
+
+def protocol_features() -> Iterator[str]:
+    """Yield a table of what each shipped protocol declares, and what follows for a node from its pattern."""
+    nodes = {
+        f"a `Node` with `{pattern}`": type("Own", (Node,), {"pattern": pattern, "serve": None}).traits  # type: ignore[attr-defined]
+        for pattern in ("server", "all", "neighbours")
+    }
+    protocols = {f"`{name}`": traits for name, traits in SHIPPED.items()} | nodes
+    for features in FEATURES:
+        yield f"| protocol | {' | '.join(features)} |"
+        yield f"| --- |{' --- |' * len(features)}"
+        for name, traits in protocols.items():
+            yield f"| {name} | {' | '.join('yes' if has(traits) else '–' for has in features.values())} |"
+        yield ""
 
 
 def names(*known: str) -> Iterator[str]:
@@ -228,6 +265,7 @@ def _columns(title: str, meanings: Mapping[str, str]) -> Iterator[str]:
 
 PARTS: dict[str, Callable[[], Iterator[str]]] = {
     "attacks": partial(entries, ADVERSARIES),
+    "protocol features": protocol_features,
     "faults": partial(entries, FAULTS),
     "rules": partial(rules, RULES),
     "pre aggregators": partial(rules, PRE_AGGREGATORS),

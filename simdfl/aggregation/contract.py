@@ -185,7 +185,7 @@ class RuleSession:
         self.rule = rule
         self._seed_of = seed_of
         self._layers = layers
-        self._samples = samples
+        self.samples = samples
         self._peers = peers
         self._previous: np.ndarray | None = None
         self._memory: Any = None
@@ -221,7 +221,7 @@ class RuleSession:
         if not rows:
             raise UserError("aggregation: no peer sent anything in time; wait longer (contracts.reveal_s)")
         blank = np.zeros_like(next(iter(rows.values())))
-        samples, peers = self._samples, self._peers
+        samples, peers = self.samples, self._peers
         if cohort is None or needs_all_rows(self.rule):
             cohort = range(n)
         else:

@@ -43,6 +43,7 @@ class _Wait:
     need: int
     senders: frozenset[int] | None
     deadline: Event | None = None
+    began_s: float = 0.0
 
 
 class Backlog(Protocol):
@@ -93,6 +94,8 @@ class Inbox:
         """Called by :meth:`forget`, so that an actor prunes its other records of a slot with its messages."""
         self._conflicts: Callable[[str, int, int, Any, Any], None] | None = None
         self._backlog: Backlog | None = None
+        self.timed_out_s = 0.0
+        """The total length of the waits that have ended at their deadlines."""
         self.is_selective = False
         """Whether to take only what is admitted or listened to: else anybody could fill the memory."""
 
@@ -280,6 +283,7 @@ class Inbox:
         self._waits.setdefault((topic, step), []).append(wait)
         self._watch((topic, step))
         if deadline_s is not None:
+            wait.began_s = self._env.now
             wait.deadline = self._env.at(deadline_s, lambda: self._give_up(topic, step, wait), DEADLINE)
         return wait.event
 
@@ -290,6 +294,7 @@ class Inbox:
 
     def _give_up(self, topic: str, step: int, wait: _Wait) -> None:
         self._pull()
+        self.timed_out_s += self._env.now - wait.began_s
         waits = self._waits.get((topic, step), [])
         if wait in waits:
             waits.remove(wait)

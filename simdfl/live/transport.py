@@ -15,6 +15,7 @@ from simdfl.live.links import Downlink, FrameReader, Uplink
 from simdfl.live.wire import LENGTH_BYTES, BadFrame, Received, Wire
 from simdfl.network import Message, Traffic
 from simdfl.network.conditions import Conditions
+from simdfl.network.pace import Pace
 from simdfl.peers.early import EarlyMessages
 
 
@@ -74,6 +75,10 @@ class TcpTransport:
         self._uplink, self._downlink = Uplink(self.up_bps), Downlink(self.down_bps)
         self._relays: dict[str, Callable[[Message], bool]] = {}
         self._put_off: list[Callable[[], object]] = []
+
+    def exchange_s(self, size_bytes: int, copies: int) -> float:
+        """Return how long `copies` messages take on the slowest link."""
+        return Pace(self.slowest_bps).seconds(size_bytes, copies)
 
     async def open(self, listener: socket.socket, ports: Mapping[int, int]) -> None:
         """Accept frames on a listening socket, and connect to the other peers, whose `ports` listen already."""

@@ -55,6 +55,8 @@ class Conditions:
         The largest send buffer of a TCP stream.
     connections : int
         Parallel TCP streams from one host to another.
+    host_region : int, optional
+        The region of the host that :meth:`with_host` adds.
     """
 
     regions: np.ndarray
@@ -70,6 +72,7 @@ class Conditions:
     region_names: tuple[str, ...] = ()
     socket_buffer_bytes: float = STOCK_BUFFER_BYTES
     connections: int = 1
+    host_region: int | None = None
 
     def __post_init__(self) -> None:
         """Refuse conditions that no network can have."""
@@ -110,10 +113,9 @@ class Conditions:
         return float(min(self.up_bps[:n_peers].min(), self.down_bps[:n_peers].min(), link_bps))
 
     def with_host(self, access_latency_s: float, up_bps: float, down_bps: float) -> Conditions:
-        """Return these conditions with one more host, in a region of its own at the centre of all.
+        """Return these conditions with one more host, a chain's entry point or a server.
 
-        Its latency to a host is that host's access latency plus `access_latency_s`; used for infrastructure
-        (a chain's entry point, a parameter server).
+        Without a `host_region`, its latency to any host is that host's access latency plus `access_latency_s`.
         """
         r = len(self.region_latency_s)
         latency = np.zeros((r + 1, r + 1))
@@ -122,7 +124,7 @@ class Conditions:
         jitter[:r, :r] = self.region_jitter
         return replace(
             self,
-            regions=np.append(self.regions, r),
+            regions=np.append(self.regions, r if self.host_region is None else self.host_region),
             region_latency_s=latency,
             region_jitter=jitter,
             access_latency_s=np.append(self.access_latency_s, access_latency_s),

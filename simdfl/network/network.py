@@ -160,6 +160,10 @@ class Network:
         if self._router is not None:
             self._router.retire(peer)
 
+    def path(self, source: int, target: int) -> list[int]:
+        """Return the peers that a message passes now, both ends included; none if there is no way."""
+        return [source, target] if self._router is None else self._router.paths.shortest([source], target)
+
     def pace(self, pattern: str = "all") -> Pace:
         """Return the slowest parts of the network as it began: see :func:`~simdfl.network.pace.find_pace`."""
         if pattern not in self._paces:

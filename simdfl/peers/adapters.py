@@ -46,6 +46,10 @@ class SimulatedTransport:
             bps = min(bps, self._present * links.conditions.routes.narrowest_bps)
         return bps if pace.hops == 1 else min(bps, links.bandwidth_factor * pace.link_bps) / pace.hops
 
+    def exchange_s(self, size_bytes: int, copies: int) -> float:
+        at_start = 1.0 - self._network.conditions.loss
+        return self._network.pace().seconds(size_bytes, copies) * at_start / self._present
+
     @property
     def _present(self) -> float:
         """The share of its nominal bandwidth that a link delivers now."""

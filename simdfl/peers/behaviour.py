@@ -201,11 +201,11 @@ class Behaviour:
     # ---- messages
 
     def goes_down(self, turn: Turn) -> bool:
-        """Return whether the machine crashes as this step begins, in protocols that allow a return."""
+        """Return whether the machine crashes as this step begins, for :meth:`down_s`."""
         return False
 
     def drops_out(self, turn: Turn, sent: int) -> bool:
-        """Return whether a message stays unsent that follows `sent` others in this step of a ``Node``."""
+        """Return whether a message stays unsent that follows `sent` others in this step."""
         return False
 
     def link_factor(self) -> float:

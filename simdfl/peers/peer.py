@@ -21,6 +21,7 @@ from simdfl.kernel.actor import Life
 from simdfl.learning.devices import DeviceProfile
 from simdfl.learning.engine.gradients import GradientEngine
 from simdfl.network import Message, Network, Traffic
+from simdfl.peers.absence import Absence
 from simdfl.peers.adapters import SeededSecrets, SimulatedTransport
 from simdfl.peers.behaviour import Behaviour, Turn
 from simdfl.peers.ports import Chain, Secrets, Transport
@@ -84,6 +85,8 @@ class Peer(Actor):
 
     chain: ChainClient = None  # type: ignore[assignment]
     """Its access to the contracts; None in protocols that have none."""
+    is_working = False
+    """Whether it is computing an update, or holding one back."""
 
     def __init__(self, seat: Seat) -> None:
         super().__init__(seat.env)
@@ -108,6 +111,20 @@ class Peer(Actor):
         self.tally: UpdateTally | None = None
         self.transport.attach(self.inbox)
         self.inbox.reserve("JUNK")
+
+    @cached_property
+    def absence(self) -> Absence:
+        """Its times offline, its crashes with a return, and its dropouts."""
+        return Absence(self)
+
+    def sends_part(self, turn: Turn, target: int) -> bool:
+        """Return whether an update, or a partition of it, leaves for a target; ask once for each message."""
+        return target == self.index or (self.behaviour.sends_part(turn, target) and self.absence.lets_out(turn))
+
+    def sends_aggregate(self, turn: Turn, target: int) -> bool:
+        """Return the same for an aggregate."""
+        is_own = target == self.index
+        return is_own or (self.behaviour.sends_aggregate(turn, target) and self.absence.lets_out(turn))
 
     def client_of(self, chain: Any) -> Chain:
         """Return this peer's port to a chain, whose events then arrive in its inbox."""
@@ -176,7 +193,10 @@ class Peer(Actor):
 
     def compute_gradient(self, engine: GradientEngine, turn: Turn) -> Life:
         """Spend the time that the own gradient takes, as long as the behaviour makes it."""
+        yield from self.absence.attend(turn)
+        self.is_working = True
         yield self.spend("gradient", self.behaviour.slowness(turn) * self.gradient_s(engine))
+        self.is_working = False
         self.gradients_computed += 1
 
     def hold_back(self, turn: Turn) -> Life:
@@ -188,7 +208,9 @@ class Peer(Actor):
                 self.transport.send(junk, neighbour)
         delay_s = self.behaviour.delay_s(turn)
         if delay_s > 0:
+            self.is_working = True
             yield self.env.sleep(delay_s)
+            self.is_working = False
 
     def show_gradient(self, step: int, gradient: np.ndarray) -> None:
         """Let those who watch the run see the gradient (d,) that this peer sends in a step."""

@@ -66,6 +66,9 @@ class Transport(Protocol):
     def connection_bps(self) -> float:
         """Present goodput of one message from the furthest peer, as far as TCP and relays limit it."""
 
+    def exchange_s(self, size_bytes: int, copies: int) -> float:
+        """Return how long it takes at present if every peer sends `copies` messages, shared links included."""
+
     @property
     def is_offline(self) -> bool:
         """Whether the own link is down."""

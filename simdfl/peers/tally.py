@@ -31,6 +31,7 @@ class UpdateTally:
         """By step, the least number of usable inputs on which an aggregator ran."""
         self._sent: dict[int, set[int]] = defaultdict(set)
         self._dropped: dict[int, set[int]] = defaultdict(set)
+        self._dropped_out: set[tuple[int, int]] = set()
         self._due: dict[int, Counter[int]] = defaultdict(Counter)
         self._missed: dict[int, Counter[int]] = defaultdict(Counter)
 
@@ -43,6 +44,10 @@ class UpdateTally:
     def dropped(self, step: int, peers: Iterable[int]) -> None:
         """Note that these peers' updates are left out even if they arrive."""
         self._dropped[step].update(peers)
+
+    def dropped_out(self, step: int, peer: int) -> None:
+        """Note that a peer has fallen silent within a step: an update of it that is missing is not late."""
+        self._dropped_out.add((step, peer))
 
     def collected(self, step: int, due: Collection[int], arrived: Collection[int]) -> None:
         """Note whose updates one aggregator has waited for, and which of these it has."""
@@ -74,5 +79,7 @@ class UpdateTally:
             for peer, waiting in due.items():
                 if peer in self._dropped[step] or peer not in self._sent[step]:
                     yield step, peer, SKIPPED
+                elif 2 * missed[peer] > waiting:
+                    yield step, peer, SKIPPED if (step, peer) in self._dropped_out else LATE
                 else:
-                    yield step, peer, LATE if 2 * missed[peer] > waiting else USED
+                    yield step, peer, USED

@@ -34,9 +34,12 @@ OF_ANY_PEER = frozenset(
         "acts_freely",
         "has_crashed",
         "goes_down",
+        "down_s",
     ]
 )
 """A crash has two names, of which a protocol asks for one."""
+OF_SENDERS = OF_ANY_PEER | {"drops_out"}
+"""With that of a protocol that passes its messages through :meth:`~simdfl.peers.absence.Absence.lets_out`."""
 OF_NEIGHBOURS = frozenset({"vector_for", "sends_part"})
 OF_AGGREGATORS = frozenset({"sends_part", "aggregate", "sends_aggregate"})
 OF_REPORTS = frozenset(["other_gradient", "aggregate_for", "report", "sends_report", "complains", "opens_parts"])
@@ -53,7 +56,6 @@ OF_CHECKS = frozenset(
         "attests",
         "votes",
         "relays",
-        "down_s",
         "reveals",
         "holds_back",
         "opens",
@@ -106,6 +108,8 @@ class Traits:
         Whether peers wait for each other.
     adds_central_noise : bool
         Whether a trusted server can clip and noise the updates (``learning.privacy.dp.noise: central``).
+    sends_aggregates : bool
+        Whether its server can send the aggregate back in place of weights (``protocol.download``).
     hides_updates : bool
         Whether a receiver sees only means of updates, which are then what ``learning.privacy.leakage`` attacks.
     twin : str
@@ -127,6 +131,7 @@ class Traits:
     has_stakes: bool = False
     is_synchronous: bool = True
     adds_central_noise: bool = False
+    sends_aggregates: bool = False
     hides_updates: bool = False
     twin: str = ""
     keys: frozenset[str] = frozenset()
@@ -181,19 +186,20 @@ _CHECKED_KEYS = WAITING_KEYS | {
     *("topology", "network.gossip", "learning.compression.error_feedback", "learning.local_steps.moments"),
 }
 _BASELINE_KEYS = UNCHECKED_KEYS | {"learning.compression.error_feedback"}
+_SERVER_KEYS = frozenset({"protocol.participation", "protocol.download"})
 _GOSSIP = Traits(
     sends="models",
     has_own_models=True,
     keys=UNCHECKED_KEYS | {"topology", "protocol.gossip", "learning.initial_spread"},
-    decisions=OF_ANY_PEER | OF_NEIGHBOURS,
+    decisions=OF_SENDERS | OF_NEIGHBOURS,
 )
 
 
 def node_traits(pattern: Pattern, *, has_chain: bool = False, is_synchronous: bool = True) -> Traits:
     """Return the traits of a protocol that is written as a :class:`~simdfl.protocols.node.Node`."""
-    keys, decisions = _BASELINE_KEYS, OF_ANY_PEER | {"drops_out"}
+    keys, decisions = _BASELINE_KEYS, OF_SENDERS
     if pattern == "server":
-        keys |= {"protocol.participation"}
+        keys |= _SERVER_KEYS
     else:
         keys |= {"topology", "network.gossip", "learning.initial_spread"}
         decisions |= OF_NEIGHBOURS | {"relays"}
@@ -229,7 +235,7 @@ REGISTERED: Mapping[str, tuple[str, Traits]] = {
                 "chain",
                 "contracts",
             },
-            decisions=OF_ANY_PEER | OF_CHECKS | OF_PROPOSERS | OF_STAKES,
+            decisions=OF_SENDERS | OF_CHECKS | OF_PROPOSERS | OF_STAKES,
             peer_steps_per_s=250.0,
         ),
     ),
@@ -240,13 +246,13 @@ REGISTERED: Mapping[str, tuple[str, Traits]] = {
             sends="parts",
             is_checked=True,
             keys=_CHECKED_KEYS | {"protocol.max_deviation"},
-            decisions=OF_ANY_PEER | OF_CHECKS | OF_AGGREGATORS | OF_REPORTS,
+            decisions=OF_SENDERS | OF_CHECKS | OF_AGGREGATORS | OF_REPORTS,
             peer_steps_per_s=40.0,
         ),
     ),
     "all_reduce": (
         "simdfl.simulation.setups.baseline:AllReduce",
-        Traits(pattern="all", sends="parts", keys=_BASELINE_KEYS, decisions=OF_ANY_PEER | OF_AGGREGATORS),
+        Traits(pattern="all", sends="parts", keys=_BASELINE_KEYS, decisions=OF_SENDERS | OF_AGGREGATORS),
     ),
     "parameter_server": (
         "simdfl.simulation.setups.baseline:ParameterServerSetup",
@@ -254,7 +260,9 @@ REGISTERED: Mapping[str, tuple[str, Traits]] = {
             pattern="server",
             sends="gradients",
             adds_central_noise=True,
-            keys=_BASELINE_KEYS | {"protocol.participation"},
+            sends_aggregates=True,
+            keys=_BASELINE_KEYS | _SERVER_KEYS,
+            decisions=OF_SENDERS,
         ),
     ),
     "gossip_sgd": ("simdfl.simulation.setups.gossip:GossipSgd", _GOSSIP),
@@ -269,7 +277,7 @@ REGISTERED: Mapping[str, tuple[str, Traits]] = {
     ),
     "gradient_tracking": (
         "simdfl.protocols.gradient_tracking:GradientTracking",
-        replace(_GOSSIP, keys=_GOSSIP.keys - {"protocol.gossip"}, decisions=_GOSSIP.decisions | {"drops_out"}),
+        replace(_GOSSIP, keys=_GOSSIP.keys - {"protocol.gossip"}),
     ),
     "secure_aggregation": (
         "simdfl.protocols.secure_aggregation:SecureAggregation",

@@ -1,13 +1,16 @@
 """Butterfly all-reduce: everybody aggregates one part, nobody checks anything.
 
-The communication pattern of the verified protocol without its proofs (BTARD section 2.2): the difference of the
-two in time, bytes and computation is the price of assurance.
+It is the twin against which overhead is measured, so a mean takes the cheapest of three forms: the butterfly, the
+same with relays that add (:mod:`~simdfl.protocols.partial_sums`), or an all-gather of sparse updates.
 """
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 import numpy as np
 
+from simdfl.crypto.encoding import canonical_float32
 from simdfl.crypto.hashing import digest
 from simdfl.kernel.actor import Life
 from simdfl.learning.optimisation.compression import bounded
@@ -15,6 +18,7 @@ from simdfl.network import Message, Traffic
 from simdfl.peers.peer import Seat
 from simdfl.protocols.baseline import BaselineJob, BaselinePeer
 from simdfl.protocols.parts import make_aggregate, own_first, part_size, split_parts
+from simdfl.support.memo import Memo
 
 
 class AllReducePeer(BaselinePeer):
@@ -35,6 +39,9 @@ class AllReducePeer(BaselinePeer):
         self._session = job.session(seat.index)
         self.incomplete_steps = 0
         """Steps in which a partition of the aggregate did not arrive."""
+        self.scatter: Callable[[Message, list[int]], None] = self.network.scatter
+        """Sends each of some aggregators its partition."""
+        self._sent_s = 0.0
 
     def run(self) -> Life:
         """Compute, exchange, aggregate one's own part, collect all parts, update."""
@@ -53,12 +60,13 @@ class AllReducePeer(BaselinePeer):
         gradient = self.contribution(step)
         parts = split_parts(gradient, n)
         size = self.job.training.message_bytes(parts.shape[1], n)
-        turn, me, sends_part = self.turn(step), self.index, self.behaviour.sends_part
+        turn = self.turn(step)
         # Every owner reads its own part of what is sent.
-        self.network.scatter(
-            Message("PART", step, me, parts, size, Traffic.GRADIENT),
-            [owner for owner in own_first(range(n), me) if owner == me or sends_part(turn, owner)],
+        self.scatter(
+            Message("PART", step, self.index, parts, size, Traffic.GRADIENT),
+            [owner for owner in own_first(range(n), self.index) if self.sends_part(turn, owner)],
         )
+        self._sent_s = self.env.now
         yield self.inbox.collect("PART", step, n, self.env.now + self.job.wait_s)
 
     def aggregate(self, step: int) -> Life:
@@ -76,15 +84,17 @@ class AllReducePeer(BaselinePeer):
         aggregate = make_aggregate(self.job.training.packing.pass_on_sum(bounded(values)))
         size = self.job.training.sum_bytes(n, aggregate.values.size, n)
         message = Message("VALUE", step, self.index, aggregate, size, Traffic.GRADIENT)
-        me, sends_aggregate = self.index, self.behaviour.sends_aggregate
-        self.network.send_each(
-            message, [peer for peer in own_first(range(n), me) if peer == me or sends_aggregate(turn, peer)]
-        )
+        receivers = [peer for peer in own_first(range(n), self.index) if self.sends_aggregate(turn, peer)]
+        if self.absence.dropped_in == step and 2 * len(receivers) <= n:  # it stays with the majority's model
+            receivers.remove(self.index)
+        self.network.send_each(message, receivers)
 
     def collect(self, step: int) -> Life:
         """Collect the aggregated parts and update; a part that does not come counts as zero."""
         n = self.job.n_peers
-        got = yield self.inbox.collect("VALUE", step, n, self.env.now + self.job.wait_s)
+        # Another aggregator may have waited out its deadline before it has sent its part.
+        deadline_s = max(self.env.now, self._sent_s + self.job.wait_s) + self.job.wait_s
+        got = yield self.inbox.collect("VALUE", step, n, deadline_s)
         self.incomplete_steps += len(got.messages) < n
         vector = np.zeros((n, part_size(self.job.training.n_parameters, n)), dtype=np.float32)
         for owner, message in got.messages.items():
@@ -92,3 +102,48 @@ class AllReducePeer(BaselinePeer):
         hashes = [got.messages[owner].content.hash if owner in got.messages else b"" for owner in range(n)]
         aggregate = vector.reshape(-1)[: self.job.training.n_parameters]
         self.finish(step, aggregate, digest("simdfl/aggregate", *hashes))
+
+
+class AllGatherPeer(BaselinePeer):
+    """A peer that sends its sparse update to all, as a sum of such updates would be no shorter than its terms.
+
+    It takes a :class:`BaselinePeer`'s arguments, and a memo of `means` that all peers share.
+    """
+
+    def __init__(self, seat: Seat, job: BaselineJob, means: Memo) -> None:
+        super().__init__(seat, job)
+        self._means = means
+
+    def run(self) -> Life:
+        """Compute, exchange whole updates, and step along their mean."""
+        for step in range(self.job.steps):
+            if self.has_crashed(step):
+                self.network.retire(self.index)
+                return
+            yield from self.during("COMPUTE", self.compute(step))
+            arrived = yield from self.during("EXCHANGE", self.exchange(step))
+            yield from self.during("UPDATE", self.update(step, arrived))
+
+    def exchange(self, step: int) -> Life:
+        """EXCHANGE: return the updates (d,) that have arrived by the deadline, by peer."""
+        n = self.job.n_peers
+        gradient = self.contribution(step)
+        size = self.job.training.message_bytes(gradient.size)
+        turn = self.turn(step)
+        self.network.send_each(
+            Message("GRADIENT", step, self.index, gradient, size, Traffic.GRADIENT),
+            [peer for peer in own_first(range(n), self.index) if self.sends_part(turn, peer)],
+        )
+        got = yield self.inbox.collect("GRADIENT", step, n, self.env.now + self.job.wait_s)
+        return {peer: message.content for peer, message in got.messages.items()}
+
+    def update(self, step: int, arrived: dict[int, np.ndarray]) -> Life:
+        """UPDATE; together, the sparse updates have no more entries to add than one dense vector."""
+        self.show_inputs(step, arrived, range(self.job.n_peers))
+        yield self.spend("aggregation", self.device.work_s(self.job.training.sizes.nominal))
+
+        def mean() -> tuple[np.ndarray, bytes]:
+            values = bounded(self.job.session(self.index).aggregate(step, arrived, self.job.n_peers))
+            return values, digest("simdfl/aggregate", canonical_float32(values))
+
+        self.finish(step, *self._means.get((step, *arrived), mean))

@@ -59,6 +59,8 @@ class AsyncGossipPeer(GossipPeer):
     def __init__(self, seat: Seat, job: GossipJob) -> None:
         super().__init__(seat, job)
         self.weight = 1.0
+        self.pushed = 0
+        self.merged = 0
         self._targets = job.partners.targets(0, seat.index)
         self._arrived: list[Message] = []
         self.inbox.listen("PUSH", lambda step, sender, message: self._arrived.append(message))
@@ -80,6 +82,7 @@ class AsyncGossipPeer(GossipPeer):
             return
         messages, self._arrived = self._arrived, []
         parcels, senders = [one.content for one in messages], [one.sender for one in messages]
+        self.merged += len(messages)
         weights = np.array([self.weight, *(parcel.weight for parcel in parcels)])
         vectors = [parcel.vector for parcel in parcels]
         mixed, duration_s = self.mix(step, self.state.params, vectors, weights / weights.sum(), senders)
@@ -96,9 +99,10 @@ class AsyncGossipPeer(GossipPeer):
         self.weight = max(self.weight / 2, LEAST_WEIGHT)
         draw = self.job.rng.stream("push", self.index, step)
         neighbour = int(draw.choice(self._targets, 1, replace=False)[0])
-        if self.behaviour.sends_part(turn, neighbour):
+        if self.sends_part(turn, neighbour):
             vector = self.tell(turn, neighbour)
             size_bytes = self.job.training.message_bytes(vector.size) + WEIGHT_BYTES
             parcel = Parcel(read(vector), self.weight)
             message = Message("PUSH", step, self.index, parcel, size_bytes, Traffic.GRADIENT)
             self.network.send(message, neighbour)
+            self.pushed += 1

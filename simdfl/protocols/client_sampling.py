@@ -91,21 +91,24 @@ class SamplingServer(ParameterServer):
 
     def __init__(self, *base: Any, clients: Sequence[SampledClient], is_honest: Callable[[int], bool]) -> None:
         super().__init__(*base)
-        self._clients, self._honest_clients = clients, HonestClients(clients, is_honest)
+        self._clients = clients
+        honest = HonestClients(clients, is_honest)
+        self.has_clients = lambda step: honest.any_left(step, self.env.now)
 
     def run(self) -> Life:
         """Call a cohort and aggregate its updates, round by round."""
         self._call(0)
-        for step in range(self._job.steps):
-            if not self._honest_clients.any_left(step, self.env.now):
-                break
-            yield from self._make_step(step)
+        yield from super().run()
         for client in self._clients:
             client.call(None)
 
     def _call(self, step: int) -> None:
         for index in self._job.contributors(step):
             self._clients[index].call(step)
+
+    def _as_downloaded(self, aggregate: np.ndarray) -> np.ndarray:
+        """Return the aggregate (d,) as it is: only weights travel."""
+        return aggregate
 
     def _send(self, step: int, content: tuple[np.ndarray, bytes]) -> None:
         """End the step, and send the weights to the next one's cohort."""

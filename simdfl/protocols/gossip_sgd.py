@@ -75,9 +75,10 @@ class GossipSgdPeer(GossipPeer):
     def send(self, step: int) -> Life:
         """Send every neighbour what is told of the own model."""
         turn = self.turn(step)
+        yield from self.absence.attend(turn)
         yield from self.hold_back(turn)
         for neighbour in self.job.partners.targets(step, self.index):
-            if self.behaviour.sends_part(turn, neighbour):
+            if self.sends_part(turn, neighbour):
                 vector = self.tell(turn, neighbour)
                 if self.tally is not None:
                     self.tally.sent(step, self.index, None if self._is_frank else read(vector))

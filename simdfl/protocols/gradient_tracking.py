@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 import numpy as np
 
 from simdfl.protocols.node import Exact, Node, Wait, Weights
@@ -20,6 +22,16 @@ class GradientTracking(Node):
 
     extra_vectors = 1
     _kept_vectors = 3  # weights, tracker and last gradient
+
+    def check_scenario(self, scenario: Any) -> None:
+        """Say so where the aggregator biases the trackers."""
+        if scenario.protocol.rule.name not in ("mean", "mixing"):
+            self.notify(
+                "gradient_tracking needs the exact mean of its trackers, so the errors of protocol.rule add up "
+                "even without attackers; use mean, or this aggregator in gossip_sgd.",
+                "biased_by_rule",
+                "protocol.rule",
+            )
 
     def run(self) -> Wait:
         """Correct the tracker y by the new gradient, step along it, and mix both with the neighbours'."""

@@ -5,6 +5,8 @@ Its variant with client sampling is in :mod:`~simdfl.protocols.client_sampling`.
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 import numpy as np
 
 from simdfl.aggregation.buffer import RowBuffer
@@ -16,6 +18,7 @@ from simdfl.learning.devices import DeviceProfile
 from simdfl.learning.optimisation.compression import bounded
 from simdfl.network import Message, Network, Traffic
 from simdfl.protocols.baseline import BaselineJob, BaselinePeer
+from simdfl.protocols.server_rules import ServerRules
 
 
 class ServerPeer(BaselinePeer):
@@ -38,7 +41,8 @@ class ServerPeer(BaselinePeer):
         gradient = self.contribution(step)
         size = self.job.training.message_bytes(gradient.size)
         message = Message("GRADIENT", step, self.index, gradient, size, Traffic.GRADIENT)
-        self.network.send(message, self.network.host)
+        if self.absence.lets_out(self.turn(step)):
+            self.network.send(message, self.network.host)
 
 
 class ParameterServer(Actor):
@@ -70,7 +74,9 @@ class ParameterServer(Actor):
         self._network = network
         self._job = job
         self._device = device
-        self._computing_s = computing_s
+        self.rules = ServerRules(job.wait_s, job.wait_s + computing_s)
+        self.has_clients: Callable[[int], bool] = lambda step: True
+        """Whether an honest client is left for a step."""
         self.state = job.training.genesis
         self._session = job.session(job.n_peers, job.training.layers)
         self._session.stack = RowBuffer().stack
@@ -79,11 +85,14 @@ class ParameterServer(Actor):
     def run(self) -> Life:
         """Aggregate what arrives in time after the first gradient, send the result to everybody."""
         for step in range(self._job.steps):
+            if not self.has_clients(step):
+                break
             yield from self._make_step(step)
 
     def _make_step(self, step: int) -> Life:
         sizes, noise = self._job.training.sizes, self._job.training.central_noise
         cohort = None if self._job.n_sampled is None else self._job.contributors(step)
+        self.rules.begin_step(step)
         arrived = yield from self._collect(step)
         self._job.tally.collected(step, self._job.contributors(step), arrived)
         if arrived or noise is None:  # Poisson sampling is meant to leave a step empty at times
@@ -98,7 +107,7 @@ class ParameterServer(Actor):
             aggregate = bounded(self._session.aggregate(step, arrived, self._job.n_peers, root, cohort))
         else:
             aggregate = np.zeros(self._job.training.n_parameters, dtype=np.float32)
-        aggregate = self._job.training.packing.pass_on_sum(aggregate)
+        aggregate = self._as_downloaded(aggregate)
         content = (aggregate, sha256(canonical_float32(aggregate)))
         self.state = self._job.training.update(self.state, *content)
         self._send(step, content)
@@ -106,15 +115,12 @@ class ParameterServer(Actor):
 
     def _collect(self, step: int) -> Life:
         """Return the updates of a step by peer; none if nobody was sampled, or all who were have crashed."""
-        job = self._job
-        if not job.contributors(step):
-            return {}
-        if job.n_sampled is None:
-            yield self.inbox.collect("GRADIENT", step, 1)
-        else:
-            yield self.inbox.collect("GRADIENT", step, 1, self.env.now + job.wait_s + self._computing_s)
-        got = yield self.inbox.collect("GRADIENT", step, len(job.contributors(step)), self.env.now + job.wait_s)
+        got = yield from self.rules.collect(self, "GRADIENT", step, len(self._job.contributors(step)))
         return {message.sender: message.content for message in got.messages.values()}
+
+    def _as_downloaded(self, aggregate: np.ndarray) -> np.ndarray:
+        """Return the aggregate (d,) as the clients decode it."""
+        return self._job.training.packing.pass_on_sum(aggregate)
 
     def _send(self, step: int, content: tuple[np.ndarray, bytes]) -> None:
         """Send the aggregate to all."""

@@ -35,11 +35,13 @@ class Bucket:
     threshold: int
     width: int
     answers: dict[str, dict[int, Any]] = field(default_factory=dict)
+    largest: float | None = None
+    """The public bound on a client's weight; None where all weigh the same."""
 
     def request(self, topic: str, client: int, x: np.ndarray) -> Any:
         """Return what the server sends a client to begin a round."""
         if topic == "keys":
-            return self.threshold, self.width
+            return self.threshold, self.width, self.largest
         if topic == "shares":
             return self.answers["keys"]
         if topic == "input":
@@ -54,7 +56,8 @@ class SecureAggregation(Node):
     """An honest but curious server learns only the sums of its clients' updates, even if some drop out.
 
     A step has four rounds: public keys, encrypted Shamir shares, masked inputs, and unmasking. With buckets,
-    `protocol.rule` aggregates their means, and one Byzantine client spoils its whole bucket.
+    `protocol.rule` aggregates their means, and one Byzantine client spoils its whole bucket. Under
+    `weighted_mean`, a client also masks its weight, so the server learns only the sum of these.
 
     Parameters
     ----------
@@ -103,10 +106,10 @@ class SecureAggregation(Node):
         _require("bits", self.bits, 2, 32)
         if not 0 < self.range < math.inf:
             raise UserError(f"protocol.params.range: must be a finite number above 0, got {self.range}")
-        if count == 1 and scenario.protocol.rule.name != "mean":
+        if count == 1 and scenario.protocol.rule.name not in ("mean", "weighted_mean"):
             raise UserError(
-                "protocol.rule: the server sees one sum, and has nothing to compare it with; use mean, or set "
-                "protocol.params.bucket_size to at most a third of a step's clients"
+                "protocol.rule: the server sees one sum, and has nothing to compare it with; use mean or "
+                "weighted_mean, or set protocol.params.bucket_size to at most a third of a step's clients"
             )
 
     def extra_work_s(self, scenario: Any, device: DeviceProfile, n_parameters: int) -> float:
@@ -124,12 +127,13 @@ class SecureAggregation(Node):
         answer: Any
         masker: Any = None
         threshold = step = -1
+        largest = None
         while True:
             request = yield from self.next_message()
             if request.step < step:  # a large request was overtaken by the next step's first one
                 continue
             if request.topic == "keys":
-                step, (threshold, width) = request.step, request.content
+                step, (threshold, width, largest) = request.step, request.content
                 masker = Masker(self.index, threshold, width, self.rng)
                 answer, operations, masks = masker.advertise(), 2.0, 0
             elif request.topic == "shares":
@@ -137,17 +141,26 @@ class SecureAggregation(Node):
                 operations, masks = len(answer) * (1 + 2 * threshold / MULTIPLICATIONS), 0
             elif request.topic == "input":
                 x, sealed = request.content
-                values = self.quantise((yield from self.local_update(x)))
-                answer = Exact(masker.mask(values, sealed), masker.width)
+                answer = self.masked((yield from self.local_update(x)), largest, masker, sealed)
                 operations, masks = len(sealed), len(sealed) + 1
-                del x, values  # an idle client holds no vector
+                del x  # an idle client holds no vector
             else:
                 answer, operations, masks = masker.reveal(request.content), 0, 0
             yield from self.pay(operations, masks, masker.width)
             self.send(self.server, request.topic, answer)
 
-    def quantise(self, update: np.ndarray) -> np.ndarray:
-        """Return an update (d,) as integers from 0 to twice :attr:`levels`, without bias within the range."""
+    def masked(
+        self, update: np.ndarray, largest: float | None, masker: Masker, sealed: Mapping[int, bytes]
+    ) -> Any:
+        """Return the masked update (d,); where weights differ, it is scaled by the own, which follows it."""
+        if largest is None:
+            return Exact(masker.mask(self.quantise(update), sealed), masker.width)
+        weight = max(1, round(self.levels * self.share_of([self.index]) / largest))
+        both = masker.mask(np.append(self.quantise(update, weight / self.levels), np.uint64(weight)), sealed)
+        return Exact(both[:-1], masker.width), both[-1]
+
+    def quantise(self, update: np.ndarray, factor: float = 1.0) -> np.ndarray:
+        """Return `factor` times an update (d,) as integers from 0 to twice :attr:`levels`, without bias."""
         values = np.nan_to_num(update).astype(np.float64) / self.range
         self.record("saturated", saturated := float(np.mean(np.abs(values) > 1)))
         if saturated > SATURATED:
@@ -157,7 +170,7 @@ class SecureAggregation(Node):
                 "saturated",
                 "protocol.params.range",
             )
-        rounded = np.floor(values * self.levels + self.rng.random(len(values)))
+        rounded = np.floor(np.clip(values, -1, 1) * factor * self.levels + self.rng.random(len(values)))
         return (np.clip(rounded, -self.levels, self.levels) + self.levels).astype(np.uint64)
 
     def pay(self, operations: float, masks: int, width: int) -> Wait:
@@ -170,8 +183,12 @@ class SecureAggregation(Node):
     def serve(self) -> Wait:
         """Lead all buckets through the four rounds, and step along the aggregate of the means that come out."""
         x = self.initial_weights
+        shares = {self.share_of([client]) for client in self.targets}
+        largest = max(shares) if len(shares) > 1 else None
         for _ in range(self.steps):
             buckets = drawn = self.draw_buckets()
+            for bucket in drawn:
+                bucket.largest = largest
             for topic in ("keys", "shares", "input", "unmask"):
                 buckets = yield from self.ask(topic, buckets, x)
             means = {}
@@ -216,10 +233,14 @@ class SecureAggregation(Node):
         """Unmask a bucket's sum, and return the mean (d,) of its survivors' updates."""
         inputs, dealers = bucket.answers["input"], bucket.answers["shares"]
         revealed: Mapping[int, Any] = dict(islice(bucket.answers["unmask"].items(), bucket.threshold))
+        if bucket.largest is not None:
+            inputs = {client: np.append(*both) for client, both in inputs.items()}
         total = unmask(inputs, bucket.answers["keys"], revealed, bucket.width)
         pairs = (len(dealers) - len(inputs)) * len(inputs)
         interpolation = (len(dealers) + bucket.threshold) * bucket.threshold / MULTIPLICATIONS
         yield from self.pay(pairs + interpolation, pairs + len(inputs), bucket.width)
+        if bucket.largest is not None:
+            return (total[:-1] - float(len(inputs) * self.levels)) / total[-1] * self.range
         return (total / len(inputs) / self.levels - 1.0) * self.range
 
 

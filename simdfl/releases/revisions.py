@@ -23,6 +23,9 @@ AS_LIBRARIES_DO = "0.5.0.dev1"
 NAMED_SPLITS = "0.6.0.dev0"
 """The revision from which a word in the name of a file or table says whether it is trained or tested on."""
 
+FAIR_COMPARISONS = "0.6.0.dev1"
+"""The revision of results from which absence, deadlines and routing mean the same in every protocol."""
+
 _OF_FIRST = Rulebook()
 _OF_LIBRARIES = replace(
     _OF_FIRST,
@@ -267,6 +270,12 @@ CORRECTIONS: tuple[Correction, ...] = (
             or not isinstance(scenario.learning.dataset.params.get("test_file") or "", str)
             or ":" in scenario.learning.dataset.name
         ),
+    ),
+    Correction(
+        FAIR_COMPARISONS,
+        "absence, deadlines and relays mean the same in every protocol, a server stands in a region, and "
+        "all-reduce takes its cheapest form",
+        lambda scenario: True,
     ),
 )
 """Every change of results since :data:`FIRST`, oldest first. In doubt, `affects` says yes."""

@@ -40,6 +40,7 @@ from simdfl.simulation.assembly.link_conditions import (
     draw_conditions,
     infrastructure_line,
     narrow_links,
+    place_server,
 )
 from simdfl.simulation.assembly.overlay import draw_overlay, make_routes, needs_overlay, uses_neighbours
 from simdfl.simulation.assembly.peer_names import name_peers, with_users_at_their_peers
@@ -130,12 +131,11 @@ def _assemble(scenario: Scenario, progress: Progress | None, store: Nothing, not
         overlay.add_edges_from(draw_overlay(scenario, byzantine, rng).edges)
     env = Environment()
     section = scenario.network
+    conditions = draw_conditions(section, n, rng, names, devices, make_routes(scenario, overlay))
     network = Network(
         env,
         overlay,
-        narrow_links(
-            draw_conditions(section, n, rng, names, devices, make_routes(scenario, overlay)), behaviours
-        ),
+        place_server(scenario, narrow_links(conditions, behaviours)),
         rng,
         VALIDATE_S,
         *infrastructure_line(scenario),

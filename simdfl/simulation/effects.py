@@ -33,7 +33,7 @@ ABOUT_STAKES = ("false_remainder", "early_decryption", "reentry", "block_spam")
 ABOUT_DISTANCES = ("lying_norm",)
 """Attacks on reported distances, which only a protocol with complaints about distances has."""
 
-COVER = frozenset({"report", "opens_parts", "votes", "goal", "deals_late", "down_s", "sends_finite"})
+COVER = frozenset({"report", "opens_parts", "votes", "goal", "deals_late", "sends_finite"})
 """Hooks that conceal or measure an attack; they count as the attack only if it overrides no other."""
 
 IGNORED = frozenset(dir(object)) | {"gradient", "is_attacking", "coalition", "MARGIN", "parts"}

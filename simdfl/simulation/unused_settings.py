@@ -15,7 +15,15 @@ from simdfl.simulation.recording.result import RunResult
 
 def foreseen(scenario: Scenario) -> list[Notice]:
     """Return the notices that follow from a scenario alone."""
-    checks = (inert_notices, _idle_behaviours, too_late, _after_end, _idle_splits, _unstated_outer_rate)
+    checks = (
+        inert_notices,
+        _idle_behaviours,
+        too_late,
+        _after_end,
+        _idle_splits,
+        _unstated_outer_rate,
+        _unportable_rule,
+    )
     return [notice for check in checks for notice in check(scenario)]
 
 
@@ -30,6 +38,16 @@ def _unstated_outer_rate(scenario: Scenario) -> Iterator[Notice]:
             f"each round's update; FedAvg is learning.optimiser: {{name: sgd, learning_rate: 1}}{local}.",
             "default_outer_rate",
             "learning.optimiser.learning_rate",
+        )
+
+
+def _unportable_rule(scenario: Scenario) -> Iterator[Notice]:
+    if scenario.protocol.arithmetic.name == "portable" and not traits_of(scenario.protocol.name).has_stakes:
+        yield Notice(
+            f"protocol.arithmetic: in {scenario.protocol.name!r}, gradients and optimisers are portable, but "
+            "aggregates can have other last bits on another processor; only verified is portable throughout.",
+            "unportable_rule",
+            "protocol.arithmetic.name",
         )
 
 
@@ -77,13 +95,14 @@ def unreached(scenario: Scenario, result: RunResult, peers: object = None) -> It
     """
     traits, inert = traits_of(scenario.protocol.name), dict(inert_keys(scenario))
     for key, events in (("network.schedule", scenario.network.schedule), ("chain.reorgs", scenario.chain.reorgs)):
-        for index, event in enumerate(events if key not in inert else ()):
-            if event.at_s > result.simulated_s:  # type: ignore[attr-defined]
-                yield Notice(
-                    f"{key}.{index} has no effect: the run ended after {result.simulated_s:.3g} s.",
-                    "after_end",
-                    f"{key}.{index}",
-                )
+        late = [index for index, event in enumerate(events) if event.at_s > result.simulated_s]  # type: ignore[attr-defined]
+        if late and key not in inert:
+            others = f" and {len(late) - 1:,} more have" if late[1:] else " has"
+            yield Notice(
+                f"{key}.{late[0]}{others} no effect: the run ended after {result.simulated_s:.3g} s.",
+                "after_end",
+                f"{key}.{late[0]}",
+            )
     if not result.completed or traits.has_stakes:  # whose deadlines are terms of its contracts
         return
     last_s = max((row["finished_s"] for row in result.steps), default=0.0)

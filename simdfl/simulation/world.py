@@ -93,6 +93,8 @@ class World:
     """The figures that the protocol has recorded itself."""
     skipped: set[int] | None = field(default=None, kw_only=True)
     """The steps without an update, where the protocol names them itself."""
+    chosen: dict[str, Callable[[], Any]] = field(default_factory=dict, kw_only=True)
+    """By key, what returns a setting that the protocol has chosen itself, for ``run.settings``."""
     rule: Any = None
     """What ``protocol.rule`` has become, if it is used; in gossip, at the peer with the most neighbours."""
     cohort: Callable[[int], Sequence[int]] | None = None
@@ -194,7 +196,8 @@ class World:
             count = self.observer.recorder.count
             yield self.env.sleep(sleep_s := patience_s + self.longest_wait_s())
             idle_s = idle_s + sleep_s if count == self.observer.recorder.count else 0.0
-        if self.traits.has_server and self._is_done():  # only clients that are offline still wait
+        is_anybody_away = self.job is None and bool(self.network.transport.down)
+        if (self.traits.has_server or is_anybody_away) and self._is_done():  # only those offline still wait
             return
         if not self._lacks_anchor():
             last = max(self.observer.steps, default=0)

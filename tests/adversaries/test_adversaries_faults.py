@@ -38,7 +38,7 @@ def test_a_fault_lies_about_nothing(name):
     assert peer.slowness(before) == honest.slowness(before) == 1.0
     assert peer.delay_s(before) == honest.delay_s(before) == 0.0
     assert peer.has_crashed(before) is honest.has_crashed(before) is False
-    struck = (peer.slowness(after), peer.delay_s(after), peer.has_crashed(after), peer.link_factor())
+    struck = (peer.slowness(after), peer.delay_s(after), peer.goes_down(after), peer.link_factor())
     assert not peer.drops_out(before, 0)
     assert (*struck, peer.drops_out(after, 0)) != (1.0, 0.0, False, 1.0, False)
     assert peer.gradient(after) is after.own_gradient()
@@ -71,12 +71,12 @@ def test_mistakes_are_one_sentence(name, params, sentence):
 
 @pytest.mark.parametrize("protocol", ["all_reduce", "parameter_server"])
 def test_a_late_peer_costs_time_and_nothing_else(protocol):
-    _, calm = run(protocol=protocol)
+    _, calm = run("network.latency_ms=50", protocol=protocol)
     for late in (
         "faults=[{name: late, count: 1, params: {delay_s: 3.0}}]",
         "adversaries=[{name: delayer, count: 1, params: {delay_s: 3.0}}]",
     ):
-        _, result = run(late, protocol=protocol)
+        _, result = run(late, "network.latency_ms=50", protocol=protocol)
         assert result.summary["step_s"] == pytest.approx(calm.summary["step_s"] + 3.0, rel=0.05)
         np.testing.assert_array_equal(result.params, calm.params)
 

@@ -42,7 +42,7 @@ def by_label(labels, n_peers):
 
 @pytest.mark.parametrize("protocol", PROTOCOLS)
 def test_peers_draw_their_batches_from_their_own_records(protocol, monkeypatch):
-    made = world({"protocol.name": protocol, "learning.partition": by_label})
+    made = world({"protocol.name": protocol, "learning.partition": by_label, "network.latency_ms": 50})
     engine, seen = made.training.engine, {}
     new_slot = engine._new_slot
 

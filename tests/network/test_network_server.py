@@ -19,7 +19,7 @@ def line(protocol, **network):
 
 def test_the_server_has_the_access_link_that_the_scenario_describes():
     assert line("parameter_server", server=SERVER) == pytest.approx((0.007, 100e6, 300e6))
-    assert line("parameter_server") == pytest.approx((0.05, 10e9, 10e9))
+    assert line("parameter_server") == pytest.approx((0.002, 10e9, 10e9))
 
 
 def test_server_settings_are_refused_for_a_protocol_without_a_server():

@@ -72,6 +72,6 @@ def test_no_mark_stands_inside_a_union_or_a_list_where_nothing_reads_it():
 
 @pytest.mark.parametrize(("protocol", "reason"), [("parameter_server", "server"), ("all_reduce", "latency_ms")])
 def test_the_first_condition_that_holds_is_the_reason(protocol, reason):
-    network = {"latency_kind": "one_way", "latency_ms": 5}
+    network = {"latency_kind": "one_way", "latency_ms": 5, "server": {"access_latency_ms": 50}}
     scenario = Scenario(name="x", protocol={"name": protocol}, network=network)
     assert reason in dict(inert_keys(scenario))["network.latency_kind"]

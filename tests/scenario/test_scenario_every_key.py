@@ -122,6 +122,7 @@ TRIALS = {
     "protocol.validators": Trial(1),
     "protocol.clip_radius": Trial(100),
     "protocol.max_deviation": [Trial(20.0), Trial(1e-3)],
+    "protocol.download": Trial("weights", {"learning.compression": "int8"}, all_but("scaffold", "fedbuff")),
     "protocol.participation": Trial(0.5),
     "protocol.rule.name": [Trial("median"), Trial("self_centred_clip", {"learning.optimiser.learning_rate": 9})],
     "protocol.rule.params": [
@@ -180,13 +181,14 @@ TRIALS = {
     **below(
         "network.server",
         {"network.server.access_latency_ms": 5},
+        region="EUROPE",
         access_latency_ms=9,
         uplink_mbps=1,
         downlink_mbps=1,
     ),
     **below("network.schedule.0", SPELL, for_s=0.01, scale_latency=2, scale_bandwidth=0.01, loss=0.3),
     "network.schedule.0.at_s": [
-        Trial(0.1, SPELL, all_but("verified", "async_gossip")),
+        Trial(0.3, SPELL, all_but("verified", "async_gossip")),
         Trial(5, SPELL, ("verified",)),
         Trial(1, SPELL, ("async_gossip",)),
         Trial(2e6, {"network.schedule": [{"at_s": 1e6, "loss": 0.1}]}),

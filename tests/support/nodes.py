@@ -1,5 +1,6 @@
 """Small runs of protocols that are written as a Node."""
 
+from simdfl.protocols.node import Node
 from simdfl.scenario.from_python import load_given
 from simdfl.simulation import build
 
@@ -34,3 +35,29 @@ def run(protocol, *changes, **params):
 
 def notices(result):
     return " ".join(result.summary["notices"])
+
+
+def codes(result):
+    return [notice.code for notice in result.summary["notices"]]
+
+
+class PlainFedAvg(Node):
+    """The FedAvg of the manual."""
+
+    pattern = "server"
+
+    def serve(self):
+        x = self.initial_weights
+        for _ in range(self.steps):
+            for client in self.cohort:
+                self.send(client, "model", x)
+            x = self.descend(x, (yield from self.combine((yield from self.receive("update")))))
+            self.finish(x)
+
+    def combine(self, updates):
+        return self.aggregate(updates)
+
+    def run(self):
+        while True:
+            model = yield from self.next_message("model")
+            self.send(self.server, "update", (yield from self.local_update(model.content)))

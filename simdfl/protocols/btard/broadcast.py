@@ -111,7 +111,7 @@ class Speaker(Peer):
         """Sign something and send it to all peers by gossip."""
         body, size = fingerprint(content)
         message = self.job.messenger.make(self, self.slot(topic), self.step, content, size, body, traffic)
-        self.network.broadcast(message, first_hops)
+        self.network.broadcast(message, () if self.absence.dropped_in == self.step else first_hops)
 
     def hear_all(self, topic: str, patience_s: float) -> Life:
         """Wait for what all active peers say on a topic, and return it by peer: the same for every honest one.

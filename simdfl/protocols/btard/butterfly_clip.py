@@ -44,9 +44,8 @@ class ButterflyClip:
         size = self._job.training.message_bytes(commitment.parts.shape[1], len(commitment.parts))
         # Every owner reads its own part of what is sent.
         message = Message("PART", record.step, self._peer.index, sent, size, Traffic.GRADIENT)
-        me, sends_part = self._peer.index, self._peer.behaviour.sends_part
-        around = own_first(record.owners, me)
-        self._peer.network.scatter(message, [peer for peer in around if peer == me or sends_part(turn, peer)])
+        around = own_first(record.owners, self._peer.index)
+        self._peer.network.scatter(message, [peer for peer in around if self._peer.sends_part(turn, peer)])
 
     def aggregate(self, record: StepRecord) -> Life:
         """Aggregate the own part by CenteredClip, broadcast its hash and send it; return all owners' hashes."""
@@ -106,10 +105,8 @@ class ButterflyClip:
             )
             return message if sent is aggregate.values else replace(message, content=make_aggregate(sent))
 
-        me, sends_aggregate = self._peer.index, self._peer.behaviour.sends_aggregate
-        receivers = [
-            peer for peer in own_first(self._peer.active, me) if peer == me or sends_aggregate(turn, peer)
-        ]
+        around = own_first(self._peer.active, self._peer.index)
+        receivers = [peer for peer in around if self._peer.sends_aggregate(turn, peer)]
         for sent, peers in groupby(receivers, message_for):
             self._peer.network.send_each(sent, list(peers))
 

@@ -49,7 +49,14 @@ class _DerivedTraits:
         traits = node_traits(
             kind.pattern, has_chain=bool(kind.contracts), is_synchronous=bool(kind.is_synchronous)
         )
-        return replace(traits, hides_updates=bool(kind.hides_updates) and traits.has_server)
+        hides_updates = bool(kind.hides_updates) and traits.has_server
+        return replace(
+            traits,
+            hides_updates=hides_updates,
+            adds_central_noise=traits.has_server
+            and traits.is_synchronous
+            and not (hides_updates or kind.extra_vectors),
+        )
 
 
 class Node(ABC):
@@ -261,7 +268,8 @@ class Node(ABC):
         """Compute and return the aggregate (d,) of `vectors` (d,) by the scenario's ``protocol.rule``.
 
         The rule's ``f`` defaults to the most Byzantine sources that an honest peer has, and at a server to that
-        of ``parameter_server``. There, no vectors give zeros.
+        of ``parameter_server``. There, no vectors give zeros, and under central differential privacy the result
+        is the clipped and noised mean.
 
         Parameters
         ----------
@@ -329,8 +337,9 @@ class Node(ABC):
     # ---- results
 
     def finish(self, weights: np.ndarray, *, skipped: bool = False) -> None:
-        """End the present step with these `weights` (d,), which are evaluated unless this is a server's client.
+        """End the present step with these `weights` (d,), which are evaluated.
 
+        Those of a server's client are its personal model: the last ones give its accuracy in the table ``peers``.
         A step that has made no update is `skipped`, which the figure ``skipped_steps`` counts.
         """
         self._acting("finish").finish(self._peer.as_vector("weights", weights), skipped)
@@ -400,7 +409,8 @@ class Node(ABC):
         step : int, optional
             In which of their steps they have sent it; by default this peer's present one.
         timeout_s : float, optional
-            The longest wait; by default :attr:`timeout_s`, and none for a server's client.
+            The longest wait; by default :attr:`timeout_s`, and none for a server's client. A server by default
+            waits as ``parameter_server`` does: for ``contracts.reveal_s`` from the first answer.
         """
         peer, job = self._acting("receive"), self._peer.job
         usual = job.cohort(self._step(step)) if peer is job.server else self.sources

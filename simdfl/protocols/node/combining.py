@@ -11,6 +11,7 @@ from simdfl.aggregation.rows import is_usable
 from simdfl.errors import UserError
 from simdfl.kernel.actor import Life
 from simdfl.learning.optimisation.compression import bounded
+from simdfl.learning.privacy.mechanism import CentralNoise
 from simdfl.protocols.gossip import LOSS_SHARE
 from simdfl.protocols.node.host import NodeHost
 
@@ -40,23 +41,46 @@ class Combiner:
     def among_clients(self, vectors: Mapping[int, np.ndarray], name: str, expected: int | None) -> Life:
         """Return the server's aggregate (d,) as ``parameter_server`` computes it; zeros if there is no vector."""
         n, cohort = len(self._job.peers), self._job.cohort(self._peer.step)
-        session = self._session(name, expected or len(cohort), range(n))
+        session = self._session(name, expected or self._job.n_sampled or n, range(n))
         self._count(name, vectors, vectors)
+        if (noise := self._job.training.central_noise) is not None:
+            return (yield from self._paid(self._private_mean(noise, vectors, name), len(vectors)))
         self._disclose(name, {(client,): vector for client, vector in vectors.items()})
         rows = sorted(vectors if expected else {*cohort, *vectors})
         return (yield from self._at_server(session, name, vectors, n, rows))
 
+    def _private_mean(self, noise: CentralNoise, vectors: Mapping[int, np.ndarray], name: str) -> np.ndarray:
+        """Return the clipped and noised mean (d,); ε accounts for one in each step, over that step's cohort."""
+        step = self._peer.step
+        if name or step in noise.steps[-1:]:
+            raise self.voids_epsilon("aggregates more than the updates, or twice in a step")
+        if not set(vectors) <= set(self._job.cohort(step)):
+            raise self.voids_epsilon("aggregates clients outside of the cohort")
+        mean = bounded(noise.mean(step, (vectors[client] for client in sorted(vectors))))
+        self._job.training.show_mean(step, sorted(vectors), mean)
+        return mean
+
+    def voids_epsilon(self, deed: str) -> UserError:
+        """Return the refusal of central noise for a server whose releases its accounting does not cover."""
+        return UserError(
+            f"learning.privacy.dp.noise: {self._job.name} {deed}, so no ε would hold; aggregate the cohort's "
+            "updates once in every step, even if there are none, or use noise: local"
+        )
+
     def among_groups(self, means: Mapping[tuple[int, ...], np.ndarray], name: str, expected: int | None) -> Life:
         """Return the server's aggregate (d,) of the means of groups of clients."""
+        if self._job.training.central_noise is not None:
+            raise self.voids_epsilon("aggregates groups, whose members it cannot clip")
         size = max(expected or 1, len(means))
         senders = {client for group in means for client in group}
         self._count(name, senders, means)
         self._disclose(name, means)
         if not name and self._job.traits.is_synchronous:
             self.count_unused({*senders, *self._peer.missed})
-        return (
-            yield from self._at_server(self._session(name, size), name, dict(enumerate(means.values())), size)
-        )
+        session = self._session(name, size)
+        samples = [sum(map(self._job.training.engine.samples_of, group)) for group in means]
+        session.samples = np.array(samples + [1] * (size - len(means)))  # an absent row has no weight anyway
+        return (yield from self._at_server(session, name, dict(enumerate(means.values())), size))
 
     def _disclose(self, name: str, means: Mapping[tuple[int, ...], np.ndarray]) -> None:
         """Show the leakage's receiver what the server sees, unless it has seen each update already."""
@@ -143,12 +167,9 @@ class Combiner:
         for sender in senders:  # a stale update counts in the step that uses it
             tally.sent(peer.step, sender)
         missed = set(peer.missed).difference(senders)
-        if peer is self._job.server:
-            tally.dropped(
-                peer.step, [one for one in missed if self._job.peers[one].outbox.dropped_in == peer.step]
-            )
         tally.collected(peer.step, {*senders, *missed} - {peer.index}, senders)
-        tally.aggregated(peer.step, inputs)
+        if inputs or self._job.poisson_rate is None:  # Poisson sampling is meant to leave a step empty at times
+            tally.aggregated(peer.step, inputs)
 
     def count_unused(self, but: Collection[int] = ()) -> None:
         """Tell the run that the server has skipped the updates of its cohort, `but` those of some clients."""

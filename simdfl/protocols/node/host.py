@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import inspect
 from abc import abstractmethod
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from functools import cached_property
 from typing import Any, ClassVar
 
@@ -77,6 +77,10 @@ class NodeHost(Peer):
     def deadline_s(self, timeout_s: float | None) -> float | None:
         """Return when a wait that begins now ends at the latest; None is never."""
         return float(self.env.now + (self.job.wait_s if timeout_s is None else self.job.allow(timeout_s)))
+
+    def collect(self, topic: str, step: int, need: int | Collection[int], timeout_s: float | None) -> Life:
+        """Return what has arrived in the inbox when all that is needed has, or when the time is over."""
+        return (yield self.inbox.collect(topic, step, need, self.deadline_s(timeout_s)))
 
     def as_vector(self, name: str, value: Any) -> np.ndarray:
         """Return a read-only float32 copy of a user's vector (d,)."""

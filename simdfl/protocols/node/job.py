@@ -77,6 +77,10 @@ class NodeJob:
     skipped: set[int] = field(default_factory=set)
     """The steps in which an honest node has made no update."""
     is_honest: Callable[[int], bool] = lambda peer: True
+    poisson_rate: float | None = field(default=None, kw_only=True)
+    """Under central noise, the probability with which each client is sampled."""
+    on_personal_model: Callable[[int, Any], None] = field(default=lambda client, weights: None, kw_only=True)
+    """Is told the weights (d,) with which a server's client finishes a step."""
     _cohorts: dict[int, tuple[int, ...]] = field(default_factory=dict, repr=False)
 
     def check_memory(self, own_vectors: float) -> None:
@@ -93,7 +97,8 @@ class NodeJob:
         if self.n_sampled is None:
             return range(len(self.peers))
         if step not in self._cohorts:
-            self._cohorts[step] = tuple(draw_cohort(self.rng, step, len(self.peers), self.n_sampled))
+            drawn = draw_cohort(self.rng, step, len(self.peers), self.n_sampled, self.poisson_rate)
+            self._cohorts[step] = tuple(drawn)
         return self._cohorts[step]
 
     def batch_seed(self, step: int, batch: int, peer: int, repeat: int = 0) -> BatchSeed:

@@ -49,10 +49,8 @@ class Outbox:
         self._peer, self._job = peer, peer.job
         self._sent: dict[str, set[int | None]] = {}
         """By topic, to whom it has sent in this step; None is all."""
-        self._count = 0
-        """Its messages to others in this step."""
-        self.dropped_in = -1
-        """The last step in which it has dropped out."""
+        self.has_compressed = False
+        """Whether it has sent a vector to which ``learning.compression`` applies."""
         self.honest: dict[Slot, np.ndarray] = {}
         """The vectors that it would have sent honestly in this step or the one before, for omniscient attacks."""
         self._kept: dict[tuple[Slot, int | None, type], Any] = {}
@@ -61,7 +59,7 @@ class Outbox:
     def begin_step(self) -> None:
         """Allow every topic again."""
         self.honest = {slot: vector for slot, vector in self.honest.items() if slot[0] in self._sent}
-        self._sent, self._count = {}, 0
+        self._sent = {}
 
     def send(self, target: int, topic: str, content: Any) -> None:
         """Send what the behaviour makes of `content`, if it sends anything."""
@@ -93,11 +91,8 @@ class Outbox:
 
     def _is_present(self, turn: Turn) -> bool:
         """Count one more message to others, and return whether it leaves."""
-        self._count += 1
-        if has_dropped := self._peer.behaviour.drops_out(turn, self._count - 1):
-            self._job.used.add("drops_out")
-            self.dropped_in = turn.step
-        return not has_dropped
+        self._peer.absence.begin_step(turn)
+        return self._peer.absence.lets_out(turn)
 
     def _message(self, turn: Turn, target: int | None, topic: str, content: Any) -> Message:
         """Return the message for a target, or for all if that is None."""
@@ -140,6 +135,7 @@ class Outbox:
         """Return what arrives of a vector (d,)."""
         training = self._job.training
         self._job.used.add("learning.compression")
+        self.has_compressed = True
         if marker is None and not training.packing.is_whole:
             notify(
                 f"learning.compression treats each unmarked vector of {self._job.name} by itself, and what it "
@@ -203,8 +199,7 @@ class Mailbox:
         """Return contents by sender, when all that are needed have arrived or the time is over."""
         self.open(topic)
         self._forget(topic, step)
-        wait = self._inbox.collect(_held(topic), step, need, self._peer.deadline_s(timeout_s))
-        got = yield from self._wait(wait)
+        got = yield from self._wait(self._peer.collect(_held(topic), step, need, timeout_s))
         self._peer.job.timeouts[repr(topic)] += not got.complete and timeout_s is None
         if isinstance(need, int):  # a server's quorum leaves out some of those that it has asked
             server = self._peer.job.server
@@ -228,15 +223,15 @@ class Mailbox:
         if (deadline_s := self._peer.deadline_s(timeout_s)) is not None:
             self._peer.env.at(deadline_s, lambda: _wake(event), DEADLINE)
         self._waiting = event, topics
-        yield from self._wait(event)
+        yield from self._wait(_waiting(event))
         self._waiting = None
         if (delivery := self._pop(topics)) is None and timeout_s is None:
             self._peer.job.timeouts[" or ".join(map(repr, topics)) or "any message"] += 1
         return delivery
 
-    def _wait(self, event: Event) -> Life:
+    def _wait(self, wait: Life) -> Life:
         self._is_blocked = True
-        value = yield from self._peer.during("EXCHANGE", _waiting(event))
+        value = yield from self._peer.during("EXCHANGE", wait)
         self._is_blocked = False
         return value
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from functools import cached_property
 
 import numpy as np
@@ -17,6 +17,7 @@ from simdfl.protocols.honest_clients import HonestClients
 from simdfl.protocols.node.contents import Exact, Update
 from simdfl.protocols.node.footprint import own_bytes
 from simdfl.protocols.node.peer import NodePeer
+from simdfl.protocols.server_rules import ServerRules
 
 
 class NodeServer(NodePeer):
@@ -25,6 +26,7 @@ class NodeServer(NodePeer):
     generator = "serve"
     default_marker = Exact
     life: Process
+    rules: ServerRules
     _has_measured = False
     _announced: tuple[int, Sequence[GradientHandle]] = -1, ()
 
@@ -49,6 +51,8 @@ class NodeServer(NodePeer):
     def begin_step(self, step: int) -> None:
         """Enter a step, and let the clients that wait for a message drop what attacks might have asked for."""
         super().begin_step(step)
+        if step < self.job.steps:
+            self.rules.begin_step(step)
         idle = [client for client in self.busy.values() if client.mailbox.is_waiting]
         for client in idle:
             self.busy.pop(client.index).computer.release()
@@ -57,7 +61,16 @@ class NodeServer(NodePeer):
             kept_bytes = own_bytes(idle[0], idle[1] if len(idle) > 1 else self)
             self.job.check_memory(kept_bytes / (PARAMETER_BYTES * self.job.training.n_parameters))
 
+    def collect(self, topic: str, step: int, need: int | Collection[int], timeout_s: float | None) -> Life:
+        """Return the clients' answers; by default, under the deadline that all servers have."""
+        if timeout_s is None:
+            return self.rules.collect(self, topic, step, need)
+        return super().collect(topic, step, need, timeout_s)
+
     def _report(self, weights: np.ndarray) -> None:
+        noise = self.job.training.central_noise
+        if noise is not None and self.step not in noise.steps[-1:]:
+            raise self.combiner.voids_epsilon("finishes a step without calling aggregate")
         if self.step in self.job.skipped:
             self.combiner.count_unused()
         super()._report(weights)
@@ -122,7 +135,8 @@ class NodeClient(NodePeer):
         self._server.announce(weights, seed)
 
     def _report(self, weights: np.ndarray) -> None:
-        """Report nothing: the model of the run is the server's."""
+        """Have `weights` (d,) tested on this client's distribution; the model of the run is the server's."""
+        self.job.on_personal_model(self.index, weights)
 
     def _leaves_job_unfinished(self) -> bool:
         return False

@@ -7,6 +7,7 @@ classes, as a scenario can change a peer's behaviour in any step.
 from __future__ import annotations
 
 from functools import partial
+from math import inf
 
 from contracts_model.court import Kind
 from simdfl.crypto.sharing import Dealing
@@ -106,11 +107,9 @@ class DeviantMembership(Membership):
         """Leave as planned, and crash in this step if the behaviour says so."""
         peer = self._peer
         yield from super().follow_plan(record)
-        if peer.behaviour.goes_down(peer.turn(record)):
-            peer.transport.set_offline(True)
-            down_s = peer.behaviour.down_s()
-            if down_s is None:
-                peer.has_crashed = True
-                raise Removed("crashed")
-            yield peer.env.sleep(down_s)
-            peer.transport.set_offline(False)
+        turn = peer.turn(record)
+        if peer.behaviour.down_s() is None and peer.behaviour.goes_down(turn):
+            peer.absence.go_offline(inf)
+            peer.has_crashed = True
+            raise Removed("crashed")
+        yield from peer.absence.attend(turn)

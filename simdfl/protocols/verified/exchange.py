@@ -159,7 +159,7 @@ class Exchange:
         receivers = [
             other
             for other in own_first(sorted(awaited | peer.history.followers), peer.index)
-            if other == peer.index or peer.behaviour.sends_part(turn, other)
+            if peer.sends_part(turn, other)
         ]
         peer.transport.send_each(message, [other for other in receivers if other in awaited])
         for other in receivers:
@@ -267,9 +267,11 @@ class Exchange:
         A second copy of the others would only slow the first. The bound keeps a sender from stalling a download.
         """
         peer, needs_s = self._peer, self._peer.transport.downloads(TOPIC, step)
-        exchange_s = peer.job.terms.n_peers * peer.receiving_s(self._size_bytes) + peer.connection_s(
-            self._size_bytes
+        copies = peer.job.terms.n_peers
+        exchange_s = max(
+            peer.transport.exchange_s(self._size_bytes, copies), copies * peer.receiving_s(self._size_bytes)
         )
+        exchange_s += peer.connection_s(self._size_bytes)
         patience_s = min(exchange_s + peer.chain.pause_s, (until_s - peer.env.now) / 2.0)
         return [maker for maker in missing if needs_s.get(maker, inf) > patience_s]
 

@@ -202,7 +202,10 @@ OF_TABLE: dict[str, tuple[Column, ...]] = {
         Column("down_bps", "download bandwidth, bit/s"),
         Column("region", "its region, or its site in the user's table of latencies"),
         Column("compute_factor", "factor on its device's compute times, from peers.table and peers.speed_spread"),
-        Column("offline_s", "simulated time for which peers.table has taken it off the network, s"),
+        Column(
+            "offline_s",
+            "simulated time for which peers.table or a crash with a return has taken it off the network, s",
+        ),
         Column("gradients_computed", "gradients it computed, validations included"),
         Column("validations", "of these, recomputations of another peer's gradient"),
         Column(
@@ -589,6 +592,11 @@ _FIGURES = (
         "paused_s", "time past their deadlines of phases that waited for a quorum, s (contracts.absence: pause)"
     ),
     Column(
+        "timeout_share",
+        "share of the time that the server, or the worst hit honest peer, spent in waits that timed out; empty "
+        "in checked and asynchronous protocols",
+    ),
+    Column(
         "last_ban_s",
         "simulated time of the last ban, s; empty if nobody was banned",
         label="time of the last ban",
@@ -699,6 +707,7 @@ _RATIOS = (
         "1 if these two are counted; 0 if steps lacks the counts, so that they are estimated as work_ratio and "
         "bytes_ratio times the ratio of steps",
     ),
+    Column("twin_timeout_share", "the twin's timeout_share; above a half, ratios of time measure its deadline"),
     Column("step_ratio", "step_s over the twin's", label="time of a step", unit="× twin"),
     Column(
         "work_ratio",

@@ -130,6 +130,7 @@ def ratios(run: Mapping[str, Any], twin: Mapping[str, Any], target: Target | Non
         return row
     time, work, sent = map(ratio, step_costs(run["figures"]), step_costs(twin["figures"]))
     row |= {"step_ratio": time, "work_ratio": work, "bytes_ratio": sent}
+    row["twin_timeout_share"] = twin["figures"].get("timeout_share")
     row["fees_eth"] = int(run["figures"].get("fees_wei") or 0) / ETHER
     if (target := target or usual_target(twin["steps"])) is None:
         return row
@@ -147,6 +148,16 @@ def ratios(run: Mapping[str, Any], twin: Mapping[str, Any], target: Target | Non
         row |= {name: ratio(*pair) for name, pair in zip(TO_TARGET, [(ours.time_s, theirs.time_s), *costs])}
         row["costs_counted"] = float(is_counted)
     return row
+
+
+def why_times_mislead(row: Mapping[str, Any]) -> str:
+    """Return a sentence if the twin of some :func:`ratios` has mostly waited for timeouts, else nothing."""
+    if (row.get("twin_timeout_share") or 0.0) <= 0.5:
+        return ""
+    return (
+        "The unverified twin mostly waits out contracts.reveal_s for absent peers, so a ratio to its time is no "
+        "overhead of verification; measure that without the absence."
+    )
 
 
 def overhead(row: Row, twin: Row) -> Row:

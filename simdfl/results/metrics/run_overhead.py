@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from decimal import Decimal
 from typing import TYPE_CHECKING, Any
 
-from simdfl.results.metrics.overhead import Row, given_target, ratios, target_words
+from simdfl.results.metrics.overhead import Row, given_target, ratios, target_words, why_times_mislead
 from simdfl.results.metrics.run_metrics import run_figures
 from simdfl.scenario.twin import TWIN, twin_among, verifies
 from simdfl.support.formatting import number
@@ -98,8 +98,12 @@ def has_negligible_gradients(figures: Mapping[str, Any]) -> bool:
     return bool(gradient_s and step_s and gradient_s < NEGLIGIBLE * step_s)
 
 
-def _telling(columns: Mapping[str, str], figures: Mapping[str, Any]) -> dict[str, str]:
-    return {key: name for key, name in columns.items() if key != "work" or not has_negligible_gradients(figures)}
+def _telling(
+    columns: Mapping[str, str], figures: Mapping[str, Any], overhead: Mapping[str, Any]
+) -> dict[str, str]:
+    """Return the columns without those whose ratios would mislead."""
+    misleads = {"work": has_negligible_gradients(figures), "time": why_times_mislead(overhead)}
+    return {key: name for key, name in columns.items() if not misleads.get(key)}
 
 
 def _twin(overhead: Mapping[str, Any]) -> str:
@@ -135,13 +139,14 @@ def lead_sentence(overhead: Mapping[str, Any], about: Mapping[str, Any], traits:
         return why_unmeasured(overhead, traits)
     figures = about["figures"]
     if not (reaching := why_no_ratios_to_target(overhead, figures)):
-        taken = _times(overhead, _telling(UNTIL_TARGET, figures))
+        taken = _times(overhead, _telling(UNTIL_TARGET, figures, overhead))
         how = "" if overhead.get("costs_counted") else " (all but the time is estimated from a step's means)"
         reaching = f"Reaching {target_text(overhead, figures)} takes {taken}, set-up included{how}."
     said = [
         f"Overhead against {_twin(overhead)}, the same training without verification or attackers.",
+        why_times_mislead(overhead),
         reaching,
-        f"A step takes {_times(overhead, _telling(PER_STEP, figures))}.",
+        f"A step takes {_times(overhead, _telling(PER_STEP, figures, overhead))}.",
         "Bytes and work are those of honest peers." if "honest_bytes" in figures else "Bytes are all peers'.",
         f"The run pays {rounded_fees(overhead['fees_eth'])} in fees." if overhead["fees_eth"] else "",
         TOY_GRADIENTS if has_negligible_gradients(figures) else "",
@@ -156,7 +161,7 @@ def overhead_tiles(overhead: Mapping[str, Any], figures: Mapping[str, Any]) -> l
     target, is_reached = target_text(overhead, figures), overhead["time_to_target_ratio"] is not None
     columns, until = (UNTIL_TARGET, f"to {target}") if is_reached else (PER_STEP, "per step")
     found = [("unreached", target)] if overhead["target_reached"] == 0 else []
-    for key, column in _telling(columns, figures).items():
+    for key, column in _telling(columns, figures, overhead).items():
         if overhead[column] is not None:
             how = ", estimated" if is_reached and key != "time" and not overhead.get("costs_counted") else ""
             found.append((f"{number(overhead[column])} ×", f"the twin's {WHAT[key]} {until}{how}"))

@@ -32,7 +32,14 @@ from simdfl.results.metrics.columns import (
 )
 from simdfl.results.metrics.intervals import mean_interval, proportion_interval
 from simdfl.results.metrics.measures import REGRESSION
-from simdfl.results.metrics.overhead import ESTIMATED, IF_REACHED, given_target, overhead, ratios
+from simdfl.results.metrics.overhead import (
+    ESTIMATED,
+    IF_REACHED,
+    given_target,
+    overhead,
+    ratios,
+    why_times_mislead,
+)
 from simdfl.results.notices import INHERITED, inherited_notices, own_notices
 from simdfl.results.storage.spreadsheets import csv_bytes
 from simdfl.results.storage.tables import PLANNED_RUNS, UNFINISHED, SweepTables
@@ -154,6 +161,8 @@ def _run_row(plan: Plan, index: int, results: Mapping[str, Row]) -> Row:
     twin = results.get(plan.twins.of.get(run.key, ""))
     if twin is not None and twin["figures"] and result["figures"]:
         row |= overhead(figures, twin["figures"]) | ratios(result, twin, given_target(run.scenario.output))
+    if why := why_times_mislead(row):
+        row["notices"].append(Notice(why, "twin_timed_out", "contracts.reveal_s"))
     if row.get("costs_counted") == 0:
         row["notices"].append(Notice(ESTIMATED, "costs_estimated"))
     if twin is not None and twin["outcome"] != "completed" and not plan.sweep.twins and twin is not result:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from simdfl.results.metrics.overhead import Target, reached, spent, step_costs
+from simdfl.results.metrics.overhead import Target, reached, spent, step_costs, why_times_mislead
 from simdfl.results.metrics.run_overhead import (
     NEGLIGIBLE,
     has_negligible_gradients,
@@ -109,7 +109,7 @@ def cost(tables: RunTables) -> str:
     if fees_wei := int(about["figures"]["fees_wei"] or 0):
         said.append(f"The whole run pays {rounded_fees(fees_wei / ETHER)} in fees.")
     if overhead.get("step_ratio") is not None:
-        if why := why_no_ratios_to_target(overhead, about["figures"]):
+        if why := why_times_mislead(overhead) or why_no_ratios_to_target(overhead, about["figures"]):
             said.append(why)
         elif has_negligible_gradients(about["figures"]):
             said.append(f"Gradients take under {percent(NEGLIGIBLE, 0)} of a step here, so other costs dominate.")
@@ -130,6 +130,8 @@ def _spending(tables: RunTables) -> str:
         time, work, traffic = (overhead.get(f"{name}_ratio") for name in ("step", "work", "bytes"))
     if time_s is None or work_s is None or sent is None:
         return ""
+    if why_times_mislead(overhead):
+        time = None
     slower = "" if time is None else f", {number(time)} times as long as in the unverified twin"
     more_bytes = "" if traffic is None else f" ({number(traffic)} times the twin's)"
     more_work = "" if work is None or has_negligible_gradients(figures) else f" ({number(work)} times)"

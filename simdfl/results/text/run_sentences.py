@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from decimal import Context
 
+from simdfl.results.metrics.overhead import why_times_mislead
 from simdfl.results.metrics.run_overhead import lead_sentence
 from simdfl.results.storage.leakage import leakage_text
 from simdfl.results.storage.tables import RunTables
@@ -151,7 +152,7 @@ def gossip_sentence(tables: RunTables) -> str:
 def overhead_sentence(tables: RunTables) -> str:
     """Return what a step of the main run takes beyond one of its twin, if it verifies and has one."""
     figures, step_ratio = tables.figures(tables.main), tables.overhead.get("step_ratio")
-    if not step_ratio or not tables.traits(tables.main).twin:
+    if not step_ratio or why_times_mislead(tables.overhead) or not tables.traits(tables.main).twin:
         return ""
     added_s = figures["step_s"] * (1.0 - 1.0 / step_ratio)
     gas = f", and a step costs {figures['gas']:,.0f} gas" if figures["gas"] else ""

@@ -51,11 +51,24 @@ class SpellConfig(Section):
 
 
 class ServerConfig(Section):
-    """The access link of the server, where the protocol has one (parameter_server)."""
+    """The place and the access link of the server, where the protocol has one."""
 
-    access_latency_ms: Milliseconds = Field(default=50.0, description="Latency of its access link each way, ms.")
+    region: str | None = Field(
+        default=None,
+        description="Its region or site in network.latency; null: that with the least mean latency to peers.",
+    )
+    access_latency_ms: Milliseconds | None = Field(
+        default=None,
+        description="Latency of its access link each way, ms; null: that of the peers. Given without a region, "
+        "it is the whole way to every region.",
+    )
     uplink_mbps: Mbps = Field(default=10_000.0, description="Its upload, Mbit/s.")
     downlink_mbps: Mbps = Field(default=10_000.0, description="Its download, Mbit/s.")
+
+    @property
+    def is_equidistant(self) -> bool:
+        """Whether it stands outside of the latency table, equally far from all regions."""
+        return self.region is None and self.access_latency_ms is not None
 
 
 def _has_unlimited_host(scenario: Any) -> bool:
@@ -66,6 +79,10 @@ def _has_unlimited_host(scenario: Any) -> bool:
 
 _WITH_SERVER = NoEffect(
     "on messages to and from the server (see network.server)", lambda s: protocol_traits(s).has_server
+)
+_WITH_EQUIDISTANT_SERVER = NoEffect(
+    "where network.server has a latency and no region",
+    lambda s: protocol_traits(s).has_server and s.network.server and s.network.server.is_equidistant,
 )
 _BESIDE_FIXED_LATENCY = NoEffect("beside network.latency_ms", lambda s: s.network.latency_ms is not None)
 _BESIDE_FIXED_BANDWIDTH = NoEffect(
@@ -97,12 +114,16 @@ class Network(Section):
             "their own blocks, and rejected messages cost bandwidth (local, slower)."
         ),
     )
-    latency: Annotated[Latencies, LIVE, _WITH_SERVER] = Field(
+    latency: Annotated[Latencies, LIVE, _WITH_EQUIDISTANT_SERVER] = Field(
         default="simblock_2019",
         description="Latencies between regions: a shipped table, a file (matrix or pairs), or a matrix in ms.",
     )
     latency_kind: Annotated[
-        Literal["round_trip", "one_way"] | None, LIVE, _WITH_SERVER, _BESIDE_FIXED_LATENCY, _ON_SHIPPED_TABLE
+        Literal["round_trip", "one_way"] | None,
+        LIVE,
+        _WITH_EQUIDISTANT_SERVER,
+        _BESIDE_FIXED_LATENCY,
+        _ON_SHIPPED_TABLE,
     ] = Field(
         default=None, description="What latencies of your own measure; null: as their header says, else one way."
     )
@@ -118,18 +139,18 @@ class Network(Section):
     downlink_mbps: Annotated[Mbps | None, LIVE] = Field(
         default=None, description="Every peer's download, Mbit/s; null: the table."
     )
-    latency_ms: Annotated[Milliseconds | None, LIVE, _WITH_SERVER] = Field(
+    latency_ms: Annotated[Milliseconds | None, LIVE, _WITH_EQUIDISTANT_SERVER] = Field(
         default=None, description="One-way latency between any two peers, ms; null: the table."
     )
     access_latency_ms: Annotated[Milliseconds, LIVE] = Field(
         default=2.0, description="Latency of each access link each way, ms."
     )
-    jitter: Annotated[NotNegative, LIVE, _WITH_SERVER] = Field(
+    jitter: Annotated[NotNegative, LIVE, _WITH_EQUIDISTANT_SERVER] = Field(
         default=1.0, description="Factor on the table's jitter, no unit; 0 is none."
     )
-    jitter_tail: Annotated[Literal["exponential", "pareto"], IGNORED_LIVE, _WITH_SERVER, _WITHOUT_JITTER] = Field(
-        default="exponential", description="Shape of the jitter above the 90th percentile."
-    )
+    jitter_tail: Annotated[
+        Literal["exponential", "pareto"], IGNORED_LIVE, _WITH_EQUIDISTANT_SERVER, _WITHOUT_JITTER
+    ] = Field(default="exponential", description="Shape of the jitter above the 90th percentile.")
     transport: Annotated[Literal["tcp", "tcp_cubic", "ideal"], LIVE] = Field(
         default="tcp",
         description=(
@@ -152,7 +173,7 @@ class Network(Section):
     )
     loss: float = Field(default=0.0, ge=0, lt=1, description="Probability that a packet is lost and resent.")
     server: ServerConfig | None = Field(
-        default=None, description="The access link of parameter_server's server; null: 50 ms and 10 Gbit/s."
+        default=None, description="The server; null: in the most central region, at 10 Gbit/s."
     )
     schedule: list[SpellConfig] = Field(default_factory=list, description="Conditions that change in the run.")
     gossip: GossipConfig = Field(default_factory=GossipConfig, description="How broadcasts spread.")

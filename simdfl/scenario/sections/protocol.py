@@ -111,6 +111,12 @@ class Gossip(Section):
     )
 
 
+_UNLESS_ALL_FOLLOW = NoEffect(
+    "as aggregate, except in parameter_server without sampling",
+    lambda s: s.protocol.download == "aggregate" and (s.sampled_count or not protocol_traits(s).sends_aggregates),
+)
+
+
 class Protocol(Section):
     """The training protocol and the parameters of its verification."""
 
@@ -145,6 +151,11 @@ class Protocol(Section):
         gt=0,
         le=1,
         description="Fraction of the peers that a server draws for a step (client sampling), no unit.",
+    )
+    download: Annotated[Literal["aggregate", "weights"] | None, UNDECLARED, _UNLESS_ALL_FOLLOW] = Field(
+        default=None,
+        description="What a server sends back: the aggregate, compressed as far as the updates allow, or float32 "
+        "weights. null: the aggregate in parameter_server without sampling; all other servers send weights.",
     )
     rule: Annotated[RuleConfig, UNDECLARED, MUST_APPLY] = Field(
         default_factory=RuleConfig,

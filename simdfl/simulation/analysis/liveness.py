@@ -7,8 +7,10 @@ from collections.abc import Iterator
 from contracts_model import Phase
 from contracts_model.other_beacons import KEPT_SECRET
 from contracts_model.terms import ENDED
+from simdfl.kernel import Actor
 from simdfl.notices import Notice
 from simdfl.scenario.contract_terms import obstacle_to_pausing
+from simdfl.simulation.recording.result import Row
 from simdfl.simulation.world import World
 
 
@@ -86,3 +88,18 @@ def _cure(world: World) -> str:
     _, change = obstacle_to_pausing(scenario) or ("", "")
     also = f" and {change}" if change else ""
     return f"with contracts.absence: pause{also}, the job waits, and absence costs only rewards"
+
+
+def timeout_share(world: World, steps: list[Row]) -> float | None:
+    """Return the share of the run that the server, or the worst hit honest peer, has waited in vain.
+
+    It is unknown where waits are not consecutive: checked protocols poll, and asynchronous ones do not wait.
+    """
+    if not steps or not steps[-1]["finished_s"] or world.traits.is_checked or not world.traits.is_synchronous:
+        return None
+    present = [world.peers[index] for index in world.honest if world.peers[index].gone_s is None]
+    waiting = (
+        [actor for actor in world.others if isinstance(actor, Actor)] if world.traits.has_server else present
+    )
+    waited_s = max((actor.inbox.timed_out_s for actor in waiting), default=0.0)
+    return min(1.0, float(waited_s / steps[-1]["finished_s"]))

@@ -57,6 +57,9 @@ def settings_in_effect(world: World) -> dict[str, Any]:
         key = "learning.local_steps.moments"
         if settings.get(key) != "rescaled":
             settings[key] = "kept" if rounds.keeps_moments else "reset"
+    if (region := world.network.conditions.host_region) is not None:
+        settings["network.server.region"] = world.network.conditions.region_names[region]
+    settings |= {key: read() for key, read in world.chosen.items()}
     return dict(sorted(settings.items()))
 
 

@@ -21,13 +21,12 @@ from simdfl.scenario.contract_terms import deadlines
 from simdfl.simulation.analysis.accuracy_breakdown import add_peer_accuracy, class_breakdown
 from simdfl.simulation.analysis.exchange_choice import fallback_notices, fallback_steps, faster_exchange
 from simdfl.simulation.analysis.link_usage import link_rows, network_notices, transfer_limits
-from simdfl.simulation.analysis.liveness import liveness_notices, paused_s, skipped_steps
+from simdfl.simulation.analysis.liveness import liveness_notices, paused_s, skipped_steps, timeout_share
 from simdfl.simulation.analysis.model_quality import quality_figures
 from simdfl.simulation.analysis.rollback_figures import rollback_figures, rollback_notices
 from simdfl.simulation.analysis.settings_used import settings_in_effect
 from simdfl.simulation.analysis.training_health import health_notices
 from simdfl.simulation.analysis.update_counts import add_counts, fates_of, update_notices
-from simdfl.simulation.assembly.placement import offline_s
 from simdfl.simulation.assembly.roles import roles
 from simdfl.simulation.privacy.differential_privacy import add_epsilon
 from simdfl.simulation.privacy.disclosure import add_disclosure
@@ -127,7 +126,7 @@ def peer_rows(world: World) -> list[Row]:
             "name": _name(world, index),
             "region": conditions.region_names[conditions.regions[index]],
             "compute_factor": peer.slowness,
-            "offline_s": offline_s(world.devices.get(index), world.env.now),
+            "offline_s": peer.absence.offline_s,
             "byzantine": index not in world.honest,
             "role": names[index],
             "became": turned[index].becomes if index in turned else None,
@@ -259,6 +258,7 @@ def summarise(world: World, steps: list[Row]) -> dict[str, Any]:
         "faster_exchange": faster_exchange(world, step_s),
         **rollback_figures(world),
         "paused_s": paused_s(world),
+        "timeout_share": timeout_share(world, steps),
         "step_s": step_s,
         **time_split(world, steps, step_s),
         "gradients_per_step": gradients / done,

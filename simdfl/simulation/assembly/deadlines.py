@@ -109,12 +109,29 @@ def _ideal(world: World) -> World:
     return ideal
 
 
-def need_to_send(world: World, size_bytes: float | None = None, copies: int = 1, least_s: float = 0.0) -> Need:
-    """Return the need of a wait for `copies` messages, gradients by default; what comes late is left out."""
+def need_to_send(
+    world: World, size_bytes: float | None = None, copies: int = 1, least_s: float = 0.0, back_s: float = 0.0
+) -> Need:
+    """Return the need of a wait for `copies` messages, gradients by default; what comes late is left out.
+
+    A slow peer begins to send later than others: by its computing, and by `back_s` for the way back of the last
+    step. The default deadline allows for both; a user's may cut such a peer off.
+    """
     size_bytes = world.training.message_bytes() if size_bytes is None else size_bytes
     seconds = max(sending_s(world, size_bytes, copies), least_s)
     what = f"to send {copies * size_bytes / 1e6:,.1f} MB over the slowest link ({seconds:.0f} s)"
-    return Need(what, seconds, 2 * (seconds + computing_s(world)))  # some compute for longer than others
+    latency_s = world.pace.hops * world.pace.round_trip_s
+    return Need(what, seconds, 2 * (seconds + back_s + latency_s + computing_s(world)))
+
+
+def need_at_server(world: World, size_bytes: int, down_bytes: int = 0) -> Need:
+    """Return the need of a cohort in which each client downloads `down_bytes`, and uploads `size_bytes`."""
+    conditions, host = world.network.conditions, world.network.host
+    clients = world.scenario.sampled_count or world.scenario.peers.count
+    bits_per_byte = busy(world) * clients * 8.0
+    up_s = bits_per_byte * size_bytes / float(conditions.down_bps[host])
+    down_s = bits_per_byte * down_bytes / float(conditions.up_bps[host])
+    return need_to_send(world, size_bytes, least_s=up_s, back_s=max(down_s, sending_s(world, down_bytes)))
 
 
 def needs_of(world: World) -> dict[str, Need]:

@@ -12,6 +12,7 @@ from simdfl.errors import UserError, unknown_name
 from simdfl.kernel import Environment
 from simdfl.network import Conditions, Network
 from simdfl.network.device_tables import Device
+from simdfl.network.latency_tables import site_named
 from simdfl.network.routes import Routes
 from simdfl.network.schedule import Schedule, Spell
 from simdfl.network.throughput import MEBIBYTE
@@ -21,7 +22,7 @@ from simdfl.plugins.protocols import traits_of
 from simdfl.rng import Rng
 from simdfl.scenario import Scenario
 from simdfl.scenario.sections import Network as NetworkSection
-from simdfl.scenario.sections import SpellConfig
+from simdfl.scenario.sections import ServerConfig, SpellConfig
 from simdfl.simulation.assembly.overlay import OVERLAY_DRAWS as OVERLAY_DRAWS
 from simdfl.simulation.assembly.overlay import draw_overlay as draw_overlay
 from simdfl.simulation.assembly.placement import (
@@ -45,7 +46,7 @@ EXPONENTIAL_P90 = float(np.log(10.0))
 UNLIMITED = "unlimited"
 HOST_BPS = 10e9
 HOST_LATENCY_S = 0.05
-"""One-way latency between a peer and the infrastructure host."""
+"""One-way latency between a peer's access link and the chain's entry point."""
 
 
 def draw_conditions(
@@ -137,15 +138,45 @@ def infrastructure_line(scenario: Scenario) -> tuple[float, float, float]:
         If the scenario describes a server and its protocol has none.
     """
     section = scenario.network
-    server = section.server
-    if server is None:
-        bps = np.inf if section.bandwidth == UNLIMITED else HOST_BPS
-        return HOST_LATENCY_S, bps, bps
-    if not traits_of(scenario.protocol.name).has_server:
+    has_server = traits_of(scenario.protocol.name).has_server
+    if section.server is not None and not has_server:
         raise UserError(
             f"network.server: {scenario.protocol.name!r} has no server; remove it or use parameter_server"
         )
-    return server.access_latency_ms * 1e-3, server.uplink_mbps * 1e6, server.downlink_mbps * 1e6
+    latency_s = section.access_latency_ms * 1e-3 if has_server else HOST_LATENCY_S
+    if (server := section.server) is None:
+        bps = np.inf if section.bandwidth == UNLIMITED else HOST_BPS
+        return latency_s, bps, bps
+    if server.access_latency_ms is not None:
+        latency_s = server.access_latency_ms * 1e-3
+    return latency_s, server.uplink_mbps * 1e6, server.downlink_mbps * 1e6
+
+
+def place_server(scenario: Scenario, conditions: Conditions) -> Conditions:
+    """Return the conditions with the server's region: the stated one, or that nearest to the peers on average.
+
+    Raises
+    ------
+    UserError
+        If the table of latencies has no such region.
+    """
+    server = scenario.network.server or ServerConfig()
+    if not traits_of(scenario.protocol.name).has_server or server.is_equidistant:
+        return conditions
+    if conditions.routes is not None and conditions.routes.has_latencies:
+        notify(
+            "The server is no node of the graph, so its latencies are those of network.latency; to choose "
+            "others, give network.server.access_latency_ms, and that column in peers.table.",
+            "server_outside_graph",
+            "network.server",
+        )
+    if server.region is None:
+        one_way_s = conditions.region_latency_s
+        peers = np.bincount(conditions.regions, minlength=len(one_way_s))
+        return replace(conditions, host_region=int(((one_way_s + one_way_s.T) * peers).sum(axis=1).argmin()))
+    if (region := site_named(server.region, conditions.region_names)) is None:
+        raise unknown_name("network.server.region", server.region, conditions.region_names)
+    return replace(conditions, host_region=region)
 
 
 def narrow_links(conditions: Conditions, behaviours: Sequence[Behaviour]) -> Conditions:

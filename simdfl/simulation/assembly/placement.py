@@ -17,11 +17,13 @@ from simdfl.inputs.named_files import NamedFile, named_file
 from simdfl.learning.devices import DEVICES, DeviceProfile
 from simdfl.network.device_tables import Device, by_peer, devices_of_nodes, merged
 from simdfl.network.latency_tables import from_object, one_way, read_latencies, site_named
-from simdfl.notices import INPUT_NOTE, notify
+from simdfl.notices import INPUT_NOTE, Notice, notify
+from simdfl.peers.behaviour import overrides
 from simdfl.plugins.registry import find, find_object, is_own
 from simdfl.scenario import Scenario
 from simdfl.scenario.parsing.peer_count import devices_in
 from simdfl.scenario.sections import Network as NetworkSection
+from simdfl.simulation.effects import affects, idle_behaviours
 from simdfl.simulation.world import World
 from simdfl.tabular.numerals import is_quantity
 from topologies import LATENCIES, RegionLatency, TopologyError, load_latency
@@ -205,17 +207,33 @@ def device_profiles(scenario: Scenario, devices: Mapping[int, Device]) -> list[D
 
 
 def schedule_outages(world: World) -> None:
-    """Take peers off the network at the times in their table; see :meth:`~simdfl.network.Network.set_down`."""
-    env, network = world.env, world.network
-    for peer, device in sorted(world.devices.items()):
+    """Take peers off the network at the times in their table, and prepare for any peer's return."""
+    scenario = world.scenario
+    may_return = bool(scenario.turns) or any(overrides(peer.behaviour, "down_s") for peer in world.peers)
+    for index, device in sorted(world.devices.items()):
+        peer = world.peers[index]
         for begin_s, end_s in merged(device.offline):
-            env.at(begin_s, partial(network.set_down, peer, True))
+            world.env.at(begin_s, partial(peer.absence.go_offline, end_s - begin_s))
+            may_return |= end_s < math.inf
             if end_s == math.inf:
-                world.peers[peer].gone_s = begin_s
-                continue
-            env.at(end_s, partial(network.set_down, peer, False))
-            if world.traits.has_server:  # a client fetches the models it has missed
-                network.transport.lasts_s = math.inf
+                peer.gone_s = begin_s
+    if may_return and not world.traits.is_checked:  # without state sync, a peer fetches what it has missed
+        world.network.transport.lasts_s = math.inf
+    world.late_notices.append(partial(_idle_dropouts, world))
+
+
+def _idle_dropouts(world: World) -> Iterator[Notice]:
+    """Yield a notice if a fault was to lose messages, and none was lost."""
+    faulty = [peer for peer in world.peers if overrides(peer.behaviour, "drops_out")]
+    if "drops_out" in world.traits.decisions and faulty and all(peer.absence.dropped_in < 0 for peer in faulty):
+        without = replace(world.traits, decisions=world.traits.decisions - {"drops_out"})
+        for key, name in idle_behaviours(world.scenario, without, "adversaries", "faults", "turns").items():
+            if affects(name, world.traits):
+                yield Notice(
+                    f"{key} ({name}) has no effect in this run: no step had that many messages to lose.",
+                    "unused_in_run",
+                    key,
+                )
 
 
 def offline_s(device: Device | None, until_s: float) -> float:

@@ -18,7 +18,7 @@ from simdfl.learning.privacy.mechanism import CentralNoise, Gaussian
 from simdfl.notices import Notice
 from simdfl.peers.adapters import SeededSecrets
 from simdfl.rng import Rng
-from simdfl.scenario.privacy_checks import NOT_WITH_CHECKS
+from simdfl.scenario.privacy_checks import NOT_WITH_CHECKS, why_no_central_noise
 from simdfl.scenario.sections.learning import DifferentialPrivacy
 from simdfl.simulation.recording.result import Row
 from simdfl.simulation.world import World
@@ -63,6 +63,8 @@ def _check(world: World) -> None:
     model, partition = world.training.engine.model, world.training.partition
     if world.traits.is_checked:
         raise UserError(f"{KEY}: {NOT_WITH_CHECKS}")
+    if world.scenario.learning.privacy.has_central_noise and not world.traits.adds_central_noise:
+        raise UserError(f"{KEY}.noise: {why_no_central_noise(str(world.scenario.protocol.name), world.traits)}")
     if model.is_portable:
         raise UserError(f"protocol.arithmetic.name: {KEY} has no portable clipping and noise; use exact")
     if model.has_statistics:

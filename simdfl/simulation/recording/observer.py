@@ -6,6 +6,7 @@ import json
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
+from itertools import pairwise
 from typing import Any
 
 import numpy as np
@@ -82,9 +83,11 @@ class Observer:
         self.server: int | None = None
         """The host of a server that ends each step itself, as it may have sampled no honest client."""
         self.has_server = False
-        """If so, a client whose update the server has left out does not prolong the step."""
+        """If so, a client that the server has left out of a step, or of the next, does not prolong that step."""
         self.rollback_targets: Mapping[int, int] = {}
         """By each step that begins with a rollback, the step whose state it restores."""
+        self.personal_models: Mapping[int, np.ndarray] = {}
+        """The weights (d,) of a server's clients that have their own."""
         self.goal: Records | None = None
         self.publish: Callable[[int, int, ModelState], None] | None = None
         self.step_begins: Callable[[int], None] | None = None
@@ -137,7 +140,8 @@ class Observer:
             self._read_meter(event.step)
             self._on_first(now_s, event, self.peer_states(event.peer))
             return
-        if not (self.has_server and self.tally.was_missed(event.step, event.peer)):
+        is_left_out = any(self.tally.was_missed(step, event.peer) for step in (event.step, event.step + 1))
+        if not (self.has_server and is_left_out):
             row["finished_s"] = now_s
             self._read_meter(event.step)
         holders = row["models"]
@@ -211,7 +215,9 @@ class Observer:
         """Return the final model with its test metrics."""
         evaluation = self._training.evaluate(self.final_state)
         success = self.attack_success(self.final_state)
-        return FinalModel(self.final_state.params, evaluation.accuracy, evaluation.loss, success)
+        return FinalModel(
+            self.final_state.params, evaluation.accuracy, evaluation.loss, success, by_peer=self.personal_models
+        )
 
     def check_loss(self) -> None:
         """Raise :class:`TrainingDivergedError` if the last test loss is not finite; the weights can still be."""
@@ -279,10 +285,13 @@ class Observer:
         return count
 
     def step_rows(self) -> list[Row]:
-        """Return one row per finished step, in order."""
+        """Return one row per finished step, in order; a step has ended at the latest when the next one has."""
         rows, costs = [], {} if self.meter is None else self.meter.costs()
         for step in sorted(self.steps):
             row = self.steps[step] | costs.get(step, {})
             row["distinct_models"] = len(row.pop("models"))
             rows.append(row)
+        for later, row in pairwise(reversed(rows)):
+            if row["finished_s"] > later["finished_s"]:
+                row |= {key: later[key] for key in ("finished_s", *costs.get(later["step"], ()))}
         return rows

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import suppress
+from dataclasses import replace
 from functools import partial
 from typing import Any
 
@@ -13,25 +14,41 @@ from simdfl.aggregation.tolerance import byzantine_in_sample
 from simdfl.errors import UserError
 from simdfl.limits import check_memory
 from simdfl.notices import Notice
+from simdfl.peers.behaviour import overrides
 from simdfl.peers.peer import Seat
 from simdfl.plugins.protocols import SHIPPED, shipped_with
-from simdfl.protocols.all_reduce import AllReducePeer
+from simdfl.protocols.all_reduce import AllGatherPeer, AllReducePeer
 from simdfl.protocols.baseline import BaselineJob
 from simdfl.protocols.client_sampling import SampledClient, SamplingServer
 from simdfl.protocols.parameter_server import ParameterServer, ServerPeer
+from simdfl.protocols.partial_sums import Adder, Trees
+from simdfl.protocols.server_rules import ServerRules
 from simdfl.rng import Rng
 from simdfl.scenario import Scenario
 from simdfl.scenario.contract_terms import deadlines
 from simdfl.scenario.sections import RuleConfig
-from simdfl.simulation.assembly.deadlines import Need, busy, device, need_to_send
-from simdfl.simulation.assembly.link_conditions import infrastructure_line
+from simdfl.simulation.assembly.deadlines import (
+    Need,
+    computing_s,
+    device,
+    need_at_server,
+    need_to_send,
+    sending_s,
+)
+from simdfl.simulation.effects import idle_behaviours
 from simdfl.simulation.setups.base import Setup
 from simdfl.simulation.world import World
+from simdfl.support.memo import Memo
 from simdfl.support.store import Nothing
+
+DOWNLOAD = "protocol.download"
 
 
 class AllReduce(Setup):
-    """Butterfly all-reduce without verification: each peer aggregates one partition, by `protocol.rule`."""
+    """Butterfly all-reduce without verification: each peer aggregates one partition, by `protocol.rule`.
+
+    For a mean, relays add up on the way, and sparse updates go to all peers where that takes fewer bytes.
+    """
 
     traits = SHIPPED["all_reduce"]
 
@@ -39,14 +56,44 @@ class AllReduce(Setup):
         """Return the time to send a partition to every other peer."""
         n, training = world.scenario.peers.count, world.training
         size_bytes = max(training.message_bytes(parts=n), training.sum_bytes(n, parts=n))
-        return {"reveal_s": need_to_send(world, size_bytes, n - 1)}
+        back_s = sending_s(world, training.message_bytes(parts=n), n - 1)  # the shorter of the two ways
+        return {"reveal_s": need_to_send(world, size_bytes, n - 1, back_s=back_s)}
 
     def add_peers(self, world: World, rng: Rng, seats: list[Seat], store: Nothing) -> None:
         """Add the peers."""
         job = _make_job(world, rng)
+        form = _cheapest_form(world)
+        world.chosen["protocol.form"] = lambda: form
+        if form == "all_gather":
+            means = Memo(4)
+            world.peers.extend(AllGatherPeer(seat, job, means) for seat in seats)
+            return
         peers = [AllReducePeer(seat, job) for seat in seats]
+        if form == "partial_sums":
+            trees = Trees(world.network)
+            for peer in peers:
+                peer.scatter = Adder(peer, trees).scatter
         world.peers.extend(peers)
         world.late_notices.append(partial(_frozen_partitions, [peers[index] for index in world.honest]))
+
+
+def _cheapest_form(world: World) -> str:
+    """Return how all-reduce exchanges updates. Only a mean can be added up on the way, or without aggregators."""
+    scenario, training = world.scenario, world.training
+    if scenario.protocol.rule.name not in ("mean", "weighted_mean"):
+        return "butterfly"
+    n = scenario.peers.count
+    without_aggregators = replace(
+        world.traits, decisions=world.traits.decisions - {"aggregate", "sends_aggregate"}
+    )
+    idle = [
+        idle_behaviours(scenario, traits, "adversaries", "turns")
+        for traits in (world.traits, without_aggregators)
+    ]
+    is_shorter = (n - 1) * training.message_bytes() < training.sum_bytes(n)
+    if is_shorter and idle[0] == idle[1]:  # an attack on aggregators needs some
+        return "all_gather"
+    return "partial_sums" if scenario.network.routing == "overlay" else "butterfly"
 
 
 class ParameterServerSetup(Setup):
@@ -55,31 +102,51 @@ class ParameterServerSetup(Setup):
     traits = SHIPPED["parameter_server"]
 
     def needs(self, world: World) -> dict[str, Need]:
-        """Return the time for one upload, or for all of them on the server's link."""
-        return {"reveal_s": need_at_server(world, world.training.message_bytes())}
+        """Return the time for a download and an upload."""
+        training = world.training
+        is_dense = _sends_weights(world.scenario) or world.scenario.learning.privacy.has_central_noise
+        down_bytes = training.sizes.vector_bytes() if is_dense else training.sum_bytes(world.scenario.peers.count)
+        return {"reveal_s": need_at_server(world, training.message_bytes(), down_bytes)}
 
     def add_peers(self, world: World, rng: Rng, seats: list[Seat], store: Nothing) -> None:
         """Add the clients and the server."""
         job = _make_job(world, rng, world.scenario.sampled_count)
-        clients: list[Any] = [(SampledClient if job.n_sampled else ServerPeer)(seat, job) for seat in seats]
+        sends_weights = _sends_weights(world.scenario)
+        clients: list[Any] = [(SampledClient if sends_weights else ServerPeer)(seat, job) for seat in seats]
         world.peers.extend(clients)
-        computing_s = max(peer.gradient_s(world.training.engine) for peer in clients)
-        base = world.env, world.network, job, device(world), computing_s
-        if job.n_sampled is None:
-            world.others = [ParameterServer(*base)]
-            return
-        kept_vectors = needs_all_rows(job.rule) + world.training.kept_vectors
-        check_memory(world.training.n_parameters, len(seats), kept_vectors)
-        world.others = [SamplingServer(*base, clients=clients, is_honest=lambda peer: peer in world.honest)]
-        world.cohort = job.contributors
-        world.observer.server = world.network.host
+        base = world.env, world.network, job, device(world)
+        if sends_weights:
+            server: ParameterServer = SamplingServer(
+                *base, clients=clients, is_honest=lambda peer: peer in world.honest
+            )
+            world.observer.server = world.network.host
+        else:
+            server = ParameterServer(*base)
+        server.rules = server_rules(world)
+        world.others = [server]
+        world.chosen[DOWNLOAD] = lambda: "weights" if sends_weights else "aggregate"
+        if job.n_sampled is not None:
+            kept_vectors = needs_all_rows(job.rule) + world.training.kept_vectors
+            check_memory(world.training.n_parameters, len(seats), kept_vectors)
+            world.cohort = job.contributors
 
 
-def need_at_server(world: World, size_bytes: int) -> Need:
-    """Return the need to exchange `size_bytes` with one client, or with the whole cohort on the server's link."""
-    _, _, server_bps = infrastructure_line(world.scenario)
-    clients = world.scenario.sampled_count or world.scenario.peers.count
-    return need_to_send(world, size_bytes, least_s=busy(world) * clients * 8.0 * size_bytes / server_bps)
+def _sends_weights(scenario: Scenario) -> bool:
+    """Return whether clients download float32 weights; one that sits out rounds cannot follow by aggregates."""
+    return scenario.sampled_count is not None or scenario.protocol.download == "weights"
+
+
+def server_rules(world: World, extra_work_s: float = 0.0) -> ServerRules:
+    """Return the rules of any server, once its clients exist; `extra_work_s` is theirs beside an update."""
+    scenario = world.scenario
+    wait_s = float(deadlines(scenario)["reveal_s"])
+    turning = {turn.peer for turn in scenario.turns}
+    return ServerRules(
+        wait_s + extra_work_s,
+        wait_s + computing_s(world) + extra_work_s,
+        world.peers if scenario.sampled_count is None else (),
+        [peer for peer in world.peers if overrides(peer.behaviour, "goes_down") or peer.index in turning],
+    )
 
 
 def _make_job(world: World, rng: Rng, n_sampled: int | None = None) -> BaselineJob:

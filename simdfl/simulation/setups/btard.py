@@ -19,7 +19,7 @@ from simdfl.scenario import Scenario
 from simdfl.scenario.contract_terms import deadlines
 from simdfl.scenario.sections import Protocol
 from simdfl.simulation.assembly.byzantine_relays import let_relays_meddle
-from simdfl.simulation.assembly.deadlines import Need, need_to_send
+from simdfl.simulation.assembly.deadlines import Need, need_to_send, sending_s
 from simdfl.simulation.setups.base import Setup
 from simdfl.simulation.world import World
 from simdfl.support.store import Nothing
@@ -43,7 +43,9 @@ class Btard(Setup):
     def needs(self, world: World) -> dict[str, Need]:
         """Return, for each wait, the time to send the partitions of a gradient and of an aggregate."""
         n = world.scenario.peers.count
-        need = need_to_send(world, 2 * world.training.message_bytes() / n, copies=n)
+        owners = max(1, n - world.scenario.byzantine_count)
+        back_s = sending_s(world, world.training.sizes.part_bytes(owners), owners)  # aggregates are dense
+        need = need_to_send(world, 2 * world.training.message_bytes() / n, copies=n, back_s=back_s)
         return dict.fromkeys(("commit_s", "reveal_s", "vote_s"), need)
 
     def add_peers(self, world: World, rng: Rng, seats: list[Seat], store: Nothing) -> None:

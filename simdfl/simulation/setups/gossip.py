@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
 
 from simdfl.aggregation import GOSSIP_RULES, GossipRule, make_gossip_rule
@@ -10,6 +10,7 @@ from simdfl.aggregation.buffer import RowBuffer
 from simdfl.aggregation.gossip import is_own_gossip_rule
 from simdfl.errors import UserError
 from simdfl.learning.engine.lazy_steps import StepEngine
+from simdfl.notices import Notice
 from simdfl.peers.peer import Seat
 from simdfl.plugins.protocols import SHIPPED
 from simdfl.protocols.async_gossip import AsyncGossipPeer
@@ -78,8 +79,45 @@ def add_gossip(world: World, rng: Rng, seats: list[Seat]) -> None:
     )
     kind: Any = GossipSgdPeer if world.traits.is_synchronous else AsyncGossipPeer
     world.peers.extend(kind(seat, job) for seat in seats)
+    world.notices += _weak_combinations(world)
+    if not world.traits.is_synchronous:
+        world.late_notices.append(lambda: _unmerged_models(job.peers))
     if isinstance(world.observer, GossipObserver):
         world.observer.has_crashed = lambda peer, step: job.peers[peer].has_crashed(step)
+
+
+def _weak_combinations(world: World) -> Iterator[Notice]:
+    """Yield a notice for each choice under which gossip can learn badly without any attacker."""
+    gossip, rounds = world.scenario.protocol.gossip, world.scenario.learning.local_steps
+    has_changing_partners = gossip.partners != "all" or not world.traits.is_synchronous
+    packing = world.training.packing
+    if has_changing_partners and not (packing.is_whole or packing.compression.packs_sums()):
+        yield Notice(
+            "With changing partners, learning.compression leaves each with a stale copy of a peer's model, which "
+            "slows learning; use int8, or gossip_sgd with all partners.",
+            "stale_copies",
+            "learning.compression",
+        )
+    if world.traits.is_synchronous and rounds is not None and gossip.order == "combine_and_adapt":
+        yield Notice(
+            "With local steps, the order combine_and_adapt can make the peers' models oscillate; set "
+            "protocol.gossip.order: adapt_then_combine, as decentralised local SGD does.",
+            "unstable_order",
+            "protocol.gossip.order",
+        )
+
+
+def _unmerged_models(peers: Sequence[Any]) -> Iterator[Notice]:
+    """Yield a notice if asynchronous peers have mostly trained alone; a last push is always too late."""
+    pushed = sum(max(0, peer.pushed - 1) for peer in peers)
+    merged = sum(peer.merged for peer in peers)
+    if 2 * merged < pushed:
+        yield Notice(
+            f"Only {merged:,} of {sum(peer.pushed for peer in peers):,} models arrived while their receivers "
+            "trained, so peers mostly learned alone; use more steps, local steps, compression or faster links.",
+            "unmerged_models",
+            "protocol.steps",
+        )
 
 
 def _check_partners(world: World, partners: str) -> None:
@@ -122,7 +160,9 @@ def most_byzantine_sources(world: World, sources: Sequence[Iterable[int]]) -> in
 
 
 def _check_rule(config: RuleConfig, is_synchronous: bool) -> None:
-    takes_single_models = config.name in {"mean", *GOSSIP_RULES} or is_own_gossip_rule(config.name)
+    takes_single_models = config.name in {"mean", "weighted_mean", *GOSSIP_RULES} or is_own_gossip_rule(
+        config.name
+    )
     if not is_synchronous and not takes_single_models:
         raise UserError(
             f"protocol.rule.name: {config.name!r} needs a whole neighbourhood, but in async_gossip models arrive "

@@ -14,7 +14,7 @@ from simdfl.chain.own_contracts import EventClient, OwnDeployment, StepHistory
 from simdfl.crypto.beacon import make_beacon
 from simdfl.crypto.signatures import Keypair
 from simdfl.errors import UserError
-from simdfl.notices import TIMED_OUT, Notice
+from simdfl.notices import TIMED_OUT, Notice, notify
 from simdfl.peers.behaviour import Behaviour
 from simdfl.peers.peer import Seat
 from simdfl.plugins.protocols import Traits
@@ -28,11 +28,12 @@ from simdfl.scenario.contract_terms import deadlines
 from simdfl.scenario.inert_keys import is_changed, is_routed
 from simdfl.simulation.assembly.byzantine_relays import let_peers_meddle
 from simdfl.simulation.assembly.chains import given_profile
-from simdfl.simulation.assembly.deadlines import Need, computing_s, device, need_to_send
+from simdfl.simulation.assembly.deadlines import Need, computing_s, device, need_at_server, need_to_send
 from simdfl.simulation.effects import affects, idle_behaviours
 from simdfl.simulation.recording.gossip_observer import GossipObserver
+from simdfl.simulation.recording.personal_models import PersonalModels
 from simdfl.simulation.setups.base import Setup
-from simdfl.simulation.setups.baseline import need_at_server
+from simdfl.simulation.setups.baseline import DOWNLOAD, server_rules
 from simdfl.simulation.setups.node_rules import NodeRules
 from simdfl.simulation.world import Chains, World
 from simdfl.support.store import Nothing
@@ -53,7 +54,6 @@ USED_THROUGH = {
 ASKED_THROUGH = {
     "sends_part": "calls send",
     "vector_for": "sends a neighbour a float vector, or one marked as Update or Weights",
-    "drops_out": "sends that many messages in a step",
 }
 """The same for the decisions of attacks and faults."""
 
@@ -77,7 +77,7 @@ class NodeSetup(Setup):
         extra_bytes = self._kind.extra_vectors * training.sizes.vector_bytes()
         size_bytes = training.message_bytes() + extra_bytes
         if world.traits.has_server:
-            return {"reveal_s": need_at_server(world, size_bytes + training.sizes.vector_bytes() + extra_bytes)}
+            return {"reveal_s": need_at_server(world, size_bytes, training.sizes.vector_bytes() + extra_bytes)}
         copies = len(world.network.overlay) - 1 if self._kind.pattern == "all" else world.network.most_neighbours
         return {"reveal_s": need_to_send(world, size_bytes, copies)}
 
@@ -85,11 +85,12 @@ class NodeSetup(Setup):
         """Add the peers, and the server or the chain."""
         scenario, traits, sources, targets = world.scenario, world.traits, *_neighbourhoods(world)
         self._make().check_scenario(scenario)
+        extra_s = self._extra_work_s(world, seats)
         job = NodeJob(
             self._kind.__name__,
             world.training,
             scenario.protocol.steps,
-            self._wait_s(world, seats),
+            deadlines(scenario)["reveal_s"] + extra_s + (computing_s(world) if traits.has_server else 0.0),
             NodeRules(world, sources),
             rng,
             world.observer,
@@ -101,9 +102,10 @@ class NodeSetup(Setup):
         role = NodeClient if traits.has_server else NodePeer
         job.peers += [role(seat, job, self._make(), sources[seat.index], targets[seat.index]) for seat in seats]
         job.check_memory(self._kind._kept_vectors)
+        world.peers.extend(job.peers)
         if traits.has_server:
             self._add_server(world, job, rng)
-        world.peers.extend(job.peers)
+            job.server.rules = server_rules(world, extra_s)
         if self._kind.contracts:
             chain = self._make_chain(world, rng, seats)
             world.chains, world.others = Chains(chain), [chain]
@@ -118,13 +120,10 @@ class NodeSetup(Setup):
         world.late_notices.append(lambda: _notices(scenario, world.traits, job))
         world.longest_wait_s = lambda: job.longest_wait_s
 
-    def _wait_s(self, world: World, seats: list[Seat]) -> float:
-        """Return the default timeout; a server begins to wait before its clients compute."""
+    def _extra_work_s(self, world: World, seats: list[Seat]) -> float:
+        """Return how long the slowest device works in a step beside one update."""
         node, scenario, size = self._make(), world.scenario, world.training.sizes.nominal
-        extra_s = max(node.extra_work_s(scenario, one, size) for one in {seat.device for seat in seats})
-        return (
-            deadlines(scenario)["reveal_s"] + extra_s + (computing_s(world) if world.traits.has_server else 0.0)
-        )
+        return max(node.extra_work_s(scenario, one, size) for one in {seat.device for seat in seats})
 
     def _add_server(self, world: World, job: NodeJob, rng: Rng) -> None:
         host, clients = world.network.host, range(len(job.peers))
@@ -134,6 +133,18 @@ class NodeSetup(Setup):
         job.server = NodeServer(seat, job, self._make(), clients, clients)
         if job.n_sampled and job.traits.is_synchronous:
             world.cohort = job.cohort
+        if world.scenario.learning.privacy.has_central_noise:
+            job.poisson_rate = world.scenario.protocol.participation
+            notify(
+                f"ε holds only if {job.name}.serve uses what clients send through aggregate alone, and keeps "
+                "secret who was sampled and how many; simdfl cannot check that.",
+                "central_noise_in_node",
+                "learning.privacy.dp.noise",
+            )
+        personal = PersonalModels(world.honest, rng)
+        job.on_personal_model = personal.note
+        world.observer.personal_models = personal.by_client
+        world.chosen[DOWNLOAD] = lambda: "compressed" if job.server.outbox.has_compressed else "weights"
         job.server.tally = world.observer.tally
         world.others, world.observer.server = [job.server], host
 
@@ -213,9 +224,10 @@ def _notices(scenario: Scenario, traits: Traits, job: NodeJob) -> Iterator[Notic
             "use next_message, as receive waits for the client's own step even if the server has passed it over.",
             "unread_messages",
         )
+    wait_s = job.server.rules.wait_s if traits.has_server and traits.is_synchronous else job.wait_s
     for topic, count in (+job.timeouts).items():
         yield Notice(
-            f"{count} waits for {topic} ended at the timeout of {job.wait_s:.0f} s (contracts.reveal_s).",
+            f"{count} waits for {topic} ended at the timeout of {wait_s:.0f} s (contracts.reveal_s).",
             TIMED_OUT,
             "contracts.reveal_s",
         )

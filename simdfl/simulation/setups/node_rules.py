@@ -46,7 +46,7 @@ class NodeRules:
             rule = most_tolerant(self._section, size, min(byzantine, (size - 1) // 2), 0)
         except UserError as error:
             raise UserError(f"{error} (its inputs are the means of groups of clients, here {size})") from error
-        if needs_all_rows(rule) or _weighs_by_samples(self._section):
+        if needs_all_rows(rule):
             raise UserError(
                 f"protocol.rule.name: {self._section.name!r} tells clients apart, and the server sees only the "
                 "means of groups; use a rule such as mean or median"

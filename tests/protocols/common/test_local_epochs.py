@@ -44,7 +44,7 @@ def test_time_grows_with_the_samples_and_nobody_misses_a_deadline(protocol):
     result = world.run()
     assert result.completed
     assert not result.removals
-    assert not [notice for notice in world.notices if "late" in notice]
+    assert not [notice for notice in world.notices if notice.code.startswith("late")]
     assert result.accuracy > 0.6
 
 

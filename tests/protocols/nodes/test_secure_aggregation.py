@@ -219,7 +219,7 @@ def test_masks_cost_time_which_the_timeout_allows_for():
         ({"peers.count": 3}, {"threshold": 2}, "threshold"),
         ({"protocol.rule": "median"}, {}, "bucket_size"),
         (DP | {"protocol.rule": "fltrust"}, {"bucket_size": 4}, "learning.privacy.dp"),
-        ({"protocol.rule": "weighted_mean"}, {"bucket_size": 4}, "protocol.rule"),
+        ({"protocol.rule": "afa"}, {"bucket_size": 4}, "protocol.rule"),
         ({"protocol.rule": "fools_gold"}, {"bucket_size": 4}, "protocol.rule"),
         *(({}, {name: value}, name) for name, value in [("bucket_size", 2), ("bucket_size", 9), ("bits", 1)]),
         *(({}, {name: value}, name) for name, value in [("range", 0), ("threshold", 4), ("threshold", 9)]),

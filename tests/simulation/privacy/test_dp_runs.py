@@ -337,7 +337,7 @@ REFUSALS = [
     (CENTRAL | {"protocol.name": TwoGradients}, "no trusted server"),
     (CENTRAL | {"protocol.rule": "weighted_mean"}, "sensitivity"),
     ({"protocol.name": "scaffold", "protocol.rule": "fltrust"}, "trusted gradient"),
-    (CENTRAL | {"protocol.name": "secure_aggregation"}, "no trusted server"),
+    (CENTRAL | {"protocol.name": "secure_aggregation"}, "noise: local"),
     ({"protocol.rule": "fltrust"}, "trusted gradient"),
     ({"protocol.name": "all_reduce", "protocol.rule": {"name": "nnm", "then": "fltrust"}}, "trusted gradient"),
     ({"protocol.name": "gossip_sgd", "protocol.rule": "ubar"}, "reads the loss"),

@@ -25,7 +25,7 @@ class DeviantPartitionedExchange(PartitionedExchange):
         parts = super()._partitions(turn)
         if (other := behaviour.other_gradient(turn)) is not None:
             parts.update(zip(turn.roster[1::2], split_parts(other, len(turn.roster))[1::2], strict=True))
-        return {to: part for to, part in parts.items() if to == turn.peer or behaviour.sends_part(turn, to)}
+        return {to: part for to, part in parts.items() if self._peer.sends_part(turn, to)}
 
     def _totals(self, turn: Turn, plan: Plan, total: np.ndarray, receivers: list[int]) -> dict[bytes, list[int]]:
         behaviour = self._peer.behaviour
@@ -42,7 +42,7 @@ class DeviantPartitionedExchange(PartitionedExchange):
         behaviour.shared_notes()["excess", turn.peer] = {turn.step: excess}
         sent = defaultdict(list, {content: [turn.peer]})
         for other in receivers:
-            if other != turn.peer and behaviour.sends_aggregate(turn, other):
+            if other != turn.peer and self._peer.sends_aggregate(turn, other):
                 values = behaviour.aggregate_for(turn, other, chosen)
                 sent[content if np.array_equal(values, chosen) else encode(values)].append(other)
         return sent

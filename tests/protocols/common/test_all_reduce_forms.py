@@ -1,0 +1,70 @@
+"""All-reduce sends what an engineer's would: relays add up, and sparse updates go to all directly."""
+
+import networkx as nx
+import numpy as np
+import pytest
+
+from tests.support.nodes import CRASH, STEPS, N, run
+
+LARGE = {
+    "learning.nominal_parameters": 25_000_000,
+    "learning.nominal_flops": 1,
+    "peers.device": "gpu_rtx4090",
+    "network": {"uplink_mbps": 20, "downlink_mbps": 20, "latency_ms": 1},
+}
+"""An update has 100 MB, and takes 40 s on a link."""
+
+
+def over(graph):
+    return {"topology": graph, "network.routing": "overlay"}
+
+
+def top(keep):
+    return {"learning.compression": {"name": "top_k", "params": {"keep": keep, "chunk": 64, "bits": 2}}}
+
+
+@pytest.mark.parametrize("graph", [nx.cycle_graph(N), nx.path_graph(N), nx.star_graph(N - 1), nx.cubical_graph()])
+def test_on_any_graph_a_mean_takes_the_bytes_of_ring_all_reduce(graph):
+    routed = run("all_reduce", LARGE, over(graph))
+    assert routed.summary["gradient_bytes"] == pytest.approx(2 * (N - 1) / N * 1e8, rel=1e-3)
+    assert np.array_equal(routed.params, run("all_reduce").params)
+
+
+def test_on_a_ring_it_takes_the_time_of_ring_all_reduce():
+    result = run("all_reduce", LARGE, over("ring"), {"peers.count": 9})
+    assert result.summary["step_s"] == pytest.approx(2 * 8 / 9 * 40, rel=0.03)
+
+
+def test_a_robust_aggregator_gets_every_partition_by_itself():
+    """On a ring of eight, a peer's partitions make 1 + 1 + 2 + 2 + 3 + 3 + 4 hops, and its aggregate seven."""
+    result = run("all_reduce", LARGE, over("ring"), {"protocol.rule": "median"})
+    assert result.summary["gradient_bytes"] == pytest.approx((16 + 7) / N * 1e8, rel=1e-3)
+
+
+@pytest.mark.parametrize(
+    "fault",
+    [
+        CRASH,
+        {"faults": [{"name": "late", "peers": [2], "params": {"delay_s": 60}}]},
+        {"faults": [{"name": "dropout", "peers": [2], "start_step": 2}]},
+    ],
+)
+def test_a_faulty_relay_loses_no_other_update(fault):
+    assert np.array_equal(run("all_reduce", fault, over("ring")).params, run("all_reduce", fault).params)
+
+
+@pytest.mark.parametrize(("keep", "form"), [(4, "all_gather"), (32, "all_gather"), (33, "butterfly")])
+def test_sparse_updates_take_the_form_with_fewer_bytes(keep, form):
+    """Of 64 values, which have 256 bytes, an update has 4 bytes and one for each that it keeps."""
+    result, update = run("all_reduce", LARGE, top(keep)), (4 + keep) / 256 * 1e8
+    least = min((N - 1) * update, (N - 1) / N * (update + min(1e8, N * update)))
+    assert result.settings["protocol.form"] == form
+    assert result.summary["gradient_bytes"] == pytest.approx(least, rel=1e-4)
+    assert np.allclose(result.params, run("parameter_server", top(keep)).params, atol=1e-6)
+    assert result.summary["updates_used"] == N * STEPS
+
+
+@pytest.mark.parametrize(("attack", "form"), [("sign_flip", "all_gather"), ("withhold_aggregate", "butterfly")])
+def test_an_attack_on_aggregators_keeps_them(attack, form):
+    result = run("all_reduce", LARGE, top(4), {"adversaries": [{"name": attack, "count": 1}]})
+    assert result.settings["protocol.form"] == form

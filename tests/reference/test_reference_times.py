@@ -1,0 +1,80 @@
+"""Random calm jobs lose nothing, take the time that arithmetic gives, and outlive a short absence."""
+
+import random
+
+import pytest
+
+from simdfl.results.metrics.run_metrics import run_figures
+from simdfl.scenario.from_python import load_given
+from simdfl.simulation import build
+from tests.reference.plain_times import ASYNCHRONOUS, STEPS, draw
+
+QUICK, ALL = 30, 500
+SEEDS = [pytest.param(seed, marks=[pytest.mark.slow] * (seed >= QUICK)) for seed in range(ALL)]
+ROUNDING = 0.999
+
+
+def run(job, changes=()):
+    result = build(load_given("cross_silo", job.changes() | dict(changes), None, ()).scenario).run()
+    assert result.completed, (job, result.outcome)
+    ends_s = [row["finished_s"] for row in result.steps]
+    assert ends_s == sorted(ends_s), job
+    return result
+
+
+def check_nothing_is_lost(job, result):
+    figures = run_figures(result)
+    lost = (
+        "updates_late",
+        "updates_skipped",
+        "skipped_steps",
+        "fallback_steps",
+        "honest_suspended",
+        "timeout_share",
+    )
+    assert not {name: figures[name] for name in (*lost, "recorded_given_up") if figures.get(name)}, job
+    assert not result.removals, job
+
+
+def check_time(job, result):
+    least_s = max(job.computing_s, job.least_transfer_s(), job.blocks_s)
+    assert result.steps[-1]["finished_s"] / STEPS >= ROUNDING * least_s, job
+    transfer_s = sum(map(job.busiest_s, job.phases()))
+    rest_s = job.computing_s + job.blocks_s
+    if job.routing == "direct" and transfer_s > max(rest_s, 0.1 * job.latency_ms):  # fifty round trips
+        assert result.summary["step_s"] <= 1.5 * (transfer_s + rest_s), job
+
+
+def check_return(job, calm, rng):
+    """A dropout lasts until a deadline, so for btard, which readmits nobody, it is no short absence."""
+    peer = rng.randrange(job.n)
+    spelling = rng.choice(["churn", "crash", "table"] + ["dropout"] * (job.protocol != "btard"))
+    if spelling == "table":
+        at_s = calm.steps[0]["first_finished_s"]
+        offline = [f"{at_s:.3f}-{at_s + 1:.3f}" * (other == peer) for other in range(job.n)]
+        changes = {"peers.table": job.changes()["peers.table"] | {"offline": offline}}
+    else:
+        params = {} if spelling == "dropout" else {"return_after_s": 1}
+        changes = {
+            "faults": [{"name": spelling, "peers": [peer], "start_step": 1, "stop_step": 2, "params": params}]
+        }
+    result = run(job, changes)
+    row = result.peers[peer]
+    assert not result.removals, (job, spelling)
+    if job.protocol == "fedbuff":  # which may not need a slow client in four buffers
+        assert spelling == "dropout" or not run_figures(result)["recorded_given_up"], (job, spelling)
+        return
+    assert row["offline_s"] == pytest.approx(float(spelling != "dropout")), (job, spelling)
+    assert row["gradients_computed"] >= STEPS - 1, (job, spelling)
+    assert not result.steps[-1]["updates_late"], (job, spelling)
+    assert not result.steps[-1]["updates_skipped"], (job, spelling)
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_a_calm_job_loses_nothing_takes_its_time_and_outlives_a_short_absence(seed):
+    job = draw(seed)
+    calm = run(job)
+    check_nothing_is_lost(job, calm)
+    if job.protocol not in ASYNCHRONOUS:
+        check_time(job, calm)
+    check_return(job, calm, random.Random(-seed - 1))

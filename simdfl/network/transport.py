@@ -25,6 +25,7 @@ from typing import Any, NamedTuple
 import numpy as np
 
 from simdfl.kernel import Environment, Inbox
+from simdfl.network.bulk.limits import Limits
 from simdfl.network.bulk.transfers import Pair, Transfers
 from simdfl.network.clock import NEVER_NS, duration_ns, first_ns, last_ns, to_seconds
 from simdfl.network.conditions import Conditions
@@ -127,6 +128,8 @@ class Transport(ABC):
         self.on_copy: Callable[[Copy], None] | None = None
         self.on_bulk: Callable[[float, int, int], None] | None = None
         """Called with the time, a host, and the change in its bulk bytes in flight."""
+        self.on_awaited: Callable[[int, int, Message, Limits], None] | None = None
+        """Called with the time in ns and the target of a bulk message that has woken an actor, or is sent on."""
         self.on_frame: Receives | None = None
         self._missed: dict[int, deque[tuple[float, Missed]]] = defaultdict(deque)
         """By host that is offline, the copies that wait for it, and until when."""
@@ -207,6 +210,9 @@ class Transport(ABC):
                 heappush(self._bulk_relays, (relay_ns, next(self._relay_numbers), copies, pair))
                 limit_ns = min(limit_ns, relay_ns)
             self._deliver(time_ns, pair.source, pair.target, copies.message, copies.is_frame)
+            has_effect = env.engine_s < inf or env.peek() != next_s
+            if has_effect and self.on_awaited is not None and (limits := self.bulk.last_limits(time_ns)):
+                self.on_awaited(time_ns, pair.target, copies.message, limits)
 
     def _hand_over(self) -> None:
         if not self._outbox:

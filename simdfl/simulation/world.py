@@ -27,6 +27,7 @@ from simdfl.protocols.training import Training
 from simdfl.protocols.verified.job import Job
 from simdfl.scenario import Scenario
 from simdfl.scenario.contract_terms import deadlines
+from simdfl.simulation.recording.awaited import AwaitedTransfers
 from simdfl.simulation.recording.observer import Observer, RunStopped
 from simdfl.simulation.recording.publication import Publication
 from simdfl.simulation.recording.result import Row, RunResult
@@ -104,6 +105,8 @@ class World:
         self.traits = traits_of(self.scenario.protocol.name)
         self.pace = self.network.pace(self.traits.pattern)
         """What deadlines assume of the network."""
+        self.awaited = AwaitedTransfers(self.observer)
+        self.network.transport.on_awaited = self.awaited.note
         self._given = self.scenario  # which later gets the deadlines that were chosen for it
 
     @property

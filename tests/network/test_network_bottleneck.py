@@ -89,3 +89,23 @@ def test_a_deadline_that_suffices_for_the_links_but_not_for_tcp_gets_a_notice_an
 def test_lost_packets_count_towards_downlink_utilisation():
     links = simulate({"network.downlink_mbps": 10, "network.loss": 0.1, "network.transport": "ideal"}).links
     assert links[links["kind"] == "downlink"]["utilisation"].between(0.95, 1).all()
+
+
+SERVED = {"protocol.name": "parameter_server", "peers.count": 13, "peers.device": "gpu_rtx4090"}
+
+
+def test_one_slow_uplink_outweighs_any_number_of_fast_transfers():
+    """In each step, 100 MB take 40 s at 20 Mbit/s, while 25 other transfers take 7 s each."""
+    run = simulate(SERVED | {"peers.table": {"peer": [3], "uplink_mbps": [20]}})
+    worst = run.links.loc[run.links["awaited_s"].idxmax()]
+    assert (worst["kind"], worst["source"]) == ("uplink", 3)
+    assert worst["awaited_s"] == pytest.approx(2 * 40, rel=0.01)
+    assert run.figures["transfer_limits"]["access_link"] == pytest.approx(40 / run.figures["step_s"], abs=0.02)
+
+
+def test_the_link_of_a_client_that_the_server_leaves_out_is_no_bottleneck():
+    slow = [{"peer": 3, "step": 0, "becomes": "slow_link", "params": {"share": 0.002}}]
+    run = simulate(SERVED | {"turns": slow, "contracts.reveal_s": 30})
+    assert run.figures["updates_late"] == 2
+    assert run.figures["transfer_limits"]["access_link"] == 0
+    assert "Steps waited most for peers" in " ".join(repr(run).split())

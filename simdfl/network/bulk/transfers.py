@@ -20,6 +20,7 @@ from simdfl.network.bulk import loop
 from simdfl.network.bulk.agenda import earliest_ns, schedule, unschedule
 from simdfl.network.bulk.connection import establish, head_of, heads, put_first, queue_from, queued, remove
 from simdfl.network.bulk.flows import Flows, bytes_left, rate_alone, stop
+from simdfl.network.bulk.limits import Limits, limits_of
 from simdfl.network.bulk.rows import NONE
 from simdfl.network.clock import NEVER_NS, NS, to_seconds
 from simdfl.network.links import Links
@@ -98,6 +99,7 @@ class Transfers:
         self._n_rows = self._n_backlogs = self._epoch = 0
         self._head_ns: int | None = None
         self.started = 0
+        self._arrived_row = NONE
 
     def _capacities(self) -> list[float]:
         """Return each link's goodput; then two rows on which the limits of socket buffer and loss are booked."""
@@ -235,6 +237,7 @@ class Transfers:
                 copies, pair = self._open[row]
                 if pair.target not in self._hosts.down:
                     self._close(row, now_ns)
+                    self._arrived_row = row
                     return now_ns, copies, pair
                 self._requeue(row, now_ns)
                 self._block(pair, now_ns)
@@ -281,6 +284,12 @@ class Transfers:
     def repair_ns(self) -> int:
         """The time that transfers have spent on losses near their ends."""
         return sum(self._tables.column("connections", "repair_ns"))
+
+    def last_limits(self, now_ns: int) -> Limits | None:
+        """Return what has limited the copy that has just arrived, unless its record is in use again."""
+        if self._arrived_row in self._open:
+            return None
+        return limits_of(self._tables.rows, self._arrived_row, now_ns, len(self._links.byte_ps))
 
     def carried(self) -> Iterable[tuple[Pair, int]]:
         """Return the bytes that each connection has sent so far, lost packets included."""

@@ -405,6 +405,7 @@ OF_TABLE: dict[str, tuple[Column, ...]] = {
         Column(
             "limiting_s", "time for which it was the bottleneck of bulk transfers, summed over connections, s"
         ),
+        Column("awaited_s", "time for which steps waited for transfers that it limited, s"),
     ),
 }
 

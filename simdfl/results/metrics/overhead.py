@@ -28,6 +28,8 @@ ESTIMATED = (
     "Work and bytes until the target are estimated from a step's means, as an earlier release has kept this run "
     "or its twin; run the sweep into a new folder to count them."
 )
+MOSTLY = 0.5
+"""A run with a larger ``timeout_share`` measures its deadline more than its protocol."""
 FEWEST_EVALUATIONS = 3
 """With fewer, the twin's curve has no middle to take a target from."""
 
@@ -152,7 +154,7 @@ def ratios(run: Mapping[str, Any], twin: Mapping[str, Any], target: Target | Non
 
 def why_times_mislead(row: Mapping[str, Any]) -> str:
     """Return a sentence if the twin of some :func:`ratios` has mostly waited for timeouts, else nothing."""
-    if (row.get("twin_timeout_share") or 0.0) <= 0.5:
+    if (row.get("twin_timeout_share") or 0.0) <= MOSTLY:
         return ""
     return (
         "The unverified twin mostly waits out contracts.reveal_s for absent peers, so a ratio to its time is no "

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from simdfl.results.metrics.overhead import MOSTLY
 from simdfl.results.storage.tables import RunTables
 
 CAUSES = {
@@ -17,8 +18,10 @@ TUNING = "network.socket_buffer_mb and network.connections describe a tuned host
 
 
 def bottleneck_sentence(tables: RunTables) -> str:
-    """Return the main limit of the main run's bulk transfers; nothing for a run that has recorded none."""
+    """Return what the main run's steps waited for, beside computing and blocks; nothing if that is unknown."""
     shares = tables.figures(tables.main).get("transfer_limits")
+    if (timeouts := tables.figures(tables.main).get("timeout_share") or 0.0) > MOSTLY:
+        return f"Steps waited most for peers that missed contracts.reveal_s ({100 * timeouts:.0f} % of the time)."
     if not shares:
         return ""
     cause = max(CAUSES, key=shares.__getitem__)
@@ -29,7 +32,8 @@ def bottleneck_sentence(tables: RunTables) -> str:
     links = [link for link in links if (link["kind"] == "graph") == (cause == "graph_link")]
     if not links:
         return f"{sentence}."
-    return f"{sentence}, led by {link_name(tables, max(links, key=lambda link: link['limiting_s']))}."
+    worst = max(links, key=lambda link: (link.get("awaited_s") or 0.0, link["limiting_s"]))
+    return f"{sentence}, led by {link_name(tables, worst)}."
 
 
 def exchange_sentence(tables: RunTables) -> str:

@@ -22,6 +22,7 @@ def link_rows(world: World) -> list[Row]:
     network, now_ns = world.network, first_ns(world.env.now)
     transport, n = network.transport, network.host + 1
     limiting_ns, means_bps = transport.bulk.flows.limiting_ns(now_ns), transport.links.mean_bps(now_ns)
+    awaited_ns = world.awaited.totals_ns()
 
     def row(kind: str, source: int, target: int, link: int | None, size_bytes: int) -> Row:
         bps = inf if link is None else means_bps[link]
@@ -36,6 +37,7 @@ def link_rows(world: World) -> list[Row]:
             "bytes": size_bytes,
             "utilisation": 8.0 * size_bytes * NS / (bps * now_ns) if now_ns and bps < inf else None,
             "limiting_s": 0.0 if link is None else limiting_ns[link] / NS,
+            "awaited_s": 0.0 if link is None else awaited_ns.get(link, 0.0) / NS,
         }
 
     sent, received = (counts.sum(axis=0).tolist() for counts in (transport.sent_bytes, transport.received_bytes))
@@ -67,16 +69,12 @@ def _graph_bytes(network: Network, between: Counter[tuple[int, int]]) -> dict[tu
 
 
 def transfer_limits(world: World) -> dict[str, float]:
-    """Return the shares of the bulk transfers' time by what limited them; nothing if there were none."""
-    bulk, access = world.network.transport.bulk, 2 * (world.network.host + 1)
-    *links_ns, buffer_ns, loss_ns = bulk.flows.limiting_ns(first_ns(world.env.now))
-    times_ns = {
-        "access_link": fsum(links_ns[:access]),
-        "graph_link": fsum(links_ns[access:]),
-        "socket_buffer": buffer_ns,
-        "loss": loss_ns + bulk.repair_ns,
-        "latency": bulk.latency_ns,
-    }
+    """Return the shares of the time that steps waited for bulk transfers, by limit; nothing if they never did."""
+    access = 2 * (world.network.host + 1)
+    times_ns = dict.fromkeys(("access_link", "graph_link", "socket_buffer", "loss", "latency"), 0.0)
+    for limit, time_ns in world.awaited.totals_ns().items():
+        cause = limit if isinstance(limit, str) else "access_link" if limit < access else "graph_link"
+        times_ns[cause] += time_ns
     total_ns = fsum(times_ns.values())
     return {cause: time_ns / total_ns for cause, time_ns in times_ns.items()} if total_ns else {}
 

@@ -1,6 +1,7 @@
-"""Attacks on gossip relaying.
+"""Attacks on relaying.
 
 A Byzantine peer drops messages instead of relaying them. Gossip routes around it while honest paths exist.
+Under ``network.routing: overlay`` it drops gradients too, which then take another way after a timeout.
 """
 
 from __future__ import annotations
@@ -15,7 +16,8 @@ class SelectiveRelay(Byzantine):
     """Relay the coalition's messages only.
 
     Gossip routes around it as long as the honest peers are connected without the Byzantine ones. It adds latency
-    where the detour is long, and is not attributable.
+    where the detour is long, and is not attributable. Under ``network.routing: overlay`` it drops gradients too,
+    also in ``all_reduce``.
     """
 
     def relays(self, step: int, origin: int, neighbour: int) -> bool:
@@ -26,7 +28,8 @@ class SelectiveRelay(Byzantine):
 class Eclipse(Byzantine):
     """Eclipse attack: relay nothing to or from one victim, except the coalition's messages.
 
-    It isolates the victim if all of its neighbours collude. Direct messages and the chain still reach it.
+    It isolates the victim if all of its neighbours collude. The chain still reaches it, and so do direct
+    messages, except under ``network.routing: overlay``.
 
     Parameters
     ----------
@@ -52,8 +55,8 @@ class Eclipse(Byzantine):
 class SplitRelay(Byzantine):
     """Partition the overlay: relay nothing between the lower and the upper half of the peer indices.
 
-    It splits gossip only if every path between the halves leads through a colluding peer. Direct messages and the
-    chain are unaffected.
+    It splits gossip only if every path between the halves leads through a colluding peer. The chain is
+    unaffected, and so are direct messages, except under ``network.routing: overlay``.
     """
 
     def relays(self, step: int, origin: int, neighbour: int) -> bool:

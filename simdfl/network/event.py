@@ -12,7 +12,8 @@ from simdfl.network.clock import NEVER_NS, to_seconds
 from simdfl.network.conditions import Conditions
 from simdfl.network.links import BINARY_PLACES, MASK, PACE, first_place, transmission_ns
 from simdfl.network.message import Copies, Copy
-from simdfl.network.tcp import resent_at
+from simdfl.network.streams import Tcp, next_window
+from simdfl.network.tcp import FIRST_WINDOW, MINIMUM_TIMEOUT_NS, resent_at
 from simdfl.network.transport import Sending, Transport
 from simdfl.rng import Rng
 
@@ -28,6 +29,25 @@ class Connection:
     graph_links: Sequence[int]
     place: int
     carried: int = 0
+    window: int = 0
+    credit: int = 0
+    opened_ns: int = 0
+    """See :func:`~simdfl.network.streams.next_window`."""
+    free_ns: int = 0
+    """When its last message has left."""
+
+    def admit(self, tcp: Tcp, start_ns: int, size_bytes: int, own_ns: int) -> int:
+        """Return when TCP lets a message leave that has the uplink from `start_ns` on."""
+        start_ns = max(start_ns, self.free_ns)
+        idle_ns = start_ns - self.free_ns
+        self.credit -= size_bytes
+        if self.credit < 0 or (idle_ns > MINIMUM_TIMEOUT_NS and self.window > FIRST_WINDOW):
+            self.window, self.credit, self.opened_ns = next_window(
+                tcp, 2 * self.latency_ns, start_ns, idle_ns, self.window, self.credit, self.opened_ns
+            )
+            start_ns = max(start_ns, self.opened_ns)
+        self.free_ns = start_ns + own_ns
+        return start_ns
 
 
 class EventTransport(Transport):
@@ -84,6 +104,10 @@ class EventTransport(Transport):
         for key, connection in self._connections.items():
             connection.latency_ns, connection.spread_ns = self.links.between(*divmod(key, self._n))
 
+    def _restart_streams(self) -> None:
+        for connection in self._connections.values():
+            connection.window = connection.credit = connection.free_ns = 0
+
     def _transmit(self, now_ns: int, source: int, targets: Sequence[int], copies: Copies) -> None:
         for target in () if source in self.down else targets:
             self._depart(now_ns, source, target, copies)
@@ -92,7 +116,7 @@ class EventTransport(Transport):
         """Let the first bit of a copy leave; it arrives after the link's latency."""
         links, size, connection = self.links, copies.size_bytes, self._connection(source, target)
         own_ns, round_trip_ns = transmission_ns(size, links.up_ps[source]), 2 * connection.latency_ns
-        start_ns = self._carry(source, now_ns, own_ns) - own_ns
+        start_ns = connection.admit(links.tcp, self._carry(source, now_ns, own_ns) - own_ns, size, own_ns)
         place, connection.place = connection.place, (connection.place + PACE) & MASK
         self.count_sent(copies.message.traffic, source, size)
         connection.carried += size

@@ -110,6 +110,7 @@ class Links:
         self.down_ps = [_picoseconds(bps * self.bandwidth_factor) for bps in c.down_bps.tolist()]
         self.byte_ps = [*self.up_ps, *self.down_ps, *(self.link_ps(*ends) for ends in self.graph_links)]
         self.loss_rate = -log1p(-self.loss)
+        self.tcp = (self.control, c.connections, float(c.socket_buffer_bytes), self.loss)
         self._check_width()
 
     def _check_width(self) -> None:
@@ -152,9 +153,13 @@ class Links:
         round_trip_ns = self.between(source, target)[0] + self.between(target, source)[0]
         return self.conditions.goodput(round_trip_ns / NS, self.loss)
 
+    def slowest_ps(self, source: int, target: int) -> int:
+        """Return the picoseconds that a byte takes on the narrowest link from one host to another."""
+        return max(map(self.byte_ps.__getitem__, self.path(source, target)))
+
     def alone_bytes_per_s(self, source: int, target: int) -> float:
         """Return the goodput of a bulk message on an idle network."""
-        byte_ps = max(self.byte_ps[link] for link in self.path(source, target))
+        byte_ps = self.slowest_ps(source, target)
         return min(self.goodput(source, target).bytes_per_s, (1 - self.loss) * 1e12 / byte_ps if byte_ps else inf)
 
     def repair(self, size_bytes: int, span_ns: int, round_trip_ns: int, place: int) -> tuple[int, int, int]:

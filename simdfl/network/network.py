@@ -102,7 +102,7 @@ class Network:
     def filter_relays(
         self, relays: Callable[[int, int, Message], bool], may_refuse: Iterable[int] | None = None
     ) -> None:
-        """Ask ``relays(peer, neighbour, message)`` before a peer (one of `may_refuse`) relays a broadcast."""
+        """Ask ``relays(peer, neighbour, message)`` before a peer (one of `may_refuse`) relays a message."""
         peers = range(self.n_peers) if may_refuse is None else may_refuse
         self.transport.filter_relays(relays, frozenset(peers))
 
@@ -233,7 +233,7 @@ class Network:
         elif self.gossip is not None and first_hops is None:
             self.gossip.publish(message, origin)
         elif self._router is not None and first_hops is None and self._is_plain_update(message, origin):
-            self._router.share(message, is_broadcast=True)
+            self._router.share(message)
             self._router.send(message, origin, [peer for peer in range(self.n_peers) if peer != origin])
         else:
             self.transport.flood(message, origin, self._validate_s, first_hops)

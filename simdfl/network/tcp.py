@@ -1,8 +1,8 @@
 """The delay that TCP's slow start and loss recovery add to a message's transmission time.
 
 The congestion window limits the bytes in flight. The rest of a message waits a round trip for acknowledgements
-(ACKs), and the window doubles in each round trip until the link is saturated. One or two packets always leave at
-once. A window that messages do not fill grows to twice the bytes in flight.
+(ACKs), and the window doubles in each round trip until the link is saturated. Messages of one or two packets are
+in ``streams``. A window that messages do not fill grows to twice the bytes in flight.
 
 *BBR* paces a window over a round trip, and keeps it while idle. In start-up it sends faster than its bandwidth
 estimate, until losses show that this gains nothing. From then on it speeds up only while more than two packets of

@@ -53,11 +53,10 @@ class Goodput(NamedTuple):
     is_limited_by_loss: bool
 
 
-@lru_cache(4096)
-def stream_goodput(control: int, round_trip_s: float, loss: float, buffer_bytes: float) -> Goodput:
+def steady_goodput(control: int, round_trip_s: float, loss: float, buffer_bytes: float) -> Goodput:
     """Return the goodput of a long stream on links of unlimited bandwidth.
 
-    >>> round(8e-6 * stream_goodput(BBR, 0.2, 0.0, STOCK_BUFFER_BYTES).bytes_per_s)
+    >>> round(8e-6 * steady_goodput(BBR, 0.2, 0.0, STOCK_BUFFER_BYTES).bytes_per_s)
     108
     """
     if control == IDEAL:
@@ -71,6 +70,9 @@ def stream_goodput(control: int, round_trip_s: float, loss: float, buffer_bytes:
         per_s = min(per_s / _rounds_to_deliver(packets, loss), congested_per_s)
     active = PROBE_EVERY_NS / (PROBE_EVERY_NS + PROBE_NS + round_trip_s * NS) if control == BBR else 1.0
     return Goodput(max(1.0, active * per_s * PACKET_BYTES), 2 * per_s < lossless_per_s)
+
+
+stream_goodput = lru_cache(4096)(steady_goodput)
 
 
 def _rounds_to_deliver(packets: float, loss: float) -> float:

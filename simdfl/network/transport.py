@@ -1,10 +1,11 @@
 """The base of both network engines: batching sends, delivery, outages and byte counts.
 
-A *control message* has at most two packets. It queues on the sender's uplink, propagates for the latency, and
-enters the receiver's downlink in the order of first bits. It is complete when the downlink has carried it and its
-last bit has left the sender (cut-through). Each engine (``network.fidelity``) implements this. Longer, *bulk*
-messages are flows, which :mod:`simdfl.network.bulk` moves for both engines. A broadcast of either kind is relayed
-once, after validation, to all neighbours but the one it came from, unless the relay's uplink is congested.
+A *control message* has at most two packets. It queues on the sender's uplink, waits for its connection's window
+(:mod:`simdfl.network.streams`), propagates for the latency, and enters the receiver's downlink in the order of
+first bits. It is complete when the downlink has carried it and its last bit has left the sender (cut-through).
+Each engine (``network.fidelity``) implements this. Longer, *bulk* messages are flows, which
+:mod:`simdfl.network.bulk` moves for both engines. A broadcast of either kind is relayed once, after validation,
+to all neighbours but the one it came from, unless the relay's uplink is congested.
 
 Sends wait in an outbox until all other events of the same instant have run, and then enter the engine in order.
 The engine has its own event queue. The :class:`~simdfl.kernel.Environment` runs it until the next SimPy event, or
@@ -166,6 +167,14 @@ class Transport(ABC):
         """Give up a copy of a bulk message; return how many of its bytes have not left."""
         return self.bulk.cancel(message, source, target, self._interrupt())
 
+    def progress(self, message: Message, source: int, target: int) -> tuple[float, float]:
+        """Return the bytes of a bulk copy that have yet to flow, and the seconds that they may need."""
+        return self.bulk.progress(message, source, target, self._interrupt())
+
+    def forecast_s(self, size_bytes: float, traffic: Traffic, source: int, target: int) -> float:
+        """Return for how long one more bulk message would queue and flow."""
+        return self.bulk.forecast_s(size_bytes, traffic, source, target, self._interrupt())
+
     def _post(
         self, message: Message, source: int, targets: Sequence[int], validate_ns: int, is_frame: bool = False
     ) -> None:
@@ -313,7 +322,7 @@ class Transport(ABC):
         self.inboxes[host] = inbox
 
     def filter_relays(self, relays: Relays, may_refuse: frozenset[int]) -> None:
-        """Ask ``relays(peer, neighbour, message)`` before one of `may_refuse` relays a broadcast."""
+        """Ask ``relays(peer, neighbour, message)`` before one of `may_refuse` relays a message."""
         self.relays, self.may_refuse = relays, may_refuse
 
     def limit_queue(self, host: int, longest_ns: int) -> None:
@@ -388,10 +397,17 @@ class Transport(ABC):
 
     def change_links(self, change: Callable[[Links], object]) -> None:
         """Change the links from now on, also for bulk messages on their way."""
+        loss = self.links.loss
         with self.bulk.changing_links(now_ns := self._interrupt()):
             self.links.change(change, now_ns)
             self._links_changed()
+        if self.links.loss != loss:
+            self._restart_streams()
         self.on_change()
+
+    @abstractmethod
+    def _restart_streams(self) -> None:
+        """Let control messages begin with a first window, and not wait for those sent under another loss."""
 
     @abstractmethod
     def _links_changed(self) -> None:

@@ -323,7 +323,10 @@ class Behaviour:
     # ---- network and chain
 
     def relays(self, step: int, origin: int, neighbour: int) -> bool:
-        """Return whether to relay to a neighbour what `origin` broadcast about a step."""
+        """Return whether to relay to a neighbour what `origin` broadcast about a step.
+
+        Under ``network.routing: overlay`` it decides on gradients and all other direct messages too.
+        """
         return True
 
     def includes(self, step: int, sender: int, function: str) -> bool:

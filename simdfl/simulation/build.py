@@ -32,8 +32,10 @@ from simdfl.protocols.training import Training
 from simdfl.releases.old_modules import moved_from
 from simdfl.rng import Rng
 from simdfl.scenario import Scenario
+from simdfl.scenario.inert_keys import is_routed
 from simdfl.scenario.manifest_settings import learning_rate
 from simdfl.simulation.analysis.tables import collect_result
+from simdfl.simulation.assembly.byzantine_relays import let_relays_meddle
 from simdfl.simulation.assembly.deadlines import device, set_deadlines
 from simdfl.simulation.assembly.link_conditions import (
     change_conditions,
@@ -42,7 +44,13 @@ from simdfl.simulation.assembly.link_conditions import (
     narrow_links,
     place_server,
 )
-from simdfl.simulation.assembly.overlay import draw_overlay, make_routes, needs_overlay, uses_neighbours
+from simdfl.simulation.assembly.overlay import (
+    draw_overlay,
+    make_routes,
+    needs_overlay,
+    routing_of,
+    uses_neighbours,
+)
 from simdfl.simulation.assembly.peer_names import name_peers, with_users_at_their_peers
 from simdfl.simulation.assembly.placement import (
     device_profiles,
@@ -141,7 +149,7 @@ def _assemble(scenario: Scenario, progress: Progress | None, store: Nothing, not
         *infrastructure_line(scenario),
         fidelity=section.fidelity,
         gossip=make_gossip(section.gossip.name, section.gossip.params),
-        routing=section.routing,
+        routing=routing_of(scenario),
     )
     change_conditions(scenario, env, network)
     slowness = _draw_slowness(scenario, rng) * with_given(np.ones(n), devices, "slowness")
@@ -152,6 +160,8 @@ def _assemble(scenario: Scenario, progress: Progress | None, store: Nothing, not
     world.needs = setup.needs(world)
     world.scenario = set_deadlines(world, setup.needs)
     setup.add_peers(world, rng, seats, store)
+    if is_routed(scenario):
+        let_relays_meddle(world)
     add_noise(world, rng)
     add_receiver(world, rng)
     schedule_outages(world)

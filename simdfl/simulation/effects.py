@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
+from dataclasses import replace
 
 from adversaries import ADVERSARIES, FAULTS
 from simdfl.errors import UserError
@@ -81,6 +82,8 @@ def idle_behaviours(scenario: Scenario, traits: Traits, *sections: str) -> dict[
     """Return by key the names of the attacks, faults or turns in `sections` that have no effect in a protocol."""
     idle = {}
     traits = traits.with_exchange(scenario.protocol.exchange)
+    if scenario.network.routing == "overlay" and traits.pattern == "all":
+        traits = replace(traits, decisions=traits.decisions | {"relays"})
     for section in sections:
         for index, entry in enumerate(getattr(scenario, section)):
             name = entry.becomes if section == "turns" else entry.name
@@ -155,13 +158,20 @@ def check_effects(scenarios: Iterable[Scenario]) -> None:
     scenarios = list(scenarios)
     running = {scenario.protocol.name for scenario in scenarios}
     has_sums = any(scenario.protocol.exchange == "partitioned" for scenario in scenarios)
-    for scenario in scenarios:
+    has_relays = any(scenario.network.routing == "overlay" for scenario in scenarios)
+    for scenario in map(_routed, scenarios) if has_relays else scenarios:
         for sentence, protocols in without_effect(_partitioned(scenario) if has_sums else scenario, running):
             if not running & protocols:
                 known = " or ".join(name for name in SHIPPED if name in protocols)
                 if sentence not in dict(without_effect(_partitioned(scenario))):
                     known += " or protocol.exchange: partitioned"
+                if sentence not in dict(without_effect(_routed(scenario))):
+                    known += " or network.routing: overlay"
                 raise UserError(f"{sentence}; leave it out, or use {known}")
+
+
+def _routed(scenario: Scenario) -> Scenario:
+    return scenario.model_copy(update={"network": scenario.network.model_copy(update={"routing": "overlay"})})
 
 
 def _partitioned(scenario: Scenario) -> Scenario:

@@ -110,6 +110,18 @@ def rate_alone(links: LinkTable, crossings: CrossingTable, flow: Flow) -> float:
     return rate
 
 
+def likely_rate(links: LinkTable, crossings: CrossingTable, flow: Flow) -> float:
+    """Return a flow's rate; if it has none, the spare capacity or equal share that it can expect of its links."""
+    if flow.rate:
+        return flow.rate
+    rate = flow.cap
+    for place in range(flow.first, flow.end):
+        link = links[crossings[place].link]
+        share = link.capacity / (link.users + (not flow.is_active))
+        rate = min(rate, max(share, link.capacity - link.load))
+    return rate
+
+
 def _join(links: LinkTable, crossings: CrossingTable, flow: Flow, now_ns: int) -> None:
     """Put a flow on its links: at its cap if all have room for that, else waiting for the tightest."""
     flow.is_active = True

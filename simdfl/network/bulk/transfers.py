@@ -19,7 +19,7 @@ import numpy as np
 from simdfl.network.bulk import loop
 from simdfl.network.bulk.agenda import earliest_ns, schedule, unschedule
 from simdfl.network.bulk.connection import establish, head_of, heads, put_first, queue_from, queued, remove
-from simdfl.network.bulk.flows import Flows, bytes_left, rate_alone, stop
+from simdfl.network.bulk.flows import Flows, bytes_left, likely_rate, rate_alone, stop
 from simdfl.network.bulk.limits import Limits, limits_of
 from simdfl.network.bulk.rows import NONE
 from simdfl.network.clock import NEVER_NS, NS, to_seconds
@@ -181,6 +181,35 @@ class Transfers:
         queue = queue_from(state.transfers, head_of(state.transfers, connection, transfer.traffic))
         ahead = fsum(state.transfers[each].left for each in queue[: queue.index(row) + 1]) * connection.n_heads
         return (ahead - connection.planned + bytes_left(flow, now_ns)) / flow.rate / NS
+
+    def progress(self, message: Message, source: int, target: int, now_ns: int) -> tuple[float, float]:
+        """Return the bytes of a copy that have yet to flow, and the seconds that they may need; else zeros."""
+        backlog, bytes_per_s = self._outlook(self._pair(source, target), message.traffic, now_ns)
+        ahead = 0.0
+        for row, left in backlog.items():
+            ahead += left
+            if self._open[row][0].message is message:
+                return left, ahead / bytes_per_s
+        return 0.0, 0.0
+
+    def forecast_s(self, size_bytes: float, traffic: int, source: int, target: int, now_ns: int) -> float:
+        """Return for how long one more message would queue and flow."""
+        backlog, bytes_per_s = self._outlook(self._pair(source, target), traffic, now_ns)
+        return (fsum(backlog.values()) + size_bytes) / bytes_per_s
+
+    def _outlook(self, pair: Pair, traffic: int, now_ns: int) -> tuple[dict[int, float], float]:
+        """Return the bytes to go of each transfer in a class's queue, and the queue's likely bytes per second."""
+        self._measure(pair)
+        state = self._tables.rows
+        connection = state.connections[pair.flow]
+        flow = state.flows[pair.flow]
+        head = head_of(state.transfers, connection, traffic)
+        backlog = {row: state.transfers[row].left for row in queue_from(state.transfers, head)}
+        if backlog and flow.is_active:
+            backlog[head] -= (connection.planned - bytes_left(flow, now_ns)) / connection.n_heads
+        return backlog, NS * likely_rate(state.links, state.crossings, flow) / (
+            connection.n_heads + (not backlog)
+        )
 
     def _pair(self, source: int, target: int) -> Pair:
         key = source * self._links.n + target

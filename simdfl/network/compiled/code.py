@@ -2,16 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from contextlib import suppress
+from inspect import isfunction
 from pathlib import Path
+from types import ModuleType
 from typing import Any
 
 from numba import njit, typeof
+from numba.extending import register_jitable
 
 from simdfl.support.numba_cache import cached_if_possible
 
-SHARED = ("clock.py", "links.py", "tcp.py")
+SHARED = ("clock.py", "links.py", "streams.py", "tcp.py", "throughput.py")
 """The modules of the parent package whose functions and constants are compiled too."""
 
 
@@ -48,6 +51,14 @@ machine_code = njit(**PLAIN, no_cpython_wrapper=True)  # type: ignore[call-overl
 
 They get no Python wrapper, which would double the compile time.
 """
+
+
+def make_callable(*modules: ModuleType, allocating: Collection[object] = ()) -> None:
+    """Let compiled code call the plain functions of some modules; only the `allocating` ones count references."""
+    for module in modules:
+        for function in vars(module).values():
+            if isfunction(function) and function.__module__ == module.__name__:
+                register_jitable(_nrt=function in allocating, no_cfunc_wrapper=True)(function)
 
 
 class Called:

@@ -7,17 +7,20 @@ from __future__ import annotations
 
 import numpy as np
 
-from simdfl.network import links, tcp
+from simdfl.network import links, streams, tcp, throughput
 from simdfl.network.clock import NEVER_NS
-from simdfl.network.compiled.code import entry_point, machine_code
+from simdfl.network.compiled.code import entry_point, machine_code, make_callable
 from simdfl.network.compiled.kept import release
 from simdfl.network.compiled.queue import N_FAR, N_FREE_CHUNKS, N_NEAR, put
 from simdfl.network.compiled.rows import (
     ARRIVE,
     CARRIED,
+    CONTROL,
+    CREDIT,
     DOWN_PS,
     END_LINK,
     FIRST_LINK,
+    FREE,
     FREE_PENDING,
     HEALS,
     IS_DOWN,
@@ -28,22 +31,26 @@ from simdfl.network.compiled.rows import (
     LOSSY,
     MESSAGE_SHIFT,
     METERED,
+    OPENED,
     PLACE,
     SENT,
     SIDE,
     SIZE,
     SOURCE,
     SPREAD,
+    STREAMS,
     TARGET,
     TRAFFIC,
     TRANSMISSIONS,
     UP_GIVEN,
     UP_PS,
     UP_SHORT,
+    WINDOW,
 )
 from simdfl.network.links import BINARY_PLACES, EVERYWHERE, MASK, PACE
-from simdfl.network.tcp import MAXIMUM_ROUNDS, PACKET_BYTES
+from simdfl.network.tcp import FIRST_WINDOW, MAXIMUM_ROUNDS, MINIMUM_TIMEOUT_NS, PACKET_BYTES
 
+make_callable(streams, throughput)
 transmission = machine_code(links.transmission_ns)
 repair, resend_after = machine_code(tcp.repair), machine_code(tcp.resent_at)
 
@@ -71,6 +78,23 @@ def occupy(s, host, now, own):  # type: ignore[no-untyped-def]
     start = max(now, s.hosts[host, UP_SHORT])
     s.hosts[host, UP_SHORT] = start + own
     s.hosts[host, UP_GIVEN] += own
+    return start
+
+
+@machine_code
+def admit(s, link, start, size, own):  # type: ignore[no-untyped-def]
+    """Return when TCP lets a message leave that has the uplink from `start` on."""
+    row = s.links[link]
+    start = max(start, row[FREE])
+    idle = start - row[FREE]
+    row[CREDIT] -= size
+    if row[CREDIT] < 0 or (idle > MINIMUM_TIMEOUT_NS and row[WINDOW] > FIRST_WINDOW):
+        settings = (s.numbers[CONTROL], s.numbers[STREAMS], s.loss[2], s.loss[0])
+        row[WINDOW], row[CREDIT], row[OPENED] = streams.next_window(
+            settings, 2 * row[LATENCY], start, idle, row[WINDOW], row[CREDIT], row[OPENED]
+        )
+        start = max(start, row[OPENED])
+    row[FREE] = start + own
     return start
 
 
@@ -116,7 +140,7 @@ def depart(s, now, link, message):  # type: ignore[no-untyped-def]
     source, target = ends_of(s, link)
     size = s.messages[message, SIZE]
     own = transmission(size, s.hosts[source, UP_PS])
-    start = occupy(s, source, now, own)
+    start = admit(s, link, occupy(s, source, now, own), size, own)
     s.links[link, CARRIED] += size
     round_trip = 2 * s.links[link, LATENCY]
     offset = s.links[link, PLACE] & MASK
@@ -151,7 +175,7 @@ def fan_out(s, now, host, but, message):  # type: ignore[no-untyped-def]
     copies = 0
     for link in range(first, end):
         if s.ends[link, TARGET] != but:
-            put(s, start + walk(s, link), packed | (link << LINK_SHIFT))
+            put(s, admit(s, link, start, size, own) + walk(s, link), packed | (link << LINK_SHIFT))
             s.links[link, CARRIED] += size
             start += own
             copies += 1

@@ -22,8 +22,9 @@ TRAFFIC_COLUMNS = 4
 """Bytes by class, from ``SENT`` and ``RECEIVED`` on."""
 # Columns of a link's ends and of its row; PLACE is where it reads the table of jitter next.
 SOURCE, TARGET = range(2)
-LATENCY, SPREAD, PLACE, CARRIED = range(4)
-LINK_COLUMNS = 4
+# The last four are those of :class:`simdfl.network.event.Connection`.
+LATENCY, SPREAD, PLACE, CARRIED, WINDOW, CREDIT, OPENED, FREE = range(8)
+LINK_COLUMNS = 8
 # Columns of a message's row: which waits it counts for, whether each delivery is reported, copies and deliveries
 # that are still to come or kept back, whether relays check it.
 SIZE, VALIDATE, SLOT, REPORTED, TRAFFIC, SEEN_ROW, LIVE, IS_CHECKED = range(8)
@@ -35,8 +36,8 @@ NOTHING_KEPT = KEPT_ENTRIES
 # Entries of the state's numbers.
 TRANSMISSIONS, FREE_PENDING, N_FINISHED, HEALS = range(4)
 STOP_TIME, STOP_LINK, STOP_MESSAGE = range(4, 7)
-LOSSY, SPLIT, PENDING_USED, METERED = range(7, 11)
-N_NUMBERS = 11
+LOSSY, SPLIT, PENDING_USED, METERED, CONTROL, STREAMS = range(7, 13)
+N_NUMBERS = 13
 # What happens to a copy, and how it is packed beside its link and message.
 ARRIVE, COMPLETE, RELAY, AGAIN = range(4)
 LINK_SHIFT, MESSAGE_SHIFT, LINK_MASK = 2, 34, (1 << 32) - 1
@@ -70,6 +71,6 @@ class State(NamedTuple):
     jitter: np.ndarray
     losses: np.ndarray
     loss: np.ndarray
-    """The lost share of packets, and its rate: see :class:`~simdfl.network.links.Links`."""
+    """The share of lost packets, its rate (:class:`~simdfl.network.links.Links`), and a send buffer's bytes."""
     finished: np.ndarray
     numbers: np.ndarray

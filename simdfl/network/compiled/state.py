@@ -46,7 +46,7 @@ def make_state(links: Links, neighbours: Sequence[Sequence[int]]) -> tuple[c.Sta
         remaining=_zeros((4, n), np.int32),
         jitter=np.fromiter(links.jitter, np.int32, JITTER_TABLE_SIZE),
         losses=np.zeros(JITTER_TABLE_SIZE),
-        loss=np.zeros(2),
+        loss=np.zeros(3),
         finished=_zeros((START,)),
         numbers=_zeros((c.N_NUMBERS,)),
     )
@@ -116,7 +116,8 @@ def write_lines(state: c.State, links: Links) -> None:
     state.hosts[:, c.SIDE] = links.side
     if links.is_lossy and not state.losses.any():
         state.losses[:] = links.losses
-    state.loss[:] = links.loss, links.loss_rate
+    state.loss[:] = links.loss, links.loss_rate, links.conditions.socket_buffer_bytes
+    state.numbers[[c.CONTROL, c.STREAMS]] = links.control, links.conditions.connections
     state.numbers[[c.HEALS, c.LOSSY, c.SPLIT]] = (
         links.heals_ns,
         links.is_lossy,

@@ -330,6 +330,9 @@ class CompiledTransport(Transport):
         write_links(self._state, self.links, range(self._n_links))
         write_lines(self._state, self.links)
 
+    def _restart_streams(self) -> None:
+        self._state.links[: self._n_links, [c.WINDOW, c.CREDIT, c.FREE]] = 0
+
     # ---- what is kept back
 
     def counter_of(self, host: int) -> Callable[[], int]:

@@ -30,7 +30,7 @@ def overrides(behaviours: Sequence[Behaviour], *names: str) -> bool:
 
 
 def let_relays_meddle(world: World) -> None:
-    """Consult relays before they forward a broadcast, if one of them may drop it."""
+    """Consult relays before they forward a message, if one of them may drop it."""
     behaviours = [peer.behaviour for peer in world.peers]
     meddlers = [peer for peer, behaviour in enumerate(behaviours) if overrides([behaviour], "relays")]
     if not meddlers:

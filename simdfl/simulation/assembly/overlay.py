@@ -30,6 +30,12 @@ def needs_overlay(scenario: Scenario) -> bool:
     return scenario.sampled_count is None or scenario.topology != type(scenario.topology)()
 
 
+def routing_of(scenario: Scenario) -> str:
+    """Return ``network.routing`` as it applies: models that only neighbours exchange take no detours."""
+    traits = traits_of(scenario.protocol.name)
+    return "direct" if traits.sends == "models" and traits.follows_directions else scenario.network.routing
+
+
 def uses_neighbours(behaviour: Behaviour) -> bool:
     """Return whether a behaviour may send to its neighbours in a protocol that never does."""
     return overrides(behaviour, "junk_bytes") or overrides(behaviour, "acts_freely")
@@ -54,7 +60,7 @@ def draw_overlay(scenario: Scenario, byzantine: frozenset[int], rng: Rng) -> nx.
             return _told(overlay, scenario)
         first = overlay if first is None else first
     assert first is not None
-    if not traits_of(scenario.protocol.name).uses("topology"):  # no Byzantine peer can refuse to relay
+    if not traits_of(scenario.protocol.name).uses("topology"):  # it runs on what arrives
         return _told(first, scenario)
     raise _cut(first, scenario, byzantine, is_fixed or nx.utils.edges_equal(first.edges, overlay.edges))
 

@@ -5,7 +5,7 @@ Run ``python tests/benchmarks/bench_cores.py [--turns 5] [CASE ...]``. It needs 
 
 Twelve peers train on batches of 64 out of 5,000 images; ``niid_bench`` has its ten clients, and one local epoch.
 The set-up and the first rounds are left out. Only ``niid_bench`` evaluates, on 100 images. The case ``small``
-has the default model and data.
+has 64 peers, and the default model and data.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ CASES = {
     "flax": (LENET, SERVER, 6, 16),
     "niid_bench": ("niid_bench", DATA | {"learning.local_steps.epochs": 1}, 1, 3),
     "dp": (LENET, SERVER | DP, 1, 2),
-    "small": (PEERS, SERVER, 10, 150),
+    "small": (PEERS, SERVER | {"peers.count": 64}, 40, 40),
 }
 """By name: a scenario, its changes, and the numbers of rounds to leave out and to measure."""
 

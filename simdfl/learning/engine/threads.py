@@ -28,11 +28,15 @@ Result = TypeVar("Result")
 
 CALL_FLOPS = 2e7
 """Operations in one compiled call for each further thread. Between calls, threads queue for the interpreter."""
+MAP_FLOPS = 2e8
+"""Operations asked for at once for each further thread: some milliseconds, which pay for starting it."""
 START_FLOPS = 5e9
 """Operations asked for so far for each further thread. They take about as long as loading its programs."""
 MOST_PROGRAMS = 256
 """Compiled programs of all threads together. Each takes dozens of Linux's 65,530 memory mappings."""
 USUAL_PROGRAMS = 8
+LEAST_WORKING_BYTES = 2**26
+"""A computation may take this much memory unnoticed, out of what the allocator has kept."""
 MEMORY_SHARE = 0.5
 """Share of the spare memory that further threads may fill."""
 
@@ -70,8 +74,10 @@ class Threads:
 
         `compute` must pass the JAX arrays that it is given through :func:`local`.
         """
-        self._asked_flops += self._item_flops * len(items[1:])
-        wanted = min(len(items), 1 + int(self._asked_flops / START_FLOPS))
+        spare_flops = self._item_flops * len(items[1:])
+        self._asked_flops += spare_flops
+        further = int(min(spare_flops / MAP_FLOPS, self._asked_flops / START_FLOPS))
+        wanted = min(len(items), 1 + further)
         if wanted <= 1 or self.count() == 1:
             return [compute(item) for item in items]
         last = [self._measure(compute, items[-1])] if self._fitting is None else []
@@ -82,7 +88,7 @@ class Threads:
         """Compute one item alone, and note how many fit into memory; the process's peak bounds what one takes."""
         before_bytes = machine.resident_bytes()
         result = compute(item)
-        working_bytes = max(1, machine.peak_bytes() - before_bytes)
+        working_bytes = max(LEAST_WORKING_BYTES, machine.peak_bytes() - before_bytes)
         self._fitting = 1 + int(MEMORY_SHARE * machine.spare_bytes() / working_bytes)
         return result
 

@@ -43,6 +43,7 @@ class Averaging(Node):
 def teams(monkeypatch):
     """Give small models threads, and each thread an item; return how many have computed at once, each time."""
     monkeypatch.setattr(threads, "CALL_FLOPS", 1)
+    monkeypatch.setattr(threads, "MAP_FLOPS", 1)
     monkeypatch.setattr(threads, "START_FLOPS", 1)
     monkeypatch.setattr(machine, "spare_bytes", lambda: 2**60)
     monkeypatch.setattr(machine.ALLOWANCE, "sharers", lambda: 1)

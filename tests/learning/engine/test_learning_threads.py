@@ -24,8 +24,9 @@ PATIENCE_S = 10
 @pytest.fixture(autouse=True)
 def _five_cores(monkeypatch):
     monkeypatch.setattr(machine, "own_cores", lambda: 5)
-    monkeypatch.setattr(machine, "resident_bytes", lambda: 1000)
-    monkeypatch.setattr(machine, "peak_bytes", lambda: 1100)
+    monkeypatch.setattr(machine, "resident_bytes", lambda: 1000e6)
+    monkeypatch.setattr(machine, "peak_bytes", lambda: 1100e6)
+    monkeypatch.setattr(machine, "spare_bytes", lambda: 1e12)
 
 
 def together(compute, count=2):
@@ -78,6 +79,11 @@ def test_short_calls_get_few_threads(calls, expected):
     assert threads_used(Threads(calls * CALL_FLOPS, LARGE)) == expected
 
 
+def test_steps_of_a_few_milliseconds_never_get_a_thread():
+    team = Threads(3 * CALL_FLOPS)
+    assert {threads_used(team, 2) for _ in range(200)} == {1}
+
+
 def test_many_shapes_get_few_threads():
     assert [threads_used(Threads(LARGE, shapes=shapes)) for shapes in (64, 1000)] == [3, 1]
 
@@ -87,7 +93,7 @@ def test_threads_join_as_the_work_adds_up():
     assert [threads_used(team, items) for items in (0, 1, 8, 8, 8)] == [1, 1, 1, 2, 3]
 
 
-@pytest.mark.parametrize("spare_bytes, expected", [(0, 1), (199, 1), (400, 3)])
+@pytest.mark.parametrize("spare_bytes, expected", [(0, 1), (199e6, 1), (400e6, 3)])
 def test_further_threads_fill_half_of_the_spare_memory_at_most(monkeypatch, spare_bytes, expected):
     monkeypatch.setattr(machine, "spare_bytes", lambda: spare_bytes)
     assert threads_used(Threads(LARGE)) == expected

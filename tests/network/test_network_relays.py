@@ -125,6 +125,28 @@ def test_a_download_moves_from_a_thin_link_to_a_faster_source_and_keeps_its_byte
     assert line.network.received_by_class()["gradient"][2] == pytest.approx(MB, abs=50)
 
 
+def test_every_peer_that_a_silent_relay_has_stalled_asks_its_next_neighbour_at_once():
+    """Peers 3 and 4 hear from 1 and then from 2, at the same time."""
+    line = with_thin([], nx.Graph([(0, 1), (0, 2), (1, 3), (1, 4), (2, 3), (2, 4)]), silent=[1])
+    line.network.broadcast(update())
+    for peer in (3, 4):
+        assert arrival_s(line, peer) == 2 * PULL_S + 0.01 + TIMEOUT_S
+
+
+def test_a_faster_source_counts_that_announces_while_the_request_is_on_its_way():
+    line = with_thin([(1, 2)], nx.cycle_graph(4), bps=8e5)
+    line.network.send_each(update(), [1, 2, 3])
+    line.send(0.5, 0, 3, 5 * KB)  # it lets peer 3 announce a little later than peer 1
+    assert line.play()[-1] == (pytest.approx(2 * PULL_S, abs=0.05), 2)
+
+
+def test_a_peer_keeps_a_thin_link_if_the_wide_one_has_a_long_queue():
+    line = with_thin([(0, 2)], nx.path_graph(3), bps=8e5)
+    line.network.send(update(1, 30 * MB), 2)
+    line.network.broadcast(update())
+    assert [time_s for time_s, to in line.play() if to == 2] == pytest.approx([10.03, 30.01], abs=0.01)
+
+
 def test_a_silent_relay_cannot_lure_a_peer_from_a_slow_source():
     line = with_thin([(0, 2)], nx.path_graph(3), silent=[1], bps=8e5)
     line.network.broadcast(update())

@@ -28,6 +28,7 @@ from simdfl.learning.engine.kernels import cross_entropy
 from simdfl.learning.models import MODELS
 from simdfl.learning.sampling import batch_indices
 from simdfl.rng import Rng
+from simdfl.support.machine import using_cores
 
 CASES = {
     "logistic 650": ("logistic", {}, (8, 8, 1)),
@@ -136,4 +137,5 @@ def main() -> None:
 
 
 if __name__ == "__main__":
-    main()
+    with using_cores(1):
+        main()

@@ -4,11 +4,15 @@ import os
 import subprocess
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import nullcontext
 from multiprocessing import Pipe
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
+from simdfl.execution import cluster, jobs
 from simdfl.execution.workers import start_process, warm_workers
 from simdfl.support.machine import own_cores, using_cores
 
@@ -68,6 +72,22 @@ def test_a_process_of_the_lab_or_of_a_live_run_has_one_core(monkeypatch):
     ours.send(False)
     process.join()
     assert cores == 1
+
+
+def test_a_job_on_a_cluster_has_one_core(monkeypatch):
+    monkeypatch.setenv("SIMDFL_CORES", "64")
+    with ThreadPoolExecutor(1) as pool:
+        joined = SimpleNamespace(executor=pool, threads=lambda: 1, endings=(), warning=str, tidy=str)
+        monkeypatch.setattr(cluster, "join", lambda address: nullcontext(joined))
+        done = jobs.run_jobs(lambda job: {"cores": own_cores()}, {"a": 1}, title="runs", scheduler="imitated")
+    assert done == {"a": {"cores": 1}}
+
+
+@pytest.mark.extended
+def test_an_audits_limit_bounds_the_memory_for_its_threads():
+    script = "from simdfl.support import machine, watchdog; watchdog.fork_and_watch('', 60, 0.2); "
+    command = [sys.executable, "-c", script + "print(machine.spare_bytes())"]
+    assert 0.1e9 < float(subprocess.check_output(command, cwd=Path(__file__).parents[2])) < 0.2e9
 
 
 @pytest.mark.slow

@@ -108,9 +108,13 @@ def _is_plain_cpu() -> bool:
 
 @cache
 def further_device(number: int) -> jax.Device | None:
-    """Return the CPU device of a further thread; None if this jaxlib makes none."""
+    """Return the CPU device of a further thread; None if this jaxlib makes none.
+
+    It dispatches asynchronously, as JAX's own does. Otherwise results and scratch memory would come from one
+    thread's heap, and fragment it to ten times a gradient's working set.
+    """
     try:
-        client = import_module("jaxlib.xla_client").make_cpu_client(asynchronous=False, num_devices=1)
+        client = import_module("jaxlib.xla_client").make_cpu_client(asynchronous=True, num_devices=1)
     except (ImportError, AttributeError, TypeError):  # it is no public interface
         return None
     return client.devices()[0]

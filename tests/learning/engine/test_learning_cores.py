@@ -1,6 +1,8 @@
 """Whole runs and audits have the same results on any number of cores."""
 
 import threading
+from concurrent.futures import CancelledError
+from contextvars import copy_context
 
 import jax
 import numpy as np
@@ -8,11 +10,12 @@ import pytest
 
 import simdfl
 from simdfl.learning.engine import threads
+from simdfl.learning.sampling import batch_seed
 from simdfl.protocols.node import Node
 from simdfl.support import machine
 from simdfl.support.machine import using_cores
 from tests.support.audited_run import audit, publish
-from tests.support.nodes import BASE, CRASH, FLIP, ROUNDS, STEPS, N, run
+from tests.support.nodes import BASE, CRASH, FLIP, ROUNDS, STEPS, N, run, world_of
 
 pytestmark = pytest.mark.extended
 
@@ -152,6 +155,17 @@ def test_an_audit_on_five_cores_reproduces_a_run_on_one(teams, tmp_path):
     with using_cores(5):
         assert audit(folder, 2).verdict == "clean"
     assert teams.count(5) >= STEPS
+
+
+@pytest.mark.parametrize("changes", [MOMENTS, EPOCHS, {"learning.batch_size": "full"}, DP])
+def test_every_kind_of_long_round_stops_after_an_interrupt_in_another_thread(changes):
+    if "learning.privacy" in changes:
+        pytest.importorskip("dp_accounting")
+    training = world_of(SERVER, MLP, changes).training
+    context = copy_context()
+    context.run(threads._failures.set, [KeyboardInterrupt()])
+    with pytest.raises(CancelledError):
+        context.run(training.gradient, training.genesis, batch_seed(b"step", 0, 0))
 
 
 def test_gradients_that_nobody_reads_are_computed_ahead_only_once(teams):

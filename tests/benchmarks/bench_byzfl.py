@@ -16,8 +16,9 @@ from time import perf_counter
 
 import numpy as np
 from alternating import compare, turns_asked
-from bench_training import ROUNDS, WARM, cost_of, cost_of_run
+from bench_training import WARM, cost_of, cost_of_run
 
+ROUNDS = 8
 HONEST, BYZANTINE, BATCH, IMAGES = 10, 3, 25, 2000
 SCENARIO = {
     "peers.count": HONEST + BYZANTINE,
@@ -44,7 +45,7 @@ def simulated(changes: dict) -> float:
 
     x, y = images()
     data = {"learning.dataset": (x, y, x[:100], y[:100])}
-    return cost_of_run(load_given(SCENARIO, changes | data, None, ()).scenario, clock=perf_counter)
+    return cost_of_run(load_given(SCENARIO, changes | data, None, ()).scenario, ROUNDS, perf_counter)
 
 
 def byzfl() -> float:
@@ -76,7 +77,7 @@ def byzfl() -> float:
         for client in honest:
             client.set_model_state(state)
 
-    return cost_of(do_round, perf_counter)
+    return cost_of(do_round, perf_counter, ROUNDS)
 
 
 ROWS: dict[str, Callable[[], float]] = {

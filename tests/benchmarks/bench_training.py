@@ -52,14 +52,16 @@ class MissingError(Exception):
     """Something that a row needs is not installed."""
 
 
-def cost_of(do_round: Callable[[], object], clock: Callable[[], float] = time.process_time) -> float:
+def cost_of(
+    do_round: Callable[[], object], clock: Callable[[], float] = time.process_time, rounds: int = ROUNDS
+) -> float:
     """Return the time of a round, seconds."""
     for _ in range(WARM):
         do_round()
     start = clock()
-    for _ in range(ROUNDS):
+    for _ in range(rounds):
         do_round()
-    return (clock() - start) / ROUNDS
+    return (clock() - start) / rounds
 
 
 def simulated(n: int, overrides: tuple[str, ...]) -> float:

@@ -7,10 +7,12 @@ import pytest
 from simdfl.results.metrics.run_metrics import run_figures
 from simdfl.scenario.from_python import load_given
 from simdfl.simulation import build
-from tests.reference.plain_times import ASYNCHRONOUS, STEPS, draw
+from tests.reference.plain_times import ASYNCHRONOUS, STEPS, Job, draw
 
-QUICK, ALL = 30, 500
-SEEDS = [pytest.param(seed, marks=[pytest.mark.slow] * (seed >= QUICK)) for seed in range(ALL)]
+ALL = 500
+QUICK = {*range(29), 88}
+"""The last one is a verified job whose bottleneck is the link between two sites."""
+SEEDS = [pytest.param(seed, marks=[pytest.mark.slow] * (seed not in QUICK)) for seed in range(ALL)]
 ROUNDING = 0.999
 
 
@@ -78,3 +80,13 @@ def test_a_calm_job_loses_nothing_takes_its_time_and_outlives_a_short_absence(se
     if job.protocol not in ASYNCHRONOUS:
         check_time(job, calm)
     check_return(job, calm, random.Random(-seed - 1))
+
+
+@pytest.mark.extended
+def test_two_sites_send_each_update_over_their_shared_link_only_once_for_each_receiver():
+    """Ten peers send three others 100 MB each at 100 Mbit/s, which takes 240 s."""
+    fast = dict.fromkeys(range(13), 1000)
+    job = Job("verified", "none", 13, 25_000_000, 60, fast, fast, 10, "two sites", 100, "direct")
+    result = run(job, {"contracts.assumed_byzantine": 4})
+    check_nothing_is_lost(job, result)
+    assert result.summary["step_s"] == pytest.approx(60 + 240 + job.blocks_s, abs=3)

@@ -68,3 +68,10 @@ def test_sparse_updates_take_the_form_with_fewer_bytes(keep, form):
 def test_an_attack_on_aggregators_keeps_them(attack, form):
     result = run("all_reduce", LARGE, top(4), {"adversaries": [{"name": attack, "count": 1}]})
     assert result.settings["protocol.form"] == form
+
+
+def test_a_sparse_sum_grows_with_its_terms_until_it_is_dense():
+    """Towards an aggregator, each half of a ring of nine carries 1, 2, 3 and 4 terms of 68 bytes in 256."""
+    result = run("all_reduce", LARGE, over("ring"), top(64), {"peers.count": 9})
+    partitions = 2 * (68 + 136 + 204 + 256) / 256 + 8
+    assert result.summary["gradient_bytes"] == pytest.approx(partitions * 1e8 / 9, rel=1e-3)

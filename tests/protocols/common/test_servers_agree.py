@@ -69,6 +69,23 @@ def test_a_step_in_which_all_drop_out_ends(protocol):
     assert [row["updates_used"] for row in result.steps] == [N, 0, N, N, N]
 
 
+@pytest.mark.parametrize("protocol", ["parameter_server", PlainFedAvg])
+def test_a_client_crashes_in_the_servers_step_although_it_is_not_sampled(protocol):
+    churn = [{"name": "churn", "count": N, "start_step": 1, "stop_step": 2, "params": {"return_after_s": 7}}]
+    result = run(protocol, {"faults": churn, "protocol.participation": 0.25})
+    assert [row["offline_s"] for row in result.peers] == pytest.approx([7] * N)
+
+
+class AwaitingOne(PlainFedAvg):
+    def receive(self, topic):
+        return super().receive(topic, [5])
+
+
+def test_an_answer_that_the_server_does_not_await_starts_no_deadline():
+    table = {"peers.table": {"peer": [5], "compute_factor": [4]}, "contracts.reveal_s": 5}
+    assert run(AwaitingOne, TIMED, table).peers[5]["updates_used"] == STEPS
+
+
 def test_a_server_that_sends_weights_has_the_bytes_and_weights_of_a_node():
     """84 weights have 336 bytes as float32, and 88 as int8 with one scale; a header has 24."""
     int8 = {"learning.compression": "int8"}

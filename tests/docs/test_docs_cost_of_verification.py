@@ -32,7 +32,7 @@ def test_the_page_says_what_the_table_says():
 def test_a_round_takes_its_computing_and_its_uploads(n, updates, mbps):
     cell, size = CELLS.loc["verified", updates, str(n), f"{mbps} Mbit/s"], MEGABYTES[updates]
     assert 0 < cell["round_s"] - SLOWEST_S[n] - (n - 1) * size * 8 / mbps < 4.5  # at most two blocks
-    twins_s = SLOWEST_S[n] + (n - 1) / n * (size + min(100, n * size)) * 8 / mbps
+    twins_s = SLOWEST_S[n] + min((n - 1) * size, (n - 1) / n * (size + 100)) * 8 / mbps
     assert cell["twin_round_s"] == pytest.approx(twins_s, abs=0.5)
 
 
@@ -44,6 +44,13 @@ def test_a_calm_partitioned_job_costs_little_more_than_all_reduce(n, mbps):
     assert 1.035 < cell["time_ratio"] < 1.115
     assert cell["round_bytes"] / cell["twin_round_bytes"] == pytest.approx((2 * n - 2) / (2 * n), abs=0.01)
     assert cell["round_gas"] / whole["round_gas"] == pytest.approx(1.25, abs=0.03)
+
+
+@pytest.mark.parametrize(("n", "mbps"), list(product(SLOWEST_S, (20, 100))))
+def test_the_twin_with_int8_sends_a_quarter_of_an_update_each_way(n, mbps):
+    cell = CELLS.loc["verified", "top-k", str(n), f"{mbps} Mbit/s"]
+    round_s = (cell["once_s"] / 60 + cell["round_s"]) / cell["int8_time_ratio"]
+    assert round_s == pytest.approx(SLOWEST_S[n] + 2 * (n - 1) / n * 25 * 8 / mbps, abs=0.7)
 
 
 def test_only_the_saboteur_causes_fallbacks_or_a_costly_partitioned_job():

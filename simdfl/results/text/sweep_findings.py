@@ -10,6 +10,7 @@ import pandas as pd
 from simdfl.results.metrics.intervals import differ
 from simdfl.results.metrics.key_labels import key_measure
 from simdfl.results.metrics.measures import SHARES, measure_of
+from simdfl.results.metrics.overhead import MOSTLY
 from simdfl.results.reasons import readable
 from simdfl.results.storage.tables import SweepTables
 from simdfl.results.sweeps.conditions import condition_cells, condition_findings
@@ -217,23 +218,35 @@ def _until_target(main: pd.DataFrame, parts: pd.DataFrame) -> list[str]:
     if "target_reached" not in main or main["target_reached"].isna().all():
         return []
     target, missed = target_of(main), main[main["target_reached"] == 0]
-    said = [_span(main, "time_to_target_ratio", f"Reaching {target} takes", " times the twin's time")]
+    said = [
+        _span(
+            _with_fair_twins(main), "time_to_target_ratio", f"Reaching {target} takes", " times the twin's time"
+        )
+    ]
     if len(missed):
         runs = f"{len(missed)} of {main['target_reached'].count()} runs"
         said.append(f"In {runs}, {target} is unreached{_where(missed, parts)}.")
     return said
 
 
+def _with_fair_twins(main: pd.DataFrame) -> pd.DataFrame:
+    """Return the runs whose twins have not mostly waited for timeouts."""
+    return main[~(main["twin_timeout_share"].astype(float) > MOSTLY)] if "twin_timeout_share" in main else main
+
+
 def _overhead(runs: pd.DataFrame, main: pd.DataFrame) -> list[str]:
     twin = twin_of(runs)
     if has_values(main, "step_ratio"):
+        timed = _with_fair_twins(main)
+        left_out = f"Ratios of time leave out {len(main) - len(timed)} of {len(main)} runs"
         return [
             _span(
-                main,
+                timed,
                 "step_ratio",
                 f"Against the {f'twin {twin}' if twin else TWIN}, a step takes",
                 " times as long",
             ),
+            f"{left_out}, whose twins mostly waited for timeouts." if len(timed) < len(main) else "",
             _span(main, "bytes_ratio", "Peers send", " times the twin's bytes"),
         ]
     taken = _span(main, "step_s", "A step takes", " s")

@@ -87,6 +87,8 @@ class Absence:
         self._asked_step = turn.step
         if (self._restart is None or self._restart.processed) and self._peer.behaviour.goes_down(turn):
             self._restart = self.go_offline(self._peer.behaviour.down_s() or 0.0)
+            if self._peer.tally is not None:
+                self._peer.tally.crashes.add((turn.step, turn.peer))
 
     def attend(self, turn: Turn) -> Life:
         """Begin a step, and wait while the machine is down."""

@@ -29,6 +29,8 @@ class UpdateTally:
     def __init__(self) -> None:
         self.fewest_inputs: dict[int, int] = {}
         """By step, the least number of usable inputs on which an aggregator ran."""
+        self.crashes: set[tuple[int, int]] = set()
+        """The step and the peer of each crash with a return."""
         self._sent: dict[int, set[int]] = defaultdict(set)
         self._dropped: dict[int, set[int]] = defaultdict(set)
         self._dropped_out: set[tuple[int, int]] = set()

@@ -1,6 +1,6 @@
 """Butterfly all-reduce: everybody aggregates one part, nobody checks anything.
 
-It is the twin against which overhead is measured, so a mean takes the cheapest of three forms: the butterfly, the
+It is the twin against which overhead is measured, so a mean takes its cheapest form: the butterfly, the
 same with relays that add (:mod:`~simdfl.protocols.partial_sums`), or an all-gather of sparse updates.
 """
 
@@ -41,6 +41,8 @@ class AllReducePeer(BaselinePeer):
         """Steps in which a partition of the aggregate did not arrive."""
         self.scatter: Callable[[Message, list[int]], None] = self.network.scatter
         """Sends each of some aggregators its partition."""
+        self.send_each: Callable[[Message, list[int]], None] = self.network.send_each
+        """Sends its aggregate to some peers."""
         self._sent_s = 0.0
 
     def run(self) -> Life:
@@ -87,7 +89,7 @@ class AllReducePeer(BaselinePeer):
         receivers = [peer for peer in own_first(range(n), self.index) if self.sends_aggregate(turn, peer)]
         if self.absence.dropped_in == step and 2 * len(receivers) <= n:  # it stays with the majority's model
             receivers.remove(self.index)
-        self.network.send_each(message, receivers)
+        self.send_each(message, receivers)
 
     def collect(self, step: int) -> Life:
         """Collect the aggregated parts and update; a part that does not come counts as zero."""

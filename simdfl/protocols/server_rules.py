@@ -40,6 +40,7 @@ class ServerRules:
     def collect(self, server: Actor, topic: str, step: int, need: int | Collection[int]) -> Life:
         """Wait for answers as :meth:`~simdfl.kernel.Inbox.collect` does, until the deadline."""
         inbox = server.inbox
+        timed_out_s = inbox.timed_out_s
         until_s = server.env.now + self.first_s
         while need and not _has_answer(held := inbox.peek(topic, step), need):
             if server.env.now >= until_s:
@@ -47,6 +48,7 @@ class ServerRules:
                     return (yield inbox.collect(topic, step, need, server.env.now))
                 until_s += self.first_s
             yield inbox.collect(topic, step, len(held) + 1, until_s)
+        inbox.timed_out_s = timed_out_s  # a wait that was renewed until an answer came was not in vain
         return (yield inbox.collect(topic, step, need, server.env.now + self.wait_s))
 
     def _can_answer(self) -> bool:

@@ -50,10 +50,13 @@ class SpellConfig(Section):
     loss: float = Field(default=0.0, ge=0, lt=1, description="Additional probability of packet loss.")
 
 
+_BESIDE_FIXED_LATENCY = NoEffect("beside network.latency_ms", lambda s: s.network.latency_ms is not None)
+
+
 class ServerConfig(Section):
     """The place and the access link of the server, where the protocol has one."""
 
-    region: str | None = Field(
+    region: Annotated[str | int | None, _BESIDE_FIXED_LATENCY] = Field(
         default=None,
         description="Its region or site in network.latency; null: that with the least mean latency to peers.",
     )
@@ -62,8 +65,10 @@ class ServerConfig(Section):
         description="Latency of its access link each way, ms; null: that of the peers. Given without a region, "
         "it is the whole way to every region.",
     )
-    uplink_mbps: Mbps = Field(default=10_000.0, description="Its upload, Mbit/s.")
-    downlink_mbps: Mbps = Field(default=10_000.0, description="Its download, Mbit/s.")
+    uplink_mbps: Mbps | None = Field(
+        default=None, description="Its upload, Mbit/s; null: 10 Gbit/s, unless network.bandwidth is unlimited."
+    )
+    downlink_mbps: Mbps | None = Field(default=None, description="Its download, Mbit/s; null: likewise.")
 
     @property
     def is_equidistant(self) -> bool:
@@ -84,7 +89,6 @@ _WITH_EQUIDISTANT_SERVER = NoEffect(
     "where network.server has a latency and no region",
     lambda s: protocol_traits(s).has_server and s.network.server and s.network.server.is_equidistant,
 )
-_BESIDE_FIXED_LATENCY = NoEffect("beside network.latency_ms", lambda s: s.network.latency_ms is not None)
 _BESIDE_FIXED_BANDWIDTH = NoEffect(
     "beside network.uplink_mbps and network.downlink_mbps",
     lambda s: s.network.uplink_mbps and s.network.downlink_mbps and not _has_unlimited_host(s),

@@ -144,12 +144,12 @@ def infrastructure_line(scenario: Scenario) -> tuple[float, float, float]:
             f"network.server: {scenario.protocol.name!r} has no server; remove it or use parameter_server"
         )
     latency_s = section.access_latency_ms * 1e-3 if has_server else HOST_LATENCY_S
-    if (server := section.server) is None:
-        bps = np.inf if section.bandwidth == UNLIMITED else HOST_BPS
-        return latency_s, bps, bps
+    server = section.server or ServerConfig()
     if server.access_latency_ms is not None:
         latency_s = server.access_latency_ms * 1e-3
-    return latency_s, server.uplink_mbps * 1e6, server.downlink_mbps * 1e6
+    usual_bps = np.inf if section.bandwidth == UNLIMITED else HOST_BPS
+    up_bps, down_bps = (mbps * 1e6 if mbps else usual_bps for mbps in (server.uplink_mbps, server.downlink_mbps))
+    return latency_s, up_bps, down_bps
 
 
 def place_server(scenario: Scenario, conditions: Conditions) -> Conditions:
@@ -174,8 +174,8 @@ def place_server(scenario: Scenario, conditions: Conditions) -> Conditions:
         one_way_s = conditions.region_latency_s
         peers = np.bincount(conditions.regions, minlength=len(one_way_s))
         return replace(conditions, host_region=int(((one_way_s + one_way_s.T) * peers).sum(axis=1).argmin()))
-    if (region := site_named(server.region, conditions.region_names)) is None:
-        raise unknown_name("network.server.region", server.region, conditions.region_names)
+    if (region := site_named(str(server.region), conditions.region_names)) is None:
+        raise unknown_name("network.server.region", str(server.region), conditions.region_names)
     return replace(conditions, host_region=region)
 
 

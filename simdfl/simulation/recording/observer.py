@@ -141,6 +141,7 @@ class Observer:
             self._on_first(now_s, event, self.peer_states(event.peer))
             return
         is_left_out = any(self.tally.was_missed(step, event.peer) for step in (event.step, event.step + 1))
+        is_left_out |= (event.step + 1, event.peer) in self.tally.crashes  # that delay belongs to the next step
         if not (self.has_server and is_left_out):
             row["finished_s"] = now_s
             self._read_meter(event.step)

@@ -13,7 +13,7 @@ from simdfl.aggregation.contract import needs_all_rows
 from simdfl.aggregation.tolerance import byzantine_in_sample
 from simdfl.errors import UserError
 from simdfl.limits import check_memory
-from simdfl.notices import Notice
+from simdfl.notices import Notice, notify
 from simdfl.peers.behaviour import overrides
 from simdfl.peers.peer import Seat
 from simdfl.plugins.protocols import SHIPPED, shipped_with
@@ -22,6 +22,7 @@ from simdfl.protocols.baseline import BaselineJob
 from simdfl.protocols.client_sampling import SampledClient, SamplingServer
 from simdfl.protocols.parameter_server import ParameterServer, ServerPeer
 from simdfl.protocols.partial_sums import Adder, Trees
+from simdfl.protocols.ring import RingGather, RingTrees, faster_ring
 from simdfl.protocols.server_rules import ServerRules
 from simdfl.rng import Rng
 from simdfl.scenario import Scenario
@@ -70,11 +71,22 @@ class AllReduce(Setup):
             return
         peers = [AllReducePeer(seat, job) for seat in seats]
         if form == "partial_sums":
-            trees = Trees(world.network)
-            for peer in peers:
-                peer.scatter = Adder(peer, trees).scatter
+            form = _add_on_the_way(world, peers)
         world.peers.extend(peers)
         world.late_notices.append(partial(_frozen_partitions, [peers[index] for index in world.honest]))
+
+
+def _add_on_the_way(world: World, peers: list[AllReducePeer]) -> str:
+    """Let relays add up partitions, round a ring if that is faster; return the form."""
+    part_bytes = world.training.message_bytes(parts=len(peers))
+    sums_grow = world.training.sum_bytes(len(peers), parts=len(peers)) > part_bytes
+    ring = [] if sums_grow else faster_ring(world.network, part_bytes)
+    trees = RingTrees(peers, ring) if ring else Trees(peers)
+    for peer in peers:
+        peer.scatter = Adder(peer, trees).scatter
+        if isinstance(trees, RingTrees):
+            peer.send_each = RingGather(peer, trees).send_each
+    return "ring" if ring else "partial_sums"
 
 
 def _cheapest_form(world: World) -> str:
@@ -91,8 +103,15 @@ def _cheapest_form(world: World) -> str:
         for traits in (world.traits, without_aggregators)
     ]
     is_shorter = (n - 1) * training.message_bytes() < training.sum_bytes(n)
-    if is_shorter and idle[0] == idle[1]:  # an attack on aggregators needs some
+    if is_shorter and idle[0] == idle[1]:
         return "all_gather"
+    if is_shorter:
+        notify(
+            "all_reduce keeps its aggregators, as an attack needs them; without that attack it would send these "
+            "sparse updates directly, which is faster.",
+            "aggregators_kept",
+            "adversaries",
+        )
     return "partial_sums" if scenario.network.routing == "overlay" else "butterfly"
 
 
@@ -143,7 +162,7 @@ def server_rules(world: World, extra_work_s: float = 0.0) -> ServerRules:
     turning = {turn.peer for turn in scenario.turns}
     return ServerRules(
         wait_s + extra_work_s,
-        wait_s + computing_s(world) + extra_work_s,
+        max(wait_s, world.needs["reveal_s"].ample_s) + computing_s(world) + extra_work_s,
         world.peers if scenario.sampled_count is None else (),
         [peer for peer in world.peers if overrides(peer.behaviour, "goes_down") or peer.index in turning],
     )

@@ -28,6 +28,7 @@ def fault(name, start_step=1, stop_step=2, period=1, **params):
 def test_an_absence_within_the_deadline_costs_its_length_and_changes_no_weight(protocol, more):
     calm, away = run(protocol, more), run(protocol, more, fault("churn", 1, 4, 2, return_after_s=20))
     assert np.array_equal(away.params, calm.params)
+    assert away.steps[0]["finished_s"] < calm.steps[0]["finished_s"] + 1
     assert away.peers[3]["offline_s"] == pytest.approx(2 * 20)
     assert away.steps[-1]["finished_s"] - calm.steps[-1]["finished_s"] == pytest.approx(2 * 20, abs=2)
 
@@ -114,3 +115,14 @@ def test_no_ratio_of_time_is_shown_against_a_twin_that_mostly_times_out(absence,
     result = simdfl.simulate("quick", small | absence, baselines=False, twin=True)
     assert bool(why_times_mislead(result.overhead)) == is_hidden
     assert any("time" in what for _, what in overhead_tiles(result.overhead, result.figures)) != is_hidden
+
+
+@pytest.mark.parametrize("calm", [{"calm": {}}, {}])
+def test_the_findings_of_a_sweep_leave_out_ratios_to_such_a_twin(calm):
+    small = {"peers.count": 7, "protocol.steps": 4, "learning.model": "logistic", "beacon.group": "ideal"}
+    study = simdfl.vary(
+        small, variants={"peers": calm | {"crash": fault("crash")}}, unverified_twin=True, workers=1
+    )
+    said = " ".join(study.findings)
+    assert f"leave out 1 of {1 + len(calm)} runs" in said
+    assert "takes between" not in said

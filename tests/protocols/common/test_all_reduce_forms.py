@@ -30,9 +30,36 @@ def test_on_any_graph_a_mean_takes_the_bytes_of_ring_all_reduce(graph):
     assert np.array_equal(routed.params, run("all_reduce").params)
 
 
-def test_on_a_ring_it_takes_the_time_of_ring_all_reduce():
-    result = run("all_reduce", LARGE, over("ring"), {"peers.count": 9})
-    assert result.summary["step_s"] == pytest.approx(2 * 8 / 9 * 40, rel=0.03)
+@pytest.mark.parametrize(
+    "graph", [nx.cycle_graph(8), nx.cycle_graph(9), nx.wheel_graph(8), nx.random_regular_graph(4, 16, seed=1)]
+)
+def test_a_graph_that_contains_a_ring_takes_the_time_of_ring_all_reduce(graph):
+    result = run("all_reduce", LARGE, over(graph), {"peers.count": len(graph), "learning.partition": "iid"})
+    assert result.summary["step_s"] == pytest.approx(2 * (len(graph) - 1) / len(graph) * 40, rel=0.05)
+
+
+def test_no_ring_is_used_where_one_connection_cannot_fill_a_link():
+    far = {"network.uplink_mbps": 1000, "network.downlink_mbps": 1000, "network.latency_ms": 100}
+    assert run("all_reduce", LARGE, far, over(nx.cubical_graph())).settings["protocol.form"] == "partial_sums"
+
+
+def test_a_ring_leaves_out_a_thin_link():
+    graph = nx.wheel_graph(N)
+    graph.edges[0, 1]["bandwidth"] = 10
+    assert run("all_reduce", LARGE, over(graph)).summary["step_s"] == pytest.approx(70, rel=0.03)
+
+
+def test_aggregates_bypass_a_peer_that_breaks_the_ring():
+    """It goes offline while the first aggregates travel, which is from 35 to 70 s."""
+    gone = {"peers.table": {"peer": [2], "offline": ["50-100000"]}, "protocol.steps": 1}
+    assert run("all_reduce", LARGE, over(nx.wheel_graph(N)), gone).summary["distinct_models"] <= 2
+
+
+def test_an_attack_on_relaying_changes_no_step_before_it_begins():
+    late = {"adversaries": [{"name": "selective_relay", "peers": [3], "start_step": 3}]}
+    calm, attacked = (run("all_reduce", LARGE, over("ring"), more).steps for more in ({}, late))
+    assert attacked[1]["finished_s"] == pytest.approx(calm[1]["finished_s"], abs=0.01)
+    assert attacked[4]["finished_s"] > calm[4]["finished_s"] + 1
 
 
 def test_a_robust_aggregator_gets_every_partition_by_itself():
@@ -49,8 +76,9 @@ def test_a_robust_aggregator_gets_every_partition_by_itself():
         {"faults": [{"name": "dropout", "peers": [2], "start_step": 2}]},
     ],
 )
-def test_a_faulty_relay_loses_no_other_update(fault):
-    assert np.array_equal(run("all_reduce", fault, over("ring")).params, run("all_reduce", fault).params)
+@pytest.mark.parametrize("size", [{}, LARGE], ids=["trees", "ring"])
+def test_a_faulty_relay_loses_no_other_update(fault, size):
+    assert np.array_equal(run("all_reduce", size, fault, over("ring")).params, run("all_reduce", fault).params)
 
 
 @pytest.mark.parametrize(("keep", "form"), [(4, "all_gather"), (32, "all_gather"), (33, "butterfly")])

@@ -61,6 +61,7 @@ def test_a_server_without_other_clients_waits_for_the_first_answer(protocol, nam
     params = {"delay_s": 300} if name == "late" else {"return_after_s": 300}
     result = run(protocol, {"faults": [{"name": name, "count": N, "params": params}]})
     assert result.summary["updates_used"] == N * STEPS
+    assert result.summary["timeout_share"] == 0
 
 
 @pytest.mark.parametrize("protocol", ["parameter_server", PlainFedAvg])
@@ -74,6 +75,16 @@ def test_a_client_crashes_in_the_servers_step_although_it_is_not_sampled(protoco
     churn = [{"name": "churn", "count": N, "start_step": 1, "stop_step": 2, "params": {"return_after_s": 7}}]
     result = run(protocol, {"faults": churn, "protocol.participation": 0.25})
     assert [row["offline_s"] for row in result.peers] == pytest.approx([7] * N)
+
+
+@pytest.mark.parametrize("participation", [1, 0.5])
+@pytest.mark.parametrize("protocol", ["parameter_server", PlainFedAvg])
+def test_equal_clients_meet_a_deadline_that_is_shorter_than_their_way_there_and_back(protocol, participation):
+    """100 MB take 40 s each way."""
+    slow = {"learning.nominal_parameters": 25_000_000, "network": {"uplink_mbps": 20, "downlink_mbps": 20}}
+    result = run(protocol, TIMED, slow, {"contracts.reveal_s": 60, "protocol.participation": participation})
+    assert result.summary["updates_used"] == N * STEPS * participation
+    assert result.summary["timeout_share"] == 0
 
 
 class AwaitingOne(PlainFedAvg):
@@ -212,6 +223,11 @@ def test_the_server_stands_in_its_region_or_else_near_most_peers(server, region,
     world = world_of("parameter_server", PLACED, {"network.server": server})
     assert 1e3 * world.network.conditions.one_way_s(0, N) == pytest.approx(to_europe_ms)
     assert world.run().settings.get("network.server.region") == region
+
+
+def test_a_server_in_a_region_keeps_unlimited_bandwidth():
+    world = world_of("parameter_server", {"network.bandwidth": "unlimited", "network.server.region": "EUROPE"})
+    assert world.network.conditions.up_bps[N] == np.inf
 
 
 def test_an_unknown_region_is_refused_with_a_known_one():

@@ -6,25 +6,31 @@ import networkx as nx
 import numpy as np
 import pytest
 
-from simdfl.kernel import Environment
+from simdfl.kernel import Environment, Inbox
 from simdfl.network import Conditions, Message, Network, Traffic
 from simdfl.network.message import HEADER_BYTES
 from simdfl.rng import Rng
 from simdfl.simulation.analysis.link_usage import link_rows, transfer_limits
+from simdfl.simulation.recording.awaited import AwaitedTransfers
 
 SERVER = 3
 
 
-def world_after(sendings, until_s, down_bps=16e6):
+def world_after(sendings, until_s, down_bps=16e6, waiting=()):
     """Return a world in which messages of (source, target, bytes) have travelled; downlinks have 2 MB/s."""
     env = Environment()
     regions = (np.zeros(3, int), np.full((1, 1), 0.01), np.zeros((1, 1)))
     conditions = Conditions(*regions, np.zeros(3), np.full(3, 8e6), np.full(3, down_bps))
     network = Network(env, nx.path_graph(3), conditions, Rng(1), 0.0)
+    awaited = AwaitedTransfers(observer=None)
+    network.transport.on_awaited = awaited.note
+    for host in waiting:
+        network.attach(host, inbox := Inbox(env))
+        inbox.collect("X", 0, 1)
     for source, target, size_bytes in sendings:
         network.send(Message("X", 0, source, None, size_bytes - HEADER_BYTES, Traffic.CONTROL), target)
     env.run(until=until_s)
-    return SimpleNamespace(env=env, network=network)
+    return SimpleNamespace(env=env, network=network, awaited=awaited)
 
 
 def used_links(world):
@@ -56,12 +62,22 @@ def test_the_servers_links_are_listed_only_if_it_has_sent_or_received(source, ta
     assert uplinks == [0, 1, 2] + [SERVER] * (SERVER in (source, target))
 
 
+@pytest.mark.parametrize(("waiting", "expected"), [((), {}), ((1,), {0: 1}), ((1, 2), {1: 3})])
+def test_time_counts_once_for_the_last_transfer_that_somebody_awaits(waiting, expected):
+    world = world_after([(0, 1, 1_000_000), (1, 2, 3_000_000)], until_s=10, waiting=waiting)
+    assert {row["source"]: row["awaited_s"] for row in link_rows(world) if row["awaited_s"]} == pytest.approx(
+        expected
+    )
+    for seconds in expected.values():
+        assert transfer_limits(world)["latency"] == pytest.approx(0.01 / (seconds + 0.01))
+
+
 def test_the_time_of_transfers_is_shared_among_five_causes():
-    """Two peers and the server have six access links; two of the graph, the buffer and loss follow."""
-    flows = SimpleNamespace(limiting_ns=lambda now_ns: [1, 2, 3, 4, 5, 6, 7, 8, 9, 10])
-    bulk = SimpleNamespace(flows=flows, repair_ns=15, latency_ns=30)
-    network = SimpleNamespace(host=2, transport=SimpleNamespace(bulk=bulk))
-    shares = transfer_limits(SimpleNamespace(env=Environment(), network=network))
+    """Two peers and the server have six access links; those of the graph follow."""
+    awaited = SimpleNamespace(
+        totals_ns=lambda: {0: 1, 5: 20, 6: 15, "socket_buffer": 9, "loss": 25, "latency": 30}
+    )
+    shares = transfer_limits(SimpleNamespace(awaited=awaited, network=SimpleNamespace(host=2)))
     assert shares == {
         "access_link": 0.21,
         "graph_link": 0.15,

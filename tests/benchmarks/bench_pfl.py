@@ -10,6 +10,7 @@ Each side is one process with all cores; for one core, put ``taskset -c 0`` befo
 from __future__ import annotations
 
 import io
+import os
 import time
 from contextlib import redirect_stdout
 from functools import cache, partial
@@ -54,6 +55,11 @@ def simulated(clients: int) -> float:
 
 
 def pfl(clients: int) -> float:
+    """Return the better of torch's times with one thread and with all, as small batches can lose by threads."""
+    return min(pfl_on(clients, threads) for threads in {1, os.cpu_count()})
+
+
+def pfl_on(clients: int, threads: int) -> float:
     if find_spec("pfl") is None:
         return float("nan")
     current_process().name = "MainProcess"  # pfl takes any other for a data loader, and does not start there
@@ -68,6 +74,7 @@ def pfl(clients: int) -> float:
     from pfl.model.pytorch import PyTorchModel
     from torch import nn
 
+    torch.set_num_threads(threads)
     ends: list[float] = []
 
     class Clock(TrainingProcessCallback):

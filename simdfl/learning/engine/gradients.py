@@ -332,9 +332,14 @@ class GradientEngine:
         chunks = (chunk for group in self._groups(missing) for chunk in self._lanes.deal(group))
         launches = list(iter(lambda: list(islice(chunks, len(self._devices))), []))
         launches.sort(key=_samples_of_a_slot, reverse=True)
-        for results in self._threads.map(self._compute, launches):
-            for result in results:
-                self._finish(*result)
+        done: dict[int, list[tuple[Slot, float, np.ndarray]]] = {}
+        try:
+            self._threads.map(lambda at: done.setdefault(at, self._compute(launches[at])), range(len(launches)))
+        finally:  # a resumed run keeps what is finished, and the next reader of the rest meets the same error
+            for at in sorted(done):
+                for result in done[at]:
+                    self._finish(*result)
+            self._pending[:0] = [slot for slot in missing if slot.gradient is None]
         self._awaited.clear()
 
     def _compute(self, launch: Launch) -> list[tuple[Slot, float, np.ndarray]]:

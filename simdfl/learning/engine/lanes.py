@@ -208,7 +208,8 @@ class Lanes:
             if optimiser.is_interpreted
             else (begin_steps, make_step, jnp.subtract)
         )
-        params, states, total = begun.copy(), begin(optimiser, begun), jnp.zeros(model.lanes)
+        total: Any
+        params, states, total = begun.copy(), begin(optimiser, begun), np.zeros(model.lanes, np.float32)
         for slot in slots:
             if slot.begun is not None:
                 states = jax.tree.map(partial(_put_lane, slot.lane), states, local(slot.begun))
@@ -219,7 +220,7 @@ class Lanes:
                 model, params, data, indices[step], labels[step], keys[step]
             )
             params, states = advance(optimiser, params, states, gradients, terms)
-            total += losses
+            total = losses + total
         if local_steps.keeps_moments:
             for slot in slots:
                 slot.moments = for_any_thread(jax.tree.map(itemgetter(slot.lane), states))

@@ -3,6 +3,9 @@
 JAX's CPU device computes one call at a time. So each further thread gets a device of its own, whose operations
 have one thread too, and no bit depends on their number. These devices belong to clients that JAX does not list:
 the user's code sees no change. They share arrays without copying, but each loads or compiles its own programs.
+
+A call goes to a thread's device by its arguments. Under ``jax.default_device``, each thread would trace the
+user's model again, and one that reads Python's state would become another program.
 """
 
 from __future__ import annotations
@@ -45,7 +48,7 @@ _device: ContextVar[jax.Device | None] = ContextVar("device", default=None)
 
 
 class Threads:
-    """The threads for one kind of computation. They exist only during :meth:`map`.
+    """The threads for one kind of computation. They end with each :meth:`map`; their devices stay.
 
     Parameters
     ----------
@@ -162,11 +165,9 @@ class _Work(Generic[Item, Result]):
         try:
             with suppress(RuntimeError):  # the system allows no more threads
                 for device in filter(None, map(further_device, range(1, count))):
-                    end = threading.Event()
                     threading.Thread(
-                        target=copy_context().run, args=(self._join_in, device, end), name="simdfl"
+                        target=copy_context().run, args=(self._join_in, device, ends), name="simdfl"
                     ).start()
-                    ends.append(end)
             copy_context().run(self._take_items)
             for end in ends:
                 end.wait()
@@ -178,13 +179,14 @@ class _Work(Generic[Item, Result]):
             raise self._failures[0]
         return self._results
 
-    def _join_in(self, device: jax.Device, end: threading.Event) -> None:
+    def _join_in(self, device: jax.Device, ends: list[threading.Event]) -> None:
+        """Take items. A thread that enlists after the caller has stopped waiting finds none, or a failure."""
+        ends.append(end := threading.Event())
         try:
             # A caller's context, such as jax.enable_x64, holds in its own thread alone, and can change bits.
             if jax.config.values == self._settings:
                 _device.set(device)
-                with jax.default_device(device):
-                    self._take_items()
+                self._take_items()
         except BaseException as error:
             self._failures.append(error)
         finally:

@@ -20,7 +20,7 @@ import numpy as np
 from simdfl.learning.engine import local_epochs
 from simdfl.learning.engine.gradients import GradientEngine, request_key
 from simdfl.learning.engine.handles import GradientHandle, Slot
-from simdfl.learning.engine.threads import Threads, local
+from simdfl.learning.engine.threads import Threads, for_any_thread, local
 from simdfl.learning.poison import Poison
 from simdfl.learning.privacy.mechanism import Gaussian
 from simdfl.learning.privacy.per_sample import chunk_width, clipped_sum
@@ -207,13 +207,17 @@ class BySample(LocalNoise):
                 one.result = np.frombuffer(kept, np.float32), None
         missing = [one for one in rounds if one.result is None]
         missing.sort(key=lambda one: len(slots[one].indices), reverse=True)
-        results = self._threads.map(
-            lambda one: self._round(one.asked, slots[one], one.begun, noises[one]), missing
-        )
-        for one, result in zip(missing, results):
-            one.result = result
-            if store is not NOTHING:
-                store.keep("private update", name(one), result[0].tobytes())
+
+        def compute(at: int) -> None:
+            one = missing[at]
+            one.result = self._round(one.asked, slots[one], one.begun, noises[one])
+
+        try:
+            self._threads.map(compute, range(len(missing)))
+        finally:  # a resumed run keeps what is finished
+            for one in missing:
+                if store is not NOTHING and one.result is not None:
+                    store.keep("private update", name(one), one.result[0].tobytes())
         for one in rounds:
             del self._pending[id(one)]
 
@@ -251,10 +255,10 @@ class BySample(LocalNoise):
         if steps is None:
             return gradient(begun, slice(None)), None
         assert slot.sizes is not None
-        params: Any = jnp.asarray(begun)
+        params: Any = local(jnp.asarray(begun))
         terms = steps.terms(slot).anchored(params)
-        state = local_epochs.first_state(steps.optimiser, params, asked.moments, len(slot.sizes))
+        state = local_epochs.first_state(steps.optimiser, params, local(asked.moments), len(slot.sizes))
         for size, end in zip(slot.sizes, np.cumsum(slot.sizes)):
             noised = gradient(params, slice(end - size, end))
             params, state = local_epochs.advance(steps.optimiser, params, state, noised, terms)
-        return np.asarray(jnp.subtract(begun, params)), state if engine.keeps_moments else None
+        return np.asarray(jnp.subtract(begun, params)), for_any_thread(state) if engine.keeps_moments else None

@@ -19,7 +19,7 @@ from jax.extend.core import JaxprEqn
 
 from simdfl.learning.engine.kernels import kernel, training_loss
 from simdfl.learning.engine.lanes import fixed_generator
-from simdfl.learning.engine.threads import stop_if_cancelled
+from simdfl.learning.engine.threads import own_device, stop_if_cancelled
 from simdfl.learning.model import Model
 from simdfl.learning.portable import jaxprs
 
@@ -72,7 +72,7 @@ def clipped_sum(
         From :func:`chunk_width`.
     """
     width = width or chunk_width(model)
-    pieces, totals = _begin(model, params)
+    pieces, totals = _begin(model, jax.device_put(params, own_device()))
     with fixed_generator(model):
         for start in range(0, len(y), width):
             stop_if_cancelled()

@@ -9,6 +9,7 @@ import numpy as np
 import pytest
 
 import simdfl
+from simdfl.errors import UserError
 from simdfl.learning.engine import threads
 from simdfl.learning.sampling import batch_seed
 from simdfl.protocols.node import Node
@@ -184,3 +185,51 @@ def test_asking_ahead_changes_no_result(teams, monkeypatch, protocol, changes):
     monkeypatch.setattr(threads, "CALL_FLOPS", np.inf)
     on_demand = run(protocol, MLP, changes)
     assert (ahead.trace_digest, ahead.params.tobytes()) == (on_demand.trace_digest, on_demand.params.tobytes())
+
+
+@pytest.mark.parametrize("changes", [{"learning.dataset.params.n_test": 6000}, MOMENTS, EPOCHS, DP | MOMENTS])
+def test_further_threads_do_not_trace_the_users_code_again(teams, changes):
+    """A loss that draws from a seeded generator while it is traced would become another program in each.
+
+    Epochs have several shapes, whose order is not fixed, so there only the number of traces must be equal.
+    """
+
+    def ended(cores):
+        rng = np.random.default_rng(0)
+
+        def loss(outputs, targets):
+            return ((outputs + rng.random(4, np.float32) - jax.nn.one_hot(targets, 4)) ** 2).mean(axis=-1)
+
+        with using_cores(cores):
+            result = run(SERVER, MLP, changes, {"learning.loss": loss})
+        return rng.random(), None if changes is EPOCHS else result.params.tobytes()
+
+    assert ended(1) == ended(5)
+    assert max(teams) == 5
+
+
+@pytest.mark.parametrize("protocol", [SERVER, "all_reduce"])
+def test_an_error_in_a_gradient_reaches_the_user_although_other_peers_wait_for_theirs(protocol):
+    def loss(outputs, targets):
+        return jax.lax.while_loop(lambda value: value > 1, lambda value: value / 2, (outputs**2).mean())
+
+    with pytest.raises(UserError, match="while_loop"):
+        run(protocol, {"learning.loss": loss, "peers.speed_spread": 0})
+
+
+def test_an_interrupt_keeps_the_gradients_that_are_finished(monkeypatch):
+    training = world_of(SERVER, MLP).training
+    engine = training.engine
+    asked = [training.request(training.genesis.handle, batch_seed(b"step", 0, peer)) for peer in range(4)]
+    compute, turns = engine._compute, iter(range(9))
+
+    def interrupted(launch):
+        if next(turns) == 2:
+            raise KeyboardInterrupt
+        return compute(launch)
+
+    monkeypatch.setattr(engine, "_compute", interrupted)
+    with pytest.raises(KeyboardInterrupt):
+        engine.flush()
+    assert engine.stats.computed == 2
+    assert len({one.value().tobytes() for one in asked}) == engine.stats.computed == 4

@@ -53,7 +53,7 @@ def threads_used(team, items=8):
 
 def test_each_thread_has_a_device_that_the_caller_does_not_see():
     before = jax.devices(), jax.config.values, dict(os.environ)
-    assert len(set(together(lambda: (jnp.ones(2) + 1).device, 5))) == 5
+    assert len(set(together(lambda: (threads.local(jnp.ones(2)) + 1).device, 5))) == 5
     assert (jax.devices(), jax.config.values, dict(os.environ)) == before
     assert (jnp.ones(2) + 1).device == jax.devices()[0]
 

@@ -179,7 +179,8 @@ def loop_steps(
     return jax.lax.fori_loop(0, count, step, carried)
 
 
-begin = jax.jit(lambda optimiser, params: optimiser.rule.init(params), static_argnums=0)
+begin = jax.jit(lambda optimiser, params: optimiser.rule.init(params), static_argnums=0, keep_unused=True)
+"""It keeps its unread weights, which choose the device; on the default one it would wait for another thread."""
 advance = jax.jit(local_step, static_argnums=0)
 
 

@@ -298,7 +298,7 @@ def make_local_steps(
     return LocalSteps(count, optimiser, keeps_moments, stretches, bool(epochs), mu, rate, schedule)
 
 
-@partial(jax.jit, static_argnames="optimiser")
+@partial(jax.jit, static_argnames="optimiser", keep_unused=True)  # the weights choose the device
 def begin_steps(optimiser: Optimiser, params: Array) -> Any:
     """Return the optimiser's first state for every lane; params : (K, d)."""
     return jax.vmap(optimiser.rule.init)(params)

@@ -7,7 +7,7 @@ base: ../cross_silo.yaml
 seeds: 3
 
 one_at_a_time:
-  # Of every access link, the server's aside; a message between two peers crosses two.
+  # Of every access link, the server's too; a message crosses two.
   latency:
     +150 ms: {network.access_latency_ms: 150}
     +1 s: {network.access_latency_ms: 1000}

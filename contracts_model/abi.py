@@ -1,6 +1,6 @@
 """Calldata: a function's selector and its arguments in Solidity's ABI encoding.
 
-Only the types that our contracts use. Their Python annotations (:data:`Uint`, :data:`Bytes32`, …) name the
+The usual types, without structs. Their Python annotations (:data:`Uint`, :data:`Bytes32`, …) name the
 ABI type, so a function's signature in Python *is* its interface.
 """
 
@@ -8,32 +8,47 @@ from __future__ import annotations
 
 import inspect
 import operator
+import re
 import struct
 from collections.abc import Callable, Sequence
 from functools import lru_cache, partial
-from typing import Any
+from typing import Annotated, Any, get_args, get_origin
 
 Uint = int
-Bytes32 = bytes
+Int = Annotated[int, "int256"]
+Address = Annotated[bytes, "address"]
+Bytes32 = Annotated[bytes, "bytes32"]
 Bytes = bytes
 Uints = Sequence[int]
-Bytes32s = Sequence[bytes]
+Bytes32s = Sequence[Bytes32]
 BytesList = Sequence[bytes]
 
 ABI_TYPES = {
     "Uint": "uint256",
+    "Int": "int256",
+    "Address": "address",
     "Bytes32": "bytes32",
     "Bytes": "bytes",
     "Uints": "uint256[]",
     "Bytes32s": "bytes32[]",
     "BytesList": "bytes[]",
 }
-PLAIN_TYPES = {int: "uint256", "int": "uint256", bytes: "bytes", "bytes": "bytes"}
+PLAIN_TYPES = {
+    int: "uint256",
+    "int": "uint256",
+    bytes: "bytes",
+    "bytes": "bytes",
+    str: "string",
+    "str": "string",
+    bool: "bool",
+    "bool": "bool",
+}
 """Python's own types as annotations, evaluated or not."""
 WORD = 32
 PYTHON_TYPES = {"uint256": int, "bytes32": bytes, "bytes": bytes}
 """What values decode to; lists to tuples of these."""
-STATIC = frozenset(("uint256", "bytes32"))
+STATIC = frozenset(("uint256", "bytes32", "int256", "address", "bool"))
+ADDRESS_BYTES = 20
 
 
 class AbiError(ValueError):
@@ -43,7 +58,26 @@ class AbiError(ValueError):
 def parameter_types(function: Callable[..., Any]) -> tuple[str, ...]:
     """Return the ABI types of an external function's parameters (after ``self, ctx``)."""
     parameters = [p for name, p in inspect.signature(function).parameters.items() if name not in ("self", "ctx")]
-    return tuple(PLAIN_TYPES.get(p.annotation) or ABI_TYPES[str(p.annotation)] for p in parameters)
+    kinds = tuple(_type_of(parameter.annotation) for parameter in parameters)
+    if "" in kinds:
+        raise AbiError(
+            f"{function.__qualname__}: annotate {parameters[kinds.index('')].name} as int, bool, str, bytes, or "
+            "Int, Address or Bytes32 of contracts_model.abi, or as a list of one of these"
+        )
+    return kinds
+
+
+def _type_of(annotation: Any) -> str:
+    """Return the ABI type of an annotation, evaluated or not; empty if it has none."""
+    if get_origin(annotation) is Annotated and get_args(annotation)[1] in STATIC:
+        return str(get_args(annotation)[1])
+    if get_origin(annotation) in (list, Sequence) and get_args(annotation):
+        inner = _type_of(get_args(annotation)[0])
+    elif isinstance(annotation, str) and (listed := re.fullmatch(r"(?:list|Sequence)\[(.+)\]", annotation)):
+        inner = _type_of(listed[1])
+    else:
+        return PLAIN_TYPES.get(annotation) or ABI_TYPES.get(str(annotation).rpartition(".")[2], "")
+    return inner and f"{inner}[]"
 
 
 def _word(kind: str, value: Any) -> bytes:
@@ -52,12 +86,22 @@ def _word(kind: str, value: Any) -> bytes:
             return operator.index(value).to_bytes(WORD, "big")
         if kind == "bytes32" and len(data := bytes(memoryview(value))) == WORD:
             return data
+        if kind == "int256":
+            return operator.index(value).to_bytes(WORD, "big", signed=True)
+        if kind == "address" and len(data := bytes(memoryview(value))) == ADDRESS_BYTES:
+            return data.rjust(WORD, b"\0")
+        if kind == "bool" and value in (False, True):
+            return int(value).to_bytes(WORD, "big")
     except (OverflowError, TypeError, ValueError) as error:
         raise AbiError(f"{value!r} is no {kind}") from error
     raise AbiError(f"{value!r} is no {kind}")
 
 
 def _tail(kind: str, value: Any) -> bytes:
+    if isinstance(value, str) != (kind == "string"):
+        raise AbiError(f"{value!r} is no {kind}")
+    if kind == "string":
+        return _tail("bytes", value.encode(errors="replace"))
     try:
         pieces = bytes(memoryview(value)) if kind == "bytes" else list(value)
     except TypeError as error:
@@ -103,6 +147,9 @@ def _take(data: bytes, offset: int, size: int) -> bytes:
 WORD_READERS: dict[str, Callable[[bytes], Any]] = {
     "uint256": partial(int.from_bytes, byteorder="big"),
     "bytes32": bytes,
+    "int256": partial(int.from_bytes, byteorder="big", signed=True),
+    "address": lambda word: word[-ADDRESS_BYTES:],
+    "bool": any,
 }
 """What a word holds, for the types of :data:`STATIC`."""
 
@@ -168,6 +215,8 @@ def _decode_tail(kind: str, data: bytes, place: int) -> Any:
         raise AbiError("calldata ends too early")
     if kind == "bytes":
         return _take(data, place + WORD, count)
+    if kind == "string":
+        return _take(data, place + WORD, count).decode(errors="replace")
     return decode_known([kind[:-2]] * count, data, place + WORD)
 
 

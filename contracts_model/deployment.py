@@ -196,7 +196,7 @@ class Deployment:
             reason = self._run(call, context, calldata)
         finally:
             self.machine.meter = None
-        meter.charge(computing_gas(self.source_of(call), call.function))
+        meter.charge(self._unmetered_gas(call, context.events))
         if meter.used > gas_limit:
             reason = "out of gas"
         if reason:
@@ -207,6 +207,10 @@ class Deployment:
             self.journal.extend(partial(state.restore, values) for state, values in meter.undo)
         gas_used = gas_limit if reason == "out of gas" else meter.settle(floor_gas)
         return Outcome(gas_used, reason, tuple(context.events))
+
+    def _unmetered_gas(self, call: Call, events: list[Event]) -> int:
+        """Return the gas of a call beyond what its meter has counted."""
+        return computing_gas(self.source_of(call), call.function)
 
     @contextmanager
     def taken_back(self) -> Iterator[list[Callable[[], None]]]:

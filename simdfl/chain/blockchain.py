@@ -309,8 +309,11 @@ class Blockchain(Actor):
                 self.waits_s.append((receipt.sender, now_s - called_s))
             self._arrived_s.pop(receipt.signature, None)
             self._called_s.pop((receipt.sender, receipt.nonce), None)
-            if any(event.name in BARRIERS for event in receipt.events):
-                self.barriers_s.append((now_s, now_s - called_s + later_s))
+            self._note_latency(receipt, now_s - called_s + later_s)
+
+    def _note_latency(self, receipt: Receipt, latency_s: float) -> None:
+        if any(event.name in BARRIERS for event in receipt.events):
+            self.barriers_s.append((self.env.now, latency_s))
 
     def _maker(self, header: Header) -> int:
         """Return the proposer of a block."""
@@ -351,14 +354,18 @@ class Blockchain(Actor):
         return next((at for at in earlier if self.blocks[at - 1].events), 0)
 
     def _block_message(self, block: Block) -> Message:
-        """Return the message for a block: header, events, and the transactions that proved a dealing."""
+        """Return the message with a block's header and events."""
         size = BLOCK_HEADER_BYTES + EVENT_BYTES * len(block.events)
-        size += sum(
+        size += self._further_bytes(block)
+        return Message(f"BLOCK:{self.name}", block.number, self._network.host, block, size, Traffic.CHAIN)
+
+    def _further_bytes(self, block: Block) -> int:
+        """Return what peers download beside the events: the transactions that proved a dealing."""
+        return sum(
             len(receipt.calldata)
             for receipt in block.receipts
             if any(event.name == "Proven" for event in receipt.events)
         )
-        return Message(f"BLOCK:{self.name}", block.number, self._network.host, block, size, Traffic.CHAIN)
 
     def _is_from_member(self, head: int, sender: int, message: Message) -> bool:
         """Return whether a sync request is authentic and fresh; forged ones would allow bandwidth DoS."""

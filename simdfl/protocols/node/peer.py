@@ -151,17 +151,21 @@ class NodePeer(NodeHost):
 
     def submit(self, contract: str, function: str, args: tuple[Any, ...], value_wei: int) -> None:
         """Send a transaction."""
-        self.chain.calldata(contract, function, *args)  # a wrong call fails here, at the user's line
+        # A wrong call fails here, at the user's line.
+        gas_limit = self.chain.gas_limit_for(self.chain.calldata(contract, function, *args))
         if not self.is_silent:
-            self.chain.submit(contract, function, *args, value_wei=value_wei)
+            self.chain.submit(contract, function, *args, value_wei=value_wei, gas_limit=gas_limit)
 
     def await_events(self, name: str, step: int, count: int, timeout_s: float | None) -> Life:
         """Return the fields of a step's events of a name, when there are `count` or the time is over."""
         deadline_s = self.deadline_s(timeout_s)
         assert deadline_s is not None
+        is_missing = len(self.chain.logged(name, step)) < count
         deadline = self.env.until_time(deadline_s)
         while len(self.chain.logged(name, step)) < count and not deadline.processed:
             yield self.env.any_of([self.chain.next_block(), deadline])
         found = self.chain.logged(name, step)
+        if is_missing and len(found) >= count and self.job.is_honest(self.index):
+            self.chain.note_barrier(name, step)
         self.job.timeouts[repr(name)] += len(found) < count and timeout_s is None
         return found

@@ -470,7 +470,8 @@ _FIGURES = (
     Column(
         "chain_s",
         "time for which the transactions that end a step's three phases wait for their block and its finality, "
-        "from their arrival where blocks are made; a step's sum, s",
+        "from their arrival where blocks are made; in an own protocol, those that end a wait for events; a "
+        "step's sum, s",
         label="waiting for blocks",
         unit="s",
     ),

@@ -10,7 +10,7 @@ from contracts_model.runtime import Contract
 from contracts_model.terms import Terms
 from simdfl.chain.blockchain import Blockchain
 from simdfl.chain.host import ChainHost
-from simdfl.chain.own_contracts import EventClient, OwnDeployment, StepHistory
+from simdfl.chain.own_contracts import EventClient, OwnChain, OwnDeployment
 from simdfl.crypto.beacon import make_beacon
 from simdfl.crypto.signatures import Keypair
 from simdfl.errors import UserError
@@ -79,7 +79,8 @@ class NodeSetup(Setup):
         if world.traits.has_server:
             return {"reveal_s": need_at_server(world, size_bytes, training.sizes.vector_bytes() + extra_bytes)}
         copies = len(world.network.overlay) - 1 if self._kind.pattern == "all" else world.network.most_neighbours
-        return {"reveal_s": need_to_send(world, size_bytes, copies)}
+        blocks_s = given_profile(world.scenario.chain).answer_s() if self._kind.contracts else 0.0
+        return {"reveal_s": need_to_send(world, size_bytes, copies, back_s=blocks_s)}
 
     def add_peers(self, world: World, rng: Rng, seats: list[Seat], store: Nothing) -> None:
         """Add the peers, and the server or the chain."""
@@ -179,8 +180,8 @@ class NodeSetup(Setup):
         host = ChainHost(make_beacon("ideal", "ideal"))
         deployment = OwnDeployment(terms, host, dict.fromkeys(terms.members, BALANCE_WEI), kinds=kinds)
         profile, tracer = given_profile(scenario.chain), world.observer.recorder
-        chain = Blockchain(world.env, world.network, deployment, profile, tracer, rng=rng)
-        chain.history = StepHistory()
+        chain = OwnChain(world.env, world.network, deployment, profile, tracer, rng=rng)
+        world.late_notices.append(chain.reverts)
         return chain
 
 

@@ -24,7 +24,7 @@ NAMED_SPLITS = "0.6.0.dev0"
 """The revision from which a word in the name of a file or table says whether it is trained or tested on."""
 
 FAIR_COMPARISONS = "0.6.0.dev1"
-"""The revision of results from which absence, deadlines and routing mean the same in every protocol."""
+"""The revision from which absence, deadlines and routing mean the same in every protocol."""
 
 _OF_FIRST = Rulebook()
 _OF_LIBRARIES = replace(
@@ -57,6 +57,7 @@ RULEBOOKS: Mapping[str, Rulebook] = {
     FIRST: _OF_FIRST,
     AS_LIBRARIES_DO: _OF_LIBRARIES,
     NAMED_SPLITS: _OF_NAMED_SPLITS,
+    FAIR_COMPARISONS: replace(_OF_NAMED_SPLITS, digests_unset_server=True),
 }
 """The behaviours of each revision of the rules, oldest first. A released record never changes."""
 

@@ -61,3 +61,5 @@ class Rulebook:
     """A sweep's digest has a buffer under its own name, and not under the path of a copy in the cache folder."""
     seals_private_samples: bool = False
     """Private samples among a data set's parameters count as an object in digests, and not as settings."""
+    digests_unset_server: bool = False
+    """A latency or a rate that ``network.server`` leaves out is null in digests, and not a fixed default."""

@@ -54,6 +54,7 @@ _FIRST_KEYS = {
 }
 ALWAYS = {section: frozenset(keys.split()) for section, keys in _FIRST_KEYS.items()}
 """The keys of the first revision by section, which count also at their defaults. Never extend it."""
+_FORMER_SERVER = {"access_latency_ms": 50.0, "uplink_mbps": 10_000.0, "downlink_mbps": 10_000.0}
 
 
 def content_of(scenario: BaseModel, exclude: set[str]) -> dict[str, Any]:
@@ -65,6 +66,8 @@ def content_of(scenario: BaseModel, exclude: set[str]) -> dict[str, Any]:
 def _pruned(value: Any, dumped: Any) -> Any:
     if isinstance(value, BaseModel) and isinstance(dumped, dict):
         always, fields = ALWAYS.get(type(value).__name__, frozenset()), type(value).model_fields
+        if type(value).__name__ == "ServerConfig" and not in_force().digests_unset_server:
+            dumped = dumped | {key: former for key, former in _FORMER_SERVER.items() if dumped[key] is None}
         return {
             key: _pruned(getattr(value, key), item)
             for key, item in dumped.items()

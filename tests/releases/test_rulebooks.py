@@ -5,7 +5,17 @@ from dataclasses import asdict
 from pathlib import Path
 
 import simdfl
-from simdfl.releases.revisions import AS_LIBRARIES_DO, FIRST, RULEBOOKS, RULES, following, follows, in_force
+from simdfl.releases.revisions import (
+    AS_LIBRARIES_DO,
+    FIRST,
+    NAMED_SPLITS,
+    RULEBOOKS,
+    RULES,
+    following,
+    follows,
+    in_force,
+)
+from simdfl.scenario.sweeps.points import load_plan
 
 ROOT = Path(simdfl.__file__).parents[1]
 
@@ -28,3 +38,16 @@ def test_the_source_asks_for_every_behaviour_by_name_and_never_for_a_revision():
     source = "".join(file.read_text() for file in files if file.parent.name != "releases")
     assert [name for name in asdict(in_force()) if f".{name}" not in source] == []
     assert not re.search(r" follows\([A-Z]", source)
+
+
+def test_a_stored_sweep_with_half_a_server_section_is_still_recognised(tmp_path):
+    """The digest is the one that commit 7ddbd133 has stored."""
+    (tmp_path / "b.yaml").write_text(
+        "name: b\nprotocol: {name: parameter_server, steps: 3}\npeers: {count: 6}\n"
+        "learning: {model: logistic}\nnetwork: {server: {uplink_mbps: 50}}\n"
+    )
+    (tmp_path / "s.yaml").write_text(
+        "name: s\nbase: b.yaml\nseeds: 1\nvariants:\n  k:\n    a: {}\n    b: {peers.count: 8}\n"
+    )
+    stored = "9296f3b1781d5ce9eb52f6f2926e43bcc8ef3dd2ad25a2cbdf2d77fd6df8bb52"
+    assert load_plan(tmp_path / "s.yaml").digest_under(NAMED_SPLITS) == stored

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import sqlite3
+import weakref
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from functools import cache
@@ -55,7 +56,10 @@ class ResultCache:
         try:
             if path is not None:
                 path.parent.mkdir(parents=True, exist_ok=True)
-            self._base = sqlite3.connect(path or ":memory:", timeout=PATIENCE_S, isolation_level=None)
+            self._base = sqlite3.connect(
+                path or ":memory:", timeout=PATIENCE_S, isolation_level=None, check_same_thread=False
+            )
+            weakref.finalize(self, self._base.close)  # one in memory has no owner that would close it
             columns = "key TEXT PRIMARY KEY, result TEXT NOT NULL, sources TEXT NOT NULL"
             with ExitStack() as unless_made:
                 unless_made.callback(self.close)

@@ -69,14 +69,24 @@ def _graph_bytes(network: Network, between: Counter[tuple[int, int]]) -> dict[tu
 
 
 def transfer_limits(world: World) -> dict[str, float]:
-    """Return the shares of the time that steps waited for bulk transfers, by limit; nothing if they never did."""
+    """Return the shares of the time that steps waited for bulk transfers, by limit.
+
+    If they never did, as in asynchronous gossip, all transfers count; nothing if there were none.
+    """
     access = 2 * (world.network.host + 1)
     times_ns = dict.fromkeys(("access_link", "graph_link", "socket_buffer", "loss", "latency"), 0.0)
-    for limit, time_ns in world.awaited.totals_ns().items():
+    for limit, time_ns in (world.awaited.totals_ns() or _all_transfers_ns(world)).items():
         cause = limit if isinstance(limit, str) else "access_link" if limit < access else "graph_link"
         times_ns[cause] += time_ns
     total_ns = fsum(times_ns.values())
     return {cause: time_ns / total_ns for cause, time_ns in times_ns.items()} if total_ns else {}
+
+
+def _all_transfers_ns(world: World) -> dict[int | str, float]:
+    bulk = world.network.transport.bulk
+    *links_ns, buffer_ns, loss_ns = bulk.flows.limiting_ns(first_ns(world.env.now))
+    times_ns: dict[int | str, float] = dict(enumerate(links_ns))
+    return times_ns | {"socket_buffer": buffer_ns, "loss": loss_ns + bulk.repair_ns, "latency": bulk.latency_ns}
 
 
 def network_notices(world: World) -> Iterator[Notice]:

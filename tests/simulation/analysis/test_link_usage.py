@@ -85,3 +85,8 @@ def test_the_time_of_transfers_is_shared_among_five_causes():
         "loss": 0.25,
         "latency": 0.3,
     }
+
+
+def test_where_nobody_waits_all_transfers_count():
+    world = world_after([(0, 1, 1_000_000), (1, 2, 3_000_000)], until_s=10)
+    assert transfer_limits(world)["latency"] == pytest.approx(0.02 / 4.02)

@@ -189,7 +189,7 @@ def test_each_release_has_new_noise_and_an_onlooker_sees_the_same(changes):
 def test_each_sample_gets_a_dropout_key_of_its_own(monkeypatch):
     linen, keys = pytest.importorskip("flax.linen"), []
     model = linen.Sequential([linen.Dropout(0.5, deterministic=False), linen.Dense(3)])
-    monkeypatch.setattr(local, "clipped_sum", lambda *given: keys.extend(given[-1]) or np.zeros(15, np.float32))
+    monkeypatch.setattr(local, "clipped_sum", lambda *given: keys.extend(given[5]) or np.zeros(15, np.float32))
     training = build(scenario({"learning.model": model} | ROUNDS | FULL)).training
     training.request(training.genesis.handle, public_seed(0, 1)).value()
     assert len(keys) == len(np.unique(keys, axis=0)) == 3 * 10

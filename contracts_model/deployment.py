@@ -82,7 +82,7 @@ class Deployment:
 
     def __post_init__(self) -> None:
         self.machine = Machine()
-        self.wallets = Wallets(self.machine, self.balances)
+        self.wallets = self.machine.wallets = Wallets(self.machine, self.balances)
         self.minted_wei = sum(self.balances.values())
         self.treasury = Treasury("treasury", self.machine, self.terms, self.wallets)
         self.contracts = {contract.name: contract for contract in (self.treasury, *self.deploy())}

@@ -72,7 +72,7 @@ class Rewards(Contract):
             self.log(ctx, "ContributionAgreed", round=round, digest=digest)
 
     @external
-    def pay(self, ctx: Context, round: Uint, amounts: Uints) -> None:
+    def pay(self, ctx: Context, round: Uint, amounts: Uints) -> None:  # type: ignore[override]
         """Pay everybody the agreed amounts of a round, once; a peer that was banned since gets nothing.
 
         Reverts as a whole if the amounts are not the agreed ones, exceed the round's budget, or exceed the pool.

@@ -7,11 +7,13 @@ whole: the meter's undo log restores every slot that it touched.
 from __future__ import annotations
 
 import functools
+import hashlib
+import operator
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, ClassVar, NamedTuple, TypeVar
 
-from contracts_model.abi import parameter_types
+from contracts_model.abi import ADDRESS_BYTES, parameter_types
 from contracts_model.gas import (
     ECRECOVER_GAS,
     LOG_DATA_BYTE_GAS,
@@ -169,6 +171,11 @@ def linked(function: F) -> F:
     return called  # type: ignore[return-value]
 
 
+def address_of(contract: str) -> bytes:
+    """Return the account that holds the money of a user's Python contract."""
+    return hashlib.sha256(f"simdfl/contract/{contract}".encode()).digest()[:ADDRESS_BYTES]
+
+
 class Contract:
     """Base of the contracts of one deployment; `name` addresses it in calls and events.
 
@@ -194,6 +201,16 @@ class Contract:
         entry = Event(self.name, event, fields)
         ctx.meter.used += LOG_GAS + LOG_TOPIC_GAS + LOG_DATA_BYTE_GAS * entry.data_bytes()
         ctx.events.append(entry)
+
+    def pay(self, address: bytes, wei: int) -> None:
+        """Pay an account out of this contract's balance; the call reverts if that is too low."""
+        if not isinstance(address, bytes) or len(address) != ADDRESS_BYTES:
+            raise ValueError(f"pay takes an address, such as self.terms.members[peer]; got {address!r:.40}")
+        self.machine.wallets.send(address_of(self.name), address, operator.index(wei))
+
+    def balance_wei(self) -> int:
+        """Return what this contract holds, with the value of the present call."""
+        return int(self.machine.wallets.of(address_of(self.name)))
 
 
 class Wallets:

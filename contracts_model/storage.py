@@ -34,6 +34,8 @@ class Machine:
     meter: Meter | None = None
     running: object = None
     storage: dict[str, Mapping] = field(default_factory=dict)
+    wallets: Any = None
+    """The chain's :class:`~contracts_model.runtime.Wallets`."""
 
 
 class Owner(Protocol):

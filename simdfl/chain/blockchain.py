@@ -68,8 +68,8 @@ class Blockchain(Actor):
         Receives blocks and contract events.
     name : str
         Tells apart the chains of one run: their messages, events and signatures.
-    Randomness of the block source.
-        Where the source's chances come from.
+    rng : Rng
+        Randomness of the block source.
     manifest : bytes
         Digest of the job's manifest. Every signature and every block binds it.
     """
@@ -345,13 +345,21 @@ class Blockchain(Actor):
         while (place := len(self._published_s)) < last and settled_at(self._times_s[place]) <= self.env.now:
             block = self.blocks[place]
             self._published_s.append(self.env.now)
-            if block.events:
-                self._network.send_each(self._block_message(block), range(self._network.n_peers))
+            if self._is_news(block):
+                self._network.send_each(self._block_message(block), self._followers())
+
+    def _followers(self) -> range:
+        """Return the hosts that are sent blocks."""
+        return range(self._network.n_peers)
+
+    def _is_news(self, block: Block) -> bool:
+        """Return whether they are sent this one."""
+        return bool(block.events)
 
     def before(self, number: int) -> int:
         """Return the last block before `number` that peers are sent, 0 for none: those without events are not."""
         earlier = range(number - 1, 0, -1)
-        return next((at for at in earlier if self.blocks[at - 1].events), 0)
+        return next((at for at in earlier if self._is_news(self.blocks[at - 1])), 0)
 
     def _block_message(self, block: Block) -> Message:
         """Return the message with a block's header and events."""
@@ -385,6 +393,6 @@ class Blockchain(Actor):
         self._asked[sender] = message.content
         for block, published_s in zip(self.blocks[head:], self._published_s[head:], strict=False):
             sent_s = self._sent_again_s.get((sender, block.number), published_s)
-            if block.events and self.env.now > sent_s + LASTS_S:
+            if self._is_news(block) and self.env.now > sent_s + LASTS_S:
                 self._sent_again_s[sender, block.number] = self.env.now
                 self._network.send(self._block_message(block), sender)

@@ -3,75 +3,71 @@
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, field
+from collections.abc import Iterator
 from typing import Any
 
-import numpy as np
 from simpy.events import Event
 
-from contracts_model.deployment import Call, Deployment
-from contracts_model.gas import LOG_DATA_BYTE_GAS, intrinsic_and_floor_gas, words
-from contracts_model.runtime import WORD_BYTES, Contract, Logged
-from contracts_model.runtime import Event as LogEntry
+from contracts_model.deployment import Call
+from contracts_model.gas import LOG_DATA_BYTE_GAS, intrinsic_and_floor_gas
+from contracts_model.runtime import WORD_BYTES
 from simdfl.chain.block import Block
 from simdfl.chain.blockchain import Blockchain
 from simdfl.chain.client import ChainClient
+from simdfl.chain.execution import FEE_BURN, PROPOSER
+from simdfl.chain.forks import Header
 from simdfl.chain.history import ChainHistory
+from simdfl.chain.own_deployment import OwnDeployment, logged_bytes
 from simdfl.chain.transaction import Receipt
-from simdfl.errors import UserError
+from simdfl.kernel import Inbox
 from simdfl.notices import Notice
-
-
-@dataclass
-class OwnDeployment(Deployment):
-    """A deployment of the contract classes in ``kinds``, by name."""
-
-    kinds: Mapping[str, type[Contract]] = field(default_factory=dict)
-
-    def deploy(self) -> tuple[Contract, ...]:
-        """Make the contracts."""
-        return tuple(kind(name, self.machine, self.terms) for name, kind in self.kinds.items())
-
-    def _unmetered_gas(self, call: Call, events: list[LogEntry]) -> int:
-        """Return the gas of the events' long fields; an own contract's arithmetic has not been measured."""
-        return LOG_DATA_BYTE_GAS * sum(_logged_bytes(event) - event.data_bytes() for event in events)
-
-
-def _logged_bytes(event: LogEntry) -> int:
-    """Return the size of an event's data in the ABI; bytes that fit into a word count as ``bytes32``."""
-
-    def size_of(value: Any) -> int:
-        if isinstance(value, Logged):
-            return value.abi_bytes()
-        if isinstance(value, str) or (isinstance(value, bytes) and len(value) > WORD_BYTES):
-            return WORD_BYTES * (2 + words(len(value.encode() if isinstance(value, str) else value)))
-        if isinstance(value, np.generic | np.ndarray):
-            return size_of(value.tolist())
-        if isinstance(value, list | tuple | dict):
-            return 2 * WORD_BYTES + sum(map(size_of, value.values() if isinstance(value, dict) else value))
-        if value is None or isinstance(value, int | float | bytes):
-            return WORD_BYTES
-        raise UserError(
-            f"protocol.name: the event {event.name} of the contract {event.contract!r} holds a "
-            f"{type(value).__name__}; log numbers, texts and bytes, or lists of these"
-        )
-
-    return sum(map(size_of, event.fields.values()))
+from simdfl.parameters import DEFAULT_GAS_LIMIT, PEER_GAS_LIMIT
 
 
 class OwnChain(Blockchain):
-    """A chain whose phases are whatever its nodes wait for; it takes the arguments of its base."""
+    """A chain whose phases are whatever its nodes wait for.
 
-    def __init__(self, *base: Any, **more: Any) -> None:
+    It takes the arguments of its base, and the inbox of a `server` that shares its host and follows its blocks.
+    """
+
+    job: OwnDeployment
+
+    def __init__(self, *base: Any, server: Inbox | None = None, **more: Any) -> None:
+        self._server = server
         super().__init__(*base, **more)
+        self.creation_fees_wei = {name: self._charge_owner(gas) for name, gas in self.job.creation_gas.items()}
         self.history = StepHistory()
         self._latencies_s: dict[bytes, tuple[float, float]] = {}
-        """By signature, when a transaction with events was executed, and its latency."""
+        """By signature, when a transaction was executed, and its latency."""
+
+    def _charge_owner(self, gas: int) -> int:
+        """Take the fee of a deployment, at the prices of the first block, and return it."""
+        fees_wei = {FEE_BURN: gas * self.base_fee_wei, PROPOSER: gas * self.profile.priority_fee_wei}
+        for account, fee_wei in fees_wei.items():
+            self.job.wallets.move(self.job.terms.owner, account, fee_wei)
+            self.execution.fees_wei += fee_wei
+        return sum(fees_wei.values())
+
+    def _connect(self) -> None:
+        if self._server is not None:
+            self.inbox = self._server
+        super()._connect()
+
+    def _followers(self) -> range:
+        return range(self._network.n_peers + (self._server is not None))
+
+    def _is_news(self, block: Block) -> bool:
+        """Return whether a block has transactions: views and receipts show even those without events."""
+        return bool(block.receipts)
+
+    def _produce(self, header: Header) -> None:
+        parent = self.blocks[-1].hash if self.blocks else self.chain_id
+        self.job.open_block(header.number, int(header.at_s), self.base_fee_wei, parent)
+        super()._produce(header)
+        self.job.close_block(header.number)
 
     def _note_latency(self, receipt: Receipt, latency_s: float) -> None:
-        if receipt.events:
-            self._latencies_s[receipt.signature] = self.env.now, latency_s
+        self._latencies_s[receipt.signature] = self.env.now, latency_s
 
     def note_barrier(self, receipt: Receipt) -> None:
         """Count the latency of a transaction that has ended a wait; waits that overlap count once."""
@@ -82,7 +78,7 @@ class OwnChain(Blockchain):
 
     def _further_bytes(self, block: Block) -> int:
         """Return the size of the events' long fields; short ones count as they do for the shipped contracts."""
-        return sum(_logged_bytes(event) - WORD_BYTES * len(event.fields) for event in block.events)
+        return sum(logged_bytes(event) - WORD_BYTES * len(event.fields) for event in block.events)
 
     def reverts(self) -> Iterator[Notice]:
         """Yield a notice for each function whose transactions have failed, with the most frequent reason."""
@@ -91,8 +87,10 @@ class OwnChain(Blockchain):
             reasons[f"{receipt.contract}.{receipt.function}"][receipt.reason] += 1
         for function, counts in reasons.items():
             [(reason, count)] = counts.most_common(1)
+            cure = "; give submit a higher gas_limit" if reason == "out of gas" else ""
             yield Notice(
-                f"Of the transactions to {function}, {counts.total():,} failed, {count:,} with {reason!r:.200}.",
+                f"Of the transactions to {function}, {counts.total():,} failed, {count:,} with "
+                f"{reason!r:.200}{cure}.",
                 "reverted",
             )
 
@@ -122,6 +120,8 @@ class EventClient(ChainClient):
         super().__init__(*arguments)
         self._logged: dict[tuple[str, Any], list[tuple[Receipt, dict[str, Any]]]] = defaultdict(list)
         self._news = self._chain.env.event()
+        self.receipts: dict[int, Receipt] = {}
+        """Of the own transactions, by nonce."""
 
     def logged(self, name: str, step: int) -> list[dict[str, Any]]:
         """Return the fields of the events of a name that have no field ``step``, or this one, in their order."""
@@ -134,6 +134,25 @@ class EventClient(ChainClient):
         """Count the latency of the newest of these events as time spent waiting for blocks."""
         self._chain.note_barrier(self._entries(name, step)[-1][0])
 
+    def note_wait_for(self, nonce: int) -> None:
+        """Count the latency of an own transaction likewise."""
+        self._chain.note_barrier(self.receipts[nonce])
+
+    def read(self, contract: str, function: str, args: tuple[Any, ...]) -> Any:
+        """Return a view's result after the last block that has arrived."""
+        return self._chain.job.read(Call(self.keypair.address, contract, function, args), self.head)
+
+    def unaffordable(self) -> list[Call]:
+        """Return the pending calls whose value and fee exceed the own balance."""
+        self._forget_taken()
+        most_fee_wei = self._chain.execution.most_fee_wei
+        return [one.call for one in self._waiting.values() if one.max_fee_wei > most_fee_wei(one)]
+
+    def gas_limit(self, named: int = 0, more: int = 0) -> int:
+        """Return the gas limit of a transaction that needs `more` than usual; no validators are drawn in it."""
+        usual = DEFAULT_GAS_LIMIT + PEER_GAS_LIMIT * self._chain.job.terms.n_peers
+        return min(usual + more, self.profile.tx_gas_cap)
+
     def gas_limit_for(self, calldata: bytes) -> int:
         """Return the usual gas limit, and what the calldata cost; a ValueError if no block can take these."""
         least = max(intrinsic_and_floor_gas(calldata))
@@ -145,12 +164,14 @@ class EventClient(ChainClient):
         return self.gas_limit(more=least + LOG_DATA_BYTE_GAS * len(calldata))
 
     def next_block(self) -> Event:
-        """Return an event that happens when the next block with events has arrived."""
+        """Return an event that happens when the next block with transactions has arrived."""
         return self._news
 
     def _act_on(self, block: Block) -> None:
         self.head = block.number
         for receipt in block.receipts:
+            if receipt.sender == self.keypair.address:
+                self.receipts[receipt.nonce] = receipt
             for event in receipt.events:
                 self._logged[event.name, event.fields.get("step")].append((receipt, event.fields))
         news, self._news = self._news, self._chain.env.event()

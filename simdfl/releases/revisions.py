@@ -278,6 +278,11 @@ CORRECTIONS: tuple[Correction, ...] = (
         "all-reduce takes its cheapest form",
         lambda scenario: True,
     ),
+    Correction(
+        "0.6.0.dev2",
+        "a user's contracts move money, pay for their storage, and leave no state behind when they revert",
+        lambda scenario: ":" in scenario.protocol.name,
+    ),
 )
 """Every change of results since :data:`FIRST`, oldest first. In doubt, `affects` says yes."""
 

@@ -89,5 +89,4 @@ def open_step(chain: Blockchain) -> Callable[[], int]:
 
 def call_names(job: Deployment) -> list[str]:
     """Return the names of all calls that a job's contracts have."""
-    kinds = [type(contract) for contract in job.contracts.values()]
-    return sorted({name for kind in kinds for name in dir(kind) if hasattr(getattr(kind, name), "abi_types")})
+    return sorted({function.name for function in job.functions()})

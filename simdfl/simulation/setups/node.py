@@ -4,16 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from dataclasses import replace
-from typing import Any
 
-from contracts_model.runtime import Contract
-from contracts_model.terms import Terms
-from simdfl.chain.blockchain import Blockchain
-from simdfl.chain.host import ChainHost
-from simdfl.chain.own_contracts import EventClient, OwnChain, OwnDeployment
-from simdfl.crypto.beacon import make_beacon
 from simdfl.crypto.signatures import Keypair
-from simdfl.errors import UserError
 from simdfl.notices import TIMED_OUT, Notice, notify
 from simdfl.peers.behaviour import Behaviour
 from simdfl.peers.peer import Seat
@@ -34,13 +26,12 @@ from simdfl.simulation.recording.gossip_observer import GossipObserver
 from simdfl.simulation.recording.personal_models import PersonalModels
 from simdfl.simulation.setups.base import Setup
 from simdfl.simulation.setups.baseline import DOWNLOAD, server_rules
+from simdfl.simulation.setups.node_chain import BALANCE_WEI as BALANCE_WEI
+from simdfl.simulation.setups.node_chain import add_chain
 from simdfl.simulation.setups.node_rules import NodeRules
-from simdfl.simulation.world import Chains, World
+from simdfl.simulation.world import World
 from simdfl.support.store import Nothing
-from simdfl.units import ETHER
 
-BALANCE_WEI = 1_000 * ETHER
-"""Of each peer's account."""
 USED_THROUGH = {
     "protocol.rule": "calls aggregate",
     "learning.optimiser": "calls descend",
@@ -108,10 +99,7 @@ class NodeSetup(Setup):
             self._add_server(world, job, rng)
             job.server.rules = server_rules(world, extra_s)
         if self._kind.contracts:
-            chain = self._make_chain(world, rng, seats)
-            world.chains, world.others = Chains(chain), [chain]
-            for peer in job.peers:
-                peer.chain = EventClient(peer.index, peer.keypair, chain, world.network, peer.inbox)
+            add_chain(world, job, self._kind.contracts)
         let_peers_meddle(world)
         if isinstance(world.observer, GossipObserver):
             world.observer.has_crashed = lambda peer, step: job.peers[peer].has_crashed(step)
@@ -148,41 +136,6 @@ class NodeSetup(Setup):
         world.chosen[DOWNLOAD] = lambda: "compressed" if job.server.outbox.has_compressed else "weights"
         job.server.tally = world.observer.tally
         world.others, world.observer.server = [job.server], host
-
-    def _make_chain(self, world: World, rng: Rng, seats: list[Seat]) -> Blockchain:
-        """Return a chain with the protocol's contracts, on which every peer has a funded account."""
-        scenario, kinds = world.scenario, self._kind.contracts
-        are_contracts = isinstance(kinds, dict) and all(
-            isinstance(name, str) and isinstance(kind, type) and issubclass(kind, Contract)
-            for name, kind in kinds.items()
-        )
-        if not are_contracts or "treasury" in kinds:
-            raise UserError(
-                f"protocol.name: {self._kind.__name__}.contracts must be a dict from names, other than treasury, "
-                "to subclasses of contracts_model.runtime.Contract"
-            )
-        longest_s: dict[str, Any] = deadlines(scenario)
-        # The contracts can read the members and the steps; the other terms are those of a job without stakes.
-        terms = Terms(
-            rng.key("run"),
-            Keypair.from_seed(rng.key("owner")).address,
-            tuple(seat.keypair.address for seat in seats),
-            scenario.protocol.steps,
-            validators=0,
-            byzantine=0,
-            window=2,
-            epoch_outputs=2,
-            deposit_wei=0,
-            reward_wei=0,
-            reporter_percent=0,
-            **longest_s,
-        )
-        host = ChainHost(make_beacon("ideal", "ideal"))
-        deployment = OwnDeployment(terms, host, dict.fromkeys(terms.members, BALANCE_WEI), kinds=kinds)
-        profile, tracer = given_profile(scenario.chain), world.observer.recorder
-        chain = OwnChain(world.env, world.network, deployment, profile, tracer, rng=rng)
-        world.late_notices.append(chain.reverts)
-        return chain
 
 
 def _neighbourhoods(world: World) -> tuple[list[tuple[int, ...]], list[tuple[int, ...]]]:

@@ -1,0 +1,184 @@
+"""A user's Python contracts on a chain: their money, their gas, and views of their state at earlier blocks."""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Iterator, Mapping
+from contextlib import contextmanager
+from copy import deepcopy
+from dataclasses import dataclass, field
+from typing import Any
+
+import numpy as np
+
+from contracts_model.abi import AbiError, decode, encode
+from contracts_model.deployment import Call, Deployment
+from contracts_model.gas import (
+    COLD_SLOAD_GAS,
+    LOG_DATA_BYTE_GAS,
+    SSTORE_RESET_GAS,
+    SSTORE_SET_GAS,
+    TX_GAS_CAP,
+    Meter,
+    words,
+)
+from contracts_model.runtime import WORD_BYTES, Context, Contract, Event, Logged, Wallets, address_of
+from contracts_model.storage import Mapping as Slots
+from simdfl.chain.plain_state import ABSENT, Container, PlainState, slots_of
+from simdfl.errors import UserError
+
+Undo = list[tuple[Any, Mapping[Any, Any]]]
+"""States, each with the values that some of its entries had before."""
+
+
+@dataclass
+class OwnDeployment(Deployment):
+    """A deployment of the contract classes in ``kinds``, by name; the owner gives the first one ``pool_wei``."""
+
+    kinds: Mapping[str, Any] = field(default_factory=dict)
+    pool_wei: int = 0
+
+    def __post_init__(self) -> None:
+        self.addresses: dict[str, bytes] = {}
+        self.creation_gas: dict[str, int] = {}
+        """By contract, the gas of its deployment, where that is known: it depends on compiled code."""
+        self.with_plain_state: set[str] = set()
+        """The contracts whose plain attributes a transaction has changed."""
+        self._blocks: list[tuple[int, int, Undo]] = [(0, 0, [])]
+        """By block number: timestamp, base fee, and what undoes the block."""
+        super().__post_init__()
+
+    def deploy(self) -> tuple[Contract, ...]:
+        """Make the Python contracts."""
+        kinds = {name: kind for name, kind in self.kinds.items() if isinstance(kind, type)}
+        self.addresses |= {name: address_of(name) for name in kinds}
+        if (first := next(iter(self.kinds), None)) in kinds:
+            self.wallets.move(self.terms.owner, address_of(first), self.pool_wei)
+        made = tuple(kind(name, self.machine, self.terms) for name, kind in kinds.items())
+        for label, slots in self.machine.storage.items():
+            if not isinstance(slots.empty, Hashable) or slots.empty:
+                raise UserError(
+                    f"protocol.name: the storage {label} is declared with {slots.empty!r:.40}, but storage "
+                    "begins empty (0, b'' or ()); assign other values in the contract's __init__"
+                )
+        return made
+
+    def open_block(self, number: int, timestamp_s: int, base_fee_wei: int, parent_hash: bytes) -> None:
+        """Begin the next final block."""
+        self._blocks.append((timestamp_s, base_fee_wei, []))
+
+    def close_block(self, number: int) -> None:
+        """End a block, whose state can be read from now on."""
+
+    # ---- transactions
+
+    def _run(self, call: Call, context: Context, calldata: bytes) -> str:
+        """Run a call with its value, and charge for what the meter does not see."""
+        if call.contract not in self.kinds:
+            return super()._run(call, context, calldata)
+        meter = context.meter
+        if call.value_wei:
+            self.wallets.move(call.sender, self.addresses[call.contract], call.value_wei)
+        plain = PlainState(self.contracts[call.contract])
+        reason = super()._run(call, context, calldata)
+        meter.charge(_wide_values_gas(call, meter))
+        meter.charge(LOG_DATA_BYTE_GAS * sum(logged_bytes(one) - one.data_bytes() for one in context.events))
+        for container, old, new in plain.changes():
+            self.with_plain_state.add(call.contract)
+            meter.undo.append((container, old))
+            gas = sum(_writing_gas(slots_of(old.get(key)), slots_of(new[key])) for key in new)
+            meter.charge(max(0, min(gas, meter.limit - meter.used)))  # an estimate fails no transaction
+        self._blocks[-1][2].extend(meter.undo)
+        return reason
+
+    def _unmetered_gas(self, call: Call, events: list[Event]) -> int:
+        """Return 0: an own contract's arithmetic has not been measured."""
+        return 0
+
+    # ---- views
+
+    def read(self, call: Call, number: int) -> Any:
+        """Return a function's result, or an entry of declared storage, after block `number`; nothing changes.
+
+        Raises
+        ------
+        Revert, AbiError
+            If the function is unknown or reverts, or the arguments do not fit it.
+        """
+        slots = self.machine.storage.get(f"{call.contract}.{call.function}")
+        with self._rewound(number):
+            if slots is None:
+                return self._tried(call, *self._blocks[number][:2])
+            if bool(call.args) != bool(slots.keys):
+                raise AbiError(f"{call.contract}.{call.function} takes {'a' if slots.keys else 'no'} key")
+            return slots[call.args[0] if len(call.args) == 1 else call.args or 0]
+
+    def _tried(self, call: Call, timestamp_s: int, base_fee_wei: int) -> Any:
+        function = self.function_of(call)
+        arguments = decode(function.abi_types, encode(function.abi_types, call.args))
+        plain = PlainState(self.contracts[call.contract])
+        meter = self.machine.meter = Meter(TX_GAS_CAP)
+        try:
+            context = Context(call.sender, 0, timestamp_s, base_fee_wei, self.host, meter)
+            return deepcopy(function(context, *arguments))
+        finally:
+            self.machine.meter = None
+            meter.undo += [(container, old) for container, old, _ in plain.changes()]
+            meter.rollback()
+
+    @contextmanager
+    def _rewound(self, number: int) -> Iterator[None]:
+        """Undo the blocks after `number` for the time of this context."""
+        redo: Undo = []
+        for state, values in reversed([one for _, _, undo in self._blocks[number + 1 :] for one in undo]):
+            now = state.balances if isinstance(state, Wallets) else state.data
+            missing = ABSENT if isinstance(state, Container) else 0
+            redo.append((state, {key: now.get(key, missing) for key in values}))
+            state.restore(values)
+        try:
+            yield
+        finally:
+            for state, values in reversed(redo):
+                state.restore(values)
+
+
+def _writing_gas(old_slots: int, new_slots: int) -> int:
+    """Return the gas of replacing a value in cold storage, without refunds."""
+    fresh = max(0, new_slots - old_slots)
+    return fresh * (COLD_SLOAD_GAS + SSTORE_SET_GAS) + old_slots * (COLD_SLOAD_GAS + SSTORE_RESET_GAS)
+
+
+def _wide_values_gas(call: Call, meter: Meter) -> int:
+    """Return the gas for the slots beyond the first of each declared entry that a call has touched."""
+    gas = 0
+    touched = ((state, values) for state, values in meter.undo if isinstance(state, Slots))
+    for old, new in ((old, state.data.get(key)) for state, values in touched for key, old in values.items()):
+        if not isinstance(new, Hashable):
+            raise UserError(
+                f"protocol.name: {call.contract}.{call.function} stores a {type(new).__name__}, whose changes "
+                "could not be metered; store numbers, texts and bytes, or tuples of these"
+            )
+        before, after = (max(0, slots_of(value) - 1) for value in (old, new))
+        gas += COLD_SLOAD_GAS * before if old == new else _writing_gas(before, after)
+    return gas
+
+
+def logged_bytes(event: Event) -> int:
+    """Return the size of an event's data in the ABI; bytes that fit into a word count as ``bytes32``."""
+
+    def size_of(value: Any) -> int:
+        if isinstance(value, Logged):
+            return value.abi_bytes()
+        if isinstance(value, str) or (isinstance(value, bytes) and len(value) > WORD_BYTES):
+            return WORD_BYTES * (2 + words(len(value.encode() if isinstance(value, str) else value)))
+        if isinstance(value, np.generic | np.ndarray):
+            return size_of(value.tolist())
+        if isinstance(value, list | tuple | dict):
+            return 2 * WORD_BYTES + sum(map(size_of, value.values() if isinstance(value, dict) else value))
+        if value is None or isinstance(value, int | float | bytes):
+            return WORD_BYTES
+        raise UserError(
+            f"protocol.name: the event {event.name} of the contract {event.contract!r} holds a "
+            f"{type(value).__name__}; log numbers, texts and bytes, or lists of these"
+        )
+
+    return sum(map(size_of, event.fields.values()))

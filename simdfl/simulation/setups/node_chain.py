@@ -1,0 +1,119 @@
+"""The chain of a protocol that is written as a node: its terms, its accounts, and the notices about it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from math import ceil
+from typing import Any
+
+from contracts_model.runtime import Contract
+from contracts_model.terms import Terms
+from simdfl.chain.host import ChainHost
+from simdfl.chain.own_contracts import EventClient, OwnChain
+from simdfl.chain.own_deployment import OwnDeployment
+from simdfl.crypto.beacon import make_beacon
+from simdfl.crypto.signatures import Keypair
+from simdfl.errors import UserError
+from simdfl.notices import Notice
+from simdfl.protocols.node.job import NodeJob
+from simdfl.scenario.contract_terms import deadlines
+from simdfl.simulation.assembly.chains import given_profile
+from simdfl.simulation.world import Chains, World
+from simdfl.units import ETHER
+
+BALANCE_WEI = 1_000 * ETHER
+"""Of each account, unless the stake is more than half of that."""
+KEYS_OF_TERMS = {
+    "deposit_wei": "contracts.deposit_wei",
+    "reward_wei": "contracts.reward_wei",
+    "validators": "protocol.validators",
+}
+
+
+def add_chain(world: World, job: NodeJob, kinds: Mapping[str, Any]) -> None:
+    """Deploy the contracts on a chain on which every peer, and the owner, has a funded account."""
+    section = world.scenario.contracts
+    terms = _make_terms(world, job)
+    pool_wei = section.reward_wei * terms.n_peers * terms.steps
+    balances = dict.fromkeys(terms.members, max(BALANCE_WEI, 2 * section.deposit_wei))
+    balances[terms.owner] = BALANCE_WEI + pool_wei
+    chain = OwnChain(
+        world.env,
+        world.network,
+        make_deployment(job.name, kinds, terms, balances, pool_wei),
+        given_profile(world.scenario.chain),
+        world.observer.recorder,
+        rng=job.rng,
+        server=job.server and job.server.inbox,
+    )
+    world.chains = Chains(chain)
+    world.others.append(chain)
+    hosts = [*job.peers, job.server] if job.server else job.peers
+    for host in hosts:
+        host.chain = EventClient(host.index, host.keypair, chain, world.network, host.inbox)
+    world.late_notices.append(lambda: _notices(chain, [host.chain for host in hosts]))
+
+
+def make_deployment(
+    protocol: str, kinds: Mapping[str, Any], terms: Terms, balances: dict[bytes, int], pool_wei: int
+) -> OwnDeployment:
+    """Return the deployed contracts of a protocol."""
+    are_contracts = isinstance(kinds, dict) and all(
+        isinstance(name, str) and isinstance(kind, type) and issubclass(kind, Contract)
+        for name, kind in kinds.items()
+    )
+    if not are_contracts or "treasury" in kinds:
+        raise UserError(
+            f"protocol.name: {protocol}.contracts must be a dict from names, other than treasury, "
+            "to subclasses of contracts_model.runtime.Contract"
+        )
+    host = ChainHost(make_beacon("ideal", "ideal"))
+    return OwnDeployment(terms, host, balances, kinds=kinds, pool_wei=pool_wei)
+
+
+def _make_terms(world: World, job: NodeJob) -> Terms:
+    """Return the terms; those that only ``verified`` has are at their least."""
+
+    class WatchedTerms(Terms):
+        """Terms that note which scenario keys the protocol has read."""
+
+        def __post_init__(self) -> None:
+            """Accept any terms: the limits of the shipped contracts do not apply."""
+
+        def __getattribute__(self, name: str) -> Any:
+            if name in KEYS_OF_TERMS:
+                job.used.add(KEYS_OF_TERMS[name])
+            return super().__getattribute__(name)
+
+    scenario = world.scenario
+    longest_s: dict[str, Any] = deadlines(scenario) | {"reveal_s": ceil(job.wait_s)}
+    return WatchedTerms(
+        job.rng.key("run"),
+        Keypair.from_seed(job.rng.key("owner")).address,
+        tuple(peer.keypair.address for peer in job.peers),
+        job.steps,
+        validators=scenario.protocol.validators,
+        byzantine=0,
+        window=2,
+        epoch_outputs=2,
+        deposit_wei=scenario.contracts.deposit_wei,
+        reward_wei=scenario.contracts.reward_wei,
+        reporter_percent=0,
+        **longest_s,
+    )
+
+
+def _notices(chain: OwnChain, clients: list[EventClient]) -> Iterator[Notice]:
+    yield from chain.reverts()
+    for name in sorted(chain.job.with_plain_state):
+        yield Notice(
+            f"The contract {name!r} keeps state in plain attributes, whose writes are estimated and whose reads "
+            "are free; to compare its gas, declare them as Mapping or Variable of contracts_model.storage.",
+            "plain_state",
+        )
+    if calls := [call for client in clients for call in client.unaffordable()]:
+        yield Notice(
+            f"{len(calls):,} transactions, such as one to {calls[0].contract}.{calls[0].function}, cost more "
+            "than their senders own, and block their later ones; lower value_wei, or the fees.",
+            "unaffordable",
+        )

@@ -320,6 +320,7 @@ PARTS: dict[str, Callable[[], Iterator[str]]] = {
         "simdfl.protocols.node.Weights:",
         "simdfl.protocols.node.Exact:",
         "simdfl.protocols.node.Delivery:",
+        "simdfl.protocols.node.Compiled",
         "simdfl.crypto.shamir",
     ),
     "own model": partial(described, "simdfl.learning.model.Model: shapes forward_flops init forward"),

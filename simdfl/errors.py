@@ -37,6 +37,10 @@ class WrongPlace(UserError):
     """
 
 
+class BadArtifact(UserError):
+    """A compiled contract cannot be read; the message needs no line of the code that loads it."""
+
+
 class CryptoError(SimdflError):
     """Malformed or unverifiable cryptographic bytes."""
 

@@ -12,6 +12,7 @@ import numpy as np
 import psutil
 
 from simdfl import __version__
+from simdfl.chain.compiled.contract import INSTALL, has_evm
 from simdfl.errors import UserError, on_one_line
 from simdfl.learning.data import Dataset
 from simdfl.learning.engine import backend
@@ -51,6 +52,8 @@ def findings() -> Iterator[Finding]:
     yield "simdfl", f"{__version__}, Python {platform.python_version()}, {libraries}", ""
     memory = f"{psutil.virtual_memory().available / 1e9:.1f} GB of memory available"
     yield "system", f"{platform.system()} {platform.machine()}, {usable_cores()} cores, {memory}", ""
+    evm = f"py-evm {version('py-evm')}" if has_evm() else f"not installed ({INSTALL})"
+    yield "compiled contracts", evm, ""
     yield "cache folder", str(cache_folder("")), ""
     gpus, chips = len(accelerators.visible_gpus(os.environ)), accelerators.tpu_chips()
     yield "accelerators", f"{gpus} NVIDIA GPUs, {chips} TPU chips", ""

@@ -17,7 +17,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
 
-from simdfl.plugins.own_code import are_current, files_of, forget_named
+from simdfl.plugins.own_code import are_current, files_of, files_read_by, forget_named
 from simdfl.plugins.references import Reference
 from simdfl.support.cache_bounds import tidy
 
@@ -29,7 +29,8 @@ OWN_NAME = re.compile(r"(\w+)[\w.]*:[\w.]+")
 def gather(jobs: Iterable[Any]) -> Modules:
     """Return the user's modules and packages that scenarios name, and those that these import, also lazily.
 
-    Nothing is imported. Installed libraries are left out.
+    Nothing is imported. Installed libraries are left out. The contracts' artifacts that these modules have
+    loaded come along.
     """
     waiting = {name for job in jobs if hasattr(job, "model_dump") for name in _named(job.model_dump())}
     seen, modules = set(sys.stdlib_module_names), Modules()
@@ -39,6 +40,7 @@ def gather(jobs: Iterable[Any]) -> Modules:
         for path, file in files_of(name).items():
             modules[path] = file.read_bytes()
             waiting |= _imported(modules[path])
+        modules |= {path: file.read_bytes() for path, file in files_read_by(name).items()}
     return dict(sorted(modules.items()))
 
 

@@ -44,7 +44,9 @@ _WORKING_FOLDER = "SIMDFL_WORKING_FOLDER"
 """Where :func:`look_in_working_folder` notes it: in the environment, which worker processes get too."""
 
 _loaded: dict[str, tuple[str, str]] = {}
-"""Per module of a user: the path below its entry of sys.path, and the digest of what was loaded."""
+"""Per module of a user: the path below its entry of sys.path, and the digest of what was loaded.
+
+A file that a module has read (:func:`note_file`) stands under ``module:path``."""
 _others = {"__main__", "__mp_main__"}
 """Names of loaded modules that are none of these: there are thousands, and each run asks."""
 _named: dict[str, frozenset[str]] = {}
@@ -118,6 +120,21 @@ def loaded_sources() -> dict[str, str]:
     return found | dict(sorted(_loaded.values()))
 
 
+def note_file(module: str, file: Path, digest: str) -> None:
+    """Count a file that a module has read, with this SHA-256, among the sources of all results from now on."""
+    entries = [Path(entry or ".").absolute() for entry in _entries()]
+    below = [file.relative_to(entry).as_posix() for entry in entries if file.is_relative_to(entry)]
+    path = min((path for path in below if _locate(path) == file), key=len, default=str(file))
+    _loaded[f"{module}:{path}"] = path, digest
+
+
+def files_read_by(name: str) -> dict[str, Path]:
+    """Return the noted files of a top-level module or package that lie below an entry of sys.path, by path."""
+    prefixes = (f"{name}:", f"{name}.")
+    paths = [path for key, (path, _) in _loaded.items() if ":" in key and key.startswith(prefixes)]
+    return {path: file for path in paths if not os.path.isabs(path) and (file := _locate(path))}
+
+
 def are_current(sources: Mapping[str, str]) -> bool:
     """Return whether the user's code behind a kept result is still what it was; False where that is unknown."""
     return not changed_sources(sources)
@@ -151,12 +168,12 @@ def import_named(name: str) -> ModuleType:
         check_named(name, folder)
     if folder and PathFinder.find_spec(package, [folder]) and not importlib.util.find_spec(package):
         sys.path.append(folder)
-    before = set(sys.modules)
+    before = {*sys.modules, *(key for key in _loaded if ":" in key)}
     try:
         return importlib.import_module(name)
     finally:
         loaded_sources()
-        _named.setdefault(name, frozenset(_loaded.keys() - before))
+        _named[name] = _named.get(name, frozenset()).union(_loaded.keys() - before)
 
 
 def _came() -> set[str]:

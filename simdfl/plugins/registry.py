@@ -13,7 +13,7 @@ import typing
 from collections.abc import Mapping
 from typing import Any, TypeVar
 
-from simdfl.errors import UserError, unknown_name
+from simdfl.errors import BadArtifact, UserError, unknown_name
 from simdfl.plugins.binding import bind as bind
 from simdfl.plugins.binding import bind_rest as bind_rest
 from simdfl.plugins.binding import defaults_of as defaults_of
@@ -128,6 +128,8 @@ def _import(where: str, name: str) -> Any:
         )
     try:
         found: Any = import_named(module_name)
+    except BadArtifact as error:
+        raise UserError(f"{where}: {error}") from error
     except Exception as error:  # whatever the user's module does while it is imported
         missing = isinstance(error, ModuleNotFoundError) and error.name == module_name.partition(".")[0]
         cure = "; start in its folder or put that on PYTHONPATH" if missing else ""

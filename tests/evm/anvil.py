@@ -54,6 +54,8 @@ class Anvil:
     ----------
     program : str
         Path of anvil.
+    hardfork : str
+        The fork whose rules apply.
 
     Raises
     ------
@@ -63,9 +65,9 @@ class Anvil:
 
     has_gas = True
 
-    def __init__(self, program: str) -> None:
+    def __init__(self, program: str, hardfork: str = "osaka") -> None:
         self._port = _free_port()
-        options = {"port": self._port, "hardfork": "osaka", "timestamp": START_S, "gas-limit": BLOCK_GAS}
+        options = {"port": self._port, "hardfork": hardfork, "timestamp": START_S, "gas-limit": BLOCK_GAS}
         options |= {"block-base-fee-per-gas": 0, "gas-price": 0, "accounts": 1, "order": "fees"}
         flags = ("no-mining", "auto-impersonate", "disable-min-priority-fee", "enable-tx-gas-limit")
         words = [f"--{name}={value}" for name, value in options.items()] + [f"--{name}" for name in flags]

@@ -8,8 +8,9 @@ their peer, and ``job`` what all peers share.
 It may import its parent's modules, and what these may, but no package beside it.
 """
 
+from simdfl.chain.compiled.contract import Compiled
 from simdfl.protocols.node.actor import Node, Wait
 from simdfl.protocols.node.contents import Exact, Update, Weights
 from simdfl.protocols.node.mail import Delivery
 
-__all__ = ["Delivery", "Exact", "Node", "Update", "Wait", "Weights"]
+__all__ = ["Compiled", "Delivery", "Exact", "Node", "Update", "Wait", "Weights"]

@@ -8,6 +8,7 @@ from typing import Any
 
 from contracts_model.runtime import Contract
 from contracts_model.terms import Terms
+from simdfl.chain.compiled.contract import Compiled, require_evm
 from simdfl.chain.host import ChainHost
 from simdfl.chain.own_contracts import EventClient, OwnChain
 from simdfl.chain.own_deployment import OwnDeployment
@@ -59,15 +60,21 @@ def make_deployment(
 ) -> OwnDeployment:
     """Return the deployed contracts of a protocol."""
     are_contracts = isinstance(kinds, dict) and all(
-        isinstance(name, str) and isinstance(kind, type) and issubclass(kind, Contract)
+        isinstance(name, str)
+        and (isinstance(kind, Compiled) or (isinstance(kind, type) and issubclass(kind, Contract)))
         for name, kind in kinds.items()
     )
     if not are_contracts or "treasury" in kinds:
         raise UserError(
             f"protocol.name: {protocol}.contracts must be a dict from names, other than treasury, "
-            "to subclasses of contracts_model.runtime.Contract"
+            "to subclasses of contracts_model.runtime.Contract or instances of Compiled"
         )
     host = ChainHost(make_beacon("ideal", "ideal"))
+    if any(isinstance(kind, Compiled) for kind in kinds.values()):
+        require_evm()
+        from simdfl.chain.compiled.deployment import EvmDeployment
+
+        return EvmDeployment(terms, host, balances, kinds=kinds, pool_wei=pool_wei)
     return OwnDeployment(terms, host, balances, kinds=kinds, pool_wei=pool_wei)
 
 

@@ -18,6 +18,7 @@ from tempfile import TemporaryDirectory
 from typing import Any
 
 from simdfl.plugins.own_code import are_current, files_of, files_read_by, forget_named
+from simdfl.plugins.protocols import traits_if_valid
 from simdfl.plugins.references import Reference
 from simdfl.support.cache_bounds import tidy
 
@@ -29,10 +30,12 @@ OWN_NAME = re.compile(r"(\w+)[\w.]*:[\w.]+")
 def gather(jobs: Iterable[Any]) -> Modules:
     """Return the user's modules and packages that scenarios name, and those that these import, also lazily.
 
-    Nothing is imported. Installed libraries are left out. The contracts' artifacts that these modules have
-    loaded come along.
+    Installed libraries are left out. Only protocols are imported, to find the artifacts that they load.
     """
-    waiting = {name for job in jobs if hasattr(job, "model_dump") for name in _named(job.model_dump())}
+    settings = [job.model_dump() for job in jobs if hasattr(job, "model_dump")]
+    for protocol in {one["protocol"]["name"] for one in settings if "protocol" in one}:
+        traits_if_valid(protocol)
+    waiting = set(_named(settings))
     seen, modules = set(sys.stdlib_module_names), Modules()
     while waiting := waiting - seen:
         name = waiting.pop()

@@ -122,8 +122,7 @@ def test_a_changed_artifact_makes_results_stale_and_is_loaded_again(compile_with
     assert loaded_code() != code
 
 
-def test_a_changed_artifact_empties_the_checkpoints(compile_with, tmp_path, monkeypatch):
-    monkeypatch.setattr("simdfl.plugins.own_code.own_modules", list)  # else other tests' modules count
+def test_a_changed_artifact_empties_the_checkpoints(compile_with, tmp_path):
     checkpoints = Checkpoints(tmp_path, 1, resume=True)
     found = []
     for tool in ("hardhat", "hardhat", "foundry"):

@@ -84,11 +84,17 @@ def simulate(
     check_siblings()
     with held(signal.SIGINT):
         from simdfl.execution.scenarios import run_scenarios
+        from simdfl.execution.trial import assemble
         from simdfl.execution.twin import run_twin
-        from simdfl.scenario.from_python import load_given
+        from simdfl.scenario.from_python import given_path, given_tree
+        from simdfl.scenario.load import finish
+        from simdfl.scenario.review import reviewing
     if on_evaluation is not None and not callable(on_evaluation):
         raise UserError(f"on_evaluation: got a {type(on_evaluation).__name__}; give a function of one argument")
-    loaded = load_given(scenario, changes or {}, seed, None if baselines else ())
+    tree = given_tree(scenario, changes or {}, seed)
+    wanted = None if baselines else ()
+    with reviewing(tree, assemble, wanted):
+        loaded = finish(tree, given_path(scenario), wanted)
     if loaded.baselines:
         start_server()
     with held(signal.SIGINT):
@@ -99,7 +105,8 @@ def simulate(
     if twin is None and (not baselines or on_evaluation is not None):
         twin = False
     with using_cores(cores), _progress() as console:
-        results = run_scenarios(scenarios, console, None, on_evaluation)
+        with reviewing(tree, assemble, wanted):
+            results = run_scenarios(scenarios, console, None, on_evaluation)
         unverified = run_twin(scenarios, results, twin, perf_counter() - started, console)
     return Run(collect(loaded, results, perf_counter() - started, unverified), Finished(loaded, results))
 

@@ -2,7 +2,7 @@
 
 Exit status of every command: 0 done; 1 a protocol gave its job up, or an audit found a violation; 2 a mistake in
 the input, or a run that an audit could not derive; 3 an audit derived a run, but with lies; 130 interrupted.
-A mistake is one sentence on standard error. SIGTERM ends a command as Ctrl-C does.
+Each mistake is one sentence on standard error. SIGTERM ends a command as Ctrl-C does.
 
 The commands stand in :mod:`simdfl.commands`.
 Nothing heavy is imported before it is needed, and signals wait while it is (:mod:`simdfl.support.interrupts`).
@@ -86,11 +86,12 @@ def _main(argv: list[str] | None) -> int:
     previous = signal.signal(signal.SIGTERM, _interrupt)
     if isinstance(sys.stdout, io.TextIOWrapper) and sys.stdout.errors == "strict":
         sys.stdout.reconfigure(errors="replace")  # a redirect on Windows has no lines for tables
-    interrupted, made_safe = "", on_one_line
+    arguments = argparse.Namespace(interrupted="")
+    made_safe = on_one_line
     try:
         parser = make_parser()
         arguments = parser.parse_args(current_words(sys.argv[1:] if argv is None else argv, parser.commands))
-        interrupted, made_safe = arguments.interrupted, arguments.made_safe
+        made_safe = arguments.made_safe
         check_system()
         if arguments.limit_message and not (arguments.time > 0 and arguments.memory > 0):
             raise UserError("--time and --memory take numbers above 0")
@@ -99,6 +100,8 @@ def _main(argv: list[str] | None) -> int:
 
             fork_and_watch(arguments.limit_message, arguments.time, arguments.memory)
         command: Callable[[argparse.Namespace], int] = arguments.command
+        if command is doctor:  # it reports a wrong SIMDFL_CORES among its findings
+            return command(arguments)
         with using_cores(arguments.cores, "--cores"):
             return command(arguments)
     except UserError as error:
@@ -106,7 +109,7 @@ def _main(argv: list[str] | None) -> int:
         print(f"simdfl: {made_safe(str(error))}{option}", file=sys.stderr)
         return MISTAKE
     except KeyboardInterrupt:
-        print(f"simdfl: interrupted{interrupted}", file=sys.stderr)
+        print(f"simdfl: interrupted{arguments.interrupted}", file=sys.stderr)
         if argv is None:
             atexit.register(_exit_interrupted)
         return INTERRUPTED
@@ -117,7 +120,10 @@ def _main(argv: list[str] | None) -> int:
         if error.errno not in (errno.ENOSPC, errno.EDQUOT, errno.EFBIG):
             raise
         what = made_safe(str(error.filename or "a file"))
-        print(f"simdfl: {what} cannot be written ({error.strerror}); make room{interrupted}", file=sys.stderr)
+        print(
+            f"simdfl: {what} cannot be written ({error.strerror}); make room{arguments.interrupted}",
+            file=sys.stderr,
+        )
         return MISTAKE
     finally:
         signal.signal(signal.SIGTERM, previous)

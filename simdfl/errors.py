@@ -10,12 +10,24 @@ process boundary from its ``args``, and would otherwise fail with a ``TypeError`
 from __future__ import annotations
 
 import reprlib
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
+from enum import Enum
 from functools import partial
-from typing import Any
+from typing import Any, Self
 
 from simdfl.plugins.spelling import suggest
+
+
+class Removal(Enum):
+    """The value of a key that a cure removes."""
+
+    REMOVE = "remove"
+
+
+REMOVE = Removal.REMOVE
+Cure = Mapping[str, Any]
+"""New values of a scenario by dotted key, in the order in which they are applied."""
 
 
 class SimdflError(Exception):
@@ -24,6 +36,16 @@ class SimdflError(Exception):
 
 class UserError(SimdflError):
     """A mistake in what the user gave us; the message is the whole story (exit status 2)."""
+
+    # For simdfl.scenario.review: the edits that resolve it, the run that it concerns, and its located parts.
+    cure: Cure = {}
+    run: str = ""
+    conflicts: tuple[Any, ...] = ()
+
+    def cured_by(self, cure: Cure) -> Self:
+        """Attach the edits of the scenario that resolve this mistake, and return the error."""
+        self.cure = cure
+        return self
 
     def _render_traceback_(self) -> list[str]:
         """Return what a notebook shows: the sentence alone."""
@@ -140,6 +162,16 @@ def wrong_return(function: Any, answer: object, wanted: str) -> UserError:
     else:
         got = f"an array of shape {answer.shape}" if hasattr(answer, "shape") else reprlib.repr(answer)
     return UserError(f"{place_of(function)} returned {got}; it must return {wanted}")
+
+
+@contextmanager
+def concerning(run: str) -> Iterator[None]:
+    """Mark the mistakes of a block as those of one run: the scenario itself, or a baseline."""
+    try:
+        yield
+    except UserError as error:
+        error.run = run
+        raise
 
 
 @contextmanager

@@ -30,8 +30,10 @@ from simdfl.results.text.plain_text import (
     without_markup,
     wrapped,
 )
+from simdfl.scenario.catalogue import KINDS_AT
 from simdfl.scenario.load import SHIPPED
 from simdfl.scenario.parsing.error_messages import allowed, default_at, schema_at
+from simdfl.scenario.parsing.misplaced import GROUPS
 from simdfl.scenario.schema import json_schema
 
 
@@ -154,12 +156,23 @@ def _one(kind: str, name: str, thing: Any, width: int) -> Iterator[str]:
     else:
         params = ", ".join(map(_unbroken, offered(thing)))
         yield from wrapped(f"{{name: {name}, params: {{{params}}}}}", width, "", INDENT)
+    if place := _place(kind):
+        yield ""
+        yield from wrapped(place, width)
     for heading, body in sections(documentation(thing)).items():
         if heading == "Parameters":
             body = "\n".join(f"{head}\n    {text}" for head, text in _parameters(thing, body))
         if body:
             yield ""
             yield from section_lines(heading, without_markup(body, _users_names()), width)
+
+
+def _place(kind: str) -> str:
+    """Return where a name of this kind stands in a scenario."""
+    key = next((key for key, kinds in KINDS_AT.items() if kind in kinds), "").removesuffix(".name")
+    if key in GROUPS:
+        return f"Write it as an entry of the list {key}, and add fraction, count or peers."
+    return key and f"Write it as the value of {key}."
 
 
 def _parameters(thing: Any, section: str) -> Iterator[tuple[str, str]]:

@@ -263,4 +263,4 @@ def _check_sizes(name: Any, n: int, f: int, where: str) -> None:
     most = f" or f <= {(n - c) // a}" if n >= c else ""
     raise UserError(
         f"{where}.params.f: {name} needs n > {a}f{more}, got n={n}, f={f}; use at least {a * f + c} peers{most}"
-    )
+    ).cured_by({f"{where}.params.f": (n - c) // a} if most else {})

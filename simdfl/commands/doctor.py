@@ -22,7 +22,7 @@ from simdfl.learning.sampling import batch_seed
 from simdfl.rng import Rng
 from simdfl.support import accelerators
 from simdfl.support.folders import cache_folder
-from simdfl.support.machine import usable_cores
+from simdfl.support.machine import CORES, available_cores, usable_cores, using_cores
 
 MODELS = {"mlp": (8, 8, 1), "cnn": (8, 8, 1), "transformer": (16,)}
 """With their inputs. Between them they have matrix products, convolutions and scatters, which GPUs reorder."""
@@ -48,6 +48,16 @@ def examine(show: Callable[[str], None] = print) -> bool:
 
 def findings() -> Iterator[Finding]:
     """Yield what is installed and present, and then the results of tests on the device."""
+    try:
+        cores = usable_cores()
+    except UserError as error:
+        yield CORES, os.environ[CORES], f"{error}."
+        cores = available_cores()
+    with using_cores(cores):
+        yield from _of_machine()
+
+
+def _of_machine() -> Iterator[Finding]:
     libraries = ", ".join(f"{name} {version(name)}" for name in ("jax", "jaxlib", "numpy"))
     yield "simdfl", f"{__version__}, Python {platform.python_version()}, {libraries}", ""
     memory = f"{psutil.virtual_memory().available / 1e9:.1f} GB of memory available"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import signal
+import sys
 import time
 from pathlib import Path
 from typing import Any
@@ -19,6 +20,7 @@ from simdfl.commands.common import (
     print_file,
 )
 from simdfl.errors import UserError
+from simdfl.notices import notify
 from simdfl.plugins.own_code import look_in_working_folder
 from simdfl.support.interrupts import held
 
@@ -62,7 +64,7 @@ def add_run(commands: Any) -> None:
         help="run the unverified twin, to measure overhead (default: for small jobs that verify)",
     )
     parser.add_argument(
-        "--show", action="store_true", help="print the scenario with all default values, and stop"
+        "--show", action="store_true", help="print the scenario with all default values, check it, and stop"
     )
     parser.add_argument("--json-schema", action="store_true", help="print the scenarios' JSON Schema and stop")
 
@@ -70,27 +72,39 @@ def add_run(commands: Any) -> None:
 def run(arguments: argparse.Namespace) -> int:
     """Run a scenario and its baselines."""
     with held(signal.SIGINT, signal.SIGTERM):
-        from simdfl.scenario import load, schema_text, show
+        from simdfl.execution.trial import assemble
+        from simdfl.scenario import schema_text, show
+        from simdfl.scenario.load import changed_tree, find_file, finish, read_text
+        from simdfl.scenario.review import reviewing
 
     if arguments.json_schema:
         print_file(schema_text())
         return DONE
     if arguments.scenario is None:
         raise UserError("no scenario given; try: simdfl run byzantine_30pct")
-    loaded = load(
-        arguments.scenario,
+    path = find_file(arguments.scenario)
+    tree = changed_tree(
+        read_text(path),
+        path,
         [*arguments.overrides, *[TRACES[trace] for trace in arguments.trace]],
         seed=arguments.seed,
         out=arguments.out,
         protocol=arguments.protocol,
     )
+    with reviewing(tree, assemble):
+        loaded = finish(tree, path)
     if arguments.checkpoint_every is not None and arguments.checkpoint_every < 1:
         raise UserError(f"--checkpoint-every {arguments.checkpoint_every}: must be at least 1 step")
+    baselines = {} if arguments.no_baselines else loaded.baselines
+    scenarios = {"main": loaded.scenario, **baselines}
     if arguments.show:
         print_file(show(loaded.scenario))
+        sys.stdout.flush()
+        with reviewing(tree, assemble, baselines):
+            for sentence in assemble(scenarios):
+                notify(sentence, "not_assembled")
         return DONE
     look_in_working_folder()
-    scenarios = {"main": loaded.scenario, **({} if arguments.no_baselines else loaded.baselines)}
     if len(scenarios) > 1:
         prepare_workers()
     with held(signal.SIGINT, signal.SIGTERM):
@@ -111,7 +125,9 @@ def run(arguments: argparse.Namespace) -> int:
     checkpoints = None if every is None else Checkpoints(checkpoint_folder(folder), every, arguments.resume)
     if checkpoints is not None:
         check_cache()
-    results = run_scenarios(scenarios, progress, checkpoints)
+        arguments.interrupted = "; the same command with --resume continues from the last checkpoint"
+    with reviewing(tree, assemble, baselines):
+        results = run_scenarios(scenarios, progress, checkpoints)
     wanted = False if arguments.twin is None and arguments.no_baselines else arguments.twin
     twin = run_twin(scenarios, results, wanted, time.perf_counter() - started, progress, checkpoints)
     tables = collect(loaded, results, time.perf_counter() - started, twin)

@@ -22,7 +22,7 @@ from multiprocessing.connection import Connection
 from typing import TYPE_CHECKING, Any
 
 import simdfl
-from simdfl.errors import UserError
+from simdfl.errors import UserError, concerning
 from simdfl.execution.callbacks import Ask, Callback, answer, ask_through, asking_here
 from simdfl.execution.compiled import MOST_IN_USERS_PROCESS, bounded_programs
 from simdfl.support.accelerators import has_one_owner, is_owned_here
@@ -77,8 +77,9 @@ def run_scenarios(
     with held(signal.SIGINT, signal.SIGTERM):
         from simdfl.simulation.bounds import check_peers
 
-    for scenario in scenarios.values():  # before a baseline begins to build its network
-        check_peers(scenario)
+    for name, scenario in scenarios.items():  # before a baseline begins to build its network
+        with concerning(name):
+            check_peers(scenario)
     prepare(scenarios.values())
     with _progress(console, scenarios) as show:
         if is_owned_here() or (len(scenarios) == 1 and simdfl.SETTINGS_HOLD and not has_one_owner()):
@@ -133,7 +134,8 @@ def _run_one(
             checkpoints.flush(store)
 
     with closing(store):
-        world = build(scenario, report, store)
+        with concerning(name):
+            world = build(scenario, report, store)
         world.observer.on_evaluation = ask
         result = world.run()
     if store.failure:

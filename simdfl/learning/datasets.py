@@ -22,7 +22,7 @@ from simdfl.learning.loaders.leaf import load_leaf
 from simdfl.learning.loaders.own_arrays import PARTS as PARTS
 from simdfl.learning.loaders.own_arrays import from_arrays as from_arrays
 from simdfl.learning.loaders.own_arrays import from_pairs, is_pairs
-from simdfl.learning.loaders.published_files import PublishedFile, data_folder, provide
+from simdfl.learning.loaders.published_files import PublishedFile, data_folder, find_copy, provide
 from simdfl.learning.loaders.synthetic_users import make_fedprox_synthetic
 from simdfl.learning.loaders.tables import from_tables, is_tables, load_table
 from simdfl.learning.loaders.texts import SHAKESPEARE, load_python_reference, load_text, load_tiny_shakespeare
@@ -149,6 +149,12 @@ def _for_table(params: Mapping[str, Any], user: str | None, scale_target: bool) 
             f"{params['user']!r}; keep one"
         )
     return {**params, "user": user}
+
+
+def needs_download(name: str) -> bool:
+    """Return whether a file of a data set is neither in the data folder nor has a copy."""
+    folder = data_folder()
+    return not all((folder / file.name).exists() or find_copy(file, folder) for file in DOWNLOADED.get(name, ()))
 
 
 def download_dataset(name: str) -> None:

@@ -107,6 +107,8 @@ OPPOSITES = (
 )
 LIKENESS = 0.6
 """The least :mod:`difflib` ratio of a suggestion."""
+SURE_LIKENESS = 0.8
+"""The same of a correction that a refusal lists among its edits."""
 
 
 @lru_cache(maxsize=4096)
@@ -151,6 +153,17 @@ def suggest(name: str, known: Collection[str]) -> str | None:
         if not _is_contrary(folded, fold(near)):
             return spellings[near]
     return None
+
+
+def corrected(name: str, known: Collection[str]) -> str | None:
+    """Return the suggestion for `name` if it is near enough to be a slip of the finger.
+
+    >>> corrected("cout", ["count"]), corrected("churn", ["count"])
+    ('count', None)
+    """
+    meant = suggest(name, known)
+    is_near = meant and difflib.SequenceMatcher(None, _lowered(name[:200]), meant).ratio() >= SURE_LIKENESS
+    return meant if is_near else None
 
 
 def _lowered(name: str) -> str:

@@ -4,6 +4,7 @@
 * ``schema``, ``privacy_checks``: the whole scenario, and checks across sections
 * ``fields``, ``applicability``, ``data_forms``: the types and marks that keys use, and short forms of data sets
 * ``load``, ``from_python``: the entry points for files and for dicts; ``parsing`` has their stages
+* ``review``: all conflicts of a refused scenario, and the edits that resolve them
 * ``sweeps``: sweep files, and the plan of their runs
 * ``inert_keys``: finds stated keys that have no effect, by their marks
 * ``digest``, ``manifest_settings``, ``contract_terms``: what of the settings is hashed, published, and given to

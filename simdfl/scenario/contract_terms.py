@@ -7,11 +7,13 @@ from copy import deepcopy
 from math import floor, log
 from typing import Any
 
+import yaml
+
 from contracts_model import Terms, Withheld
 from contracts_model.incentives import finding_probability
 from contracts_model.terms import most_liars
 from simdfl.crypto.hashing import digest
-from simdfl.errors import UserError
+from simdfl.errors import REMOVE, Cure, UserError
 from simdfl.plugins.protocols import known_traits
 from simdfl.support.canonical import canonical_json
 
@@ -93,7 +95,7 @@ def threshold_percent(settings: Any, n_peers: int) -> int:
         raise UserError(
             f"beacon.threshold_percent: {declared} puts several secrets into one transcript, which only scheme "
             f"pvss_ldei with verification: disputes can do; use at most {HALF_PERCENT}"
-        )
+        ).cured_by({"beacon.threshold_percent": HALF_PERCENT})
     return int(declared)
 
 
@@ -125,7 +127,14 @@ def obstacle_to_partitions(settings: Any) -> tuple[str, str] | None:
 def check_exchange(settings: Any) -> None:
     """Raise a :class:`UserError` if a job is to use the partitioned exchange, and cannot."""
     if is_partitioned(settings) and (obstacle := obstacle_to_partitions(settings)):
-        raise UserError("protocol.exchange: {}; use {}, or protocol.exchange: whole".format(*obstacle))
+        raise UserError("protocol.exchange: {}; use {}, or protocol.exchange: whole".format(*obstacle)).cured_by(
+            _removal(obstacle)
+        )
+
+
+def _removal(obstacle: tuple[str, str]) -> Cure:
+    """Return the setting that removes an obstacle, as data."""
+    return dict(yaml.safe_load(obstacle[1]))
 
 
 def pause_s(settings: Any) -> int:
@@ -139,7 +148,9 @@ def pause_s(settings: Any) -> int:
     if settings.contracts.absence != "pause":
         return 0
     if obstacle := obstacle_to_pausing(settings):
-        raise UserError("contracts.absence: {}; use {}, or contracts.absence: penalise".format(*obstacle))
+        raise UserError(
+            "contracts.absence: {}; use {}, or contracts.absence: penalise".format(*obstacle)
+        ).cured_by(_removal(obstacle))
     return int(settings.contracts.pause_s)
 
 
@@ -167,13 +178,15 @@ def rollback_steps(settings: Any, sizes: Sequence[int], liars: int) -> int:
     declared = settings.protocol.rollback_steps
     validators = settings.protocol.validators
     if declared and not validators:
-        raise UserError("protocol.rollback_steps: nobody is convicted without protocol.validators; use 1 or more")
+        raise UserError(
+            "protocol.rollback_steps: nobody is convicted without protocol.validators; use 1 or more"
+        ).cured_by({"protocol.validators": 1})
     if declared != "auto":
         if 0 < declared <= WINDOW_STEPS:
             raise UserError(
                 f"protocol.rollback_steps: a gradient can be challenged for {WINDOW_STEPS} steps, so {declared} "
                 f"would settle it too early; use auto, or at least {WINDOW_STEPS + 1}"
-            )
+            ).cured_by({"protocol.rollback_steps": "auto"})
         return int(declared)
     stretches = getattr(settings.learning.local_steps, "stretches", 1)
     capped = {n: min(validators, n - 2 * liars - 1) for n in sizes}
@@ -213,7 +226,7 @@ def contribution_terms(settings: Any) -> dict[str, Any]:
         raise UserError(
             f"contracts.contribution.every: {section.every} is more than the {steps} steps "
             f"of the job; use at most {steps}"
-        )
+        ).cured_by({"contracts.contribution.every": steps})
     return {"contribution_percent": section.percent, "contribution_every": section.every}
 
 
@@ -247,24 +260,24 @@ def make_terms(settings: Any, run: bytes, owner: bytes, members: Sequence[bytes]
         raise UserError(
             "learning.local_steps.stretches: with exact arithmetic, whole rounds are recomputed; remove it, or "
             "set protocol.arithmetic.name: tolerant"
-        )
+        ).cured_by({"learning.local_steps.stretches": REMOVE})
     if p.canary_permille and settings.beacon.scheme == "ideal":
         raise UserError(
             "protocol.canary_permille: canaries are seeded by the peers' own beacon secrets, and the beacon "
             "ideal has none; use 0, or another beacon.scheme"
-        )
+        ).cured_by({"protocol.canary_permille": 0})
     if p.canary_permille and settings.beacon.epoch_outputs < 3:
         raise UserError(
             "beacon.epoch_outputs: the secret that seeds a canary must be dealt three outputs ahead; use at "
             "least 3, or protocol.canary_permille: 0"
-        )
+        ).cured_by({"beacon.epoch_outputs": 3})
     founders = len(members) - len(late)  # until latecomers are there, these are alone
     liars = assumed_liars(settings, founders)
     if p.anchoring.policy == "epoch" and 3 * liars >= founders:
         raise UserError(
             f"contracts.assumed_byzantine: {liars} Byzantine peers of {founders} could halt the sidechain "
             f"before they are convicted; use at most {(founders - 1) // 3}, or protocol.anchoring.policy: step"
-        )
+        ).cured_by({"contracts.assumed_byzantine": (founders - 1) // 3})
     longest_s: dict[str, Any] = deadlines(settings)
     try:
         return Terms(

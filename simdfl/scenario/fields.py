@@ -8,7 +8,7 @@ up would import what they name; they are checked when the run is put together.
 from __future__ import annotations
 
 import math
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from decimal import Decimal
 from typing import Annotated, Any, Literal
 
@@ -27,6 +27,7 @@ from pydantic import (
 )
 from pydantic_core import PydanticCustomError
 
+from simdfl.errors import Cure
 from simdfl.plugins.references import Reference
 
 Path = tuple[str | int, ...]
@@ -51,7 +52,7 @@ class Section(BaseModel):
                 self.__dict__[key] = field.get_default(call_default_factory=True)
 
 
-def mistake(sentence: str, *paths: Path) -> PydanticCustomError:
+def mistake(sentence: str, *paths: Path, cure: Cure | None = None) -> PydanticCustomError:
     """Build the error of a check that looks at several fields.
 
     Parameters
@@ -61,8 +62,23 @@ def mistake(sentence: str, *paths: Path) -> PydanticCustomError:
     *paths : tuple of (str or int)
         Fields that could cure it, relative to the part that is being checked. The report points at the
         first one that the user wrote.
+    cure : mapping, optional
+        The edits that resolve it, by dotted key relative to the same part.
     """
-    return PydanticCustomError(MISTAKE, "{sentence}", {"sentence": sentence, "paths": paths or ((),)})
+    context = {"sentence": sentence, "paths": paths or ((),), "cure": cure or {}}
+    return PydanticCustomError(MISTAKE, "{sentence}", context)
+
+
+def check_all(section: Any, checks: Sequence[Callable[[Any], None]]) -> None:
+    """Run every check, and raise one error that holds the :func:`mistake` of each."""
+    found = []
+    for check in checks:
+        try:
+            check(section)
+        except PydanticCustomError as error:
+            found.append(error.context or {})
+    if found:
+        raise PydanticCustomError(MISTAKE, "{sentence}", {**found[0], "others": found[1:]})
 
 
 def _keep_reference(value: Any, check: ValidatorFunctionWrapHandler) -> Any:

@@ -39,11 +39,21 @@ def load_given(
     UserError
         For every mistake in what was given.
     """
+    return finish(given_tree(scenario, changes, seed), given_path(scenario), baselines)
+
+
+def given_path(scenario: Given) -> str | Path:
+    """Return the file that a scenario came from, or a word in its place."""
+    return "scenario" if isinstance(scenario, Mapping) else scenario
+
+
+def given_tree(scenario: Given, changes: Mapping[str, Any], seed: int | None) -> Tree:
+    """Return the unchecked data of a scenario with its changes."""
     tree = _read(scenario)
     apply(tree, list(flatten((), _checked(changes, "changes"), Origin("changes:", AFTER_ALL_LINES))))
     if seed is not None:
         apply(tree, [option("seed", "seed", seed)])
-    return finish(tree, "scenario" if isinstance(scenario, Mapping) else scenario, baselines)
+    return tree
 
 
 def _read(scenario: Given) -> Tree:

@@ -9,15 +9,17 @@ from pathlib import Path
 
 from pydantic import ValidationError
 
-from simdfl.errors import UserError, nearest
+from simdfl.errors import UserError, concerning, nearest
 from simdfl.inputs.named_files import as_published, as_written, map_texts
 from simdfl.notices import notify
 from simdfl.plugins.spelling import match
 from simdfl.scenario.parsing.arithmetic_fallback import ARITHMETIC, fall_back, is_inherited
-from simdfl.scenario.parsing.error_messages import to_user_error
+from simdfl.scenario.parsing.conflicts import refusal
+from simdfl.scenario.parsing.error_messages import conflicts_of
 from simdfl.scenario.parsing.files import find_files
 from simdfl.scenario.parsing.foreign_names import written_out
 from simdfl.scenario.parsing.locate import Tree, read_tree
+from simdfl.scenario.parsing.misplaced import with_cure
 from simdfl.scenario.parsing.normalise import tidy_or_refuse
 from simdfl.scenario.parsing.old_keys import translate
 from simdfl.scenario.parsing.overrides import apply, baseline_tree, option, parse_override
@@ -113,6 +115,19 @@ def loads(
     simdfl.errors.UserError: x.yaml:2 peers.count: got 'six'; allowed is a whole number of at least 2 and at
     most 100_000
     """
+    return finish(changed_tree(text, path, overrides, seed=seed, out=out, protocol=protocol), path)
+
+
+def changed_tree(
+    text: str,
+    path: str | Path,
+    overrides: Sequence[str],
+    *,
+    seed: int | None,
+    out: str | Path | None,
+    protocol: str | None,
+) -> Tree:
+    """Return the unchecked data of a scenario with its overrides; the arguments are those of :func:`loads`."""
     tree = read_tree(text, str(path))
     if "base" in tree.value:
         raise UserError(f"{path}: this is a sweep, not a scenario; try: simdfl sweep {path}")
@@ -123,11 +138,15 @@ def loads(
         "protocol.name": ("--protocol", protocol),
     }
     apply(tree, [option(name, key, value) for key, (name, value) in direct.items() if value is not None])
-    return finish(tree, path)
+    return tree
 
 
-def finish(tree: Tree, path: str | Path, baselines: Collection[str] | None = None) -> Loaded:
+def finish(
+    tree: Tree, path: str | Path, baselines: Collection[str] | None = None, *, keeps_arithmetic: bool = False
+) -> Loaded:
     """Check the data of a scenario and of its baselines, of all or of the named ones.
+
+    With `keeps_arithmetic`, a shipped scenario's ``portable`` does not fall back to ``exact``.
 
     Raises
     ------
@@ -136,13 +155,14 @@ def finish(tree: Tree, path: str | Path, baselines: Collection[str] | None = Non
     """
     notices = translate(tree)
     scenario, others = _validate(tree), {}
-    may_fall_back = is_inherited(tree, SHIPPED)
+    may_fall_back = not keeps_arithmetic and is_inherited(tree, SHIPPED)
     if may_fall_back and (notice := fall_back(tree, scenario)):
         scenario, notices = _validate(tree), [*notices, notice]
     for name in scenario.baselines if baselines is None else baselines:
         changed = baseline_tree(tree, name)
         its_own = translate(changed)
-        others[name] = _validate(changed)
+        with concerning(name):
+            others[name] = _validate(changed)
         if may_fall_back and ARITHMETIC not in changed.origins and (notice := fall_back(changed, others[name])):
             others[name], its_own = _validate(changed), [*its_own, notice]
         notices += [one.reworded(f"In the baseline {name}, {one}") for one in its_own]
@@ -170,7 +190,7 @@ def _validate(tree: Tree) -> Scenario:
     try:
         return with_regression_rate(Scenario.model_validate(with_own_peers(written_out(tree))))
     except ValidationError as error:
-        raise to_user_error(error, tree) from None
+        raise refusal([with_cure(one, tree) for one in conflicts_of(error, tree)]) from None
 
 
 def find_file(path: str | Path, folder: Path = SHIPPED) -> Path:

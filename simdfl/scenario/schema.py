@@ -11,13 +11,14 @@ from typing import Annotated, Any
 from pydantic import Field, model_validator
 from pydantic.json_schema import GenerateJsonSchema
 
+from simdfl.errors import Cure
 from simdfl.limits import COMPLETE_PEERS, COUNTS
 from simdfl.plugins.protocols import known_traits, traits_if_valid
 from simdfl.plugins.references import references_in
 from simdfl.scenario.applicability import IGNORED_LIVE, LIVE, MUST_APPLY, UNDECLARED
 from simdfl.scenario.digest import content_of
 from simdfl.scenario.editor_schema import narrowed, widened
-from simdfl.scenario.fields import Label, Path, Section, Whole, first_repeated, mistake
+from simdfl.scenario.fields import Label, Path, Section, Whole, check_all, first_repeated, mistake
 from simdfl.scenario.privacy_checks import check_privacy
 from simdfl.scenario.sections import (
     AdversaryGroup,
@@ -106,17 +107,20 @@ class Scenario(Section):
 
     @model_validator(mode="after")
     def _check(self) -> Scenario:
-        check_limits(self)
-        check_voters(self)
-        check_groups(self)
-        check_majority(self)
-        check_turns(self)
-        check_sizes(self)
-        check_assumption(self)
-        check_membership(self)
-        check_degree(self)
-        check_disclosure(self)
-        check_privacy(self.learning.privacy, self.protocol)
+        checks = (
+            check_limits,
+            check_voters,
+            check_groups,
+            check_majority,
+            check_turns,
+            check_sizes,
+            check_assumption,
+            check_membership,
+            check_degree,
+            check_disclosure,
+            lambda scenario: check_privacy(scenario.learning.privacy, scenario.protocol),
+        )
+        check_all(self, checks)
         if RESERVED_BASELINE in self.baselines:
             raise mistake(
                 "this name is kept for the scenario itself; choose another", ("baselines", RESERVED_BASELINE)
@@ -136,6 +140,7 @@ def check_limits(scenario: Scenario) -> None:
         raise mistake(
             f"the topology complete has a limit of {COMPLETE_PEERS:_} peers; use random_regular",
             ("topology", "name"),
+            cure={"topology.name": "random_regular"},
         )
 
 
@@ -159,6 +164,7 @@ def check_voters(scenario: Scenario) -> None:
             f"got {n}; allowed is a whole number of at least {FEWEST_VOTERS} in {name!r}, whose peers vote; for "
             "fewer, use protocol.name: parameter_server",
             ("peers", "count"),
+            cure={"protocol.name": "parameter_server"},
         )
 
 
@@ -184,6 +190,7 @@ def _check_group(group: PeerGroup, where: Path, n: int, named: list[int]) -> Non
         raise mistake(
             f"{group.fraction} is no peer at all (b=0 of n={n}); use at least {1 / n:.4g}",
             (*where, "fraction"),
+            cure={f"{where[0]}.{where[1]}.fraction": _share(1, n)},
         )
     for position, peer in enumerate(group.peers or ()):
         if peer >= n:
@@ -202,7 +209,7 @@ def check_majority(scenario: Scenario) -> None:
     """Refuse Byzantine peers that leave no honest peer, or no honest majority in a protocol whose peers vote."""
     n, b = scenario.peers.count, scenario.byzantine_count
     votes = known_traits(scenario.protocol.name).is_checked
-    most, bound = ((n - 1) // 2, 0.5) if votes else (n - 1, 1)
+    most = (n - 1) // 2 if votes else n - 1
     if b <= most:
         return
     leaves = f"leaves no honest {'majority' if votes else 'peer'} (b={b} of n={n})"
@@ -211,9 +218,16 @@ def check_majority(scenario: Scenario) -> None:
     group = scenario.adversaries[0]
     where = ("adversaries", 0, group.size_key)
     if group.fraction is None:
-        raise mistake(f"{b} {leaves}; use at most {most}", where, ("peers", "count"))
-    cure = f"less than {bound}" if group.fraction >= bound else f"at most {most / n:.4g}"
-    raise mistake(f"{group.fraction:g} {leaves}; use {cure}", where, ("peers", "count"))
+        fewer = {f"adversaries.0.{group.size_key}": most if group.peers is None else list(group.peers[:most])}
+        raise mistake(f"{b} {leaves}; use at most {most}", where, ("peers", "count"), cure=fewer)
+    share = _share(most, n)
+    cure = {"adversaries.0.fraction": share}
+    raise mistake(f"{group.fraction:g} {leaves}; use at most {share:g}", where, ("peers", "count"), cure=cure)
+
+
+def _share(count: int, n: int) -> float:
+    """Return a fraction of few digits that rounds to `count` of `n` peers."""
+    return float(f"{count / n:.{max(4, len(str(n)))}g}")
 
 
 def check_turns(scenario: Scenario) -> None:
@@ -230,6 +244,7 @@ def check_turns(scenario: Scenario) -> None:
                 f"the last step is {steps - 1}, got {turn.step}; use an earlier one",
                 (*where, "step"),
                 ("protocol", "steps"),
+                cure={f"turns.{index}.step": steps - 1},
             )
     repeated = first_repeated([turn.peer for turn in scenario.turns])
     if repeated is not None:
@@ -246,6 +261,7 @@ def check_sizes(scenario: Scenario) -> None:
             f"lower validators to {(n - 1) // 2} or use more peers",
             ("protocol", "validators"),
             ("peers", "count"),
+            cure={"protocol.validators": (n - 1) // 2},
         )
 
 
@@ -258,6 +274,7 @@ def check_assumption(scenario: Scenario) -> None:
             f"{b} Byzantine peers could be half of the contributors (n={n}, validators={m}); use at most {most}",
             ("contracts", "assumed_byzantine"),
             ("peers", "count"),
+            cure={"contracts.assumed_byzantine": most},
         )
 
 
@@ -265,7 +282,7 @@ def check_membership(scenario: Scenario) -> None:
     """Refuse comings and goings for which there are not enough honest peers, or no rules."""
     honest = scenario.peers.count - scenario.byzantine_count
     moving = sum(group.count for group in scenario.membership)
-    if moving > honest:
+    if moving > max(0, honest):
         raise mistake(f"{moving} moving peers are more than the {honest} honest ones; use fewer", ("membership",))
     for index, group in enumerate(scenario.membership):
         if group.join_step is not None and not scenario.contracts.probation_steps:
@@ -273,6 +290,7 @@ def check_membership(scenario: Scenario) -> None:
                 "joining late needs a probation; set contracts.probation_steps to at least 1",
                 ("membership", index),
                 ("contracts", "probation_steps"),
+                cure={"contracts.probation_steps": 1},
             )
 
 
@@ -285,9 +303,17 @@ def check_degree(scenario: Scenario) -> None:
     if not isinstance(degree, int) or isinstance(degree, bool):
         raise mistake(f"got {degree!r}; allowed is a whole number from 2 to {n - 1}", paths[0])
     if not 2 <= degree < n:
-        raise mistake(f"{n} peers cannot have {degree} neighbours each; use a degree from 2 to {n - 1}", *paths)
+        nearest = {"topology.params.degree": max(2, min(degree, n - 1))}
+        cure: Cure = nearest if n > 2 else {"topology": {"name": "complete"}}
+        raise mistake(
+            f"{n} peers cannot have {degree} neighbours each; use a degree from 2 to {n - 1}", *paths, cure=cure
+        )
     if n * degree % 2:
-        raise mistake(f"{n} peers with {degree} neighbours each make half a link; make one of them even", *paths)
+        raise mistake(
+            f"{n} peers with {degree} neighbours each make half a link; make one of them even",
+            *paths,
+            cure={"topology.params.degree": degree + 1},
+        )
 
 
 def scenario_digest(scenario: Scenario) -> str:

@@ -59,6 +59,11 @@ def usable_cores() -> int:
         return chosen
     if named := os.environ.get(CORES, "").strip():
         return _checked(CORES, int(named) if named.isdecimal() else named)
+    return available_cores()
+
+
+def available_cores() -> int:
+    """Return the cores that affinity and a CPU quota allow."""
     visible = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
     return math.ceil(min(visible, _cpu_quota()))
 

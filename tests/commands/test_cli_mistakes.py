@@ -10,6 +10,7 @@ import pytest
 from command_line import QUICK
 
 from simdfl import cli
+from simdfl.scenario.review import ALL_CURED
 from simdfl.simulation import build
 
 FILES = [
@@ -121,7 +122,7 @@ SIZES = [
     ("adversaries=[{name: sign_flip, count: 3}]", "3 leaves no honest majority (b=3 of n=6); use at most 2"),
     (
         "adversaries=[{name: sign_flip, fraction: 0.6}]",
-        "0.6 leaves no honest majority (b=4 of n=6); use less than",
+        "0.6 leaves no honest majority (b=4 of n=6); use at most 0.3333",
     ),
     (
         "topology={name: random_regular, params: {degree: 6}}",
@@ -186,7 +187,7 @@ def check_refused(capsys: pytest.CaptureFixture[str], here: Path, arguments: lis
     output = capsys.readouterr()
     assert output.out == ""
     assert output.err.startswith("simdfl: ")
-    assert output.err.count("\n") == 1
+    assert output.err.partition(ALL_CURED)[0].count("\n") == 1
     assert sentence in output.err
     assert sorted(here.rglob("*")) == before
 

@@ -41,9 +41,7 @@ def test_importing_simdfl_and_help_load_nothing_heavy(arguments: list[str]) -> N
     assert loaded_by(arguments) == []
 
 
-@pytest.mark.parametrize(
-    "arguments", [["run", QUICK, "--show"], ["run", "--json-schema"], ["run", "quick", "--set", "peers.cout=5"]]
-)
+@pytest.mark.parametrize("arguments", [["run", "--json-schema"], ["run", "quick", "--set", "peers.cout=5"]])
 def test_reading_a_scenario_loads_no_compute_library(arguments: list[str]) -> None:
     assert set(loaded_by(arguments)) <= set(READING)
 
@@ -55,13 +53,13 @@ def test_a_run_does_without_the_libraries_of_pictures_and_reports(tmp_path: Path
 
 def test_python_runs_the_package_as_the_command() -> None:
     done = subprocess.run(
-        [sys.executable, "-m", "simdfl", "run", "--show", QUICK],
+        [sys.executable, "-m", "simdfl", "run", "--json-schema"],
         env=environment(),
         capture_output=True,
         text=True,
     )
     assert done.returncode == 0
-    assert "name: quick" in done.stdout
+    assert "protocol" in json.loads(done.stdout)["properties"]
 
 
 def test_help_names_every_option(capsys: pytest.CaptureFixture[str]) -> None:
@@ -74,7 +72,10 @@ def test_help_names_every_option(capsys: pytest.CaptureFixture[str]) -> None:
 
 
 @pytest.mark.parametrize("scenario", sorted((ROOT / "scenarios").glob("*.yaml")), ids=lambda path: path.stem)
-def test_show_loads_again_to_the_same_digest(capsys: Any, tmp_path: Path, scenario: Path) -> None:
+def test_show_loads_again_to_the_same_digest(
+    capsys: Any, tmp_path: Path, scenario: Path, monkeypatch: Any
+) -> None:
+    monkeypatch.setattr("simdfl.execution.trial.assemble", lambda scenarios: [])
     changes = ["--set", "chain.block_time_s=3", "--seed", "7"]
     assert cli.main(["run", str(scenario), "--show", *changes]) == 0
     (tmp_path / "shown.yaml").write_text(capsys.readouterr().out)

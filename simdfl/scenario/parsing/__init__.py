@@ -7,6 +7,7 @@
 * ``files``, ``site_files``: files that a scenario names
 * ``peer_count``, ``regression_rate``, ``arithmetic_fallback``: defaults that follow from other settings
 * ``error_messages``: the sentence for a value that the schema refuses
+* ``conflicts``, ``misplaced``, ``edits``: refusals as data, cures for what belongs elsewhere, and their edits
 
 It may import its parent's modules, and what these may; of the packages beside it, only ``sections``.
 """

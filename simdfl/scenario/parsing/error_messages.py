@@ -6,15 +6,18 @@ What is allowed is read from the JSON Schema, so that a sentence and the schema 
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import replace
 from typing import Any
 
 from pydantic import ValidationError
 from pydantic_core import ErrorDetails
 
-from simdfl.errors import UserError, nearest
-from simdfl.plugins.spelling import match
+from simdfl.errors import REMOVE, Cure, UserError, nearest
+from simdfl.plugins.spelling import match, suggest
+from simdfl.scenario.catalogue import names_at
 from simdfl.scenario.fields import MISTAKE, Path
-from simdfl.scenario.parsing.locate import Tree
+from simdfl.scenario.parsing.conflicts import Conflict, refusal
+from simdfl.scenario.parsing.locate import Tree, dotted
 from simdfl.scenario.parsing.yaml_text import dump
 from simdfl.scenario.schema import json_schema
 
@@ -23,6 +26,8 @@ LONGEST_REPR = 60
 OUTER = ("default", "description", "exclusiveMaximum")
 # Above this, a bound is only the size of a machine word; say it to those alone who ran into it.
 TELLING_BOUND = 10**12
+SECTIONS = ("model_type", "dict_type", "tuple_type")
+"""Pydantic's errors for a value that stands where a mapping or a list belongs."""
 KINDS = {
     "integer": "a whole number",
     "number": "a number",
@@ -145,33 +150,48 @@ def _figure(value: float) -> str:
 
 def to_user_error(error: ValidationError, tree: Tree, root: Schema | None = None) -> UserError:
     """Return the first mistake by line as a sentence, with the number of the others."""
-    found = sorted(
-        (_explain(detail, tree, root) for detail in error.errors(include_url=False)), key=lambda pair: pair[0]
-    )
-    more = f" (and {len(found) - 1} more)" if len(found) > 1 else ""
-    return UserError(found[0][1] + more)
+    return refusal(conflicts_of(error, tree, root))
 
 
-def _explain(detail: ErrorDetails, tree: Tree, root: Schema | None) -> tuple[int, str]:
-    """Return the line, to sort by, and the sentence of one mistake."""
+def conflicts_of(error: ValidationError, tree: Tree, root: Schema | None = None) -> list[Conflict]:
+    """Return all that the schema has refused, by line."""
+    found = [one for detail in error.errors(include_url=False) for one in _explain(detail, tree, root)]
+    if any(detail["type"] == MISTAKE and detail["ctx"].get("others") for detail in error.errors()):
+        return found  # checks across sections keep their order, as the cure of one may change the next
+    return sorted(found, key=lambda one: tree.origin(one.path).line)
+
+
+def _explain(detail: ErrorDetails, tree: Tree, root: Schema | None) -> Iterator[Conflict]:
     path = tuple(part for part in detail["loc"] if part != "[key]")
     if detail["type"] == MISTAKE:
-        context = detail["ctx"]
-        candidates = [(*path, *relative) for relative in context["paths"]]
-        written = [candidate for candidate in candidates if candidate in tree.origins]
-        return _sentence(tree, (written or candidates)[0], context["sentence"])
-    if detail["type"] == "missing":
-        if any(str(key).startswith(f"{path[-1]}:") for key in detail["input"]):
-            return _sentence(tree, path, "is missing, as YAML needs a space after each colon")
-        return _sentence(tree, path, f"is missing; add it ({schema_at(path, root).get('description', '')})")
-    if detail["type"] == "extra_forbidden":
-        return _sentence(tree, path, _unknown_key(path, root))
-    return _sentence(tree, path, _wrong_value(detail, path, root))
+        for context in (detail["ctx"], *detail["ctx"].get("others", ())):
+            candidates = [(*path, *relative) for relative in context["paths"]]
+            written = [candidate for candidate in candidates if candidate in tree.origins]
+            cure = {dotted((*path, key)): value for key, value in context["cure"].items()}
+            yield _conflict(tree, (written or candidates)[0], context["sentence"], cure)
+    elif detail["type"] == "extra_forbidden":
+        yield replace(_conflict(tree, path, _unknown_key(path, root), {}), is_unknown_key=True)
+    elif detail["type"] != "missing":
+        yield _conflict(tree, path, _wrong_value(detail, path, root), _nearest_value(detail, path, root))
+    elif any(str(key).startswith(f"{path[-1]}:") for key in detail["input"]):
+        yield _conflict(tree, path, "is missing, as YAML needs a space after each colon", {})
+    else:
+        schema = schema_at(path, root)
+        cure = {dotted(path): schema["enum"][0]} if "enum" in schema else {}
+        yield _conflict(tree, path, f"is missing; add it ({schema.get('description', '')})", cure)
 
 
-def _sentence(tree: Tree, path: Path, words: str) -> tuple[int, str]:
-    origin = tree.origin(path)
-    return origin.line, f"{origin.at(path)}: {words}"
+def _conflict(tree: Tree, path: Path, words: str, cure: Cure) -> Conflict:
+    return Conflict(path, f"{tree.origin(path).at(path)}: {words}", cure)
+
+
+def _nearest_value(detail: ErrorDetails, path: Path, root: Schema | None) -> Cure:
+    """Return the cure for an empty section or a misspelt choice."""
+    if detail["input"] is None and detail["type"] in SECTIONS:
+        return {dotted(path): REMOVE}
+    choices = [choice for choice in schema_at(path, root).get("enum", ()) if isinstance(choice, str)]
+    meant = suggest(str(detail["input"]), choices)
+    return {dotted(path): meant} if meant else {}
 
 
 def _unknown_key(path: Path, root: Schema | None) -> str:
@@ -197,6 +217,8 @@ def _wrong_value(detail: ErrorDetails, path: Path, root: Schema | None) -> str:
     if detail["loc"][-1:] == ("[key]",):
         return f"got {describe(path[-1])} as a name; allowed is {allowed(('name',))}"
     sentence = f"got {describe(got)}; allowed is {allowed(path, 'less_than' in detail['type'], root)}"
+    if detail["type"] == "string_type" and (names := names_at(dotted([p for p in path if isinstance(p, str)]))):
+        return f"got {describe(got)}; allowed is a name, such as {' or '.join(list(names)[:3])}"
     choices = [choice for choice in schema_at(path, root).get("enum", []) if isinstance(got, str)]
     return sentence + nearest(str(got), choices) + _cure(detail, got)
 
@@ -204,7 +226,7 @@ def _wrong_value(detail: ErrorDetails, path: Path, root: Schema | None) -> str:
 def _cure(detail: ErrorDetails, got: Any) -> str:
     """Return what else helps: a quoted number, a number where a text belongs, an empty section."""
     kind = detail["type"]
-    if got is None and kind in ("model_type", "dict_type", "tuple_type"):
+    if got is None and kind in SECTIONS:
         return " (remove the key to get the defaults)"
     if isinstance(got, str) and kind in ("int_type", "float_type", "bool_type") and "'" in dump(got):
         return "; write it without quotes"

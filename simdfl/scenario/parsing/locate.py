@@ -49,6 +49,11 @@ class Origin:
     prefix: Path = ()
     bare: bool = False
 
+    @property
+    def is_in_file(self) -> bool:
+        """Whether the source is a file and a line."""
+        return self.source.endswith(f":{self.line}")
+
     def at(self, path: Path) -> str:
         """Return the place to begin an error message with."""
         full = dotted((*self.prefix, *path))

@@ -13,7 +13,7 @@ from copy import deepcopy
 from functools import lru_cache
 from typing import Any
 
-from simdfl.errors import UserError
+from simdfl.errors import Cure
 from simdfl.inputs.quantities import QuantityError
 from simdfl.inputs.sequences import as_lists, is_sequence
 from simdfl.inputs.typed_values import NOTHING, check_share, read_typed
@@ -24,8 +24,9 @@ from simdfl.releases.revisions import in_force
 from simdfl.scenario.catalogue import names_at
 from simdfl.scenario.editor_schema import SHORT_KEYS
 from simdfl.scenario.fields import Path
+from simdfl.scenario.parsing.conflicts import Conflict, refusal, value_at
 from simdfl.scenario.parsing.error_messages import Schema, schema_at
-from simdfl.scenario.parsing.locate import Tree
+from simdfl.scenario.parsing.locate import Tree, dotted
 
 NAME_KEYS = ("name", "becomes")
 """The key beside ``params`` that says whose they are."""
@@ -48,10 +49,24 @@ def tidy_or_refuse(tree: Tree) -> None:
     Raises
     ------
     UserError
-        For the first value that is ambiguous or has a wrong unit, or key that stands twice.
+        For values that are ambiguous or have a wrong unit, and keys that stand twice.
     """
-    for path, sentence in tidy(tree):
-        raise UserError(f"{tree.origin(path).at(path)}: {sentence}")
+    conflicts = [
+        Conflict(path, f"{tree.origin(path).at(path)}: {sentence}", _as_percentage(tree, path))
+        for path, sentence in tidy(tree)
+    ]
+    if conflicts:
+        raise refusal(conflicts)
+
+
+def _as_percentage(tree: Tree, path: Path) -> Cure:
+    """Return the cure for a percentage that stands where a share of 1 belongs."""
+    value = value_at(tree.value, path)
+    try:
+        check_share(value, _schema(tree.value, path))
+    except QuantityError:
+        return {dotted(path): f"{value}%"}
+    return {}
 
 
 def respelled(scenario: Any, path: Path, value: Any = None, parameters: bool = True) -> Path:
@@ -97,8 +112,8 @@ def canonical(scenario: Any, path: Path, value: Any) -> Any:
         return _scalar(scenario, path, value, [])
     *above, last = path
     whole: Any = deepcopy(scenario)
-    holder = _at(whole, tuple(above))
-    if not isinstance(holder, dict) and _at(holder, (last,)) is None:
+    holder = value_at(whole, tuple(above))
+    if not isinstance(holder, dict) and value_at(holder, (last,)) is None:
         return value
     holder[last] = deepcopy(value)
     _tidy_value(Tree(whole), holder, path, [])
@@ -223,7 +238,7 @@ def _schema(scenario: Any, path: Path) -> Schema:
 def _chosen(scenario: Any, owner: Path) -> tuple[str, Schema]:
     """Return the registered name that a section has, with its parameters."""
     for key in NAME_KEYS:
-        name = _at(scenario, (*owner, key)) or _section_schema((*owner, key)).get("default")
+        name = value_at(scenario, (*owner, key)) or _section_schema((*owner, key)).get("default")
         if type(name) is str:
             names = names_at(catalogue_key((*owner, key)))
             ours = match(name, names) or ""
@@ -239,15 +254,6 @@ def _section_schema(path: Path) -> Schema:
 def catalogue_key(path: Path) -> str:
     """Return a path as the catalogue has it; what follows a pre-aggregator is an aggregator again."""
     return ".".join(part for part in path if isinstance(part, str) and part != "then")
-
-
-def _at(value: Any, path: Path) -> Any:
-    for part in path:
-        if isinstance(value, (list, tuple)):
-            value = value[part] if isinstance(part, int) and part < len(value) else None
-        else:
-            value = value.get(part) if isinstance(value, dict) else None
-    return value
 
 
 def _move(tree: Tree, old: Path, new: Path, keep: bool = False) -> None:

@@ -14,6 +14,7 @@ from typing import Any
 import yaml
 from yaml.events import NodeEvent
 
+from simdfl.inputs.named_files import as_written
 from simdfl.inputs.quantities import Thousandths
 from simdfl.notices import Notice
 
@@ -123,6 +124,34 @@ def dump(value: Any) -> str:
     text = _dump(value, allow_unicode=True)
     # PyYAML writes these line breaks of Unicode as they are, and folds them away when it reads.
     return text if not set(text) & set("\x85\u2028\u2029") else _dump(value, allow_unicode=False)
+
+
+def inline(value: Any) -> str:
+    """Return `value` as YAML on one line; an object from Python is left out.
+
+    >>> inline([{"name": "churn", "fraction": 0.1}]), inline("3")
+    ('[{name: churn, fraction: 0.1}]', "'3'")
+    """
+    if isinstance(value, dict):
+        return "{" + ", ".join(f"{inline(key)}: {inline(item)}" for key, item in value.items()) + "}"
+    if isinstance(value, list | tuple):
+        return "[" + ", ".join(map(inline, value)) + "]"
+    if isinstance(value, str):
+        value = "".join(as_written(value))
+    elif isinstance(value, float):
+        value = float(value)
+    elif value is not None and type(value) not in (bool, int):
+        return "…"
+    style = '"' if isinstance(value, str) and not value.isprintable() else None
+    listed = yaml.dump(
+        [value],
+        Dumper=ScenarioDumper,
+        default_flow_style=True,
+        default_style=style,
+        allow_unicode=True,
+        width=2**30,
+    )
+    return str(listed).strip()[1:-1]
 
 
 def _dump(value: Any, allow_unicode: bool) -> str:

@@ -6,6 +6,7 @@ from typing import Annotated, Any, Literal
 
 from pydantic import Field, model_validator
 
+from simdfl.errors import REMOVE
 from simdfl.scenario.applicability import LIVE, UNDECLARED, NoEffect, protocol_traits
 from simdfl.scenario.data_forms import dataset_of_file, partition_of_lists, with_partition_moved
 from simdfl.scenario.fields import (
@@ -74,7 +75,11 @@ class LossConfig(Section):
     @model_validator(mode="after")
     def _check(self) -> LossConfig:
         if self.task != "classification" and ":" not in self.name:
-            raise mistake(f"is for a loss of your own, and {self.name} has its task; remove it", ("task",))
+            raise mistake(
+                f"is for a loss of your own, and {self.name} has its task; remove it",
+                ("task",),
+                cure={"task": REMOVE},
+            )
         return self
 
 
@@ -167,14 +172,20 @@ class LocalStepsConfig(Section):
         if self.count is None and self.epochs is None:
             raise mistake("is missing; give the steps of a round, or epochs in its place", ("count",))
         if self.count and self.epochs:
-            raise mistake("stands in place of count; remove one of the two, or set it to null", ("epochs",))
+            raise mistake(
+                "stands in place of count; remove one of the two, or set it to null",
+                ("epochs",),
+                cure={"count": REMOVE},
+            )
         if self.epochs and self.stretches > 1:
             raise mistake("needs rounds of equal length; use count in place of epochs", ("stretches",))
         if self.count and self.count % self.stretches:
             raise mistake(f"must divide the {self.count} steps of a round, got {self.stretches}", ("stretches",))
         if self.proximal and self.stretches > 1:
             raise mistake(
-                "needs whole rounds, as a segment does not know their start; set stretches: 1", ("proximal",)
+                "needs whole rounds, as a segment does not know their start; set stretches: 1",
+                ("proximal",),
+                cure={"stretches": 1},
             )
         return self
 
@@ -239,11 +250,19 @@ class DifferentialPrivacy(Section):
                 "is missing; give the budget of the run, or noise_multiplier in its place", ("epsilon",)
             )
         if self.epsilon is not None and self.noise_multiplier is not None:
-            raise mistake("follows from epsilon; remove one of the two, or set it to null", ("noise_multiplier",))
+            raise mistake(
+                "follows from epsilon; remove one of the two, or set it to null",
+                ("noise_multiplier",),
+                cure={"noise_multiplier": REMOVE},
+            )
         if 0 < (self.noise_multiplier or 0) < 1e-6:
             raise mistake("would vanish in float32 sums; use at least 1e-6, or 0", ("noise_multiplier",))
         if self.noise == "central" and self.unit == "sample":
-            raise mistake("a server cannot clip samples; use unit: client, or noise: local", ("noise",))
+            raise mistake(
+                "a server cannot clip samples; use unit: client, or noise: local",
+                ("noise",),
+                cure={"unit": "client"},
+            )
         return self
 
 

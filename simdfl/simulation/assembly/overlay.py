@@ -9,7 +9,7 @@ import networkx as nx
 import numpy as np
 
 import topologies
-from simdfl.errors import UserError
+from simdfl.errors import REMOVE, Cure, UserError
 from simdfl.network.routes import BANDWIDTH, LATENCY, Routes
 from simdfl.notices import INPUT_NOTE, notify
 from simdfl.peers.behaviour import Behaviour, overrides
@@ -62,7 +62,8 @@ def draw_overlay(scenario: Scenario, byzantine: frozenset[int], rng: Rng) -> nx.
     assert first is not None
     if not traits_of(scenario.protocol.name).uses("topology"):  # it runs on what arrives
         return _told(first, scenario)
-    raise _cut(first, scenario, byzantine, is_fixed or nx.utils.edges_equal(first.edges, overlay.edges))
+    is_fixed = is_fixed or nx.utils.edges_equal(first.edges, overlay.edges)
+    raise _cut(first, scenario, byzantine, is_fixed).cured_by(_harmless_places(first, scenario))
 
 
 def _drawer(scenario: Scenario) -> tuple[Callable[[np.random.Generator], nx.Graph], bool]:
@@ -93,12 +94,26 @@ def _cut(overlay: nx.Graph, scenario: Scenario, byzantine: frozenset[int], is_fi
         )
     apart = cut_off(overlay.subgraph(set(overlay) - byzantine))
     cutting = sorted({other for peer in apart for other in overlay[peer]} & byzantine)
-    are_drawn = any(group.peers is None for group in scenario.adversaries)
     return UserError(
         f"topology: in {name} the Byzantine peers {_peers(overlay, cutting)} cut the honest peers "
-        f"{_peers(overlay, apart)} off from the others; place them elsewhere with adversaries.0.peers"
-        f"{' or another seed' if are_drawn else ''}, or use a topology with more links"
+        f"{_peers(overlay, apart)} off from the others; place them elsewhere with adversaries.0.peers, "
+        "or use a topology with more links"
     )
+
+
+def _harmless_places(overlay: nx.Graph, scenario: Scenario) -> Cure:
+    """Place the adversaries at the peers that a breadth-first search reaches last: the others stay connected."""
+    failing = [peer for group in scenario.faults for peer in group.peers or ()]
+    reached = nx.bfs_tree(overlay, min(failing, default=0))
+    free = [int(peer) for peer in reached if peer not in failing]
+    if len(reached) < len(overlay):
+        return {}
+    cure: dict[str, Any] = {}
+    for index, group in enumerate(scenario.adversaries):
+        if size := group.size(scenario.peers.count):
+            cure[f"adversaries.{index}.{group.size_key}"] = REMOVE
+            cure[f"adversaries.{index}.peers"] = sorted(free.pop() for _ in range(size))
+    return cure
 
 
 def _peers(overlay: nx.Graph, peers: list[int]) -> str:

@@ -48,7 +48,7 @@ WRONG_VALUES = [
     ("name: x\nadversaries: [{name:zero}]\n", "x.yaml:2 adversaries.0.name: is missing, as YAML needs a space"),
     (
         "name: x\nlearning: {model: {hidden: 3}}\n",
-        "x.yaml:2 learning.model.hidden: unknown key; known keys: name, params; parameters of what you name",
+        "x.yaml:2 learning.model.hidden: unknown key; in its place, write learning.model.params.hidden: 3",
     ),
     ("name: x\nlearning: {model: {name:mlp}}\n", "x.yaml:2 learning.model.name:mlp: unknown key; YAML needs a"),
     ("name: a/b\n", "x.yaml:1 name: got 'a/b'; allowed is a text of up to 100 letters, digits, '.', '_' and '-'"),
@@ -97,7 +97,7 @@ WRONG_VALUES = [
 IMPOSSIBLE = [
     (
         ONE_GROUP + "fraction: 0.6\n",
-        "x.yaml:4 adversaries.0.fraction: 0.6 leaves no honest majority (b=10 of n=16); use less than 0.5",
+        "x.yaml:4 adversaries.0.fraction: 0.6 leaves no honest majority (b=10 of n=16); use at most 0.4375",
     ),
     (
         ONE_GROUP + "fraction: 0.49\n",

@@ -1,0 +1,67 @@
+"""Assemble runs without starting them, to meet the refusals that loading a scenario cannot find.
+
+A trial downloads nothing and imports none of the user's modules: ``--show`` is a way to read a stranger's file.
+"""
+
+from __future__ import annotations
+
+import signal
+from collections.abc import Mapping
+from typing import Any
+
+from simdfl.errors import concerning
+from simdfl.inputs.named_files import NamedFile
+from simdfl.plugins.registry import is_own
+from simdfl.scenario.schema import NOT_DIGESTED, Scenario
+from simdfl.support.accelerators import has_one_owner
+from simdfl.support.interrupts import held
+from simdfl.support.temporary_copies import COPIES
+
+
+def assemble(scenarios: Mapping[str, Scenario]) -> list[str]:
+    """Assemble each run and drop it; return a sentence for each reason to leave some out.
+
+    Raises
+    ------
+    UserError
+        The first that any of these runs would meet before its first step.
+    """
+    with held(signal.SIGINT, signal.SIGTERM):
+        from simdfl.simulation import build
+        from simdfl.simulation.effects import check_effects
+
+    if not any(map(_names_own_code, scenarios.values())):
+        check_effects(scenarios.values())
+    skipped: dict[str, list[str]] = {}
+    for name, scenario in scenarios.items():
+        if obstacle := _obstacle(scenario):
+            skipped.setdefault(obstacle, []).append(name)
+            continue
+        with concerning(name), COPIES.during_run():
+            build(scenario)
+    return [
+        f"Names and parameters of {', '.join(names)} are checked only in a run, as that would {obstacle}."
+        for obstacle, names in skipped.items()
+    ]
+
+
+def _obstacle(scenario: Scenario) -> str:
+    """Return what assembling this run would do that a trial must not."""
+    from simdfl.learning.datasets import needs_download
+
+    learning = scenario.learning
+    if _names_own_code(scenario):
+        return "execute your own code"
+    if needs_download(learning.dataset.name):
+        return "download the data set"
+    if learning.model.name == "pretrained":
+        return "load a pretrained model"
+    return "take the accelerator" if has_one_owner() else ""
+
+
+def _names_own_code(value: Any) -> bool:
+    if isinstance(value, Scenario):
+        value = value.model_dump(exclude=NOT_DIGESTED)
+    if isinstance(value, dict | list | tuple):
+        return any(map(_names_own_code, value.values() if isinstance(value, dict) else value))
+    return isinstance(value, str) and is_own(value) and not isinstance(value, NamedFile)

@@ -1,0 +1,136 @@
+"""From the first refusal of a scenario to all its conflicts, and to the edits that resolve them.
+
+A refusal may carry its cure as data. The review applies it to a copy of the scenario and checks that again, until
+the copy passes or only the user can choose. So it also finds the conflicts that a cure would bring.
+"""
+
+from __future__ import annotations
+
+import re
+import sys
+from collections.abc import Callable, Collection, Iterator, Mapping
+from contextlib import contextmanager
+from copy import deepcopy
+from dataclasses import replace
+
+from simdfl.errors import UserError, on_one_line, unknown_name
+from simdfl.notices import collecting
+from simdfl.scenario.catalogue import names_at
+from simdfl.scenario.fields import Path
+from simdfl.scenario.load import finish
+from simdfl.scenario.parsing.conflicts import Conflict, path_of, value_at
+from simdfl.scenario.parsing.edits import cured, edits
+from simdfl.scenario.parsing.locate import Origin, Tree, dotted
+from simdfl.scenario.parsing.misplaced import is_unknown_name, with_cure
+from simdfl.scenario.parsing.normalise import catalogue_key, tidy
+from simdfl.scenario.parsing.overrides import baseline_tree
+from simdfl.scenario.schema import RESERVED_BASELINE, Scenario
+
+MOST_CURES = 30
+ALL_CURED = "These edits resolve that:"
+SOME_CURED = "These edits resolve a part of that:"
+
+Trial = Callable[[Mapping[str, Scenario]], object]
+"""Raises the error that these runs would meet while they are assembled."""
+
+
+@contextmanager
+def reviewing(tree: Tree, trial: Trial, baselines: Collection[str] | None = None) -> Iterator[None]:
+    """Let a refusal of this scenario within the block list all its conflicts, and the edits that resolve them."""
+    try:
+        yield
+    except UserError as error:
+        if error.conflicts or path_of(_key_of(error))[0] in Scenario.model_fields:
+            with collecting():  # notices about a copy would mislead
+                error.args = (_review(tree, error, trial, baselines),)
+        raise
+
+
+def _review(tree: Tree, first: UserError, trial: Trial, baselines: Collection[str] | None) -> str:
+    draft = tree
+    resolved: list[Conflict] = []
+    left, baseline = _conflicts(first, tree)
+    while len(resolved) < MOST_CURES:
+        conflict = next((one for one in left if one.cure and one not in resolved), None)
+        if conflict is None:
+            break
+        attempt = cured(draft, conflict.cure, conflict.path, baseline)
+        is_slip = conflict.is_misspelling and not resolved
+        if not resolved and not is_slip and sys.stderr.isatty():  # a large model takes long to assemble
+            print(f"simdfl: checking a cure for {on_one_line(dotted(conflict.path))} …", file=sys.stderr)
+        error = _refusal(attempt, None if is_slip else trial, baselines)
+        if is_slip and error is None:  # answered at once, without loading JAX
+            return conflict.sentence
+        found, run = ([], "") if error is None else _conflicts(error, attempt)
+        if conflict in found:
+            left = [replace(one, cure={}) if one == conflict else one for one in left]
+            continue
+        resolved.append(conflict)
+        draft = attempt
+        left = found
+        baseline = run
+    if left:
+        left += [one for one in _unknown_names(draft) if all(one.path != other.path for other in left)]
+    lines = list(dict.fromkeys(one.sentence for one in [*resolved, *left]))
+    if resolved and (len(lines) > 1 or not _explains_itself(resolved[0], tree)):
+        lines += [SOME_CURED if left else ALL_CURED, *(f"  {on_one_line(edit)}" for edit in edits(tree, draft))]
+    return "\n".join(lines)
+
+
+def _explains_itself(conflict: Conflict, tree: Tree) -> bool:
+    """Return whether a conflict is about an option, and its cure changes nothing but that option."""
+    path = conflict.path
+    return not _origin(tree, path).is_in_file and all(path_of(key)[: len(path)] == path for key in conflict.cure)
+
+
+def _origin(tree: Tree, path: Path) -> Origin:
+    """Return where a value was written; an option that has changed a part of it counts before the file."""
+    parts = (origin for key, origin in tree.origins.items() if key[: len(path)] == path)
+    return next((origin for origin in parts if not origin.is_in_file), tree.origin(path))
+
+
+def _refusal(tree: Tree, trial: Trial | None, baselines: Collection[str] | None) -> UserError | None:
+    """Return the error with which a scenario is refused, if it is."""
+    try:
+        # An edited copy of a shipped scenario keeps its arithmetic.
+        loaded = finish(deepcopy(tree), "scenario", baselines, keeps_arithmetic=True)
+        if trial is not None:
+            trial({RESERVED_BASELINE: loaded.scenario, **loaded.baselines})
+    except UserError as error:
+        return error
+    return None
+
+
+def _conflicts(error: UserError, tree: Tree) -> tuple[list[Conflict], str]:
+    """Return the conflicts behind an error, and the baseline that has them, if it is not the scenario itself."""
+    baseline = error.run if value_at(tree.value, ("baselines", error.run)) is not None else ""
+    if error.conflicts:
+        return list(error.conflicts), baseline
+    key = _key_of(error)
+    path = path_of(key)
+    if path[0] not in Scenario.model_fields:
+        return [Conflict((), str(error))], baseline
+    here = baseline_tree(tree, baseline) if baseline else deepcopy(tree)
+    tidy(here)
+    for name in _unknown_names(here):  # some errors name only the section
+        if name.path[:-1] == path and repr(value_at(here.value, name.path)) in str(error):
+            path = name.path
+    origin = _origin(here, path)
+    is_written = bool(baseline) or path[:1] in here.origins
+    place = origin.at(path) if origin.is_in_file and is_written else key
+    cure = error.cure or getattr(error.__cause__, "cure", {})
+    return [with_cure(Conflict(path, place + str(error).removeprefix(key), cure), here)], baseline
+
+
+def _key_of(error: UserError) -> str:
+    """Return the key with which an error of the assembly begins; no file's name and line are taken for one."""
+    found = re.match(r"[\w.]+(?=:? )", str(error))
+    return found[0] if found else ""
+
+
+def _unknown_names(tree: Tree) -> Iterator[Conflict]:
+    """Yield the names that the catalogue lacks, for a scenario that cannot be assembled to find them."""
+    for path, origin in tree.origins.items():
+        if is_unknown_name(path, name := value_at(tree.value, path)):
+            error = unknown_name(origin.at(path), name, names_at(catalogue_key(path)))
+            yield with_cure(Conflict(path, str(error)), tree)

@@ -1,0 +1,263 @@
+"""A new user's edits of the demo run at once, or after the edits that the first refusal prints."""
+
+from __future__ import annotations
+
+import re
+from functools import reduce
+from operator import getitem
+from pathlib import Path
+from typing import Any
+
+import pytest
+import yaml
+
+import simdfl
+from simdfl import cli
+from simdfl.errors import UserError
+from simdfl.scenario import Loaded, load
+from simdfl.scenario.load import SHIPPED
+from simdfl.scenario.review import ALL_CURED, SOME_CURED
+from simdfl.simulation import build
+
+pytestmark = pytest.mark.extended
+DEMO = re.sub(r" *#.*", "", (SHIPPED / "byzantine_30pct.yaml").read_text())
+SMALL = "name: small\npeers: {count: 6}\nprotocol: {name: all_reduce, steps: 2}\n"
+FILE = Path("mine.yaml")
+EDIT = re.compile(r"  (add|change|remove) +([\w.]+)(?:: (.*?))?(?:  # mine.yaml:(\d+))?")
+
+
+def under(section: str, line: str) -> dict[str, str]:
+    return {f"\n{section}:\n": f"\n{section}:\n  {line}\n"}
+
+
+ACCEPTED = {
+    "40_percent": {"fraction: 0.3": "fraction: 0.4"},
+    "alie": {"name: sign_flip": "name: alie"} | {"    params:\n      scale: 1000\n": ""},
+    "backdoor": {"name: sign_flip": "name: backdoor"} | {"    params:\n      scale: 1000\n": ""},
+    "krum": under("protocol", "aggregator: krum"),
+    "non_iid": under("learning", "partition: {name: dirichlet, params: {alpha: 0.1}}"),
+    "50_peers": {"count: 20": "count: 50"},
+    "slow_blocks": {"block_time_s: 2": "block_time_s: 12"},
+    "no_validators": {"validators: 2": "validators: 0"},
+    "rounds": {"steps: 120": "rounds: 50"},
+    "adam": {"name: momentum": "name: Adam"},
+    "btard": {"name: verified": "name: btard"},
+    "topk": under("learning", "compression: topk"),
+    "private": under("learning", "privacy: {data: private}"),
+}
+REFUSED = {
+    "half": {"fraction: 0.3": "fraction: 0.5"},
+    "label_flip": {"name: sign_flip": "name: label_flip"},
+    "ring": {"name: random_regular": "name: ring"},
+    "10_peers": {"count: 20": "count: 10"},
+    "bandwidth": {"bandwidth: simblock_2019": "bandwidth: 1"},
+    "churn": under("peers", "churn: 0.1"),
+    "ethereum": {"profile: app_chain": "profile: ethereum"},
+    "fedavg": {"name: verified": "name: fedavg"},
+    "gossip": {"name: verified": "name: gossip"},
+    "cnn": {"name: mlp": "name: cnn"},
+    "epsilon": under("learning", "privacy: {epsilon: 8}"),
+    "packet_loss": under("network", "packet_loss: 0.1"),
+    "lr": under("learning", "lr: 0.01"),
+    "epochs": under("learning", "local_epochs: 5"),
+    "fedprox": {"name: verified": "name: fedprox"},
+    "krum_as_protocol": {"name: verified": "name: krum"},
+    "star": {"name: random_regular": "name: star"},
+    "degree": {"degree: 6": "degree: 25"},
+    "odd_degree": {"degree: 6": "degree: 5"} | {"count: 20": "count: 21"},
+    "4_peers": {"count: 20": "count: 4"},
+    "percent": {"fraction: 0.3": "fraction: 30"},
+    "latency": {"  latency: simblock_2019\n": "  latency: 50\n"},
+    "mbps": {"bandwidth: simblock_2019": "bandwidth: 100 Mbps"},
+    "validators": {"validators: 2": "validators: 25"},
+    "bulyan": under("protocol", "rule: bulyan"),
+    "secure_aggregation": under("protocol", "secure_aggregation: true"),
+    "gpu": {"laptop_cpu": "gpu"},
+    "crash": {"name: sign_flip": "name: crash"},
+    "stragglers": under("peers", "stragglers: 0.2"),
+    "stake": {"deposit_wei: 32_000_000_000_000_000_000": "stake: 32"},
+    "assumed": {"assumed_byzantine: 6": "assumed_byzantine: 10"},
+    "alpha": under("learning", "alpha: 0.1"),
+    "rollback": under("protocol", "rollback: true"),
+    "churn_at_top": {"seed: 1\n": "seed: 1\nchurn: 0.1\n"},
+    "scale": {"    params:\n      scale: 1000\n": "    scale: 10\n"},
+    "partitioned_tolerant": under("protocol", "exchange: partitioned") | {"name: portable": "name: tolerant"},
+    "short_rollback": under("protocol", "rollback_steps: 5"),
+    "two_peers": {"count: 20": "count: 2"},
+    "three_at_once": {"count: 20": "cout: 12"}
+    | {"name: sign_flip": "name: lable_flip"}
+    | {"profile: app_chain": "profile: ethereum"},
+}
+
+
+@pytest.fixture(autouse=True)
+def _in_own_folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)
+
+
+def edited(replacements: dict[str, str]) -> str:
+    text = DEMO
+    for old, new in replacements.items():
+        assert old in text
+        text = text.replace(old, new, 1)
+    return text
+
+
+def refusal(text: str, capsys: Any, *options: str) -> str:
+    FILE.write_text(text)
+    assert cli.main(["run", str(FILE), *options]) == 2
+    return capsys.readouterr().err.removeprefix("simdfl: ")
+
+
+def follow(message: str) -> Loaded:
+    """Edit the file from the printed text alone; a line to add is pasted at its end."""
+    conflicts, heading, edits = message.partition(ALL_CURED + "\n")
+    assert heading, message
+    assert all(re.match(r"mine.yaml:\d+ \w", line) for line in conflicts.splitlines()), message
+    text = FILE.read_text()
+    data = yaml.safe_load(text)
+    pasted = ""
+    for edit in edits.splitlines():
+        verb, key, value, line = EDIT.fullmatch(edit).groups()
+        *above, last = (int(part) if part.isdecimal() else part for part in key.split("."))
+        if verb == "add":
+            pasted += f"{key}: {value}\n"
+            continue
+        assert ("- " if isinstance(last, int) else f"{last}:") in text.splitlines()[int(line) - 1]
+        holder = reduce(getitem, above, data)
+        if verb == "change":
+            holder[last] = yaml.safe_load(value)
+        else:
+            del holder[last]
+            assert holder, "a heading without lines would be left"
+    FILE.write_text(yaml.safe_dump(data) + pasted)
+    assert cli.main(["run", str(FILE), "--show"]) == 0
+    return load(FILE)
+
+
+def assert_it_runs() -> None:
+    assert build(load(FILE, ["protocol.steps=2"]).scenario).run().completed
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ACCEPTED)
+def test_the_first_try_runs(name: str) -> None:
+    FILE.write_text(edited(ACCEPTED[name]))
+    assert cli.main(["run", str(FILE), "--show"]) == 0
+    assert_it_runs()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", REFUSED)
+def test_the_second_try_runs(name: str, capsys: Any) -> None:
+    follow(refusal(edited(REFUSED[name]), capsys, "--show"))
+    assert_it_runs()
+
+
+@pytest.mark.parametrize(
+    ("name", "key", "value"),
+    [
+        ("half", "byzantine_count", 9),
+        ("ring", "byzantine_count", 6),
+        ("bandwidth", "network.downlink_mbps", 1),
+        ("epsilon", "learning.privacy.dp.epsilon", 8),
+        ("fedavg", "protocol.rule.name", "weighted_mean"),
+        ("krum_as_protocol", "protocol.name", "parameter_server"),
+        ("stake", "contracts.deposit_wei", 32 * 10**18),
+        ("three_at_once", "peers.count", 12),
+    ],
+)
+def test_a_cure_keeps_what_was_meant(name: str, key: str, value: Any, capsys: Any) -> None:
+    scenario = follow(refusal(edited(REFUSED[name]), capsys, "--show")).scenario
+    assert reduce(getattr, key.split("."), scenario) == value
+
+
+def test_a_new_fault_joins_those_that_are_there(capsys: Any) -> None:
+    text = SMALL + "faults:\n  - {name: late, count: 1}\nchurn: 0.5\n"
+    faults = follow(refusal(text, capsys)).scenario.faults
+    assert [(group.name, group.size(6)) for group in faults] == [("late", 1), ("churn", 3)]
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        SMALL + "network:\n  bandwidth: 5\n",
+        SMALL + "network:\n",
+        SMALL + "network:\n  shares: bitcoin_2091\n",
+        "name: x\nprotocol: krum\n",
+        "name: x\npeers: 8\n"
+        "protocol:\n  name: all_reduce\n  rule: bulyan\nadversaries: [{name: zero, count: 2}]\n",
+    ],
+)
+def test_edits_fit_short_forms_and_leave_no_empty_section(text: str, capsys: Any) -> None:
+    follow(refusal(text, capsys))
+
+
+@pytest.mark.parametrize("block", ["{peers: {churn: 0.5}}", "{protocol: fedavg}", "{protocol: btard, peers: 4}"])
+def test_a_baseline_is_cured_in_its_own_block(block: str, capsys: Any) -> None:
+    scenario = follow(refusal(SMALL + f"baselines:\n  other: {block}\n", capsys, "--show")).scenario
+    FILE.write_text(SMALL)
+    assert scenario.model_copy(update={"baselines": {}}) == load(FILE).scenario
+
+
+@pytest.mark.slow
+def test_show_a_run_in_workers_and_python_tell_the_same(capsys: Any) -> None:
+    text = SMALL + "baselines:\n  other: {learning.model: {name: logistic, params: {hidden: [3]}}}\n"
+    shown = refusal(text, capsys, "--show")
+    assert refusal(text, capsys).endswith(shown)
+    with pytest.raises(UserError) as refused:
+        simdfl.simulate(FILE)
+    assert f"{refused.value}\n" == shown
+    follow(shown)
+
+
+def test_conflicts_without_a_cure_are_all_listed(capsys: Any) -> None:
+    message = refusal(SMALL + "seed: many\ntopology: zzz\nlearning: {batch_size: -1}\nchurn: 1\n", capsys)
+    assert sorted(re.findall(r"^mine.yaml:(\d)", message, re.MULTILINE)) == list("4567")
+    assert SOME_CURED in message
+
+
+def test_the_cure_for_an_unchanged_demo_holds_once_its_file_is_edited() -> None:
+    with pytest.raises(UserError, match=r"change protocol\.arithmetic\.name: exact"):
+        simdfl.simulate("byzantine_30pct", {"learning.privacy.dp": {"epsilon": 8, "unit": "sample"}})
+
+
+@pytest.mark.parametrize("line", ["topology: 'strangers:graph'", "learning: {dataset: cifar10}"])
+def test_show_neither_imports_nor_downloads(line: str, capsys: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("SIMDFL_DATA", str(Path.cwd()))
+    monkeypatch.setattr("simdfl.learning.datasets.find_copy", lambda *_: None)
+    monkeypatch.setattr("simdfl.learning.loaders.published_files.download", lambda *_: pytest.fail("downloads"))
+    monkeypatch.syspath_prepend(Path.cwd())
+    Path("strangers.py").write_text("open('imported', 'w').close()")
+    FILE.write_text(SMALL + line)
+    assert cli.main(["run", str(FILE), "--show"]) == 0
+    assert "only in a run" in capsys.readouterr().err
+    assert not Path("imported").exists()
+
+
+def test_list_says_under_which_key_a_name_goes(capsys: Any) -> None:
+    for name, key in {"churn": "faults", "krum": "protocol.rule", "laptop_cpu": "peers.device"}.items():
+        assert cli.main(["list", name]) == 0
+        assert key in capsys.readouterr().out
+
+
+@pytest.mark.parametrize("options", [[], ["--checkpoint-every", "1"], ["--resume"]])
+def test_an_interrupt_names_resume_where_checkpoints_are_kept(
+    options: list[str], capsys: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def interrupt(*_: Any) -> None:
+        raise KeyboardInterrupt
+
+    monkeypatch.setattr("simdfl.execution.scenarios.run_scenarios", interrupt)
+    assert cli.main(["run", "quick", *options]) == 130
+    assert ("--resume" in capsys.readouterr().err) == bool(options)
+
+
+def test_the_doctor_reports_wrong_cores_and_goes_on(capsys: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("SIMDFL_CORES", "all")
+    monkeypatch.setenv("JAX_ENABLE_COMPILATION_CACHE", "false")
+    monkeypatch.setattr("simdfl.commands.doctor.MODELS", {})
+    assert cli.main(["doctor"]) == 1
+    printed = capsys.readouterr().out
+    assert "Problem: SIMDFL_CORES" in printed
+    assert "float32 products" in printed

@@ -47,6 +47,11 @@ def test_bytecode_may_be_text_or_bytes(code):
     assert Compiled(ABI, code).bytecode.hex() == CODE[2:]
 
 
+def test_an_artifact_is_found_in_the_working_folder_too(monkeypatch):
+    monkeypatch.chdir(ARTIFACTS)
+    assert count("foundry.json") == 42
+
+
 def test_either_file_of_a_pair_brings_the_other():
     by_abi, by_bin = (Compiled.load(ARTIFACTS / f"Probe_sol_Bank.{suffix}") for suffix in ("abi", "bin"))
     assert vars(by_abi) == vars(by_bin)

@@ -1,5 +1,6 @@
 """Calls, views, events, reasons and money of compiled contracts."""
 
+import json
 import sys
 
 import numpy as np
@@ -90,6 +91,14 @@ def test_money_that_a_contract_destroys_goes_to_address_zero(stage):
 
 def test_a_created_contract_logs_under_the_name_of_the_one_called(stage):
     assert [event[:2] for event in stage.send("branch").events] == [("probe", "Deposited")]
+
+
+def test_a_contracts_own_abi_names_the_fields_of_an_event_that_two_declare():
+    bank = of_probe("Bank")
+    other = Compiled(json.dumps(bank.abi).replace('"amount"', '"wei"'), bank.bytecode)
+    stage = Stage({"bank": bank, "other": other})
+    for name, field in (("bank", "amount"), ("other", "wei")):
+        assert stage.send("deposit", to=name, value_wei=2).events[0].fields[field] == 2
 
 
 def test_indexed_unnamed_and_anonymous_fields(stage):

@@ -3,6 +3,7 @@
 import os
 import subprocess
 import sys
+from importlib import import_module
 
 import pytest
 
@@ -120,6 +121,17 @@ def test_a_changed_artifact_makes_results_stale_and_is_loaded_again(compile_with
     compile_with("foundry")
     assert "out/Counter.json" in changed_sources(sources)
     assert loaded_code() != code
+
+
+def test_results_stay_stale_while_a_module_that_the_user_imported_holds_the_old_artifact(compile_with):
+    import_module("counting")
+    try:
+        code = loaded_code()
+        compile_with("foundry")
+        assert loaded_code() == code
+        assert changed_sources(loaded_sources()) == ["out/Counter.json"]
+    finally:
+        del sys.modules["counting"]
 
 
 def test_a_changed_artifact_empties_the_checkpoints(compile_with, tmp_path):

@@ -217,6 +217,15 @@ def test_conflicts_without_a_cure_are_all_listed(capsys: Any) -> None:
     assert SOME_CURED in message
 
 
+def test_a_misplaced_name_in_a_malformed_list_is_refused(capsys: Any) -> None:
+    assert "adversaries.0: got a list" in refusal(SMALL + "adversaries: [[{name: crash}]]", capsys)
+
+
+def test_a_conflict_without_a_cure_hides_no_other_across_sections(capsys: Any) -> None:
+    text = SMALL + "faults: [{name: late, peers: [9]}]\ntopology: {params: {degree: 7}}"
+    assert re.findall(r"^mine.yaml:(\d)", refusal(text, capsys), re.MULTILINE) == ["5", "4"]
+
+
 def test_the_cure_for_an_unchanged_demo_holds_once_its_file_is_edited() -> None:
     with pytest.raises(UserError, match=r"change protocol\.arithmetic\.name: exact"):
         simdfl.simulate("byzantine_30pct", {"learning.privacy.dp": {"epsilon": 8, "unit": "sample"}})

@@ -153,7 +153,7 @@ def _unknown_name(conflict: Conflict, tree: Tree, word: str) -> Conflict:
 def _name_moved(tree: Tree, path: Path, key: str, name: str) -> Cure:
     group = key.partition(".")[0]
     if path[0] in GROUPS and group in GROUPS:
-        entry = value_at(tree.value, path[:2]) | {"name": name}
+        entry = value_at(tree.value, path[:-1]) | {"name": name}
         return {dotted(path[:2]): REMOVE, **_with_group(tree, group, entry)}
     if path[0] != path_of(key)[0]:
         return {}

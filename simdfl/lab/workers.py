@@ -216,6 +216,7 @@ def tell_run(settings: Settings, tell: Any) -> bool:
 
     Return whether it ended as foreseen: with a result, or with the reason why its settings are refused.
     """
+    from simdfl.lab.digits import read_digits
     from simdfl.lab.lessons import find_exercise
     from simdfl.lab.partition import partitioned
     from simdfl.lab.views import compute_view
@@ -227,7 +228,16 @@ def tell_run(settings: Settings, tell: Any) -> bool:
             tell(line(view=compute_view(settings)))
             return True
         scenario = partitioned(settings.scenario(), settings.partition)
-        result = stream_run(scenario, lambda told: tell(told.encode() + b"\n"))
+        ends: list[str] = []
+
+        def tell_or_keep(told: str) -> object:
+            return ends.append(told) if told.startswith('{"end":') else tell(told.encode() + b"\n")
+
+        result = stream_run(scenario, tell_or_keep)
+        if settings.defence == "none" and not settings.partition and exercise is None:
+            tell(line(digits=read_digits(settings, result)))
+        for end in ends:  # a page shows the result as soon as it has this line
+            tell(end.encode() + b"\n")
         if exercise is not None:
             tell(line(exercise=exercise.solve(result).told(settings.seed)))
     except UserError as error:

@@ -321,7 +321,7 @@ async function load(index, settings, options) {
     future.player.title = () => options.name;
   };
   try {
-    for await (const { run, end, place, replaced, sorry, exercise, ...part } of answer(settings, asking.signal)) {
+    for await (const { run, end, place, replaced, sorry, exercise, digits, ...part } of answer(settings, asking.signal)) {
       if (asking.signal.aborted || replaced) return;
       if (sorry) throw new Refusal(capital(sorry));
       if (place > 1 || hasWaited) sayPlace(place);
@@ -336,6 +336,7 @@ async function load(index, settings, options) {
         askExercise(future, exercise, lines);
         options.begun?.();
       } else if (isExercise) lines.push(end ? { end } : part);
+      else if (digits) future.digits = digits;
       else if (end) future.player.finish(end);
       else if (part.steps) future.player.extend(part);
       if (future.player) join(future);
@@ -422,6 +423,7 @@ function clear() {
   held = null;
   showQuestion(false);
   byId("verdict").hidden = true;
+  showDigits(null);
   for (const told of document.querySelectorAll("#verdict, .place, [data-does=news]")) told.replaceChildren();
   document.body.classList.toggle("inside", Boolean(viewOf()));
   say("");
@@ -551,7 +553,9 @@ function moved(place) {
   if (state.settings.exercise) return;
   const known = shown.filter(({ isAdded }) => isAdded).map(({ player: { title, story } }) => ({ title: title(), story }));
   const isEnd = known.length && place.step >= state.settings.steps - 1 && known.every(({ story }) => story.end);
+  const hasJustEnded = isEnd && byId("verdict").hidden;
   byId("verdict").hidden = !isEnd;
+  showDigits(isEnd && state.lesson === "1" ? shown.at(-1).digits : null);
   if (!isEnd) return;
   const ends = known.map(({ title, story }) => ({ title, liars: countLiars(story), share: story.steps.findLast((step) => step.accuracy !== null)?.accuracy ?? 0 }));
   const ofEach = (say) => ends.map((end) => `${say(end)}${known.length > 1 ? ` (${end.title})` : ""}`).join(" and ");
@@ -562,6 +566,29 @@ function moved(place) {
   const out = counts === "out" ? `${ofEach(({ liars: { out, all } }) => `${out} of ${all}`)} are out. ` : "";
   const asks = known.length === 1 && (!runs || Object.keys(futures()).length) ? ` ${(hasOwnRules() && lastly) || "Click a peer to ask: what if?"}` : "";
   byId("verdict").textContent = `${out}In the end the model reads ${ofEach(({ share }) => `${(100 * share).toFixed(0)} %`)} of the digits right.${result}${asks}`;
+  if (!hasJustEnded) return;
+  // On a phone they stand below the stage. The result comes last, and so wins where both do not fit.
+  requestAnimationFrame(() => [document.querySelector(".learning"), byId("verdict")].forEach((one) => one.scrollIntoView({ block: "nearest" })));
+}
+
+function showDigits(digits) {
+  const table = byId("digits");
+  table.hidden = !digits;
+  if (!digits || table.digits === digits) return;
+  table.digits = digits;
+  const cell = (read, digit) => (read === digit ? make("td", {}, `${read}`)
+    : make("td", { class: "wrong", "aria-label": `${read}, wrong` }, `${read}`, make("small", {}, "✗")));
+  const row = (title, cells, hint = "") => make("tr", { title: hint }, make("th", { scope: "row" }, title), ...cells);
+  table.replaceChildren(make("tbody", {}, row("The model sees", digits.images.map(drawDigit)),
+    ...digits.rows.map(({ title, answers, accuracy }) =>
+      row(`${title} it reads`, answers.map(cell), `${(100 * accuracy).toFixed(0)} % of all test digits right`))));
+}
+
+function drawDigit(shades, digit) {
+  const head = make("th", { scope: "col" }), side = Math.sqrt(shades.length);
+  const svg = draw(head, "svg", { viewBox: `0 0 ${side} ${side}`, role: "img", "aria-label": `a handwritten ${digit}` });
+  [...shades].forEach((shade, at) => draw(svg, "rect", { x: at % side, y: Math.floor(at / side), width: 1, height: 1, opacity: parseInt(shade, 16) / 15 }));
+  return head;
 }
 
 function countLiars({ run, steps }) {

@@ -18,6 +18,8 @@ SLIPS = [
     (1, "range(1000)", "range(1)"),
     (1, "np.arange(3, 0, -0.05)", "[0.5]"),
     (1, "    return mean\n", "    return mean\nattack = lambda rows, n, rng: -100 * rows[0]\n"),
+    (1, "report + sketch(seed, shift)", "report"),
+    (1, "total + shift, report + sketch(seed, shift)", "total, report"),
     (2, "1 + max(", "1 + min("),
     (2, "second**2", "second"),
     (2, "np.abs(np.linalg.eigvalsh(W))", "np.linalg.eigvalsh(W)"),
@@ -28,6 +30,8 @@ SLIPS = [
     (3, "range(len(ours), -1, -1)", "range(len(ours) + 1)"),
     (3, "range(len(ours), -1, -1)", "[len(ours), 0]"),
     (4, "suspect] > b", "suspect] >= b"),
+    (4, "max(9, ", "max(8, "),
+    (4, "1 - (1 - risk) ** (1 / attackers)", "risk"),
     (4, "stake > 0", "True"),
     (4, "stake - reward", "stake * (100 - percent) // 100"),
     (4, "sender] += reward", "sender] = reward"),
@@ -56,13 +60,25 @@ def test_a_notebook_runs_with_its_solutions(unit, capsys, tmp_path, monkeypatch)
         assert names["rounds"]["star"] < names["rounds"]["ring"]
     if unit.name == "contracts":
         assert names["audits"][2].verdict == "derived with lies"
+        assert names["k"] == 68
+        success = {k: sum(names["ends"][seed, k]["attack_success"] for seed in (1, 2, 3)) for k in (0, 9, 68)}
+        assert success[68] < success[0] / 2
+        assert names["ends"][1, 68]["undone_steps"] > names["ends"][1, 9]["undone_steps"]
+
+
+@pytest.mark.extended
+def test_a_forged_sum_passes_only_if_it_is_small_and_covered_whatever_the_seed():
+    for seed in range(30):
+        names = execute(UNITS[0].cells(solved=True), seed)
+        assert names["accepts"](names["total"], names["reports"][0])
+        assert list(names["passes"].values()) == [(False, True), (False, True), (False, False)]
 
 
 @each_unit
 def test_each_open_task_stops_the_notebook(unit):
     given, solved = unit.cells(), unit.cells(solved=True)
     tasks = [place for place, cell in enumerate(given) if cell.kind == "task"]
-    assert len(tasks) == len(FENCE.findall(unit.read("solutions"))) == 3
+    assert len(tasks) == len(FENCE.findall(unit.read("solutions"))) >= 3
     for number, place in enumerate(tasks, 1):
         with pytest.raises(NotImplementedError, match=f"task {number}"):
             execute([*solved[:place], given[place], *solved[place + 1 :]])

@@ -230,8 +230,11 @@ def tell_run(settings: Settings, tell: Any) -> bool:
         scenario = partitioned(settings.scenario(), settings.partition)
         ends: list[str] = []
 
-        def tell_or_keep(told: str) -> object:
-            return ends.append(told) if told.startswith('{"end":') else tell(told.encode() + b"\n")
+        def tell_or_keep(told: str) -> None:
+            if told.startswith('{"end":'):
+                ends.append(told)
+            else:
+                tell(told.encode() + b"\n")
 
         result = stream_run(scenario, tell_or_keep)
         if settings.defence == "none" and not settings.partition and exercise is None:

@@ -217,6 +217,21 @@ def test_conflicts_without_a_cure_are_all_listed(capsys: Any) -> None:
     assert SOME_CURED in message
 
 
+def test_conflicts_of_the_scenario_and_of_a_baseline_are_cured_each_in_its_place(capsys: Any) -> None:
+    loaded = follow(refusal(SMALL + "churn: 1\nbaselines:\n  other: {network.packet_loss: 0.1}", capsys))
+    assert loaded.scenario.network.loss == 0
+    assert loaded.baselines["other"].network.loss == 0.1
+
+
+def test_adversaries_are_not_placed_at_peers_with_a_fault(capsys: Any) -> None:
+    groups = "adversaries:\n- {name: zero, peers: [1, 5]}\nfaults: [{name: late, peers: [0, 4]}]"
+    follow(refusal("name: x\npeers: 8\ntopology: ring\n" + groups, capsys))
+
+
+def test_the_dropout_of_a_model_is_not_taken_for_a_fault(capsys: Any) -> None:
+    assert "faults" not in refusal(SMALL + "learning: {dropout: 0.5}", capsys)
+
+
 def test_a_misplaced_name_in_a_malformed_list_is_refused(capsys: Any) -> None:
     assert "adversaries.0: got a list" in refusal(SMALL + "adversaries: [[{name: crash}]]", capsys)
 

@@ -105,8 +105,11 @@ def _harmless_places(overlay: nx.Graph, scenario: Scenario) -> Cure:
     """Place the adversaries at the peers that a breadth-first search reaches last: the others stay connected."""
     failing = [peer for group in scenario.faults for peer in group.peers or ()]
     reached = nx.bfs_tree(overlay, min(failing, default=0))
-    free = [int(peer) for peer in reached if peer not in failing]
     if len(reached) < len(overlay):
+        return {}
+    needed = set(failing).union(*(nx.ancestors(reached, peer) for peer in failing))
+    free = [int(peer) for peer in reached if peer not in needed]
+    if len(free) < scenario.byzantine_count:
         return {}
     cure: dict[str, Any] = {}
     for index, group in enumerate(scenario.adversaries):

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import io
-from collections.abc import Iterator, Sequence
+import warnings
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from inspect import signature
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -13,22 +15,25 @@ import pandas as pd
 from simdfl.errors import UserError, unknown_name
 from simdfl.notices import Notice
 from simdfl.results.by_name import TablesByName
-from simdfl.results.metrics.key_labels import key_measure
-from simdfl.results.metrics.measures import measure_of
 from simdfl.results.notices import sweep_notices
 from simdfl.results.storage.tables import SweepTables
 from simdfl.results.sweeps.estimates import (
+    AGAINST_TWINS_TIME,
     as_shown,
     counted,
+    drawable,
     estimates,
     has_values,
     other_keys,
+    twin_timed_out,
     unreached_points,
     worst_of,
 )
+from simdfl.results.sweeps.facets import Facets, Keys, arranged, checked_keys, selected
 from simdfl.results.sweeps.point_labels import independent
 from simdfl.results.sweeps.sweep_tables import WHOLE_NUMBERS, points_frame, with_whole_numbers
 from simdfl.results.text.latex import latex_table
+from simdfl.results.text.paper_table import crossed, decimals_of
 from simdfl.results.text.summary import screen_text
 from simdfl.results.text.sweep_findings import findings
 from simdfl.results.text.sweep_sheets import RESULTS, print_study, sheet_of, study_html
@@ -37,10 +42,16 @@ from simdfl.support.folders import write_whole
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
+    from matplotlib.figure import Figure
+
+    from simdfl.results.report.sweep_grid import Grid
 
 KINDS = ("plot", "heatmap")
 COLUMN_SIZE = (3.25, 2.4)
 """Inches of a figure that fills one column of a paper with two."""
+PAGE_INCHES = 6.75
+"""The width of both columns."""
+AS_TEXT: dict[Any, Any] = {"text.parse_math": False, "text.usetex": False}
 
 
 class Study(TablesByName):
@@ -79,8 +90,21 @@ class Study(TablesByName):
         """The sentences with which the report opens."""
         return findings(self._tables)
 
-    def plot(self, column: str = "accuracy", over: str | None = None, ax: Axes | None = None) -> Axes:
+    def plot(
+        self,
+        column: str = "accuracy",
+        over: str | None = None,
+        ax: Axes | None = None,
+        *,
+        hue: Keys = None,
+        col: Keys = None,
+        row: Keys = None,
+        where: Mapping[str, Any] | None = None,
+    ) -> Axes:
         """Draw a column of ``runs`` over one of the varied keys: means over completed seeds with 95 % intervals.
+
+        Every setting is drawn, and no key is averaged over. Keys that you do not place make lines if these are
+        eight at most and no ``hue`` is given, and otherwise panels.
 
         Parameters
         ----------
@@ -88,35 +112,39 @@ class Study(TablesByName):
             For instance ``accuracy``, ``step_s`` or ``gas``; also ``step_ratio`` and ``bytes_ratio`` (to the
             first twin), ``removed_share`` (of the Byzantine peers) and ``honest_removed``.
         over : str, optional
-            The key along the axis; the first that varies unless given. There is a line for each combination of
-            the others, eight at most. With ``time`` or ``step``, a column of ``steps`` is drawn over simulated
-            time or steps, and the attack's start is marked.
+            The key along the axis; unless given, the first that varies and has no other place. With ``time`` or
+            ``step``, a column of ``steps`` is drawn over simulated time or steps, and the attack's start is
+            marked.
         ax : Axes, optional
-            Where to draw; a new figure unless given.
-        """
-        from simdfl.results.report import sweep_axes
+            One panel for all lines; a new figure unless given.
+        hue, col, row : str or sequence of str, optional
+            Varied keys, or ``run``, whose values each get a line, a column of panels and a row of panels.
+        where : dict, optional
+            Keeps the runs that have, for each of its keys, the value or one of a list of values.
 
-        if over in ("time", "step"):
-            _check_column("plot", column, self._tables.steps)
-            [column] = as_shown(counted(self._tables), [column])
-            points = sweep_axes.curves_of(self._tables, column)
-            if points.empty:
-                raise UserError(f"plot: no completed run has a value of {column}; choose another column")
+        Returns
+        -------
+        Axes
+            The first panel; its ``figure`` holds all.
+        """
+        from simdfl.results.report.sweep_grid import name_lines
+
+        if ax is not None and (col or row):
+            raise UserError("plot, ax: is one panel, but col and row make several; leave it out, or use where")
+        grid = self._grid("plot", column, ax is None, over=over, hue=hue, col=col, row=row, where=where)
+        rows, columns = grid.shape
+        if rows * columns == 1:
             with _drawing(ax) as ax:
-                sweep_axes.draw_curves(ax, points, column, over == "time")
-                _legend(ax, points["group"].nunique())
+                grid.draw_panel(ax)
+                name_lines(ax, grid.runs, grid.facets.hue)
             return ax
-        runs = self._counted("plot", [column])
-        [column] = as_shown(runs, [column])
-        across = self._across("plot", "over", over, runs, self._tables.keys)
-        points = sweep_axes.points_of(
-            runs, column, across, other_keys(runs, [*self._tables.keys, "run"], [across])
-        )
-        with _drawing(ax) as ax:
-            sweep_axes.draw_points(ax, points, column, sweep_axes.is_wide(runs[across]))
-            ax.set(xlabel=key_measure(across).heading, ylabel=measure_of(column, alone=True).heading)
-            _legend(ax, points["line"].nunique())
-        return ax
+        from matplotlib import pyplot as plt
+
+        with plt.rc_context(AS_TEXT):
+            figure = plt.figure(figsize=(max(6.4, 2.8 * columns), 1.0 + 2.2 * rows), layout="constrained")
+            panels = grid.draw(figure)
+            name_lines(figure, grid.runs, grid.facets.hue)
+        return panels[0]
 
     def worst_case(self, over: str | Sequence[str], column: str = "accuracy") -> pd.DataFrame:
         """Return the worst mean over the values of a key, for each combination of the other keys and each run.
@@ -150,6 +178,8 @@ class Study(TablesByName):
         worst_over: str | Sequence[str] = (),
         run: str = MAIN,
         ax: Axes | None = None,
+        *,
+        where: Mapping[str, Any] | None = None,
     ) -> Axes:
         """Draw the means of a column as a heat map; darker is worse, and a star marks one that lacks seeds.
 
@@ -166,10 +196,13 @@ class Study(TablesByName):
             ``main``, or the name of a twin.
         ax : Axes, optional
             Where to draw; a new figure unless given.
+        where : dict, optional
+            As in :meth:`plot`.
         """
         from simdfl.results.report.sweep_axes import cells_of, draw_heat
 
-        runs = self._counted("heatmap", [column])
+        runs = self._drawable("heatmap", column, where)
+        _check_column("heatmap", column, runs)
         [column] = as_shown(runs, [column])
         if run not in set(runs["run"]):
             raise unknown_name("heatmap, run", run, runs["run"].unique())
@@ -187,33 +220,58 @@ class Study(TablesByName):
         worst_over: str | Sequence[str] = (),
         caption: str | None = None,
         label: str | None = None,
+        *,
+        row: Keys = None,
+        col: Keys = None,
+        where: Mapping[str, Any] | None = None,
+        decimals: int | None = None,
     ) -> str:
         """Return means and intervals as a LaTeX table, which needs the package ``booktabs``.
 
         Parameters
         ----------
         columns : str or sequence of str, optional
-            As in :meth:`plot`; those of the report's first table unless given.
+            As in :meth:`plot`; unless given, those of the report's first table, or with ``col`` only the first.
         worst_over : str or sequence of str
             Keep only the points that are the :meth:`worst_case` of the first column over these keys.
         caption, label : str, optional
             With either, the ``tabular`` stands in a ``table``. The caption is text, not LaTeX.
+        row, col : str or sequence of str, optional
+            Varied keys down the side and across the top, such as aggregators and attacks. All other keys follow
+            those of ``row``.
+        where : dict, optional
+            As in :meth:`plot`.
+        decimals : int, optional
+            For all numbers. Unless given, each of ``columns`` gets its own: one for per cent.
         """
+        if decimals is not None and (type(decimals) is not int or not 0 <= decimals <= 15):
+            raise UserError(f"to_latex, decimals: got {decimals!r}; give a whole number from 0 to 15")
+        keys = [*self._tables.keys, "run"]
+        given = checked_keys("to_latex", keys, worst_over=worst_over or None, row=row, col=col)
         shown = _listed(columns or ())
-        runs = self._counted("to_latex", shown)
-        shown = shown or [column for column in RESULTS if has_values(runs, column)]
-        keys = independent(runs, [*self._tables.keys, "run"])
+        runs = selected("to_latex", self._counted("to_latex", shown), keys, where)
+        usual = [column for column in RESULTS if has_values(runs, column)]
+        shown = as_shown(runs, shown or ((usual[:1] or ["accuracy"]) if col else usual))
+        side = [*given["row"], *other_keys(runs, keys, [*given["row"], *given["col"]])]
         if worst_over:
-            worst, _ = self._worst("to_latex", runs, [*shown, "accuracy"][0], worst_over)
+            worst, rest = self._worst("to_latex", runs, [*shown, "accuracy"][0], worst_over)
             runs = worst[["point", "run"]].merge(runs)
-        return latex_table(sheet_of(self._tables, runs, shown, keys), caption, label)
+            side = [key for key in side if not col or key in (*rest, "run")]
+        for key in reversed(given["row"]):
+            runs = runs.iloc[runs[key].map(str).factorize()[0].argsort(kind="stable")]
+        places = decimals_of(runs, shown) if decimals is None else dict.fromkeys(shown, decimals)
+        sheet = sheet_of(self._tables, runs, shown, [*side, *given["col"]], places)
+        if not col:
+            return latex_table(sheet, caption, label)
+        sheet, above = crossed(sheet, runs, side, given["col"], len(shown))
+        return latex_table(sheet, caption, label, above)
 
     def save_pdf(
         self,
         path: str | Path,
         column: str = "accuracy",
         kind: str = "plot",
-        size: tuple[float, float] = COLUMN_SIZE,
+        size: tuple[float, float] | None = None,
         **options: Any,
     ) -> Path:
         """Write a figure for a paper, with embedded TrueType fonts of 8 pt, and return its path.
@@ -226,31 +284,82 @@ class Study(TablesByName):
             As in :meth:`plot`.
         kind : {"plot", "heatmap"}
             The method that draws.
-        size : tuple of float
-            Width and height in inches; one column of two unless given.
+        size : tuple of float, optional
+            Width and height in inches. Unless given, it fills one column of two, or both if three panels or
+            more stand side by side.
         **options
-            Further arguments of that method.
+            Further arguments of that method, such as ``over``, ``hue``, ``col``, ``row`` and ``where``.
         """
-        from simdfl.results.report.drawing import canvas, paper_style
+        from matplotlib.figure import Figure
+
+        from simdfl.results.report.drawing import paper_style
 
         path, buffer = Path(path), io.BytesIO()
         if kind not in KINDS:
             raise unknown_name("save_pdf, kind", kind, KINDS)
         if path.suffix.lower() != ".pdf":
             raise UserError(f"{path}: is written as PDF; let its name end in .pdf")
-        if not isinstance(size, tuple | list) or len(size) != 2 or not all(0 < side <= 200 for side in size):
+        if size is not None and not _is_size(size):
             raise UserError(
                 f"save_pdf, size: got {size!r}; give width and height in inches, such as {COLUMN_SIZE}"
             )
+        known = [name for name in signature(getattr(self, kind)).parameters if name not in ("column", "ax")]
+        for option in options:
+            if option not in known:
+                raise unknown_name(f"save_pdf, options of {kind}", option, known)
         with paper_style():
-            figure, [axes] = canvas(width=size[0], height=size[1])
-            getattr(self, kind)(column, ax=axes, **options)
+            if kind == "plot":
+                figure = _paper_figure(self._grid("save_pdf", column, True, **options), size)
+            else:
+                figure = Figure(figsize=size or COLUMN_SIZE, layout="constrained")
+                self.heatmap(column, ax=figure.subplots(), **options)
             figure.savefig(buffer, format="pdf", metadata={"CreationDate": None})
         try:
             write_whole(path, buffer.getvalue())
         except OSError as error:
             raise UserError(f"{path}: cannot be written ({error.strerror}); choose another") from error
         return path
+
+    def _grid(
+        self,
+        method: str,
+        column: str,
+        may_split: bool,
+        over: str | None = None,
+        where: Mapping[str, Any] | None = None,
+        **places: Keys,
+    ) -> Grid:
+        """Return the panels that the arguments of :meth:`plot` ask for."""
+        from simdfl.results.report.sweep_grid import CURVES, Grid
+
+        keys = [*self._tables.keys, "run"]
+        runs = self._drawable(method, column, where)
+        _check_column(method, column, self._tables.steps if over in CURVES else runs)
+        [column] = as_shown(runs, [column])
+        given = checked_keys(method, keys, over=None if over in CURVES else over, **places)
+        across = given.pop("over")
+        if over is None:
+            placed = [key for some in given.values() for key in some]
+            free = other_keys(runs, self._tables.keys, placed)
+            if not free and (placed or where):
+                raise UserError(f"{method}: no varied key is left for the axis; give over='step', or free a key")
+            over = self._across(method, "over", None, runs, free)
+            across = [over]
+        grid = Grid(self._tables, runs, column, over, arranged(runs, keys, Facets(**given), across, may_split))
+        if grid.data.empty:
+            raise UserError(f"{method}: no completed run has a value of {column}; choose another column")
+        return grid
+
+    def _drawable(self, method: str, column: str, where: Mapping[str, Any] | None) -> pd.DataFrame:
+        """Return the runs that a figure shows, and warn of the gaps that twins leave in it."""
+        runs = selected(method, drawable(self._tables), [*self._tables.keys, "run"], where)
+        if column in AGAINST_TWINS_TIME and (count := twin_timed_out(runs).sum()):
+            warnings.warn(
+                f"{method}: {column} is left out for {count} of {len(runs)} runs, whose twins mostly waited for "
+                "timeouts; draw step_s instead",
+                stacklevel=3,
+            )
+        return runs
 
     def _counted(self, method: str, columns: Sequence[str]) -> pd.DataFrame:
         runs = counted(self._tables)
@@ -284,6 +393,29 @@ def _listed(names: str | Sequence[str]) -> list[str]:
     return [names] if isinstance(names, str) else list(names)
 
 
+def _is_size(size: Any) -> bool:
+    is_pair = isinstance(size, tuple | list) and len(size) == 2
+    return is_pair and all(pd.api.types.is_number(side) and 0 < side <= 200 for side in size)
+
+
+def _paper_figure(grid: Grid, size: tuple[float, float] | None) -> Figure:
+    """Return the drawn figure; without a size, it grows with its panels and with a long legend."""
+    from matplotlib.figure import Figure
+
+    from simdfl.results.report.sweep_grid import name_lines
+
+    rows, columns = grid.shape
+    width = COLUMN_SIZE[0] if columns <= 2 else max(PAGE_INCHES, 1.1 * columns)
+    height = COLUMN_SIZE[1] + 1.4 * (rows - 1)
+    figure = Figure(figsize=size or (width, height), layout="constrained")
+    grid.draw(figure)
+    name_lines(figure, grid.runs, grid.facets.hue)
+    if size is None and figure.legends:
+        legend_inches = figure.legends[0].get_window_extent().height / figure.dpi
+        figure.set_figheight(height + max(0.0, legend_inches - COLUMN_SIZE[1] / 4))
+    return figure
+
+
 def _check_column(method: str, column: str, frame: pd.DataFrame) -> None:
     numbers = [str(name) for name in frame.select_dtypes("number") if name not in ("point", "seed")]
     if column not in numbers:
@@ -299,19 +431,7 @@ def _drawing(ax: Axes | None) -> Iterator[Axes]:
         from matplotlib import pyplot as plt
 
         ax = plt.subplots(figsize=(6.4, 3.6), layout="constrained")[1]
-    with mpl.rc_context({"text.parse_math": False, "text.usetex": False}):
+    with mpl.rc_context(AS_TEXT):
         yield ax
     for text in (*ax.get_xticklabels(), *ax.get_yticklabels(), ax.xaxis.label, ax.yaxis.label):  # made earlier
         text.set(parse_math=False, usetex=False)
-
-
-def _legend(ax: Axes, lines: int) -> None:
-    """Name the lines, and say so if not all are drawn."""
-    from simdfl.results.report.sweep_axes import MOST_LINES
-
-    names = ax.get_legend_handles_labels()[1]
-    if len(names) > 1 or (names and names[0] not in ("all", MAIN)):
-        title = f"the first {MOST_LINES} of {lines}" if lines > MOST_LINES else None
-        place: dict[str, Any] = {"loc": "lower left", "bbox_to_anchor": (0.0, 1.0)} if lines > 3 else {}
-        columns = 2 if place and max(map(len, names)) <= 22 else 1
-        ax.legend(fontsize="small", title=title, ncols=columns, **place)

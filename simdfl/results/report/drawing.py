@@ -70,6 +70,7 @@ DIVERGED_LOSS = 20.0
 WIDE_LOSS = 100.0
 """Healthy curves that span more than this factor keep a logarithmic axis."""
 TIME_AXIS = "simulated time, s"
+ATTACK_MARK = "attack starts"
 SETTINGS: dict[Any, Any] = {
     "svg.fonttype": "path",
     "svg.hashsalt": "simdfl",
@@ -254,13 +255,21 @@ def cap_loss(axes: Axes, curves: Sequence[pd.Series]) -> None:
         axes.text(0.99, 0.98, said, ha="right", va="top", fontsize="small", bbox=box, transform=axes.transAxes)
 
 
+def falls_within(attack_step: float, evaluated: pd.Series) -> bool:
+    """Return whether an attack starts between two evaluated steps.
+
+    Curves are then drawn as stairs: a slope would show the attack's harm before its start.
+    """
+    return bool(evaluated.min() < attack_step <= evaluated.max())
+
+
 def mark_attack(axes: Axes, starts: Mapping[str, float]) -> None:
     """Mark where attacks start, given by the colour of their line, NaN for none; a common start is grey."""
     known = {colour: start for colour, start in starts.items() if not np.isnan(start)}
     if len(set(known.values())) == 1:
         known = {MUTED: next(iter(known.values()))}
     for index, (colour, start) in enumerate(known.items()):
-        name = "" if index else "attack starts"
+        name = "" if index else ATTACK_MARK
         axes.vlines(start, 0.0, 1.0, colour, ":", label=name, linewidth=1.4, transform=axes.get_xaxis_transform())
 
 

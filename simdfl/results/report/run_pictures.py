@@ -19,6 +19,7 @@ from simdfl.results.report.drawing import (
     Picture,
     canvas,
     cap_loss,
+    falls_within,
     label,
     legend,
     line_look,
@@ -74,8 +75,11 @@ def draw_steps(axes: Axes, tables: RunTables, column: str, over_time: bool = Fal
     figures = REGRESSION_FIGURES if is_regression(tables) else STEP_FIGURES
     title, unit, factor = figures.get(column, (column, column, 1.0))
     starts = {}
+    evaluated = tables.frames["steps"].dropna(subset=[column])["step"]
+    is_stairs = any(falls_within(_attack_step(tables, run), evaluated) for run in tables.runs)
     for index, run in enumerate(tables.runs):
         steps, look = tables.of(run, "steps"), _run_look(index)
+        look["drawstyle"] = "steps-post" if is_stairs else "default"
         rows = steps.dropna(subset=[column])
         if len(rows):
             axes.plot(rows["finished_s" if over_time else "step"], factor * rows[column], label=run, **look)

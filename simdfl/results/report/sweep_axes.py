@@ -16,6 +16,7 @@ from simdfl.results.metrics.overhead import TO_TARGET
 from simdfl.results.report.drawing import (
     MUTED,
     TIME_AXIS,
+    falls_within,
     line_look,
     mark_attack,
     number_powers,
@@ -23,11 +24,11 @@ from simdfl.results.report.drawing import (
 )
 from simdfl.results.storage.tables import SweepTables
 from simdfl.results.sweeps.estimates import as_shown, counted, estimate
+from simdfl.results.sweeps.facets import MOST_LINES
 from simdfl.results.sweeps.point_labels import group_names, is_quantity, short_names
 from simdfl.results.sweeps.sweep_tables import ATTACK_STARTS
 from simdfl.support.formatting import number
 
-MOST_LINES = 8
 MOST_SLANTED = 6
 """More names than this along a narrow panel would overlap unless they stand upright."""
 TALL_ROWS = 12
@@ -49,23 +50,30 @@ def _shown(runs: pd.DataFrame, column: str) -> tuple[float, ...]:
 
 
 def points_of(
-    runs: pd.DataFrame, column: str, across: str, lines: list[str], down: str | None = None
+    runs: pd.DataFrame, column: str, across: str, lines: list[str], panels: pd.Series | None = None
 ) -> pd.DataFrame:
-    """Return a row per drawn point: its line, its place, its panel by the key `down`, mean and interval."""
+    """Return a row per drawn point: its line, its place, the name of its panel, mean and interval."""
     names = short_names(runs[across])
     order = {name: float(place) for place, name in enumerate(dict.fromkeys(names))}
     places = runs[across].astype(float) if is_quantity(runs[across]) else [order[name] for name in names]
     drawn = pd.DataFrame({"line": group_names(runs, lines), "x": names, "place": places}, index=runs.index)
-    drawn["row"] = short_names(runs[down]) if down else "all"
+    drawn["row"] = "all" if panels is None else panels
     groups = runs.groupby([drawn[name] for name in drawn.columns], sort=False)
     rows = [(*where, *_shown(members, column)) for where, members in groups]
     return pd.DataFrame(rows, columns=["line", "x", "place", "row", "mean", "low", "high"])
 
 
-def draw_points(axes: Axes, points: pd.DataFrame, column: str, wide: bool, row: str = "all") -> None:
+def draw_points(
+    axes: Axes,
+    points: pd.DataFrame,
+    column: str,
+    wide: bool,
+    row: str = "all",
+    most_lines: int | None = MOST_LINES,
+) -> None:
     """Draw the points of one panel; places and looks are the same in all, and a missing value leaves a gap."""
     is_number = pd.to_numeric(points["x"], errors="coerce").eq(points["place"]).all()
-    lines = list(points.groupby("line", sort=False))[:MOST_LINES]
+    lines = list(points.groupby("line", sort=False))[:most_lines]
     for index, (line, members) in enumerate(lines):
         members = members[members["row"] == row].sort_values("place")
         if members["mean"].isna().all():
@@ -80,7 +88,7 @@ def draw_points(axes: Axes, points: pd.DataFrame, column: str, wide: bool, row: 
         for edge in (1.0 - ROUNDING, 1.0 + ROUNDING):  # else an axis could be as narrow as errors of rounding
             axes.update_datalim(np.stack([places, edge * members["mean"]], axis=1))
     if points.loc[points["row"] == row, "mean"].isna().all():
-        axes.text(0.5, 0.5, "no run has a value", ha="center", color=MUTED, transform=axes.transAxes)
+        _say_empty(axes)
     if wide:
         axes.set_xscale("log")
     ticks = points.drop_duplicates("place")
@@ -95,6 +103,10 @@ def draw_points(axes: Axes, points: pd.DataFrame, column: str, wide: bool, row: 
     elif column == "honest_removed":
         axes.set_ylim(0.0, max(1.0, 1.05 * points["high"].max()))
         axes.yaxis.set_major_locator(MaxNLocator(integer=True))
+
+
+def _say_empty(axes: Axes) -> None:
+    axes.text(0.5, 0.5, "no run has a value", ha="center", color=MUTED, transform=axes.transAxes)
 
 
 def _turned(names: Sequence[str], is_narrow: bool = False) -> dict[str, Any]:
@@ -142,23 +154,39 @@ def curves_of(tables: SweepTables, column: str) -> pd.DataFrame:
     return pd.DataFrame(rows, columns=names).dropna(subset=["mean"])
 
 
-def draw_curves(axes: Axes, curves: pd.DataFrame, column: str, over_time: bool) -> None:
-    """Draw :func:`curves_of` over steps or simulated time, with bands, and mark where attacks start."""
+def draw_curves(axes: Axes, curves: pd.DataFrame, column: str, over_time: bool, row: str | None = None) -> None:
+    """Draw :func:`curves_of` over steps or simulated time, with bands, and mark where attacks start.
+
+    `row` selects one panel's curves by that column; looks and limits are the same in all panels.
+    """
     along, attack = ("time_s", "attack_s") if over_time else ("step", "attack_step")
-    drawn = list(curves.groupby("group", sort=False))[:MOST_LINES]
+    is_stairs = any(falls_within(start, curves["step"]) for start in curves["attack_step"].unique())
     starts = {}
-    for index, (group, rows) in enumerate(drawn):
-        look = line_look(index)
+    for index, (group, rows) in enumerate(curves.groupby("group", sort=False)):
+        rows = rows if row is None else rows[rows["row"] == row]
+        if rows.empty:
+            continue
+        look = line_look(index) | {"drawstyle": "steps-post" if is_stairs else "default"}
         axes.plot(rows[along], rows["mean"], label=group, markevery=max(1, len(rows) // 12), **look)
-        axes.fill_between(rows[along], rows["low"], rows["high"], color=look["color"], alpha=0.12, linewidth=0)
+        axes.fill_between(
+            rows[along],
+            rows["low"],
+            rows["high"],
+            color=look["color"],
+            alpha=0.12,
+            linewidth=0,
+            step="post" if is_stairs else None,
+        )
         starts[look["color"]] = float(rows[attack].iloc[0])
+    if not starts:
+        _say_empty(axes)
     mark_attack(axes, starts)
     axes.set(
         xlabel=TIME_AXIS if over_time else "step",
         ylabel=measure_of(column, alone=True).heading,
     )
     if not over_time:
-        axes.xaxis.set_major_locator(MaxNLocator(integer=True))
+        axes.xaxis.set_major_locator(MaxNLocator("auto", integer=True, steps=[1, 2, 5, 10]))
     means = curves["mean"]
     if column == "r2":
         axes.set_ylim(max(-1.0, min(0.0, means.min())), 1.0)
@@ -167,7 +195,7 @@ def draw_curves(axes: Axes, curves: pd.DataFrame, column: str, over_time: bool) 
         axes.set_ylim(means.min() / 2.0, 2.0 * means.max())
         number_powers(axes.yaxis)
     else:
-        axes.set_ylim(0.0, 100.0 if column in SHARES else None)
+        axes.set_ylim(0.0, 100.0 if column in SHARES else 1.05 * max(0.0, curves["high"].max()) or None)
 
 
 def cells_of(

@@ -29,7 +29,6 @@ from simdfl.results.report.drawing import (
     stack,
 )
 from simdfl.results.report.sweep_axes import (
-    MOST_LINES,
     MOST_SLANTED,
     cells_of,
     curves_of,
@@ -39,18 +38,21 @@ from simdfl.results.report.sweep_axes import (
     is_wide,
     points_of,
 )
+from simdfl.results.report.sweep_grid import Grid, name_lines
 from simdfl.results.storage.tables import SweepTables
 from simdfl.results.sweeps.conditions import condition_cells
 from simdfl.results.sweeps.estimates import (
     as_shown,
-    counted,
+    drawable,
     estimates,
     has_one_seed,
     has_values,
     twin_of,
+    twin_timed_out,
     unreached_points,
     worst_of,
 )
+from simdfl.results.sweeps.facets import MOST_LINES, Facets, arranged
 from simdfl.results.sweeps.point_labels import group_names, independent, is_quantity, short_names
 from simdfl.scenario.sweeps.points import MAIN
 from simdfl.scenario.sweeps.sweep_file import BASE, CONDITION
@@ -58,6 +60,7 @@ from simdfl.support.formatting import number
 
 MOST_ROWS = 9
 MOST_BARS = 24
+MOST_PANELS = 12
 FACETS = ("accuracy", "step_s", "assurance_bytes", "gas")
 LEARNED = ("accuracy", "loss")
 ROBUSTNESS = ("accuracy", "attack_success", "removed_share", "last_ban_s", "honest_removed")
@@ -78,9 +81,9 @@ def sweep_pictures(tables: SweepTables) -> list[Picture]:
     """Return all figures of a sweep's report that have something to show; the first shows its findings."""
     made: tuple[Picture | None, ...]
     if len(cells := condition_cells(tables)):  # its conditions lie on no common axis
-        learned = None if "r2" in counted(tables) else accuracy_picture(cells)
+        learned = None if "r2" in drawable(tables) else accuracy_picture(cells)
         made = (conditions_picture(cells), learned, *_base_pictures(tables))
-        return [picture for picture in made if picture is not None]
+        return [_qualified(picture, tables) for picture in made if picture is not None]
     made = (
         findings_picture(tables),
         time_picture(tables),
@@ -90,7 +93,14 @@ def sweep_pictures(tables: SweepTables) -> list[Picture]:
         overhead_picture(tables),
         *(growth_picture(tables, key) for key in independent(tables.runs, tables.keys)),
     )
-    return [picture for picture in made if picture is not None]
+    return [_qualified(picture, tables) for picture in made if picture is not None]
+
+
+def _qualified(picture: Picture, tables: SweepTables) -> Picture:
+    """Return a figure of overhead with a caption that explains its gaps."""
+    if picture.name not in ("findings", "overhead") or not twin_timed_out(tables.runs).any():
+        return picture
+    return replace(picture, caption=f"{picture.caption} No time is compared with that of a twin that timed out.")
 
 
 def _base_pictures(tables: SweepTables) -> Iterator[Picture]:
@@ -108,7 +118,7 @@ def _base_pictures(tables: SweepTables) -> Iterator[Picture]:
 
 def findings_picture(tables: SweepTables) -> Picture | None:
     """Return what was learned beside what it costs: over the only key, or as heat maps over several."""
-    runs, varied = counted(tables), independent(tables.runs, tables.keys)
+    runs, varied = drawable(tables), independent(tables.runs, tables.keys)
     main = runs[runs["run"] == MAIN]
     ratios = ("time_to_target_ratio", "step_ratio")
     # On one seed that time is noisy. But a point that never reaches the target must not look cheap.
@@ -188,19 +198,12 @@ def time_picture(tables: SweepTables) -> Picture | None:
 
 
 def _curves(tables: SweepTables, name: str, over: str, over_time: bool) -> Picture | None:
-    shown = as_shown(counted(tables), LEARNED)
+    shown = as_shown(drawable(tables), LEARNED)
     title = f"{measure_of(shown[0]).name.capitalize()} and loss {over}"
     found = {column: curves for column in shown if len(curves := curves_of(tables, column))}
     if not found:
         return None
-    figure, panels = canvas(len(found), height=4.2, width=10.0)
-    drawn = _spread_groups(next(iter(found.values())))
-    for axes, (column, curves) in zip(panels, found.items()):
-        some = curves[curves["group"].isin(drawn)]
-        draw_curves(axes, some, column, over_time)
-        if column == shown[-1]:
-            cap_loss(axes, [means for _, means in some.groupby("group")["mean"]])
-    _legend_below(figure)
+    figure, drawn = _draw_curves(tables, found, shown[-1], over_time)
     data = pd.concat(
         curves.assign(
             figure=column, **{end: curves[end] / measure_of(column).factor for end in ("mean", "low", "high")}
@@ -214,8 +217,8 @@ def _curves(tables: SweepTables, name: str, over: str, over_time: bool) -> Pictu
         f"On the test set. {MEANS}."
         + (" A step stands at the mean time of its end." if over_time else "")
         + (
-            f" {len(drawn)} of {groups} groups, from the worst to the best; the figure's CSV file holds all."
-            if groups > len(drawn)
+            f" {drawn} of {groups} groups, from the worst to the best; the figure's CSV file holds all."
+            if groups > drawn
             else ""
         ),
         f"Line charts with bands for {groups} groups of runs.",
@@ -224,20 +227,36 @@ def _curves(tables: SweepTables, name: str, over: str, over_time: bool) -> Pictu
     )
 
 
+def _draw_curves(
+    tables: SweepTables, found: dict[str, pd.DataFrame], loss: str, over_time: bool
+) -> tuple[Figure, int]:
+    """Return a figure of each column's curves, and how many groups it shows: all, if a page has the room."""
+    runs = drawable(tables)
+    keys = [*tables.keys, "run"]
+    facets = arranged(runs, keys, Facets())
+    grids = [Grid(tables, runs, column, "time" if over_time else "step", facets) for column in found]
+    rows, columns = grids[0].shape
+    if 1 < rows * columns <= MOST_PANELS:
+        figure = Figure(figsize=(10.0, 0.6 + len(grids) * (0.4 + 1.9 * rows)), layout="constrained")
+        for part, grid in zip(figure.subfigures(len(grids), squeeze=False).flat, grids):
+            grid.draw(part)
+        name_lines(figure, runs, facets.hue)
+        return figure, pd.concat(found)["group"].nunique()
+    figure, panels = canvas(len(found), height=4.2, width=10.0)
+    drawn = _spread_groups(next(iter(found.values())))
+    for axes, (column, curves) in zip(panels, found.items()):
+        some = curves[curves["group"].isin(drawn)]
+        draw_curves(axes, some, column, over_time)
+        if column == loss:
+            cap_loss(axes, [means for _, means in some.groupby("group")["mean"]])
+    name_lines(figure, runs, keys)
+    return figure, len(drawn)
+
+
 def _spread_groups(curves: pd.DataFrame) -> pd.Index:
     """Return as many groups as a panel holds, evenly spaced by the rank of their last value."""
     ranked = curves.groupby("group", sort=False)["mean"].last().sort_values(kind="stable").index
     return ranked[np.linspace(0, len(ranked) - 1, min(MOST_LINES, len(ranked))).round().astype(int)]
-
-
-def _legend_below(figure: Figure) -> None:
-    """Name the lines of all panels below them, where there is more than one."""
-    lines = {name: handle for axes in figure.axes for handle, name in zip(*axes.get_legend_handles_labels())}
-    if len(lines) > 1:
-        columns = max(1, min(4, int(12 * figure.get_figwidth()) // (8 + max(map(len, lines)))))
-        figure.legend(
-            lines.values(), lines, loc="outside lower left", ncols=columns, fontsize=9, handlelength=2.6
-        )
 
 
 def facets_picture(tables: SweepTables) -> Picture | None:
@@ -245,14 +264,14 @@ def facets_picture(tables: SweepTables) -> Picture | None:
 
     None where nothing varies.
     """
-    runs = counted(tables)
+    runs = drawable(tables)
     shown = [column for column in as_shown(runs, FACETS) if has_values(runs, column)]
     return _panels(runs, independent(runs, tables.keys), shown, "facets", "Figures by setting")
 
 
 def robustness_picture(tables: SweepTables) -> Picture | None:
     """Return accuracy, what attacks achieved and who was removed; None without Byzantine or removed peers."""
-    runs = counted(tables)
+    runs = drawable(tables)
     if not has_values(runs, "byzantine") and not has_values(runs, "honest_removed"):
         return None
     shown = [column for column in as_shown(runs, ROBUSTNESS) if column in runs and runs[column].notna().any()]
@@ -283,13 +302,13 @@ def _panels(
     grid = figure.subplots(len(rows), len(shown), squeeze=False, sharex=True, sharey="col")
     frames = []
     for index, column in enumerate(shown):
-        points = points_of(runs, column, across, lines, *down)
+        points = points_of(runs, column, across, lines, row_names)
         frames.append(points.assign(measure=column).dropna(subset=["mean"]))
         for axes, row in zip(grid[:, index], rows):
             draw_points(axes, points, column, is_wide(runs[across]), row)
             below = key_measure(across).heading if row == rows[-1] else ""
             label(axes, titles[row] if down and not index else "", below, measure_of(column, alone=True).heading)
-    _legend_below(figure)
+    name_lines(figure, runs, lines)
     data = pd.concat(frames)
     left_out = len(titles) > MOST_ROWS or data["line"].nunique() > MOST_LINES
     return Picture(
@@ -328,7 +347,7 @@ def fit_exponent(x: np.ndarray, y: np.ndarray) -> tuple[float, float] | None:
 
 def overhead_picture(tables: SweepTables) -> Picture | None:
     """Return what assurance adds to a step of every point, by component; None where no twin was run."""
-    runs = counted(tables)
+    runs = drawable(tables)
     if not set(OVERHEADS) <= set(runs) or not any(has_values(runs, part) for part in OVERHEADS):
         return None
     mine = runs[runs["run"] == MAIN]
@@ -352,7 +371,7 @@ def overhead_picture(tables: SweepTables) -> Picture | None:
 
 def growth_picture(tables: SweepTables, key: str) -> Picture | None:
     """Return how costs grow with one numeric parameter; None unless one varies over three positive points."""
-    runs = counted(tables)
+    runs = drawable(tables)
     runs = runs[runs["run"] == MAIN]
     if not is_quantity(runs[key]):
         return None

@@ -14,7 +14,7 @@ from simdfl.results.metrics.key_labels import key_measure
 from simdfl.results.metrics.overhead import TO_TARGET
 from simdfl.results.reasons import readable
 from simdfl.results.storage.tables import SweepTables
-from simdfl.results.sweeps.estimates import counted, estimate, target_of
+from simdfl.results.sweeps.estimates import drawable, estimate, target_of
 from simdfl.results.sweeps.point_labels import group_names, independent, short_names
 from simdfl.scenario.sweeps.points import MAIN
 from simdfl.scenario.sweeps.sweep_file import BASE, CONDITION, FACTOR, VARIANTS
@@ -40,7 +40,7 @@ def condition_cells(tables: SweepTables) -> pd.DataFrame:
     """
     if not {CONDITION, FACTOR} <= set(tables.keys) or not {*MEANS, *HARMS, "target_reached"} <= set(tables.runs):
         return pd.DataFrame()
-    runs = counted(tables).loc[lambda all_runs: all_runs["run"] == MAIN]
+    runs = drawable(tables).loc[lambda all_runs: all_runs["run"] == MAIN]
     if runs["target_reached"].isna().all():
         return pd.DataFrame()
     arms = independent(runs, [key for key in tables.keys if key not in (CONDITION, FACTOR)])

@@ -14,7 +14,7 @@ import pandas as pd
 
 from simdfl.results.metrics.intervals import Interval, mean_interval
 from simdfl.results.metrics.measures import IN_REGRESSION, MORE_IS_BETTER, REGRESSION, possible
-from simdfl.results.metrics.overhead import IF_REACHED, target_words
+from simdfl.results.metrics.overhead import IF_REACHED, MOSTLY, OVERHEAD, target_words
 from simdfl.results.storage.tables import SweepTables
 from simdfl.results.sweeps.point_labels import independent
 from simdfl.scenario.sweeps.points import MAIN
@@ -23,6 +23,11 @@ OF_THE_BYZANTINE = ("byzantine_removed",)
 """Counts that cannot exceed the column ``byzantine``."""
 UNBOUNDED = (*IF_REACHED, "loss", "test_loss", "r2")
 """Columns that a completed run lacks where it never reaches the target, or diverges: the worst of results."""
+AGAINST_TWINS_TIME = (
+    *("step_ratio", "time_to_target_ratio", "overhead_time_ratio"),
+    *(f"overhead_{part}_s" for part in OVERHEAD),
+)
+"""Columns that measure no overhead if the twin has mostly waited for timeouts."""
 
 
 def twin_of(runs: pd.DataFrame) -> str | None:
@@ -76,6 +81,20 @@ def counted(tables: SweepTables) -> pd.DataFrame:
                 theirs = own.where(runs["run"] == twin).groupby([runs["point"], runs["seed"]]).transform("max")
                 runs[ratio] = (own / theirs.where(theirs > 0)).where(runs["run"] == MAIN)
     return runs
+
+
+def twin_timed_out(runs: pd.DataFrame) -> pd.Series:
+    """Return for each run whether its twin has mostly waited for timeouts."""
+    if "twin_timeout_share" not in runs:
+        return pd.Series(False, runs.index)
+    return runs["twin_timeout_share"].astype(float) > MOSTLY
+
+
+def drawable(tables: SweepTables) -> pd.DataFrame:
+    """Return the :func:`counted` runs without comparisons to the time of a twin that timed out."""
+    runs = counted(tables)
+    misleads = twin_timed_out(runs)
+    return runs.assign(**{column: runs[column].mask(misleads) for column in AGAINST_TWINS_TIME if column in runs})
 
 
 def as_shown(runs: pd.DataFrame, columns: Iterable[str]) -> list[str]:

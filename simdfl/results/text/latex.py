@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator, Sequence
+from itertools import groupby
 
 from simdfl.errors import UserError, on_one_line
 from simdfl.results.sheet import Sheet
@@ -20,6 +22,8 @@ ESCAPES = str.maketrans(
         "±": r"$\pm$",
         "×": r"$\times$",
         "–": "--",
+        "ε": r"$\varepsilon$",
+        "δ": r"$\delta$",
         "…": r"\dots{}",
     }
 )
@@ -34,8 +38,12 @@ def escape(text: str) -> str:
     return on_one_line(text).translate(ESCAPES)
 
 
-def latex_table(sheet: Sheet, caption: str | None = None, label: str | None = None) -> str:
+def latex_table(
+    sheet: Sheet, caption: str | None = None, label: str | None = None, above: Sequence[tuple[str, ...]] = ()
+) -> str:
     """Return a ``tabular``; with a caption or a label, in a ``table`` whose caption ends with the note.
+
+    `above` has further lines of headings, from the top, in which equal neighbours are joined.
 
     Raises
     ------
@@ -46,10 +54,26 @@ def latex_table(sheet: Sheet, caption: str | None = None, label: str | None = No
         raise UserError(f"to_latex, label: got {label!r}; use only letters, digits and : . _ -")
     head, *body = (" & ".join(map(escape, row)) + r" \\" for row in (sheet.headings, *sheet.rows))
     columns = "".join("r" if numeric else "l" for numeric in sheet.numeric)
-    lines = [rf"\begin{{tabular}}{{{columns}}}", r"\toprule", head, r"\midrule", *body, r"\bottomrule"]
-    lines.append(r"\end{tabular}")
+    lines = [rf"\begin{{tabular}}{{{columns}}}", r"\toprule", *_spanning(above), head, r"\midrule"]
+    lines += [*body, r"\bottomrule", r"\end{tabular}"]
     if caption is not None or label is not None:
         words = escape(f"{caption or ''} {sheet.note}".strip())
         labels = [rf"\label{{{label}}}"] if label else []
         lines = [r"\begin{table}", r"\centering", rf"\caption{{{words}}}", *labels, *lines, r"\end{table}"]
     return "\n".join(lines) + "\n"
+
+
+def _spanning(above: Sequence[tuple[str, ...]]) -> Iterator[str]:
+    """Yield headings that span columns, with their rules; none reaches beyond the heading above it."""
+    for depth in range(len(above)):
+        cells = []
+        rules = []
+        first = 1
+        for path, alike in groupby(zip(*above[: depth + 1])):
+            width = len(list(alike))
+            cells.append(rf"\multicolumn{{{width}}}{{c}}{{{escape(path[-1])}}}")
+            if path[-1]:
+                rules.append(rf"\cmidrule(lr){{{first}-{first + width - 1}}}")
+            first += width
+        yield " & ".join(cells) + r" \\"
+        yield " ".join(rules)

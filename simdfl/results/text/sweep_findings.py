@@ -10,7 +10,6 @@ import pandas as pd
 from simdfl.results.metrics.intervals import differ
 from simdfl.results.metrics.key_labels import key_measure
 from simdfl.results.metrics.measures import SHARES, measure_of
-from simdfl.results.metrics.overhead import MOSTLY
 from simdfl.results.reasons import readable
 from simdfl.results.storage.tables import SweepTables
 from simdfl.results.sweeps.conditions import condition_cells, condition_findings
@@ -22,6 +21,7 @@ from simdfl.results.sweeps.estimates import (
     has_values,
     target_of,
     twin_of,
+    twin_timed_out,
     worst_of,
 )
 from simdfl.results.sweeps.point_labels import group_names, independent
@@ -87,7 +87,7 @@ def _matters(a: Sample, b: Sample, column: str) -> bool:
 
 
 def _deciding(runs: pd.DataFrame, column: str, ends: Sequence[str]) -> list[str]:
-    """Return the settings at the ends of a range without their idle keys.
+    """Return the settings at the ends of a range without their idle keys, each with those that tie with it.
 
     A key is idle if a change of it alone, at either end, is within the seeds' spread or too small to matter.
     If all are, they make the difference together.
@@ -111,7 +111,21 @@ def _deciding(runs: pd.DataFrame, column: str, ends: Sequence[str]) -> list[str]
     named = set(filter(decides, places))
     if named.isdisjoint(differing):
         named.update(differing)
-    return [", ".join(choices[end][place] for place in sorted(named)) for end in ends]
+    names = {setting: ", ".join(choices[setting][place] for place in sorted(named)) for setting in samples}
+    taken = {names[end] for end in ends}
+    ties = [[names[tie] for tie in _ties(samples, end, column) if names[tie] not in taken] for end in ends]
+    return [names[end] + _at(tied, "tied with ") for end, tied in zip(ends, ties)]
+
+
+def _ties(samples: Samples, setting: str, column: str) -> list[str]:
+    """Return the settings whose gap to one is within the seeds' spread or too small to matter, nearest first."""
+    own = samples[setting]
+    tied = [
+        name
+        for name, other in samples.items()
+        if not _matters(own, other, column) or differ(own, other, samples.values()) is False
+    ]
+    return sorted(tied, key=lambda name: abs(samples[name].mean() - own.mean()))
 
 
 def _samples(runs: pd.DataFrame, column: str) -> Samples:
@@ -122,11 +136,11 @@ def _samples(runs: pd.DataFrame, column: str) -> Samples:
     return {str(name): measure_of(column).factor * values.to_numpy(dtype=float) for name, values in groups}
 
 
-def _at(settings: Sequence[str]) -> str:
+def _at(settings: Sequence[str], start: str = "") -> str:
     """Return the first settings in brackets; nothing where the sweep has only one."""
     names = [name for name in dict.fromkeys(settings) if name]
     more = [f"and {len(names) - MOST_NAMED} more"] if len(names) > MOST_NAMED else []
-    return f" ({'; '.join([*names[:MOST_NAMED], *more])})" if names else ""
+    return f" ({start}{'; '.join([*names[:MOST_NAMED], *more])})" if names else ""
 
 
 def _where(some: pd.DataFrame, parts: pd.DataFrame) -> str:
@@ -220,7 +234,10 @@ def _until_target(main: pd.DataFrame, parts: pd.DataFrame) -> list[str]:
     target, missed = target_of(main), main[main["target_reached"] == 0]
     said = [
         _span(
-            _with_fair_twins(main), "time_to_target_ratio", f"Reaching {target} takes", " times the twin's time"
+            main[~twin_timed_out(main)],
+            "time_to_target_ratio",
+            f"Reaching {target} takes",
+            " times the twin's time",
         )
     ]
     if len(missed):
@@ -229,15 +246,10 @@ def _until_target(main: pd.DataFrame, parts: pd.DataFrame) -> list[str]:
     return said
 
 
-def _with_fair_twins(main: pd.DataFrame) -> pd.DataFrame:
-    """Return the runs whose twins have not mostly waited for timeouts."""
-    return main[~(main["twin_timeout_share"].astype(float) > MOSTLY)] if "twin_timeout_share" in main else main
-
-
 def _overhead(runs: pd.DataFrame, main: pd.DataFrame) -> list[str]:
     twin = twin_of(runs)
     if has_values(main, "step_ratio"):
-        timed = _with_fair_twins(main)
+        timed = main[~twin_timed_out(main)]
         left_out = f"Ratios of time leave out {len(main) - len(timed)} of {len(main)} runs"
         return [
             _span(

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -124,8 +124,17 @@ def break_sheets(cells: pd.DataFrame) -> list[Sheet]:
     return [Sheet("breaks", "Where training breaks", headings, rows, (False,) * 4, note)] if rows else []
 
 
-def sheet_of(tables: SweepTables, runs: pd.DataFrame, shown: Sequence[str], keys: Sequence[str] = ()) -> Sheet:
-    """Return the table of some columns of :func:`~simdfl.results.sweeps.estimates.counted` runs."""
+def sheet_of(
+    tables: SweepTables,
+    runs: pd.DataFrame,
+    shown: Sequence[str],
+    keys: Sequence[str] = (),
+    decimals: Mapping[str, int] | None = None,
+) -> Sheet:
+    """Return the table of some columns of :func:`~simdfl.results.sweeps.estimates.counted` runs.
+
+    A column has three significant digits, unless `decimals` names it.
+    """
     shown = as_shown(runs, shown)
     keys = keys or independent(runs, [*tables.keys, "run"])
     groups = runs.groupby(["point", "run"], sort=False)
@@ -134,7 +143,7 @@ def sheet_of(tables: SweepTables, runs: pd.DataFrame, shown: Sequence[str], keys
         (
             *(column[index] for column in names),
             f"{group['completed'].sum()} of {len(group)}",
-            *_cells(group, shown),
+            *_cells(group, shown, decimals or {}),
         )
         for index, (_, group) in enumerate(groups)
     ]
@@ -162,33 +171,37 @@ def sheet_of(tables: SweepTables, runs: pd.DataFrame, shown: Sequence[str], keys
     return Sheet("points", "Results", headings, rows, numeric, note)
 
 
-def _cells(runs: pd.DataFrame, shown: Sequence[str]) -> list[str]:
+def _cells(runs: pd.DataFrame, shown: Sequence[str], decimals: Mapping[str, int]) -> list[str]:
     """Return the cells of one point; parts are rounded so that they add up to their total as it is printed."""
     found = {
         column: Interval(*(measure_of(column).factor * end for end in estimate(runs, column))) for column in shown
     }
-    means = {column: number(found[column].estimate) for column in shown}
+    means = {column: _fixed(found[column].estimate, decimals.get(column)) for column in shown}
     for total, parts in PARTS.items():
         known = [part for part in parts if part in found and not math.isnan(found[part].estimate)]
         values = [found[part].estimate for part in known]
         if total in found and known and math.isclose(sum(values), found[total].estimate, abs_tol=1e-9):
-            means |= dict(zip([total, *known], rounded_with_total(values)))
+            means |= dict(zip([total, *known], rounded_with_total(values, decimals.get(total))))
     missed = (
         set(IF_REACHED) - {"twin_target_s"}
         if "target_reached" in runs and (runs["target_reached"] == 0).any()
         else ()
     )
-    return [UNREACHED if column in missed else _cell(found[column], means[column]) for column in shown]
+    return [
+        UNREACHED if column in missed else _cell(found[column], means[column], decimals.get(column))
+        for column in shown
+    ]
 
 
-def rounded_with_total(parts: Sequence[float]) -> list[str]:
+def rounded_with_total(parts: Sequence[float], decimals: int | None = None) -> list[str]:
     """Return the total and its parts with the same decimals, rounded by largest remainder so that they add up.
 
     >>> rounded_with_total([0.334, 0.333, 0.333]), rounded_with_total([12.34, -0.26, 0.004])
     (['1.00', '0.34', '0.33', '0.33'], ['12.1', '12.4', '-0.3', '0.0'])
     """
     size = max(abs(sum(parts)), *map(abs, parts))
-    decimals = min(9, max(0, 2 - math.floor(math.log10(size) + 1e-9))) if size else 0
+    if decimals is None:
+        decimals = min(9, max(0, 2 - math.floor(math.log10(size) + 1e-9))) if size else 0
     exact = [round(part * 10**decimals, 6) for part in parts]
     units, total = [math.floor(value) for value in exact], round(sum(exact))
     for index in sorted(range(len(parts)), key=lambda index: units[index] - exact[index])[: total - sum(units)]:
@@ -196,15 +209,20 @@ def rounded_with_total(parts: Sequence[float]) -> list[str]:
     return [f"{value / 10**decimals:,.{decimals}f}" for value in (total, *units)]
 
 
-def _cell(found: Interval, mean: str) -> str:
+def _fixed(value: float, decimals: int | None) -> str:
+    """Return a number with these decimals; a diverged one keeps its exponent."""
+    return number(value) if decimals is None or abs(value) >= 1e9 else f"{value:z,.{decimals}f}"
+
+
+def _cell(found: Interval, mean: str, decimals: int | None) -> str:
     if math.isnan(found.estimate):
         return NONE
     if math.isnan(found.low):
         return mean
     below, above = found.estimate - found.low, found.high - found.estimate
     if math.isclose(below, above, rel_tol=1e-6, abs_tol=1e-9 * abs(found.estimate)):
-        return f"{mean} ± {_spread(above, found.estimate)}"
-    return f"{mean} [{number(found.low)}, {number(found.high)}]"
+        return f"{mean} ± {_spread(above, found.estimate) if decimals is None else _fixed(above, decimals)}"
+    return f"{mean} [{_fixed(found.low, decimals)}, {_fixed(found.high, decimals)}]"
 
 
 def _spread(half: float, mean: float) -> str:

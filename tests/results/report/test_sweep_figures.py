@@ -147,7 +147,7 @@ def test_latex_prints_users_text(study):
     assert not re.search(r"(?<!\\)[%_]", text)
     rows = [line.split(" & ") for line in text.splitlines() if line.endswith(r"\\")]
     assert [row[:2] for row in rows[1:]] == [["krum", "ipm"], ["krum", "alie"], [r"\$a\_b\$", "ipm"]]
-    assert rows[1][-1] == r"61 $\pm$ 13 \\"
+    assert rows[1][-1] == r"61.0 $\pm$ 12.7 \\"
     assert study.to_latex().startswith(r"\begin{tabular}{llrrrr}")
 
 

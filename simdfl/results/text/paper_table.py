@@ -1,0 +1,71 @@
+"""A sweep's table for a paper: equal decimals in a column, and keys across the top, as attacks usually are."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Sequence
+from dataclasses import replace
+
+import pandas as pd
+
+from simdfl.results.metrics.measures import PARTS, SHARES, measure_of
+from simdfl.results.sheet import Sheet
+from simdfl.results.sweeps.point_labels import group_names, short_names
+from simdfl.support.formatting import NONE
+
+MOST_DECIMALS = 6
+
+
+def decimals_of(runs: pd.DataFrame, columns: Sequence[str]) -> dict[str, int]:
+    """Return the decimals of each column; parts have those of their total, so that they can add up."""
+    found = {column: _decimals(runs, column) for column in columns}
+    return found | {part: found[total] for total in PARTS if total in found for part in PARTS[total]}
+
+
+def _decimals(runs: pd.DataFrame, column: str) -> int:
+    """Return one for per cent; otherwise enough for three digits of the largest mean and two of the least."""
+    if column in SHARES:
+        return 1
+    values = measure_of(column).factor * runs[column]
+    means = values.groupby([runs["point"], runs["run"]]).mean()
+    sizes = means.abs()[means.abs() >= 10.0**-MOST_DECIMALS]
+    if sizes.empty or (pd.concat([values, means]).dropna() % 1 == 0).all():
+        return 0
+    wanted = max(2 - math.floor(math.log10(sizes.max())), 1 - math.floor(math.log10(sizes.min())))
+    return min(MOST_DECIMALS, max(0, wanted))
+
+
+def crossed(
+    sheet: Sheet, runs: pd.DataFrame, row: Sequence[str], col: Sequence[str], figures: int
+) -> tuple[Sheet, list[tuple[str, ...]]]:
+    """Return a table with the keys `col` across its top, and the lines of headings above its own.
+
+    `sheet` is the :func:`.sheet_of` the `runs`. It begins with the keys `row`, and ends with `figures` columns.
+    """
+    groups = runs.groupby(["point", "run"], sort=False)
+    tops = list(zip(*(_headings(groups.head(1), key) for key in col)))
+    measures = sheet.headings[len(sheet.headings) - figures :]
+    cells: dict[tuple[str, ...], dict[tuple[str, ...], str]] = {}
+    for line, top, share in zip(sheet.rows, tops, groups["completed"].mean()):
+        for measure, text in zip(measures, line[-figures:]):
+            marked = "failed" if not share else f"{text}*" if share < 1 else text
+            cells.setdefault(line[: len(row)], {})[measure, *top] = marked
+    orders = [list(dict.fromkeys(level)) for level in zip(*tops)]
+    ordered = sorted(set(tops), key=lambda top: [order.index(name) for order, name in zip(orders, top)])
+    heads = [(measure, *top) for measure in measures for top in ordered]
+    *above, lowest = zip(*heads)
+    table = replace(
+        sheet,
+        headings=(*sheet.headings[: len(row)], *lowest),
+        rows=[(*side, *(own.get(head, NONE) for head in heads)) for side, own in cells.items()],
+        numeric=(*sheet.numeric[: len(row)], *[True] * len(heads)),
+        note=sheet.note + ("" if runs["completed"].all() else " A star marks a mean that lacks some seeds."),
+    )
+    return table, [("",) * len(row) + line for line in above]
+
+
+def _headings(points: pd.DataFrame, key: str) -> list[str]:
+    """Return the values of a key as headings; a name speaks for itself, and a number needs its key."""
+    values = points[key]
+    needs_key = pd.api.types.is_numeric_dtype(values) and values.nunique(dropna=False) > 1
+    return list(group_names(points, [key])) if needs_key else short_names(values)

@@ -51,3 +51,4 @@ beacon:
 baselines:
   unverified:
     protocol.name: all_reduce
+    protocol.rule: {name: mean, params: {}, then: null}

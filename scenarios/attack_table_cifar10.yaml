@@ -60,3 +60,4 @@ baselines:
     protocol.rule: {name: geometric_median}
   mean:
     protocol.name: all_reduce
+    protocol.rule: {name: mean, params: {}, then: null}

@@ -55,6 +55,8 @@ beacon:
 baselines:
   unprotected:
     protocol.name: all_reduce
+    protocol.rule: {name: mean, params: {}, then: null}
   attack_free:
     protocol.name: all_reduce
+    protocol.rule: {name: mean, params: {}, then: null}
     adversaries: []

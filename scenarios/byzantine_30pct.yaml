@@ -27,7 +27,8 @@ adversaries:
     params:
       scale: 1000
 
-# Who talks to whom: a random overlay in which every peer has six neighbours.
+# Who gossips with whom: a random overlay in which every peer has six neighbours. It carries only broadcasts. Gradients
+# go directly between all pairs, unless you set network.routing: overlay.
 topology:
   name: random_regular
   params:
@@ -72,12 +73,14 @@ contracts:
   deposit_wei: 32_000_000_000_000_000_000
   reporter_percent: 25
 
-# What to compare with: the same run but for what stands here.
+# What to compare with: the same run but for what stands here. "unverified" is the twin, against which costs are measured.
 baselines:
   attack_free:
     adversaries: []
   unprotected:
     protocol.name: all_reduce
+    protocol.rule: {name: mean, params: {}, then: null}
   unverified:
     protocol.name: all_reduce
+    protocol.rule: {name: mean, params: {}, then: null}
     adversaries: []

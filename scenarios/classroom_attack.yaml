@@ -38,3 +38,4 @@ baselines:
     adversaries: []
   unprotected:
     protocol.name: all_reduce
+    protocol.rule: {name: mean, params: {}, then: null}

@@ -50,4 +50,4 @@ learning:
 baselines:
   unprotected:
     protocol.name: all_reduce
-    protocol.rule.name: mean
+    protocol.rule: {name: mean, params: {}, then: null}

@@ -66,4 +66,5 @@ baselines:
     adversaries: []
   unverified:
     protocol.name: all_reduce
+    protocol.rule: {name: mean, params: {}, then: null}
     adversaries: []

@@ -39,4 +39,4 @@ baselines:
   krum_alone:
     protocol.rule: {name: krum, then: null}
   plain_mean:
-    protocol.rule: {name: mean, then: null}
+    protocol.rule: {name: mean, params: {}, then: null}

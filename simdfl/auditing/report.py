@@ -22,7 +22,7 @@ __getattr__ = moved_from(__name__)
 REPORT_FORMAT = "simdfl.audit.v5"
 NOT_CHECKED = "Not checked: the folder's summary, report and tables, which are unsigned."
 LEVEL_0 = "no gradient or update was recomputed, so the weights could be invented; --level 2 recomputes them"
-"""Ends the first line of a report that derives a run at level 0."""
+"""Ends the verdict's line in a report that derives a run at level 0."""
 ONLY_LATER = "Level 0 does not even check the gradients that are published as invalid."
 ONLY_A_COPY = "Compare the head with that of the real chain, or give that one with --head: this is only a copy."
 MAY_LACK_VERDICTS = " It can lack a verdict on the last steps."
@@ -240,7 +240,31 @@ def as_text(outcome: Outcome) -> str:
         lines += warnings_of(record["limits"])
     if outcome.is_derived and not outcome.request.head:
         lines.append(ONLY_A_COPY + (MAY_LACK_VERDICTS if outcome.request.level < 2 else ""))
-    return "\n".join(lines) + "\n"
+    return "\n".join([*_in_plain_words(outcome, record), *lines]) + "\n"
+
+
+def _in_plain_words(outcome: Outcome, record: Mapping[str, Any]) -> list[str]:
+    """Return the paragraph that explains the verdict "derived with lies" and its status; none for the others."""
+    if not outcome.is_derived or not outcome.wrong:
+        return []
+    is_whole = outcome.checked == outcome.steps
+    subject = "The record" if outcome.has_given_head else "This copy of the record"
+    reach = "" if is_whole else f" as far as level {outcome.request.level} checks it"
+    count = len(outcome.wrong)
+    kind = "invalid or hidden" if any(one.is_hidden for one in outcome.wrong) else "invalid"
+    found = f"{'' if is_whole else 'at least '}{count} {kind} gradient{'s' if count > 1 else ''}"
+    makers = {one["maker"] for one in record["exceptions"]}
+    if None not in makers:
+        peers = "peers" if len(makers) > 1 else "peer"
+        free = len(makers - set(record["banned"]))
+        found += f" of {len(makers)} {peers} ({free} not banned)" if free else f" of {len(makers)} banned {peers}"
+    how = "unclipped" if record["clip_radius"] is None else "clipped"
+    return [
+        f"{subject} is consistent{reach}, and shows that {found} entered the model, {how}.",
+        f"Exit status {outcome.exit_status} is expected after an attack that was not rolled back; 0 means clean, "
+        "and 1 that the record is false.",
+        "",
+    ]
 
 
 def _needs_portable(outcome: Outcome) -> bool:

@@ -46,6 +46,8 @@ def own_notices(
     others = [
         one for one in with_codes(notices, inert_notices(scenario)) if one.code not in _EXPECTED_OF_BASELINES
     ]
+    if scenario.protocol.arithmetic == main.protocol.arithmetic:  # chosen for the audit of the main run
+        others = [one for one in others if one.code != "unportable_rule"]
     return [notice for notice in [*inert_notices(scenario, main), *others] if notice not in of_main]
 
 

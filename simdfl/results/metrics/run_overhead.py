@@ -24,7 +24,7 @@ NEGLIGIBLE = 0.01
 """A share of a step's time below which gradients hardly count in the ratios."""
 TOY_GRADIENTS = (
     f"Gradients take under {100 * NEGLIGIBLE:.0f} % of a step here, so other costs dominate; "
-    "learning.nominal_parameters and nominal_flops model a larger job."
+    "learning.nominal_parameters and nominal_flops model a larger job, as in the scenario open_training."
 )
 NO_TWIN = "Overhead is not measured, as no twin was run; simdfl run --twin runs one."
 
@@ -162,7 +162,10 @@ def overhead_tiles(overhead: Mapping[str, Any], figures: Mapping[str, Any]) -> l
     columns, until = (UNTIL_TARGET, f"to {target}") if is_reached else (PER_STEP, "per step")
     found = [("unreached", target)] if overhead["target_reached"] == 0 else []
     for key, column in _telling(columns, figures, overhead).items():
-        if overhead[column] is not None:
+        if key == "time" and has_negligible_gradients(figures):
+            added_s = figures["step_s"] * (1.0 - 1.0 / overhead["step_ratio"])
+            found.append((f"{number(added_s)} s", "added to the twin's step"))
+        elif overhead[column] is not None:
             how = ", estimated" if is_reached and key != "time" and not overhead.get("costs_counted") else ""
             found.append((f"{number(overhead[column])} ×", f"the twin's {WHAT[key]} {until}{how}"))
     return [*found, (rounded_fees(overhead["fees_eth"]), "fees")] if overhead["fees_eth"] else found

@@ -248,9 +248,13 @@ def cap_loss(axes: Axes, curves: Sequence[pd.Series]) -> None:
         else:
             axes.set_yscale("linear")
             axes.set_ylim(0.0, 1.3 * max(healthy))
+        drawn = [np.asarray(line.get_ydata(), float) for line in axes.lines]
+        peak = max((values[np.isfinite(values)].max(initial=0.0) for values in drawn), default=0.0)
+        if peak <= max(healthy):  # the diverged curves are in other panels
+            return
         for line in axes.lines:  # else it would rise upright from its last healthy point, as if diverged there
             line.set_ydata(np.minimum(np.asarray(line.get_ydata(), float), 1.05 * axes.get_ylim()[1]))
-        said = f"axis cut; the peak is {max(peaks):.3g}"
+        said = f"axis cut; the peak is {peak:.3g}"
         box = {"facecolor": "white", "edgecolor": "none", "pad": 1.0}
         axes.text(0.99, 0.98, said, ha="right", va="top", fontsize="small", bbox=box, transform=axes.transAxes)
 

@@ -239,7 +239,10 @@ def _draw_curves(
     if 1 < rows * columns <= MOST_PANELS:
         figure = Figure(figsize=(10.0, 0.6 + len(grids) * (0.4 + 1.9 * rows)), layout="constrained")
         for part, grid in zip(figure.subfigures(len(grids), squeeze=False).flat, grids):
-            grid.draw(part)
+            panels = grid.draw(part)
+            if grid.column == loss:
+                for axes in panels:
+                    cap_loss(axes, [means for _, means in found[loss].groupby("group")["mean"]])
         name_lines(figure, runs, facets.hue)
         return figure, pd.concat(found)["group"].nunique()
     figure, panels = canvas(len(found), height=4.2, width=10.0)

@@ -4,6 +4,7 @@
 * ``estimates``: means and intervals by point
 * ``conditions``: sweeps that vary one factor at a time: what each condition costs, and which ones break training
 * ``cost_split``: one-off and recurring costs
+* ``facets``: the runs that a figure shows, and the keys of its lines and panels
 * ``point_labels``: short names of points
 * ``sweep_setup``, ``environments``: the settings that all runs share, and the libraries that computed them
 

@@ -36,6 +36,8 @@ LINES = 30
 COLUMNS = 80
 FEWEST_ROWS = 4
 """A table is cut to this many rows before any notice is."""
+OPTIONAL = ("aggregator", "routing", "attack", "protocol", "Byzantine removed", "step time")
+"""Columns in the order in which they get room; those that tell runs apart come first."""
 
 
 @dataclass(frozen=True)
@@ -139,7 +141,9 @@ def _runs_sheet(console: Console, tables: RunTables) -> Sheet:
     if not any(tables.traits(run).is_checked or tables.rows(run, "removals") for run in tables.runs):
         silent.add("Byzantine removed")
     sheet = sheet.without(silent)
-    for heading in ("step time", "protocol", "attack"):
-        if not has_room(console, sheet):
-            sheet = sheet.without({heading})
-    return sheet
+    alike = [heading for heading, cells in columns if heading in OPTIONAL and len(set(cells)) == 1]
+    left_out = set(OPTIONAL)
+    for heading in sorted(OPTIONAL, key=alike.__contains__):
+        if has_room(console, sheet.without(left_out - {heading})):
+            left_out.remove(heading)
+    return sheet.without(left_out)

@@ -13,9 +13,14 @@ from simdfl.results.metrics.run_overhead import (
 )
 from simdfl.results.reasons import readable
 from simdfl.results.storage.tables import RunTables
+from simdfl.results.text.attack_cost import attack_cost, attack_free_run, twin_step_s
 from simdfl.results.text.model_sheets import is_regression, score
 from simdfl.support.formatting import format_duration, number, percent
 from simdfl.units import ETHER, format_bytes
+
+SMALL_JOB = (
+    f"Gradients take under {percent(NEGLIGIBLE, 0)} of a step here; for a realistic job, run open_training."
+)
 
 
 def finding(tables: RunTables) -> str:
@@ -98,7 +103,8 @@ def _absent(tables: RunTables) -> str:
 def cost(tables: RunTables) -> str:
     """Return the main run's time, an honest peer's bytes and work, and the fees, with ratios to the twin.
 
-    They are those until the target where both runs reach it, else those of a step.
+    They are those until the target where both runs reach it, else those of a step. Where gradients take next
+    to no time, a ratio of times says little, and the seconds added to a step stand in its place.
     """
     about, overhead = tables.about(tables.main), tables.overhead
     said = [_spending(tables)]
@@ -112,7 +118,7 @@ def cost(tables: RunTables) -> str:
         if why := why_times_mislead(overhead) or why_no_ratios_to_target(overhead, about["figures"]):
             said.append(why)
         elif has_negligible_gradients(about["figures"]):
-            said.append(f"Gradients take under {percent(NEGLIGIBLE, 0)} of a step here, so other costs dominate.")
+            said.append(SMALL_JOB)
     elif about["outcome"] == "completed":
         said.append(why_unmeasured(overhead, tables.traits(tables.main)))
     return " ".join(filter(None, said))
@@ -120,7 +126,9 @@ def cost(tables: RunTables) -> str:
 
 def _spending(tables: RunTables) -> str:
     figures, overhead = tables.figures(tables.main), tables.overhead
-    if overhead.get("costs_counted"):
+    has_fair_twin = overhead.get("step_ratio") and not why_times_mislead(overhead)
+    is_small = has_fair_twin and has_negligible_gradients(figures)
+    if overhead.get("costs_counted") and not is_small:
         what, when = f"Reaching {target_text(overhead, figures)}, set-up included,", "Until then"
         time_s, work_s, sent = _until_target(tables)
         time, work, traffic = (overhead[f"{name}_to_target_ratio"] for name in ("time", "work", "bytes"))
@@ -136,9 +144,23 @@ def _spending(tables: RunTables) -> str:
     more_bytes = "" if traffic is None else f" ({number(traffic)} times the twin's)"
     more_work = "" if work is None or has_negligible_gradients(figures) else f" ({number(work)} times)"
     who = "honest peer" if "honest_bytes" in figures else "peer"
+    timed = f"{what} takes {format_duration(time_s)}{slower}."
+    if is_small:
+        timed = _added_to_step(time_s, twin_step_s(tables))
+    elif has_fair_twin and time and (calm := attack_free_run(tables)):
+        attacked = f"Under attack, {what[0].lower()}{what[1:]} takes {number(time)} times the twin's time."
+        return f"{attack_cost(tables, calm)} {attacked}"
     return (
-        f"{what} takes {format_duration(time_s)}{slower}. {when} the average {who} sends {format_bytes(sent)}"
-        f"{more_bytes} and computes for {format_duration(work_s)}{more_work}."
+        f"{timed} {when} the average {who} sends {format_bytes(sent)}{more_bytes} and computes for "
+        f"{format_duration(work_s)}{more_work}."
+    )
+
+
+def _added_to_step(step_s: float, twin_s: float) -> str:
+    return (
+        f"A step takes {format_duration(step_s)}, which is {format_duration(abs(step_s - twin_s))} "
+        f"{'less' if step_s < twin_s else 'more'} than in the twin: the same training without verification or "
+        "attackers."
     )
 
 

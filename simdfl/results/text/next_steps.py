@@ -45,8 +45,21 @@ def after_run(folder: Path, tables: RunTables) -> list[str]:
     if about["setting"]["peers"] <= MAX_PEERS:
         commands.append(f"simdfl replay {place}")
     if (folder / "manifest.json").exists():  # only a run that was published for auditors has one
-        commands.append(f"simdfl audit {place} --head {about['head']}")
+        level = " --level 2" if _anybody_can_recompute(tables) else ""
+        commands.append(f"simdfl audit {place}{level} --head {about['head']}")
     return commands
+
+
+def _anybody_can_recompute(tables: RunTables) -> bool:
+    """Return whether level 2 works on any machine, without the user's own code, files or private data."""
+    settings = tables.settings(tables.main)
+    names = [str(name) for key, name in settings.items() if key.startswith("learning.") and key.endswith(".name")]
+    return (
+        settings.get("protocol.arithmetic.name") == "portable"
+        and settings.get("learning.privacy.data") == "public"
+        and not any(":" in name or name == "pretrained" for name in names)
+        and not any(key.startswith("learning.") and key.endswith(".path") for key in settings)
+    )
 
 
 def after_sweep(folder: Path) -> list[str]:

@@ -8,9 +8,10 @@ from dataclasses import replace
 
 import pandas as pd
 
+from simdfl.results.metrics.key_labels import key_measure
 from simdfl.results.metrics.measures import PARTS, SHARES, measure_of
 from simdfl.results.sheet import Sheet
-from simdfl.results.sweeps.point_labels import group_names, short_names
+from simdfl.results.sweeps.point_labels import short_names
 from simdfl.support.formatting import NONE
 
 MOST_DECIMALS = 6
@@ -43,7 +44,7 @@ def crossed(
     `sheet` is the :func:`.sheet_of` the `runs`. It begins with the keys `row`, and ends with `figures` columns.
     """
     groups = runs.groupby(["point", "run"], sort=False)
-    tops = list(zip(*(_headings(groups.head(1), key) for key in col)))
+    tops = list(zip(*(line for key in col for line in _headings(groups.head(1)[key], key))))
     measures = sheet.headings[len(sheet.headings) - figures :]
     cells: dict[tuple[str, ...], dict[tuple[str, ...], str]] = {}
     for line, top, share in zip(sheet.rows, tops, groups["completed"].mean()):
@@ -64,8 +65,7 @@ def crossed(
     return table, [("",) * len(row) + line for line in above]
 
 
-def _headings(points: pd.DataFrame, key: str) -> list[str]:
-    """Return the values of a key as headings; a name speaks for itself, and a number needs its key."""
-    values = points[key]
-    needs_key = pd.api.types.is_numeric_dtype(values) and values.nunique(dropna=False) > 1
-    return list(group_names(points, [key])) if needs_key else short_names(values)
+def _headings(values: pd.Series, key: str) -> list[list[str]]:
+    """Return the lines of headings for a key; names speak for themselves, and numbers need the key above."""
+    names = short_names(values)
+    return [[key_measure(key).heading] * len(names), names] if pd.api.types.is_numeric_dtype(values) else [names]

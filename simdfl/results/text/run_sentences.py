@@ -9,6 +9,7 @@ from simdfl.results.metrics.overhead import why_times_mislead
 from simdfl.results.metrics.run_overhead import lead_sentence
 from simdfl.results.storage.leakage import leakage_text
 from simdfl.results.storage.tables import RunTables
+from simdfl.results.text.attack_cost import attack_cost, attack_free_run
 from simdfl.results.text.bottleneck import bottleneck_sentence, exchange_sentence
 from simdfl.results.text.model_sheets import score
 from simdfl.results.text.privacy import privacy_sentence
@@ -55,6 +56,7 @@ def sentences(tables: RunTables) -> list[str]:
         absence_sentence,
         gossip_sentence,
         overhead_sentence,
+        attack_sentence,
         sequencer_sentence,
         accounts_sentence,
         assurance_sentence,
@@ -74,12 +76,25 @@ def setting_sentence(tables: RunTables) -> str:
         if overlay["links"] and not tables.traits(tables.main).has_server
         else "The clients are linked to the server only."
     )
+    sentence += _routing(tables)
     if tables.traits(tables.main).uses("protocol.rule"):
         sentence += f" Aggregation uses {', then '.join(_aggregators(tables))}."
     if not tables.rows(tables.main, "calls"):
         return sentence
     beacon = f", and their beacon {setting['beacon']}" if tables.traits(tables.main).uses("beacon") else ""
     return f"{sentence} Their chain is {setting['chain']}{beacon}."
+
+
+def _routing(tables: RunTables) -> str:
+    """Return what the links carry, where every peer sends to every other."""
+    routing = tables.settings(tables.main).get("network.routing")
+    traits = tables.traits(tables.main)
+    if routing is None or traits.pattern != "all":
+        return ""
+    if routing == "overlay":
+        return " They carry all messages (network.routing: overlay)."
+    carried = "only gossip" if traits.uses("network.gossip") else "nothing"
+    return f" They carry {carried}: gradients go directly between all pairs, unless network.routing is overlay."
 
 
 def _aggregators(tables: RunTables) -> Iterator[str]:
@@ -160,6 +175,12 @@ def overhead_sentence(tables: RunTables) -> str:
         f"A step is {abs(added_s):.2f} s {'shorter' if added_s < 0 else 'longer'} than the twin's. "
         f"{100 * (figures['validation_share'] or 0):.0f} % of the gradients are recomputed for validation{gas}."
     )
+
+
+def attack_sentence(tables: RunTables) -> str:
+    """Return the cost without the attack and the cost of the attack, if the baselines tell them apart."""
+    has_fair_twin = tables.overhead.get("step_ratio") and not why_times_mislead(tables.overhead)
+    return attack_cost(tables, calm) if has_fair_twin and (calm := attack_free_run(tables)) else ""
 
 
 def sequencer_sentence(tables: RunTables) -> str:

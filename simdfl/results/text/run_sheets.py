@@ -49,6 +49,24 @@ def attacks_of(tables: RunTables, run: str) -> str:
     return ", ".join(attack["name"] for attack in attacks if attack["peers"]) or "none"
 
 
+def _aggregator(tables: RunTables, run: str) -> str:
+    setting = tables.about(run)["setting"]
+    traits = tables.traits(run)
+    if traits.uses("protocol.rule"):
+        return " + ".join([setting["rule"], *setting.get("then", ())])
+    return "centered_clip" if traits.uses("protocol.clip_radius") else NONE
+
+
+def _usual_columns(tables: RunTables) -> set[str]:
+    """Return the headings of the settings in which no run departs from the default."""
+    chosen = {_aggregator(tables, run) for run in tables.runs if tables.traits(run).uses("protocol.rule")}
+    is_usual = {
+        "aggregator": chosen <= {"mean"},
+        "routing": all(tables.settings(run).get("network.routing") != "overlay" for run in tables.runs),
+    }
+    return {heading for heading in is_usual if is_usual[heading]}
+
+
 def outcome_sheet(tables: RunTables) -> Sheet:
     """Return how every run fared: what was learned, and who was removed."""
     rows = []
@@ -60,6 +78,8 @@ def outcome_sheet(tables: RunTables) -> Sheet:
             (
                 run,
                 short_name(about["protocol"]),
+                _aggregator(tables, run),
+                tables.settings(run).get("network.routing", NONE),
                 attacks_of(tables, run),
                 score(tables, figures["accuracy"]),
                 score(tables, min(evaluated[len(evaluated) // START :], default=None)),
@@ -71,15 +91,16 @@ def outcome_sheet(tables: RunTables) -> Sheet:
         )
     name = score_name(tables)
     headings = (
-        *("run", "protocol", "attack", f"final {name}", f"lowest {name}", "attack success"),
+        *("run", "protocol", "aggregator", "routing", "attack"),
+        *(f"final {name}", f"lowest {name}", "attack success"),
         *("Byzantine removed", "honest removed", "outcome"),
     )
     note = (
         f"{name.capitalize()} is measured on the test set. The lowest {name} leaves out the first fifth of the "
         "evaluations, when training has only begun."
     )
-    sheet = Sheet("outcome", "Results", headings, rows, (False,) * 3 + (True,) * 5 + (False,), note)
-    silent = set()
+    sheet = Sheet("outcome", "Results", headings, rows, (False,) * 5 + (True,) * 5 + (False,), note)
+    silent = _usual_columns(tables)
     if all(tables.figures(run)["attack_success"] is None for run in tables.runs):
         silent.add("attack success")
     else:

@@ -7,6 +7,7 @@ import warnings
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from inspect import signature
+from numbers import Real
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -395,7 +396,7 @@ def _listed(names: str | Sequence[str]) -> list[str]:
 
 def _is_size(size: Any) -> bool:
     is_pair = isinstance(size, tuple | list) and len(size) == 2
-    return is_pair and all(pd.api.types.is_number(side) and 0 < side <= 200 for side in size)
+    return is_pair and all(isinstance(side, Real) and 0 < float(side) <= 200 for side in size)
 
 
 def _paper_figure(grid: Grid, size: tuple[float, float] | None) -> Figure:

@@ -149,7 +149,23 @@ def test_invalid_gradients_are_listed_with_their_effect_on_the_weights(tmp_path:
     assert 0 < outcome.effect < 0.5
     assert outcome.findings.derived["verdicts"] >= len(outcome.banned) > 0
     told = f"{len(outcome.wrong)} invalid gradients. They moved the weights by {percent(outcome.effect)} "
-    assert told in as_text(outcome).splitlines()[1]
+    assert told in as_text(outcome)
+
+
+def test_the_report_of_an_attacked_run_opens_with_what_is_certain_and_explains_its_status(tmp_path: Path) -> None:
+    result = run_once(*RUNS["liars"])
+    folder = publish(tmp_path / "run", result)
+    whole = audit(folder, 2, head=result.blocks[-1].hash.hex())
+    first, second, *_ = as_text(whole).splitlines()
+    assert f"that {len(whole.wrong)} invalid gradients of 2 banned peers" in first
+    assert "status 3" in second
+    whole.banned.pop()
+    assert "2 peers (1 not banned)" in as_text(whole)
+    of_copy = as_text(audit(folder, 0)).splitlines()[0]
+    assert all(words in of_copy for words in ("copy", "level 0", "at least"))
+    assert "banned" not in of_copy
+    whole.findings.require("aggregates", False, "an update is forged")
+    assert as_text(whole).startswith("VIOLATION")
 
 
 class SmallestLie(Byzantine):

@@ -166,7 +166,8 @@ def draw_curves(axes: Axes, curves: pd.DataFrame, column: str, over_time: bool, 
         rows = rows if row is None else rows[rows["row"] == row]
         if rows.empty:
             continue
-        look = line_look(index) | {"drawstyle": "steps-post" if is_stairs else "default"}
+        look = line_look(index)
+        look["drawstyle"] = "steps-post" if is_stairs else "default"
         axes.plot(rows[along], rows["mean"], label=group, markevery=max(1, len(rows) // 12), **look)
         axes.fill_between(
             rows[along],

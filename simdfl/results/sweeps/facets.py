@@ -79,7 +79,7 @@ def _equals(values: pd.Series, wanted: Any) -> pd.Series:
     is_equal = values == json.dumps(wanted, sort_keys=True, default=str)
     if wanted is None:
         return is_equal | values.isna()
-    return is_equal | (values == wanted) if pd.api.types.is_scalar(wanted) else is_equal
+    return is_equal | (values.astype(object) == wanted) if pd.api.types.is_scalar(wanted) else is_equal
 
 
 def arranged(

@@ -20,7 +20,9 @@ def attack_free_run(tables: RunTables) -> str | None:
 
 
 def _job(tables: RunTables, run: str) -> dict[str, Any]:
-    return {key: value for key, value in tables.settings(run).items() if not key.startswith("adversaries")}
+    """Return a run's settings without those that are in effect only with attackers."""
+    of_attack = ("adversaries", "learning.partition.among")
+    return {key: value for key, value in tables.settings(run).items() if not key.startswith(of_attack)}
 
 
 def twin_step_s(tables: RunTables) -> float:

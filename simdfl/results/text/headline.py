@@ -18,9 +18,8 @@ from simdfl.results.text.model_sheets import is_regression, score
 from simdfl.support.formatting import format_duration, number, percent
 from simdfl.units import ETHER, format_bytes
 
-SMALL_JOB = (
-    f"Gradients take under {percent(NEGLIGIBLE, 0)} of a step here; for a realistic job, run open_training."
-)
+SAME_ATTACK = " under the same attack"
+SMALL_JOB = f"Gradients take under {percent(NEGLIGIBLE, 0)} of a step here; open_training is a larger job."
 
 
 def finding(tables: RunTables) -> str:
@@ -60,13 +59,14 @@ def _contrast(tables: RunTables, figure: str) -> str:
     said = [f"{score(tables, value)} ({run})" for value, run in values]
     span = " and ".join(said) if len(said) <= 2 else f"{said[0]} to {said[-1]}"
     is_attacked = alike and any(attack["peers"] for attack in attacks[tables.main])
-    return f", against {span}{' under the same attack' if is_attacked else ''}"
+    return f", against {span}{SAME_ATTACK if is_attacked else ''}"
 
 
 def _attack_success(tables: RunTables) -> str:
     if (success := tables.figures(tables.main)["attack_success"]) is None:
         return ""
-    return f"The attack succeeds on {percent(success)} of its targets{_contrast(tables, 'attack_success')}."
+    contrast = _contrast(tables, "attack_success").removesuffix(SAME_ATTACK)
+    return f"The attack succeeds on {percent(success)} of its targets{contrast}."
 
 
 def _removed(tables: RunTables) -> str:
@@ -117,17 +117,22 @@ def cost(tables: RunTables) -> str:
     if overhead.get("step_ratio") is not None:
         if why := why_times_mislead(overhead) or why_no_ratios_to_target(overhead, about["figures"]):
             said.append(why)
-        elif has_negligible_gradients(about["figures"]):
+        elif _is_small(tables):
             said.append(SMALL_JOB)
     elif about["outcome"] == "completed":
         said.append(why_unmeasured(overhead, tables.traits(tables.main)))
     return " ".join(filter(None, said))
 
 
+def _is_small(tables: RunTables) -> bool:
+    """Return whether gradients take next to none of a step, even of one that no attack prolongs."""
+    return has_negligible_gradients(tables.figures(attack_free_run(tables) or tables.main))
+
+
 def _spending(tables: RunTables) -> str:
     figures, overhead = tables.figures(tables.main), tables.overhead
     has_fair_twin = overhead.get("step_ratio") and not why_times_mislead(overhead)
-    is_small = has_fair_twin and has_negligible_gradients(figures)
+    is_small = has_fair_twin and _is_small(tables)
     if overhead.get("costs_counted") and not is_small:
         what, when = f"Reaching {target_text(overhead, figures)}, set-up included,", "Until then"
         time_s, work_s, sent = _until_target(tables)
@@ -144,22 +149,22 @@ def _spending(tables: RunTables) -> str:
     more_bytes = "" if traffic is None else f" ({number(traffic)} times the twin's)"
     more_work = "" if work is None or has_negligible_gradients(figures) else f" ({number(work)} times)"
     who = "honest peer" if "honest_bytes" in figures else "peer"
-    timed = f"{what} takes {format_duration(time_s)}{slower}."
+    sending = f"{when} the average {who} sends {format_bytes(sent)}{more_bytes}"
     if is_small:
-        timed = _added_to_step(time_s, twin_step_s(tables))
-    elif has_fair_twin and time and (calm := attack_free_run(tables)):
+        return f"{_added_to_step(time_s, twin_step_s(tables))} {sending}."
+    if has_fair_twin and time and (calm := attack_free_run(tables)):
         attacked = f"Under attack, {what[0].lower()}{what[1:]} takes {number(time)} times the twin's time."
         return f"{attack_cost(tables, calm)} {attacked}"
     return (
-        f"{timed} {when} the average {who} sends {format_bytes(sent)}{more_bytes} and computes for "
+        f"{what} takes {format_duration(time_s)}{slower}. {sending} and computes for "
         f"{format_duration(work_s)}{more_work}."
     )
 
 
 def _added_to_step(step_s: float, twin_s: float) -> str:
     return (
-        f"A step takes {format_duration(step_s)}, which is {format_duration(abs(step_s - twin_s))} "
-        f"{'less' if step_s < twin_s else 'more'} than in the twin: the same training without verification or "
+        f"A step takes {format_duration(step_s)}, {format_duration(abs(step_s - twin_s))} "
+        f"{'less' if step_s < twin_s else 'more'} than in the twin: the same training without checks or "
         "attackers."
     )
 

@@ -10,19 +10,26 @@ from pathlib import Path
 import numpy as np
 import pandas as pd
 import pytest
+from matplotlib.figure import Figure
 from rich.console import Console
 
 from simdfl.results.folder import write_run
+from simdfl.results.notices import own_notices
+from simdfl.results.report.run_pictures import draw_steps
 from simdfl.results.storage.collecting import collect
 from simdfl.results.storage.folder_reader import read_folder
+from simdfl.results.text.attack_cost import attack_free_run
 from simdfl.results.text.first_screen import height, print_run
 from simdfl.results.text.headline import cost, finding
-from simdfl.results.text.run_sentences import leading
-from simdfl.results.text.run_sheets import tiles
+from simdfl.results.text.next_steps import after_run
+from simdfl.results.text.run_sentences import leading, setting_sentence
+from simdfl.results.text.run_sheets import outcome_sheet, tiles
 from simdfl.results.text.sweep_screen import print_sweep
 from simdfl.scenario import load
+from simdfl.scenario.sections import RuleConfig
 from simdfl.simulation import build
 from simdfl.simulation.setups.registry import SETUPS
+from simdfl.simulation.unused_settings import foreseen
 from tests.results.made_up_sweeps import sweep_of
 from tests.results.recorded_run import small_run, small_tables
 
@@ -64,10 +71,9 @@ def test_the_printed_costs_follow_from_the_stored_tables(tmp_path):
     time_s, sent, busy_s = ours = until_target(steps.loc["main"])
     ratios, fees = ours / until_target(steps.loc[TWIN]), sum(map(int, calls.loc["main", "fee_wei"])) / 1e18
     tables = read_folder(folder)
-    expected = [target, time_s, ratios[0], sent / 1e3, ratios[1], 1e3 * busy_s, fees]
-    assert numbers(cost(tables))[:7] == pytest.approx(expected, rel=5e-3)
+    expected = [target, time_s, ratios[0], sent / 1e3, ratios[1], 1e3 * busy_s, ratios[2], fees]
+    assert numbers(cost(changed(tables, gradient_work_s=1.0))) == pytest.approx(expected, rel=5e-3)
     assert numbers(leading(tables)[0])[:3] == pytest.approx([target, *ratios[:2]], rel=5e-3)
-    assert numbers(cost(changed(tables, gradient_work_s=1.0)))[6] == pytest.approx(ratios[2], rel=5e-3)
     assert "estimated" not in str([leading(tables), tiles(tables)])
 
 
@@ -167,3 +173,82 @@ def test_a_fine_is_no_removal_and_an_attacker_no_absent_honest_peer(monkeypatch)
     }
     monkeypatch.setattr(type(tables), "rows", lambda _, run, name: rows[name])
     assert finding(tables) == said
+
+
+def with_settings(tables, run, settings, **setting):
+    about = tables.about(run)
+    about = about | {"in_effect": about["in_effect"] | settings, "setting": about["setting"] | setting}
+    return replace(tables, provenance=tables.provenance | {"runs": tables.provenance["runs"] | {run: about}})
+
+
+def test_a_small_job_gives_its_cost_as_seconds_added_to_a_step():
+    tables = small_tables()
+    step_s, twin_s = (tables.figures(run)["step_s"] for run in ("main", TWIN))
+    assert numbers(cost(tables))[:2] == pytest.approx([step_s, step_s - twin_s], rel=5e-3)
+    assert f"{step_s - twin_s:.3g} s" in dict(tiles(tables))
+    assert "open_training" in cost(tables)
+
+
+@pytest.mark.extended
+def test_the_cost_of_an_attack_stands_apart_from_that_of_verification():
+    job = [
+        "peers.count=7",
+        "contracts.assumed_byzantine=2",
+        "protocol.steps=4",
+        "learning.model={name: logistic}",
+    ]
+    loaded = load("open_training", [*job, "adversaries=[{name: withhold_part, count: 1}]"])
+    scenarios = {"main": loaded.scenario} | {run: loaded.baselines[run] for run in ("unverified", "attack_free")}
+    loaded = replace(loaded, baselines=dict(list(scenarios.items())[1:]))
+    tables = collect(loaded, {run: build(scenario).run() for run, scenario in scenarios.items()}, 1.0)
+    calm_s, twin_s = (tables.figures(run)["step_s"] for run in ("attack_free", "unverified"))
+    ends_min = tables.frames["steps"].groupby("run")["finished_s"].max() / 60
+    expected = [calm_s, calm_s / twin_s, ends_min["main"] - ends_min["attack_free"], ends_min["attack_free"]]
+    assert numbers(cost(tables))[:4] == pytest.approx(expected, rel=5e-3)
+    assert attack_free_run(with_settings(tables, "attack_free", {"protocol.validators": 1})) is None
+    assert attack_free_run(changed(tables, "attack_free", "aborted: no quorum")) is None
+
+
+def test_aggregator_and_routing_are_shown_where_they_are_not_the_default():
+    tables = small_tables()
+    assert not {"aggregator", "routing"} & set(outcome_sheet(tables).headings)
+    assert "network.routing" in setting_sentence(tables)
+    other = with_settings(tables, TWIN, {"network.routing": "overlay"}, rule="nnm", then=["krum"])
+    assert "nnm + krum overlay" in shown(other)
+
+
+@pytest.mark.parametrize("name", ["byzantine_30pct", "backdoor", "classroom_attack"])
+def test_an_unprotected_baseline_takes_the_mean_whatever_its_scenario_does(name):
+    rule = "protocol.rule={name: nnm, params: {f: 2}, then: {name: krum}}"
+    assert load(name, [rule], protocol="parameter_server").baselines["unprotected"].protocol.rule == RuleConfig()
+
+
+def test_only_a_baseline_that_asks_for_portable_arithmetic_hears_of_its_limit():
+    demo = load("byzantine_30pct")
+    twin = demo.baselines["unverified"]
+    exact = load("byzantine_30pct", ["protocol.arithmetic.name=exact"]).scenario
+    assert own_notices(twin, foreseen(twin), demo.scenario, []) == []
+    assert [one.code for one in own_notices(twin, foreseen(twin), exact, [])] == ["unportable_rule"]
+
+
+@pytest.mark.parametrize(
+    "obstacle",
+    [
+        {},
+        {"protocol.arithmetic.name": "exact"},
+        {"learning.model.name": "mine:net"},
+        {"learning.privacy.data": "private"},
+    ],
+)
+def test_level_2_is_suggested_where_anybody_can_run_it(tmp_path, obstacle):
+    (tmp_path / "manifest.json").touch()
+    tables = with_settings(small_tables(), "main", {"protocol.arithmetic.name": "portable"} | obstacle)
+    assert ("--level 2" in after_run(tmp_path, tables)[-1]) == (not obstacle)
+
+
+def test_a_curve_is_level_from_its_last_evaluation_until_the_attack():
+    tables = with_settings(small_tables(), "main", {}, attacks=[{"name": "ipm", "peers": 3, "start_step": 4}])
+    axes = Figure().subplots()
+    draw_steps(axes, tables, "loss")
+    before, just_before = np.interp([2.01, 3.99], *axes.lines[0].get_path().vertices.T)
+    assert before == just_before

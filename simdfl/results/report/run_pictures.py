@@ -82,6 +82,7 @@ def draw_steps(axes: Axes, tables: RunTables, column: str, over_time: bool = Fal
         look["drawstyle"] = "steps-post" if is_stairs else "default"
         rows = steps.dropna(subset=[column])
         if len(rows):
+            look["markevery"] = max(1, len(rows) // 12)
             axes.plot(rows["finished_s" if over_time else "step"], factor * rows[column], label=run, **look)
             start = _attack_step(tables, run)
             if start <= steps["step"].max():
@@ -91,7 +92,7 @@ def draw_steps(axes: Axes, tables: RunTables, column: str, over_time: bool = Fal
     mark_attack(axes, starts)
     label(axes, title, TIME_AXIS if over_time else "step", unit)
     if not over_time:
-        axes.xaxis.set_major_locator(MaxNLocator(integer=True, steps=[1, 2, 5, 10]))
+        axes.xaxis.set_major_locator(MaxNLocator("auto", integer=True, steps=[1, 2, 5, 10]))
     if factor == 100.0:
         axes.set_ylim(0.0, 100.0)
     elif unit == "R²" and tables.frames["steps"][column].min() < -1.0:  # a ruined run would flatten the others

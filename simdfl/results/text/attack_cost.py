@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
+from simdfl.results.metrics.overhead import Reached, Target, reached
+from simdfl.results.metrics.run_overhead import target_text
 from simdfl.results.storage.tables import RunTables
 from simdfl.support.formatting import format_duration, number
 
@@ -30,14 +32,30 @@ def twin_step_s(tables: RunTables) -> float:
     return float(tables.figures(tables.main)["step_s"] / tables.overhead["step_ratio"])
 
 
+def target_reached(tables: RunTables, run: str) -> Reached | None:
+    """Return when a run reached the target of the main run's overhead; None if it did not, or there is none."""
+    column = "loss" if tables.overhead.get("target_accuracy") is None else "accuracy"
+    value = tables.overhead.get(f"target_{column}")
+    return None if value is None else reached(tables.rows(run, "steps"), Target(column, value))
+
+
 def attack_cost(tables: RunTables, calm: str) -> str:
-    """Return a step's time in the :func:`attack_free_run` beside the twin's, and what the attack adds."""
+    """Return a step's time in the :func:`attack_free_run` beside the twin's, and what the attack changes.
+
+    That is the time to the target where both reach it: undone steps do not prolong a job of fixed length.
+    """
     step_s = tables.figures(calm)["step_s"]
-    calm_s = tables.rows(calm, "steps")[-1]["finished_s"]
-    added_s = tables.rows(tables.main, "steps")[-1]["finished_s"] - calm_s
-    change = f"adds {format_duration(added_s)} to" if added_s > 0 else f"takes {format_duration(-added_s)} off"
-    return (
+    said = (
         f"Without attackers, a step takes {format_duration(step_s)}, {number(step_s / twin_step_s(tables))} "
-        f"times as long as in the twin, the same training without verification. The attack "
-        f"{change if added_s else 'adds nothing to'} the job's {format_duration(calm_s)}."
+        "times as long as in the twin, the same training without checks."
+    )
+    attacked, unattacked = (target_reached(tables, run) for run in (tables.main, calm))
+    if attacked is None or unattacked is None:
+        return f"{said} Under attack, it takes {format_duration(tables.figures(tables.main)['step_s'])}."
+    twin_s = tables.overhead["twin_target_s"]
+    twin = "" if twin_s is None else f" (the twin: {format_duration(twin_s)})"
+    return (
+        f"{said} Reaching {target_text(tables.overhead, tables.figures(calm))} takes "
+        f"{format_duration(attacked.time_s)} under attack, and {format_duration(unattacked.time_s)} "
+        f"without{twin}."
     )

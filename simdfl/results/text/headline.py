@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from simdfl.results.metrics.overhead import Target, reached, spent, step_costs, why_times_mislead
+from simdfl.results.metrics.overhead import spent, step_costs, why_times_mislead
 from simdfl.results.metrics.run_overhead import (
     NEGLIGIBLE,
     has_negligible_gradients,
@@ -13,7 +13,7 @@ from simdfl.results.metrics.run_overhead import (
 )
 from simdfl.results.reasons import readable
 from simdfl.results.storage.tables import RunTables
-from simdfl.results.text.attack_cost import attack_cost, attack_free_run, twin_step_s
+from simdfl.results.text.attack_cost import attack_cost, attack_free_run, target_reached, twin_step_s
 from simdfl.results.text.model_sheets import is_regression, score
 from simdfl.support.formatting import format_duration, number, percent
 from simdfl.units import ETHER, format_bytes
@@ -152,9 +152,8 @@ def _spending(tables: RunTables) -> str:
     sending = f"{when} the average {who} sends {format_bytes(sent)}{more_bytes}"
     if is_small:
         return f"{_added_to_step(time_s, twin_step_s(tables))} {sending}."
-    if has_fair_twin and time and (calm := attack_free_run(tables)):
-        attacked = f"Under attack, {what[0].lower()}{what[1:]} takes {number(time)} times the twin's time."
-        return f"{attack_cost(tables, calm)} {attacked}"
+    if has_fair_twin and (calm := attack_free_run(tables)):
+        return attack_cost(tables, calm)
     return (
         f"{what} takes {format_duration(time_s)}{slower}. {sending} and computes for "
         f"{format_duration(work_s)}{more_work}."
@@ -170,8 +169,7 @@ def _added_to_step(step_s: float, twin_s: float) -> str:
 
 
 def _until_target(tables: RunTables) -> tuple[float | None, ...]:
-    steps, overhead = tables.rows(tables.main, "steps"), tables.overhead
-    column = "loss" if overhead["target_accuracy"] is None else "accuracy"
-    if (end := reached(steps, Target(column, overhead[f"target_{column}"]))) is None:
+    steps = tables.rows(tables.main, "steps")
+    if (end := target_reached(tables, tables.main)) is None:
         return None, None, None
     return end.time_s, spent(steps, "busy_s", end.steps), spent(steps, "sent_bytes", end.steps)

@@ -30,6 +30,7 @@ from simdfl.scenario.sections import RuleConfig
 from simdfl.simulation import build
 from simdfl.simulation.setups.registry import SETUPS
 from simdfl.simulation.unused_settings import foreseen
+from simdfl.support.formatting import format_duration
 from tests.results.made_up_sweeps import sweep_of
 from tests.results.recorded_run import small_run, small_tables
 
@@ -202,9 +203,12 @@ def test_the_cost_of_an_attack_stands_apart_from_that_of_verification():
     loaded = replace(loaded, baselines=dict(list(scenarios.items())[1:]))
     tables = collect(loaded, {run: build(scenario).run() for run, scenario in scenarios.items()}, 1.0)
     calm_s, twin_s = (tables.figures(run)["step_s"] for run in ("attack_free", "unverified"))
-    ends_min = tables.frames["steps"].groupby("run")["finished_s"].max() / 60
-    expected = [calm_s, calm_s / twin_s, ends_min["main"] - ends_min["attack_free"], ends_min["attack_free"]]
-    assert numbers(cost(tables))[:4] == pytest.approx(expected, rel=5e-3)
+    expected = [calm_s, calm_s / twin_s, tables.figures("main")["step_s"]]
+    assert numbers(cost(tables))[:3] == pytest.approx(expected, rel=5e-3)
+    at_once = tables.overhead | {"target_accuracy": 0.01}
+    said = cost(replace(tables, provenance=tables.provenance | {"overhead": at_once}))
+    first_s = tables.frames["steps"].groupby("run")["finished_s"].first().map(format_duration)
+    assert f"{first_s['main']} under attack, and {first_s['attack_free']} without" in said
     assert attack_free_run(with_settings(tables, "attack_free", {"protocol.validators": 1})) is None
     assert attack_free_run(changed(tables, "attack_free", "aborted: no quorum")) is None
 

@@ -261,8 +261,8 @@ def _in_plain_words(outcome: Outcome, record: Mapping[str, Any]) -> list[str]:
     how = "unclipped" if record["clip_radius"] is None else "clipped"
     return [
         f"{subject} is consistent{reach}, and shows that {found} entered the model, {how}.",
-        f"Exit status {outcome.exit_status} is expected after an attack that was not rolled back; 0 means clean, "
-        "and 1 that the record is false.",
+        f"Exit status {outcome.exit_status} is expected after an attack that was not rolled back; a false record "
+        "would give 1.",
         "",
     ]
 

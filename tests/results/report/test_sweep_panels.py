@@ -171,3 +171,14 @@ def test_a_finding_names_what_ties_with_its_winner(median, is_tied):
 def test_mistakes_are_refused_in_a_sentence(study, call):
     with pytest.raises(UserError):
         call(study)
+
+
+def test_given_axes_hold_all_lines_over_a_key():
+    tables = sweep_of(["k", "m"], {at: {"accuracy": [0.5]} for at in product(range(2), range(9))})
+    assert len(Study(tables).plot(ax=Figure().subplots()).containers) == 9
+
+
+def test_a_sure_gap_of_under_a_point_is_a_tie():
+    means = {"mean": 0.1, "median": 0.9, "krum": 0.905}
+    first = Study(sweep_of([RULE], {(rule,): {"accuracy": [means[rule]] * 3} for rule in means})).findings[0]
+    assert re.findall("mean|median|krum", first) == ["mean", "krum", "median"]

@@ -6,6 +6,7 @@ Runs are made up here, so that no process starts.
 from __future__ import annotations
 
 import math
+from dataclasses import replace
 
 import pytest
 
@@ -182,3 +183,9 @@ def test_each_failure_has_one_row_with_its_reason(study):
     assert break_sheets(cells)[0].rows == list(map(tuple, rows.to_numpy()))
     assert "2 of 3" in break_rows(cells.head(1).assign(unreached=2))["what"][0]
     assert break_rows(cells.head(1)).empty
+
+
+def test_a_condition_whose_twin_timed_out_has_no_ratio_of_times(study):
+    runs = study.runs.assign(twin_timeout_share=0.9 * (study.runs["point"] == 0))
+    ratios = condition_cells(replace(study, runs=runs))["time_to_target_ratio"]
+    assert ratios.isna().tolist()[:2] == [True, False]

@@ -4,10 +4,10 @@ import numpy as np
 import pytest
 
 from contracts_model.abi import AbiError, Address, Bytes32, Int, Uints, decode, encode
-from contracts_model.runtime import Contract, external, require
+from contracts_model.runtime import Contract, external, payable, require
 from simdfl.errors import UserError
 from simdfl.protocols.node import Node
-from tests.support.nodes import run
+from tests.support.nodes import run, world_of
 
 N, STEPS = 4, 3
 TYPES = ("string", "bool", "int256", "address[]", "bytes32", "uint256[]", "string[][]")
@@ -128,3 +128,42 @@ def test_peers_wait_for_finality_and_that_counts_as_waiting_for_blocks(confirmat
 def test_a_revert_tells_its_reason():
     notices = calling("typed", "other", *VALUES[1:]).summary["notices"]
     assert ["other values" in notice for notice in notices if notice.code == "reverted"] == [True]
+
+
+class Bank(Contract):
+    def __init__(self, *base):
+        super().__init__(*base)
+        self.kept = {"calls": []}
+
+    @payable
+    def keep(self, ctx, count: int, succeeds: bool):
+        self.kept["calls"] += [1] * count
+        self.pay(ctx.sender, 3)
+        require(succeeds, "refused")
+
+
+def banking(count, succeeds):
+    class Saver(Node):
+        pattern = "all"
+        contracts = {"board": Board, "bank": Bank}
+
+        def run(self):
+            self.submit("bank", "keep", count, succeeds, value_wei=10)
+            yield from self.sleep(10)
+            self.finish(self.initial_weights)
+
+    world = world_of(Saver, {"peers.count": N, "protocol.steps": 1})
+    return world.run(), world.chain.job
+
+
+@pytest.mark.parametrize("succeeds", [True, False])
+def test_money_and_plain_attributes_change_only_if_a_call_succeeds(succeeds):
+    _, job = banking(2, succeeds)
+    assert job.contracts["bank"].balance_wei() == succeeds * N * (10 - 3)
+    assert len(job.contracts["bank"].kept["calls"]) == succeeds * N * 2
+    job.check_conservation()
+
+
+def test_a_new_plain_entry_costs_a_cold_storage_slot():
+    few, many = (banking(count, True)[0].calls[0]["gas"] for count in (1, 11))
+    assert many - few == N * 10 * 22_100

@@ -70,7 +70,7 @@ REFUSED = {
     "latency": {"  latency: simblock_2019\n": "  latency: 50\n"},
     "mbps": {"bandwidth: simblock_2019": "bandwidth: 100 Mbps"},
     "validators": {"validators: 2": "validators: 25"},
-    "bulyan": under("protocol", "rule: bulyan"),
+    "bulyan": under("protocol", "rule: bulyan") | {"name: verified": "name: parameter_server"},
     "secure_aggregation": under("protocol", "secure_aggregation: true"),
     "gpu": {"laptop_cpu": "gpu"},
     "crash": {"name: sign_flip": "name: crash"},

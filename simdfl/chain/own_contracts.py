@@ -87,10 +87,8 @@ class OwnChain(Blockchain):
             reasons[f"{receipt.contract}.{receipt.function}"][receipt.reason] += 1
         for function, counts in reasons.items():
             [(reason, count)] = counts.most_common(1)
-            cure = "; give submit a higher gas_limit" if reason == "out of gas" else ""
             yield Notice(
-                f"Of the transactions to {function}, {counts.total():,} failed, {count:,} with "
-                f"{reason!r:.200}{cure}.",
+                f"Of the transactions to {function}, {counts.total():,} failed, {count:,} with {reason!r:.200}.",
                 "reverted",
             )
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from simdfl.results.metrics.overhead import Reached, Target, reached
+from simdfl.results.metrics.overhead import Reached, Target, reached, why_times_mislead
 from simdfl.results.metrics.run_overhead import target_text
 from simdfl.results.storage.tables import RunTables
 from simdfl.support.formatting import format_duration, number
@@ -25,6 +25,11 @@ def _job(tables: RunTables, run: str) -> dict[str, Any]:
     """Return a run's settings without those that are in effect only with attackers."""
     of_attack = ("adversaries", "learning.partition.among")
     return {key: value for key, value in tables.settings(run).items() if not key.startswith(of_attack)}
+
+
+def has_fair_twin(tables: RunTables) -> bool:
+    """Return whether a twin has run whose times can be compared with the main run's."""
+    return bool(tables.overhead.get("step_ratio")) and not why_times_mislead(tables.overhead)
 
 
 def twin_step_s(tables: RunTables) -> float:

@@ -13,7 +13,13 @@ from simdfl.results.metrics.run_overhead import (
 )
 from simdfl.results.reasons import readable
 from simdfl.results.storage.tables import RunTables
-from simdfl.results.text.attack_cost import attack_cost, attack_free_run, target_reached, twin_step_s
+from simdfl.results.text.attack_cost import (
+    attack_cost,
+    attack_free_run,
+    has_fair_twin,
+    target_reached,
+    twin_step_s,
+)
 from simdfl.results.text.model_sheets import is_regression, score
 from simdfl.support.formatting import format_duration, number, percent
 from simdfl.units import ETHER, format_bytes
@@ -131,8 +137,7 @@ def _is_small(tables: RunTables) -> bool:
 
 def _spending(tables: RunTables) -> str:
     figures, overhead = tables.figures(tables.main), tables.overhead
-    has_fair_twin = overhead.get("step_ratio") and not why_times_mislead(overhead)
-    is_small = has_fair_twin and _is_small(tables)
+    is_small = has_fair_twin(tables) and _is_small(tables)
     if overhead.get("costs_counted") and not is_small:
         what, when = f"Reaching {target_text(overhead, figures)}, set-up included,", "Until then"
         time_s, work_s, sent = _until_target(tables)
@@ -152,7 +157,7 @@ def _spending(tables: RunTables) -> str:
     sending = f"{when} the average {who} sends {format_bytes(sent)}{more_bytes}"
     if is_small:
         return f"{_added_to_step(time_s, twin_step_s(tables))} {sending}."
-    if has_fair_twin and (calm := attack_free_run(tables)):
+    if has_fair_twin(tables) and (calm := attack_free_run(tables)):
         return attack_cost(tables, calm)
     return (
         f"{what} takes {format_duration(time_s)}{slower}. {sending} and computes for "

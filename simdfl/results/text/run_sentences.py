@@ -9,7 +9,7 @@ from simdfl.results.metrics.overhead import why_times_mislead
 from simdfl.results.metrics.run_overhead import lead_sentence
 from simdfl.results.storage.leakage import leakage_text
 from simdfl.results.storage.tables import RunTables
-from simdfl.results.text.attack_cost import attack_cost, attack_free_run
+from simdfl.results.text.attack_cost import attack_cost, attack_free_run, has_fair_twin
 from simdfl.results.text.bottleneck import bottleneck_sentence, exchange_sentence
 from simdfl.results.text.model_sheets import score
 from simdfl.results.text.privacy import privacy_sentence
@@ -179,8 +179,7 @@ def overhead_sentence(tables: RunTables) -> str:
 
 def attack_sentence(tables: RunTables) -> str:
     """Return the cost without the attack and the cost of the attack, if the baselines tell them apart."""
-    has_fair_twin = tables.overhead.get("step_ratio") and not why_times_mislead(tables.overhead)
-    return attack_cost(tables, calm) if has_fair_twin and (calm := attack_free_run(tables)) else ""
+    return attack_cost(tables, calm) if has_fair_twin(tables) and (calm := attack_free_run(tables)) else ""
 
 
 def sequencer_sentence(tables: RunTables) -> str:

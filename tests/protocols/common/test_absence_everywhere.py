@@ -110,11 +110,12 @@ def test_the_share_of_timeouts_is_their_time_over_that_of_the_run():
 @pytest.mark.parametrize(
     ("absence", "is_hidden"), [(fault("crash"), True), (fault("churn", return_after_s=1), False)]
 )
-def test_no_ratio_of_time_is_shown_against_a_twin_that_mostly_times_out(absence, is_hidden):
+def test_no_cost_in_time_is_shown_against_a_twin_that_mostly_times_out(absence, is_hidden):
     small = {"peers.count": 7, "learning.model": {"name": "logistic", "params": {}}, "beacon.group": "ideal"}
     result = simdfl.simulate("quick", small | absence, baselines=False, twin=True)
     assert bool(why_times_mislead(result.overhead)) == is_hidden
-    assert any("time" in what for _, what in overhead_tiles(result.overhead, result.figures)) != is_hidden
+    tiles = overhead_tiles(result.overhead, result.figures)
+    assert any("time" in what or value.endswith(" s") for value, what in tiles) != is_hidden
 
 
 @pytest.mark.parametrize("calm", [{"calm": {}}, {}])

@@ -83,6 +83,9 @@ def described(*paths: str) -> Iterator[str]:
         yield f"### `{path}`\n\n```py\n{_signature(node)}\n```\n"
         yield from markdown(ast.get_docstring(node) or "")
         known = _members(node) if isinstance(node, ast.ClassDef) else {}
+        for base in getattr(thing, "__bases__", ()):  # the parts into which a large class is split
+            if base.__module__.startswith(f"{module}."):
+                known |= _members(_definitions(inspect.getmodule(base))[base.__name__])
         for name in members.split() if is_limited else known:
             signature, docstring = known[name]
             yield f"#### `{node.name}.{signature}`\n"
@@ -121,7 +124,7 @@ def _signature(node: ast.FunctionDef | ast.ClassDef) -> str:
         fields = [ast.unparse(field) for field in node.body if isinstance(field, ast.AnnAssign)]
         is_record = fields and re.search("dataclass|NamedTuple", marks)
         return "\n    ".join([f"{head}:", *fields]) if is_record else head
-    if re.search("property|_Readable", marks):
+    if re.search("property|Readable", marks):
         return node.name
     for argument in ast.walk(node.args):
         if isinstance(argument, ast.arg):

@@ -69,6 +69,10 @@ class OwnChain(Blockchain):
     def _note_latency(self, receipt: Receipt, latency_s: float) -> None:
         self._latencies_s[receipt.signature] = self.env.now, latency_s
 
+    def executed_s(self, receipt: Receipt) -> float:
+        """Return when a transaction was executed."""
+        return self._latencies_s[receipt.signature][0]
+
     def note_barrier(self, receipt: Receipt) -> None:
         """Count the latency of a transaction that has ended a wait; waits that overlap count once."""
         at_s, latency_s = self._latencies_s[receipt.signature]
@@ -87,8 +91,10 @@ class OwnChain(Blockchain):
             reasons[f"{receipt.contract}.{receipt.function}"][receipt.reason] += 1
         for function, counts in reasons.items():
             [(reason, count)] = counts.most_common(1)
+            cure = "; give submit a higher gas_limit" if reason == "out of gas" else ""
             yield Notice(
-                f"Of the transactions to {function}, {counts.total():,} failed, {count:,} with {reason!r:.200}.",
+                f"Of the transactions to {function}, {counts.total():,} failed, {count:,} with "
+                f"{reason!r:.200}{cure}.",
                 "reverted",
             )
 
@@ -151,15 +157,17 @@ class EventClient(ChainClient):
         usual = DEFAULT_GAS_LIMIT + PEER_GAS_LIMIT * self._chain.job.terms.n_peers
         return min(usual + more, self.profile.tx_gas_cap)
 
-    def gas_limit_for(self, calldata: bytes) -> int:
-        """Return the usual gas limit, and what the calldata cost; a ValueError if no block can take these."""
+    def gas_limit_for(self, calldata: bytes, given: int | None = None) -> int:
+        """Return a `given` gas limit, or the usual one with the calldata's cost; a ValueError if it cannot be."""
         least = max(intrinsic_and_floor_gas(calldata))
         if least > self.profile.tx_gas_cap:
             raise ValueError(
                 f"{len(calldata):,} bytes of arguments cost {least:,} gas, and a transaction may use "
                 f"{self.profile.tx_gas_cap:,}; split them, or submit their hash"
             )
-        return self.gas_limit(more=least + LOG_DATA_BYTE_GAS * len(calldata))
+        if given is not None and not least <= given <= self.profile.tx_gas_cap:
+            raise ValueError(f"gas_limit must be from {least:,} to {self.profile.tx_gas_cap:,}, got {given:,}")
+        return given or self.gas_limit(more=least + LOG_DATA_BYTE_GAS * len(calldata))
 
     def next_block(self) -> Event:
         """Return an event that happens when the next block with transactions has arrived."""

@@ -47,6 +47,12 @@ class UpdateTally:
         """Note that these peers' updates are left out even if they arrive."""
         self._dropped[step].update(peers)
 
+    def chosen(self, step: int, peers: Collection[int]) -> None:
+        """Note that all aggregators take only these peers' updates, of those that were sent."""
+        others = self._sent[step].difference(peers)
+        self.collected(step, others, others)
+        self.dropped(step, others)
+
     def dropped_out(self, step: int, peer: int) -> None:
         """Note that a peer has fallen silent within a step: an update of it that is missing is not late."""
         self._dropped_out.add((step, peer))

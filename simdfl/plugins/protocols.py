@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import Any, Literal, TypeVar, get_args
 
 from simdfl.errors import UserError
@@ -66,6 +66,8 @@ OF_CHECKS = frozenset(
     ]
 )
 """A message that is said to be missing has two names, of which a protocol asks for one."""
+OF_BEACON = frozenset(["transcript", "deals_late", "reveals", "holds_back", "opens", "opened_share"])
+"""Those of a node's beacon."""
 OF_PROPOSERS = frozenset({"includes", "front_runs", "puts_last"})
 OF_STAKES = frozenset(
     [
@@ -112,6 +114,12 @@ class Traits:
         Whether its server can send the aggregate back in place of weights (``protocol.download``).
     hides_updates : bool
         Whether a receiver sees only means of updates, which are then what ``learning.privacy.leakage`` attacks.
+    has_store : bool
+        Whether peers exchange contents through a store at the infrastructure host.
+    only_store : bool
+        Whether they exchange nothing in any other way.
+    removes_peers : bool
+        Whether it judges peers by rules of its own, and reports every ban and fine.
     twin : str
         The protocol that does the same without verification, against which overhead is measured; empty for none.
     keys : frozenset of str
@@ -133,6 +141,9 @@ class Traits:
     adds_central_noise: bool = False
     sends_aggregates: bool = False
     hides_updates: bool = False
+    has_store: bool = field(default=False, kw_only=True)
+    only_store: bool = field(default=False, kw_only=True)
+    removes_peers: bool = field(default=False, kw_only=True)
     twin: str = ""
     keys: frozenset[str] = frozenset()
     decisions: frozenset[str] = OF_ANY_PEER
@@ -149,6 +160,26 @@ class Traits:
     def has_server(self) -> bool:
         """Whether peers talk to a server only."""
         return self.pattern == "server"
+
+    @property
+    def can_remove(self) -> bool:
+        """Whether it is meant to remove Byzantine peers."""
+        return self.is_checked or self.removes_peers
+
+    @property
+    def has_host(self) -> bool:
+        """Whether it has the host that ``network.server`` describes: a server or a store."""
+        return self.has_server or self.has_store
+
+    @property
+    def is_star(self) -> bool:
+        """Whether peers talk to that host alone, so that the paths between them do not matter."""
+        return self.has_server or self.only_store
+
+    @property
+    def host_name(self) -> str:
+        """What the infrastructure host is called in a sentence."""
+        return "server" if self.has_server else "store" if self.has_store else "chain"
 
     @property
     def follows_directions(self) -> bool:
@@ -175,7 +206,7 @@ class Traits:
         return {name: getattr(self, name) for name in _STORED}
 
 
-_STORED = ("pattern", "sends", "has_own_models", "is_checked", "twin")
+_STORED = ("pattern", "sends", "has_own_models", "is_checked", "twin", "has_store", "removes_peers")
 
 # ---- the shipped protocols
 
@@ -186,6 +217,8 @@ _CHECKED_KEYS = WAITING_KEYS | {
     *("topology", "network.gossip", "learning.compression.error_feedback", "learning.local_steps.moments"),
 }
 _BASELINE_KEYS = UNCHECKED_KEYS | {"learning.compression.error_feedback"}
+_STAKE_KEYS = frozenset({"contracts.deposit_wei", "contracts.reward_wei"})
+BEACON_KEYS = frozenset({"beacon.scheme", "beacon.group", "beacon.threshold_percent"})
 _SERVER_KEYS = frozenset({"protocol.participation", "protocol.download"})
 _GOSSIP = Traits(
     sends="models",
@@ -195,7 +228,9 @@ _GOSSIP = Traits(
 )
 
 
-def node_traits(pattern: Pattern, *, has_chain: bool = False, is_synchronous: bool = True) -> Traits:
+def node_traits(
+    pattern: Pattern, *, has_chain: bool = False, has_store: bool = False, is_synchronous: bool = True
+) -> Traits:
     """Return the traits of a protocol that is written as a :class:`~simdfl.protocols.node.Node`."""
     keys, decisions = _BASELINE_KEYS, OF_SENDERS
     if pattern == "server":
@@ -204,11 +239,13 @@ def node_traits(pattern: Pattern, *, has_chain: bool = False, is_synchronous: bo
         keys |= {"topology", "network.gossip", "learning.initial_spread"}
         decisions |= OF_NEIGHBOURS | {"relays"}
     if has_chain:
-        keys, decisions = keys | {"chain"}, decisions | OF_PROPOSERS
+        keys |= _STAKE_KEYS | {"chain", "protocol.validators"}
+        decisions |= OF_PROPOSERS
     return Traits(
         pattern=pattern,
         has_own_models=pattern != "server",
         is_synchronous=is_synchronous,
+        has_store=has_store,
         keys=keys,
         decisions=decisions,
     )
@@ -224,6 +261,8 @@ REGISTERED: Mapping[str, tuple[str, Traits]] = {
             has_stakes=True,
             twin="all_reduce",
             keys=_CHECKED_KEYS
+            | _STAKE_KEYS
+            | BEACON_KEYS
             | {"protocol.exchange", "protocol.rollback_steps"}
             | {"protocol.anchoring", "protocol.canary_permille", "network.knowledge"}
             | {"protocol.arithmetic.device_classes", "protocol.arithmetic.relative_error"}
@@ -282,6 +321,20 @@ REGISTERED: Mapping[str, tuple[str, Traits]] = {
     "secure_aggregation": (
         "simdfl.protocols.secure_aggregation:SecureAggregation",
         replace(node_traits("server"), hides_updates=True, peer_steps_per_s=300.0),
+    ),
+    "committee": (
+        "simdfl.protocols.committee:Committee",
+        Traits(
+            pattern="all",
+            has_own_models=True,
+            has_store=True,
+            only_store=True,
+            removes_peers=True,
+            twin="all_reduce",
+            keys=_BASELINE_KEYS | _STAKE_KEYS | {"chain", "protocol.validators", "learning.initial_spread"},
+            decisions=OF_SENDERS | OF_PROPOSERS | {"attests"},
+            peer_steps_per_s=200.0,
+        ),
     ),
 }
 """Each shipped protocol by its name: its ``Setup`` or ``Node`` as ``module:Class``, and its traits."""

@@ -55,3 +55,20 @@ class PeerRemoved:
     reason: str
     reporter: int
     teller: int
+
+
+@dataclass(frozen=True)
+class PeerPenalised:
+    """Trace: the node `teller` has learned that a peer was ``"banned"`` or ``"fined"``.
+
+    Nodes may learn of it in different steps, so it is known by its `count` among that peer's of this kind.
+    """
+
+    KIND: ClassVar[str] = "PeerPenalised"
+    step: int
+    peer: int
+    kind: str
+    count: int
+    reason: str
+    slashed_wei: int
+    teller: int

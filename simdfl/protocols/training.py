@@ -294,12 +294,20 @@ class Training:
 
     def loss(self, params: np.ndarray, seed: BatchSeed) -> float:
         """Return the mean loss of parameters (d,) on the batch that a seed draws from its peer's records."""
+        self._refuse_exact_reads()
+        return self.engine.loss(params, seed, self._records_of(seed)[0])
+
+    def samples_to_judge_by(self, peer: int) -> np.ndarray:
+        """Return the indices (k,) of a peer's training samples, on which it evaluates models."""
+        self._refuse_exact_reads()
+        return np.arange(self.engine.dataset.n_train) if self.partition is None else self.partition[peer]
+
+    def _refuse_exact_reads(self) -> None:
         if self.noise is not None:
             raise UserError(
                 "learning.privacy.dp: the protocol or its aggregator reads the loss on private samples without "
-                "noise, so no ε would hold; avoid Node.loss, and gossip rules that test losses"
+                "noise, so no ε would hold; avoid Node.loss, Node.evaluate, and gossip rules that test losses"
             )
-        return self.engine.loss(params, seed, self._records_of(seed)[0])
 
     def open_batch(self, peer: int, seed: bytes) -> BatchOpening:
         """Return the opening of the batch that a seed draws from a peer's private records."""

@@ -38,6 +38,8 @@ class Run(TablesByName):
         The tables of the run. Amounts in wei are Python's integers, as they exceed 64 bits.
     classes : DataFrame
         Recall, precision, F1 and AUC of the final model by class.
+    events : DataFrame
+        The events and transactions of ``committee``, or of a user's contracts.
     recorded : DataFrame
         The figures that the protocol has recorded itself, such as the staleness of each update in ``fedbuff``.
     figures : dict
@@ -72,6 +74,7 @@ class Run(TablesByName):
     topology: pd.DataFrame
     links: pd.DataFrame
     recorded: pd.DataFrame
+    events: pd.DataFrame
     partition: pd.DataFrame
     classes: pd.DataFrame
     _tables: RunTables

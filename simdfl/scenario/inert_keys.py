@@ -51,7 +51,7 @@ def _has_own_graph(scenario: Scenario) -> bool:
 
 def is_routed(scenario: Scenario) -> bool:
     """Return whether the topology carries the peers' direct messages."""
-    return scenario.network.routing == "overlay" and not protocol_traits(scenario).has_server
+    return scenario.network.routing == "overlay" and not protocol_traits(scenario).is_star
 
 
 CONDITIONS = tuple(

@@ -53,9 +53,9 @@ def _unportable_rule(scenario: Scenario) -> Iterator[Notice]:
 
 def _idle_splits(scenario: Scenario) -> Iterator[Notice]:
     for index, spell in enumerate(scenario.network.schedule):
-        if spell.split and traits_of(scenario.protocol.name).has_server:
+        if spell.split and (traits := traits_of(scenario.protocol.name)).is_star:
             yield Notice(
-                f"network.schedule.{index}.split has no effect: every group still reaches the server.",
+                f"network.schedule.{index}.split has no effect: all groups still reach the {traits.host_name}.",
                 "idle_split",
                 f"network.schedule.{index}.split",
             )

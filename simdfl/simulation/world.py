@@ -96,6 +96,8 @@ class World:
     """The steps without an update, where the protocol names them itself."""
     chosen: dict[str, Callable[[], Any]] = field(default_factory=dict, kw_only=True)
     """By key, what returns a setting that the protocol has chosen itself, for ``run.settings``."""
+    knows_removals: Callable[[], bool] = field(default=lambda: True, kw_only=True)
+    """Returns False if a user's contracts may have removed peers without the run being told."""
     rule: Any = None
     """What ``protocol.rule`` has become, if it is used; in gossip, at the peer with the most neighbours."""
     cohort: Callable[[int], Sequence[int]] | None = None

@@ -105,7 +105,7 @@ def run_cell(job: tuple[Cell, Scenario]) -> Row:
 def describe(cell: Cell, result: RunResult) -> Row:
     """Return the row of a finished cell."""
     liars = {row["peer"] for row in result.peers if row["byzantine"]}
-    first = {row["peer"]: row["step"] for row in reversed(result.removals)}
+    first = {row["peer"]: row["step"] for row in reversed(result.removals) if row["kind"] != "fined"}
     reasons = Counter(row["reason"] for row in result.removals if row["byzantine"])
     honest = [row for row in result.removals if not row["byzantine"]]
     gone = liars & first.keys()

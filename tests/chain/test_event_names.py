@@ -13,9 +13,11 @@ from simdfl.results.replay.chronicle import Chronicle
 
 @pytest.fixture(scope="module")
 def logged() -> dict[str, set[str]]:
-    """Return the events that the contracts log, with the fields that each always has."""
+    """Return the events that the contracts of ``verified`` log, with the fields that each always has."""
     events: dict[str, set[str]] = {}
     for path in Path(contracts_model.__file__).parent.rglob("*.py"):
+        if path.stem == "committee":
+            continue
         for node in ast.walk(ast.parse(path.read_text(encoding="utf-8"))):
             match node:
                 case ast.Call(func=ast.Attribute(attr="log"), args=[_, ast.Constant(value=str(name))]):

@@ -98,7 +98,8 @@ def test_every_shipped_protocol_has_a_setup_with_its_traits():
         derived = SETUPS[name].traits
         if issubclass(SETUPS[name], Node):
             used = {"keys": derived.keys & declared.keys, "decisions": derived.decisions & declared.decisions}
-            derived = replace(derived, sends=declared.sends, peer_steps_per_s=declared.peer_steps_per_s, **used)
+            known = {key: getattr(declared, key) for key in ("sends", "only_store", "peer_steps_per_s")}
+            derived = replace(derived, **known, **used)
         assert derived == declared
 
 

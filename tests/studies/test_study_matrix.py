@@ -17,8 +17,9 @@ from simdfl.scenario import load, loads
 from simdfl.simulation import build
 from simdfl.simulation.effects import ASKED_BY, CHECKED, concerns
 from simdfl.studies.cells import SETTINGS
-from simdfl.studies.matrix import Row, all_cells, compare, make_cell, run_matrix, without_attack
+from simdfl.studies.matrix import Row, all_cells, compare, describe, make_cell, run_matrix, without_attack
 from simdfl.studies.matrix_page import COLUMNS, frame_of, markdown, write_csv
+from tests.support import nodes
 
 BASE = Path(__file__).parents[2] / "scenarios" / "matrix.yaml"
 SHORT = """
@@ -60,7 +61,7 @@ def test_an_attack_on_gradients_concerns_all_and_one_on_the_beacon_only_where_th
         ("reentry", {"verified"}),
         ("block_spam", {"verified"}),
         ("crash", set(PROTOCOLS)),
-        ("colluding_validator", {"verified", "btard"}),
+        ("colluding_validator", {"verified", "btard", "committee"}),
         ("bad_share", {"verified"}),
         ("bias_beacon", {"verified", "btard"}),
         ("false_anchor", {"verified"}),
@@ -140,3 +141,11 @@ def test_unknown_attack_is_one_sentence(capsys: pytest.CaptureFixture[str], tmp_
     assert main(["matrix", str(BASE), "--attacks", "sign_flipp", "--out", str(tmp_path / "out")]) == 2
     assert "sign_flip" in capsys.readouterr().err
     assert not (tmp_path / "out").exists()
+
+
+@pytest.mark.parametrize(("steps", "removed"), [(2, 0), (5, 1)])
+def test_a_fined_peer_counts_as_removed_only_once_it_is_banned(steps, removed):
+    attack = {"adversaries": [{"name": "nan", "peers": [1]}], "protocol.validators": 3, "protocol.steps": steps}
+    result = nodes.run("committee", attack)
+    assert result.removals
+    assert describe(all_cells(["nan"], ["committee"])[-1], result)["removed"] == removed

@@ -61,3 +61,24 @@ class PlainFedAvg(Node):
         while True:
             model = yield from self.next_message("model")
             self.send(self.server, "update", (yield from self.local_update(model.content)))
+
+
+def each_step(body, **attributes):
+    """Return a protocol whose step is the generator ``body(node)``; a result is recorded."""
+
+    def life(node):
+        for _ in range(node.steps):
+            if isinstance(value := (yield from body(node)), int | float):
+                node.record("value", value)
+            node.finish(node.initial_weights)
+
+    return type("EachStep", (Node,), {"pattern": "all", "run": life, **attributes})
+
+
+def recorded(result):
+    """Return the recorded values, by step and peer."""
+    return [row["value"] for row in sorted(result.recorded, key=lambda row: (row["step"], row["peer"]))]
+
+
+def noticed_keys(result):
+    return {notice.key for notice in result.summary["notices"]}

@@ -7,7 +7,7 @@ from functools import partial
 from typing import Any
 
 from contracts_model.abi import WORD, AbiError
-from contracts_model.deployment import Call, Outcome
+from contracts_model.deployment import Call, Function, Outcome
 from contracts_model.gas import TX_BASE_GAS, TX_GAS_CAP
 from contracts_model.runtime import Contract, Event, Revert, address_of
 from simdfl.chain.compiled.artifacts import Entry
@@ -15,7 +15,7 @@ from simdfl.chain.compiled.contract import Compiled
 from simdfl.chain.compiled.evm import OUT_OF_GAS, Evm, Log, Result
 from simdfl.chain.compiled.interface import Interface, is_payable, signature
 from simdfl.chain.compiled.state import BALANCE, Header
-from simdfl.chain.compiled.values import decode, encode
+from simdfl.chain.compiled.values import decode, encode, type_of
 from simdfl.chain.own_deployment import OwnDeployment
 from simdfl.errors import UserError, on_one_line
 from simdfl.plugins.own_code import in_the_users_terms
@@ -38,6 +38,15 @@ class EvmDeployment(OwnDeployment):
             self.creation_gas[name] = self._create(name, kind)
         self.evm.close_block()
         return made
+
+    def functions(self) -> list[Function]:
+        """Return the external functions of both kinds of contracts."""
+        return super().functions() + [
+            Function(name, entry["name"], tuple(map(type_of, entry["inputs"])), is_payable(entry))
+            for name in self._interfaces
+            for entry in self.kinds[name].abi
+            if entry["type"] == "function"
+        ]
 
     def _create(self, name: str, kind: Compiled) -> int:
         """Run a contract's constructor, and return the gas of that transaction."""

@@ -374,6 +374,17 @@ class GradientEngine:
 
         return Evaluation(*SCORE.unpack(self.store.get("evaluation", [params.tobytes()], score)))
 
+    def evaluate_on(self, params: np.ndarray, indices: np.ndarray) -> Evaluation:
+        """Return accuracy and loss of parameters (d,) on the training samples at `indices` (k,)."""
+        dataset, model = self.dataset, for_inference(self.model, params, self.dataset)
+        pieces = in_pieces(dataset.x_train[indices], dataset.y_train[indices], model.scored_together)
+        accuracy, loss = accuracy_and_loss(model, params, pieces)
+        if (measure := model.objective.metrics) is None:
+            return Evaluation(accuracy, loss)
+        outputs = np.concatenate([kernels.predict(model, params, x) for x, _ in pieces])
+        metrics = measure(dataset.in_own_unit(outputs), dataset.in_own_unit(dataset.y_train[indices]))
+        return Evaluation(next(iter(metrics.values())), loss, metrics)
+
     def test_outputs(self, params: np.ndarray) -> np.ndarray:
         """Return the outputs (n_test, n_classes) of parameters (d,) for the test samples."""
         return self._outputs(for_inference(self.model, params, self.dataset), params)

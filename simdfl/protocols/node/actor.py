@@ -5,34 +5,20 @@ A misuse raises a ValueError, which the user is shown with the line of their own
 
 from __future__ import annotations
 
-import math
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Generator, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
-from typing import Any, ClassVar, Generic, TypeVar, get_args
+from typing import Any, ClassVar, get_args
 
 import numpy as np
-from simpy.events import Event
 
-from contracts_model.runtime import Contract
 from simdfl.errors import UserError
 from simdfl.learning.devices import DeviceProfile
 from simdfl.notices import OTHER, notify
-from simdfl.plugins.protocols import Pattern, Traits, node_traits
-from simdfl.protocols.node.peer import NodePeer
-
-Wait = Generator[Event, Any, Any]
-T = TypeVar("T")
-
-
-class _Readable(Generic[T]):
-    """A property that a subclass's attribute of the same name may hide, so that adding one breaks no protocol."""
-
-    def __init__(self, read: Callable[[Any], T]) -> None:
-        self._read, self.__doc__ = read, read.__doc__
-
-    def __get__(self, node: Node | None, kind: type) -> T:
-        return self if node is None else self._read(node)  # type: ignore[return-value]
+from simdfl.plugins.protocols import BEACON_KEYS, OF_BEACON, Pattern, Traits, node_traits
+from simdfl.protocols.node.attached import Readable, Wait, amount, one_of
+from simdfl.protocols.node.chain_calls import ChainCalls
+from simdfl.protocols.node.validation_calls import ValidationCalls
 
 
 class _DerivedTraits:
@@ -44,22 +30,28 @@ class _DerivedTraits:
             raise UserError(f"{where}.pattern is {kind.pattern!r:.40}; use 'neighbours', 'all' or 'server'")
         if kind.pattern == "server" and kind.serve is Node.serve:
             raise UserError(f"{where} has the pattern 'server'; define the server's generator, serve")
-        if kind.pattern == "server" and kind.contracts:
-            raise UserError(f"{where} has both a server and contracts; use the pattern 'all' with a chain")
         traits = node_traits(
-            kind.pattern, has_chain=bool(kind.contracts), is_synchronous=bool(kind.is_synchronous)
+            kind.pattern,
+            has_chain=bool(kind.contracts or kind.has_beacon),
+            has_store=bool(kind.has_store),
+            is_synchronous=bool(kind.is_synchronous),
         )
+        if kind.has_beacon:
+            traits = replace(traits, keys=traits.keys | BEACON_KEYS, decisions=traits.decisions | OF_BEACON)
         hides_updates = bool(kind.hides_updates) and traits.has_server
         return replace(
             traits,
             hides_updates=hides_updates,
+            decisions=traits.decisions | {"attests"},
+            removes_peers=bool(kind.removes_peers),
+            twin="all_reduce" if kind.removes_peers else "",
             adds_central_noise=traits.has_server
             and traits.is_synchronous
             and not (hides_updates or kind.extra_vectors),
         )
 
 
-class Node(ABC):
+class Node(ChainCalls, ValidationCalls, ABC):
     """One peer of your own protocol. Every peer of a run is an object of your subclass.
 
     The arguments of your ``__init__`` are ``protocol.params``; all members of this class are available from
@@ -77,13 +69,10 @@ class Node(ABC):
     """If True, ``learning.privacy.leakage`` attacks the groups' means that the server aggregates."""
     extra_vectors: ClassVar[int] = 0
     """Vectors (d,) that a message holds beside one; the default of ``contracts.reveal_s`` allows for them."""
-    contracts: ClassVar[Mapping[str, type[Contract]]] = {}
-    """Contracts to deploy, by name. If there are any, the run has a blockchain (the section ``chain``)."""
     traits = _DerivedTraits()
 
     _kept_vectors: ClassVar[int] = 0
     """The vectors that a shipped peer keeps between steps, for a refusal before the run; others are measured."""
-    _attached: NodePeer | None = None
 
     @abstractmethod
     def run(self) -> Wait:
@@ -95,8 +84,8 @@ class Node(ABC):
     def serve(self) -> Wait:
         """Be the server, if the pattern is ``server``: a generator that runs on one more object of your class.
 
-        The server is honest, and has no data. The weights and times of its :meth:`finish` are those of the run,
-        which ends with it.
+        The server is honest, has no data, and owns the contracts. The weights and times of its :meth:`finish`
+        are those of the run, which ends with it.
         """
         raise NotImplementedError
 
@@ -104,25 +93,12 @@ class Node(ABC):
         """Return for how long a peer works in a step beside one update, so that default timeouts allow for it."""
         return 0.0
 
-    def check_scenario(self, scenario: Any) -> None:  # noqa: B027
+    def evaluated_samples(self, scenario: Any) -> int:
+        """Return how many samples a peer passes through :meth:`evaluate` in a step, for the same purpose."""
+        return 0
+
+    def check_scenario(self, scenario: Any) -> None:
         """Raise a :class:`~simdfl.errors.UserError` if the protocol cannot run a scenario; called before it."""
-
-    @property
-    def _peer(self) -> NodePeer:
-        if self._attached is None:
-            raise ValueError("a node is not part of a run before run() is called; move this line into run")
-        return self._attached
-
-    def _acting(self, method: str) -> NodePeer:
-        """Return the peer for a call that has lasting effects, which an attack's replay would repeat."""
-        if self._peer.computer.batches is not None:
-            raise ValueError(f"the function given to update may only compute; call {method} outside of it")
-        return self._peer
-
-    def _learner(self) -> NodePeer:
-        if self._peer is self._peer.job.server:
-            raise ValueError("the server has no data; compute gradients and losses in run, and send them")
-        return self._peer
 
     # ---- who and when
 
@@ -146,25 +122,25 @@ class Node(ABC):
         """The other peers that may send to this one: its in-neighbours, all, or the server."""
         return self._peer.sources
 
-    @_Readable
+    @Readable
     def server(self) -> int:
         """The server's number."""
         if self._peer.job.server is None:
             raise AttributeError("this protocol has no server; declare pattern = 'server'")
         return self._peer.job.server.index
 
-    @_Readable
+    @Readable
     def cohort(self) -> Sequence[int]:
         """The clients that ``protocol.participation`` samples for this step, as in ``parameter_server``."""
         self._peer.job.used.add("protocol.participation")
         return self._peer.job.cohort(self._step(None))
 
-    @_Readable
+    @Readable
     def step(self) -> int:
         """The present step, from 0. A client enters the server's with each :meth:`next_message`."""
         return self._step(None)
 
-    @_Readable
+    @Readable
     def timeout_s(self) -> float:
         """The default timeout of a wait: ``contracts.reveal_s``, plus the work that it must allow for."""
         return self._peer.job.wait_s
@@ -190,7 +166,7 @@ class Node(ABC):
 
     def sleep(self, duration_s: float) -> Wait:
         """Wait for `duration_s` simulated seconds."""
-        return self._peer.expect("sleep", self._peer.sleep(_amount("duration_s", duration_s)))
+        return self._peer.expect("sleep", self._peer.sleep(amount("duration_s", duration_s)))
 
     # ---- computing
 
@@ -199,30 +175,37 @@ class Node(ABC):
         """A copy of the weights (d,) float32 with which all peers begin, but for ``learning.initial_spread``."""
         return self._peer.initial_weights.copy()
 
-    @_Readable
+    @Readable
     def n_samples(self) -> int:
         """The number of this peer's training samples."""
         peer = self._learner()
         return peer.job.training.engine.samples_of(peer.computer.owner)
 
-    @_Readable
+    @Readable
     def nominal_parameters(self) -> int:
         """The number of parameters that sizes and durations are those of; d, unless the scenario names one."""
         return self._peer.job.training.sizes.nominal
 
-    @_Readable
+    @Readable
     def summed_rate(self) -> float:
         """The sum of the learning rates of this step's :meth:`local_update`; 1 without local steps."""
         training = self._learner().job.training
         return training.local_step_count(self._peer.computer.owner) * training.local_rate(self._step(None))
 
-    def gradient(self, weights: np.ndarray, batch: int = 0) -> Wait:
+    def gradient(self, weights: np.ndarray, batch: int = 0, *, of: int | None = None) -> Wait:
         """Compute and return the gradient (d,) at `weights` (d,), in the time that this peer's device needs.
 
         Batch 0 of a step is the one that the peer has in the shipped unverified protocols; other numbers draw
         other batches from its data. Under ``learning.local_steps`` the result is that of a whole round. Outside
         of :meth:`update`, each gradient counts as an update, which an attack replaces.
+
+        Where data are public, a validator can recompute the honest gradient `of` a peer, bit for bit.
         """
+        if of is not None:
+            peer, owner = self._data_of(of)
+            return peer.expect(
+                "gradient", peer.computer.recompute(peer.as_vector("weights", weights), batch, owner)
+            )
         peer = self._learner()
         return peer.expect("gradient", peer.computer.gradient(peer.as_vector("weights", weights), batch))
 
@@ -252,18 +235,26 @@ class Node(ABC):
             raise ValueError("update takes a function and its arguments; write self.update(self.train, weights)")
         return self._learner().expect("update", self._peer.computer.update(function, args))
 
-    def loss(self, weights: np.ndarray, batch: int = 0) -> Wait:
-        """Compute and return the mean loss of `weights` (d,) on one of the step's batches."""
-        peer = self._learner()
-        return peer.expect("loss", peer.computer.loss(peer.as_vector("weights", weights), batch))
+    def loss(self, weights: np.ndarray, batch: int = 0, *, of: int | None = None) -> Wait:
+        """Compute and return the mean loss of `weights` (d,) on a batch of this step, or one `of` a peer."""
+        peer, owner = self._data_of(of)
+        return peer.expect("loss", peer.computer.loss(peer.as_vector("weights", weights), batch, owner))
 
-    def descend(self, weights: np.ndarray, gradient: np.ndarray) -> np.ndarray:
-        """Return `weights` (d,) after one step of this peer's ``learning.optimiser`` along `gradient` (d,)."""
+    def descend(self, weights: np.ndarray, gradient: np.ndarray, *, trial: bool = False) -> np.ndarray:
+        """Return `weights` (d,) after one step of this peer's ``learning.optimiser`` along `gradient` (d,).
+
+        A `trial` leaves the optimiser's state as it is.
+        """
         peer = self._acting("descend")
-        return peer.descend(peer.as_vector("weights", weights), peer.as_vector("gradient", gradient))
+        return peer.descend(peer.as_vector("weights", weights), peer.as_vector("gradient", gradient), trial)
 
     def aggregate(
-        self, vectors: Mapping[Any, np.ndarray], *, name: str = "", expected: int | None = None
+        self,
+        vectors: Mapping[Any, np.ndarray],
+        *,
+        name: str = "",
+        expected: int | None = None,
+        shared: bool = False,
     ) -> Wait:
         """Compute and return the aggregate (d,) of `vectors` (d,) by the scenario's ``protocol.rule``.
 
@@ -280,6 +271,9 @@ class Node(ABC):
             For other vectors than the updates: the rule keeps a separate memory for each name.
         expected : int, optional
             At a server, the number of vectors that the rule is made for, if that is not the cohort's size.
+        shared : bool
+            If True, peers that give the same vectors get the same result, bit for bit, as the rule does not
+            prefer the own one. Other updates of this step count as skipped.
         """
         peer = self._acting("aggregate")
         is_server = peer is peer.job.server
@@ -287,10 +281,12 @@ class Node(ABC):
             raise ValueError("aggregate takes at least one vector, in a dict by peer as receive returns it")
         if expected is not None and not (is_server and isinstance(expected, int) and expected > 0):
             raise ValueError(f"expected is a number of vectors above 0, for a server; got {expected!r:.40}")
-        if not is_server:
+        if shared and not is_server:
+            wait = peer.combiner.as_all_do(self.__by_peer(vectors, range(self.n_peers)), name)
+        elif not is_server:
             wait = peer.combiner.among_sources(self.__by_peer(vectors, (peer.index, *peer.sources)), name)
         elif vectors and all(isinstance(key, tuple) for key in vectors):
-            groups = (tuple(_one_of(client, peer.sources, "source") for client in key) for key in vectors)
+            groups = (tuple(one_of(client, peer.sources, "source") for client in key) for key in vectors)
             means = (peer.as_vector("a vector", mean) for mean in vectors.values())
             wait = peer.combiner.among_groups(dict(zip(groups, means, strict=True)), name, expected)
         else:
@@ -299,7 +295,7 @@ class Node(ABC):
 
     def share_of(self, peers: Iterable[int]) -> float:
         """Return the weight of some peers among all: by their samples under ``weighted_mean``, else by number."""
-        return self._peer.job.rules.share_of([_one_of(peer, range(self.n_peers), "peer") for peer in peers])
+        return self._peer.job.rules.share_of([one_of(peer, range(self.n_peers), "peer") for peer in peers])
 
     def mix(self, own: np.ndarray, others: Mapping[int, np.ndarray], *, name: str = "") -> Wait:
         """Return the mixture (d,) of the own vector and those of :attr:`sources`, as ``gossip_sgd`` does.
@@ -314,14 +310,12 @@ class Node(ABC):
         return peer.expect("mix", peer.combiner.mix(peer.as_vector("own", own), rows, name))
 
     def __by_peer(self, vectors: Mapping[int, Any], allowed: Sequence[int]) -> dict[int, np.ndarray]:
-        return {
-            _one_of(key, allowed, "source"): self._peer.as_vector("a vector", vectors[key]) for key in vectors
-        }
+        return {one_of(key, allowed, "source"): self._peer.as_vector("a vector", vectors[key]) for key in vectors}
 
     def work(self, flops: float) -> Wait:
         """Spend the time that this peer's device needs for `flops` operations."""
         peer = self._peer
-        return peer.expect("work", peer.occupy("aggregation", peer.device.work_s(_amount("flops", flops))))
+        return peer.expect("work", peer.occupy("aggregation", peer.device.work_s(amount("flops", flops))))
 
     def cryptography(self, *, curve_operations: float = 0, stream_bytes: float = 0) -> Wait:
         """Spend the time that one core of this peer's device needs for cryptography.
@@ -330,8 +324,8 @@ class Node(ABC):
         `stream_bytes` are hashed, encrypted or generated at the speed of SHA-256.
         """
         peer = self._peer
-        duration_s = _amount("curve_operations", curve_operations) * peer.device.verify_s
-        duration_s += _amount("stream_bytes", stream_bytes) / peer.device.hash_bytes_per_s
+        duration_s = amount("curve_operations", curve_operations) * peer.device.verify_s
+        duration_s += amount("stream_bytes", stream_bytes) / peer.device.hash_bytes_per_s
         return peer.expect("cryptography", peer.occupy("hash", duration_s))
 
     # ---- results
@@ -373,9 +367,15 @@ class Node(ABC):
         """
         peer = self._acting("send")
         is_own = isinstance(target, int | np.integer) and target == peer.index
-        peer.outbox.send(
-            peer.index if is_own else _one_of(target, peer.targets, "target"), _topic(topic), content
-        )
+        peer.outbox.send(peer.index if is_own else one_of(target, peer.targets, "target"), _topic(topic), content)
+
+    def compress(self, update: np.ndarray, *, name: str = "") -> np.ndarray:
+        """Return what ``learning.compression`` leaves of an update (d,), so that a peer can commit to it.
+
+        In this step, that result arrives unchanged, at its compressed size. Error feedback is by `name`.
+        """
+        peer = self._acting("compress")
+        return peer.outbox.compress(peer.as_vector("update", update), _topic(name))
 
     def broadcast(self, topic: str, content: Any) -> None:
         """Gossip `content` to all peers, this one included, along the topology's links in both directions.
@@ -421,8 +421,8 @@ class Node(ABC):
             raise ValueError(f"senders is a list: write [{named}] for that peer, or quorum={named} for any peers")
         if senders is not None and quorum is not None:
             raise ValueError("give senders or quorum, not both")
-        awaited = {_one_of(sender, range(self.n_peers + bool(job.server)), "peer") for sender in named}
-        need = awaited if quorum is None else int(_amount("quorum", quorum))
+        awaited = {one_of(sender, range(self.n_peers + bool(job.server)), "peer") for sender in named}
+        need = awaited if quorum is None else int(amount("quorum", quorum))
         wait = peer.mailbox.receive(_topic(topic), self._step(step), need, self._timeout(timeout_s))
         return peer.expect("receive", wait)
 
@@ -437,59 +437,14 @@ class Node(ABC):
     def give_up(self, sender: int) -> None:
         """Count a source's update as missed in this step; :meth:`receive` does so by itself."""
         peer = self._acting("give_up")
-        peer.missed += (_one_of(sender, peer.sources, "source"),)
+        peer.missed += (one_of(sender, peer.sources, "source"),)
 
     def arrived(self, topic: str) -> list[tuple[int, Any]]:
         """Take all messages that have arrived on a topic, of any step, without waiting: (sender, content)."""
         return self._acting("arrived").mailbox.take_arrived(_topic(topic))
-
-    # ---- the chain
-
-    def submit(self, contract: str, function: str, *args: Any, value_wei: int = 0) -> None:
-        """Send a transaction to one of :attr:`contracts`; its fees are raised until a block includes it."""
-        self._need_chain()
-        self._acting("submit").submit(contract, function, args, value_wei)
-
-    def events(
-        self, name: str, count: int = 1, *, step: int | None = None, timeout_s: float | None = None
-    ) -> Wait:
-        """Wait until final blocks have `count` contract events of this name; return their fields, in order.
-
-        An event with a field ``step`` counts for that step only, one without it for every step. `step` and
-        `timeout_s` are as in :meth:`receive`.
-        """
-        self._need_chain()
-        peer = self._acting("events")
-        return peer.expect("events", peer.await_events(name, self._step(step), count, self._timeout(timeout_s)))
-
-    def _step(self, step: int | None) -> int:
-        if not isinstance(step, int | np.integer | None):
-            raise ValueError(f"step must be a whole number, got {step!r:.40}")
-        return (self._peer.computer.batches or self._peer).step if step is None else int(step)
-
-    def _need_chain(self) -> None:
-        if not self.contracts:
-            raise ValueError("this protocol has no chain; name its contracts in the class attribute contracts")
-
-    @staticmethod
-    def _timeout(timeout_s: float | None) -> float | None:
-        return None if timeout_s is None else _amount("timeout_s", timeout_s)
-
-
-def _amount(name: str, value: Any) -> float:
-    if not (isinstance(value, int | float | np.number) and 0 <= value < math.inf):
-        raise ValueError(f"{name} must be a finite number of at least 0, got {value!r:.40}")
-    return float(value)
 
 
 def _topic(topic: Any) -> str:
     if not isinstance(topic, str):
         raise ValueError(f"a topic is a text, got {topic!r:.40}")
     return topic
-
-
-def _one_of(peer: Any, allowed: Sequence[int], role: str) -> int:
-    if not isinstance(peer, int | np.integer) or int(peer) not in allowed:
-        cure = "" if isinstance(allowed, range) else f"; use self.{role}s, or declare pattern = 'all'"
-        raise ValueError(f"{peer!r:.40} is no {role} here{cure}")
-    return int(peer)

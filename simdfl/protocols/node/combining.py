@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
+from functools import partial
 
 import numpy as np
 
@@ -26,6 +27,7 @@ class Combiner:
         self._peer, self._job = peer, peer.job
         self._sessions: dict[tuple[str, int, bool], RuleSession] = {}
         self._mixed: dict[str, np.ndarray] = {}
+        self._shared: dict[str, RuleSession] = {}
 
     def among_sources(self, vectors: Mapping[int, np.ndarray], name: str) -> Life:
         """Return the aggregate (d,) of a peer's vectors; row 0 is its own, which a rule may trust."""
@@ -37,6 +39,24 @@ class Combiner:
         rows = {places[one]: vector for one, vector in vectors.items()}
         value = session.aggregate(peer.step, rows, len(peers), vectors.get(peer.index))
         return (yield from self._paid(value, len(rows)))
+
+    def as_all_do(self, vectors: Mapping[int, np.ndarray], name: str) -> Life:
+        """Return the aggregate (d,) that every peer gets from these vectors."""
+        job, everyone = self._job, tuple(range(len(self._job.peers)))
+        if name not in self._shared:
+            rule = job.rules.for_peers(len(everyone))
+            if needs_root(rule):
+                raise UserError(
+                    f"protocol.rule.name: this rule trusts a peer's own update, so those of {job.name} would not "
+                    "agree on its result; use one such as mean or median"
+                )
+            seed = partial(job.rng.key, "shared-rule")
+            samples = job.training.sample_counts(everyone)
+            self._shared[name] = RuleSession(rule, seed, job.training.layers, samples, everyone)
+        self._count(name, vectors, vectors)
+        if not name and self._peer.tally is not None:
+            self._peer.tally.chosen(self._peer.step, vectors)
+        return (yield from self._at_server(self._shared[name], name, vectors, len(everyone)))
 
     def among_clients(self, vectors: Mapping[int, np.ndarray], name: str, expected: int | None) -> Life:
         """Return the server's aggregate (d,) as ``parameter_server`` computes it; zeros if there is no vector."""

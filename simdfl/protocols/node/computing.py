@@ -17,6 +17,7 @@ from typing import Any
 import numpy as np
 
 from simdfl.kernel.actor import Life
+from simdfl.learning.devices import DeviceProfile
 from simdfl.learning.engine.handles import GradientHandle
 from simdfl.learning.poison import Poison
 from simdfl.learning.sampling import BatchSeed
@@ -24,6 +25,7 @@ from simdfl.notices import notify
 from simdfl.peers.behaviour import Turn
 from simdfl.protocols.gossip import LOSS_SHARE
 from simdfl.protocols.node.host import NodeHost
+from simdfl.protocols.training import Training
 
 
 @dataclass(frozen=True)
@@ -73,9 +75,9 @@ class Computer:
         """Return `weights`; an attacker that has spoiled its own keeps the last finite ones, and goes on."""
         return self.weights if self._peer.behaviour.accomplices() and not np.isfinite(weights).all() else weights
 
-    def _seed(self, batch: int) -> BatchSeed:
+    def _seed(self, batch: int, owner: int | None = None) -> BatchSeed:
         of = self.batches or Batches(self._peer.step, self._peer.index)
-        return self._job.batch_seed(of.step, batch, of.peer, of.repeat)
+        return self._job.batch_seed(of.step, batch, of.peer if owner is None else owner, of.repeat)
 
     def _request(self, weights: np.ndarray, seed: BatchSeed, poison: Poison | None, **how: Any) -> GradientHandle:
         return self._training.request(self._training.engine.put(weights), seed, poison, **how)
@@ -117,10 +119,29 @@ class Computer:
         yield from peer.during("COMPUTE", peer.compute_gradient(self._training.engine, turn))
         return asked.value().copy() if of is not None else (yield from self._contribute(turn))
 
-    def loss(self, weights: np.ndarray, batch: int) -> Life:
+    def loss(self, weights: np.ndarray, batch: int, owner: int | None = None) -> Life:
         """Return the loss of `weights` (d,) on a batch, after the time of a forward pass."""
         yield from self._peer.occupy("aggregation", LOSS_SHARE * self._peer.gradient_s(self._training.engine))
-        return self._training.loss(weights, self._seed(batch))
+        return self._training.loss(weights, self._seed(batch, owner))
+
+    def recompute(self, weights: np.ndarray, batch: int, owner: int) -> Life:
+        """Return a peer's honest gradient (d,), as a validator."""
+        peer = self._peer
+        self._job.used.add("validation")
+        gradient = self._request(weights, self._seed(batch, owner), None, is_made=False).value().copy()
+        yield from peer.occupy("validation", peer.recomputing_s(self._training.engine, owner))
+        peer.validations += not peer.is_replaying
+        return gradient
+
+    def evaluate(self, weights: np.ndarray, owner: int, most: int | None) -> Life:
+        """Return the evaluation of `weights` (d,) on a peer's samples, or on `most` of them."""
+        peer = self._peer
+        samples = self._training.samples_to_judge_by(owner)
+        if most is not None and most < len(samples):
+            stream = self._job.rng.stream("node-evaluation", (self.batches or peer).step, owner)
+            samples = stream.choice(samples, most, replace=False)
+        yield from peer.occupy("validation", peer.slowness * forward_s(self._training, peer.device, len(samples)))
+        return self._training.engine.evaluate_on(weights, samples)
 
     def update(self, function: Callable[..., Any], args: tuple[Any, ...]) -> Life:
         """Return what the behaviour makes of the result (d,) of the generator ``function(*args)``."""
@@ -207,6 +228,12 @@ class Computer:
         peer.show_gradient(turn.step, claimed)
         yield from peer.hold_back(turn)
         return claimed
+
+
+def forward_s(training: Training, device: DeviceProfile, samples: int) -> float:
+    """Return how long a device needs for the forward pass of a number of samples."""
+    flops = LOSS_SHARE * samples * training.sizes.gradient_flops / training.engine.records_a_round
+    return device.gradient_s(flops, training.engine.model.precision)
 
 
 def _copies(args: tuple[Any, ...]) -> tuple[Any, ...]:

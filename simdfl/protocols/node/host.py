@@ -76,6 +76,10 @@ class NodeHost(Peer):
 
     def deadline_s(self, timeout_s: float | None) -> float | None:
         """Return when a wait that begins now ends at the latest; None is never."""
+        return self.timeout_at_s(timeout_s)
+
+    def timeout_at_s(self, timeout_s: float | None) -> float:
+        """Return when a timeout that begins now ends; None is the default one."""
         return float(self.env.now + (self.job.wait_s if timeout_s is None else self.job.allow(timeout_s)))
 
     def collect(self, topic: str, step: int, need: int | Collection[int], timeout_s: float | None) -> Life:

@@ -81,12 +81,23 @@ class NodeJob:
     """Under central noise, the probability with which each client is sampled."""
     on_personal_model: Callable[[int, Any], None] = field(default=lambda client, weights: None, kw_only=True)
     """Is told the weights (d,) with which a server's client finishes a step."""
+    first_attack_step: int = field(default=0, kw_only=True)
+    has_private_data: bool = field(default=False, kw_only=True)
+    store: Any = field(default=None, kw_only=True)
+    """Its :class:`~simdfl.protocols.node.store.ContentStore`."""
+    beacon: Any = field(default=None, kw_only=True)
+    """Its :class:`~simdfl.protocols.node.beacon.NodeBeacon`."""
     _cohorts: dict[int, tuple[int, ...]] = field(default_factory=dict, repr=False)
 
     def check_memory(self, own_vectors: float) -> None:
         """Refuse the run if the clients that it can reach do not fit, each with its node's `own_vectors`."""
         reached = min(len(self.peers), (self.n_sampled or len(self.peers)) * self.steps)
         check_memory(self.training.n_parameters, reached, own_vectors + self.training.kept_vectors)
+
+    @property
+    def hosts(self) -> list[Any]:
+        """The peers, and the server if there is one."""
+        return self.peers if self.server is None else [*self.peers, self.server]
 
     def host(self, index: int) -> Any:
         """Return a peer, or the server, by its number."""

@@ -15,7 +15,7 @@ from simdfl.kernel.environment import DEADLINE
 from simdfl.network import Message, Traffic
 from simdfl.notices import notify
 from simdfl.peers.behaviour import Turn, overrides
-from simdfl.protocols.node.contents import Exact, Update, Weights, pack
+from simdfl.protocols.node.contents import Exact, Update, Weights, pack, read_only
 from simdfl.protocols.node.host import NodeHost
 
 EVERY_STEP = 1 << 64
@@ -55,11 +55,14 @@ class Outbox:
         """The vectors that it would have sent honestly in this step or the one before, for omniscient attacks."""
         self._kept: dict[tuple[Slot, int | None, type], Any] = {}
         """By slot, target and marker: the residual of an update, or the weights that the target has."""
+        self._ready: list[np.ndarray] = []
+        """The vectors that the node has compressed itself in this step."""
 
     def begin_step(self) -> None:
         """Allow every topic again."""
         self.honest = {slot: vector for slot, vector in self.honest.items() if slot[0] in self._sent}
         self._sent = {}
+        self._ready = []
 
     def send(self, target: int, topic: str, content: Any) -> None:
         """Send what the behaviour makes of `content`, if it sends anything."""
@@ -80,6 +83,20 @@ class Outbox:
             for other in self._job.peers:
                 other.mailbox.open(topic)
             peer.transport.broadcast(message)
+
+    def for_store(self, content: Any) -> Message | None:
+        """Return a message for the store, or None if the peer drops out; each upload of a step is a topic."""
+        turn = self._peer.turn(self._peer.step)
+        topic = next(topic for place in count() if (topic := f"\0put {place}") not in self._sent)
+        message = self._message(turn, None, topic, content)
+        return message if self._is_present(turn) else None
+
+    def compress(self, vector: np.ndarray, name: str) -> np.ndarray:
+        """Return what arrives of an update (d,), and let that pass unchanged in this step."""
+        arrives = read_only(np.array(self._compressed((name, -1), None, Update, vector)))
+        if not self._job.training.packing.is_whole:
+            self._ready.append(arrives)
+        return arrives
 
     def addressed(self) -> set[int]:
         """Return to whom it has sent in this step."""
@@ -110,7 +127,9 @@ class Outbox:
             if marker is Exact:
                 return vector, self._job.training.sizes.vector_bytes()
             told = self._attacked(turn, slot, target, vector)
-            return self._compressed(slot, target, marker, told), self._job.training.message_bytes()
+            if not any(np.array_equal(told, ready, equal_nan=True) for ready in self._ready):
+                told = self._compressed(slot, target, marker, told)
+            return told, self._job.training.message_bytes()
 
         packed, size_bytes, model_bytes = pack(content, self._job.training, on_vector)
         traffic = Traffic.GRADIENT if model_bytes else Traffic.CONTROL

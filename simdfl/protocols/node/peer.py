@@ -6,7 +6,8 @@ Messages, time, secrets and transactions go through the peer's ports (:mod:`simd
 from __future__ import annotations
 
 import inspect
-from collections.abc import Sequence
+from collections import Counter
+from collections.abc import Callable, Sequence
 from functools import cached_property
 from typing import Any, ClassVar
 
@@ -17,7 +18,7 @@ from simdfl.chain.own_contracts import EventClient
 from simdfl.errors import UserError
 from simdfl.kernel.actor import Life
 from simdfl.peers.behaviour import Turn
-from simdfl.protocols.events import StepFinished
+from simdfl.protocols.events import PeerPenalised, StepFinished
 from simdfl.protocols.node.combining import Combiner
 from simdfl.protocols.node.computing import Computer
 from simdfl.protocols.node.host import NodeHost
@@ -40,6 +41,7 @@ class NodePeer(NodeHost):
         self._opt_state = self.state.opt_state
         self._expected: list[tuple[str, Any]] = []
         """By the name of their method, the generators that the user's code has made and may not have started."""
+        self._fines: Counter[int] = Counter()
         self.node._attached = self
 
     @cached_property
@@ -135,10 +137,12 @@ class NodePeer(NodeHost):
 
     # ---- computing
 
-    def descend(self, weights: np.ndarray, gradient: np.ndarray) -> np.ndarray:
+    def descend(self, weights: np.ndarray, gradient: np.ndarray, is_trial: bool = False) -> np.ndarray:
         """Return `weights` (d,) after one step of the own optimiser."""
         self.job.used.add("learning.optimiser")
-        moved, self._opt_state = self.job.training.optimiser.update(weights, self._opt_state, gradient)
+        moved, state = self.job.training.optimiser.update(weights, self._opt_state, gradient)
+        if not is_trial:
+            self._opt_state = state
         return np.array(moved)
 
     def record(self, name: str, value: float) -> None:
@@ -147,25 +151,54 @@ class NodePeer(NodeHost):
             row = {"step": self.step, "peer": self.index, "time_s": float(self.env.now)}
             self.job.recorded.append(row | {"name": name, "value": value})
 
+    def report_penalty(self, kind: str, peer: int, reason: str, slashed_wei: int) -> None:
+        """Tell the run of a ban or a fine."""
+        self.job.used |= {"validation", "removals"}
+        if not self.is_silent:
+            self._fines[peer] += kind == "fined"
+            count = self._fines[peer] if kind == "fined" else 1
+            step = min(self.step, self.job.steps - 1)
+            self.job.trace(self.env.now, PeerPenalised(step, peer, kind, count, reason, slashed_wei, self.index))
+
     # ---- the chain
 
-    def submit(self, contract: str, function: str, args: tuple[Any, ...], value_wei: int) -> None:
-        """Send a transaction."""
+    def submit(
+        self, contract: str, function: str, args: tuple[Any, ...], value_wei: int, gas_limit: int | None = None
+    ) -> int:
+        """Send a transaction, and return its nonce."""
         # A wrong call fails here, at the user's line.
-        gas_limit = self.chain.gas_limit_for(self.chain.calldata(contract, function, *args))
-        if not self.is_silent:
-            self.chain.submit(contract, function, *args, value_wei=value_wei, gas_limit=gas_limit)
+        gas_limit = self.chain.gas_limit_for(self.chain.calldata(contract, function, *args), gas_limit)
+        if self.is_silent:
+            return 0
+        return self.chain.submit(contract, function, *args, value_wei=value_wei, gas_limit=gas_limit)
+
+    def await_chain(self, is_there: Callable[[], bool], timeout_s: float | None) -> Life:
+        """Wait for blocks until a condition holds or the time is over, and return whether it holds."""
+        deadline_s = self.deadline_s(timeout_s)
+        deadline = self.env.event() if deadline_s is None else self.env.until_time(deadline_s)
+        while not (holds := is_there()) and not deadline.processed:
+            yield self.env.any_of([self.chain.next_block(), deadline])
+        return holds
+
+    @property
+    def _is_timed(self) -> bool:
+        """Whether its waits for blocks count as the run's."""
+        return self is self.job.server or self.job.is_honest(self.index)
 
     def await_events(self, name: str, step: int, count: int, timeout_s: float | None) -> Life:
         """Return the fields of a step's events of a name, when there are `count` or the time is over."""
-        deadline_s = self.deadline_s(timeout_s)
-        assert deadline_s is not None
         is_missing = len(self.chain.logged(name, step)) < count
-        deadline = self.env.until_time(deadline_s)
-        while len(self.chain.logged(name, step)) < count and not deadline.processed:
-            yield self.env.any_of([self.chain.next_block(), deadline])
-        found = self.chain.logged(name, step)
-        if is_missing and len(found) >= count and self.job.is_honest(self.index):
+        are_there = yield from self.await_chain(lambda: len(self.chain.logged(name, step)) >= count, timeout_s)
+        if is_missing and are_there and self._is_timed:
             self.chain.note_barrier(name, step)
-        self.job.timeouts[repr(name)] += len(found) < count and timeout_s is None
-        return found
+        self.job.timeouts[repr(name)] += not are_there and timeout_s is None
+        return self.chain.logged(name, step)
+
+    def await_receipt(self, nonce: int, timeout_s: float | None) -> Life:
+        """Return the receipt of an own transaction, or None when the time is over."""
+        is_missing = nonce not in self.chain.receipts
+        is_there = yield from self.await_chain(lambda: nonce in self.chain.receipts, timeout_s)
+        if is_missing and is_there and self._is_timed:
+            self.chain.note_wait_for(nonce)
+        self.job.timeouts["a receipt"] += not is_there and timeout_s is None
+        return self.chain.receipts.get(nonce)

@@ -352,7 +352,9 @@ OF_TABLE: dict[str, tuple[Column, ...]] = {
         Column("byzantine", "whether it belongs to the coalition"),
         Column("role", "honest, or the name of its attack; a fault stands behind a comma"),
         Column("standing", "what it was in the end, as in `peers`"),
-        Column("deposit_in_wei", "stake that it paid in, wei"),
+        Column(
+            "deposit_in_wei", "stake that it paid in, wei; with a user's contracts, unknown amounts are empty"
+        ),
         Column("deposit_out_wei", "stake that it withdrew, wei"),
         Column("reward_wei", "rewards paid for steps worked; by anchors, all that was paid above the stake, wei"),
         Column("reporter_wei", "reporter's shares of slashed stakes, wei"),
@@ -386,6 +388,24 @@ OF_TABLE: dict[str, tuple[Column, ...]] = {
             "name", "the figure; its mean over honest peers and the server is recorded_NAME among a run's figures"
         ),
         Column("value", "its value"),
+    ),
+    "events": (
+        Column(
+            "step",
+            "the step during which its block became final. There is a row for each event of committee's or a "
+            "user's contracts, and one for a transaction without events",
+        ),
+        Column("block", "number of that block"),
+        Column("timestamp_s", "its timestamp, s"),
+        Column("position", "the transaction's place in it, from 0"),
+        Column("sender", "the peer that has sent it; -1 for the owner"),
+        Column("contract", "the contract that it calls"),
+        Column("function", "the function"),
+        Column("reason", "why it reverted; empty if it did not"),
+        Column("gas", "its gas; like the next, only in the transaction's first row", may_be_empty=True),
+        Column("fee_wei", "its fee, wei"),
+        Column("name", "the event; empty if there is none"),
+        Column("fields", "the event's fields as JSON, with bytes in hexadecimal"),
     ),
     "links": (
         Column(
@@ -553,7 +573,7 @@ _FIGURES = (
     Column("byzantine", "Byzantine peers", label="Byzantine in all", dtype="Int64"),
     Column(
         "byzantine_removed",
-        "of these, banned or ejected by the end",
+        "of these, banned or ejected by the end; empty, like the next three, if a user's contracts do not tell",
         label="Byzantine removed",
         dtype="Int64",
         more_is_better=True,

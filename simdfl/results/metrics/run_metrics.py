@@ -44,6 +44,8 @@ def run_figures(result: RunResult) -> Row:
         "last_ban_step": max((row["step"] for row in banned), default=None),
         "trace_digest": result.trace_digest,
     }
+    if not result.knows_removals:
+        row |= dict.fromkeys(("byzantine_removed", "honest_banned", "honest_unseated", "honest_suspended"))
     return {key: _finite(row.get(key)) for key in FIGURES} | _recorded_means(result.recorded, byzantine)
 
 

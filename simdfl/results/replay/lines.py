@@ -17,6 +17,7 @@ from contracts_model.terms import Terms, Withheld
 from simdfl.plugins.protocols import Traits, known_traits
 from simdfl.results.replay.calls import Block, Call, Event
 from simdfl.results.replay.chronicle import ANY, PHASE_OF_CALL, Chronicle
+from simdfl.results.replay.own_chain import with_blocks
 from simdfl.results.replay.scenes import Scene, scenes_of, scenes_without_chain
 from simdfl.results.replay.story import SETUP, Removal, Step
 from simdfl.results.replay.verdicts import CHARGES
@@ -98,6 +99,8 @@ class Lines:
         self._sent: dict[int, dict[int, tuple[float | None, float | None]]] = {}
         self._blocks: list[Block] = []
         self._names = Names()
+        self.own_blocks: Mapping[int, Sequence[Block]] = {}
+        """By step, the blocks of a protocol with contracts of its own."""
         self._cases: set[int] = set()
 
     # ---- what has happened
@@ -121,9 +124,12 @@ class Lines:
         if self.chronicle is None:
             gone = {removal.peer for step in self._steps for removal in step.removals}
             roster = [peer for peer in range(len(self.about.peers)) if peer not in gone]
-            found = [_removal(number, removal) for removal in removals]
+            found: list[Removal] = []
+            fines: list[Removal] = []
+            for removal in removals:
+                (fines if removal["kind"] == "fined" else found).append(_removal(number, removal))
             senders = sorted(self._sent.get(number, roster))
-            self._steps.append(Step(number, roster=roster, contributors=senders, removals=found))
+            self._steps.append(Step(number, roster=roster, contributors=senders, removals=found, fines=fines))
         self._rows[number] = row
 
     @property
@@ -133,7 +139,8 @@ class Lines:
 
     def count_calls(self, shown: range) -> int:
         """Return how many calls the chain has from the steps to show."""
-        return sum(
+        own = sum(len(block.calls) for step in shown for block in self.own_blocks.get(step, ()))
+        return own + sum(
             window.calls for step in self._steps if step.number in shown for window in step.windows.values()
         )
 
@@ -152,7 +159,8 @@ class Lines:
             "protocol": about.protocol,
             "pattern": about.traits.pattern,
             "sends": about.traits.sends,
-            "place": place,
+            "place": "chain" if self.own_blocks else place,
+            **({"has_store": True} if about.traits.has_store else {}),
             "steps": about.steps,
             "first": self._first if place else max(0, self._first),
             "last": self._last,
@@ -206,8 +214,11 @@ class Lines:
     def _scenes(self, step: Step) -> list[Scene]:
         about = self.about
         if about.terms is None:
-            return scenes_without_chain(step, about.traits, about.rule)
-        scenes = scenes_of(step, about.terms, self._stand)
+            blocks = self.own_blocks.get(step.number, ())
+            self._blocks += blocks
+            scenes = with_blocks(scenes_without_chain(step, about.traits, about.rule), blocks, self._stand)
+        else:
+            scenes = scenes_of(step, about.terms, self._stand)
         self._stand = max(self._stand, *(scene.last for scene in scenes))
         return scenes
 
@@ -336,8 +347,12 @@ def _shown(name: str, value: Any) -> Any:
     >>> _shown("slashed", 32 * 10**18), _shown("root", "5664cd9ae03d"), _shown("peer", 4)
     ('32 ETH', '5664cd9a…', 4)
     """
-    if name in WEI_FIELDS:
+    if (name in WEI_FIELDS or name.endswith("_wei")) and isinstance(value, int):
         return format_wei(value)
+    if isinstance(value, float | dict):
+        return str(value)
+    if isinstance(value, list):
+        return [_shown("", one) for one in value]
     if isinstance(value, int) and value >> EXACT_BITS:
         value = str(value)
     is_long = isinstance(value, str) and len(value) > len(short(value)) and " " not in value

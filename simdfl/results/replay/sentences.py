@@ -36,7 +36,7 @@ def event_label(phase: str, step: Step) -> str:
     labels = {
         "commit": f"{peers_named(wrong)} accused" if wrong else "",
         "exchange": "no sum is accepted" if step.owners and not step.header else "",
-        "court": f"{peers_named(removed)} removed" if removed else "a case in court",
+        "court": f"{peers_named(removed)} removed" if removed else "a fine" if step.fines else "a case in court",
         "recover": f"{peers_named(step.withheld)} silent" if step.withheld else "",
         "update": "" if step.rolled_back_to is None else f"back to step {step.rolled_back_to}",
         "end": "the end",

@@ -11,6 +11,7 @@ from simdfl.auditing.published import FIRST_FORMAT, open_published
 from simdfl.errors import UserError
 from simdfl.results.replay.calls import Block, read_blocks, told_blocks
 from simdfl.results.replay.lines import About, Lines, mean_latency_s, one_way_links
+from simdfl.results.replay.own_chain import blocks_by_step
 from simdfl.results.replay.story import SETUP
 from simdfl.results.storage.folder_reader import main_run
 from simdfl.results.storage.migration import RUN_V1
@@ -119,6 +120,10 @@ class Recorded:
             lines.take_blocks(self.blocks)
             for block in self.base_blocks:
                 lines.chronicle.take_anchors(block)
+        try:
+            lines.own_blocks = blocks_by_step(self.tables.rows(self.run, "events"))
+        except (TypeError, ValueError) as error:
+            raise UserError(f"{self.where}: its table of events is damaged; run the scenario again") from error
         lines.take_gradients(self.tables.rows(self.run, "gradients"))
         removals = self.tables.rows(self.run, "removals")
         for row in self.tables.rows(self.run, "steps"):

@@ -112,6 +112,8 @@ class Step:
     cases: list[Case] = field(default_factory=list)
     """Opened, voted on or decided in this step."""
     removals: list[Removal] = field(default_factory=list)
+    fines: list[Removal] = field(default_factory=list, kw_only=True)
+    """Of peers that lose a part of their stake and stay, where the table ``removals`` tells the story."""
     joined: list[int] = field(default_factory=list)
     left: list[int] = field(default_factory=list)
     withdrawn: dict[int, int] = field(default_factory=dict)

@@ -23,6 +23,7 @@ def court_sentence(step: Step) -> str:
         told.update(case.guilty)
     others = [removal for removal in step.removals if not removal.in_recovery and removal.peer not in told]
     texts += [_removal(removal) for removal in others]
+    texts += [f"Peer {one.peer} loses {format_wei(one.slashed_wei)}: {one.reason}." for one in step.fines]
     more = [f"And {len(texts) - FEW} more."] if len(texts) > FEW else []
     return " ".join([*texts[:FEW], *more])
 

@@ -74,13 +74,15 @@ def phases_without_chain(step: Step) -> list[str]:
     """Return the phases of a step; the last one is empty but for the end."""
     if not step.roster:
         return ["end"]
-    return ["compute", "exchange", *(["court"] if step.removals else []), "update"]
+    return ["compute", "exchange", *(["court"] if step.removals or step.fines else []), "update"]
 
 
 def tell_without_chain(phase: str, step: Step, protocol: str | Traits, rule: str) -> tuple[str, str]:
     """Return what happens in a phase, plainly and in the paper's notation."""
     traits = protocol if isinstance(protocol, Traits) else known_traits(protocol)
     manner = MANNERS.get((traits.pattern, traits.sends, traits.is_checked), UNKNOWN)
+    if traits.has_store:
+        manner = manner._replace(exchange=("The peers upload to a store, and download from it.",) * 2)
     if phase == "compute":
         return _compute(step)
     if phase == "exchange":

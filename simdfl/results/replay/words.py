@@ -154,8 +154,10 @@ WITH_SUMS = {
 """What differs in a partitioned exchange."""
 
 
-_OF_ITS_OWN = ("This is a protocol of the user's own.", "The protocol's own code decides this.")
-OWN = WITHOUT_CHAIN | {name: Phase(WITHOUT_CHAIN[name][0], _OF_ITS_OWN) for name in ("exchange", "update", "end")}
+_OF_ITS_OWN = ("This protocol has rules of its own.", "The protocol's own code decides this.")
+OWN = WITHOUT_CHAIN | {
+    name: Phase(WITHOUT_CHAIN[name][0], _OF_ITS_OWN) for name in ("exchange", "court", "update", "end")
+}
 """The same where it is unknown what the messages mean."""
 
 

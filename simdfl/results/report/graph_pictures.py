@@ -123,7 +123,7 @@ def links_picture(tables: RunTables) -> Picture | None:
     used = links.assign(peer=ends.min(axis=1), neighbour=ends.max(axis=1), percent=100 * links["utilisation"])
     used = used.groupby(["peer", "neighbour"], as_index=False).agg({"bytes": "sum", "percent": "max"})
     hosts = used[used["peer"] < 0]
-    if tables.traits(run).has_server:
+    if tables.traits(run).is_star:
         edges = hosts[:count].assign(peer=count)
         places = np.array([*nx.circular_layout(nx.empty_graph(count)).values(), (0.0, 0.0)])
     else:

@@ -101,6 +101,7 @@ def _figures(about: Row, rows: Mapping[str, list[Row]]) -> Row:
     stored = SimpleNamespace(
         summary=defaultdict(lambda: None, summary),
         loss=losses[-1] if losses else None,
+        knows_removals=True,
         **{key: about[key] for key in ("simulated_s", "accuracy", "attack_success", "trace_digest")},
         **rows,
     )

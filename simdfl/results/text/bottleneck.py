@@ -53,4 +53,4 @@ def link_name(tables: RunTables, link: dict[str, Any]) -> str:
     host = max(link["source"], link["target"])
     if host in names:
         return f"the {link['kind']} of peer {names[host]}"
-    return f"the {link['kind']} of the {'server' if tables.traits(tables.main).has_server else 'chain'}"
+    return f"the {link['kind']} of the {tables.traits(tables.main).host_name}"

@@ -138,7 +138,7 @@ def _runs_sheet(console: Console, tables: RunTables) -> Sheet:
     sheet = replace(sheet, headings=headings, rows=rows, numeric=numeric)
     columns = list(zip(headings, zip(*rows)))[1:]
     silent = {heading for heading, cells in columns if set(cells) <= {NONE, "none", "0", "completed"}}
-    if not any(tables.traits(run).is_checked or tables.rows(run, "removals") for run in tables.runs):
+    if not any(tables.traits(run).can_remove or tables.rows(run, "removals") for run in tables.runs):
         silent.add("Byzantine removed")
     sheet = sheet.without(silent)
     alike = [heading for heading, cells in columns if heading in OPTIONAL and len(set(cells)) == 1]

@@ -77,7 +77,7 @@ def _attack_success(tables: RunTables) -> str:
 
 def _removed(tables: RunTables) -> str:
     removals = [row for row in tables.rows(tables.main, "removals") if row["kind"] != "fined"]
-    if not removals and not tables.traits(tables.main).is_checked:
+    if not removals and not tables.traits(tables.main).can_remove:
         return ""
     byzantine = {row["peer"] for row in tables.rows(tables.main, "peers") if row["byzantine"]}
     removed = {row["peer"] for row in removals}

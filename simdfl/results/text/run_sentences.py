@@ -70,14 +70,15 @@ def sentences(tables: RunTables) -> list[str]:
 def setting_sentence(tables: RunTables) -> str:
     """Return what the run took place on."""
     setting, overlay = tables.about(tables.main)["setting"], tables.figures(tables.main)["overlay"]
+    traits = tables.traits(tables.main)
     sentence = (
         f"The peers have {overlay['links']} links ({setting['topology']}, diameter {overlay['diameter']}, "
         f"spectral gap {overlay['spectral_gap']:.3f})."
-        if overlay["links"] and not tables.traits(tables.main).has_server
-        else "The clients are linked to the server only."
+        if overlay["links"] and not traits.is_star
+        else f"The clients are linked to the {'store' if traits.only_store else 'server'} only."
     )
     sentence += _routing(tables)
-    if tables.traits(tables.main).uses("protocol.rule"):
+    if traits.uses("protocol.rule"):
         sentence += f" Aggregation uses {', then '.join(_aggregators(tables))}."
     if not tables.rows(tables.main, "calls"):
         return sentence
@@ -109,7 +110,7 @@ def _aggregators(tables: RunTables) -> Iterator[str]:
 def removal_sentence(tables: RunTables) -> str:
     """Return how many peers of either side were removed."""
     figures = tables.figures(tables.main)
-    if not tables.rows(tables.main, "removals") and not figures["byzantine"]:
+    if figures["byzantine_removed"] is None or not (tables.rows(tables.main, "removals") or figures["byzantine"]):
         return ""
     return (
         f"{figures['byzantine_removed']} of {figures['byzantine']} Byzantine peers were removed. "
@@ -206,7 +207,7 @@ def sequencer_sentence(tables: RunTables) -> str:
 def accounts_sentence(tables: RunTables) -> str:
     """Return what honest and Byzantine peers earned and lost, fees included."""
     accounts = [row for row in tables.rows(tables.main, "accounts") if row["where"] == "chain"]
-    if not accounts:
+    if not accounts or any(row["net_wei"] is None for row in accounts):
         return ""
     parts = []
     for name, side in (("honest", False), ("Byzantine", True)):
@@ -218,10 +219,10 @@ def accounts_sentence(tables: RunTables) -> str:
     # To a base chain, all that the last anchor pays above a deposit is a reward. Only the channel knows what for.
     in_channel = [row for row in tables.rows(tables.main, "accounts") if row["where"] == "channel"]
     books = in_channel if in_channel and any(int(row["reward_wei"]) for row in accounts) else accounts
-    lost, shares = (format_wei(sum(int(row[f"{key}_wei"]) for row in books)) for key in ("forfeited", "reporter"))
     earned = f"Earned after fees: {', '.join(parts)}."
-    if not any(int(row["forfeited_wei"]) for row in books):
+    if not any(int(row["forfeited_wei"] or 0) for row in books):
         return earned
+    lost, shares = (format_wei(sum(int(row[f"{key}_wei"]) for row in books)) for key in ("forfeited", "reporter"))
     return f"{earned} Of the slashed stake, {lost} went into the reward pool and {shares} to the reporters."
 
 

@@ -32,7 +32,7 @@ def tiles(tables: RunTables) -> list[tuple[str, str]]:
     """Return what the run came to in a few numbers: (value, meaning)."""
     figures = tables.figures(tables.main)
     found = [(score(tables, figures["accuracy"]), f"final {score_name(tables)}")]
-    if figures["byzantine"]:
+    if figures["byzantine"] and figures["byzantine_removed"] is not None:
         found.append((f"{figures['byzantine_removed']} of {figures['byzantine']}", "Byzantine peers removed"))
         found.append((str(figures["honest_banned"] + figures["honest_unseated"]), "honest peers removed"))
     if ratios := overhead_tiles(tables.overhead, figures):
@@ -74,6 +74,7 @@ def outcome_sheet(tables: RunTables) -> Sheet:
         about, figures = tables.about(run), tables.figures(run)
         evaluated = [row["accuracy"] for row in tables.rows(run, "steps") if row["accuracy"] is not None]
         byzantine = figures["byzantine"]
+        is_told = figures["byzantine_removed"] is not None
         rows.append(
             (
                 run,
@@ -84,8 +85,8 @@ def outcome_sheet(tables: RunTables) -> Sheet:
                 score(tables, figures["accuracy"]),
                 score(tables, min(evaluated[len(evaluated) // START :], default=None)),
                 percent(figures["attack_success"]),
-                f"{figures['byzantine_removed']} of {byzantine}" if byzantine else NONE,
-                str(figures["honest_banned"] + figures["honest_unseated"]),
+                f"{figures['byzantine_removed']} of {byzantine}" if byzantine and is_told else NONE,
+                str(figures["honest_banned"] + figures["honest_unseated"]) if is_told else NONE,
                 readable(about["outcome"]),
             )
         )
@@ -182,6 +183,8 @@ def removals_sheet(tables: RunTables) -> Sheet:
         if rows
         else "Nobody was removed."
     )
+    if untold := [run for run in tables.runs if tables.figures(run)["byzantine_removed"] is None]:
+        note = f"The protocol of {', '.join(untold)} does not report whom it removes (Node.remove)."
     if any(row["reason"] in HELD_BACK for run in tables.runs for row in tables.rows(run, "removals")):
         note += " After an ejection by an adjourned dispute, the stake is frozen until the verdict."
     sheet = Sheet("removals", "Removed peers", headings, rows, numeric, note)
@@ -245,7 +248,7 @@ def assurance_sheet(tables: RunTables) -> Sheet:
         "Tolerance: how far gradients may differ, relative to their norm. "
         "Disclosed: the share of the honest peers' distinct private samples."
     )
-    note = note if rows else "No run checks anything."
+    note = note if rows else "No run has checks with a known probability of detection."
     return Sheet("assurance", "Verification", headings, rows, (False, *[True] * 8), note)
 
 
@@ -258,17 +261,23 @@ MONEY = (
 def accounts_sheet(tables: RunTables) -> Sheet:
     """Return who earned and lost what in the main run, where money is; who won stands first."""
     accounts = [row for row in tables.rows(tables.main, "accounts") if row["where"] == "chain"]
-    money = [key for key in MONEY if key == "net" or any(int(row[f"{key}_wei"]) for row in accounts)]
-    columns = {key: in_one_unit([int(row[f"{key}_wei"]) for row in accounts]) for key in money}
+    money = [key for key in MONEY if key == "net" or any(int(row[f"{key}_wei"] or 0) for row in accounts)]
+    columns = {key: in_one_unit([int(row[f"{key}_wei"] or 0) for row in accounts]) for key in money}
     rows = [
-        (str(row["peer"]), row["role"], row["standing"], *[cells[index] for _, cells in columns.values()])
+        (
+            str(row["peer"]),
+            row["role"],
+            row["standing"],
+            *[cells[index] if row[f"{key}_wei"] else NONE for key, (_, cells) in columns.items()],
+        )
         for index, row in enumerate(accounts)
     ]
     headings = ("peer", "role", "standing", *[f"{key.replace('_', ' ')}, {columns[key][0]}" for key in money])
-    note = (
-        "Net: a peer's profit, counting any stake (deposit) that the contracts still held. Reporter: its share "
-        "of the stakes that were slashed on its reports."
-    )
+    note = "Net: a peer's profit, counting any stake (deposit) that the contracts still held."
+    if "reporter" in money:
+        note += " Reporter: its share of the stakes that were slashed on its reports."
+    if any(row["net_wei"] is None for row in accounts):
+        note += " It is unknown where a protocol neither pays a stake back nor reports its loss."
     note = note if rows else "No money was at stake."
     numeric = (True, False, False, *[True] * len(money))
     return Sheet("accounts", "Who earned and lost what", headings, rows, numeric, note)

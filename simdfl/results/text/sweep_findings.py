@@ -300,16 +300,18 @@ def _against_twin(runs: pd.DataFrame, column: str) -> str:
 def _removals(main: pd.DataFrame, parts: pd.DataFrame) -> str:
     if not {"byzantine", "byzantine_removed", "honest_removed"} <= set(main):
         return ""
+    which = "" if main["honest_removed"].notna().all() else " that report removals"
+    main = main[main["honest_removed"].notna()]
     byzantine, removed, honest = (
         int(main[name].sum()) for name in ("byzantine", "byzantine_removed", "honest_removed")
     )
     if not byzantine and not honest:
         return ""
     if not removed and not honest:
-        return "No peer was removed, Byzantine or honest."
+        return f"No peer was removed{which and ' in the runs'}{which}, Byzantine or honest."
     stayed = main[main["byzantine_removed"] < main["byzantine"]]
     caught = f"{removed} of {byzantine} Byzantine peers were removed" if byzantine else "no peer was Byzantine"
     rest = f" Byzantine peers stayed in some runs{_where(stayed, parts)}." if 0 < removed < byzantine else ""
     wronged = _where(main[main["honest_removed"] > 0], parts)
     others = {0: "no honest peer was", 1: "1 honest peer was"}.get(honest, f"{honest} honest peers were")
-    return f"Over all completed runs, twins aside, {caught}; {others} banned or ejected{wronged}.{rest}"
+    return f"Over all completed runs{which}, twins aside, {caught}; {others} banned or ejected{wronged}.{rest}"

@@ -79,15 +79,15 @@ class ServerConfig(Section):
 def _has_unlimited_host(scenario: Any) -> bool:
     """Return whether the link of the server, or of the chain's entry, follows ``network.bandwidth``."""
     traits = protocol_traits(scenario)
-    return scenario.network.bandwidth == "unlimited" and (traits.has_server or traits.uses("chain"))
+    return scenario.network.bandwidth == "unlimited" and (traits.has_host or traits.uses("chain"))
 
 
 _WITH_SERVER = NoEffect(
-    "on messages to and from the server (see network.server)", lambda s: protocol_traits(s).has_server
+    "on messages to and from the server or store (see network.server)", lambda s: protocol_traits(s).is_star
 )
 _WITH_EQUIDISTANT_SERVER = NoEffect(
     "where network.server has a latency and no region",
-    lambda s: protocol_traits(s).has_server and s.network.server and s.network.server.is_equidistant,
+    lambda s: protocol_traits(s).is_star and s.network.server and s.network.server.is_equidistant,
 )
 _BESIDE_FIXED_BANDWIDTH = NoEffect(
     "beside network.uplink_mbps and network.downlink_mbps",
@@ -177,7 +177,7 @@ class Network(Section):
     )
     loss: float = Field(default=0.0, ge=0, lt=1, description="Probability that a packet is lost and resent.")
     server: ServerConfig | None = Field(
-        default=None, description="The server; null: in the most central region, at 10 Gbit/s."
+        default=None, description="The server or store; null: in the most central region, at 10 Gbit/s."
     )
     schedule: list[SpellConfig] = Field(default_factory=list, description="Conditions that change in the run.")
     gossip: GossipConfig = Field(default_factory=GossipConfig, description="How broadcasts spread.")

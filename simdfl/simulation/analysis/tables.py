@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
 from dataclasses import asdict
 from sys import intern
 from typing import Any
 
 import numpy as np
 
-from contracts_model.accounts import Accounts
 from contracts_model.anchor import AnchorJob
 from simdfl.chain.blockchain import Blockchain
 from simdfl.chain.sources import SharedSequencer
@@ -19,6 +17,8 @@ from simdfl.network import Traffic
 from simdfl.plugins.own_code import loaded_sources
 from simdfl.scenario.contract_terms import deadlines
 from simdfl.simulation.analysis.accuracy_breakdown import add_peer_accuracy, class_breakdown
+from simdfl.simulation.analysis.books import account_rows, call_rows, event_rows, standings
+from simdfl.simulation.analysis.books import keep_accounts as keep_accounts
 from simdfl.simulation.analysis.exchange_choice import fallback_notices, fallback_steps, faster_exchange
 from simdfl.simulation.analysis.link_usage import link_rows, network_notices, transfer_limits
 from simdfl.simulation.analysis.liveness import liveness_notices, paused_s, skipped_steps, timeout_share
@@ -94,6 +94,8 @@ def collect_result(world: World, outcome: str) -> RunResult:
         accounts=account_rows(world),
         topology=topology_rows(world),
         links=link_rows(world),
+        events=event_rows(world, steps),
+        knows_removals=world.knows_removals(),
         recorded=world.recorded,
         partition=count_classes(world.training.engine.dataset, world.training.partition),
         classes=classes,
@@ -118,6 +120,7 @@ def peer_rows(world: World) -> list[Row]:
     conditions, names = world.network.conditions, roles(world.scenario)
     turned = {turn.peer: turn for turn in world.scenario.turns}
     worked_s = max(peer.processor.worked_until_s for peer in world.peers)  # without the wait for stakes
+    at_end = standings(world)
     rows = []
     for peer in world.peers:
         index = peer.index
@@ -142,7 +145,7 @@ def peer_rows(world: World) -> list[Row]:
         row["busy_share"] = sum(peer.spent_s.values()) / worked_s if worked_s else 0.0
         row |= {intern(f"sent_{name}_bytes"): int(values[index]) for name, values in sent.items()}
         row |= {intern(f"received_{name}_bytes"): int(values[index]) for name, values in received.items()}
-        rows.append(row | _standing(world, index))
+        rows.append(row | at_end[index])
     return rows
 
 
@@ -150,68 +153,6 @@ def _name(world: World, peer: int) -> str:
     """Return a peer's name in the user's graph, else in the table of devices, else its number."""
     device = world.devices.get(peer)
     return str(world.network.overlay.nodes[peer].get("name") or (device and device.label) or peer)
-
-
-def _standing(world: World, index: int) -> Row:
-    if world.chains is None or world.job is None:
-        removed = {row["peer"]: row["kind"] for row in world.observer.removals}
-        return {"standing": removed.get(index, "active"), "deposit_wei": "0", "balance_wei": "0"}
-    job: Any = world.chains.main.job
-    account = job.terms.members[index]
-    return {
-        "standing": job.registry.standing(index).name.lower(),
-        "deposit_wei": str(job.treasury.deposits[index]),
-        "balance_wei": str(world.chains.all[-1].job.wallets.of(account)),
-    }
-
-
-def call_rows(world: World) -> list[Row]:
-    """Return one row per contract function and place: calls, failures, gas and fees."""
-    totals: dict[tuple[str, ...], Row] = defaultdict(lambda: {"calls": 0, "failed": 0, "gas": 0, "fee_wei": 0})
-    for chain in world.chains.all if world.chains is not None else []:
-        is_paid = chain is world.chains.paid if world.chains is not None else False
-        for receipt in (receipt for block in chain.blocks for receipt in block.receipts):
-            row = totals["chain" if is_paid else "channel", receipt.contract, receipt.function]
-            row["calls"] += 1
-            row["failed"] += bool(receipt.reason)
-            row["gas"] += receipt.gas_used * is_paid
-            row["fee_wei"] += receipt.fee_wei
-    return [
-        {"where": where, "contract": contract, "function": function, **row, "fee_wei": str(row["fee_wei"])}
-        for (where, contract, function), row in sorted(totals.items())
-    ]
-
-
-def keep_accounts(chain: Blockchain) -> Accounts:
-    """Return the accounts over all canonical blocks."""
-    accounts = Accounts(chain.job.terms)
-    for block in chain.blocks:
-        for receipt in block.receipts:
-            tip_wei = min(receipt.priority_fee_wei, receipt.max_fee_wei - block.base_fee_wei)
-            gas_fee_wei = receipt.gas_used * (block.base_fee_wei + tip_wei)
-            data_fee_wei = receipt.fee_wei - gas_fee_wei
-            accounts.record(receipt.sender, receipt.value_wei, gas_fee_wei, data_fee_wei, receipt.events)
-    return accounts
-
-
-def account_rows(world: World) -> list[Row]:
-    """Return one row per peer and chain: the base chain, and the sidechain if there is one."""
-    if world.chains is None or world.job is None:
-        return []
-    names, rows = roles(world.scenario), []
-    for chain in world.chains.all:
-        where = "chain" if chain is world.chains.paid else "channel"
-        for peer, account in enumerate(keep_accounts(chain).peers):
-            row: Row = {
-                "where": where,
-                "peer": peer,
-                "byzantine": peer not in world.honest,
-                "role": names[peer],
-                "standing": _standing(world, peer)["standing"],
-            }
-            amounts = asdict(account) | {"held_wei": account.held_wei, "net_wei": account.net_wei}
-            rows.append(row | {key: str(wei) for key, wei in amounts.items()})
-    return rows
 
 
 def traffic_rows(world: World) -> list[Row]:

@@ -138,12 +138,12 @@ def infrastructure_line(scenario: Scenario) -> tuple[float, float, float]:
         If the scenario describes a server and its protocol has none.
     """
     section = scenario.network
-    has_server = traits_of(scenario.protocol.name).has_server
-    if section.server is not None and not has_server:
+    has_host = traits_of(scenario.protocol.name).has_host
+    if section.server is not None and not has_host:
         raise UserError(
             f"network.server: {scenario.protocol.name!r} has no server; remove it or use parameter_server"
         ).cured_by({"network.server": REMOVE})
-    latency_s = section.access_latency_ms * 1e-3 if has_server else HOST_LATENCY_S
+    latency_s = section.access_latency_ms * 1e-3 if has_host else HOST_LATENCY_S
     server = section.server or ServerConfig()
     if server.access_latency_ms is not None:
         latency_s = server.access_latency_ms * 1e-3
@@ -161,7 +161,7 @@ def place_server(scenario: Scenario, conditions: Conditions) -> Conditions:
         If the table of latencies has no such region.
     """
     server = scenario.network.server or ServerConfig()
-    if not traits_of(scenario.protocol.name).has_server or server.is_equidistant:
+    if not traits_of(scenario.protocol.name).has_host or server.is_equidistant:
         return conditions
     if conditions.routes is not None and conditions.routes.has_latencies:
         notify(

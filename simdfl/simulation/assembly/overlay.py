@@ -166,10 +166,10 @@ def _told(overlay: nx.Graph, scenario: Scenario) -> nx.Graph:
 def make_routes(scenario: Scenario, overlay: nx.Graph) -> Routes | None:
     """Return the latencies and bandwidths of the overlay's links; None if it has none, or they have no effect."""
     kinds = {kind for _, _, values in overlay.edges(data=True) for kind in values}
-    if kinds and traits_of(scenario.protocol.name).has_server:
+    if kinds and (traits := traits_of(scenario.protocol.name)).is_star:
         notify(
             f"topology: latencies and bandwidths of links have no effect in {scenario.protocol.name!r}, whose "
-            "peers talk to the server only.",
+            f"peers talk to the {traits.host_name} only.",
             "unused_link_values",
             "topology",
         )

@@ -16,7 +16,7 @@ from simdfl.errors import SimdflError
 from simdfl.learning.engine.gradients import TrainingDivergedError
 from simdfl.learning.poison import Records
 from simdfl.peers.tally import UpdateTally
-from simdfl.protocols.events import PeerRemoved, StepFinished
+from simdfl.protocols.events import PeerPenalised, PeerRemoved, StepFinished
 from simdfl.protocols.training import ModelState, Training
 from simdfl.simulation.recording.meter import Meter
 from simdfl.simulation.recording.result import Row
@@ -117,6 +117,8 @@ class Observer:
                 self.step_begins(event.step + 1)
         elif isinstance(event, PeerRemoved):
             self._on_removal(now_s, event)
+        elif isinstance(event, PeerPenalised):
+            self._on_penalty(now_s, event)
         elif isinstance(event, ContractEvent):
             self._on_contract(now_s, event)
             self._event_before = event
@@ -257,6 +259,12 @@ class Observer:
         known = any((row["step"], row["peer"]) == (event.step, event.peer) for row in self.removals)
         if event.teller in self._honest - self._turned_byzantine and not known:
             self._add_removal(now_s, event.step, event.peer, event.kind, event.reason, event.reporter, 0)
+
+    def _on_penalty(self, now_s: float, event: PeerPenalised) -> None:
+        """Record a node's ban or fine likewise."""
+        known = sum((row["peer"], row["kind"]) == (event.peer, event.kind) for row in self.removals)
+        if event.count > known and (event.teller == self.server or event.teller in self.honest):
+            self._add_removal(now_s, event.step, event.peer, event.kind, event.reason, -1, event.slashed_wei)
 
     def _add_removal(
         self, now_s: float, step: int, peer: int, kind: str, reason: str, reporter: int, slashed_wei: int

@@ -57,6 +57,9 @@ class RunResult:
     leaked_images: np.ndarray | None = field(default=None, kw_only=True)
     """See :func:`~simdfl.simulation.privacy.leakage.measure_leakage`."""
     recorded: list[Row] = field(default_factory=list, kw_only=True)
+    events: list[Row] = field(default_factory=list, kw_only=True)
+    knows_removals: bool = field(default=True, kw_only=True)
+    """False if a user's contracts may have removed peers that ``removals`` lacks."""
     settings: dict[str, Any] = field(default_factory=dict, kw_only=True)
     """See :func:`~simdfl.simulation.analysis.settings_used.settings_in_effect`."""
     sources: dict[str, str] = field(default_factory=dict)

@@ -12,14 +12,16 @@ from simdfl.chain.compiled.contract import Compiled, require_evm
 from simdfl.chain.host import ChainHost
 from simdfl.chain.own_contracts import EventClient, OwnChain
 from simdfl.chain.own_deployment import OwnDeployment
-from simdfl.crypto.beacon import make_beacon
+from simdfl.crypto.beacon import BeaconScheme, make_beacon
 from simdfl.crypto.signatures import Keypair
 from simdfl.errors import UserError
 from simdfl.notices import Notice
+from simdfl.protocols.node.beacon import NodeBeacon
 from simdfl.protocols.node.job import NodeJob
-from simdfl.scenario.contract_terms import deadlines
+from simdfl.scenario.contract_terms import HALF_PERCENT, deadlines, threshold_percent
 from simdfl.simulation.assembly.chains import given_profile
 from simdfl.simulation.world import Chains, World
+from simdfl.support.store import Nothing
 from simdfl.units import ETHER
 
 BALANCE_WEI = 1_000 * ETHER
@@ -49,10 +51,9 @@ def add_chain(world: World, job: NodeJob, kinds: Mapping[str, Any]) -> None:
     )
     world.chains = Chains(chain)
     world.others.append(chain)
-    hosts = [*job.peers, job.server] if job.server else job.peers
-    for host in hosts:
+    for host in job.hosts:
         host.chain = EventClient(host.index, host.keypair, chain, world.network, host.inbox)
-    world.late_notices.append(lambda: _notices(chain, [host.chain for host in hosts]))
+    world.late_notices.append(lambda: _notices(chain, [host.chain for host in job.hosts]))
 
 
 def make_deployment(
@@ -108,6 +109,16 @@ def _make_terms(world: World, job: NodeJob) -> Terms:
         reporter_percent=0,
         **longest_s,
     )
+
+
+def beacon_of(world: World, job: NodeJob, cache: Nothing) -> NodeBeacon:
+    """Return the scenario's beacon; each of its sharings serves one output."""
+    section = world.scenario.beacon
+    scheme = make_beacon(section.scheme, section.group)
+    if isinstance(scheme, BeaconScheme):
+        scheme.store = cache
+    percent = threshold_percent(world.scenario, len(job.peers)) if section.threshold_percent else HALF_PERCENT
+    return NodeBeacon(job, scheme, percent)
 
 
 def _notices(chain: OwnChain, clients: list[EventClient]) -> Iterator[Notice]:

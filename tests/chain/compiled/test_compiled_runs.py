@@ -23,6 +23,12 @@ STEPS = 4
 SMALL = {"peers.count": N, "protocol.steps": STEPS, "contracts.reward_wei": 30}
 CHAINS = {
     **{source: {"chain.source": source} for source in SOURCES},
+    "censored function": {
+        "chain.source": {
+            "name": "shared_sequencer",
+            "params": {"malicious": 0.4, "functions": ["post"], "peers": [1]},
+        }
+    },
     "fee market": {"chain.demand": {"load": 1.5}},
     "reorganisation": {"chain.reorgs": [{"at_s": 5, "depth": 2}, {"at_s": 11, "depth": 2}]},
 }

@@ -12,7 +12,7 @@ from tests.support.nodes import STEPS, N, PlainFedAvg, codes, run
 TOP_K = {"learning.compression": {"name": "top_k", "params": {"keep": 1, "chunk": 84}}}
 RING = {"topology": "ring", "network.routing": "overlay"}
 WAITING = [
-    *((name, {}) for name, traits in SHIPPED.items() if traits.is_synchronous and not traits.is_checked),
+    *((name, {}) for name, traits in SHIPPED.items() if traits.is_synchronous and not traits.can_remove),
     ("all_reduce", TOP_K),
     ("all_reduce", RING),
     (PlainFedAvg, {}),
@@ -24,7 +24,7 @@ def fault(name, start_step=1, stop_step=2, period=1, **params):
     return {"faults": [{"name": name, "peers": [3], "params": params, **schedule}]}
 
 
-@pytest.mark.parametrize(("protocol", "more"), [*WAITING, ("btard", {})])
+@pytest.mark.parametrize(("protocol", "more"), [*WAITING, ("btard", {}), ("committee", {})])
 def test_an_absence_within_the_deadline_costs_its_length_and_changes_no_weight(protocol, more):
     calm, away = run(protocol, more), run(protocol, more, fault("churn", 1, 4, 2, return_after_s=20))
     assert np.array_equal(away.params, calm.params)

@@ -134,12 +134,13 @@ function drawSent({ svg, size, places, centre, reach }, peer, moment) {
 function drawCentre({ story: { run }, centre, ledger }, parent, { scene }, look) {
   // The chain, or the server that all must trust; other protocols have nothing in the middle.
   const isServer = run.pattern === "server";
-  if (!run.place && !isServer) return;
+  if (!run.place && !isServer && !run.has_store) return;
   const written = scene.written[look.exact ? EXACT : PLAIN], { width, height } = ledger;
   const group = draw(parent, "g", { class: `ledger ${written || isServer ? "" : "idle"}` });
   draw(group, "rect", { x: centre.x - width / 2, y: centre.y - height / 2, width, height, rx: 8 });
   const where = { chain: "block", channel: "channel, block" }[run.place];
-  const name = isServer ? "the server" : look.exact ? `${where} ${scene.last}` : "the chain";
+  const host = isServer ? "the server" : run.has_store && (run.place ? "store and chain" : "the store");
+  const name = host || (look.exact ? `${where} ${scene.last}` : "the chain");
   draw(group, "text", { x: centre.x, y: centre.y + (written ? -9 : 5), class: "number" }, name);
   draw(group, "text", { x: centre.x, y: centre.y + 14, class: "written" }, written);
 }

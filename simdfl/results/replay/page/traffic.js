@@ -26,6 +26,7 @@ function trafficOf(stage, { step, scene }) {
     commit: () => send(posted, "hash"),
     exchange: () => {
       if (run.pattern === "server") return send(step.contributors, "gradient");
+      if (run.has_store) return [...send(step.contributors, "message", 0, 0.5), ...send(active, "message", 0.5, 1).map(turned)];
       const kind = { models: "model", messages: "message" }[run.sends] ?? "gradient";
       if (run.pattern === "neighbours") return gossip(stage, kind, 0, 1);
       if (step.owners) return summing(stage, step);

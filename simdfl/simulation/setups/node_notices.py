@@ -1,0 +1,93 @@
+"""The notices that follow from what a node's code did in a run, and from what it never did."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+from simdfl.notices import TIMED_OUT, Notice
+from simdfl.plugins.protocols import BEACON_KEYS, Traits
+from simdfl.plugins.registry import is_own
+from simdfl.protocols.node.job import NodeJob
+from simdfl.scenario import Scenario
+from simdfl.scenario.inert_keys import is_changed, is_routed
+from simdfl.simulation.effects import affects, idle_behaviours
+from simdfl.simulation.setups.node_chain import KEYS_OF_TERMS
+
+USED_THROUGH = {
+    "protocol.rule": "calls aggregate",
+    "learning.optimiser": "calls descend",
+    "learning.compression": "sends a model or a gradient",
+    "learning.compression.error_feedback": "sends a vector marked as Update",
+    "protocol.participation": "reads cohort",
+    "network.gossip": "calls broadcast",
+    "topology": "calls broadcast",
+    **{key: f"reads terms.{name}" for name, key in KEYS_OF_TERMS.items()},
+    **dict.fromkeys(sorted(BEACON_KEYS), "calls beacon"),
+}
+"""Sections that have an effect only if the user's code does something."""
+ASKED_THROUGH = {
+    "sends_part": "calls send",
+    "vector_for": "sends a neighbour a float vector, or one marked as Update or Weights",
+    "attests": "calls attest or score at a peer",
+    **dict.fromkeys(("transcript", "reveals", "opens"), "draws from a beacon with dealers"),
+}
+"""The same for the decisions of attacks and faults."""
+
+
+def node_notices(scenario: Scenario, traits: Traits, job: NodeJob) -> Iterator[Notice]:
+    """Yield a notice for each setting that the user's code has not used, and for waits that timed out."""
+    yield from _unused_settings(scenario, traits, job)
+    yield from _likely_mistakes(scenario, traits, job)
+
+
+def _unused_settings(scenario: Scenario, traits: Traits, job: NodeJob) -> Iterator[Notice]:
+    for section, use in USED_THROUGH.items() if len(job.skipped) < job.steps else ():
+        if traits.uses(section) and section not in job.used and is_changed(scenario, section):
+            yield Notice(
+                f"{section} has no effect in this run: {job.name} never {use}.", "unused_in_run", section
+            )
+    for decision, use in ASKED_THROUGH.items():
+        without = replace(traits, decisions=traits.decisions - ({decision} - job.used))
+        for key, name in idle_behaviours(scenario, without, "adversaries", "faults").items():
+            if affects(name, traits):
+                yield Notice(
+                    f"{key} ({name}) has no effect in this run: {job.name} never {use}.", "unused_in_run", key
+                )
+    if not traits.is_star and job.used.isdisjoint({"sends_part", "network.gossip"}):
+        keys = [f"network.schedule.{i}.split" for i, spell in enumerate(scenario.network.schedule) if spell.split]
+        for key in keys + ["network.routing"] * is_routed(scenario):
+            yield Notice(
+                f"{key} has no effect in this run: {job.name} never sends to a peer.", "unused_in_run", key
+            )
+
+
+def _likely_mistakes(scenario: Scenario, traits: Traits, job: NodeJob) -> Iterator[Notice]:
+    is_flattered = "validation" in job.used and "attests" not in job.used and not traits.has_server
+    if is_flattered and scenario.byzantine_count and is_own(scenario.protocol.name):
+        yield Notice(
+            f"Byzantine peers judge honestly in {job.name}, whereas in shipped protocols they cover for each "
+            "other; pass each verdict through self.attest or self.score.",
+            "honest_verdicts",
+            "adversaries",
+        )
+    early = sum(peer.has_ended and not peer.is_silent and peer.step < job.steps for peer in job.peers)
+    if early and traits.is_synchronous and not traits.has_server:
+        yield Notice(
+            f"{early} peers ended before the last step, and a step's figures are of those that made it; declare "
+            f"is_synchronous = False in {job.name} if that is meant, or pattern = 'server' to report one model.",
+            "ended_early",
+        )
+    if traits.has_server and (unread := sorted({topic for peer in job.peers for topic in peer.mailbox.unread()})):
+        yield Notice(
+            f"Clients of {job.name} waited while messages on {unread[0]!r} lay unread; check the topic, and "
+            "use next_message, as receive waits for the client's own step even if the server has passed it over.",
+            "unread_messages",
+        )
+    wait_s = job.server.rules.wait_s if traits.has_server and traits.is_synchronous else job.wait_s
+    for topic, count in (+job.timeouts).items():
+        yield Notice(
+            f"{count} waits for {topic} ended at the timeout of {wait_s:.0f} s (contracts.reveal_s).",
+            TIMED_OUT,
+            "contracts.reveal_s",
+        )

@@ -1,0 +1,159 @@
+"""The protocol ``committee``: whom it pays, slashes and seats, and what its runs report."""
+
+import ast
+import inspect
+import json
+from statistics import median
+
+import pytest
+
+import simdfl
+from contracts_model.committee import CommitteeContract, peers_in
+from simdfl.errors import UserError
+from simdfl.protocols.committee import Committee
+from simdfl.results.metrics.run_metrics import run_figures
+from tests.support.nodes import BASE, N, codes, run, world_of
+
+STAKE_WEI = 1000
+REWARD_WEI = 7
+STEPS = 6
+SMALL = {
+    "protocol.steps": STEPS,
+    "protocol.validators": 3,
+    "learning.partition": "iid",
+    "contracts.deposit_wei": STAKE_WEI,
+    "contracts.reward_wei": REWARD_WEI,
+}
+FLIP = {"adversaries": [{"name": "sign_flip", "peers": [1]}]}
+REORGS = {"chain.reorgs": [{"at_s": 5, "depth": 2}, {"at_s": 15, "depth": 2}]}
+
+
+def logged(result, name):
+    return [json.loads(row["fields"]) for row in result.events if row["name"] == name]
+
+
+def banned(result):
+    return sorted(row["peer"] for row in result.removals if row["kind"] == "banned")
+
+
+@pytest.fixture(scope="module")
+def attacked():
+    return run("committee", SMALL, FLIP)
+
+
+def test_a_plain_attacker_loses_its_stake_in_three_parts_and_no_update_of_it_is_used(attacked):
+    rows = [(row["peer"], row["kind"], row["slashed_wei"]) for row in attacked.removals]
+    assert rows == [(1, "fined", "333"), (1, "fined", "333"), (1, "banned", "334")]
+    assert attacked.peers[1]["updates_used"] == 0
+    assert attacked.steps[-1]["loss"] < attacked.steps[0]["loss"]
+
+
+def test_the_best_trainers_form_the_next_committee(attacked):
+    for settled, opened in zip(logged(attacked, "Settled"), logged(attacked, "Opened")[1:-1]):
+        medians = bytes.fromhex(settled["medians"])
+        assert sorted(medians[peer] for peer in peers_in(opened["seated"])) == sorted(medians)[-3:]
+        assert not opened["seated"] & opened["trainers"]
+
+
+def test_the_best_share_of_the_updates_is_aggregated():
+    result = run("committee", SMALL, {"protocol.steps": 1}, share=0.4)
+    medians = bytes.fromhex(logged(result, "Settled")[0]["medians"])
+    assert sorted(medians[row["peer"]] for row in result.peers if row["updates_used"]) == sorted(medians)[-2:]
+
+
+@pytest.mark.parametrize("seats", [3, 4])
+def test_the_contract_takes_the_median_of_the_scores(seats):
+    class Fixed(Committee):
+        def score_of(self, before, after):
+            return 100 + 2 * self.index**2
+
+    result = run(Fixed, SMALL, {"protocol.steps": 1, "protocol.validators": seats})
+    expected = median(100 + 2 * peer**2 for peer in peers_in(logged(result, "Opened")[0]["seated"]))
+    assert set(bytes.fromhex(logged(result, "Settled")[0]["medians"])) == {0, expected}
+
+
+@pytest.mark.parametrize("chain", [{}, REORGS, {"chain.source": "poisson"}])
+def test_money_is_conserved_to_the_wei(chain):
+    world = world_of("committee", SMALL, FLIP, chain)
+    result = world.run()
+    job = world.chain.job
+    job.check_conservation()
+    assert chain != REORGS or world.chain.tree.reorganisations
+    for peer, account in zip(result.peers, result.accounts, strict=True):
+        fees_wei = sum(int(row["fee_wei"] or 0) for row in result.events if row["sender"] == peer["peer"])
+        seats = sum(opened["seated"] >> peer["peer"] & 1 for opened in logged(result, "Opened"))
+        gain_wei = seats * REWARD_WEI - STAKE_WEI if peer["byzantine"] else STEPS * REWARD_WEI
+        assert int(peer["balance_wei"]) - 1000 * 10**18 == int(account["net_wei"]) == gain_wei - fees_wei
+
+
+@pytest.mark.parametrize(
+    "changes",
+    [{}, {"protocol.rule": "centered_clip"}, {"learning.compression": {"name": "top_k"}}],
+)
+def test_all_peers_hold_the_same_weights(changes):
+    assert run_figures(run("committee", SMALL, FLIP, changes))["distinct_models"] == 1
+
+
+@pytest.mark.parametrize(
+    ("fault", "kinds"),
+    [
+        ({"name": "dropout", "stop_step": 1}, ["fined"]),
+        ({"name": "crash", "start_step": 1}, ["fined", "fined", "banned"]),
+    ],
+)
+def test_a_missed_deadline_is_fined_and_the_third_is_a_ban(fault, kinds):
+    trainer = peers_in(logged(run("committee", SMALL, {"protocol.steps": 1}), "Opened")[0]["trainers"])[0]
+    result = run("committee", SMALL, {"faults": [fault | {"peers": [trainer]}]})
+    assert result.completed
+    assert [(row["peer"], row["kind"]) for row in result.removals] == [(trainer, kind) for kind in kinds]
+
+
+def test_a_captured_committee_bans_every_honest_peer(attacked):
+    first = logged(attacked, "Opened")[0]
+    coalition = peers_in(first["seated"])[:2] + peers_in(first["trainers"])[:2]
+    slander = {"adversaries": [{"name": "false_attestation", "peers": coalition}], "protocol.steps": 14}
+    assert banned(run("committee", SMALL, slander)) == sorted(set(range(N)) - set(coalition))
+
+
+def test_without_two_active_peers_the_remaining_steps_are_skipped():
+    result = run("committee", SMALL, FLIP, {"peers.count": 2, "protocol.validators": 1})
+    assert result.completed
+    assert "no_committee" in codes(result)
+    assert run_figures(result)["skipped_steps"] >= STEPS - 1
+
+
+@pytest.mark.parametrize(
+    "changes",
+    [
+        {"protocol.validators": 5},
+        {"protocol.params.share": 0},
+        {"protocol.params.tolerance": 0},
+        {"protocol.params.samples": 0},
+    ],
+)
+def test_a_refusal_names_its_key_and_carries_an_edit_that_runs(changes):
+    with pytest.raises(UserError, match=next(iter(changes))) as refusal:
+        world_of("committee", SMALL, changes)
+    world_of("committee", SMALL, refusal.value.cure)
+
+
+@pytest.mark.parametrize("kind", [Committee, CommitteeContract])
+def test_it_is_written_on_public_names(kind):
+    tree = ast.parse(inspect.getsource(inspect.getmodule(kind)))
+    modules = {node.module for node in ast.walk(tree) if isinstance(node, ast.ImportFrom)}
+    public = {f"contracts_model.{name}" for name in ("abi", "runtime", "storage", "committee")}
+    public |= {"simdfl.errors", "simdfl.protocols.node"}
+    assert {name for name in modules if name.startswith(("simdfl", "contracts_model"))} <= public
+    used = {node.attr for node in ast.walk(tree) if isinstance(node, ast.Attribute)}
+    assert {name for name in used if name.startswith("_")} <= set(vars(kind))
+
+
+@pytest.mark.extended
+def test_a_stored_run_has_its_events_and_money_and_replays_its_blocks(tmp_path):
+    made = simdfl.simulate(BASE, SMALL | FLIP | {"protocol.name": "committee"})
+    made.save(tmp_path / "run")
+    stored = simdfl.load(tmp_path / "run")
+    assert stored.events.equals(made.events)
+    assert stored.accounts.equals(made.accounts)
+    replay = stored.replay().save(tmp_path / "replay.html").read_text()
+    assert all(word in replay for word in ("committee.score", "Slashed", "low score"))

@@ -11,7 +11,7 @@ CELLS = re.findall(r"```\{code-cell\}\n(.*?)```", PAGE, flags=re.S)
 
 
 def test_push_sum_is_short():
-    assert len("".join(cell for cell in CELLS if not re.search("CommitFirst|LocalSgd", cell)).splitlines()) <= 60
+    assert len("".join(cell for cell in CELLS if "LocalSgd" not in cell).splitlines()) <= 60
 
 
 @pytest.mark.slow

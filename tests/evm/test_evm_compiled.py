@@ -12,6 +12,7 @@ from simdfl.units import ETHER
 from tests.evm.anvil import HOW_TO_GET, START_S, Anvil, find_anvil
 from tests.evm.twins import OWNER
 from tests.support.compiled import ALICE, BALANCE_WEI, BOB, Stage, probe_and_bank
+from tests.support.solidity_committee import TROUBLED, SolidityCommittee, committee_world
 
 
 @pytest.fixture
@@ -96,3 +97,17 @@ def test_drawn_transactions_cost_and_do_the_same(anvil, monkeypatch, rounds):
     assert len(compared) == 2 + 13 * rounds
     for account, wei in stage.job.wallets.balances.items():
         assert account == bytes(20) or anvil.balance(account) == wei
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("changes", [TROUBLED, {}], ids=["troubled", "shipped"])
+def test_every_transaction_of_a_committees_run_costs_the_same(anvil, monkeypatch, changes):
+    job = committee_world(SolidityCommittee, changes).chain.job
+    for account, wei in job.balances.items():
+        anvil.fund(account, wei)
+    address = created_by(job.terms.owner, 0)
+    monkeypatch.setattr(deployment, "address_of", lambda name: address)
+    compared = mirror(monkeypatch, anvil)
+    world = committee_world(SolidityCommittee, changes)
+    assert sum(row["gas"] for row in world.run().calls) == sum(compared) > 0
+    assert anvil.balance(address) == world.chain.job.wallets.of(address)

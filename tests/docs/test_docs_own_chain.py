@@ -1,0 +1,50 @@
+"""The pages about own blockchain schemes run as they stand, and show what they say."""
+
+import re
+from pathlib import Path
+
+import pytest
+
+import simdfl
+
+FOLDER = Path(__file__).parents[2] / "docs" / "how-to"
+
+
+def names_after(page):
+    names = {"__name__": "__main__", "__file__": str(FOLDER / page)}
+    for cell in re.findall(r"```\{code-cell\}\n(.*?)```", (FOLDER / page).read_text("utf-8"), flags=re.S):
+        exec(cell, names)
+    return names
+
+
+@pytest.mark.extended
+def test_commitments_hold_under_compression_and_stakes_return_with_the_reward():
+    names = names_after("own-contracts.md")
+    assert set(names["run"].steps["updates_used"]) == {6}
+    assert (
+        names["staked"].accounts[["deposit_out_wei", "reward_wei"]].map(int).to_numpy().tolist()
+        == [[500, 20]] * 6
+    )
+
+
+@pytest.mark.extended
+def test_drawn_validators_ban_the_attacker_at_once_and_false_ones_ban_honest_peers():
+    names = names_after("validation.md")
+    assert names["run"].removals[["step", "peer"]].to_numpy().tolist() == [[2, 4]]
+    slander = {"adversaries": [{"name": "false_attestation", "count": 5}], "beacon.group": "ideal"}
+    assert simdfl.simulate(names["scenario"], slander, twin=False).figures["honest_banned"] == 3
+
+
+@pytest.mark.extended
+def test_a_rating_server_pays_half_of_the_miners_and_never_the_attacker():
+    rewards_wei = names_after("store.md")["run"].accounts["reward_wei"].map(int)
+    assert rewards_wei[4] == 0
+    assert rewards_wei.sum() == 8 * 3 * 10**15
+
+
+@pytest.mark.slow
+def test_all_four_schemes_remove_the_attacker_and_solidity_changes_only_the_gas():
+    runs = names_after("committee.md")["study"].runs.set_index("variants.scheme")
+    assert runs[["byzantine_removed", "honest_banned"]].to_numpy().tolist() == [[1, 0]] * 4
+    assert runs["accuracy"]["on Solidity"] == runs["accuracy"]["committee"]
+    assert runs["gas"]["on Solidity"] > runs["gas"]["committee"]

@@ -19,7 +19,7 @@ QUICK = """
     anchoring assurance attack_table beacon_bias byzantine_30pct canaries classroom_attack cnn_digits contribution
     data_centre eclipse fedavg fee_market five_continents flaky_mobile gossip_learning home_dsl live_small
     membership partition_and_heal private_data proof_of_work quick rules_parameter_server shared_sequencer
-    tolerant_devices
+    tolerant_devices committee
 """.split()  # noqa: SIM905
 """The shipped scenarios that run in seconds."""
 

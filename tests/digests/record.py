@@ -21,7 +21,7 @@ VARIANTS = {
 }
 """The quick scenarios hardly show transfer times: their models fit two packets, or steps end with blocks."""
 PORTABLE = [*(name for name in QUICK if name != "tolerant_devices"), "cross_silo", *VARIANTS]
-BY_BLAS = {"cnn_digits", "fedavg", "gossip_learning", "rules_parameter_server", *VARIANTS}
+BY_BLAS = {"cnn_digits", "committee", "fedavg", "gossip_learning", "rules_parameter_server", *VARIANTS}
 """Their aggregators round as the processor's BLAS kernel does, so a sample of weights stands for the digest."""
 
 

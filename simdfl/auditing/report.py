@@ -22,7 +22,7 @@ __getattr__ = moved_from(__name__)
 REPORT_FORMAT = "simdfl.audit.v5"
 NOT_CHECKED = "Not checked: the folder's summary, report and tables, which are unsigned."
 LEVEL_0 = "no gradient or update was recomputed, so the weights could be invented; --level 2 recomputes them"
-"""Ends the verdict's line in a report that derives a run at level 0."""
+"""Ends the first line of a report that derives a run at level 0."""
 ONLY_LATER = "Level 0 does not even check the gradients that are published as invalid."
 ONLY_A_COPY = "Compare the head with that of the real chain, or give that one with --head: this is only a copy."
 MAY_LACK_VERDICTS = " It can lack a verdict on the last steps."
@@ -195,10 +195,7 @@ def as_record(outcome: Outcome) -> dict[str, Any]:
 def as_text(outcome: Outcome) -> str:
     """Return the report for a terminal."""
     findings, wrong, record = outcome.findings, outcome.wrong, as_record(outcome)
-    head = f"head{'' if outcome.has_given_head else ' of this copy'} {outcome.head or 'unknown'}"
-    lines = [f"{outcome.verdict.upper()} at level {outcome.request.level}, chain {head}"]
-    if outcome.is_derived and outcome.request.level == 0:
-        lines[0] += f": {LEVEL_0}"
+    lines = _opening(outcome, record)
     violations = list(dict.fromkeys(findings.violations))[:SHOWN]
     lines += [f"Violation{_where(found.step)}: {found.what}" for found in violations]
     if findings.count > len(violations):
@@ -240,15 +237,29 @@ def as_text(outcome: Outcome) -> str:
         lines += warnings_of(record["limits"])
     if outcome.is_derived and not outcome.request.head:
         lines.append(ONLY_A_COPY + (MAY_LACK_VERDICTS if outcome.request.level < 2 else ""))
-    return "\n".join([*_in_plain_words(outcome, record), *lines]) + "\n"
+    return "\n".join(lines) + "\n"
 
 
-def _in_plain_words(outcome: Outcome, record: Mapping[str, Any]) -> list[str]:
-    """Return the paragraph that explains the verdict "derived with lies" and its status; none for the others."""
+def _opening(outcome: Outcome, record: Mapping[str, Any]) -> list[str]:
+    """Return the lines with verdict and chain head. Every report begins with verdict and level, for scripts."""
+    verdict = f"{outcome.verdict.upper()} at level {outcome.request.level}"
+    head = f"head{'' if outcome.has_given_head else ' of this copy'} {outcome.head or 'unknown'}"
+    is_shallow = outcome.is_derived and outcome.request.level == 0
     if not outcome.is_derived or not outcome.wrong:
-        return []
+        return [f"{verdict}, chain {head}" + (f": {LEVEL_0}" if is_shallow else "")]
+    return [
+        f"{verdict}: {_in_plain_words(outcome, record)}." + (f" But {LEVEL_0}." if is_shallow else ""),
+        f"Exit status {outcome.exit_status} is expected after an attack that was not rolled back; a record that "
+        "fails a check gives 1.",
+        "",
+        f"Chain {head}",
+    ]
+
+
+def _in_plain_words(outcome: Outcome, record: Mapping[str, Any]) -> str:
+    """Return the meaning of the verdict "derived with lies" for this run."""
     is_whole = outcome.checked == outcome.steps
-    subject = "The record" if outcome.has_given_head else "This copy of the record"
+    subject = "the record" if outcome.has_given_head else "this copy of the record"
     reach = "" if is_whole else f" as far as level {outcome.request.level} checks it"
     count = len(outcome.wrong)
     kind = "invalid or hidden" if any(one.is_hidden for one in outcome.wrong) else "invalid"
@@ -259,12 +270,7 @@ def _in_plain_words(outcome: Outcome, record: Mapping[str, Any]) -> list[str]:
         free = len(makers - set(record["banned"]))
         found += f" of {len(makers)} {peers} ({free} not banned)" if free else f" of {len(makers)} banned {peers}"
     how = "unclipped" if record["clip_radius"] is None else "clipped"
-    return [
-        f"{subject} is consistent{reach}, and shows that {found} entered the model, {how}.",
-        f"Exit status {outcome.exit_status} is expected after an attack that was not rolled back; a false record "
-        "would give 1.",
-        "",
-    ]
+    return f"{subject} is consistent{reach}, and shows that {found} entered the model, {how}"
 
 
 def _needs_portable(outcome: Outcome) -> bool:

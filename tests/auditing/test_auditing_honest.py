@@ -158,11 +158,13 @@ def test_the_report_of_an_attacked_run_opens_with_what_is_certain_and_explains_i
     whole = audit(folder, 2, head=result.blocks[-1].hash.hex())
     first, second, *_ = as_text(whole).splitlines()
     assert f"that {len(whole.wrong)} invalid gradients of 2 banned peers" in first
+    assert first.startswith("DERIVED WITH LIES at level 2")
     assert "status 3" in second
+    assert whole.head in as_text(whole)
     whole.banned.pop()
     assert "2 peers (1 not banned)" in as_text(whole)
     of_copy = as_text(audit(folder, 0)).splitlines()[0]
-    assert all(words in of_copy for words in ("copy", "level 0", "at least"))
+    assert all(words in of_copy for words in ("copy", "level 0", "at least", "could be invented"))
     assert "banned" not in of_copy
     whole.findings.require("aggregates", False, "an update is forged")
     assert as_text(whole).startswith("VIOLATION")

@@ -6,6 +6,7 @@ import io
 import warnings
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from dataclasses import replace
 from inspect import signature
 from numbers import Real
 from pathlib import Path
@@ -16,6 +17,7 @@ import pandas as pd
 from simdfl.errors import UserError, unknown_name
 from simdfl.notices import Notice
 from simdfl.results.by_name import TablesByName
+from simdfl.results.metrics.key_labels import key_measure
 from simdfl.results.notices import sweep_notices
 from simdfl.results.storage.tables import SweepTables
 from simdfl.results.sweeps.estimates import (
@@ -262,6 +264,9 @@ class Study(TablesByName):
             runs = runs.iloc[runs[key].map(str).factorize()[0].argsort(kind="stable")]
         places = decimals_of(runs, shown) if decimals is None else dict.fromkeys(shown, decimals)
         sheet = sheet_of(self._tables, runs, shown, [*side, *given["col"]], places)
+        if worst_over:
+            names = " and ".join(key_measure(key).name for key in given["worst_over"])
+            sheet = replace(sheet, note=f"The worst case over {names}. {sheet.note}")
         if not col:
             return latex_table(sheet, caption, label)
         sheet, above = crossed(sheet, runs, side, given["col"], len(shown))
@@ -333,6 +338,8 @@ class Study(TablesByName):
         """Return the panels that the arguments of :meth:`plot` ask for."""
         from simdfl.results.report.sweep_grid import CURVES, Grid
 
+        if over is not None and not isinstance(over, str):
+            raise UserError(f"{method}, over: got {over!r}; give one key, 'step' or 'time'")
         keys = [*self._tables.keys, "run"]
         runs = self._drawable(method, column, where)
         _check_column(method, column, self._tables.steps if over in CURVES else runs)

@@ -57,7 +57,9 @@ def latex_table(
     lines = [rf"\begin{{tabular}}{{{columns}}}", r"\toprule", *_spanning(above), head, r"\midrule"]
     lines += [*body, r"\bottomrule", r"\end{tabular}"]
     if caption is not None or label is not None:
-        words = escape(f"{caption or ''} {sheet.note}".strip())
+        title = (caption or "").strip()
+        stop = "." if title and sheet.note and title[-1] not in ".!?:" else ""
+        words = escape(f"{title}{stop} {sheet.note}".strip())
         labels = [rf"\label{{{label}}}"] if label else []
         lines = [r"\begin{table}", r"\centering", rf"\caption{{{words}}}", *labels, *lines, r"\end{table}"]
     return "\n".join(lines) + "\n"

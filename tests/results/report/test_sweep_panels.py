@@ -182,3 +182,15 @@ def test_a_sure_gap_of_under_a_point_is_a_tie():
     means = {"mean": 0.1, "median": 0.9, "krum": 0.905}
     first = Study(sweep_of([RULE], {(rule,): {"accuracy": [means[rule]] * 3} for rule in means})).findings[0]
     assert re.findall("mean|median|krum", first) == ["mean", "krum", "median"]
+
+
+@pytest.mark.parametrize("caption", ["Accuracy", "Accuracy."])
+def test_a_caption_is_a_sentence_of_its_own_and_names_a_worst_case(study, caption):
+    assert "{Accuracy. The worst case over attack. " in study.to_latex(
+        col=COUNT, worst_over=ATTACK, caption=caption
+    )
+
+
+def test_an_axis_takes_one_key(study):
+    with pytest.raises(UserError, match="plot, over"):
+        study.plot(over=[COUNT, RULE])

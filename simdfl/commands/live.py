@@ -8,6 +8,7 @@ import time
 from collections.abc import Sequence
 from pathlib import Path
 
+from simdfl.errors import UserError
 from simdfl.live.requirements import require
 from simdfl.notices import Notice
 from simdfl.plugins.own_code import look_in_working_folder
@@ -21,7 +22,11 @@ def run_and_write(scenario: str, overrides: Sequence[str], seed: int | None, out
         from simdfl.execution.workers import start_server
         from simdfl.scenario import load
         from simdfl.scenario.contract_terms import HALF_PERCENT
-    loaded = load(scenario, overrides, seed=seed, out=out)
+        from simdfl.scenario.parsing.conflicts import in_full
+    try:
+        loaded = load(scenario, overrides, seed=seed, out=out)
+    except UserError as error:
+        raise UserError(in_full(error)) from None
     is_packed = loaded.scenario.beacon.threshold_percent is None
     if is_packed:
         loaded = load(scenario, [*overrides, f"beacon.threshold_percent={HALF_PERCENT}"], seed=seed, out=out)

@@ -217,6 +217,23 @@ def test_conflicts_without_a_cure_are_all_listed(capsys: Any) -> None:
     assert SOME_CURED in message
 
 
+@pytest.mark.parametrize(
+    ("command", "text"),
+    [
+        ("live", "name: x\nseed: 1\npeers.count: many\nchurn: 1\n"),
+        ("sweep", "name: x\nbase: quick\nset: {churn: 1}\ngrid: {peers.count: [many]}\n"),
+        ("sweep", "name: x\nbase: quick\ngird: {}\nseeds: many\n"),
+    ],
+)
+def test_sweeps_and_live_runs_list_their_conflicts_too(
+    command: str, text: str, capsys: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("simdfl.commands.live.require", lambda: None)
+    FILE.write_text(text)
+    assert cli.main([command, str(FILE)]) == 2
+    assert re.findall(r"mine.yaml:(\d)", capsys.readouterr().err) == ["3", "4"]
+
+
 def test_conflicts_of_the_scenario_and_of_a_baseline_are_cured_each_in_its_place(capsys: Any) -> None:
     loaded = follow(refusal(SMALL + "churn: 1\nbaselines:\n  other: {network.packet_loss: 0.1}", capsys))
     assert loaded.scenario.network.loss == 0

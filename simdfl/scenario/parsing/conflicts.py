@@ -43,6 +43,11 @@ def refusal(conflicts: Sequence[Conflict]) -> UserError:
     return error
 
 
+def in_full(error: UserError) -> str:
+    """Return the message of an error with a line for each of its conflicts."""
+    return "\n".join(dict.fromkeys(one.sentence for one in error.conflicts)) or str(error)
+
+
 def path_of(key: str) -> Path:
     """Return the parts of a dotted key.
 

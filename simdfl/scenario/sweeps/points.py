@@ -22,6 +22,7 @@ from simdfl.releases.old_names import warn_once
 from simdfl.releases.revisions import FIRST, following
 from simdfl.scenario.digest import content_of
 from simdfl.scenario.load import SHIPPED, find_file, finish, read_text
+from simdfl.scenario.parsing.conflicts import in_full
 from simdfl.scenario.parsing.locate import Tree, read_tree
 from simdfl.scenario.parsing.normalise import canonical, tidy
 from simdfl.scenario.parsing.overrides import Change, apply, block_changes
@@ -246,7 +247,7 @@ def _combine(sweep: Sweep, tree: Tree, base: Tree, axes: list[list[Choice]]) -> 
     never runs is a mistake in the file.
     """
     runs: list[PlannedRun] = []
-    refused: list[tuple[tuple[Choice, ...], RefusedPoint]] = []
+    refused: list[tuple[tuple[Choice, ...], RefusedPoint, str]] = []
     running: set[Choice] = set()
     for point, choices in enumerate(product(*axes)):
         here = Tree(_copy(base.value), dict(base.origins))
@@ -257,13 +258,13 @@ def _combine(sweep: Sweep, tree: Tree, base: Tree, axes: list[list[Choice]]) -> 
         try:
             runs += _runs(sweep, tree, here, point, varied)
         except UserError as error:
-            refused.append((choices, RefusedPoint(point, varied, str(error))))
+            refused.append((choices, RefusedPoint(point, varied, str(error)), in_full(error)))
         else:
             running.update(choices)
-    for choices, one in refused:
+    for choices, one, message in refused:
         if not runs or not running.issuperset(choices):
-            raise _with_values(one, tree)
-    return Plan(sweep, tuple(runs), tuple(one for _, one in refused))
+            raise _with_values(replace(one, reason=message), tree)
+    return Plan(sweep, tuple(runs), tuple(one for _, one, _ in refused))
 
 
 def _columns(choice: Choice, here: Tree) -> Values:

@@ -22,6 +22,7 @@ from simdfl.inputs.typed_values import read_typed
 from simdfl.plugins.spelling import match
 from simdfl.scenario.fields import Count, Label, Params, Path, Section, Whole, first_repeated, mistake
 from simdfl.scenario.load import read_text
+from simdfl.scenario.parsing.conflicts import in_full
 from simdfl.scenario.parsing.error_messages import to_user_error
 from simdfl.scenario.parsing.locate import Tree, read_tree
 from simdfl.scenario.parsing.normalise import respell_keys, respelled
@@ -247,4 +248,4 @@ def check_sweep(tree: Tree) -> Sweep:
     try:
         return Sweep.model_validate(tree.value)
     except ValidationError as error:
-        raise to_user_error(error, tree, json.loads(sweep_schema_text())) from None
+        raise UserError(in_full(to_user_error(error, tree, json.loads(sweep_schema_text())))) from None

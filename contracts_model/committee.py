@@ -150,7 +150,8 @@ class CommitteeContract(Contract):
         """Seat the best, but at most half of the active peers; without a committee the job has ended."""
         active = peers_in(self.active)
         seats = min(self.terms.validators, len(active) // 2) if step < self.terms.steps else 0
-        seated = self.seated = sum(1 << peer for peer in sorted(active, key=lambda peer: -ranks[peer])[:seats])
+        active.sort(key=lambda peer: (-ranks[peer], (peer + step) % len(ranks)))  # ties go by turns
+        seated = self.seated = sum(1 << peer for peer in active[:seats])
         trainers = self.due = self.active & ~seated if seated else 0
         if not seated:
             self.has_ended = True

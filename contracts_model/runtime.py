@@ -10,6 +10,7 @@ import functools
 import hashlib
 import operator
 from collections.abc import Callable, Mapping, Sequence
+from copy import deepcopy
 from dataclasses import dataclass, field
 from typing import Any, ClassVar, NamedTuple, TypeVar
 
@@ -55,7 +56,7 @@ class Revert(Exception):
 
     def __init__(self, reason: str) -> None:
         super().__init__(reason)
-        self.reason = reason
+        self.reason = reason or "reverted"  # an empty reason means success
 
 
 def require(condition: object, reason: str) -> None:
@@ -198,7 +199,7 @@ class Contract:
 
     def log(self, ctx: Context, event: str, **fields: Any) -> None:
         """Log an event with one topic, its name."""
-        entry = Event(self.name, event, fields)
+        entry = Event(self.name, event, deepcopy(fields) if self.machine.copies_events else fields)
         ctx.meter.used += LOG_GAS + LOG_TOPIC_GAS + LOG_DATA_BYTE_GAS * entry.data_bytes()
         ctx.events.append(entry)
 

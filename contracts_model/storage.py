@@ -36,6 +36,8 @@ class Machine:
     storage: dict[str, Mapping] = field(default_factory=dict)
     wallets: Any = None
     """The chain's :class:`~contracts_model.runtime.Wallets`."""
+    copies_events: bool = False
+    """Whether logged fields are copied, since contracts may go on to change them."""
 
 
 class Owner(Protocol):
@@ -113,7 +115,7 @@ class Mapping:
             else:
                 original[key] = current
                 meter.store(self._cold_gas, current, current, value)
-        if value:
+        if value or self.empty:
             self.data[key] = value
         else:
             self.data.pop(key, None)
@@ -125,7 +127,7 @@ class Mapping:
     def restore(self, values: Entries[Hashable, Any]) -> None:
         """Give entries back the values they had."""
         for key, value in values.items():
-            if value:
+            if value or self.empty:
                 self.data[key] = value
             else:
                 self.data.pop(key, None)

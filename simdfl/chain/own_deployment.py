@@ -53,13 +53,11 @@ class OwnDeployment(Deployment):
         self.addresses |= {name: address_of(name) for name in kinds}
         if (first := next(iter(self.kinds), None)) in kinds:
             self.wallets.move(self.terms.owner, address_of(first), self.pool_wei)
+        self.machine.copies_events = True
         made = tuple(kind(name, self.machine, self.terms) for name, kind in kinds.items())
         for label, slots in self.machine.storage.items():
-            if not isinstance(slots.empty, Hashable) or slots.empty:
-                raise UserError(
-                    f"protocol.name: the storage {label} is declared with {slots.empty!r:.40}, but storage "
-                    "begins empty (0, b'' or ()); assign other values in the contract's __init__"
-                )
+            if not all(isinstance(value, Hashable) for value in (slots.empty, *slots.data.values())):
+                self.with_plain_state.add(label.rpartition(".")[0])
         return made
 
     def open_block(self, number: int, timestamp_s: int, base_fee_wei: int, parent_hash: bytes) -> None:
@@ -78,9 +76,11 @@ class OwnDeployment(Deployment):
         meter = context.meter
         if call.value_wei:
             self.wallets.move(call.sender, self.addresses[call.contract], call.value_wei)
-        plain = PlainState(self.contracts[call.contract])
+        plain = self._plain_state(call.contract)
         reason = super()._run(call, context, calldata)
-        meter.charge(_wide_values_gas(call, meter))
+        if not all(isinstance(new, Hashable) for _, new in _touched(meter)):
+            self.with_plain_state.add(call.contract)
+        meter.charge(_wide_values_gas(meter))
         meter.charge(LOG_DATA_BYTE_GAS * sum(logged_bytes(one) - one.data_bytes() for one in context.events))
         for container, old, new in plain.changes():
             self.with_plain_state.add(call.contract)
@@ -89,6 +89,17 @@ class OwnDeployment(Deployment):
             meter.charge(max(0, min(gas, meter.limit - meter.used)))  # an estimate fails no transaction
         self._blocks[-1][2].extend(meter.undo)
         return reason
+
+    def _plain_state(self, name: str) -> PlainState:
+        """Return a contract's plain state; its declared storage is searched only once it is known to have any."""
+
+        def stored() -> list[Any]:
+            is_searched = name in self.with_plain_state
+            return [
+                value for slots in self.machine.storage.values() if is_searched for value in slots.data.values()
+            ]
+
+        return PlainState(self.contracts[name], stored)
 
     def _unmetered_gas(self, call: Call, events: list[Event]) -> int:
         """Return 0: an own contract's arithmetic has not been measured."""
@@ -108,14 +119,16 @@ class OwnDeployment(Deployment):
         with self._rewound(number):
             if slots is None:
                 return self._tried(call, *self._blocks[number][:2])
-            if bool(call.args) != bool(slots.keys):
-                raise AbiError(f"{call.contract}.{call.function} takes {'a' if slots.keys else 'no'} key")
-            return slots[call.args[0] if len(call.args) == 1 else call.args or 0]
+            if len(call.args) != slots.keys:
+                raise AbiError(
+                    f"{call.contract}.{call.function} is declared with keys={slots.keys}; give as many"
+                )
+            return deepcopy(slots[call.args[0] if len(call.args) == 1 else call.args or 0])
 
     def _tried(self, call: Call, timestamp_s: int, base_fee_wei: int) -> Any:
         function = self.function_of(call)
         arguments = decode(function.abi_types, encode(function.abi_types, call.args))
-        plain = PlainState(self.contracts[call.contract])
+        plain = self._plain_state(call.contract)
         meter = self.machine.meter = Meter(TX_GAS_CAP)
         try:
             context = Context(call.sender, 0, timestamp_s, base_fee_wei, self.host, meter)
@@ -131,7 +144,7 @@ class OwnDeployment(Deployment):
         redo: Undo = []
         for state, values in reversed([one for _, _, undo in self._blocks[number + 1 :] for one in undo]):
             now = state.balances if isinstance(state, Wallets) else state.data
-            missing = ABSENT if isinstance(state, Container) else 0
+            missing = ABSENT if isinstance(state, Container) else getattr(state, "empty", 0)
             redo.append((state, {key: now.get(key, missing) for key in values}))
             state.restore(values)
         try:
@@ -147,16 +160,17 @@ def _writing_gas(old_slots: int, new_slots: int) -> int:
     return fresh * (COLD_SLOAD_GAS + SSTORE_SET_GAS) + old_slots * (COLD_SLOAD_GAS + SSTORE_RESET_GAS)
 
 
-def _wide_values_gas(call: Call, meter: Meter) -> int:
+def _touched(meter: Meter) -> Iterator[tuple[Any, Any]]:
+    """Yield the old and the new value of each declared entry that a call has touched."""
+    for state, values in meter.undo:
+        if isinstance(state, Slots):
+            yield from ((old, state.data.get(key)) for key, old in values.items())
+
+
+def _wide_values_gas(meter: Meter) -> int:
     """Return the gas for the slots beyond the first of each declared entry that a call has touched."""
     gas = 0
-    touched = ((state, values) for state, values in meter.undo if isinstance(state, Slots))
-    for old, new in ((old, state.data.get(key)) for state, values in touched for key, old in values.items()):
-        if not isinstance(new, Hashable):
-            raise UserError(
-                f"protocol.name: {call.contract}.{call.function} stores a {type(new).__name__}, whose changes "
-                "could not be metered; store numbers, texts and bytes, or tuples of these"
-            )
+    for old, new in _touched(meter):
         before, after = (max(0, slots_of(value) - 1) for value in (old, new))
         gas += COLD_SLOAD_GAS * before if old == new else _writing_gas(before, after)
     return gas
@@ -172,7 +186,8 @@ def logged_bytes(event: Event) -> int:
             return WORD_BYTES * (2 + words(len(value.encode() if isinstance(value, str) else value)))
         if isinstance(value, np.generic | np.ndarray):
             return size_of(value.tolist())
-        if isinstance(value, list | tuple | dict):
+        has_json_keys = isinstance(value, dict) and all(isinstance(key, str | int | float) for key in value)
+        if isinstance(value, list | tuple) or has_json_keys:
             return 2 * WORD_BYTES + sum(map(size_of, value.values() if isinstance(value, dict) else value))
         if value is None or isinstance(value, int | float | bytes):
             return WORD_BYTES

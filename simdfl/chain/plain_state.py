@@ -7,7 +7,7 @@ noted before a transaction, and those that differ afterwards are charged as writ
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import is_dataclass
 from types import SimpleNamespace
 from typing import Any
@@ -68,9 +68,10 @@ class Container:
 
 
 class PlainState:
-    """The entries of all containers that a contract's attributes lead to, as they are now."""
+    """The entries of all containers that a contract's attributes and `stored` values lead to, as of now."""
 
-    def __init__(self, contract: Contract) -> None:
+    def __init__(self, contract: Contract, stored: Callable[[], Iterable[Any]] = tuple) -> None:
+        self._stored = stored
         self._contract = contract
         self._before = self._entries()
 
@@ -84,6 +85,7 @@ class PlainState:
             for name, value in vars(scope).items()
             if name not in _OF_EVERY_CONTRACT and not name.startswith("__")
         ]
+        waiting += self._stored()
         while waiting:
             value = waiting.pop()
             if isinstance(value, tuple):

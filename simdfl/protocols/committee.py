@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from math import ceil, inf, isfinite
+from math import ceil, copysign, inf, isfinite, log1p
 from typing import Any, ClassVar
 
 import numpy as np
@@ -16,6 +16,10 @@ CONTRACT = "committee"
 WORST, NEUTRAL, BEST = 1, 128, 255
 LOSS_FLOOR = 0.1
 """Added to the loss of which a change is a share, since a tiny loss doubles by chance."""
+RESOLUTION = 1000
+"""Scores are logarithmic down to this fraction of the tolerance, so that one byte also ranks small changes."""
+MOST_GAS = 2**24
+"""Of a transaction (EIP-7825)."""
 
 
 class Committee(Node):
@@ -72,8 +76,10 @@ class Committee(Node):
     def run(self) -> Wait:
         """Stake, take part in every step, and withdraw. A banned peer still follows the public model."""
         x = self.initial_weights
-        self.submit(CONTRACT, "join", value_wei=self.terms.deposit_wei)
-        yield from self.end_of_phase(0, "Opened")
+        self.submit(CONTRACT, "join", value_wei=self.terms.deposit_wei, gas_limit=self.closing_gas())
+        first = yield from self.end_of_phase(0, "Opened")
+        if first["seated"] and (absent := self.n_peers - len(peers_in(first["seated"] | first["trainers"]))):
+            self.notify(f"{absent} of the peers did not stake in time, and take no part.", "never_joined")
         while (roles := (yield from self.events("Opened"))[0])["seated"]:
             x = yield from self.make_step(x, peers_in(roles["trainers"]), peers_in(roles["seated"]))
         if self.step < self.steps:
@@ -99,13 +105,14 @@ class Committee(Node):
         if self.index in seated and self.read(CONTRACT, "phase") == 2 * step + 2:
             held = yield from self.get(posted)
             if (scores := (yield from self.judge(x, held, count))) is not None:
-                self.submit(CONTRACT, "score", step, scores)
+                self.submit(CONTRACT, "score", step, scores, gas_limit=self.closing_gas())
         medians = (yield from self.end_of_phase(2 * step + 2, "Settled"))["medians"]
         for event in (yield from self.events("Slashed", 0)):
             report = self.remove if event["banned"] else self.fine
             report(event["peer"], "missed a deadline" if event["absent"] else "low score", event["amount_wei"])
 
-        best = sorted((peer for peer in posted if medians[peer] >= PASS), key=lambda peer: -medians[peer])[:count]
+        passed = [peer for peer in self.shared_rng().permutation(self.n_peers).tolist() if medians[peer] >= PASS]
+        best = sorted(passed, key=lambda peer: -medians[peer])[:count]
         timeout_s = self.timeout_s
         while missing := {peer: posted[peer] for peer in best if peer not in held}:
             held |= yield from self.get(missing, timeout_s=timeout_s)
@@ -135,11 +142,24 @@ class Committee(Node):
         gain = (before - after) / (abs(before) + LOSS_FLOOR) / self.tolerance
         if not isfinite(gain):
             return WORST
-        return min(BEST, max(WORST, int(NEUTRAL * (1 + gain / (1 + abs(gain))))))
+        size = log1p(RESOLUTION * abs(gain)) / log1p(RESOLUTION)
+        return int(min(BEST, max(WORST, NEUTRAL + (NEUTRAL - PASS) * copysign(size, gain))))
+
+    def closing_gas(self) -> int:
+        """Return the gas limit of a call that may end a phase, and so sort, pay or fine for each peer."""
+        seats = self.terms.validators
+        return min(MOST_GAS, 1_000_000 + self.n_peers * (60_000 + 2_000 * seats + 100 * seats**2))
 
     def end_of_phase(self, phase: int, event: str) -> Wait:
         """Return the event that ends a phase. After the deadline, one peer after another offers to close it."""
         patience_s = self.terms.reveal_s * (1 + self.index / self.n_peers)
+        sent = None
         while not (found := (yield from self.events(event, timeout_s=patience_s))):
-            self.submit(CONTRACT, "close", phase)
+            receipt = None if sent is None else (yield from self.receipt(sent, timeout_s=0))
+            if receipt and receipt.reason:
+                raise UserError(
+                    f"protocol.validators: a phase cannot close ({receipt.reason}); use fewer seats or peers"
+                )
+            if receipt or sent is None:
+                sent = self.submit(CONTRACT, "close", phase, gas_limit=self.closing_gas())
         return found[0]

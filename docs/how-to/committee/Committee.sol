@@ -187,7 +187,7 @@ contract Committee {
         uint256 seats = step < steps ? _count(active) / 2 : 0;
         if (seats > validators) seats = validators;
         uint256 chosen;
-        for (uint256 seat; seat < seats; ++seat) chosen |= 1 << _best(active & ~chosen, ranks);
+        for (uint256 seat; seat < seats; ++seat) chosen |= 1 << _best(active & ~chosen, ranks, step);
         uint256 trainers = chosen == 0 ? 0 : active & ~chosen;
         seated = chosen;
         due = trainers;
@@ -195,11 +195,12 @@ contract Committee {
         emit Opened(step, chosen, trainers);
     }
 
-    /// Return the first of the candidates with the highest rank.
-    function _best(uint256 candidates, bytes memory ranks) private pure returns (uint256 best) {
+    /// Return the candidate with the highest rank; ties go by turns.
+    function _best(uint256 candidates, bytes memory ranks, uint256 step) private view returns (uint256 best) {
         while (!_has(candidates, best)) ++best;
-        for (uint256 peer = best + 1; peer < ranks.length; ++peer) {
-            if (_has(candidates, peer) && ranks[peer] > ranks[best]) best = peer;
+        for (uint256 peer = best + 1; peer < n_peers; ++peer) {
+            if (!_has(candidates, peer) || ranks[peer] < ranks[best]) continue;
+            if (ranks[peer] > ranks[best] || addmod(peer, step, n_peers) < addmod(best, step, n_peers)) best = peer;
         }
     }
 

@@ -25,6 +25,9 @@ from simdfl.protocols.node.host import NodeHost
 from simdfl.protocols.node.mail import Mailbox, Outbox
 from simdfl.protocols.training import ModelState
 
+UNSENT = 1 << 64
+"""The nonce of a transaction that a crashed peer never sends."""
+
 
 class NodePeer(NodeHost):
     """A peer that lives as a user's generator says; it takes the arguments of its base."""
@@ -169,7 +172,7 @@ class NodePeer(NodeHost):
         # A wrong call fails here, at the user's line.
         gas_limit = self.chain.gas_limit_for(self.chain.calldata(contract, function, *args), gas_limit)
         if self.is_silent:
-            return 0
+            return UNSENT
         return self.chain.submit(contract, function, *args, value_wei=value_wei, gas_limit=gas_limit)
 
     def await_chain(self, is_there: Callable[[], bool], timeout_s: float | None) -> Life:

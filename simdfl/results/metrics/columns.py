@@ -542,6 +542,7 @@ _FIGURES = (
         unit="kB",
     ),
     Column("honest_bytes", "bytes of all classes sent by an honest peer in a step; mean"),
+    Column("honest_received_bytes", "the same for received bytes, which include those from a server or store"),
     Column(
         "gradients_per_step",
         "gradients computed by all peers in a step, validations included; mean",
@@ -566,6 +567,8 @@ _FIGURES = (
     Column("failed_transactions", "transactions that reverted, whole run", dtype="Int64"),
     Column("gas", "gas used on the paid chain in a step; mean", label="gas of a step", unit="thousands"),
     Column("fees_wei", "fees paid, whole run, wei; text, as it may exceed 64 bits", dtype="str"),
+    Column("honest_net_eth", "rewards less fees and lost stake of an honest peer, whole run, ETH; mean"),
+    Column("byzantine_net_eth", "the same of a Byzantine peer"),
     Column("base_fee_max_wei", "highest base fee of the paid chain, wei per gas; text"),
     Column("raised_bids", "fee bumps of pending transactions, whole run"),
     Column("reorganisations", "times that another branch of the paid chain overtook, whole run"),

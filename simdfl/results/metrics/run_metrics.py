@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 from simdfl.releases.old_modules import moved_from
 from simdfl.results.metrics.columns import FIGURES, RECORDED
 from simdfl.results.metrics.overhead import OVERHEAD, overhead, ratio  # noqa: F401 (programs import the first two here)
+from simdfl.units import ETHER
 
 if TYPE_CHECKING:
     from simdfl.simulation.recording.result import Row, RunResult
@@ -31,6 +32,9 @@ def run_figures(result: RunResult) -> Row:
         "attack_success": result.attack_success,
         "assurance_bytes": sum(summary[f"{name}_bytes"] for name in CLASSES if name != "gradient"),
         "honest_bytes": _honest_bytes(result.peers, summary["steps"]),
+        "honest_received_bytes": _honest_bytes(result.peers, summary["steps"], "received"),
+        "honest_net_eth": _net_eth(result.accounts, byzantine=False),
+        "byzantine_net_eth": _net_eth(result.accounts, byzantine=True),
         "validation_share": ratio(summary["validations_per_step"], summary["gradients_per_step"]),
         "extra_work_share": ratio(summary["extra_work_s"], work_s),
         "detection_probability": result.assurance[0]["detection_probability"] if result.assurance else None,
@@ -63,10 +67,17 @@ def finite_steps(result: RunResult) -> list[Row]:
     return [{key: _finite(value) for key, value in row.items()} for row in result.steps]
 
 
-def _honest_bytes(peers: list[Row], steps: int) -> float | None:
+def _honest_bytes(peers: list[Row], steps: int, way: str = "sent") -> float | None:
     honest = [row for row in peers if not row["byzantine"]]
-    sent = sum(row[column] or 0 for column in map("sent_{}_bytes".format, CLASSES) for row in honest)
-    return ratio(sent, len(honest) * max(1, steps))
+    counts = [row.get(f"{way}_{name}_bytes") for name in CLASSES for row in honest]
+    if all(count is None for count in counts):
+        return None
+    return ratio(sum(filter(None, counts)), len(honest) * max(1, steps))
+
+
+def _net_eth(accounts: list[Row], byzantine: bool) -> float | None:
+    nets_wei = [row["net_wei"] for row in accounts if row["where"] == "chain" and row["byzantine"] == byzantine]
+    return None if None in nets_wei else ratio(sum(map(int, nets_wei)) / ETHER, len(nets_wei))
 
 
 def _finite(value: Any) -> Any:

@@ -166,7 +166,7 @@ class Lines:
             "last": self._last,
             "stake": format_wei(terms.deposit_wei) if terms is not None and terms.deposit_wei else "",
             "peers": [_peer(row) for row in about.peers],
-            "links": about.links,
+            "links": [] if about.traits.only_store else about.links,
             "one_way": about.one_way,
             "latency_s": about.latency_s,
             "lacks_shares": lacks_shares,

@@ -114,7 +114,8 @@ def removal_sentence(tables: RunTables) -> str:
         return ""
     return (
         f"{figures['byzantine_removed']} of {figures['byzantine']} Byzantine peers were removed. "
-        f"{figures['honest_banned']} honest peers were banned, and {figures['honest_unseated']} ejected."
+        f"{figures['honest_banned']} honest {'peer was' if figures['honest_banned'] == 1 else 'peers were'} "
+        f"banned, and {figures['honest_unseated']} ejected."
     )
 
 

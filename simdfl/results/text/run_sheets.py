@@ -183,6 +183,8 @@ def removals_sheet(tables: RunTables) -> Sheet:
         if rows
         else "Nobody was removed."
     )
+    if any("fined" in row for row in rows):
+        note += " Fined peers lose a part of their stake, and stay."
     if untold := [run for run in tables.runs if tables.figures(run)["byzantine_removed"] is None]:
         note = f"The protocol of {', '.join(untold)} does not report whom it removes (Node.remove)."
     if any(row["reason"] in HELD_BACK for run in tables.runs for row in tables.rows(run, "removals")):

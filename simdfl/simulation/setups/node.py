@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from typing import Any
 
 from contracts_model.bulletin import BULLETIN, Bulletin
 from simdfl.crypto.signatures import Keypair
@@ -126,7 +127,8 @@ class NodeSetup(Setup):
     def _extra_work_s(self, world: World, seats: list[Seat]) -> float:
         """Return how long the slowest device works in a step beside one update."""
         node, scenario, size = self._make(), world.scenario, world.training.sizes.nominal
-        samples = self._kind.evaluated_samples(node, scenario)
+        declared: Any = self._kind.evaluated_samples
+        samples = declared(node, scenario) if callable(declared) else declared if isinstance(declared, int) else 0
         return max(
             node.extra_work_s(scenario, one, size) + world.slowest * forward_s(world.training, one, samples)
             for one in {seat.device for seat in seats}

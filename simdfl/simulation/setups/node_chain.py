@@ -15,7 +15,7 @@ from simdfl.chain.own_deployment import OwnDeployment
 from simdfl.crypto.beacon import BeaconScheme, make_beacon
 from simdfl.crypto.signatures import Keypair
 from simdfl.errors import UserError
-from simdfl.notices import Notice
+from simdfl.notices import Notice, notify
 from simdfl.protocols.node.beacon import NodeBeacon
 from simdfl.protocols.node.job import NodeJob
 from simdfl.scenario.contract_terms import HALF_PERCENT, deadlines, threshold_percent
@@ -49,6 +49,13 @@ def add_chain(world: World, job: NodeJob, kinds: Mapping[str, Any]) -> None:
         rng=job.rng,
         server=job.server and job.server.inbox,
     )
+    if job.wait_s < (answer_s := chain.profile.answer_s()):
+        notify(
+            f"contracts.reveal_s is below the {answer_s:.0f} s that a transaction may need to become final, "
+            "so waits for events can end too early; raise it, or leave it out.",
+            "deadline_before_finality",
+            "contracts.reveal_s",
+        )
     world.chains = Chains(chain)
     world.others.append(chain)
     for host in job.hosts:
@@ -125,8 +132,9 @@ def _notices(chain: OwnChain, clients: list[EventClient]) -> Iterator[Notice]:
     yield from chain.reverts()
     for name in sorted(chain.job.with_plain_state):
         yield Notice(
-            f"The contract {name!r} keeps state in plain attributes, whose writes are estimated and whose reads "
-            "are free; to compare its gas, declare them as Mapping or Variable of contracts_model.storage.",
+            f"The contract {name!r} keeps state in plain attributes or mutable values, whose writes are "
+            "estimated and whose reads are free; to compare its gas, keep numbers, bytes or tuples in a Mapping "
+            "or Variable of contracts_model.storage.",
             "plain_state",
         )
     if calls := [call for client in clients for call in client.unaffordable()]:

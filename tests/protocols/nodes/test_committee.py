@@ -13,6 +13,7 @@ from simdfl.errors import UserError
 from simdfl.protocols.committee import Committee
 from simdfl.results.metrics.run_metrics import run_figures
 from tests.support.nodes import BASE, N, codes, run, world_of
+from tests.support.solidity_committee import SolidityCommittee
 
 STAKE_WEI = 1000
 REWARD_WEI = 7
@@ -53,6 +54,60 @@ def test_the_best_trainers_form_the_next_committee(attacked):
         medians = bytes.fromhex(settled["medians"])
         assert sorted(medians[peer] for peer in peers_in(opened["seated"])) == sorted(medians)[-3:]
         assert not opened["seated"] & opened["trainers"]
+
+
+def test_tied_peers_take_turns_in_seats_and_in_the_aggregate():
+    class Indifferent(Committee):
+        def score_of(self, before, after):
+            return 128
+
+    result = run(Indifferent, SMALL, {"protocol.steps": 2 * N, "protocol.validators": 1})
+    assert {opened["seated"] for opened in logged(result, "Opened")[:-1]} == {1 << peer for peer in range(N)}
+    assert min(row["updates_used"] for row in result.peers) > 4
+
+
+def test_scores_rank_changes_far_below_the_tolerance():
+    scores = [Committee().score_of(1.0, 1.0 - gain) for gain in (-2e-4, -1e-4, 1e-4, 2e-4, 1e-2, 2e-2)]
+    assert scores == sorted(set(scores))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("protocol", "peers", "seats"), [(Committee, 256, 5), (SolidityCommittee, 50, 20)])
+def test_a_large_committee_has_gas_to_settle(protocol, peers, seats):
+    result = run(protocol, SMALL, {"peers.count": peers, "protocol.validators": seats, "protocol.steps": 1})
+    assert result.completed
+    assert not any(row["failed"] for row in result.calls)
+
+
+def test_a_phase_that_cannot_be_closed_ends_the_run_with_the_reason():
+    class Stingy(Committee):
+        def closing_gas(self):
+            return 180_000
+
+    with pytest.raises(UserError, match="out of gas"):
+        run(Stingy, SMALL)
+
+
+@pytest.mark.parametrize(
+    ("changes", "code"),
+    [
+        ({"faults": [{"name": "crash", "peers": [2]}]}, "never_joined"),
+        ({"contracts.reveal_s": 30, "chain.finality_blocks": 64}, "deadline_before_finality"),
+    ],
+)
+def test_a_run_tells_of_peers_that_never_stake_and_of_a_deadline_before_finality(attacked, changes, code):
+    assert code in set(codes(run("committee", SMALL, changes, {"protocol.steps": 1}))) - set(codes(attacked))
+
+
+def test_figures_have_each_sides_earnings_and_the_downloads():
+    money = {"contracts.deposit_wei": 5 * 10**18, "contracts.reward_wei": 10**16}
+    figures = run_figures(run("committee", SMALL, FLIP, money))
+    assert figures["honest_net_eth"] == pytest.approx(STEPS * 0.01, abs=0.001)
+    assert figures["byzantine_net_eth"] == pytest.approx(-5, abs=0.011)
+    large = {"learning.nominal_parameters": 10**6, "protocol.steps": 1}
+    downloads = 3 * 5 + 5 * 3 - 3  # members get all five updates, and trainers the best three but their own
+    received = run_figures(run("committee", SMALL, large))["honest_received_bytes"]
+    assert received == pytest.approx(downloads * 4e6 / N, rel=0.01)
 
 
 def test_the_best_share_of_the_updates_is_aggregated():

@@ -8,7 +8,18 @@ from contracts_model.runtime import Contract, external, payable, require
 from contracts_model.storage import Mapping, Variable
 from simdfl.errors import UserError
 from simdfl.results.metrics.run_metrics import run_figures
-from tests.support.nodes import STEPS, N, PlainFedAvg, each_step, noticed_keys, notices, recorded, run, world_of
+from tests.support.nodes import (
+    STEPS,
+    N,
+    PlainFedAvg,
+    codes,
+    each_step,
+    noticed_keys,
+    notices,
+    recorded,
+    run,
+    world_of,
+)
 
 ONCE = {"protocol.steps": 1}
 
@@ -143,3 +154,50 @@ def test_a_server_owns_the_contracts_pays_their_fees_and_waits_for_blocks():
     assert [int(row["net_wei"]) for row in result.accounts] == [0, 0, 11 * STEPS, *[0] * (N - 3)]
     assert {row["sender"] for row in result.events} == {-1}
     assert 5 < run_figures(result)["chain_s"] < run_figures(result)["step_s"] == pytest.approx(6, abs=0.1)
+
+
+class Lists(Contract):
+    held = Mapping()
+    last = Variable(empty=-1)
+
+    @external
+    def append(self, ctx, value: int):
+        self.held[0] = self.held[0] or [9]
+        self.held[0].append(value)
+        self.last = value
+        self.log(ctx, "Held", values=self.held[0])
+        require(value < 5, "")
+
+    @external
+    def by_address(self, ctx):
+        self.log(ctx, "Odd", stakes={ctx.sender: 1})
+
+
+def listing(body):
+    return run(each_step(body, contracts={"lists": Lists}), ONCE)
+
+
+def test_stored_lists_and_defaults_are_reverted_and_events_keep_their_values():
+    seen = []
+
+    def body(node):
+        for value in (7, 0, 8, 1) if node.index == 0 else ():
+            receipt = yield from node.receipt(node.submit("lists", "append", value))
+            seen.append((bool(receipt.reason), node.read("lists", "held", 0), node.read("lists", "last")))
+
+    result = listing(body)
+    assert seen == [(True, 0, -1), (False, [9, 0], 0), (True, [9, 0], 0), (False, [9, 0, 1], 1)]
+    assert [json.loads(row["fields"])["values"] for row in result.events if row["name"]] == [[9, 0], [9, 0, 1]]
+    assert "plain_state" in codes(result)
+
+
+@pytest.mark.parametrize(
+    ("body", "named"),
+    [
+        (lambda node: node.sleep(node.read("lists", "held", 1, 2)), "lists.held"),
+        (lambda node: node.receipt(node.submit("lists", "by_address")), "Odd"),
+    ],
+)
+def test_a_wrong_number_of_keys_and_an_event_without_encoding_are_refused(body, named):
+    with pytest.raises(UserError, match=named):
+        listing(body)

@@ -109,6 +109,16 @@ def test_each_penalty_counts_once_and_only_on_an_honest_peers_word():
     assert [run_figures(result)[key] for key in ("byzantine_removed", "honest_banned")] == [1, 0]
 
 
+@pytest.mark.parametrize("samples", [10**9, lambda node, scenario: 10**9])
+def test_the_default_timeout_allows_for_declared_samples(samples):
+    def body(node):
+        yield from node.sleep(1)
+        return node.timeout_s
+
+    usual, longer = (recorded(run(each_step(body, evaluated_samples=one), ONCE))[0] for one in (0, samples))
+    assert longer > usual
+
+
 def test_a_trial_step_leaves_the_momentum_as_it_is():
     def body(node):
         x = node.initial_weights

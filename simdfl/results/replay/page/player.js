@@ -151,7 +151,7 @@ function clockOf({ run, steps }, { step }) {
 }
 
 function costOf(scene) {
-  if (!scene.calls) return "Nothing goes on chain in this phase.";
+  if (!scene.calls) return "This phase has no transactions of its own.";
   const blocks = scene.first === scene.last ? `Block ${scene.last}` : `Blocks ${scene.first} to ${scene.last}`;
   const deadline = scene.deadline_s ? `, deadline ${scene.deadline_s} s` : "";
   const calls = scene.calls === 1 ? "1 call" : `${scene.calls} calls`;

@@ -6,11 +6,18 @@ from typing import Any
 
 import numpy as np
 
+from simdfl.lab.lessons import LESSONS
 from simdfl.lab.settings import Settings
 from simdfl.simulation import RunResult, build
 
 DARKEST = 15
 """A pixel is sent as one hexadecimal digit."""
+
+
+def has_digits(settings: Settings) -> bool:
+    """Return whether this is lesson 1, undefended, with any of its own controls; the digits cost a second run."""
+    free = {"liars", "send", "times", "deposit", "network", "turns", "seed"}
+    return settings.model_dump(exclude=free) == LESSONS[1].settings.model_dump(exclude=free)
 
 
 def read_digits(settings: Settings, result: RunResult) -> dict[str, Any]:

@@ -216,7 +216,7 @@ def tell_run(settings: Settings, tell: Any) -> bool:
 
     Return whether it ended as foreseen: with a result, or with the reason why its settings are refused.
     """
-    from simdfl.lab.digits import read_digits
+    from simdfl.lab.digits import has_digits, read_digits
     from simdfl.lab.lessons import find_exercise
     from simdfl.lab.partition import partitioned
     from simdfl.lab.views import compute_view
@@ -237,7 +237,7 @@ def tell_run(settings: Settings, tell: Any) -> bool:
                 tell(told.encode() + b"\n")
 
         result = stream_run(scenario, tell_or_keep)
-        if settings.defence == "none" and not settings.partition and exercise is None:
+        if has_digits(settings):
             tell(line(digits=read_digits(settings, result)))
         for end in ends:  # a page shows the result as soon as it has this line
             tell(end.encode() + b"\n")

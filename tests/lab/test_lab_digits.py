@@ -45,6 +45,10 @@ def test_before_a_later_attack_stands_the_model_of_the_step_before() -> None:
     assert accuracies == pytest.approx([curve[7], curve[15]], abs=1e-3)
 
 
+def test_a_job_other_than_the_first_lesson_has_no_digits() -> None:
+    assert not any("digits" in line for line in told(liars=1, latency=50, steps=2))
+
+
 @pytest.mark.slow
 @needs_chromium
 @pytest.mark.parametrize("width, height", [(390, 844), (820, 700), (1280, 720)])

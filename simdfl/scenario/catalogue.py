@@ -7,6 +7,7 @@ Loading a scenario must be quick, and the registries import JAX. So their names 
 from __future__ import annotations
 
 import json
+from collections.abc import Sequence
 from functools import cache
 from pathlib import Path
 from typing import Any
@@ -49,6 +50,11 @@ def _catalogue() -> dict[str, dict[str, Parameters]]:
 
 
 @cache
+def catalogue_key(path: Sequence[str | int]) -> str:
+    """Return a path as the catalogue has it; what follows a pre-aggregator is an aggregator again."""
+    return ".".join(part for part in path if isinstance(part, str) and part != "then")
+
+
 def names_at(key: str) -> dict[str, Parameters]:
     """Return the registered names that a key takes, with their parameters; none if it takes no names.
 

@@ -15,14 +15,14 @@ from dataclasses import replace
 
 from simdfl.errors import UserError, on_one_line, unknown_name
 from simdfl.notices import collecting
-from simdfl.scenario.catalogue import names_at
+from simdfl.scenario.catalogue import catalogue_key, names_at
 from simdfl.scenario.fields import Path
 from simdfl.scenario.load import finish
 from simdfl.scenario.parsing.conflicts import Conflict, path_of, value_at
 from simdfl.scenario.parsing.edits import cured, edits
 from simdfl.scenario.parsing.locate import Origin, Tree, dotted
 from simdfl.scenario.parsing.misplaced import is_unknown_name, with_cure
-from simdfl.scenario.parsing.normalise import catalogue_key, tidy
+from simdfl.scenario.parsing.normalise import tidy
 from simdfl.scenario.parsing.overrides import baseline_tree
 from simdfl.scenario.schema import RESERVED_BASELINE, Scenario
 

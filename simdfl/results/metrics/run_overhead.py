@@ -154,6 +154,11 @@ def lead_sentence(overhead: Mapping[str, Any], about: Mapping[str, Any], traits:
     return " ".join(filter(None, said))
 
 
+def twin_step_s(overhead: Mapping[str, Any], figures: Mapping[str, Any]) -> float:
+    """Return the time of a step in the twin, of which a folder may keep only the ratios."""
+    return float(figures["step_s"] / overhead["step_ratio"])
+
+
 def overhead_tiles(overhead: Mapping[str, Any], figures: Mapping[str, Any]) -> list[tuple[str, str]]:
     """Return the ratios as (value, meaning): to the target, or per step where there is none for that."""
     if overhead.get("step_ratio") is None:
@@ -163,7 +168,7 @@ def overhead_tiles(overhead: Mapping[str, Any], figures: Mapping[str, Any]) -> l
     found = [("unreached", target)] if overhead["target_reached"] == 0 else []
     for key, column in _telling(columns, figures, overhead).items():
         if key == "time" and has_negligible_gradients(figures):
-            added_s = figures["step_s"] * (1.0 - 1.0 / overhead["step_ratio"])
+            added_s = figures["step_s"] - twin_step_s(overhead, figures)
             found.append((f"{number(added_s)} s", "added to the twin's step"))
         elif overhead[column] is not None:
             how = ", estimated" if is_reached and key != "time" and not overhead.get("costs_counted") else ""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from simdfl.results.metrics.overhead import Reached, Target, reached, why_times_mislead
-from simdfl.results.metrics.run_overhead import target_text
+from simdfl.results.metrics.run_overhead import target_text, twin_step_s
 from simdfl.results.storage.tables import RunTables
 from simdfl.support.formatting import format_duration, number
 
@@ -32,11 +32,6 @@ def has_fair_twin(tables: RunTables) -> bool:
     return bool(tables.overhead.get("step_ratio")) and not why_times_mislead(tables.overhead)
 
 
-def twin_step_s(tables: RunTables) -> float:
-    """Return the time of a step in the twin, of which a folder may keep only the ratios."""
-    return float(tables.figures(tables.main)["step_s"] / tables.overhead["step_ratio"])
-
-
 def target_reached(tables: RunTables, run: str) -> Reached | None:
     """Return when a run reached the target of the main run's overhead; None if it did not, or there is none."""
     column = "loss" if tables.overhead.get("target_accuracy") is None else "accuracy"
@@ -50,8 +45,9 @@ def attack_cost(tables: RunTables, calm: str) -> str:
     That is the time to the target where both reach it: undone steps do not prolong a job of fixed length.
     """
     step_s = tables.figures(calm)["step_s"]
+    twin_s = twin_step_s(tables.overhead, tables.figures(tables.main))
     said = (
-        f"Without attackers, a step takes {format_duration(step_s)}, {number(step_s / twin_step_s(tables))} "
+        f"Without attackers, a step takes {format_duration(step_s)}, {number(step_s / twin_s)} "
         "times as long as in the twin, the same training without checks."
     )
     attacked, unattacked = (target_reached(tables, run) for run in (tables.main, calm))

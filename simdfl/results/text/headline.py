@@ -8,18 +8,13 @@ from simdfl.results.metrics.run_overhead import (
     has_negligible_gradients,
     rounded_fees,
     target_text,
+    twin_step_s,
     why_no_ratios_to_target,
     why_unmeasured,
 )
 from simdfl.results.reasons import readable
 from simdfl.results.storage.tables import RunTables
-from simdfl.results.text.attack_cost import (
-    attack_cost,
-    attack_free_run,
-    has_fair_twin,
-    target_reached,
-    twin_step_s,
-)
+from simdfl.results.text.attack_cost import attack_cost, attack_free_run, has_fair_twin, target_reached
 from simdfl.results.text.model_sheets import is_regression, score
 from simdfl.support.formatting import format_duration, number, percent
 from simdfl.units import ETHER, format_bytes
@@ -156,7 +151,7 @@ def _spending(tables: RunTables) -> str:
     who = "honest peer" if "honest_bytes" in figures else "peer"
     sending = f"{when} the average {who} sends {format_bytes(sent)}{more_bytes}"
     if is_small:
-        return f"{_added_to_step(time_s, twin_step_s(tables))} {sending}."
+        return f"{_added_to_step(time_s, twin_step_s(overhead, figures))} {sending}."
     if has_fair_twin(tables) and (calm := attack_free_run(tables)):
         return attack_cost(tables, calm)
     return (

@@ -14,7 +14,7 @@ from pydantic_core import ErrorDetails
 
 from simdfl.errors import REMOVE, Cure, UserError, nearest
 from simdfl.plugins.spelling import match, suggest
-from simdfl.scenario.catalogue import names_at
+from simdfl.scenario.catalogue import catalogue_key, names_at
 from simdfl.scenario.fields import MISTAKE, Path
 from simdfl.scenario.parsing.conflicts import Conflict, refusal
 from simdfl.scenario.parsing.locate import Tree, dotted
@@ -217,7 +217,7 @@ def _wrong_value(detail: ErrorDetails, path: Path, root: Schema | None) -> str:
     if detail["loc"][-1:] == ("[key]",):
         return f"got {describe(path[-1])} as a name; allowed is {allowed(('name',))}"
     sentence = f"got {describe(got)}; allowed is {allowed(path, 'less_than' in detail['type'], root)}"
-    if detail["type"] == "string_type" and (names := names_at(dotted([p for p in path if isinstance(p, str)]))):
+    if detail["type"] == "string_type" and (names := names_at(catalogue_key(path))):
         return f"got {describe(got)}; allowed is a name, such as {' or '.join(list(names)[:3])}"
     choices = [choice for choice in schema_at(path, root).get("enum", []) if isinstance(got, str)]
     return sentence + nearest(str(got), choices) + _cure(detail, got)

@@ -9,10 +9,10 @@ from __future__ import annotations
 from typing import Any
 
 from simdfl.plugins.foreign import FOREIGN, SEARCHED, in_our_terms
-from simdfl.scenario.catalogue import names_at, names_of_kind
+from simdfl.scenario.catalogue import catalogue_key, names_at, names_of_kind
 from simdfl.scenario.fields import Path
 from simdfl.scenario.parsing.locate import Tree
-from simdfl.scenario.parsing.normalise import NAME_KEYS, catalogue_key
+from simdfl.scenario.parsing.normalise import NAME_KEYS
 
 
 def written_out(tree: Tree) -> Tree:

@@ -13,12 +13,11 @@ from typing import Any
 
 from simdfl.errors import REMOVE, Cure
 from simdfl.plugins.spelling import corrected, fold, match, suggest
-from simdfl.scenario.catalogue import KINDS_AT, names_at
+from simdfl.scenario.catalogue import KINDS_AT, catalogue_key, names_at
 from simdfl.scenario.fields import Path
 from simdfl.scenario.parsing.conflicts import Conflict, path_of, value_at
 from simdfl.scenario.parsing.error_messages import default_at, describe, schema_at
 from simdfl.scenario.parsing.locate import Tree, dotted
-from simdfl.scenario.parsing.normalise import catalogue_key
 from simdfl.scenario.parsing.yaml_text import inline
 
 GROUPS = ("adversaries", "faults")

@@ -21,7 +21,7 @@ from simdfl.plugins.foreign import PARAMETERS, foreign_name, former_name
 from simdfl.plugins.references import Reference
 from simdfl.plugins.spelling import match
 from simdfl.releases.revisions import in_force
-from simdfl.scenario.catalogue import names_at
+from simdfl.scenario.catalogue import catalogue_key, names_at
 from simdfl.scenario.editor_schema import SHORT_KEYS
 from simdfl.scenario.fields import Path
 from simdfl.scenario.parsing.conflicts import Conflict, refusal, value_at
@@ -249,11 +249,6 @@ def _chosen(scenario: Any, owner: Path) -> tuple[str, Schema]:
 @lru_cache(maxsize=4096)
 def _section_schema(path: Path) -> Schema:
     return schema_at(path)
-
-
-def catalogue_key(path: Path) -> str:
-    """Return a path as the catalogue has it; what follows a pre-aggregator is an aggregator again."""
-    return ".".join(part for part in path if isinstance(part, str) and part != "then")
 
 
 def _move(tree: Tree, old: Path, new: Path, keep: bool = False) -> None:

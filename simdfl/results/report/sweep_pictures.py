@@ -58,7 +58,7 @@ from simdfl.scenario.sweeps.points import MAIN
 from simdfl.scenario.sweeps.sweep_file import BASE, CONDITION
 from simdfl.support.formatting import number
 
-MOST_ROWS = 9
+MOST_ROWS = 14
 MOST_BARS = 24
 MOST_PANELS = 12
 FACETS = ("accuracy", "step_s", "assurance_bytes", "gas")
@@ -129,12 +129,14 @@ def findings_picture(tables: SweepTables) -> Picture | None:
         return None
     if len(varied) == 1:
         return _panels(runs, varied, shown, "findings", "Learning and cost")
+    if has_values(main, "attack_success"):  # a backdoor does not show in the accuracy
+        shown.insert(1, "attack_success")
     shown = [shown[0], *(column for column in shown[1:] if _differs(main, column))]
     across, rows = varied[0], varied[1:]
     hidden = rows[1:] if group_names(main, rows).nunique() > MOST_BARS else []
     rows = rows[: len(rows) - len(hidden)]
     width, height = main[across].nunique(), group_names(main, rows).nunique()
-    is_stacked = width > 7
+    is_stacked = width > 7 or len(shown) > 2
     size = (
         max(10.0, 3.0 + 0.5 * width),
         0.9 + _room_below(main[across]) + (0.8 + 0.3 * height) * (len(shown) if is_stacked else 1),

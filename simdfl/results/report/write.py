@@ -21,6 +21,7 @@ from simdfl.results.text.run_sentences import headline, leading, sentences, thre
 from simdfl.results.text.run_sheets import all_sheets, tiles
 from simdfl.results.text.sweep_findings import findings
 from simdfl.results.text.sweep_sheets import break_sheets, cost_sheets, report_sheets
+from simdfl.results.text.worst_cases import worst_sheets
 from simdfl.scenario.sweeps.sweep_file import FACTOR, VARIANTS
 from simdfl.support.folders import write_whole
 
@@ -114,6 +115,7 @@ def render_sweep(tables: SweepTables, pictures: list[Picture]) -> str:
         pictures=pictures,
         sheets=[
             *break_sheets(condition_cells(tables)),
+            *worst_sheets(tables),
             *report_sheets(tables),
             *cost_sheets(tables),
             *setup_sheets(tables),

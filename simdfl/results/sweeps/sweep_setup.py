@@ -15,6 +15,7 @@ from simdfl.scenario import Scenario
 from simdfl.scenario.digest import content_of
 from simdfl.scenario.schema import NOT_DIGESTED
 from simdfl.scenario.sweeps.points import MAIN, Plan
+from simdfl.scenario.sweeps.sweep_file import VARIANTS
 from simdfl.support.formatting import number
 
 SETUP = "setup"
@@ -31,7 +32,10 @@ MOST_ATTACKS, MOST_CHARACTERS = 4, 200
 
 
 def setup_of(plan: Plan) -> dict[str, Any]:
-    """Return the ``base`` scenario's name, all ``attacks``, and the ``fixed`` settings that are no defaults."""
+    """Return the ``base`` scenario's name, all ``attacks``, and the ``fixed`` settings that are no defaults.
+
+    ``sections`` has, for each axis of variants, the sections of the scenario that it changes.
+    """
     scenarios = list({run.point: run.scenario for run in plan.runs if run.run == MAIN}.values())
     first, *others = map(_settings, scenarios)
     defaults = _settings(Scenario(name="defaults"))
@@ -47,7 +51,12 @@ def setup_of(plan: Plan) -> dict[str, Any]:
         for group in scenario.adversaries
         if group.size(scenario.peers.count)
     ]
-    return {"base": str(scenarios[0].name), "attacks": list(dict.fromkeys(attacks)), "fixed": fixed}
+    sections = {
+        f"{VARIANTS}.{axis}": sorted({key.partition(".")[0] for changes in variants.values() for key in changes})
+        for axis, variants in plan.sweep.variants.items()
+    }
+    base = str(scenarios[0].name)
+    return {"base": base, "attacks": list(dict.fromkeys(attacks)), "fixed": fixed, "sections": sections}
 
 
 def _settings(scenario: Scenario) -> dict[str, str]:

@@ -5,6 +5,7 @@
 * ``summary``: the full summary, from ``run_sentences``, ``bottleneck`` and ``privacy``
 * ``run_sheets``, ``model_sheets``, ``sweep_sheets``: the shown tables of a run, of its model, and of a sweep
 * ``sweep_findings``: the sentences that open a sweep's report
+* ``worst_cases``: a sweep's defences, each under its worst attack
 * ``html``, ``latex``, ``plain_text``: rendering
 
 It may import its parent's modules, and what these may; of the packages beside it, only ``metrics``, ``replay``,

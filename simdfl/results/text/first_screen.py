@@ -57,6 +57,7 @@ class Screen:
     folder: Path
     commands: list[str]
     footer: Sequence[str] = ()
+    fewest_rows: int = FEWEST_ROWS
 
     def show(self, console: Console, lines: int = LINES) -> None:
         """Print the fullest version that fits, or else the shortest."""
@@ -70,7 +71,7 @@ class Screen:
     def _sizes(self) -> Iterator[tuple[int, bool, int, int]]:
         """Yield ever shorter versions: extras go first, then blank lines and the footer, rows, and notices."""
         rows, notices = min(len(self.sheet.rows), LINES), min(len(self.notices), LINES)
-        fewest = min(rows, FEWEST_ROWS)
+        fewest = min(rows, self.fewest_rows)
         yield from ((extras, True, rows, notices) for extras in range(len(self.extras), -1, -1))
         yield from ((0, False, fewer, notices) for fewer in range(rows, fewest - 1, -1))
         yield from ((0, False, fewest, fewer) for fewer in range(notices - 1, 0, -1))

@@ -25,6 +25,7 @@ from simdfl.results.sweeps.estimates import (
     worst_of,
 )
 from simdfl.results.sweeps.point_labels import group_names, independent
+from simdfl.results.sweeps.sweep_setup import SETUP
 from simdfl.scenario.sweeps.points import MAIN
 from simdfl.scenario.twin import TWIN
 from simdfl.support.formatting import number
@@ -54,15 +55,16 @@ def findings(tables: SweepTables) -> list[str]:
     main = runs[runs["run"] == MAIN]
     [learned] = as_shown(runs, ["accuracy" if _samples(main, "accuracy") else "loss"])
     unit = " %" if learned == "accuracy" else ""
-    cost, worst = _overhead(runs, main), _worst_cases(main, keys, learned, unit)
+    cost, worst = _overhead(runs, main), _worst_cases(tables, main, keys, learned, unit)
     learning = worst or [_span(main, learned, f"Final {measure_of(learned).name} is", unit)]
     told = [*cost, *learning] if has_values(main, "step_ratio") else [*learning, *cost]
     until = _until_target(main, parts)
+    success = _worst_cases(tables, main, keys, "attack_success", " %")
     said = [
         _failures(runs, parts),
         *([*told, *until] if has_one_seed(main) else [*until, *told]),  # on one seed, that time is noisy
         _against_twin(runs, learned),
-        _span(main, "attack_success", "Attack success is", " %"),
+        *(success or [_span(main, "attack_success", "Attack success is", " %")]),
         _removals(main, parts),
     ]
     if has_one_seed(main):
@@ -189,12 +191,23 @@ def _span(runs: pd.DataFrame, column: str, subject: str, unit: str) -> str:
     return f"{subject} between {low} and {high}{unit}; {why}."
 
 
-def _worst_cases(main: pd.DataFrame, keys: Sequence[str], column: str, unit: str) -> list[str]:
+def defences_and_attacks(tables: SweepTables, keys: Sequence[str]) -> tuple[list[str], list[str]]:
+    """Return the keys that change the protocol but no adversaries, and those that change only adversaries."""
+    defence, attack = SIDES
+    of_variants = tables.runs.attrs.get(SETUP, {}).get("sections", {})
+    changed = {key: set(of_variants.get(key, [key.partition(".")[0]])) for key in keys}
+    defences = [key for key in keys if defence in changed[key] and attack not in changed[key]]
+    return defences, [key for key in keys if changed[key] == {attack}]
+
+
+def _worst_cases(
+    tables: SweepTables, main: pd.DataFrame, keys: Sequence[str], column: str, unit: str
+) -> list[str]:
     """Compare the defences, each where it does worst, if both protocol and adversaries vary.
 
     Where the other keys have few combinations, each gets a sentence, as in the columns of the heat map.
     """
-    defences, attacks = ([key for key in keys if key.partition(".")[0] == part] for part in SIDES)
+    defences, attacks = defences_and_attacks(tables, keys)
     if not defences or not attacks or not _samples(main, column):
         return []
     rest = [key for key in keys if key not in (*defences, *attacks)]

@@ -9,11 +9,12 @@ from rich.console import Console
 from simdfl.results.notices import shown_notices
 from simdfl.results.storage.tables import SweepTables
 from simdfl.results.sweeps.estimates import counted, has_values
-from simdfl.results.text.first_screen import LINES, Screen
+from simdfl.results.text.first_screen import FEWEST_ROWS, LINES, Screen
 from simdfl.results.text.next_steps import after_sweep, print_next_steps
 from simdfl.results.text.summary import has_room
 from simdfl.results.text.sweep_findings import findings
 from simdfl.results.text.sweep_sheets import print_study, reasons, sheet_of
+from simdfl.results.text.worst_cases import UNDER, worst_sheets
 
 SHOWN = (
     *("accuracy", "epsilon", "disclosed_share", "attack_success"),
@@ -38,14 +39,24 @@ def print_sweep(
     for _ in shown[1:]:
         if not has_room(console, sheet):
             sheet = sheet.without({sheet.headings[-1]})
+    opening = " ".join(found[:LEADING])
+    extras = found[LEADING:]
+    fewest_rows = FEWEST_ROWS
+    # The first of many points say little. But an accuracy under differential privacy needs its ε beside it.
+    if len(sheet.rows) > LINES and "epsilon" not in shown and (worst := worst_sheets(tables)):
+        sheet = worst[0] if has_room(console, worst[0]) else worst[0].without({UNDER})
+        opening = f"{sheet.title}:"
+        extras = found
+        fewest_rows = lines // 2
     failures = [reasons(group) for _, group in runs[~runs["completed"]].groupby(["outcome", "reason"])]
     Screen(
-        opening=[" ".join(found[:LEADING])],
+        opening=[opening],
         sheet=sheet,
-        extras=found[LEADING:],
+        extras=extras,
         closing=[sheet.note.removesuffix(reasons(runs))],
         notices=[*failures, *shown_notices(tables.runs)],
         rest="The same command with --details prints the full summary.",
         folder=folder,
         commands=after_sweep(folder),
+        fewest_rows=fewest_rows,
     ).show(console, lines)

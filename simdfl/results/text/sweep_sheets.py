@@ -29,6 +29,7 @@ from simdfl.results.sweeps.point_labels import group_names, independent, short_n
 from simdfl.results.text.html import render
 from simdfl.results.text.privacy import privacy_note
 from simdfl.results.text.summary import has_room, print_sheet
+from simdfl.results.text.worst_cases import worst_sheets
 from simdfl.support.formatting import NONE, number
 
 if TYPE_CHECKING:
@@ -249,7 +250,8 @@ def print_study(console: Console, tables: SweepTables) -> None:
     if len(sheet.headings) < columns:
         left_out = columns - len(sheet.headings)
         sheet = replace(sheet, note=f"{sheet.note} {left_out} more columns are left out for lack of room.")
-    print_sheet(console, sheet)
+    for shown in (sheet, *worst_sheets(tables)):
+        print_sheet(console, shown)
     cells = condition_cells(tables)
     for note in [*sweep_notes(tables.runs), *(condition_findings(cells) if len(cells) else ())]:
         console.print(note, markup=False, highlight=False)

@@ -1,0 +1,52 @@
+"""The page says what the kept runs say, and these are the runs of the shipped sweep."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pandas as pd
+import pytest
+
+import simdfl
+from simdfl.scenario.sweeps.points import Plan, load_plan
+from simdfl.studies.figures.benefit_of_verification import ATTACK, DEFENCE, NAME, STEADY, tables
+from simdfl.studies.figures.style import fill
+
+DOCS = Path(__file__).parents[2] / "docs"
+KEPT = pd.read_csv(DOCS / "figures" / f"{NAME}.csv")
+RUNS = KEPT.set_index([DEFENCE, ATTACK, "seed"]).sort_index()
+
+
+@pytest.fixture(scope="module")
+def plan() -> Plan:
+    return load_plan(NAME)
+
+
+def test_the_page_says_what_the_table_says() -> None:
+    """Run ``simdfl figures benefit_of_verification`` if this fails."""
+    page = (DOCS / "benefit.md").read_text(encoding="utf-8")
+    assert fill(page, tables(KEPT)) == page
+
+
+def test_the_runs_bear_out_the_conclusions() -> None:
+    means = KEPT[KEPT[ATTACK].isin(STEADY)].groupby([DEFENCE, ATTACK])[["accuracy", "attack_success"]].mean()
+    loses = ((means["accuracy"] < 0.9) | (means["attack_success"] > 0.05)).groupby(DEFENCE).any()
+    assert list(loses.index[~loses]) == ["verified, rollback"]
+    assert list(KEPT.loc[KEPT["honest_banned"] > 0, DEFENCE]) == ["committee"] * 7
+    assert RUNS["undone_steps"]["verified, rollback", "flips in turn"].min() > 100
+    assert not RUNS["byzantine_removed"]["verified, private", "poisoned data"].any()
+
+
+@pytest.mark.extended
+def test_every_point_of_the_sweep_is_valid_and_kept(plan) -> None:
+    assert not plan.refused
+    assert sorted((run.varied[DEFENCE], run.varied[ATTACK], run.seed) for run in plan.runs) == list(RUNS.index)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("defence", ["verified, rollback", "verified, private", "committee"])
+def test_a_run_on_poisoned_data_ends_as_the_kept_one(plan, defence) -> None:
+    run = next(run for run in plan.runs if run.varied == {ATTACK: "poisoned data", DEFENCE: defence})
+    figures = simdfl.simulate(run.scenario.model_dump(mode="json", exclude_unset=True), baselines=False).figures
+    for column in ("accuracy", "attack_success", "byzantine_removed"):
+        assert figures[column] == pytest.approx(RUNS[column][defence, "poisoned data", run.seed], abs=0.03)

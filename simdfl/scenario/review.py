@@ -65,6 +65,10 @@ def _review(tree: Tree, first: UserError, trial: Trial, baselines: Collection[st
         if conflict in found:
             left = [replace(one, cure={}) if one == conflict else one for one in left]
             continue
+        if misfits := [one for one in found if one not in left and _refuses_cure(one, conflict)]:
+            place = left.index(conflict)
+            left[place : place + 1] = [replace(conflict, cure={}), *misfits]
+            continue
         resolved.append(conflict)
         draft = attempt
         left = found
@@ -75,6 +79,11 @@ def _review(tree: Tree, first: UserError, trial: Trial, baselines: Collection[st
     if resolved and (len(lines) > 1 or not _explains_itself(resolved[0], tree)):
         lines += [SOME_CURED if left else ALL_CURED, *(f"  {on_one_line(edit)}" for edit in edits(tree, draft))]
     return "\n".join(lines)
+
+
+def _refuses_cure(found: Conflict, cause: Conflict) -> bool:
+    """Return whether a value that a cure has moved is wrong in its new place, and only the user can choose."""
+    return not found.cure and found.path != cause.path and dotted(found.path) in cause.cure
 
 
 def _explains_itself(conflict: Conflict, tree: Tree) -> bool:

@@ -83,6 +83,10 @@ REFUSED = {
     "scale": {"    params:\n      scale: 1000\n": "    scale: 10\n"},
     "partitioned_tolerant": under("protocol", "exchange: partitioned") | {"name: portable": "name: tolerant"},
     "short_rollback": under("protocol", "rollback_steps: 5"),
+    "pause": under("contracts", "pause: true"),
+    "partitioned": under("protocol", "partitioned: true"),
+    "not_iid": under("learning", "iid: false"),
+    "churn_group": under("peers", "churn: {fraction: 0.1}"),
     "two_peers": {"count: 20": "count: 2"},
     "three_at_once": {"count: 20": "cout: 12"}
     | {"name: sign_flip": "name: lable_flip"}
@@ -164,12 +168,22 @@ def test_the_second_try_runs(name: str, capsys: Any) -> None:
         ("fedavg", "protocol.rule.name", "weighted_mean"),
         ("krum_as_protocol", "protocol.name", "parameter_server"),
         ("stake", "contracts.deposit_wei", 32 * 10**18),
+        ("pause", "contracts.absence", "pause"),
+        ("partitioned", "protocol.exchange", "partitioned"),
+        ("not_iid", "learning.partition.name", "dirichlet"),
         ("three_at_once", "peers.count", 12),
     ],
 )
 def test_a_cure_keeps_what_was_meant(name: str, key: str, value: Any, capsys: Any) -> None:
     scenario = follow(refusal(edited(REFUSED[name]), capsys, "--show")).scenario
     assert reduce(getattr, key.split("."), scenario) == value
+
+
+@pytest.mark.parametrize("line", ["seeds: [1, 2]", "peers.byzantine: 2", "learning.dp: true"])
+def test_no_edit_writes_a_value_that_is_refused(line: str, capsys: Any) -> None:
+    message = refusal(SMALL + line, capsys)
+    assert "allowed is" in message
+    assert not EDIT.search(message)
 
 
 def test_a_new_fault_joins_those_that_are_there(capsys: Any) -> None:

@@ -33,6 +33,7 @@ IDIOMS: dict[str, Callable[[Any], Cure]] = {
     "packet_loss": lambda value: {"network.loss": value},
     "local_epochs": lambda value: {"learning.local_steps.epochs": value, "learning.local_steps.count": REMOVE},
     "alpha": lambda value: {"learning.partition": {"name": "dirichlet", "params": {"alpha": value}}},
+    "iid": lambda value: {"learning.partition": {"name": "iid" if value else "dirichlet"}},
     "fraction_fit": lambda value: {"protocol.participation": value},
     "rollback": lambda value: {"protocol.rollback_steps": "auto" if value is True else value or 0},
     "stake": lambda value: {
@@ -78,6 +79,7 @@ def _unknown_key(conflict: Conflict, tree: Tree, value: Any) -> Conflict:
     known = schema_at(section).get("properties", {})
     removal = {dotted(path): REMOVE}
     cure = _as_parameter(tree, section, word, value) or _as_idiom(section, word, value)
+    cure = cure or _as_choice(section, word, value)
     if not cure and (meant := corrected(word, known)):
         return replace(conflict, cure={**removal, dotted((*section, meant)): value}, is_misspelling=True)
     cure = cure or _as_other_key(section, word, value) or _as_name(tree, section, word, value)
@@ -99,6 +101,12 @@ def _as_parameter(tree: Tree, section: Path, word: str, value: Any) -> Cure:
 def _as_idiom(section: Path, word: str, value: Any) -> Cure:
     idiom = match(word, IDIOMS)
     return IDIOMS[idiom](value) if idiom and len(section) < 2 else {}
+
+
+def _as_choice(section: Path, word: str, value: Any) -> Cure:
+    """Read a switch, such as ``pause: true``, as a choice of the only key in its section that offers it."""
+    paths = [path for path in _all_keys(section) if word in schema_at(path).get("enum", ())]
+    return {dotted(paths[0]): word} if value is True and len(paths) == 1 else {}
 
 
 def _as_other_key(section: Path, word: str, value: Any) -> Cure:
@@ -132,7 +140,7 @@ def _as_name(tree: Tree, section: Path, word: str, value: Any) -> Cure:
     if section[:1] == ("learning",):  # dropout is a layer there
         return {}
     size = {"count": int(value)} if isinstance(value, int) else {"fraction": value}
-    return _with_group(tree, group, {"name": name, **size})
+    return _with_group(tree, group, {"name": name, **(value if isinstance(value, dict) else size)})
 
 
 def _unknown_name(conflict: Conflict, tree: Tree, word: str) -> Conflict:

@@ -60,7 +60,7 @@ from simdfl.support.formatting import number
 
 MOST_ROWS = 14
 MOST_BARS = 24
-MOST_PANELS = 12
+MOST_PANELS = 16
 FACETS = ("accuracy", "step_s", "assurance_bytes", "gas")
 LEARNED = ("accuracy", "loss")
 ROBUSTNESS = ("accuracy", "attack_success", "removed_share", "last_ban_s", "honest_removed")

@@ -120,14 +120,20 @@ def _deciding(runs: pd.DataFrame, column: str, ends: Sequence[str]) -> list[str]
 
 
 def _ties(samples: Samples, setting: str, column: str) -> list[str]:
-    """Return the settings whose gap to one is within the seeds' spread or too small to matter, nearest first."""
+    """Return the settings whose gap to one is within the seeds' spread or too small to matter, nearest first.
+
+    A few seeds fail to prove even a wide gap, so one of over a quarter of the whole range is no tie.
+    """
     own = samples[setting]
+    gaps = {name: abs(other.mean() - own.mean()) for name, other in samples.items()}
+    widest = max(gaps.values()) / 4
     tied = [
         name
         for name, other in samples.items()
-        if not _matters(own, other, column) or differ(own, other, samples.values()) is False
+        if not _matters(own, other, column)
+        or (gaps[name] <= widest and differ(own, other, samples.values()) is False)
     ]
-    return sorted(tied, key=lambda name: abs(samples[name].mean() - own.mean()))
+    return sorted(tied, key=gaps.__getitem__)
 
 
 def _samples(runs: pd.DataFrame, column: str) -> Samples:

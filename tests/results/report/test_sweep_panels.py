@@ -178,6 +178,12 @@ def test_given_axes_hold_all_lines_over_a_key():
     assert len(Study(tables).plot(ax=Figure().subplots()).containers) == 9
 
 
+def test_an_unsure_setting_in_the_middle_ties_with_neither_end():
+    seeds = {"mean": [0.1, 0.11, 0.1], "median": [0.2, 0.5, 0.85], "krum": [0.9, 0.91, 0.9]}
+    first = Study(sweep_of([RULE], {(rule,): {"accuracy": seeds[rule]} for rule in seeds})).findings[0]
+    assert re.findall("mean|median|krum", first) == ["mean", "krum"]
+
+
 def test_a_sure_gap_of_under_a_point_is_a_tie():
     means = {"mean": 0.1, "median": 0.9, "krum": 0.905}
     first = Study(sweep_of([RULE], {(rule,): {"accuracy": [means[rule]] * 3} for rule in means})).findings[0]

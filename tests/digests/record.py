@@ -20,8 +20,10 @@ VARIANTS = {
     "bulk_narrow_overlay": (*BULK, "network.routing=overlay", "network.uplink_mbps=50"),
 }
 """The quick scenarios hardly show transfer times: their models fit two packets, or steps end with blocks."""
-PORTABLE = [*(name for name in QUICK if name != "tolerant_devices"), "cross_silo", *VARIANTS]
-BY_BLAS = {"cnn_digits", "committee", "fedavg", "gossip_learning", "rules_parameter_server", *VARIANTS}
+UNPORTABLE = {"tolerant_devices", "committee"}
+"""The last bit of a loss can change a committee's score, and so whom it seats."""
+PORTABLE = [*(name for name in QUICK if name not in UNPORTABLE), "cross_silo", *VARIANTS]
+BY_BLAS = {"cnn_digits", "fedavg", "gossip_learning", "rules_parameter_server", *VARIANTS}
 """Their aggregators round as the processor's BLAS kernel does, so a sample of weights stands for the digest."""
 
 

@@ -188,8 +188,8 @@ TRIALS = {
     ),
     **below("network.schedule.0", SPELL, for_s=0.01, scale_latency=2, scale_bandwidth=0.01, loss=0.3),
     "network.schedule.0.at_s": [
-        Trial(0.3, SPELL, all_but("verified", "async_gossip")),
-        Trial(5, SPELL, ("verified",)),
+        Trial(0.3, SPELL, all_but("verified", "committee", "async_gossip")),
+        Trial(5, SPELL, ("verified", "committee")),
         Trial(1, SPELL, ("async_gossip",)),
         Trial(2e6, {"network.schedule": [{"at_s": 1e6, "loss": 0.1}]}),
     ],

@@ -11,7 +11,7 @@ FOLDER = Path(__file__).parents[2] / "docs" / "how-to"
 
 
 def names_after(page):
-    names = {"__name__": "__main__", "__file__": str(FOLDER / page)}
+    names = {"__name__": "__main__"}
     for cell in re.findall(r"```\{code-cell\}\n(.*?)```", (FOLDER / page).read_text("utf-8"), flags=re.S):
         exec(cell, names)
     return names

@@ -49,12 +49,12 @@ def _catalogue() -> dict[str, dict[str, Parameters]]:
     return catalogue
 
 
-@cache
 def catalogue_key(path: Sequence[str | int]) -> str:
     """Return a path as the catalogue has it; what follows a pre-aggregator is an aggregator again."""
     return ".".join(part for part in path if isinstance(part, str) and part != "then")
 
 
+@cache
 def names_at(key: str) -> dict[str, Parameters]:
     """Return the registered names that a key takes, with their parameters; none if it takes no names.
 

@@ -116,10 +116,10 @@ def test_delayed_requests_for_transcripts_do_not_abort_the_job() -> None:
 
 @pytest.mark.slow
 def test_on_slow_links_a_job_can_survive_the_crash_of_the_only_first_holder_of_transcripts() -> None:
-    """It should have served them by the time that it confirms them.
+    """The only honest peer with the attackers' transcripts crashes as it confirms them on chain.
 
-    Their order is random, and in about a third of the runs one has not left yet, so one success in five seeds
-    suffices.
+    It serves them in random order, and in about a third of the runs one has not left yet, so one success in five
+    seeds suffices.
     """
 
     def ends_well(seed: int) -> bool:

@@ -274,7 +274,9 @@ class Doubter(Byzantine):
         powers.call("beacon", "confirm", 1, mask_words(mask_of(self.coalition.members)))
 
 
-def test_honest_transcripts_count_although_two_attackers_and_four_offline_peers_do_not_confirm_them() -> None:
+def test_honest_transcripts_are_accepted_without_confirmations_from_two_attackers_and_four_offline_peers() -> (
+    None
+):
     world = build_small(playing(Doubter, 2), *OUTAGE)
     interrupt_dealing(world, 4, 70.0)
     assert world.run().completed

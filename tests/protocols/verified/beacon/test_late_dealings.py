@@ -103,7 +103,7 @@ def test_delaying_blocks_or_transcripts_by_eight_blocks_suspends_no_dealer(topic
 def test_two_voting_periods_allow_a_delay_of_eight_blocks_for_each_message(
     shown: tuple[str, ...], messages: int
 ) -> None:
-    """Transactions and messages need twelve more blocks without any delay."""
+    """Together they last eight blocks for each message of a dispute, plus twelve for undelayed traffic."""
     world = usual_world("chain.profile=ethereum_l1", *shown)
     assert 2 * world.job.terms.vote_s >= (8 * messages + 12) * world.chain.profile.block_time_s
 
@@ -167,9 +167,11 @@ def keep_out_dealings_of(world: Any, victims: Collection[int], blocks: int) -> N
 
 
 @pytest.mark.parametrize("profile", ["app_chain", "ethereum_l1", "optimism"])
-def test_a_late_transcript_counts_although_its_confirmations_are_kept_out_for_twenty_blocks(profile: str) -> None:
-    """That is a delay of eight blocks and twelve bought ones, so peers must confirm early in the
-    reopened phase.
+def test_a_late_transcript_is_accepted_although_its_confirmations_are_censored_for_twenty_blocks(
+    profile: str,
+) -> None:
+    """The adversary delays them by eight blocks and fills twelve more, so peers must confirm early in the
+    reopened dealing phase.
     """
     short = ("peers.count=10", "protocol.steps=2", "beacon.epoch_outputs=2", f"chain.profile={profile}")
     world = usual_world(playing(Idler), *short)
@@ -274,6 +276,7 @@ def test_verifying_a_late_transcript_is_charged_as_simulated_work() -> None:
 
 
 def test_a_peer_that_learns_too_late_of_a_reopened_dealing_phase_confirms_nothing_new() -> None:
+    """It is offline for 70 % of that phase, and must send no second confirmation of received transcripts."""
     world = world_with_a_late_dealer()
     stay_offline_at(world, [0], 0.7 * world.job.terms.deal_s, "DealingReopened")
     assert world.run().completed

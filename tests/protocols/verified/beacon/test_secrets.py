@@ -94,7 +94,10 @@ def test_a_transcript_too_large_for_a_transaction_is_excluded() -> None:
 
 
 def test_a_dealer_that_does_not_pack_its_secrets_is_excluded() -> None:
-    """One transcript must serve several outputs. With one for each, others could not verify them in time."""
+    """One packed PVSS transcript must hold the secrets of several beacon outputs.
+
+    With one transcript for each output, others could not verify them in time.
+    """
     world = build_small(playing(Silent), "protocol.steps=2")
     [liar] = set(range(10)) - set(world.honest)
     beacon, scheme = world.peers[liar].beacon, world.peers[liar].job.scheme
@@ -334,7 +337,10 @@ class FirstInLine(Byzantine):
 
 @pytest.mark.slow
 def test_attackers_that_are_first_in_the_order_of_recovery_cannot_abort_the_job() -> None:
-    """They stay silent, so even the shortest allowed deadline must reach an honest peer's slot."""
+    """Peers take turns to submit a reconstructed secret.
+
+    The attackers skip theirs, so even the shortest allowed `recover_s` must reach an honest peer's slot.
+    """
     job = (playing(FirstInLine, 5), "peers.count=20", "contracts.assumed_byzantine=5", "protocol.steps=60")
     with pytest.raises(UserError, match="recover_s") as refused:
         build_small(*job, "contracts.recover_s=1")
@@ -360,7 +366,7 @@ class Jammer(Byzantine):
 
 
 @pytest.mark.slow
-def test_flooding_the_chain_node_with_bulk_messages_does_not_block_a_recovery() -> None:
+def test_flooding_the_chain_node_with_bulk_messages_does_not_block_the_recovery_of_a_secret() -> None:
     """Its link is shared per connection, so 30,000 junk messages must not crowd out honest transactions."""
     job = (playing(Jammer), "peers.count=20", "protocol.steps=4", "contracts.recover_s=null")
     world = build_small(*job, "contracts.deal_s=null")

@@ -214,7 +214,7 @@ def test_no_honest_peer_is_banned_for_a_canary_close_to_the_arithmetic_tolerance
 
 
 @pytest.mark.parametrize("beacon", ["beacon.scheme=ideal", "beacon.epoch_outputs=2"])
-def test_canaries_are_refused_with_a_trusted_dealer_or_epochs_of_two_outputs(beacon: str) -> None:
+def test_canaries_are_refused_with_a_trusted_dealer_or_epochs_of_two_beacon_outputs(beacon: str) -> None:
     """There, no step or only every second one could have a canary."""
     with pytest.raises(UserError, match="canary_permille"):
         build_small("protocol.canary_permille=200", beacon)

@@ -198,9 +198,9 @@ def test_a_challenged_peer_with_large_evidence_sends_no_canary(
 def test_a_peer_in_several_disputes_with_large_evidence_delays_its_commitment(
     job: tuple[str, ...], cases: int, waits: bool
 ) -> None:
-    """That lets the voters catch up.
+    """That lets the voters finish their downloads.
 
-    It must not be late even after a delay of eight blocks and nine bought ones.
+    The peer must not be suspended even if the adversary then keeps the commitment off the chain for 17 blocks.
     """
     world = usual_world(*job, "protocol.steps=2")
     suspect = 3
@@ -418,6 +418,10 @@ def test_responses_that_a_requester_leaves_unread_are_dropped(topic: str) -> Non
 
 @pytest.mark.parametrize(("suspect", "copies"), [(0, 1), (2, 0)])
 def test_a_sender_keeps_one_unread_copy_of_evidence_only_for_its_own_dispute(suspect: int, copies: int) -> None:
+    """A voter requests the same gradient 20 times before it downloads anything.
+
+    It then gets one copy if the sender is the challenged peer, and otherwise none.
+    """
     hoard = Hoard("GRADIENT")
     history = hoard.world.chain.history
     history.open_cases[1], history.judges[1] = {"kind": Kind.GRADIENT, "suspect": suspect, "step": 3}, [1]
@@ -425,6 +429,7 @@ def test_a_sender_keeps_one_unread_copy_of_evidence_only_for_its_own_dispute(sus
 
 
 def test_a_sender_keeps_one_unread_copy_of_a_transcript() -> None:
+    """A peer that requests it 20 times before it downloads anything gets one copy."""
     hoard = Hoard("DEALING")
     hoard.giver.inbox.peek = lambda topic, epoch: {0: None}
     assert hoard.read(times=20) == 1

@@ -75,9 +75,9 @@ def test_validator_sampling_detects_invalid_gradients_at_the_rate_of_the_formula
         assert abs(hits - expected) < SIGMAS * math.sqrt(expected)
 
 
-def test_no_shipped_stake_makes_an_invalid_gradient_pay() -> None:
-    """It assumes the lowest plausible detection rate, the largest minority, a colluding reporter
-    and costly work.
+def test_an_invalid_gradient_is_an_expected_loss_with_the_stake_of_every_shipped_scenario() -> None:
+    """This assumes the lowest plausible detection rate, the largest Byzantine minority, costly work, and a
+    colluder that collects the challenger's reward.
     """
     assert len(shipped()) > 20
     for name, stakes in shipped().items():
@@ -126,7 +126,7 @@ PERCENT = st.integers(0, 50)
 
 
 @given(gain=WEI, rate=RATE, percent=PERCENT)
-def test_the_derived_stake_is_the_least_at_which_cheating_does_not_pay(
+def test_derive_deposit_returns_the_least_stake_at_which_cheating_does_not_pay(
     gain: int, rate: Fraction, percent: int
 ) -> None:
     deposit = derive_deposit(gain, rate, percent)
@@ -138,14 +138,14 @@ def test_the_derived_stake_is_the_least_at_which_cheating_does_not_pay(
 
 
 @given(deposit=st.integers(1, 10**20), percent=PERCENT)
-def test_a_cheater_and_its_colluding_reporter_together_lose_at_least_half_of_the_stake(
+def test_a_cheater_and_its_colluding_challenger_together_lose_at_least_half_of_the_stake(
     deposit: int, percent: int
 ) -> None:
     assert step_value(0, deposit, Fraction(1), percent) <= -Fraction(deposit, 2)
 
 
 @given(value=st.fractions(-100, 100), rate=RATE, lies=st.integers(1, 30))
-def test_the_value_of_repeated_cheating_is_the_sum_weighted_by_the_chance_to_survive(
+def test_the_payoff_of_repeated_cheating_weights_each_step_by_the_chance_of_being_undetected_so_far(
     value: Fraction, rate: Fraction, lies: int
 ) -> None:
     assert career_value(value, rate, lies) == sum(value * (1 - rate) ** told for told in range(lies))

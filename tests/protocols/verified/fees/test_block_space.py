@@ -216,7 +216,10 @@ class Miser(Byzantine):
 
 
 def test_each_withheld_secret_is_recovered_by_about_one_transaction() -> None:
-    """If every peer submitted every recovery, they would not fit into the blocks before the deadline."""
+    """Nine secrets may take at most twelve transactions.
+
+    If every peer submitted every reconstructed secret, they would not fit into the blocks before the deadline.
+    """
     more = ("peers.count=30", "contracts.assumed_byzantine=9", "contracts.deal_s=80", "protocol.steps=4")
     world, result = run_small(playing(Miser, 9), *more)
     assert len(events(world, "Recovered")) == len(result.removals) == 9
@@ -226,7 +229,7 @@ def test_each_withheld_secret_is_recovered_by_about_one_transaction() -> None:
 
 
 @pytest.mark.slow
-def test_the_shortest_recovery_deadline_suffices_if_a_block_holds_only_one_recovery() -> None:
+def test_the_shortest_recovery_deadline_suffices_if_a_block_holds_only_one_reconstructed_secret() -> None:
     """With more than b secrets missing, peers first wait for half of the deadline.
 
     They must not outbid each other.
@@ -246,8 +249,8 @@ def test_the_shortest_recovery_deadline_suffices_if_a_block_holds_only_one_recov
 
 
 @pytest.mark.slow
-def test_many_recoveries_on_a_slow_chain_make_no_honest_transaction_late() -> None:
-    """Each needs nearly a whole block, so peers must not submit more while theirs is pending."""
+def test_recovering_many_withheld_secrets_on_a_slow_chain_makes_no_honest_transaction_late() -> None:
+    """Each `recover` transaction nearly fills a block, so a peer must not submit more while one is pending."""
     chain = ("chain.profile=ethereum_l1", "chain.gas_limit=17_000_000")
     deadlines = ("contracts.deal_s=400", "contracts.recover_s=252")
     more = ("peers.count=40", "contracts.assumed_byzantine=12", "protocol.steps=4")
@@ -306,7 +309,7 @@ def test_a_job_completes_with_the_smallest_allowed_block_gas_limit():
     assert result.outcome == "completed"
 
 
-def test_the_trusted_dealer_uses_the_largest_gas_limit_of_a_transaction() -> None:
+def test_the_trusted_dealer_publishes_beacon_outputs_with_the_largest_allowed_gas_limit() -> None:
     """Attackers determine how much it needs, by reporting gradients as missing."""
     world, _ = run_small("beacon.scheme=ideal", "protocol.steps=2")
     assert world.chain is not None
@@ -331,7 +334,7 @@ class Spendthrift(Byzantine):
         return range(len(turn.roster)) if turn.step == 0 else missing
 
 
-def test_the_last_recovery_has_enough_gas_to_open_the_next_step() -> None:
+def test_the_transaction_that_recovers_the_last_secret_has_enough_gas_to_open_the_next_step() -> None:
     """That also samples four validators, and suspends the attackers whose gradients are missing."""
     sizes = ("peers.count=12", "protocol.validators=4", "contracts.assumed_byzantine=2", "protocol.steps=3")
     world, result = run_small(playing(Spendthrift, 2), *sizes)
@@ -360,12 +363,12 @@ def test_small_transactions_cannot_censor_the_trusted_dealer() -> None:
     assert result.completed
 
 
-def test_a_block_gas_limit_that_leaves_no_room_beside_a_recovery_is_refused() -> None:
+def test_a_block_gas_limit_is_refused_if_recovering_a_secret_would_need_an_empty_block() -> None:
     with pytest.raises(UserError, match="only into empty blocks"):
         build_small("peers.count=200", "contracts={}", "chain.gas_limit=17_000_000")
 
 
-def test_pending_recoveries_are_cancelled_once_another_peers_has_succeeded(
+def test_peers_cancel_their_pending_transactions_to_recover_a_secret_once_one_has_succeeded(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """Otherwise, each peer's next commitment would wait behind its large, useless transaction."""

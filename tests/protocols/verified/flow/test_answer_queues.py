@@ -152,7 +152,9 @@ def test_a_rare_state_sync_request_overtakes_frequent_requesters(monkeypatch: py
 def test_final_weights_are_served_promptly_after_a_recent_state_sync(
     last: int, is_prompt: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The requester waits for them only as long as one round of prompt responses takes."""
+    """A second state-sync request in quick succession is answered at once only if it asks for the job's final
+    weights.
+    """
     world = build_small(f"protocol.steps={last}")
     answered, giver = note_answers(world, monkeypatch), world.peers[0]
     giver.records.update({step: StepRecord(step, giver.state, b"", []) for step in range(3)})
@@ -173,6 +175,7 @@ def test_duplicate_pending_requests_get_one_response(monkeypatch: pytest.MonkeyP
 
 
 def test_concurrent_state_sync_requests_share_one_queue_slot(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Twenty requests for weights by one peer must not keep another peer's later request waiting."""
     world = build_small()
     answered, requests = note_answers(world, monkeypatch), Requests(world.peers[0])
     pause_s = 3 * 8.0 * 10**5 / world.network.conditions.up_bps[0]

@@ -121,7 +121,7 @@ def test_fetching_a_gradient_leaves_time_for_a_delayed_transaction() -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("block_s", [2, 12])
 def test_a_commitment_is_on_time_after_a_fetch_a_delay_and_twelve_censored_blocks(block_s: int) -> None:
-    """Fetching a withheld gradient must not reduce the number of blocks that a censor has to buy."""
+    """Fetching a withheld gradient must not reduce the number of blocks that a censor has to fill."""
     world = usual_world(playing(Teaser, 6), "peers.count=21", "protocol.steps=5", f"chain.block_time_s={block_s}")
 
     def is_commitment(message: Any) -> bool:

@@ -19,7 +19,7 @@ def test_early_messages_are_delivered_once_with_their_block_and_in_order_of_arri
     assert (len(early), early.delayed, early.dropped) == (0, 3, 0)
 
 
-def test_a_source_that_names_a_far_future_block_fills_only_its_own_quota() -> None:
+def test_a_sender_of_messages_for_a_far_future_block_fills_only_its_own_share_of_the_buffer() -> None:
     early, taken = EarlyMessages(most_messages=3, most_bytes=100), []
     for _ in range(1000):
         early.offer(1, 1 << 60, 1, partial(taken.append, "many"))

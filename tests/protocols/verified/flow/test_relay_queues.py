@@ -47,6 +47,7 @@ def test_the_relay_queue_fits_the_shortest_deadline_even_with_large_gradients() 
 
 
 def test_a_flooded_relay_without_a_queue_limit_is_ejected() -> None:
+    """Control experiment: with the limit on its relay queue lifted, the flood gets exactly that peer removed."""
     world, victim = flooded_world()
     world.network.limit_queue(victim, 1e6)
     assert [removal["peer"] for removal in world.run().removals] == [victim]

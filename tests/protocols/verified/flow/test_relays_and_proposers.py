@@ -12,7 +12,7 @@ DEADLINES = [f"contracts.{name}_s=300" for name in ("register", "deal", "commit"
 
 
 @pytest.mark.parametrize("name", ["selective_relay", "split_relay"])
-def test_gossip_goes_around_relays_that_drop(name: str) -> None:
+def test_gossip_routes_around_relays_that_drop_messages(name: str) -> None:
     _, calm = run_small("protocol.steps=6")
     _, result = run_small("protocol.steps=6", f"adversaries=[{{name: {name}, count: 4}}]")
     assert result.completed
@@ -38,7 +38,7 @@ def test_censoring_proposers_slow_steps_down_but_get_nobody_removed() -> None:
 LANE = "chain.source={name: shared_sequencer, params: {malicious: 0.4, slots_per_leader: 2, acts: ACTS, MORE}}"
 
 
-def test_censoring_leaders_delay_honest_calls_as_empty_slots_do_and_nobody_is_late() -> None:
+def test_censoring_sequencer_leaders_delay_transactions_like_empty_slots_and_get_nobody_removed() -> None:
     waits = []
     for acts in ("censor", "empty"):
         lane = LANE.replace("ACTS", acts).replace("MORE", "seed: 2")
@@ -56,7 +56,7 @@ def test_censoring_proposers_are_refused_with_a_shared_sequencer() -> None:
         run_small(lane, "beacon.epoch_outputs=80", *DEADLINES, attack("censoring_proposer", 2))
 
 
-def test_a_front_running_proposer_steals_the_reporters_reward_but_prevents_no_ban() -> None:
+def test_a_front_running_proposer_steals_the_challengers_reward_but_prevents_no_ban() -> None:
     groups = (
         "adversaries=[{name: invalid_dealing, count: 1, start_step: 0}, {name: front_running_proposer, count: 3}]"
     )
@@ -84,8 +84,10 @@ def test_block_spam_slows_steps_and_costs_the_spammers_ten_times_the_honest_fees
 
 
 @pytest.mark.parametrize("name", ["LongGradient", "Extreme", "Garbage"])
-def test_malformed_values_penalise_only_their_senders(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Also gradients of a wrong length, which are refused as a user's mistake before a run can meet them."""
+def test_malformed_values_from_attackers_neither_stop_the_job_nor_get_an_honest_peer_removed(
+    name: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """That includes gradients of a wrong length: the check that refuses them before a run is off here."""
     monkeypatch.setattr("simdfl.simulation.assembly.roles.check_decisions", lambda *arguments: None)
     world, result = run_small(
         "protocol.steps=6", f"adversaries=[{{name: 'tests.support.hostile:{name}', count: 3}}]"
@@ -95,7 +97,7 @@ def test_malformed_values_penalise_only_their_senders(name: str, monkeypatch: py
     assert not any(row["peer"] in world.honest for row in result.removals)
 
 
-def test_a_replayed_gradient_is_detected() -> None:
+def test_free_riders_that_replay_a_gradient_are_banned_and_nobody_else() -> None:
     world, result = run_small("protocol.steps=24", attack("free_rider"))
     assert reasons(result) == {"wrong gradient"}
     assert removed(result, "banned", True) == set(range(10)) - world.honest

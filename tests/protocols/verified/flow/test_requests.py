@@ -544,7 +544,7 @@ class Courier(Byzantine):
                     powers.send(range(10), "GRADIENT", step, Gradient(content), sender=maker, size_bytes=64)
 
 
-def test_a_gradient_cannot_travel_in_fewer_bytes_than_it_has() -> None:
+def test_an_attacker_cannot_understate_the_size_of_a_gradient_to_the_simulated_network() -> None:
     """Otherwise, attackers could relay some gradients impossibly fast in simulation, and make all
     others seem late.
     """
@@ -554,7 +554,9 @@ def test_a_gradient_cannot_travel_in_fewer_bytes_than_it_has() -> None:
     assert not rested(world)
 
 
-def test_transcripts_cannot_travel_in_fewer_bytes_than_they_have(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_attacker_cannot_understate_the_size_of_transcripts_to_the_simulated_network(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     world, sent = build_small(), []
     monkeypatch.setattr(world.network, "send", lambda message, *more, **named: sent.append(message))
     dealt = DealtEpoch(bytes(32), 0, range(1), (bytes(5000),), (b"",))
@@ -570,7 +572,9 @@ def test_transcripts_cannot_travel_in_fewer_bytes_than_they_have(monkeypatch: py
         ("SHOWN STRETCH", (*STRETCHES, "contracts.assumed_byzantine=1")),
     ],
 )
-def test_evidence_cannot_travel_in_fewer_bytes_than_it_has(topic: str, job: tuple[str, ...]) -> None:
+def test_an_attacker_cannot_understate_the_size_of_evidence_to_the_simulated_network(
+    topic: str, job: tuple[str, ...]
+) -> None:
     world, _ = run_small(*job, "protocol.steps=3", "contracts.deal_s=null")
     peer, shown = next(
         (peer, one)

@@ -135,7 +135,7 @@ class Debtor(Quitter):
         return turn.step < 2
 
 
-def test_a_peer_that_leaves_and_withholds_its_last_secret_is_listed_with_its_fine() -> None:
+def test_the_removals_table_records_the_fine_of_a_peer_that_leaves_and_withholds_its_last_secret() -> None:
     world, result = run_small(playing(Debtor), "protocol.steps=5", "contracts.assumed_byzantine=2")
     [fine] = events(world, "Fined")
     [row] = result.removals
@@ -179,6 +179,10 @@ def test_a_crashed_peer_is_eventually_ejected_but_neither_fined_nor_slashed(wher
 
 
 def test_a_peer_that_was_away_catches_up_and_works_again() -> None:
+    """A peer that is offline past one commit deadline is suspended once, but not removed.
+
+    From step 20 on, it contributes or validates in every step.
+    """
     away = f"faults=[{{name: crash, count: 1, start_step: 3, params: {{return_after_s: {COMMIT_S + 30}}}}}]"
     world, result = run_small(away, "protocol.steps=28")
     assert result.completed
@@ -258,8 +262,8 @@ def test_a_peer_rejects_further_copies_of_weights_that_it_has_received() -> None
     assert not peer.inbox.expects("STATE", 0, 2, 100)
 
 
-def test_a_request_to_an_author_admits_only_one_bulk_message() -> None:
-    """The author must not get one admission as the author, and another as the responder."""
+def test_each_request_lets_the_original_sender_of_a_bulk_message_deliver_only_one_copy() -> None:
+    """Admission control must not allow that peer one copy as the author, and another as the responder."""
     world = build_small()
     peer, nonsense = world.peers[0], Message("LONG", 0, 1, None, 1_000_000, Traffic.CONTROL)
     peer.become(peer.behaviour)  # as it does when the run begins
@@ -330,7 +334,7 @@ def test_a_withdrawal_blocked_by_a_front_running_challenge_is_retried() -> None:
 
 
 @pytest.mark.slow
-def test_a_return_blocked_by_a_front_running_challenge_is_retried() -> None:
+def test_an_ejected_peer_retries_rejoining_after_a_front_running_challenge_has_blocked_it() -> None:
     world = build_small("contracts.probation_steps=1", "protocol.steps=80", playing(Obstructor))
     lose_secret(world)
     world.run()

@@ -43,7 +43,7 @@ def names(run, key):
     return sum(key in notice for notice in run.notices)
 
 
-def test_without_outages_the_pause_policy_costs_no_time_and_little_gas():
+def test_without_outages_the_pause_policy_changes_step_time_by_under_1_percent_and_adds_under_10_percent_gas():
     usual, pausing = (silo({"peers.speed_spread": 0}, policy) for policy in ({}, PAUSE))
     assert pausing.figures["step_s"] == pytest.approx(usual.figures["step_s"], rel=0.01)
     assert pausing.figures["gas"] < 1.1 * usual.figures["gas"]
@@ -63,6 +63,9 @@ def test_a_returning_peer_requests_lost_gradients_at_once_also_without_the_pause
     ids=["outage", "blackout", "bandwidth"],
 )
 def test_the_pause_policy_survives_outages_that_harm_the_default_and_a_notice_recommends_it(weather):
+    """After outages or a drop in bandwidth, a job with `contracts.absence: pause` completes with one model, no
+    skipped update and no removal. With the default policy it does not, and a notice names that setting.
+    """
     harmed, run = silo(weather), silo(weather, PAUSE)
     assert not is_unharmed(harmed)
     assert names(harmed, "contracts.absence: pause")
@@ -76,6 +79,10 @@ def test_after_a_drop_in_bandwidth_a_pausing_jobs_step_takes_compute_plus_transf
 
 
 def test_a_pausing_job_survives_its_stated_number_of_absent_peers_and_aborts_with_one_more():
+    """The run reports that three of its 13 peers may be absent.
+
+    With four gone for good, it aborts after `pause_s`, slashes nobody, and returns the other peers' stakes.
+    """
     enough, too_few = (silo(away(*["100-"] * gone), PAUSE, {"contracts.pause_s": 900}) for gone in (3, 4))
     assert enough.assurance.most_absent[0] == 3
     assert is_unharmed(enough)
@@ -93,7 +100,7 @@ def test_a_straggler_is_not_ejected_and_delays_only_one_step_per_dispute_window(
     assert sum(run.steps.first_finished_s.diff() > 2 * STEP_S) == 1
 
 
-def test_a_secret_is_recovered_although_the_first_shares_were_lost():
+def test_a_paused_job_recovers_a_secret_although_outages_lost_the_first_shares_sent_for_it():
     world = build_small("contracts.absence=pause")
     stay_offline_at(world, [9], 3000, "Locked", output=2)
     stay_offline_at(world, range(4, 8), 1000, "Withheld", output=2)
@@ -106,8 +113,12 @@ def test_a_secret_is_recovered_although_the_first_shares_were_lost():
 
 
 @pytest.mark.parametrize("group", ["ideal", pytest.param("bls12_381", marks=pytest.mark.slow)])
-def test_a_paused_run_is_derived_by_the_audit_and_by_the_checker(group, tmp_path):
-    """Peer 0's secret is recovered. It is suspended twice, and then recalled while three others are away."""
+def test_a_paused_run_passes_the_audit_and_the_reference_implementation_reproduces_its_weights(group, tmp_path):
+    """`spec.checker` must recompute the final weights bit for bit from the published files.
+
+    The run includes a reconstructed secret, and a suspended peer that is called back because three others are
+    offline.
+    """
     job = "contracts.absence=pause", "adversaries=[]", "protocol.steps=14", f"beacon.group={group}"
     feedback = "learning.compression={name: top_k, params: {chunk: 16, keep: 4}}"
     world = build(load(SPEC / "run.yaml", [*job, feedback]).scenario)
@@ -124,7 +135,7 @@ def test_a_paused_run_is_derived_by_the_audit_and_by_the_checker(group, tmp_path
     assert checker.derive(folder).weights.tobytes() == result.params.tobytes()
 
 
-def test_summary_and_replay_show_a_pause(tmp_path):
+def test_the_summary_and_the_replay_page_state_how_long_a_job_was_paused(tmp_path):
     run = silo(away(*["100-2000"] * 4), PAUSE)
     said = f"for {run.figures['paused_s']:,.0f} s"
     assert said in " ".join(repr(run).split())
@@ -146,13 +157,18 @@ def test_settings_incompatible_with_the_pause_policy_are_refused(setting):
 
 
 def test_a_job_waits_at_most_a_quarter_of_pause_s_for_needed_peers_that_commit_and_leave():
+    """Three peers go offline for good in the middle of a step.
+
+    The job must complete, after pausing for little more than an hour at most.
+    """
     run = silo(away(*["215-"] * 3), PAUSE)
     assert run.outcome == "completed"
     assert run.figures["paused_s"] < 1.1 * 3600
 
 
 @pytest.mark.parametrize("spans", [["200-2000"] * 13, ["3-2000"] * 6], ids=["blackout", "dealing"])
-def test_a_standstill_counts_as_a_pause_although_no_contract_logs_one(spans):
+def test_the_reported_pause_time_includes_standstills_that_no_contract_logs(spans):
+    """All peers, or six during PVSS dealing, are offline for about half an hour; `paused_s` must show it."""
     run = silo(away(*spans), PAUSE)
     assert is_unharmed(run)
     assert 1500 < run.figures["paused_s"] < 2200
@@ -162,11 +178,12 @@ def test_a_run_has_a_notice_if_a_peer_missed_registration():
     assert names(silo(away("0-400"), PAUSE, {"contracts.pause_s": 400}), "contracts.register_s")
 
 
-def test_the_advice_to_pause_names_the_other_settings_that_must_change():
+def test_the_notice_that_recommends_the_pause_policy_also_names_the_beacon_scheme_that_it_needs():
     assert names(silo(away("137-900"), {"beacon.scheme": "commit_reveal"}), "beacon.scheme: pvss_ldei")
 
 
-def test_the_attack_matrix_runs_on_a_job_that_pauses(tmp_path):
+def test_the_attack_matrix_accepts_a_base_scenario_with_the_pause_policy(tmp_path):
+    """It skips `bias_beacon` there, and `withhold_reveal` gets nobody removed."""
     (base := tmp_path / "base.yaml").write_text(SMALL.replace("contracts: {", "contracts: {absence: pause, "))
     rows = run_matrix(all_cells(["bias_beacon", "withhold_reveal"], ["verified"]), base, 1, tmp_path, workers=1)
     assert [(row["attack"], row["removed"]) for row in rows] == [("none", 0), ("withhold_reveal", 0)]

@@ -50,7 +50,10 @@ class Staller(Byzantine):
 def test_attackers_within_the_default_bound_force_no_skipped_update_in_a_job_with_evidence(
     liars: int, assumed: str, least: float
 ) -> None:
-    """With one attacker more, at least 60 % of the updates must still be made."""
+    """In the scenario `assurance`, the default Byzantine bound is three.
+
+    With four attackers, at least 60 % of the updates must still be made.
+    """
     job = (f"contracts.assumed_byzantine={assumed}", "protocol.steps=40")
     world = build(load("assurance", [*job, playing(Staller, liars)]).scenario)
     result = world.run()
@@ -294,7 +297,9 @@ class Leaver(Byzantine):
 
 @pytest.mark.slow
 def test_a_suspended_attacker_that_leaves_gets_no_second_honest_peer_suspended() -> None:
-    """The bound 4b < n - m assumes that each attacker keeps at most one honest peer suspended at a time."""
+    """The bound 4b < n - m, for b attackers, n peers and m validators, assumes that each attacker keeps at most
+    one honest peer suspended at a time.
+    """
     for seed in range(1, 9):
         job = ("protocol.steps=12", "protocol.validators=4", "contracts.assumed_byzantine=null", f"seed={seed}")
         world = build(load("private_data", [*job, playing(Leaver)]).scenario)
@@ -321,7 +326,7 @@ class Returner(Staller):
 
 @pytest.mark.slow
 def test_leaving_and_rejoining_during_a_suspension_forces_no_skipped_update() -> None:
-    """The bound 4b < n - m holds here, with three attackers, 15 peers and two validators."""
+    """The bound 4b < n - m holds here, with b = 3 attackers, n = 15 peers and m = 2 validators."""
     job = ("peers.count=15", "protocol.steps=60", "contracts.assumed_byzantine=null", playing(Returner, 3))
     world: Any = build(
         load("private_data", [*job, "contracts.probation_steps=1", "beacon.epoch_outputs=4"]).scenario
@@ -347,7 +352,7 @@ class LateTogether(Byzantine):
 
 
 @pytest.mark.parametrize(("liars", "validators"), [(5, 2), (6, 1)])
-def test_attackers_reduce_the_number_of_validators_only_above_the_default_bound(
+def test_attackers_reduce_the_number_of_validators_only_above_the_default_byzantine_bound(
     liars: int, validators: int
 ) -> None:
     """They all cheat in one step and get themselves suspended, so that fewer active peers are left

@@ -1,4 +1,9 @@
-"""Attacks and faults in the phase SUM: honest peers agree, nobody is framed, and a false report is slashed."""
+"""Attacks and faults in the partitioned exchange: honest peers agree, and none of them is framed.
+
+Each peer sums one partition of all gradients. Contributors then report sketches (random linear projections) of
+their gradients, against which the sum is checked. If no quorum accepts it, the step falls back to sending whole
+updates to everybody.
+"""
 
 from dataclasses import replace
 
@@ -29,7 +34,8 @@ SHORT = (PARTITIONED, "protocol.steps=4")
 
 
 @pytest.mark.parametrize("name", ["sign_flip", "nan", "inf"])
-def test_an_invalid_gradient_is_clipped_and_slashed_without_a_fallback(name):
+def test_senders_of_invalid_gradients_are_removed_without_a_fallback_to_whole_updates(name):
+    """Sign-flipped or non-finite gradients get exactly their senders removed, and accuracy still exceeds 60 %."""
     world, result = run_small(PARTITIONED, *SOON, attack(name, 2))
     assert result.summary["fallback_steps"] == 0
     assert {row["peer"] for row in result.removals} == liars_of(world)
@@ -39,7 +45,12 @@ def test_an_invalid_gradient_is_clipped_and_slashed_without_a_fallback(name):
 @pytest.mark.parametrize(
     "name", ["withhold_part", "withhold_aggregate", "withhold_report", "equivocate", "lying_projections"]
 )
-def test_a_saboteur_forces_the_fallback_and_changes_no_weight(name):
+def test_sabotaging_the_exchange_forces_a_fallback_to_whole_updates_but_does_not_corrupt_the_weights(name):
+    """One attacker withholds or falsifies its messages.
+
+    The weights match a NumPy reference, nobody is penalised, and the summary reports the fallbacks and recommends
+    exchanging whole updates.
+    """
     world, result = run_small(*SHORT, "protocol.validators=0", attack(name, 1))
     assert result.summary["fallback_steps"] == 2
     assert result.summary["faster_exchange"]["name"] == "whole"
@@ -50,8 +61,11 @@ def test_a_saboteur_forces_the_fallback_and_changes_no_weight(name):
     assert not result.removals
 
 
-def test_a_covered_false_sum_gets_its_reporters_slashed_and_listed(tmp_path):
-    """The attackers commit to valid gradients: only their reports are false."""
+def test_attackers_that_hide_a_false_sum_behind_false_sketches_are_banned_and_named_by_the_audit(tmp_path):
+    """They commit to valid gradients, shift the sum slightly, and report sketches that match the shift.
+
+    No step falls back to whole updates, and no honest peer is removed.
+    """
     world, result = run_small(PARTITIONED, *SOON, attack("aggregation_shift", 2, size=0.1))
     assert result.summary["fallback_steps"] == 0
     assert removed(result, "banned", True) == liars_of(world) == {row["peer"] for row in result.removals}
@@ -60,7 +74,8 @@ def test_a_covered_false_sum_gets_its_reporters_slashed_and_listed(tmp_path):
     assert {(lie.maker, lie.is_hidden) for lie in outcome.wrong} == {(peer, False) for peer in liars_of(world)}
 
 
-def test_no_report_covers_a_shift_beyond_the_bound():
+def test_a_sum_shifted_beyond_the_clipping_bound_is_rejected_despite_matching_false_sketches():
+    """Both attacked steps fall back to whole updates, and the weights match an attack-free NumPy reference."""
     world, result = run_small(*SHORT, attack("aggregation_shift", size=2, relative=False))
     assert result.summary["fallback_steps"] == 2
     assert result.params == pytest.approx(plain_weights(world, range(4)), abs=1e-6)
@@ -73,7 +88,11 @@ class DeceivesTwo(Byzantine):
         return -value if receiver < 2 else value
 
 
-def test_owners_with_a_false_sum_fetch_the_accepted_one_and_refuse_forgeries():
+def test_peers_that_were_sent_a_false_sum_fetch_the_one_accepted_on_chain_and_reject_forged_responses():
+    """Three attackers deceive two peers, and give a quorum the true sum.
+
+    All end with the same weights, without a fallback to whole updates, a dispute or a suspension.
+    """
     world = build_small(PARTITIONED, seated_at(DeceivesTwo, [7, 8, 9]), "learning.nominal_parameters=100000")
     for peer in world.peers[7:]:
         answer = peer.exchange._requests.answer
@@ -98,8 +117,12 @@ def tamper(world, change):
 
 
 @pytest.mark.parametrize(("topic", "piece"), [(NONCE, 0), (REPORT, 0), (PART, 1)])
-def test_a_nonce_context_or_sketch_that_was_not_committed_is_refused(topic, piece):
-    """A free nonce could choose the seed, a free sketch the plan, and a report under another plan could frame."""
+def test_a_tampered_nonce_report_context_or_gradient_sketch_forces_a_fallback_to_whole_updates(topic, piece):
+    """Each must match the value that was fixed earlier.
+
+    Otherwise, an attacker could choose the seed of the sum's check, choose the clip factors, or frame a peer with
+    a report that was made under other clip factors.
+    """
     world = build_small(*SHORT, "protocol.validators=0")
 
     def change(sent, pieces, receiver):
@@ -110,14 +133,14 @@ def test_a_nonce_context_or_sketch_that_was_not_committed_is_refused(topic, piec
     assert world.run().summary["fallback_steps"] == 4
 
 
-def test_a_committed_sketch_that_is_not_finite_falls_back(monkeypatch):
+def test_a_committed_gradient_sketch_of_nans_forces_a_fallback_to_whole_updates(monkeypatch):
     monkeypatch.setattr(
         "simdfl.protocols.verified.job.first_sketch", lambda *_: np.full(2048, np.nan, "f4").tobytes()
     )
     assert run_small(*SHORT)[1].summary["fallback_steps"] == 4
 
 
-def test_a_partition_counts_only_at_its_owner_and_with_its_signature():
+def test_a_gradient_partition_is_accepted_only_by_the_peer_that_sums_it_and_only_with_a_valid_signature():
     world, _ = calm_run(*SHORT)
     sender, message = next(iter(world.peers[0].inbox.peek(PART, 3).items()))
     assert world.peers[0].inbox.admits(PART, 3, sender, message)
@@ -125,8 +148,11 @@ def test_a_partition_counts_only_at_its_owner_and_with_its_signature():
     assert not world.peers[0].inbox.admits(PART, 3, sender, replace(message, signature=bytes(65)))
 
 
-def test_a_checker_without_the_header_abstains():
-    """Judging by the commitment alone would acquit a false report, and slash its honest challenger."""
+def test_a_validator_fetches_a_missing_header_of_the_accepted_sum_and_abstains_if_nobody_has_it():
+    """The header holds the hashes of the reported sketches.
+
+    Judging by the gradient's commitment alone would acquit a false report, and slash its honest challenger.
+    """
     world, _ = run_small(*SHORT)
     checker = world.peers[0]
     checker.records[3].header = None
@@ -140,7 +166,8 @@ def test_a_checker_without_the_header_abstains():
     assert world.env.run(world.env.process(checker.checks.record_of(2))) is None
 
 
-def test_a_distrusted_contributor_is_excluded_through_the_fallback(monkeypatch):
+def test_peers_fall_back_to_whole_updates_to_exclude_a_contributor_that_is_losing_an_open_dispute(monkeypatch):
+    """A majority has voted against it, so none of its gradients may be included. Not every step may fall back."""
     monkeypatch.setattr("simdfl.chain.history.ChainHistory.distrusted", [9])
     world, result = run_small(*SHORT, "protocol.validators=0")
     assert not any(9 in counted for counted in world.chain.history.counted.values())
@@ -148,7 +175,8 @@ def test_a_distrusted_contributor_is_excluded_through_the_fallback(monkeypatch):
 
 
 @pytest.mark.parametrize("absence", ["penalise", "pause"])
-def test_a_peer_that_was_offline_catches_up_and_works_again(absence):
+def test_a_peer_that_was_offline_is_suspended_then_catches_up_and_sums_a_partition_again(absence):
+    """No step falls back to whole updates, and all peers end with the same weights."""
     away = "faults=[{name: crash, peers: [0], start_step: 2, params: {return_after_s: 200}}]"
     world, result = run_small(
         PARTITIONED, away, "protocol.steps=24", f"contracts.absence={absence}", "contracts.probation_steps=1"

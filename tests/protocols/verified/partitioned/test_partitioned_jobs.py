@@ -30,8 +30,8 @@ FEATURES = {
 }
 
 
-def test_a_plain_loop_reproduces_the_weights():
-    """The radius clips every gradient, so that exact CenteredClip would give other weights."""
+def test_the_final_weights_match_a_numpy_reference_that_computes_clip_factors_from_sketches():
+    """The radius clips every gradient, so the reference with exact CenteredClip must give other weights."""
     world, result = run_small(PARTITIONED, "protocol.clip_radius=0.2", "protocol.steps=4")
     assert result.summary["fallback_steps"] == result.summary["failed_transactions"] == 0
     assert result.params == pytest.approx(plain_weights(world, range(4)), abs=1e-6)
@@ -41,7 +41,9 @@ def test_a_plain_loop_reproduces_the_weights():
 
 @pytest.mark.parametrize("feature", FEATURES)
 @pytest.mark.extended
-def test_a_calm_job_never_falls_back_and_is_clean(feature, tmp_path):
+def test_an_honest_job_with_any_supported_feature_needs_no_fallback_to_whole_updates_and_passes_the_audit(
+    feature, tmp_path
+):
     world, result = run_small(PARTITIONED, "contracts.assumed_byzantine=2", *FEATURES[feature])
     assert (result.outcome, result.summary["fallback_steps"], result.removals) == ("completed", 0, [])
     assert weights_agree(world, result)
@@ -52,8 +54,8 @@ def test_a_calm_job_never_falls_back_and_is_clean(feature, tmp_path):
 
 
 @pytest.mark.extended
-def test_bytes_work_and_time_follow_from_the_partitions():
-    """Ten owners and no validators: each sends nine partitions and nine sums of 10 MB, at 20 Mbit/s."""
+def test_traffic_sketching_time_and_step_time_match_their_closed_form_values():
+    """Ten peers and no validators: each sends nine partitions and nine sums of 10 MB, at 20 Mbit/s."""
     _, result = run_small(
         PARTITIONED, *LARGE, "protocol.validators=0", "protocol.steps=3", "learning.nominal_flops=1"
     )
@@ -67,7 +69,11 @@ def test_bytes_work_and_time_follow_from_the_partitions():
 
 
 @pytest.mark.extended
-def test_the_summary_names_the_exchange_that_saves_much():
+def test_the_summary_recommends_the_other_exchange_mode_only_in_the_slower_run():
+    """Partitions are faster for a large model, and whole updates for a small one.
+
+    The predicted saving per step must be within 10 % of the simulated one.
+    """
     small = {"beacon.group": "ideal", "learning.model.name": "logistic", "peers.count": 10, "protocol.steps": 3}
     large = small | {"learning.nominal_parameters": 25_000_000, "network.uplink_mbps": 20}
     for settings, better, worse in ((large, "partitioned", "whole"), (small, "whole", "partitioned")):
@@ -84,7 +90,8 @@ def test_the_summary_names_the_exchange_that_saves_much():
     "setting",
     ["protocol.arithmetic.name=tolerant", "contracts.contribution={every: 2}", "protocol.anchoring.policy=epoch"],
 )
-def test_settings_that_need_whole_updates_are_refused(setting):
+def test_the_partitioned_exchange_refuses_settings_that_need_whole_updates(setting):
+    """These are tolerant arithmetic, contribution rewards and the sidechain. The error names both keys."""
     with pytest.raises(UserError, match=rf"protocol\.exchange: .*{setting.partition('=')[0]}"):
         build_small(PARTITIONED, setting)
 
@@ -98,11 +105,13 @@ def test_settings_that_need_whole_updates_are_refused(setting):
         ((PARTITIONED, attack("lying_norm")), "adversaries.0"),
     ],
 )
-def test_a_setting_without_effect_gets_a_notice(settings, key):
+def test_a_setting_or_attack_without_effect_under_the_chosen_protocol_and_exchange_is_named_in_a_notice(
+    settings, key
+):
     assert any(key in notice for notice in build_small(*settings).notices)
 
 
-def test_the_replay_shows_owners_accepted_sums_and_fallbacks():
+def test_the_replay_shows_who_summed_the_partitions_and_which_step_fell_back_to_whole_updates():
     world, result = run_small(PARTITIONED, "protocol.steps=3", attack("withhold_report"))
     chronicle = Chronicle(world.job.terms)
     for block in told_blocks(result.blocks, world.job.terms.members):
@@ -113,14 +122,15 @@ def test_the_replay_shows_owners_accepted_sums_and_fallbacks():
         assert bool(scene.event) == (not step.header) == (step.number == 2)
 
 
-def test_partitions_are_compressed_and_sums_are_not():
+def test_float16_compression_halves_the_bytes_of_gradient_partitions_but_not_of_their_sums():
     _, result = run_small(
         PARTITIONED, *LARGE, "protocol.validators=0", "protocol.steps=2", "learning.compression.name=float16"
     )
     assert result.summary["gradient_bytes"] == pytest.approx(9 * (5e6 + 10e6), rel=1e-3)
 
 
-def test_a_peer_on_probation_gets_the_sums_without_asking():
+def test_a_newcomer_on_probation_is_sent_the_partition_sums_without_requesting_them():
+    """It sums no partition itself, but must still get the step's aggregate."""
     world, _ = run_small(PARTITIONED, "contracts.assumed_byzantine=2", *FEATURES["newcomer"], "protocol.steps=6")
     [newcomer] = [world.peers[index] for index in world.job.terms.latecomers]
     assert newcomer.index not in world.chain.history.owners[5]

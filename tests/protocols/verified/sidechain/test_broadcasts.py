@@ -50,7 +50,7 @@ def forget_what_was_passed_on(world: World) -> None:
 
 
 @pytest.mark.parametrize("topic", ["PROPOSAL", "CERTIFICATE"])
-def test_of_hoarded_blocks_a_peer_relays_only_the_last_two_and_only_once(topic: str) -> None:
+def test_a_peer_that_is_sent_many_old_blocks_relays_only_the_newest_two_and_each_only_once(topic: str) -> None:
     """Otherwise, its own transactions would queue behind them."""
     world, sent = played(4)
     old = [message for message in sent if message.topic == topic]
@@ -94,6 +94,10 @@ def test_a_certificate_for_an_uncertified_block_is_not_relayed() -> None:
 
 
 def test_a_peer_relays_one_anchor_signature_per_signer_for_only_two_epochs() -> None:
+    """An attacker sends two signatures for each of six epochs, and a forged one.
+
+    Only the first valid signatures for two of those epochs are relayed.
+    """
     world, _ = played(7)
     [liar] = liars_of(world)
     forget_what_was_passed_on(world)

@@ -382,7 +382,7 @@ SHORT = (
 
 
 @pytest.mark.slow
-def test_a_run_whose_last_anchor_pays_nothing_is_not_clean(
+def test_a_run_whose_last_anchor_pays_nothing_fails_the_audit(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     """Signing such an anchor takes a majority of the keys, and leaves everybody without a reward."""

@@ -1,4 +1,8 @@
-"""Attackers delay the sidechain's blocks. Its clock must stop meanwhile, so that no deadline passes."""
+"""Attackers delay the sidechain's blocks.
+
+Its clock, the block timestamps by which contracts measure deadlines, must stop meanwhile, so that no deadline
+passes.
+"""
 
 from __future__ import annotations
 
@@ -297,7 +301,7 @@ def run_tickers(n: int, liars: list[int], epoch: int, steps: int, seed: int = 1)
 
 
 @pytest.mark.slow
-def test_repeated_short_stops_of_the_clock_do_not_keep_peers_from_confirming_transcripts() -> None:
+def test_repeated_short_stops_of_the_sidechain_clock_do_not_keep_peers_from_confirming_transcripts() -> None:
     """Their wait for an attacker's missing transcript must still end."""
     world, result = run_tickers(16, [0, 4, 8, 12], 0, 6)
     assert result.completed, events(world, "Aborted")
@@ -435,8 +439,12 @@ class Snail(Byzantine):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("liars", [[0, 1, 2, 3, 4, 5], [0, 7, 14]])
-def test_hidden_blocks_cannot_slow_the_sidechain_until_the_base_chain_stops_waiting(liars: list[int]) -> None:
-    """The delay of a hidden block must not grow with the number of consecutive Byzantine proposers."""
+def test_hidden_blocks_cannot_make_the_sidechain_miss_its_settlement_deadline_on_the_base_chain(
+    liars: list[int],
+) -> None:
+    """No block may stop the sidechain's clock for longer than `SETTLE_S` plus a second, even with six consecutive
+    Byzantine proposers.
+    """
     world = default_channel("peers.count=21", "protocol.steps=6", seated_at(Snail, liars))
     channel, stops_s = world.chain, []
     channel.on_block.append(lambda block: stops_s.append(channel.stopped_s))
@@ -564,14 +572,18 @@ class Freezer(Secretive):
             client._network.set_down(powers.index, False)
 
 
-def test_rounds_missed_just_after_a_block_do_not_stop_the_clock() -> None:
-    """Attack: hide each block from the next proposers and add another, so that no deadline ever passes."""
+def test_making_proposers_miss_their_rounds_slows_the_sidechain_clock_by_less_than_a_factor_of_five() -> None:
+    """Attack: hide each block from the next proposers and add another, so that no deadline ever passes.
+
+    Block timestamps must still advance at over a fifth of the rate of simulated time.
+    """
     agree(is_on=False)
     world = default_channel(seated_at(Freezer, [0, 4, 8, 12]), "protocol.steps=8")
     assert slowness(world, 60.0, 110.0) < 5
 
 
-def test_a_crashed_proposer_does_not_stop_the_clock_while_no_transaction_is_overdue() -> None:
+def test_a_crashed_proposer_does_not_stop_the_sidechain_clock_while_no_transaction_is_overdue() -> None:
+    """Over the whole job, block timestamps must fall less than a second behind simulated time."""
     world = default_channel(
         "peers.count=10", "protocol.steps=3", "faults=[{name: crash, count: 1, start_step: 1}]"
     )
@@ -630,7 +642,7 @@ class Plaintiff(Byzantine):
 
 
 @pytest.mark.slow
-def test_a_challenged_peer_that_is_offline_only_while_the_clock_is_stopped_is_not_ejected() -> None:
+def test_a_challenged_peer_that_is_offline_only_while_the_sidechain_clock_is_stopped_is_not_ejected() -> None:
     """The voters' back-off must not grow meanwhile, so that they request its evidence again in time."""
     world = default_channel("protocol.steps=8", "learning.privacy.data=private", seated_at(Plaintiff, [0, 4, 8]))
     stay_offline_at(world, [5], 3000.0, "Hearing", hearing=1)

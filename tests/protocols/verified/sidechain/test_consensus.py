@@ -512,7 +512,7 @@ def test_a_peer_serves_only_blocks_that_it_has() -> None:
     assert given == [(1, 1), (1, 2), (2, 1), (2, 2), (2, 3), (2, 4), (2, 5)]
 
 
-def test_serving_old_blocks_takes_a_fixed_small_share_of_the_uplink() -> None:
+def test_serving_old_blocks_takes_an_eighteenth_of_the_uplink() -> None:
     """Otherwise, requests for thousands of them could delay the peer's own transactions."""
     world, sent = after_a_run()
     for asker in [1, 2, 3] * 3:
@@ -636,13 +636,14 @@ def test_push_gossip_is_refused_on_the_sidechain() -> None:
 def test_the_sidechain_accepts_only_gossip_strategies_that_declare_sends_once(
     name: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """The attribute `sends_once` promises that a strategy does not send a peer the same message many times."""
     default_channel(f"network.gossip.name={name}")
     monkeypatch.delattr(STRATEGIES[name], "sends_once")
     with pytest.raises(UserError, match="many times"):
         default_channel(f"network.gossip.name={name}")
 
 
-def test_links_too_slow_for_the_sidechain_are_refused_with_a_bandwidth_that_suffices() -> None:
+def test_links_too_slow_for_the_sidechain_are_refused_and_the_error_names_a_sufficient_bandwidth() -> None:
     """On slower ones, revotes would pile up and keep gradients from arriving in time."""
     job = ("peers.count=10", "protocol.steps=1")
     with pytest.raises(UserError, match="need links of") as refused:

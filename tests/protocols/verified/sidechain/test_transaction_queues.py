@@ -71,6 +71,9 @@ def test_a_commitment_or_reveal_is_on_time_behind_the_largest_transaction(functi
 
 
 def test_peers_stop_waiting_early_enough_for_their_transaction_to_queue_behind_a_large_one() -> None:
+    """After a peer's wait in the reveal phase, a large `recover` transaction and an ordinary one must both be
+    able to leave before half of the deadline has passed.
+    """
     world = default_channel("peers.count=30", liars((Narrow, 1)))
     peer, deadline_s = world.peers[min(world.honest)], world.job.terms.reveal_s
     peer.phase = SeenPhase(Phase.REVEAL, 1, deadline_s)
@@ -208,7 +211,7 @@ class NarrowAndLeaves(Narrow):
 
 
 @pytest.mark.slow
-def test_an_attacker_is_banned_although_votes_queue_behind_recoveries_of_secrets() -> None:
+def test_an_attacker_is_banned_although_votes_queue_behind_transactions_that_recover_secrets() -> None:
     """Attack: withhold secrets once challenged, so that the voters' large recovery transactions
     delay their votes.
     """

@@ -246,7 +246,7 @@ def test_attackers_that_share_certificates_only_among_themselves_cannot_censor_s
 
 @pytest.mark.slow
 def test_recovering_many_secrets_over_slow_links_makes_no_honest_peer_late() -> None:
-    """Each recovery takes seconds to relay, so peers must not all submit every one."""
+    """A transaction with a reconstructed secret takes seconds to relay, so peers must not all submit each."""
     narrow = ("network.uplink_mbps=0.36", "network.downlink_mbps=0.36", "protocol.anchoring.policy=epoch")
     job = ("peers.count=20", "contracts={}", "protocol.steps=4", "beacon.epoch_outputs=16")
     world, result = run_small(*narrow, *job, attack("withhold_reveal", 5))
@@ -255,9 +255,14 @@ def test_recovering_many_secrets_over_slow_links_makes_no_honest_peer_late() -> 
     assert sum(row["calls"] for row in result.calls if row["function"] == "recover") <= 15
 
 
-def test_a_peer_paces_its_recoveries_by_the_time_that_its_earlier_ones_take_to_leave(
+def test_a_peer_submits_reconstructed_secrets_no_faster_than_its_transaction_rate_limit_can_send_them(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
+    """Three attackers withhold their beacon secrets.
+
+    A peer's third `recover` transaction must wait for the sending time of the two before it, less the burst
+    allowance of one second (`KEPT_S`).
+    """
     made: dict[int, list[tuple[float, float]]] = defaultdict(list)
     narrow = ("network.uplink_mbps=0.3", "network.downlink_mbps=0.3", "protocol.anchoring.policy=epoch")
     world = build_small(*narrow, "contracts={}", "protocol.steps=4", attack("withhold_reveal", 3))
@@ -380,7 +385,7 @@ MODEST = replace(DEVICES["laptop_cpu"], flops_per_s=4e6)
 
 
 @pytest.mark.slow
-def test_contributions_are_paid_with_the_longest_valuation_that_is_accepted() -> None:
+def test_all_contribution_rewards_are_paid_when_updates_are_valued_on_the_most_samples_allowed() -> None:
     """After valuing the updates, there must still be time for the transactions that pay."""
     job = ("protocol.steps=15", "network.latency_ms=20", f"peers.device={__name__}:MODEST")
     for records in range(800, 0, -25):

@@ -23,7 +23,7 @@ def values(*updates: float) -> list[float]:
     return [weights[peer] / FIXED_ONE for peer in range(len(updates))]
 
 
-def test_a_single_update_is_worth_the_fall_of_the_loss() -> None:
+def test_the_contribution_value_of_a_single_update_is_the_loss_reduction_that_it_causes() -> None:
     assert values(1) == [9 - 4]
 
 
@@ -31,5 +31,5 @@ def test_an_update_that_does_not_lower_the_loss_is_worth_nothing() -> None:
     assert values(-1) == values(0) == [0]
 
 
-def test_equal_updates_share_the_fall_of_the_loss() -> None:
+def test_the_contribution_values_of_two_equal_updates_add_up_to_their_joint_loss_reduction() -> None:
     assert sum(values(1, 1)) == 9 - 4

@@ -63,7 +63,12 @@ def harmed(result: RunResult) -> list[int]:
         "beacon={verification: on_chain, group: ideal, threshold_percent: 50}",
     ],
 )
-def test_derived_deadlines_suffice_on_every_kind_of_chain(change: str) -> None:
+def test_default_deadlines_suffice_on_every_kind_of_chain(change: str) -> None:
+    """Deadlines that the user leaves unset are computed from the scenario.
+
+    With them, an attacked job completes without harm to honest peers, and revealing and recovering secrets each
+    get at least 40 blocks.
+    """
     world = make(LIARS, change)
     result = world.run()
     assert result.outcome == "completed"
@@ -81,7 +86,7 @@ def test_a_job_with_blocks_of_50_ms_is_faster_than_with_blocks_of_a_second() -> 
     assert very_short.simulated_s < short.simulated_s
 
 
-def test_derived_deadlines_suffice_for_a_large_model() -> None:
+def test_default_deadlines_suffice_for_a_large_model() -> None:
     result = make(LIARS, *LARGE, "protocol.steps=18").run()  # enough for a validator to meet the attacker
     assert result.outcome == "completed"
     assert harmed(result) == []
@@ -89,7 +94,7 @@ def test_derived_deadlines_suffice_for_a_large_model() -> None:
 
 
 @pytest.mark.parametrize("protocol", ["all_reduce", "parameter_server", "btard", "gossip_sgd"])
-def test_in_protocols_without_a_chain_derived_timeouts_lose_no_update_of_a_large_model(protocol: str) -> None:
+def test_in_protocols_without_a_chain_default_timeouts_lose_no_update_of_a_large_model(protocol: str) -> None:
     name, server = f"protocol.name={protocol}", "network.server={uplink_mbps: 1000}"
     changes = (name, server) if protocol == "parameter_server" else (name,)
     small, large = make(*changes).run(), make(*changes, *LARGE).run()
@@ -98,7 +103,9 @@ def test_in_protocols_without_a_chain_derived_timeouts_lose_no_update_of_a_large
         make(*changes, *LARGE, "contracts.reveal_s=3")
 
 
-def test_derived_deadlines_are_declared_in_the_manifest_and_used_by_the_audit(tmp_path: Path) -> None:
+def test_automatically_computed_deadlines_are_declared_in_the_manifest_and_used_by_the_audit(
+    tmp_path: Path,
+) -> None:
     result = make(LIARS, ETHEREUM).run()
     write_publication(tmp_path, result)
     published = open_published(tmp_path)
@@ -111,7 +118,9 @@ def test_derived_deadlines_are_declared_in_the_manifest_and_used_by_the_audit(tm
 
 
 @pytest.mark.parametrize("chain", ["chain.profile=app_chain", ETHEREUM])
-def test_setting_the_derived_deadlines_explicitly_gives_the_same_run(chain: str) -> None:
+def test_setting_deadlines_explicitly_to_their_automatically_computed_values_gives_the_same_run(
+    chain: str,
+) -> None:
     result = make(chain).run()
     same = [f"contracts.{name}={seconds}" for name, seconds in result.summary["deadlines"].items()]
     assert make(chain, *same).run().trace_digest == result.trace_digest
@@ -127,7 +136,7 @@ def test_deadlines_set_by_the_user_are_kept() -> None:
     assert deadlines(make(f"contracts={set_s}").scenario) == set_s
 
 
-def test_a_deadline_shorter_than_the_synchrony_bound_needs_gets_a_notice_with_the_right_value() -> None:
+def test_a_deadline_too_short_for_the_synchrony_bound_gets_a_notice_with_the_least_sufficient_value() -> None:
     [notice] = make("contracts.reveal_s=20", "contracts.commit_s=500").notices
     assert "commit_s" not in notice
     [advised_s] = re.findall(r"contracts.reveal_s .* should be (\d+) s", notice)
@@ -143,7 +152,7 @@ def test_a_transaction_expiry_too_short_for_censorship_and_forks_is_refused(fork
     assert make(f"chain.reorgs={forks}", f"chain.expiry_s={least_s}").run().completed
 
 
-def test_all_deadlines_that_are_too_short_are_named_at_once_with_times_that_are_enough() -> None:
+def test_one_error_names_all_deadlines_that_are_too_short_and_a_sufficient_value_for_each() -> None:
     short = [f"contracts.{name}=3" for name in USUAL_S]
     with pytest.raises(UserError) as caught:
         make(ETHEREUM, *LARGE, *short)
@@ -227,7 +236,7 @@ UNEVEN = ("peers.speed_spread=0.7", "learning.nominal_parameters=1000", "learnin
 
 @pytest.mark.slow
 @pytest.mark.parametrize("settings", [ROUNDS, RECORDS, UNEVEN], ids=["rounds", "records", "uneven"])
-def test_derived_deadlines_cover_large_evidence_and_uneven_devices(settings: tuple[str, ...]) -> None:
+def test_default_deadlines_allow_for_large_evidence_and_uneven_devices(settings: tuple[str, ...]) -> None:
     """No honest peer may be suspended or challenged."""
     world = make(*settings, "protocol.steps=6")
     result = world.run()
@@ -267,7 +276,7 @@ def test_a_job_is_refused_if_its_steps_can_be_too_short_to_value_updates(flops: 
         usual_world("contracts.contribution={}", *large, f"learning.nominal_flops={flops}", f"faults={faults}")
 
 
-def test_the_derived_commit_deadline_has_eight_spare_blocks_also_with_a_small_byzantine_bound() -> None:
+def test_the_default_commit_deadline_exceeds_the_minimum_by_eight_blocks_with_a_small_byzantine_bound() -> None:
     job = "peers.count=40", "contracts.assumed_byzantine=1", "learning.nominal_parameters=1000000"
     with pytest.raises(UserError, match="commit_s") as refused:
         usual_world(*job, "contracts.commit_s=20")
@@ -370,7 +379,7 @@ def test_the_voting_period_covers_hashing_a_huge_recomputed_gradient() -> None:
     ],
     ids=["clipping", "hashing"],
 )
-def test_derived_deadlines_cover_the_time_for_clipping_and_hashing(job: tuple[str, ...]) -> None:
+def test_default_deadlines_allow_for_the_time_of_clipping_and_hashing(job: tuple[str, ...]) -> None:
     world = build(load("data_centre", job).scenario)
     world.run()
     assert not rested(world)
@@ -433,7 +442,7 @@ def test_every_deadline_of_a_step_outlasts_the_spreading_of_transcripts() -> Non
 @pytest.mark.parametrize(
     "membership", ["{count: 5, leave_step: 1}", "{count: 1, leave_step: 1}, {count: 4, join_step: 17}"]
 )
-def test_deadlines_allow_for_the_larger_dealings_of_a_shrunken_group(membership: str) -> None:
+def test_deadlines_allow_for_the_larger_transcript_volume_of_a_shrunken_group(membership: str) -> None:
     """With fewer receivers, each transcript packs fewer secrets.
 
     Latecomers that have not joined yet are absent too.

@@ -12,7 +12,9 @@ PRIVATE = "learning.privacy.data=private"
 
 
 @pytest.mark.parametrize("more", [[attack("sign_flip")], [attack("false_accusation"), "protocol.validators=0"]])
-def test_the_disclosed_share_counts_the_distinct_private_samples_in_sent_evidence(more, monkeypatch):
+def test_the_reported_fraction_of_disclosed_data_counts_the_distinct_private_samples_sent_as_evidence(
+    more, monkeypatch
+):
     readers, send = defaultdict(set), Evidence._send
 
     def tapped(evidence, step, whom, what, content):
@@ -34,7 +36,7 @@ def test_the_disclosed_share_counts_the_distinct_private_samples_in_sent_evidenc
         assert row["disclosed_share"] == sum(owner == peer for owner, _ in readers) / sizes[peer]
 
 
-def test_a_run_on_public_data_reports_no_disclosed_share():
+def test_a_run_on_public_data_reports_no_fraction_of_disclosed_samples():
     assert run_small("protocol.steps=2")[1].summary["disclosed_share"] is None
 
 

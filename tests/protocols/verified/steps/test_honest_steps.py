@@ -49,6 +49,7 @@ def test_every_peer_withdraws_its_stake_plus_a_reward_for_every_step(
 
 
 def test_same_seed_same_run_in_another_process_too() -> None:
+    """A seed gives the same trace digest in a process with another `PYTHONHASHSEED`; another seed does not."""
     script = (
         "from tests.support.small_runs import run_small; print(run_small('protocol.steps=3')[1].trace_digest)"
     )
@@ -86,7 +87,7 @@ def test_gradients_are_computed_while_a_step_becomes_final() -> None:
 
 
 @pytest.mark.parametrize("scheme", ["commit_reveal", "randao", "pvss_scrape", "ideal"])
-def test_an_honest_run_completes_with_each_of_the_other_beacon_schemes(scheme: str) -> None:
+def test_an_honest_run_completes_with_each_non_default_beacon_scheme(scheme: str) -> None:
     world, result = run_small(f"beacon.scheme={scheme}")
     assert (result.completed, result.removals) == (True, [])
     assert weights_agree(world, result)

@@ -142,7 +142,7 @@ def test_a_peer_that_is_offline_when_its_evidence_is_needed_is_ejected_but_keeps
 
 
 @pytest.mark.slow
-def test_a_false_residual_in_one_round_still_raises_the_final_loss():
+def test_false_error_feedback_residuals_in_a_single_round_raise_the_final_loss_by_over_2_percent():
     def loss(*overrides):
         return run_small(*ROUNDS, TOP_K, "protocol.validators=1", *overrides)[1].steps[-1]["loss"]
 
@@ -234,7 +234,7 @@ def test_other_protocols_learn_with_local_steps_and_send_fewer_bytes_with_compre
     assert 0.2 < packed / whole < (0.75 if protocol == "btard" else 0.4)
 
 
-def test_btard_refuses_error_feedback():
+def test_the_btard_protocol_refuses_compression_with_error_feedback():
     with pytest.raises(UserError, match="error_feedback"):
         run_small("protocol.name=btard", *ROUNDS, TOP_K)
 
@@ -283,7 +283,7 @@ def test_segments_of_local_steps_are_refused_in_exact_arithmetic():
         run_small(*ROUNDS, by_stretches(2))
 
 
-def test_the_shared_weights_stay_usable_after_many_checkpoints_pass_through_the_cache():
+def test_the_initial_weights_still_yield_gradients_after_300_checkpoints_have_passed_through_the_cache():
     training = build_small(*ROUNDS).training
     for place in range(300):
         training.engine.put(training.genesis.params + np.float32(1 + place))
@@ -413,7 +413,7 @@ def test_an_attacker_cannot_overwrite_honest_updates_in_shared_memory():
     assert not removed(result, "banned", byzantine=False)
 
 
-def test_all_have_committed_to_their_private_data_when_the_first_step_begins():
+def test_all_peers_have_committed_to_their_private_data_when_the_first_step_begins():
     """With the beacon `ideal` it begins when the last peer registers."""
     world, result = run_small("learning.privacy.data=private", "beacon.scheme=ideal", "protocol.steps=2")
     assert len(events(world, "Committed")) == 10 + 8 + 8

@@ -105,9 +105,13 @@ def test_a_transcript_that_precedes_its_block_is_delivered_with_that_block() -> 
         ("local", 80, 10**4, 10**4 + 24),
     ],
 )
-def test_a_rejected_message_costs_what_leaves_until_the_reset_arrives(
+def test_a_rejected_message_costs_the_bytes_sent_until_the_connection_reset_reaches_its_sender(
     knowledge: str, mbps: float, size_bytes: int, wasted: int
 ) -> None:
+    """That is one round trip of traffic, at least the first congestion window and at most the whole message.
+
+    With `network.knowledge: shared` it costs nothing.
+    """
     links = f"uplink_mbps: {mbps}, downlink_mbps: 1000, latency_ms: 50, access_latency_ms: 0"
     world = build_small(f"network={{knowledge: {knowledge}, {links}}}", "contracts.short_deadlines=lengthen")
     unwanted = Message("STATE", 0, 0, None, size_bytes, Traffic.GRADIENT)
@@ -118,14 +122,15 @@ def test_a_rejected_message_costs_what_leaves_until_the_reset_arrives(
     assert world.peers[1].inbox.peek("STATE", 0) == {}
 
 
-def test_messages_sent_with_send_each_are_subject_to_admission_control_too() -> None:
+def test_a_message_sent_to_several_peers_at_once_is_subject_to_admission_control_at_each() -> None:
+    """Each copy from `send_each` that is rejected costs only the first congestion window."""
     world = build_small(LOCAL, "network.uplink_mbps=8", "network.latency_ms=1")
     world.peers[0].transport.send_each(Message("STATE", 0, 0, None, 10**7, Traffic.GRADIENT), [1, 2])
     world.env.run(until=100.0)
     assert world.network.bytes_by_class()["gradient"][0] == 2 * FIRST_WINDOW
 
 
-def test_a_deferred_response_that_is_dropped_at_its_turn_costs_bytes_too() -> None:
+def test_a_queued_duplicate_response_that_the_receiver_drops_still_costs_its_first_congestion_window() -> None:
     world = build_small(LOCAL, "network.uplink_mbps=8", "network.latency_ms=1")
     reader, response = world.peers[0], Message("NEWS", 0, 1, None, 10**5, Traffic.BEACON)
     reader.inbox.admit("NEWS", lambda *slot: True, lambda *slot: True)
@@ -138,7 +143,7 @@ def test_a_deferred_response_that_is_dropped_at_its_turn_costs_bytes_too() -> No
 
 
 @pytest.mark.extended
-def test_a_sidechain_is_anchored_and_settled_from_local_views() -> None:
+def test_a_sidechain_job_with_local_knowledge_removes_its_attackers_and_settles_on_the_base_chain() -> None:
     world = build_small(LOCAL, attack("sign_flip", 2), *CHANNEL, "protocol.steps=16")
     result = world.run()
     assert world.chains.base.job.contracts["anchor"].is_settled

@@ -74,7 +74,7 @@ def test_pruning_keeps_the_request_records_of_a_disputed_step() -> None:
     assert [*kept, [*peer.exchange._has_room], sorted(peer.membership._wanted)] == [[1, 3]] * 4
 
 
-def test_a_bounded_window_lets_no_replay_through_and_allows_for_reordering() -> None:
+def test_the_anti_replay_window_rejects_every_repeat_and_accepts_messages_reordered_within_its_size() -> None:
     chance, window, passed = random.Random(1), ReplayWindow(16), []
     for number in sorted(range(500), key=lambda number: number + chance.uniform(0, 15)):
         assert window.is_new(number.to_bytes(8))

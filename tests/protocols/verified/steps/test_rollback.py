@@ -26,8 +26,11 @@ TOP_K = "learning.compression={name: top_k, params: {chunk: 64, keep: 8}}"
 
 
 @pytest.mark.parametrize("more", [(), (PARTITIONED,), ("contracts.absence=pause",), ("network.knowledge=local",)])
-def test_the_weights_are_those_of_a_plain_loop_over_the_surviving_steps(more, tmp_path):
-    """With K = 9, step 9 is settled from step 18 to step 26."""
+def test_after_a_rollback_the_weights_match_a_numpy_reference_that_skips_the_undone_steps(more, tmp_path):
+    """The attack begins in step 19, so with `rollback_steps=9` the ban undoes all steps from 9 on.
+
+    The summary and the audit must report those steps, and find no harm left in the weights.
+    """
     world, result = calm_run(*JOB, *more)
     [ban] = result.removals
     surviving = [*range(9), *range(ban["step"] + 1, 32)]
@@ -38,7 +41,8 @@ def test_the_weights_are_those_of_a_plain_loop_over_the_surviving_steps(more, tm
     assert (outcome.verdict, outcome.effect, outcome.undoing.undone) == ("clean", 0, [[9, ban["step"]]])
 
 
-def test_residuals_restart_with_a_rollback(tmp_path):
+def test_a_rollback_resets_error_feedback_residuals(tmp_path):
+    """The first update after it builds on no earlier residual, the next one does again, and the audit passes."""
     rounds = "learning.local_steps={count: 2, optimiser: {name: sgd, learning_rate: 0.1}}"
     world, result = run_small(*JOB, TOP_K, rounds, "contracts.assumed_byzantine=1")
     [step] = world.chain.history.rollbacks.targets
@@ -48,7 +52,8 @@ def test_residuals_restart_with_a_rollback(tmp_path):
     assert audit_with_head(tmp_path / "run", result).verdict == "clean"
 
 
-def test_withheld_evidence_rolls_back_without_a_verdict():
+def test_withholding_evidence_in_a_dispute_causes_one_rollback_although_nobody_is_banned():
+    """The dispute is adjourned, and the peers return to the initial weights."""
     hiding = "adversaries=[{name: refuse_to_show, peers: [9], start_step: 2}]"
     world, result = run_small(*ROLLING_BACK, hiding, "learning.privacy.data=private", "protocol.steps=60")
     assert events(world, "Adjourned")
@@ -57,13 +62,13 @@ def test_withheld_evidence_rolls_back_without_a_verdict():
     assert weights_agree(world, result)
 
 
-def test_a_calm_job_has_the_same_times_and_weights_as_without_the_key():
+def test_enabling_rollbacks_changes_neither_step_times_nor_weights_of_a_job_without_attackers():
     runs = (run_small("protocol.steps=20", *key)[1] for key in ((), ("protocol.rollback_steps=9",)))
     without, with_key = ([(row["finished_s"], row["state"]) for row in run.steps] for run in runs)
     assert without == with_key
 
 
-def test_a_target_that_was_undone_is_not_reached():
+def test_a_target_loss_no_longer_counts_as_reached_once_a_rollback_undoes_the_steps_that_reached_it():
     _, result = calm_run(*JOB)
     [rollback] = [row for row in result.steps if row["rolled_back_to"] is not None]
     target = Target("loss", result.steps[16]["loss"])
@@ -72,8 +77,10 @@ def test_a_target_that_was_undone_is_not_reached():
 
 
 @pytest.mark.parametrize("exchange", ["whole", "partitioned"])
-def test_a_peer_that_was_offline_across_a_rollback_syncs_and_follows_the_next(exchange):
-    """It misses both the settling of step 9 and the first rollback, and needs that state for the second."""
+def test_a_peer_that_was_offline_during_a_rollback_syncs_its_state_and_takes_part_in_the_next_rollback(exchange):
+    """State sync must bring it both saved rollback checkpoints beside the current state, since the second
+    rollback restores one that it has missed.
+    """
     attacks = ATTACK[:-1] + ", {name: sign_flip, peers: [8], start_step: 36}]"
     world = build_small(
         *JOB, attacks, "protocol.steps=48", "contracts.absence=pause", f"protocol.exchange={exchange}"
@@ -92,7 +99,8 @@ def test_a_peer_that_was_offline_across_a_rollback_syncs_and_follows_the_next(ex
     assert dict(sizes)["STATE"] == pytest.approx(3 * 2 * 4 * 650, rel=0.02)  # three states with momentum
 
 
-def test_a_checkpoint_counts_only_with_all_three_confirmed_states():
+def test_state_sync_is_accepted_only_if_the_current_state_and_both_rollback_checkpoints_match_the_chain():
+    """A response is rejected if it replaces any of the three, omits the checkpoints, or claims a false digest."""
     world, _ = calm_run(*ROLLING_BACK, "protocol.steps=20")
     peer = world.peers[0]
     record = peer.records[19]
@@ -106,8 +114,10 @@ def test_a_checkpoint_counts_only_with_all_three_confirmed_states():
         assert not peer.inbox.admits("STATE", 19, 1, replace(message, content=content))
 
 
-def test_auto_is_the_least_k_that_an_attacker_survives_once_in_a_hundred():
-    """It contributes in 11 of 13 steps, is sampled with 2 / 11, and 9 of its 12 validators are honest."""
+def test_rollback_steps_auto_is_the_fewest_steps_in_which_an_attacker_is_caught_with_over_99_percent():
+    """The attacker contributes in 11 of 13 steps, is sampled with probability 2/11, and 9 of its 12 possible
+    validators are honest. That gives 38 steps.
+    """
     world = build_small("protocol.rollback_steps=auto", "peers.count=13", "contracts.assumed_byzantine=4")
     escape = 1 - 11 / 13 * 2 / 11 * 9 / 12
     assert escape**38 < 0.01 < escape**37
@@ -117,21 +127,27 @@ def test_auto_is_the_least_k_that_an_attacker_survives_once_in_a_hundred():
 @pytest.mark.parametrize(
     "settings", [["protocol.rollback_steps=8"], ["protocol.rollback_steps=auto", "protocol.validators=0"]]
 )
-def test_a_k_that_protects_nothing_is_refused(settings):
+def test_rollback_steps_is_refused_if_within_the_dispute_window_or_auto_without_validators(settings):
+    """It must exceed the dispute window of eight steps, and without validators no number of steps catches an
+    attacker.
+    """
     with pytest.raises(UserError, match=r"protocol\.rollback_steps"):
         build_small(*settings)
 
 
 @pytest.mark.parametrize("protocol", ["verified", "btard"])
-def test_without_the_key_a_conviction_leaves_its_harm(protocol):
+def test_without_rollbacks_the_summary_reports_that_a_convicted_attacker_has_affected_the_final_weights(protocol):
     _, result = run_small(
         f"protocol.name={protocol}", "protocol.validators=3", ATTACK.replace("19", "0"), "protocol.steps=12"
     )
     assert (result.summary["undone_steps"], result.summary["harm_remains"]) == (None, "final")
 
 
-def test_auto_counts_only_the_validators_that_the_contracts_draw():
-    """With 7 of 16 peers Byzantine they draw one, which samples an attacker with 1 / 16."""
+def test_rollback_steps_auto_uses_the_number_of_validators_that_the_contracts_actually_sample():
+    """With 7 of 16 peers Byzantine there is only one, which checks a given attacker with probability 1/16.
+
+    Catching that attacker with 99 % then takes 121 steps.
+    """
     settings = build_small("protocol.rollback_steps=auto").scenario
     escape = 1 - 1 / 16 * 9 / 15
     assert escape**121 < 0.01 < escape**120
@@ -139,18 +155,20 @@ def test_auto_counts_only_the_validators_that_the_contracts_draw():
 
 
 @pytest.mark.parametrize("value", ["-1", "9.5", "true", "often"])
-def test_a_value_that_is_no_k_is_refused_with_the_choices(value):
+def test_a_negative_or_non_integer_rollback_steps_is_refused_with_an_error_that_mentions_auto(value):
     with pytest.raises(UserError, match=r"protocol\.rollback_steps: .*auto"):
         build_small(f"protocol.rollback_steps={value}")
 
 
-def test_a_job_too_short_to_settle_anything_says_so():
+def test_a_job_too_short_for_any_rollback_checkpoint_to_become_final_gets_a_notice():
+    """With `rollback_steps=9`, a job of 8 steps gets the notice, and one of 20 steps does not."""
     for steps, is_short in ((8, True), (20, False)):
         world, _ = calm_run(*ROLLING_BACK, f"protocol.steps={steps}")
         assert any("settled" in notice for notice in world.notices) == is_short
 
 
-def test_auto_allows_for_validators_that_recompute_half_a_round():
+def test_rollback_steps_auto_halves_the_detection_rate_if_validators_recompute_half_of_the_local_steps():
+    """Catching an attacker with 99 % then takes 78 steps."""
     halves = "learning.local_steps={count: 2, stretches: 2}", "protocol.arithmetic.name=tolerant"
     settings = build_small("protocol.rollback_steps=auto", *halves).scenario
     escape = 1 - 2 / 13 * 9 / 12 / 2
@@ -158,7 +176,7 @@ def test_auto_allows_for_validators_that_recompute_half_a_round():
     assert rollback_steps(settings, [13], 4) == 78
 
 
-def test_restored_weights_are_evaluated_between_the_regular_evaluations():
+def test_weights_restored_by_a_rollback_are_evaluated_even_if_no_evaluation_is_scheduled_for_that_step():
     _, result = run_small(*JOB, "learning.evaluate_every=16")
     [rollback] = [row for row in result.steps if row["rolled_back_to"] is not None]
     assert [row["step"] for row in result.steps if row["loss"] is not None] == [0, 16, rollback["step"], 31]

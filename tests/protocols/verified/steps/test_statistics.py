@@ -31,6 +31,7 @@ def outcome(trial: int, reveals: tuple[int, ...]) -> bytes:
 
 
 def test_a_fair_beacon_pairs_an_honest_validator_with_a_byzantine_peer_in_26_percent_of_steps() -> None:
+    """With 7 of 16 peers Byzantine and one validator, the probability is 7/16 * 9/15."""
     assert pytest.approx(0.2625) == FAIR
     hits = sum(is_honest_catch(outcome(trial, ())) for trial in range(4000))
     assert_rate(hits, 4000, FAIR)

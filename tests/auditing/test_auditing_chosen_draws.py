@@ -80,7 +80,7 @@ def test_grinding_the_beacon_so_that_no_gradient_is_checked_is_a_violation(tmp_p
 
 
 @pytest.mark.slow
-def test_the_audit_derives_the_number_of_validators_that_the_contracts_sample() -> None:
+def test_the_audit_recomputes_the_number_of_validators_that_the_contracts_sample() -> None:
     """It depends on the number of peers and on the Byzantine bound, which a ban lowers and a newcomer raises."""
     job = ("peers.count=9", "protocol.steps=22", "protocol.validators=4", "contracts.assumed_byzantine=2")
     cheap = ("beacon={group: ideal, epoch_outputs: 4}", "membership=[{count: 1, join_step: 8}]")

@@ -19,7 +19,7 @@ ALL_ARE_NEEDED = ("peers.count=6", "protocol.validators=1", "contracts.assumed_b
 
 
 @pytest.mark.slow
-def test_a_run_that_skips_every_batch_of_one_class_is_not_derived(tmp_path: Path) -> None:
+def test_the_audit_is_inconclusive_if_every_batch_with_one_class_is_skipped(tmp_path: Path) -> None:
     """Two Byzantine peers force a skipped update whenever a batch contains class 8.
 
     The audit must report `excluded_gradients`.
@@ -39,9 +39,10 @@ def test_a_run_that_skips_every_batch_of_one_class_is_not_derived(tmp_path: Path
 
 
 @pytest.mark.parametrize(("spoiled", "verdict"), [(2, "clean"), (3, "not derived")])
-def test_a_run_with_over_a_quarter_of_its_gradients_excluded_is_not_derived_at_levels_1_and_2(
+def test_the_audit_is_inconclusive_if_over_a_quarter_of_all_gradients_were_excluded(
     tmp_path: Path, spoiled: int, verdict: str
 ) -> None:
+    """This holds at levels 1 and 2, which recompute gradients. The chain-only audit (level 0) just warns."""
     world = build_run(*ALL_ARE_NEEDED, "protocol.steps=9")
     for liar in world.peers[:2]:
         liar.behaviour.sends_part = lambda turn, receiver: not 1 <= turn.step <= spoiled

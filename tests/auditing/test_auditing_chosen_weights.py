@@ -1,4 +1,4 @@
-"""Attackers steer a run to weights of their choice, and the audit must not derive it."""
+"""Attackers steer a run to weights of their choice, and the audit must not accept it."""
 
 from __future__ import annotations
 
@@ -70,7 +70,7 @@ def pull_together(world: Any, liars: set[int], decide: Any, length: float) -> No
         peer.behaviour.gradient = partial(gradient, peer)
 
 
-def test_forged_updates_that_install_chosen_weights_are_not_derived(
+def test_the_audit_flags_forged_updates_that_install_chosen_weights(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     """Two forged updates make valid gradients inflate the distance travelled, so that the third, which installs
@@ -126,10 +126,11 @@ def unit_of(number: int) -> np.ndarray:
 def test_a_forged_last_update_is_not_derived_under_default_settings(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
-    """Of 66 participants, 32 are Byzantine, and prepare two dead units.
+    """The audit must report `unpublished_gradient`, and so not accept a forged last update.
 
-    One inflates the distance travelled. The other makes the last valid gradients 160 clipping radii long, so that
-    rounding and one hidden gradient explain any aggregate. The audit must report `unpublished_gradient`.
+    Of 66 participants, 32 are Byzantine, and prepare two dead units. One inflates the distance travelled. The
+    other makes the last valid gradients 160 clipping radii long, so that rounding and one hidden gradient explain
+    any aggregate.
     """
     steps, liars, load = 100, set(range(32)), 52.0
     world = build(loads("name: x", "x", ("peers.count=100",)).scenario)

@@ -16,7 +16,7 @@ ROOT = Path(__file__).parents[2]
 SOURCES = [path.read_text("utf-8") for path in (ROOT / "simdfl" / "auditing").glob("*.py")]
 
 
-def test_the_manual_lists_every_code() -> None:
+def test_the_manual_lists_the_code_of_every_audit_finding() -> None:
     """The page is also the record of what was promised: a code that is renamed or removed fails here."""
     page = (ROOT / "docs" / "audit-codes.md").read_text("utf-8")
     assert re.findall(r"^\| `(\w+)` \|", page, flags=re.M) == list(Code)

@@ -26,7 +26,7 @@ from simdfl.support.canonical import canonical_json
 from tests.support.audited_run import Forger, audit, publish, run_once
 
 
-def test_the_first_line_names_verdict_level_and_head(
+def test_the_reports_first_line_names_the_verdict_the_audit_level_and_the_chain_head(
     run_folder: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     head = run_once().blocks[-1].hash.hex()
@@ -85,7 +85,7 @@ def audit_that_does(what: str, run_folder: Path, *words: str) -> subprocess.Pope
         ("os.abort()", (), "signal"),
     ],
 )
-def test_an_audit_that_hangs_or_crashes_in_native_code_ends_as_not_derived_with_the_cause(
+def test_an_audit_that_hangs_or_crashes_in_native_code_is_inconclusive_and_names_the_cause(
     what: str, limit: tuple[str, ...], said: str, run_folder: Path
 ) -> None:
     """Native code can block all threads, exhaust the memory or abort the process."""
@@ -96,6 +96,7 @@ def test_an_audit_that_hangs_or_crashes_in_native_code_ends_as_not_derived_with_
 
 @pytest.mark.slow
 def test_an_audit_is_stopped_near_its_memory_limit(run_folder: Path) -> None:
+    """With a limit of 1 GB, it is stopped after allocating between 0.4 and 1.5 GB."""
     grows = "[(b'x' * 10**8, print(tenths, flush=True), time.sleep(0.05)) for tenths in range(1, 30)]"
     *_, tenths, _, last = (
         audit_that_does(grows, run_folder, "--memory", "1").communicate(timeout=100)[0].splitlines()
@@ -257,7 +258,7 @@ def test_a_run_that_ends_at_its_initial_weights_can_be_certified_with_a_warning(
     assert WARNINGS["steps"] in capsys.readouterr().out
 
 
-def test_a_level_1_certificate_says_how_many_steps_were_recomputed(
+def test_the_certificate_of_a_sampling_audit_says_how_many_steps_were_recomputed(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     """Readers must not take the invalid gradients of the sampled steps for all that the run has."""
@@ -331,7 +332,7 @@ def test_the_report_of_a_forged_or_unreadable_folder_claims_no_guarantee(
         (folder / "manifest.json").unlink(missing_ok=True)
 
 
-def test_a_symbolic_link_is_not_followed_because_its_path_begins_with_dev(
+def test_a_symbolic_link_is_not_followed_even_if_its_path_begins_with_dev(
     run_folder: Path, tmp_path: Path
 ) -> None:
     """Only files such as /dev/stdout are written in place; a folder in /dev/shm is as untrusted as any other."""
@@ -353,7 +354,7 @@ def test_a_file_that_is_not_a_certificate_is_refused(
     assert not capsys.readouterr().out
 
 
-def test_a_certificate_overwrites_neither_a_key_nor_a_certificate_of_a_higher_level(
+def test_a_certificate_overwrites_neither_a_key_nor_a_certificate_of_a_more_thorough_audit(
     run_folder: Path, tmp_path: Path
 ) -> None:
     key, certificate = tmp_path / "my.key", tmp_path / "certificate.json"
@@ -411,7 +412,7 @@ def test_swapping_the_published_weights_does_not_change_the_reported_effect_of_i
     assert "model.npy" in as_text(after).splitlines()[1]
 
 
-def test_level_0_reports_the_effect_of_invalid_gradients_as_unknown_not_as_zero(run_folder: Path) -> None:
+def test_a_chain_only_audit_reports_the_effect_of_invalid_gradients_as_unknown_not_zero(run_folder: Path) -> None:
     assert [as_record(audit(run_folder, level))["effect_of_exceptions"] for level in (0, 2)] == [None, 0.0]
 
 

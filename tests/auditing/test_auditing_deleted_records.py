@@ -32,8 +32,9 @@ def let_all_pass(world: Any) -> None:
 def test_deleting_an_invalid_gradient_does_not_excuse_colluding_validators_when_weights_are_unconfirmed(
     tmp_path: Path,
 ) -> None:
-    """No majority commits to weights before the end, so deleting the first invalid gradient makes all later ones
-    hidden. The run must still not be derived.
+    """The audit must not accept the run, although the deletion makes all later invalid gradients unverifiable.
+
+    No majority commits to weights before the end, so the audit cannot confirm the weights after that step.
     """
     world = build(loads("name: x", "x", ("adversaries=[{name: wrong_batch, peers: [0]}]",)).scenario)
     let_all_pass(world)
@@ -54,7 +55,7 @@ def test_deleting_an_invalid_gradient_does_not_excuse_colluding_validators_when_
 
 @pytest.mark.slow
 def test_deleting_residuals_does_not_excuse_validators_that_approved_invalid_gradients(tmp_path: Path) -> None:
-    """Anybody can delete error-feedback residuals, without a key. The run must still not be derived."""
+    """Anybody can delete error-feedback residuals, without a key. The audit must still not accept the run."""
     world = build_run(
         "adversaries=[{name: wrong_batch, peers: [0]}]", "protocol.steps=14", "protocol.validators=3", TOP_K
     )
@@ -94,6 +95,7 @@ def test_a_ban_before_the_first_step_does_not_suppress_the_warning_about_low_sta
 
 @pytest.mark.slow
 def test_deleting_residuals_cannot_get_an_honest_peer_named_for_invalid_gradients(tmp_path: Path) -> None:
+    """Without a peer's error-feedback residuals, the audit cannot verify its gradients, and must blame nobody."""
     result = build(load("open_model", ["protocol.steps=8", "adversaries=[]"]).scenario).run()
     folder, head = publish(tmp_path / "run", result), result.blocks[-1].hash.hex()
     write_records(folder / "remainders.bin", [one for one in result.publication.remainders if one[1] != 3])
@@ -135,7 +137,7 @@ def audit_without_the_lie(world: Any, tmp_path: Path) -> Any:
 
 
 @pytest.mark.slow
-def test_a_run_is_not_derived_if_a_forged_update_gets_an_honest_validator_banned(tmp_path: Path) -> None:
+def test_a_run_fails_the_audit_if_a_forged_update_gets_an_honest_validator_banned(tmp_path: Path) -> None:
     """The majority applies a forged update and deletes the evidence.
 
     The one honest peer then has other weights, challenges a gradient, and is banned for a false accusation.
@@ -151,7 +153,7 @@ def test_a_run_is_not_derived_if_a_forged_update_gets_an_honest_validator_banned
 
 
 @pytest.mark.slow
-def test_a_run_is_not_derived_if_a_forged_update_gets_an_honest_peers_stake_frozen(tmp_path: Path) -> None:
+def test_a_run_fails_the_audit_if_a_forged_update_gets_an_honest_peers_stake_frozen(tmp_path: Path) -> None:
     """The majority applies a forged update and challenges the one honest peer in the last step.
 
     Its voters claim to lack evidence, although this job needs none.
@@ -212,7 +214,10 @@ def test_banning_a_peer_for_an_oversized_gradient_is_no_violation_in_tolerant_ar
 
 @pytest.mark.slow
 def test_level_1_names_no_honest_peer_whose_weights_differ_after_a_forged_update(tmp_path: Path) -> None:
-    """The forged step may be outside the sample, but the victim has committed to its own weights."""
+    """An audit that recomputes only sampled steps (level 1) must not blame the victim of a forged update.
+
+    The forged step may be outside the sample, but the victim has committed to its own weights.
+    """
     victim = 7
     result = leave_behind(victim, 3, "protocol.steps=100").run()
     folder, head = publish(tmp_path / "run", result), result.blocks[-1].hash.hex()
@@ -222,7 +227,9 @@ def test_level_1_names_no_honest_peer_whose_weights_differ_after_a_forged_update
 
 
 @pytest.mark.slow
-def test_level_2_names_no_honest_newcomer_whose_weights_differ_after_a_forged_update(tmp_path: Path) -> None:
+def test_a_full_audit_blames_no_honest_newcomer_whose_weights_differ_after_a_forged_update(
+    tmp_path: Path,
+) -> None:
     """A peer on probation commits to no weights, so the chain does not show that it has other ones."""
     step = 4
     more = (

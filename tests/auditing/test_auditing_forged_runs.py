@@ -84,12 +84,12 @@ class Huge(Byzantine):
 
 
 @pytest.mark.parametrize(("radius", "verdict"), [(1, "violation"), (1e-7, "not derived")])
-def test_a_hidden_gradient_does_not_get_a_forged_aggregate_derived(
+def test_a_forged_aggregate_fails_the_audit_even_if_one_of_its_gradients_is_unpublished(
     radius: float, verdict: str, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
-    """A huge published gradient must not excuse the forgery.
+    """A huge published gradient must not excuse the forgery, which is a violation.
 
-    With a tiny clipping radius, rounding could explain it, so the run is only not derived.
+    With a tiny clipping radius, rounding could explain it, so the audit is only inconclusive.
     """
     honest = Job.aggregate
 
@@ -106,10 +106,10 @@ def test_a_hidden_gradient_does_not_get_a_forged_aggregate_derived(
     assert audit(folder, 2).verdict == verdict
 
 
-def test_level_1_finds_a_single_forged_step_only_if_it_samples_it_and_states_that_risk(
+def test_a_sampling_audit_can_miss_a_single_forged_step_and_states_that_risk(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
-    """One forged step can install any weights. Level 2 always finds it."""
+    """One forged step can install any weights. The full audit, which recomputes every step, always finds it."""
     honest, names = Job.aggregate, []
 
     def aggregate(self: Job, roots: Any, gradients: Any) -> tuple[np.ndarray, bytes]:
@@ -135,7 +135,7 @@ class Pull(Byzantine):
         return np.ones_like(turn.own_gradient())
 
 
-def test_level_1_reports_its_count_of_invalid_gradients_as_a_lower_bound(tmp_path: Path) -> None:
+def test_a_sampling_audit_reports_its_count_of_invalid_gradients_as_a_lower_bound(tmp_path: Path) -> None:
     """Three peers attack in every step, but the sampled steps show only a small part of their effect."""
     liars = f"adversaries=[{{name: '{__name__}:Pull', count: 3}}]"
     folder = publish(tmp_path / "run", build_run("protocol.steps=20", "protocol.validators=0", liars).run())
@@ -147,7 +147,7 @@ def test_level_1_reports_its_count_of_invalid_gradients_as_a_lower_bound(tmp_pat
 
 
 def test_an_anchor_with_false_payouts_is_a_violation(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    """All peers sign an anchor whose amounts differ from those of the sidechain's contracts."""
+    """All peers sign a base-chain checkpoint (anchor) whose payouts differ from those of the sidechain."""
     world = build_run("protocol.anchoring.policy=epoch")
     right = world.chain.job.settlement
 
@@ -164,7 +164,10 @@ def test_an_anchor_with_false_payouts_is_a_violation(monkeypatch: pytest.MonkeyP
 def test_a_wrong_verdict_in_a_dispute_is_a_violation_from_level_1_on(
     finding: Finding, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
-    """All voters convict a valid gradient, or all acquit an invalid one."""
+    """All voters convict a valid gradient, or all acquit an invalid one.
+
+    Audits that recompute disputed gradients (level 1 and up) prove that; the chain-only audit is inconclusive.
+    """
 
     def judge(*arguments: Any) -> Any:
         yield from ()
@@ -218,10 +221,7 @@ def test_ejecting_a_peer_for_a_canary_whose_seed_is_on_chain_is_a_violation(
 def test_undeclared_private_data_are_rejected_by_honest_peers_or_reported_by_the_audit(
     who_agree: int, validators: int, tmp_path: Path
 ) -> None:
-    """One peer commits to data that the manifest does not declare.
-
-    If all peers accept that, the run is not derived.
-    """
+    """One peer commits to data that are not in the manifest. If all accept that, the audit is inconclusive."""
     world = build_run(
         "learning.privacy.data=private",
         f"protocol.validators={validators}",
@@ -247,7 +247,7 @@ def test_private_data_without_any_root_in_the_manifest_are_reported_as_undeclare
 
 
 @pytest.mark.slow
-def test_a_run_is_not_derived_if_an_attacker_is_challenged_repeatedly_and_nobody_votes(
+def test_the_audit_is_inconclusive_if_an_attacker_is_challenged_repeatedly_and_nobody_votes(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     """Challenges without a ban must not count as detections."""
@@ -259,7 +259,7 @@ def test_a_run_is_not_derived_if_an_attacker_is_challenged_repeatedly_and_nobody
 
 
 @pytest.mark.slow
-def test_a_run_is_not_derived_if_voters_ban_a_repeatedly_challenged_attacker_only_at_the_end(
+def test_the_audit_is_inconclusive_if_voters_ban_a_repeatedly_challenged_attacker_only_at_the_end(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     """One late ban must not turn all earlier challenges into detections."""
@@ -276,7 +276,7 @@ def test_a_run_is_not_derived_if_voters_ban_a_repeatedly_challenged_attacker_onl
 
 
 @pytest.mark.slow
-def test_a_run_is_not_derived_if_voters_eject_an_attacker_and_let_it_return_without_a_verdict(
+def test_the_audit_is_inconclusive_if_voters_eject_an_attacker_and_let_it_return_without_a_verdict(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     """They eject it for withheld evidence, dismiss the dispute by a split vote, and then stop voting."""
@@ -307,7 +307,7 @@ def test_a_false_data_set_name_in_the_manifest_is_a_violation(
     assert found(outcome) == ["dataset_name"]
 
 
-def test_a_manifest_that_declares_another_protocol_is_not_derived(
+def test_the_audit_refuses_a_manifest_that_declares_another_protocol(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     """The manifest says BTARD, but the peers ran `verified`."""
@@ -347,7 +347,7 @@ def test_steps_after_the_last_confirmed_weights_are_not_counted_as_made(
         ("configuration", {"chain": {"source": {"name": "ethereum", "params": {"audited_by": "universities"}}}}),
     ],
 )
-def test_a_manifest_with_settings_or_text_that_have_no_effect_is_not_derived(
+def test_the_audit_refuses_a_manifest_with_settings_or_text_that_have_no_effect(
     section: str, changes: dict[str, Any], monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     """They could mislead its readers, for example into believing that gradients were aggregated by Krum."""
@@ -363,7 +363,7 @@ def test_a_manifest_with_settings_or_text_that_have_no_effect_is_not_derived(
     ("name", "verdict"),
     [("chains:Own", "clean"), ("object:ChainProfile-0a1b2c3d", "clean"), ("confirmed: 99.9 %", "not derived")],
 )
-def test_a_chain_profile_may_be_a_users_own_name_but_not_free_text(
+def test_the_audit_accepts_a_custom_chain_profiles_name_in_the_manifest_but_no_free_text(
     name: str, verdict: str, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     declare(monkeypatch, lambda manifest: manifest["configuration"].update(chain={"profile": name}))
@@ -377,7 +377,7 @@ def test_a_chain_profile_may_be_a_users_own_name_but_not_free_text(
     assert audit(folder, 2).verdict == verdict
 
 
-def test_a_manifest_that_declares_segments_of_local_steps_that_were_not_used_is_not_derived(
+def test_the_audit_refuses_a_manifest_that_declares_unused_segments_of_local_steps(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     """No run accepts `stretches` in exact arithmetic, so the audit must not either."""
@@ -395,7 +395,7 @@ def test_false_initial_weights_of_a_job_without_confirmed_weights_do_not_pass(
 ) -> None:
     """The deployer declares chosen weights, and the job ends before a majority commits to any.
 
-    Level 0 does not derive the run, and level 1 finds a violation.
+    The chain-only audit is inconclusive, and one that recomputes the initial weights finds a violation.
     """
     wanted = np.ones_like(run_once().params)
     genesis = digest("simdfl/state", canonical_float32(wanted), b"").hex()
@@ -483,7 +483,7 @@ def test_bans_are_not_reported_if_the_given_head_differs_from_that_of_the_copy(t
     assert "Banned" not in as_text(outcome)
 
 
-def test_senders_of_invalid_gradients_are_named_only_with_the_real_head_and_no_violation(tmp_path: Path) -> None:
+def test_senders_of_invalid_gradients_are_named_only_with_a_trusted_head_and_no_violation(tmp_path: Path) -> None:
     """Anybody can drop a transaction from a copy of the chain, and so make an honest gradient seem invalid."""
     result = run_once("protocol.steps=12", "adversaries=[{name: sign_flip, count: 2}]")
     folder, liars = publish(tmp_path / "run", result), {row["peer"] for row in result.peers if row["byzantine"]}
@@ -497,7 +497,7 @@ def test_senders_of_invalid_gradients_are_named_only_with_the_real_head_and_no_v
 
 
 @pytest.mark.parametrize("level", [0, 2])
-def test_a_job_that_never_began_is_not_derived(level: int, tmp_path: Path) -> None:
+def test_the_audit_of_a_job_that_never_began_is_inconclusive(level: int, tmp_path: Path) -> None:
     world = build_run("protocol.steps=10000", "learning.compression={name: top_k, params: {chunk: 16, keep: 2}}")
     for peer in world.peers[2:]:
         peer.membership.enter_job = lambda: iter(())
@@ -582,7 +582,7 @@ def test_declaring_many_validators_does_not_hide_a_low_stake(
 def test_a_final_anchor_before_the_dispute_window_ends_is_a_violation(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
-    """It settles too early, so a party to an open dispute would get nothing."""
+    """The sidechain's last checkpoint (anchor) pays out too early, so a party to a dispute would get nothing."""
     with monkeypatch.context() as forged:
         forged.setattr(Contracts, "is_over", lambda job, time_s: job.ledger.phase() >= Phase.DONE)
         result = build_run("protocol.anchoring.policy=epoch").run()
@@ -608,6 +608,8 @@ class LastMinute(Byzantine):
 def test_a_final_anchor_during_an_open_dispute_is_a_violation(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
+    """The sidechain's last checkpoint (anchor) must not pay out before all disputes are decided."""
+
     def is_over(job: Contracts, time_s: int) -> bool:
         return job.ledger.phase() >= Phase.DONE and time_s > job.ledger.clock.deadline_s
 

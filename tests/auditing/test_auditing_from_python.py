@@ -64,7 +64,7 @@ def test_a_folder_without_code_is_audited_even_on_the_import_path(
     assert simdfl.audit(run_folder).verdict == "clean"
 
 
-def test_an_audit_stopped_by_its_memory_limit_is_not_derived(run_folder: Path) -> None:
+def test_an_audit_stopped_by_its_memory_limit_is_inconclusive(run_folder: Path) -> None:
     audit = simdfl.audit(run_folder, level=2, memory=0.001)
     assert (audit.verdict, audit.record) == ("not derived", {})
     assert "memory" in repr(audit)

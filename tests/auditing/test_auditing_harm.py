@@ -54,9 +54,10 @@ class Silencer(Byzantine):
 
 @pytest.mark.slow
 def test_early_invalid_gradients_that_keep_the_model_from_learning_are_not_derived(tmp_path: Path) -> None:
-    """They switch off hidden units in the first step, and weight decay inflates the distance travelled.
+    """The audit is inconclusive, and its retraining without the attack shows over 90 % accuracy instead of under
+    35 %.
 
-    Retraining without them must show the harm.
+    The attackers switch off hidden units in the first step, and weight decay inflates the distance travelled.
     """
     learning = ("learning.optimiser.params={decay: 0.01}", "learning.model.params={hidden: [128, 16]}")
     liars = f"adversaries=[{{name: '{__name__}:Silencer', count: 4, stop_step: 1}}]"
@@ -156,7 +157,7 @@ class Newcomer(Byzantine):
 
 @pytest.mark.slow
 def test_banned_latecomers_count_towards_the_byzantine_bound(tmp_path: Path) -> None:
-    """The job tolerates one Byzantine peer, and more latecomers than that are banned, so it is not derived."""
+    """The job tolerates one Byzantine peer, and more late joiners are banned, so the audit is inconclusive."""
     job = ("peers.count=12", "protocol.steps=50", "beacon.epoch_outputs=4", "contracts.deal_s=40")
     late = ("contracts.assumed_byzantine=1", "contracts.probation_steps=1")
     liars = f"adversaries=[{{name: '{__name__}:Newcomer', count: 3, start_step: 14}}]"
@@ -234,7 +235,10 @@ def frame(folder: Path) -> int:
 @pytest.mark.slow
 def test_tampering_with_aggregates_cannot_get_an_honest_peer_named(tmp_path: Path) -> None:
     """Attack without keys: delete invalid gradients, then alter two aggregates to move a weight by one bit and
-    back. A valid gradient then differs from its recomputation, and must be listed only as hidden.
+    back.
+
+    A valid gradient then differs from its recomputation. The audit must report it as unverifiable and blame
+    nobody.
     """
     liars = f"{{name: sign_flip, peers: [0, 1, 2], start_step: {STEP - 1}, stop_step: {STEP + 1}}}"
     back = f"params: {{return_after_s: {COMMIT_S + 10}}}"
@@ -267,7 +271,7 @@ def test_validators_that_approve_invalid_gradients_count_as_byzantine(are_delete
     assert "too_many_byzantine" in left_open(audit(folder, 2))
 
 
-def test_retraining_that_hits_the_time_limit_gives_no_accuracy_and_no_derived_run(
+def test_an_audit_whose_retraining_times_out_is_inconclusive_and_gives_no_attack_free_accuracy(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     train = Steps._train_without_lies
@@ -276,7 +280,7 @@ def test_retraining_that_hits_the_time_limit_gives_no_accuracy_and_no_derived_ru
     assert (outcome.verdict, outcome.tested.right_without_lies) == ("not derived", None)
 
 
-def test_level_1_names_an_attacker_even_after_steps_that_it_has_not_sampled(tmp_path: Path) -> None:
+def test_a_sampling_audit_names_an_attacker_even_after_steps_that_it_has_not_sampled(tmp_path: Path) -> None:
     """A majority has committed to the weights, so skipped steps leave no doubt about them."""
     liar = "adversaries=[{name: wrong_batch, peers: [3], start_step: 2}]"
     result = build_run(liar, "protocol.validators=0").run()
@@ -305,7 +309,7 @@ def test_the_effect_of_an_attack_includes_the_distance_to_the_retrained_weights(
     assert (outcome.effect > 0.5, outcome.verdict) == (True, "not derived")
 
 
-def test_level_1_lists_convicted_gradients_outside_its_sampled_steps(tmp_path: Path) -> None:
+def test_a_sampling_audit_reports_convicted_gradients_outside_its_sampled_steps(tmp_path: Path) -> None:
     """It recomputes the gradients of all disputes, so the run is never clean."""
     liar = "adversaries=[{name: sign_flip, count: 1}]"
     folder = publish(tmp_path / "run", build_run(liar, "protocol.steps=12", "protocol.validators=3").run())
@@ -337,6 +341,7 @@ def test_retraining_keeps_the_canaries_of_honest_peers(tmp_path: Path, monkeypat
 
 
 def test_dissenting_voters_do_not_count_as_byzantine_in_tolerant_arithmetic(tmp_path: Path) -> None:
+    """Gradients are compared within a tolerance there, so honest voters can disagree. The audit passes."""
     job = ("protocol.steps=12", "protocol.validators=3", "protocol.arithmetic.name=tolerant")
     world = build_run("adversaries=[{name: sign_flip, peers: [0]}]", *job)
     for peer in world.peers[1 : 1 + world.job.terms.byzantine]:
@@ -344,8 +349,11 @@ def test_dissenting_voters_do_not_count_as_byzantine_in_tolerant_arithmetic(tmp_
     assert audit(publish(tmp_path / "run", world.run()), 0).verdict == "derived with lies"
 
 
-def test_levels_0_and_1_count_voters_that_approved_a_convicted_gradient_as_byzantine(tmp_path: Path) -> None:
-    """The attacker and b such voters exceed the bound b, so the audit must report `too_many_byzantine`."""
+def test_partial_audits_count_voters_that_approved_a_convicted_gradient_as_byzantine(tmp_path: Path) -> None:
+    """The attacker and b such voters exceed the Byzantine bound b.
+
+    Both the chain-only and the sampling audit must report `too_many_byzantine`.
+    """
     world = build_run("adversaries=[{name: sign_flip, peers: [0]}]", "protocol.steps=12", "protocol.validators=3")
     for peer in world.peers[1 : 1 + world.job.terms.byzantine]:
         peer.behaviour.votes = lambda case, convicts: []
@@ -355,8 +363,8 @@ def test_levels_0_and_1_count_voters_that_approved_a_convicted_gradient_as_byzan
         assert "too_many_byzantine" in left_open(inspect(Request(folder, 1, steps=1, coin=coin)))
 
 
-def test_level_0_lists_the_gradients_that_disputes_have_convicted(tmp_path: Path) -> None:
-    """The run is not clean, but the report states no effect, as level 0 recomputes nothing."""
+def test_a_chain_only_audit_reports_the_gradients_that_disputes_have_convicted(tmp_path: Path) -> None:
+    """The run is not clean, but the report states no effect on the weights, as nothing is recomputed."""
     liar = "adversaries=[{name: sign_flip, peers: [3]}]"
     folder = publish(tmp_path / "run", build_run(liar, "protocol.steps=12", "protocol.validators=3").run())
     outcome = audit(folder)
@@ -365,7 +373,7 @@ def test_level_0_lists_the_gradients_that_disputes_have_convicted(tmp_path: Path
     assert "%" not in "".join(lies_of(as_record(outcome)))  # it has not measured what they did
 
 
-def test_level_1_recomputes_every_gradient_that_is_published_as_invalid(tmp_path: Path) -> None:
+def test_a_sampling_audit_recomputes_every_gradient_that_is_published_as_invalid(tmp_path: Path) -> None:
     """It ignores records about a valid gradient, or about a step or peer that does not exist."""
     liar = "adversaries=[{name: sign_flip, peers: [3], start_step: 5}]"
     folder = publish(tmp_path / "run", build_run(liar, "protocol.validators=0").run())
@@ -379,7 +387,7 @@ def test_level_1_recomputes_every_gradient_that_is_published_as_invalid(tmp_path
         )
 
 
-def test_level_1_recomputes_the_gradients_of_open_disputes(tmp_path: Path) -> None:
+def test_a_sampling_audit_recomputes_the_gradients_of_open_disputes(tmp_path: Path) -> None:
     """Attack without keys: cut the last votes off a copy of the chain, and delete the invalid gradient."""
     liar = "adversaries=[{name: sign_flip, count: 1, start_step: 5}]"
     runs = (build_run(liar, f"seed={seed}").run() for seed in range(1, 40))
@@ -409,7 +417,7 @@ def test_attackers_that_were_never_banned_count_towards_the_byzantine_bound(tmp_
     assert "too_many_byzantine" in left_open(audit(publish(tmp_path / "run", build_run(*job).run()), 2))
 
 
-def test_a_convicted_gradient_is_not_listed_if_it_was_not_included() -> None:
+def test_the_audit_counts_a_convicted_gradient_only_if_it_was_included_in_an_update() -> None:
     facts = Facts()
     facts.steps[0].counted = [1, 2]
     facts.cases = {maker: Case(maker, Kind.GRADIENT, 0, maker, 5) for maker in (1, 2, 3)}

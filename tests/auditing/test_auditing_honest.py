@@ -1,4 +1,4 @@
-"""Runs that keep to the procedure are derived, whatever happens in them."""
+"""Runs that follow the protocol pass the audit, whatever happens in them."""
 
 from __future__ import annotations
 
@@ -74,7 +74,7 @@ RUNS = {
 
 
 @pytest.mark.parametrize("name", RUNS)
-def test_a_run_that_follows_the_protocol_is_derived_despite_attacks_faults_and_forks(
+def test_a_run_that_follows_the_protocol_passes_the_audit_despite_attacks_faults_and_forks(
     name: str, tmp_path: Path
 ) -> None:
     result = run_once(*RUNS[name])
@@ -93,7 +93,9 @@ def test_a_run_that_follows_the_protocol_is_derived_despite_attacks_faults_and_f
     assert outcome.banned == sorted({row["peer"] for row in result.removals if row["kind"] == "banned"})
 
 
-def test_a_run_is_derived_without_the_real_head_when_all_byzantine_peers_are_banned(tmp_path: Path) -> None:
+def test_a_run_passes_the_audit_without_a_trusted_head_when_all_byzantine_peers_are_banned(
+    tmp_path: Path,
+) -> None:
     """The seven remaining peers of eleven suffice to authenticate the end of the job."""
     liars = "adversaries=[{name: sign_flip, count: 4}]"
     result = run_once("protocol.steps=30", "peers.count=11", "contracts.assumed_byzantine=4", liars)
@@ -102,7 +104,7 @@ def test_a_run_is_derived_without_the_real_head_when_all_byzantine_peers_are_ban
 
 
 @pytest.mark.parametrize("policy", ["step", "epoch"])
-def test_a_job_in_which_all_peers_crash_is_not_derived_but_no_violation(policy: str, tmp_path: Path) -> None:
+def test_the_audit_is_inconclusive_but_finds_no_violation_if_all_peers_crash(policy: str, tmp_path: Path) -> None:
     """Nobody is left to enforce its deadlines, or to anchor its sidechain."""
     gone = "faults=[{name: crash, count: 8, start_step: 2}]"
     result = run_once(f"protocol.anchoring.policy={policy}", gone)
@@ -111,7 +113,7 @@ def test_a_job_in_which_all_peers_crash_is_not_derived_but_no_violation(policy: 
     assert (found(outcome), outcome.verdict) == ([], "not derived")
 
 
-def test_an_invalid_gradient_after_the_last_confirmed_weights_is_listed_without_effect(tmp_path: Path) -> None:
+def test_an_invalid_gradient_after_the_last_confirmed_weights_is_reported_without_effect(tmp_path: Path) -> None:
     """Most peers crash after the first step, so the initial weights are the published ones."""
     gone = ("faults=[{name: crash, count: 5, start_step: 1}]", "contracts.assumed_byzantine=2")
     result = run_once(*gone, "adversaries=[{name: sign_flip, count: 1}]")
@@ -141,7 +143,7 @@ def test_a_peer_that_left_before_the_first_step_is_not_counted_as_a_participant(
 
 
 def test_invalid_gradients_are_listed_with_their_effect_on_the_weights(tmp_path: Path) -> None:
-    """The audit finds both attackers, and reproduces the verdicts that banned them."""
+    """The audit reports both attackers' gradients and how far they moved the weights, and confirms the bans."""
     result = run_once(*RUNS["liars"])
     outcome = audit(publish(tmp_path / "run", result), 2)
     liars = {row["peer"] for row in result.peers if row["byzantine"]}
@@ -200,14 +202,15 @@ def test_a_missing_or_corrupted_invalid_gradient_causes_no_violation(rest: bytes
     assert [(wrong.step, wrong.maker) for wrong in outcome.wrong] == [(w.step, w.maker) for w in known.wrong]
 
 
-def test_level_1_recomputes_the_requested_number_of_steps(tmp_path: Path) -> None:
+def test_a_sampling_audit_recomputes_the_requested_number_of_steps(tmp_path: Path) -> None:
     outcome = audit(publish(tmp_path / "run", run_once()), 1, steps=2)
     assert (outcome.verdict, outcome.checked, outcome.steps) == ("clean", 2, 6)
 
 
-def test_in_tolerant_arithmetic_the_aggregates_of_local_steps_are_checked_but_the_run_is_not_derived(
+def test_in_tolerant_arithmetic_the_audit_checks_aggregates_of_local_steps_but_is_inconclusive(
     tmp_path: Path,
 ) -> None:
+    """Floating point is not bitwise reproducible there, so the audit cannot confirm local updates."""
     tolerant = "protocol.arithmetic.name=tolerant"
     stretches = "learning.local_steps={count: 4, stretches: 2, optimiser: {name: sgd, learning_rate: 0.05}}"
     outcome = audit_with_head(tmp_path / "run", run_once(*RUNS["rounds"], tolerant, stretches))
@@ -317,7 +320,7 @@ print(outcome.verdict, len(found(outcome)), len(outcome.wrong))
     ("hiding", "older"),
     [*((one, OLDER_CODE) for one in HIDING), *((one, OLDER_PRODUCTS) for one in (HALF, SURE, NARROW))],
 )
-def test_an_auditor_with_another_processor_derives_nothing_and_accuses_nobody(
+def test_an_audit_on_another_processor_is_inconclusive_and_accuses_nobody(
     hiding: tuple[str, ...], older: dict[str, str], tmp_path: Path
 ) -> None:
     """These settings hide most differences in floating point, yet the audit must notice them before it judges."""

@@ -65,7 +65,11 @@ def deal_after_the_draw(liar: Any) -> None:
 
 @pytest.mark.slow
 def test_a_canary_seed_dealt_after_validator_sampling_excuses_no_error(tmp_path: Path) -> None:
-    """The attacker deals an excusing seed only when it is checked. It must be banned, and listed by the audit."""
+    """A canary is a deliberate error that tests validators. The attacker picks a seed for one only when it is
+    checked.
+
+    It must be banned, and the audit must report its gradients as invalid.
+    """
     job = ("protocol.steps=30", "protocol.validators=3", "protocol.canary_permille=200")
     world = build_run(*job, "beacon.epoch_outputs=3", "contracts.deal_s=null")
     deal_after_the_draw(world.peers[0])
@@ -135,7 +139,7 @@ def deal_again(world: Any, result: Any, forger: Forger, excuses: dict[int, int])
 
 
 @pytest.mark.slow
-def test_a_forged_chain_that_turns_invalid_gradients_into_canaries_is_not_derived(tmp_path: Path) -> None:
+def test_a_forged_chain_that_turns_invalid_gradients_into_canaries_fails_the_audit(tmp_path: Path) -> None:
     """Two colluding peers replace their secrets in a copy, and keep the beacon outputs.
 
     The audit must report `unconfirmed_chain`.
@@ -154,6 +158,7 @@ def test_a_forged_chain_that_turns_invalid_gradients_into_canaries_is_not_derive
     assert (copy.weights, copy.wrong, left_open(copy)) == (real.weights, [], ["unconfirmed_chain"])
 
 
-def test_an_honest_run_with_canaries_is_clean_without_the_real_head(tmp_path: Path) -> None:
+def test_an_honest_run_with_canaries_is_clean_without_a_trusted_head(tmp_path: Path) -> None:
+    """Canaries are deliberate errors that test validators."""
     result = run_once("protocol.canary_permille=1000")
     assert audit(publish(tmp_path / "copy", result), 2).verdict == "clean"

@@ -97,7 +97,7 @@ def test_the_effect_of_an_invalid_gradient_includes_what_momentum_carries_on(tmp
     assert (outcome.effect >= 0.5, outcome.verdict) == (True, "not derived")
 
 
-def test_a_run_whose_weights_would_be_nan_without_the_attack_is_not_derived(tmp_path: Path) -> None:
+def test_the_audit_is_inconclusive_if_the_weights_would_be_nan_without_the_attack(tmp_path: Path) -> None:
     """Some pixels are black in all digits, so Adam without epsilon divides zero by zero on valid gradients."""
     settings = (
         "protocol.steps=1",
@@ -189,10 +189,10 @@ def test_the_audit_finds_a_false_residual_whose_gradient_was_not_included(
 
 
 @pytest.mark.parametrize("level", [0, 1, 2])
-def test_a_convicted_false_residual_is_listed_at_every_level_although_its_gradient_was_excluded(
+def test_every_audit_level_reports_a_convicted_false_residual_of_an_excluded_gradient(
     level: int, tmp_path: Path
 ) -> None:
-    """The residual has entered the next update, so the run is not clean."""
+    """The error-feedback residual has entered the next update, so the run is not clean."""
     liar = f"adversaries=[{{name: '{__name__}:Unseen', peers: [3], start_step: 2, stop_step: 3}}]"
     result = run_once(REMAINDERS[0], liar, "peers.count=8", "protocol.validators=3", "seed=2")
     outcome = audit_with_head(tmp_path / "run", result, level)
@@ -269,7 +269,7 @@ def test_a_residual_hash_of_wrong_length_does_not_corrupt_the_published_gradient
 
 
 @pytest.mark.parametrize("liar", ["sign_flip, count: 2, start_step: 2", "false_attestation, count: 2"])
-def test_a_run_with_more_byzantine_peers_than_it_tolerates_is_not_derived(liar: str, tmp_path: Path) -> None:
+def test_a_run_with_more_byzantine_peers_than_it_tolerates_fails_the_audit(liar: str, tmp_path: Path) -> None:
     """They count even if their gradients are deleted, or if they were banned for a false accusation."""
     result = run_once("protocol.steps=12", "contracts.assumed_byzantine=1", f"adversaries=[{{name: {liar}}}]")
     folder = publish(tmp_path / "run", result)
@@ -279,7 +279,7 @@ def test_a_run_with_more_byzantine_peers_than_it_tolerates_is_not_derived(liar: 
     assert (outcome.findings.violations, outcome.verdict) == ([], "not derived")
 
 
-def test_a_gradient_whose_preceding_residual_is_deleted_is_listed_as_hidden(tmp_path: Path) -> None:
+def test_a_gradient_whose_preceding_residual_is_deleted_is_reported_as_unverifiable(tmp_path: Path) -> None:
     """Its contributor is honest, so the report must not plainly call it invalid."""
     result = run_once(*REMAINDERS)
     folder = publish(tmp_path / "run", result)
@@ -309,10 +309,10 @@ def test_a_false_canary_seed_given_to_the_publisher_leaves_the_run_auditable(tmp
     assert audit_with_head(tmp_path / "run", world.run()).verdict == "clean"
 
 
-def test_invalid_gradients_of_a_peer_banned_before_revealing_its_canary_seed_are_not_hidden(
+def test_the_audit_proves_gradients_invalid_if_their_sender_was_banned_before_revealing_its_canary_seed(
     tmp_path: Path,
 ) -> None:
-    """The audit must still be able to tell them from canaries."""
+    """It must still be able to tell them from canaries, the deliberate errors that test validators."""
     liars = "adversaries=[{name: sign_flip, count: 2, start_step: 1}]"
     outcome = audit(publish(tmp_path / "run", run_once("protocol.canary_permille=300", liars)), 2)
     assert outcome.banned
@@ -331,7 +331,7 @@ class Slight(Byzantine):
         return False
 
 
-def test_slightly_wrong_gradients_are_listed_although_their_canary_seeds_are_withheld(tmp_path: Path) -> None:
+def test_slightly_wrong_gradients_are_reported_although_their_canary_seeds_are_withheld(tmp_path: Path) -> None:
     """They must not pass as canaries, since an optimiser can amplify a small error."""
     liars = f"adversaries=[{{name: '{__name__}:Slight', count: 3}}]"
     result = build_run("protocol.canary_permille=1", "protocol.validators=0", liars).run()
@@ -405,7 +405,7 @@ def test_slow_disputes_with_honest_voters_are_no_violation(liar: str, tmp_path: 
 
 @pytest.mark.slow
 def test_biased_validator_sampling_is_no_violation_under_randao(tmp_path: Path) -> None:
-    """That beacon lets attackers choose who is checked although all others are honest. The run is not derived."""
+    """That beacon lets attackers choose who is checked, with all others honest. The audit is inconclusive."""
     liars = "adversaries=[{name: bias_beacon, count: 2, params: {scale: 0.3}}]"
     steered = ("beacon.scheme=randao", "protocol.validators=1", "protocol.steps=80", "contracts.reveal_s=14")
     outcome = audit(publish(tmp_path / "run", build_run(*steered, liars).run()), 2)
@@ -487,7 +487,7 @@ def test_a_canary_seed_with_a_malformed_proof_leaves_the_run_clean(tmp_path: Pat
     assert outcome.verdict == "clean"
 
 
-def test_weights_confirmed_by_only_b_peers_are_not_derived_even_after_bans(
+def test_weights_confirmed_only_by_the_byzantine_peers_fail_the_audit_even_after_bans(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     """The contracts are patched to count two banned honest peers as the b = 2 Byzantine ones.
@@ -571,7 +571,7 @@ class Jamming(Byzantine):
 
 
 @pytest.mark.slow
-def test_attackers_that_saturate_their_validators_links_are_banned_and_listed_as_caught(tmp_path: Path) -> None:
+def test_attackers_that_saturate_their_validators_links_are_banned_and_reported_as_caught(tmp_path: Path) -> None:
     """Bandwidth DoS: when a validator misses its deadline, all voters must check the gradient in its place."""
     lines = ("network.uplink_mbps=1000", "network.downlink_mbps=1")
     job = ("peers.count=12", "protocol.validators=4", "protocol.steps=12", "contracts.deal_s=60")
@@ -600,7 +600,9 @@ def test_a_short_node_in_a_residuals_merkle_path_does_not_corrupt_the_published_
     assert outcome.verdict == "clean"
 
 
-def test_an_attacker_that_dealt_no_canary_seed_is_banned_and_its_gradients_are_not_hidden(tmp_path: Path) -> None:
+def test_an_attacker_that_dealt_no_canary_seed_is_banned_and_its_gradients_are_proven_invalid(
+    tmp_path: Path,
+) -> None:
     """Neither voters nor the auditor may wait for a seed that does not exist."""
     liar = "adversaries=[{name: sign_flip, peers: [3], start_step: 6}]"
     job = ("protocol.steps=10", "beacon.epoch_outputs=8", "protocol.canary_permille=10")
@@ -627,10 +629,7 @@ def leave_at(peer: Any, step: int) -> Any:
 
 @pytest.mark.slow
 def test_validators_attestations_count_towards_confirming_the_final_weights(tmp_path: Path) -> None:
-    """Four honest peers are left and b = 2.
-
-    Two of them confirm the weights as validators, and the run is derived.
-    """
+    """Four honest peers are left, and the Byzantine bound is 2. Two confirm as validators; the audit passes."""
     job = ("peers.count=7", "protocol.steps=25", "contracts.assumed_byzantine=2")
     for seed in range(1, 40):  # until two validate in the closing step
         world = build_run(*job, "adversaries=[{name: sign_flip, peers: [0, 1]}]", f"seed={seed}")

@@ -17,8 +17,8 @@ def test_every_weakness_that_a_certificate_can_hold_has_a_warning_of_its_own() -
     assert all(WARNINGS[name] in line for name, line in zip(LIMITS, printed, strict=True))
 
 
-def test_the_report_counts_peers_that_vote_and_never_work(tmp_path: Path) -> None:
-    """Seven of twelve founders never deal, and so never work, but their votes could convict anybody."""
+def test_the_reports_number_of_peers_includes_those_that_can_vote_but_never_train(tmp_path: Path) -> None:
+    """Seven of twelve never share a beacon secret, and so never train, but their votes could convict anybody."""
     job = ("peers.count=12", "protocol.validators=1", "contracts.assumed_byzantine=1", "protocol.steps=6")
     world = build_run(*job, "beacon.threshold_percent=33")
     for idle in world.peers[5:]:

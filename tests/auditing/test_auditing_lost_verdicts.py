@@ -67,7 +67,7 @@ def test_a_forged_chain_in_which_the_conviction_becomes_an_adjournment_is_not_cl
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("honest_votes", "verdict"), [(0, "clean"), (1, "derived with lies")])
-def test_level_0_lists_an_undecided_gradient_only_with_more_than_b_guilty_votes(
+def test_a_chain_only_audit_reports_an_undecided_gradient_only_if_guilty_votes_exceed_the_byzantine_bound(
     honest_votes: int, verdict: str, tmp_path: Path
 ) -> None:
     """Otherwise, Byzantine voters could discredit any run while the others are offline."""
@@ -130,7 +130,7 @@ def test_a_forged_chain_that_bans_the_validator_instead_of_the_attacker_is_not_c
 
 
 @pytest.mark.parametrize(("step", "verdict"), [(3, "clean"), (6, "not derived")])
-def test_without_the_real_head_level_0_trusts_no_acquittal_in_the_closing_step(
+def test_a_chain_only_audit_without_a_trusted_head_accepts_no_acquittal_in_the_closing_step(
     step: int, verdict: str, tmp_path: Path
 ) -> None:
     """Votes name only a dispute's number, so a forged copy can acquit an attacker with another

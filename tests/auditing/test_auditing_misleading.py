@@ -66,7 +66,7 @@ def test_a_certificate_is_refused_with_a_chosen_sampling_seed(
     assert not list(tmp_path.glob("*.json"))
 
 
-def test_a_manifest_with_a_lone_carriage_return_is_not_derived(tmp_path: Path) -> None:
+def test_the_audit_refuses_a_manifest_with_a_lone_carriage_return(tmp_path: Path) -> None:
     """Attack without keys: reformat the JSON so that a terminal overwrites, and hides, the setting `n_train`."""
     result = run_once("learning.dataset.params={n_train: 1}")
     folder = publish(tmp_path / "run", result)
@@ -89,7 +89,9 @@ def leave_after_first_lock(peer: Any) -> Any:
 
 
 def test_peers_that_leave_before_step_0_without_working_are_counted_as_only_invited(tmp_path: Path) -> None:
-    """They contribute nothing to the model. But they hold secret shares, so the Byzantine bound covers them."""
+    """They contribute nothing to the model. But they hold secret shares, so they count towards the Byzantine
+    bound.
+    """
     world = build_run("peers.count=30", "contracts.assumed_byzantine=1", "contracts.deal_s=null")
     history = world.chain.history
 
@@ -106,7 +108,7 @@ def test_peers_that_leave_before_step_0_without_working_are_counted_as_only_invi
 
 
 def test_founders_that_never_register_are_counted_as_only_invited(tmp_path: Path) -> None:
-    """They can still sign the first anchor, so the Byzantine bound covers them."""
+    """They can still sign the sidechain's first checkpoint, so they count towards the Byzantine bound."""
     world = build_run("peers.count=12", "contracts.assumed_byzantine=1")
     for peer in world.peers[10:]:
         peer.run = lambda: (each for each in ())

@@ -142,7 +142,7 @@ def forge(folder: Path, lie: int, is_redrawn: bool) -> Path:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("lie", [2, STEPS - 1])
-def test_a_forged_chain_in_which_the_attacker_is_never_checked_is_not_derived(lie: int, tmp_path: Path) -> None:
+def test_a_forged_chain_in_which_the_attacker_is_never_checked_fails_the_audit(lie: int, tmp_path: Path) -> None:
     """It replaces its beacon secrets so that no validator is sampled for it.
 
     The audit must report `unconfirmed_chain`.
@@ -151,7 +151,7 @@ def test_a_forged_chain_in_which_the_attacker_is_never_checked_is_not_derived(li
 
 
 @pytest.mark.slow
-def test_a_forged_chain_that_bans_the_attacker_for_another_offence_is_not_derived(tmp_path: Path) -> None:
+def test_a_forged_chain_that_bans_the_attacker_for_another_offence_fails_the_audit(tmp_path: Path) -> None:
     """It drops its validator's challenge, and proves its own PVSS transcript invalid.
 
     The audit must report `unconfirmed_verdict`.
@@ -219,7 +219,7 @@ def change_places(folder: Path, world: Any, result: Any, liar: int, first: int) 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("first", "is_convicted"), [(2, False), (STEPS - 1, True)])
-def test_a_forged_chain_in_which_two_colluding_peers_swap_roles_is_not_derived(
+def test_a_forged_chain_in_which_two_colluding_peers_swap_roles_fails_the_audit(
     tmp_path: Path, first: int, is_convicted: bool
 ) -> None:
     """One trains on the other's batches, which are the right ones after the swap.
@@ -239,9 +239,10 @@ def test_a_forged_chain_in_which_two_colluding_peers_swap_roles_is_not_derived(
 
 
 @pytest.mark.parametrize(("others", "verdict"), [(0, "not derived"), (1, "clean")])
-def test_without_the_real_head_more_than_b_peers_must_have_signed_the_chain(
+def test_without_a_trusted_head_the_chains_signers_must_exceed_the_byzantine_bound(
     others: int, verdict: str, tmp_path: Path
 ) -> None:
+    """With as many signers as tolerated Byzantine peers, the audit is inconclusive; with one more, clean."""
     world, signers = build_run(), []
 
     def sign(submit: Any, contract: str, function: str, *args: Any, **more: Any) -> Any:

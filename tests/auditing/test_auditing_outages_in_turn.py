@@ -76,10 +76,7 @@ def lie_where_nobody_looks(world: Any) -> None:
 
 @pytest.mark.slow
 def test_an_attacker_that_predicts_validator_sampling_after_outages_causes_no_violation(tmp_path: Path) -> None:
-    """None of its invalid gradients is caught, though all others follow the protocol.
-
-    The run is only not derived.
-    """
+    """None of its invalid gradients is caught, though all others are honest. The audit is inconclusive."""
     world = build_run(*JOB)
     interrupt_in_turn(world)
     lie_where_nobody_looks(world)

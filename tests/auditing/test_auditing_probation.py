@@ -37,7 +37,7 @@ def test_residuals_from_probation_do_not_reach_the_weights(tmp_path: Path) -> No
     assert len(weights) == 1
 
 
-def test_an_invalid_gradient_on_probation_is_listed_without_effect(tmp_path: Path) -> None:
+def test_an_invalid_gradient_on_probation_is_reported_without_effect(tmp_path: Path) -> None:
     """The audit's retraining must drop the error-feedback residuals of probation, as the run does."""
     world: Any = build_run(*JOB)
     (newcomer,) = world.job.terms.latecomers

@@ -26,7 +26,7 @@ def cheating_in(*steps):
     return run_small(*JOB, f"adversaries=[{{name: sign_flip, peers: [{peer}], {schedule}}}]")
 
 
-def test_an_omitted_rollback_is_a_violation_at_level_0(monkeypatch, tmp_path):
+def test_a_chain_only_audit_detects_an_omitted_rollback_after_a_conviction(monkeypatch, tmp_path):
     with monkeypatch.context() as patch:
         patch.setattr(Rollbacks, "_has_contributed", lambda *_: False)
         _, result = run_small(*ROLLING_BACK, attack("sign_flip", 2))
@@ -40,7 +40,8 @@ def test_a_rollback_without_a_conviction_is_a_violation(monkeypatch, tmp_path):
     assert found(audit(publish(tmp_path / "run", result), 1, steps=1)) == ["wrong_state"]
 
 
-def test_the_chain_binds_k_and_the_settled_weights(tmp_path):
+def test_tampering_with_rollback_steps_or_the_settled_weights_is_a_violation(tmp_path):
+    """The settled weights are the checkpoint to which a rollback returns."""
     folder = publish(tmp_path / "run", calm_run(*JOB)[1])
     assert audit(folder).verdict == "clean"
     forger = Forger(folder, tmp_path / "copy")
@@ -51,6 +52,10 @@ def test_the_chain_binds_k_and_the_settled_weights(tmp_path):
 
 
 def test_after_a_conviction_in_the_closing_step_only_the_settled_weights_are_clean(tmp_path):
+    """The conviction is too late for a rollback, so the final weights contain the invalid gradient.
+
+    The settled weights are the checkpoint to which a rollback returns.
+    """
     world, result = cheating_in(19)
     assert (result.summary["undone_steps"], result.summary["harm_remains"]) == (0, "final")
     folder = publish(tmp_path / "run", result)
@@ -61,6 +66,7 @@ def test_after_a_conviction_in_the_closing_step_only_the_settled_weights_are_cle
 
 
 def test_the_export_offers_the_settled_weights_and_the_audit_tells_them_apart(tmp_path, capfd):
+    """The settled weights are the checkpoint to which a rollback returns."""
     pytest.importorskip("safetensors")
     folder = publish(tmp_path / "run", cheating_in(19)[1])
     assert main(["export", str(folder), str(tmp_path / "final")]) == 0
@@ -70,7 +76,7 @@ def test_the_export_offers_the_settled_weights_and_the_audit_tells_them_apart(tm
     assert "exported_model" in found(audit(folder, model=tmp_path / "settled"))
 
 
-def test_an_invalid_gradient_that_was_settled_outlives_the_rollback(tmp_path):
+def test_an_invalid_gradient_older_than_the_rollback_checkpoint_remains_and_is_reported(tmp_path):
     _, result = cheating_in(4, 18)
     assert (result.summary["undone_steps"], result.summary["harm_remains"]) == (11, "settled")
     outcome = audit(publish(tmp_path / "run", result), 2)
@@ -78,7 +84,8 @@ def test_an_invalid_gradient_that_was_settled_outlives_the_rollback(tmp_path):
     assert (outcome.undoing.invalid_undone, outcome.undoing.invalid_settled) == (1, 1)
 
 
-def test_level_0_counts_the_gradients_of_convicts_that_it_cannot_judge(tmp_path):
+def test_a_chain_only_audit_counts_a_banned_peers_gradients_before_the_rollback_as_unchecked(tmp_path):
+    """They remain in the weights, so the report recommends the full audit, which recomputes them."""
     world, result = cheating_in(4, 18)
     [ban] = result.removals
     undoing = audit(publish(tmp_path / "run", result)).undoing

@@ -44,6 +44,9 @@ def test_a_true_aggregate_is_no_violation_if_deleted_gradients_lie_at_the_edge_o
 def test_the_allowance_for_rounding_grows_with_the_longest_valid_gradient(
     length: int, is_within_rounding: bool
 ) -> None:
-    """A hundred gradients pull by one radius each; rounding may hide 1e-4 of each one's length, and some more."""
+    """The audit's check of a CenteredClip aggregate tolerates more rounding error when gradients are longer.
+
+    A hundred gradients pull by one radius each; rounding may hide 1e-4 of each one's length, and some more.
+    """
     right = [np.float32([length, 0])] * 100
     assert is_explained(np.zeros(2, np.float32), right, [], 1, 1.0) == is_within_rounding

@@ -128,7 +128,7 @@ def test_changed_settings_give_one_violation_not_one_per_transaction(forger: For
     assert (found(outcome), left_open(outcome)) == (["other_job"], ["unexecuted_chain"])
 
 
-def test_the_text_names_each_violation_once(forger: Forger) -> None:
+def test_the_text_report_names_each_violation_once(forger: Forger) -> None:
     def repeat(lines: Lines) -> None:
         first_calls(lines).extend(first_calls(lines)[1:])
 
@@ -178,7 +178,7 @@ def test_a_base_fee_in_a_sidechain_block_is_a_violation(tmp_path: Path) -> None:
     assert "sidechain_fee" in found(outcome)
 
 
-def test_a_sidechain_without_anchors_is_not_derived_but_no_violation(tmp_path: Path) -> None:
+def test_a_sidechain_without_base_chain_checkpoints_is_inconclusive_but_no_violation(tmp_path: Path) -> None:
     """Its peers may simply have gone offline."""
     result = run_once("protocol.anchoring.policy=epoch")
     first = next(b.number for b in result.base_blocks for call in b.receipts if call.function == "anchor")
@@ -188,7 +188,7 @@ def test_a_sidechain_without_anchors_is_not_derived_but_no_violation(tmp_path: P
 
 
 @pytest.mark.parametrize(("place", "what"), [(0, "anchor_block"), (2, "anchor_members")])
-def test_an_anchor_with_a_wrong_block_or_wrong_members_is_a_violation(
+def test_a_sidechain_checkpoint_with_a_wrong_block_or_wrong_members_is_a_violation(
     place: int, what: str, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     right = Anchoring._content
@@ -204,7 +204,7 @@ def test_an_anchor_with_a_wrong_block_or_wrong_members_is_a_violation(
 
 
 def test_an_anchor_with_outdated_members_is_a_violation(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    """Later anchors repeat the members of the first, although a peer has been banned since."""
+    """Later sidechain checkpoints (anchors) repeat the first one's members, although one was banned since."""
     right = Anchoring._content
     first: list[Any] = []
 
@@ -231,7 +231,7 @@ def test_aggregates_that_do_not_lead_to_the_confirmed_weights_are_a_violation(fo
     assert ("wrong_state", 1) in [(one.code, one.step) for one in outcome.findings.violations]
 
 
-def test_level_1_always_recomputes_steps_that_no_majority_has_confirmed(tmp_path: Path) -> None:
+def test_a_sampling_audit_always_recomputes_steps_that_no_majority_has_confirmed(tmp_path: Path) -> None:
     """Most peers crash after step 1, so a forged aggregate there must be found with every sampling seed."""
     gone = ("faults=[{name: crash, count: 5, start_step: 2}]", "contracts.assumed_byzantine=2")
     forger = Forger(publish(tmp_path / "run", run_once(*gone)), tmp_path / "forged")
@@ -264,6 +264,7 @@ def test_initial_weights_that_differ_from_the_manifest_are_a_violation(
 @settings(max_examples=30, deadline=None)
 @given(seed=st.integers(0, 1000), unknown=st.integers(1, 3))
 def test_unpublished_gradients_explain_only_aggregates_that_clipping_allows(seed: int, unknown: int) -> None:
+    """With some gradients unknown, the audit accepts the true CenteredClip aggregate, but not a shifted one."""
     rng = np.random.default_rng(seed)
     rows = rng.standard_normal((9, 20)).astype(np.float32)
     rows[: unknown + 1] *= rng.choice([1, 100, 1e9])
@@ -274,7 +275,7 @@ def test_unpublished_gradients_explain_only_aggregates_that_clipping_allows(seed
     assert not is_explained(value + np.float32(1e9), *known, 2.0), "its own length excuses nothing"
 
 
-def test_without_clipping_an_unpublished_gradient_leaves_the_run_not_derived(tmp_path: Path) -> None:
+def test_without_clipping_an_unpublished_gradient_leaves_the_audit_inconclusive(tmp_path: Path) -> None:
     """It could explain any aggregate. That is no violation, since anybody could have deleted it."""
     liar = "adversaries=[{name: sign_flip, count: 1, start_step: 4, params: {scale: 0.1}}]"
     folder = publish(tmp_path / "run", run_once("protocol.clip_radius=.inf", liar))
@@ -370,10 +371,8 @@ def test_an_undetected_gradient_of_the_first_step_is_no_violation() -> None:
     assert not findings.violations
 
 
-def test_an_effect_of_half_the_distance_travelled_is_not_derived_but_no_violation() -> None:
-    """Attackers can move the weights that far before they are caught, although honest peers follow
-    the protocol.
-    """
+def test_the_audit_is_inconclusive_once_invalid_gradients_cause_half_of_the_weights_movement() -> None:
+    """That is no violation: attackers can get that far before they are caught, although all others are honest."""
     for effect, is_little in ((0.49, True), (0.5, False)):
         findings = Findings()
         judge_exceptions(drawn_steps(1), [WrongGradient(0, 2, True)], effect, 8, findings)
@@ -421,6 +420,7 @@ def test_the_audit_accepts_exactly_the_verdicts_that_fit_the_recomputed_gradient
 
 @pytest.mark.parametrize("is_on_chain", [False, True])
 def test_adjourning_a_dispute_on_a_canary_is_a_violation_only_if_its_seed_is_on_chain(is_on_chain: bool) -> None:
+    """With the seed, voters can recognise the deliberate error (canary), and cannot claim to lack evidence."""
     facts, findings = Facts(), Findings()
     facts.cases[1], facts.adjourned = GRADIENT, {1}
     (facts.secrets if is_on_chain else facts.lots)[6, 2] = 1
@@ -429,9 +429,10 @@ def test_adjourning_a_dispute_on_a_canary_is_a_violation_only_if_its_seed_is_on_
 
 
 @pytest.mark.parametrize("is_on_chain", [False, True])
-def test_an_ejection_over_a_hidden_gradient_is_not_derived_if_its_canary_seed_is_on_chain(
+def test_an_ejection_over_an_unverifiable_gradient_is_inconclusive_if_its_canary_seed_is_on_chain(
     is_on_chain: bool,
 ) -> None:
+    """The voters then lacked no evidence, so the audit cannot confirm an ejection for withholding it."""
     facts, findings = Facts(), Findings()
     facts.cases[1], facts.adjourned = GRADIENT, {1}
     facts.secrets = {(6, 2): 1} if is_on_chain else {}
@@ -470,14 +471,17 @@ def test_a_clean_report_names_every_setting_that_weakens_the_run(weak: str, tmp_
 
 
 @pytest.mark.parametrize("override", ["learning.privacy.data=private", "protocol.arithmetic.name=tolerant"])
-def test_private_data_and_tolerant_arithmetic_pass_level_0_but_not_level_1(override: str, tmp_path: Path) -> None:
+def test_private_data_and_tolerant_arithmetic_pass_only_the_chain_only_audit(
+    override: str, tmp_path: Path
+) -> None:
+    """Their gradients cannot be reproduced bit for bit, so an audit that recomputes them is inconclusive."""
     folder = publish(tmp_path / "run", run_once(override, "protocol.steps=2"))
     assert audit(folder).verdict == "clean"
     outcome = audit(folder, 1)
     assert (outcome.verdict, outcome.exit_status) == ("not derived", 2)
 
 
-def test_another_numpy_version_gives_other_arithmetic_and_a_hint_at_portable(
+def test_an_audit_with_another_numpy_version_is_inconclusive_and_suggests_portable_arithmetic(
     run_folder: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(learning.np, "__version__", "0.1")
@@ -502,7 +506,7 @@ def test_different_training_data_on_the_auditors_machine_are_no_violation(
     assert (found(outcome), outcome.verdict) == ([], "not derived")
 
 
-def test_a_run_of_an_unknown_protocol_revision_is_not_derived(
+def test_the_audit_refuses_a_run_of_an_unknown_protocol_revision(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """A manifest lists only what differs from that revision's defaults, so its settings are unknown."""
@@ -515,7 +519,9 @@ def test_a_run_of_an_unknown_protocol_revision_is_not_derived(
     assert "0.0.1" in outcome.findings.not_derived[0]
 
 
-def test_the_time_limit_stops_the_execution_of_both_chains(run_folder: Path, tmp_path: Path) -> None:
+def test_the_audits_time_limit_stops_the_replay_of_both_sidechain_and_base_chain(
+    run_folder: Path, tmp_path: Path
+) -> None:
     assert left_open(audit(run_folder, 1, until_s=0.0)) == ["timeout"]
     folder = publish(tmp_path / "run", run_once("protocol.anchoring.policy=epoch"))
     calls = iter([0.0] * len(run_once("protocol.anchoring.policy=epoch").blocks))

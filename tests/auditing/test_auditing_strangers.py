@@ -74,8 +74,10 @@ def test_a_truncated_chain_with_changed_weights_is_a_violation(forger: Forger) -
     assert left_open(outcome) == ["truncated_chain"]
 
 
-def test_a_truncated_chain_with_matching_earlier_weights_is_not_derived(forger: Forger, run_folder: Path) -> None:
-    """With the real head, it is a violation."""
+def test_a_truncated_chain_with_matching_earlier_weights_fails_the_audit(
+    forger: Forger, run_folder: Path
+) -> None:
+    """The audit is inconclusive without a trusted chain head, and finds a violation with one."""
     result = run_once()
     show_state(forger.folder, 5)
     assert audit(forger.blocks(cut_before_the_end)).verdict == "not derived"
@@ -84,7 +86,10 @@ def test_a_truncated_chain_with_matching_earlier_weights_is_not_derived(forger: 
 
 
 def test_a_chain_that_one_member_has_forged_to_abort_early_is_not_derived(forger: Forger) -> None:
-    """It drops everything after a step, and lets each deadline pass. With the real head, that is a violation."""
+    """It drops everything after a step, and lets each deadline pass.
+
+    The audit is inconclusive without a trusted chain head, and finds a violation with one.
+    """
     result = run_once()
     agreed = [block.number for block in result.blocks for event in block.events if event.name == "StateAgreed"]
     cut, calls = agreed[3], [call for block in result.blocks for call in block.receipts]
@@ -105,7 +110,7 @@ def test_a_chain_that_one_member_has_forged_to_abort_early_is_not_derived(forger
     assert audit(forger.folder, head=result.blocks[-1].hash.hex()).verdict == "violation"
 
 
-def test_a_chain_finished_by_only_b_peers_needs_the_real_head_and_level_2(
+def test_a_chain_finished_by_no_more_peers_than_may_be_byzantine_needs_a_trusted_head_and_a_full_audit(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     """Attackers can forge such a copy by dropping all others' transactions, and commit-reveal then bans honest
@@ -144,7 +149,7 @@ def build_copy_without_a_peer(monkeypatch: pytest.MonkeyPatch, *overrides: str) 
     return world, dealt
 
 
-def test_a_forged_chain_that_bans_honest_dealers_by_dropping_a_registration_is_not_derived(
+def test_a_forged_chain_that_bans_honest_dealers_by_dropping_a_registration_fails_the_audit(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     """Their PVSS transcripts then have one receiver too many. Colluders prove that, and continue alone."""
@@ -162,7 +167,7 @@ def test_a_forged_chain_that_bans_honest_dealers_by_dropping_a_registration_is_n
     assert (found(outcome), outcome.verdict) == ([], "not derived")
 
 
-def test_a_ban_is_not_reported_without_the_real_head_even_if_the_copy_is_clean(
+def test_a_ban_is_not_reported_without_a_trusted_head_even_if_the_copy_is_clean(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     """A forger can drop a registration and get one honest dealer banned, when no gradient depends
@@ -188,7 +193,7 @@ def test_a_ban_is_not_reported_without_the_real_head_even_if_the_copy_is_clean(
 def test_a_forged_chain_that_redirects_votes_to_an_honest_peer_is_detected(tmp_path: Path) -> None:
     """The attacker inserts a dispute that takes the number of its own.
 
-    Level 0 must name nobody, and level 2 must report `wrong_verdict`.
+    The chain-only audit must name nobody, and the full audit must report `wrong_verdict`.
     """
     liars, steps = "adversaries=[{name: sign_flip, count: 1, start_step: 5}]", "protocol.steps=6"
     for seed in range(1, 40):
@@ -222,14 +227,14 @@ def test_a_forged_chain_that_redirects_votes_to_an_honest_peer_is_detected(tmp_p
     assert found(audit(forger.folder, 2)) == ["wrong_verdict"]
 
 
-def test_a_manifest_with_a_duplicate_key_is_not_derived(forger: Forger) -> None:
+def test_the_audit_refuses_a_manifest_with_a_duplicate_key(forger: Forger) -> None:
     """People read the first value, and JSON parsers take the last."""
     text = (forger.folder / "manifest.json").read_text()
     (forger.folder / "manifest.json").write_text(text.replace("{", '{"dataset": "cifar10",', 1))
     assert audit(forger.folder).verdict == "not derived"
 
 
-def test_extra_fields_in_the_deployment_file_are_not_derived(forger: Forger) -> None:
+def test_the_audit_refuses_extra_fields_in_the_deployment_file(forger: Forger) -> None:
     """No signature covers them, and they could mislead a reader."""
     forger.json_of("deployment.json", lambda deployment: deployment.update(operators=["three universities"]))
     assert audit(forger.folder).verdict == "not derived"
@@ -282,7 +287,7 @@ def test_deeply_nested_json_is_refused_even_if_strings_hold_closing_brackets(for
 
 
 def test_an_unterminated_json_string_is_refused_quickly(forger: Forger) -> None:
-    """DoS: scanning its escaped quotes must not take quadratic time."""
+    """DoS: scanning 20,000 escaped quotes must take under 2 s, not quadratic time."""
     (forger.folder / "manifest.json").write_text('{"x": "' + '\\"' * 20_000)
     began_s = time.process_time()
     assert left_open(audit(forger.folder)) == ["damaged_file"]
@@ -357,7 +362,7 @@ def test_repeated_canary_seeds_are_refused_at_the_first_duplicate(tmp_path: Path
 
 
 @pytest.mark.slow
-def test_a_block_with_millions_of_short_values_is_refused_within_bounded_memory(forger: Forger) -> None:
+def test_a_block_with_millions_of_short_values_is_refused_within_3_gb_of_memory(forger: Forger) -> None:
     """DoS: each parsed JSON value takes many times its length."""
     values = b',"ab"' * 12_000_000
     block = b'{"calls":["ab"' + values + b'],"header":[1,1,1]}\n'
@@ -378,7 +383,7 @@ def test_a_wide_unicode_character_in_a_block_does_not_multiply_memory_use(forger
     assert peak_bytes < 4 * len(block)  # it took eight times as much
 
 
-def test_extra_fields_in_a_block_are_not_derived(forger: Forger) -> None:
+def test_the_audit_refuses_extra_fields_in_a_block(forger: Forger) -> None:
     """No hash covers them, and they could mislead a reader."""
     words = {"events": [{"name": "Banned", "peer": 3}]}
     assert audit(forger.blocks(lambda lines: lines[-1].update(words))).verdict == "not derived"
@@ -396,7 +401,7 @@ def test_the_report_does_not_reveal_whether_a_symbolic_links_target_exists(tmp_p
 
 @pytest.mark.slow
 @pytest.mark.parametrize("closes", [0, 2])
-def test_a_chain_cut_before_the_last_verdict_is_not_derived(closes: int, tmp_path: Path) -> None:
+def test_a_chain_cut_before_the_last_verdict_fails_the_audit(closes: int, tmp_path: Path) -> None:
     """The last step's gradients are disputed after the job.
 
     The attacker drops those votes, and may close its dispute by its own transactions.
@@ -427,7 +432,7 @@ def test_a_chain_cut_before_the_last_verdict_is_not_derived(closes: int, tmp_pat
     assert audit(cut, 1).verdict != "clean"
 
 
-def test_a_chain_cut_within_the_final_dispute_window_is_not_derived(forger: Forger) -> None:
+def test_a_chain_cut_within_the_final_dispute_window_fails_the_audit(forger: Forger) -> None:
     """A gradient whose validator was silent could still be challenged."""
     done = max(block.number for block in run_once().blocks for event in block.events if event.name == "Phase")
     cut = forger.blocks(lambda lines: lines.__delitem__(slice(done + 1, None)))

@@ -18,7 +18,7 @@ PORTABLE = (PARTITIONED, "protocol.arithmetic.name=portable", "protocol.clip_rad
 TOP_K = "learning.compression={name: top_k, params: {chunk: 16, keep: 4}}"
 
 
-def test_a_calm_portable_run_is_clean_with_another_instruction_set(tmp_path):
+def test_an_honest_run_in_portable_arithmetic_is_clean_when_audited_with_another_instruction_set(tmp_path):
     folder = publish(tmp_path / "run", run_once(*PORTABLE))
     other = OTHER_CPU | {"OPENBLAS_CORETYPE": "Nehalem", "SIMDFL_COMPILATION_CACHE": "off"}
     command = [sys.executable, "-m", "simdfl", "audit", str(folder), "--level", "2"]
@@ -26,7 +26,8 @@ def test_a_calm_portable_run_is_clean_with_another_instruction_set(tmp_path):
 
 
 @pytest.mark.parametrize("more", [(), (TOP_K,), (attack("withhold_report", 1),)])
-def test_the_independent_checker_derives_every_bit(more, tmp_path):
+def test_an_independent_implementation_reproduces_the_final_weights_bit_for_bit(more, tmp_path):
+    """`spec.checker` recomputes a published run in which peers aggregate partitions of the gradients."""
     result = run_once(*PORTABLE, *more)
     derived = derive(publish(tmp_path / "run", result))
     assert (derived.weights.tobytes(), derived.invalid, derived.unmet) == (result.params.tobytes(), 0, 0)
@@ -44,7 +45,9 @@ def flip(data):
         ("sketches.bin", "not derived", "unpublished_gradient"),
     ],
 )
-def test_a_changed_bit_in_a_published_file_is_found(name, verdict, code, tmp_path):
+def test_the_audit_detects_a_flipped_bit_in_the_published_aggregates_headers_or_sketches(
+    name, verdict, code, tmp_path
+):
     folder = publish(tmp_path / "run", run_once(PARTITIONED, attack("sign_flip", 1)))
     assert audit(folder, 2).verdict == "derived with lies"
     outcome = audit(Forger(folder, tmp_path / "copy").bytes_of(name, flip), 2)
@@ -56,7 +59,9 @@ def test_a_changed_bit_in_a_published_file_is_found(name, verdict, code, tmp_pat
     ("more", "shift", "code"),
     [((), 1e-6, "wrong_aggregate"), ((attack("sign_flip", 1),), 0.2, "unexplained_aggregate")],
 )
-def test_a_false_sum_that_all_have_endorsed_is_a_violation(more, shift, code, monkeypatch, tmp_path):
+def test_a_false_aggregate_is_a_violation_even_if_all_peers_have_endorsed_it(
+    more, shift, code, monkeypatch, tmp_path
+):
     decode = Plan.decode
     with monkeypatch.context() as patch:
         patch.setattr(Plan, "decode", lambda plan, total: decode(plan, total) + shift)
@@ -64,7 +69,7 @@ def test_a_false_sum_that_all_have_endorsed_is_a_violation(more, shift, code, mo
     assert code in found(audit(publish(tmp_path / "run", result), 2))
 
 
-def test_a_plan_that_silences_a_contributor_is_a_violation(monkeypatch, tmp_path):
+def test_aggregation_weights_that_wrongly_give_one_contributor_zero_are_a_violation(monkeypatch, tmp_path):
     def skewed(firsts, radius):
         plan = make_plan(firsts, radius)
         return replace(plan, factors=(0.0, *plan.factors[1:]))

@@ -51,11 +51,11 @@ class BansItself(Byzantine):
 
 
 @pytest.mark.slow
-def test_an_invalid_gradient_is_listed_if_its_sender_gets_itself_banned_before_the_dispute(
+def test_an_invalid_gradient_is_reported_if_its_sender_gets_itself_banned_before_the_dispute(
     tmp_path: Path,
 ) -> None:
     """No dispute opens against a banned peer, so the attacker proves its own PVSS transcript invalid when an
-    honest validator is sampled for it. Levels 0 and 1 must still list the gradient.
+    honest validator is sampled for it. The chain-only and the sampling audit must still report the gradient.
     """
     liar = f"adversaries=[{{name: '{__name__}:BansItself', count: 1}}]"
     cheap = ("beacon.group=ideal", "learning.model.name=logistic", "protocol.steps=20", liar)
@@ -69,7 +69,8 @@ def test_an_invalid_gradient_is_listed_if_its_sender_gets_itself_banned_before_t
         assert lie.step in {one.step for one in inspect(Request(folder, 1, 1, coin)).wrong}
 
 
-def test_unheard_gradients_are_the_included_and_challenged_ones_of_banned_peers_without_a_verdict() -> None:
+def test_the_audit_tracks_suspect_gradients_whose_senders_were_banned_without_a_verdict() -> None:
+    """`Facts.unheard` holds banned peers' included gradients that a validator challenged or failed to check."""
     facts = Facts()
     facts.steps[3].counted, facts.banned = [0, 1, 2, 3, 4], {0, 1, 2, 3, 5}
     facts.attested = {(3, maker): (9, Finding.GUILTY) for maker in (0, 3, 4, 5)} | {
@@ -96,7 +97,7 @@ def test_a_silent_validator_does_not_incriminate_a_peer_banned_for_being_offline
 
 
 @pytest.mark.parametrize("convicted", [0, 1])
-def test_level_0_counts_challenged_peers_that_were_banned_before_a_verdict_as_byzantine(
+def test_a_chain_only_audit_counts_challenged_peers_that_were_banned_before_a_verdict_as_byzantine(
     convicted: int, tmp_path: Path
 ) -> None:
     """They exceed the bound, so the audit must report `too_many_byzantine`."""
@@ -112,7 +113,9 @@ def test_level_0_counts_challenged_peers_that_were_banned_before_a_verdict_as_by
     assert "too_many_byzantine" in left_open(outcome)
 
 
-def test_level_0_counts_attackers_whose_disputes_end_in_a_split_vote_as_byzantine(tmp_path: Path) -> None:
+def test_a_chain_only_audit_counts_attackers_whose_disputes_end_in_a_split_vote_as_byzantine(
+    tmp_path: Path,
+) -> None:
     """Half of all peers cheat and vote for each other, so nobody is banned."""
     world = build_run("protocol.steps=12", "contracts.assumed_byzantine=1")
     for liar in world.peers[:4]:
@@ -126,8 +129,8 @@ def test_level_0_counts_attackers_whose_disputes_end_in_a_split_vote_as_byzantin
     assert "too_many_byzantine" in left_open(outcome)
 
 
-def test_level_2_clears_challenged_and_banned_peers_whose_gradients_are_valid(tmp_path: Path) -> None:
-    """Validators falsely challenge peers that are banned for missing their secrets. Level 0 cannot tell."""
+def test_a_full_audit_clears_challenged_and_banned_peers_whose_gradients_are_valid(tmp_path: Path) -> None:
+    """Validators falsely challenge peers banned for missing their secrets. The chain alone cannot tell."""
     world = build_run(*FEW_LIARS)
     for peer in world.peers:
         peer.behaviour.reveals = lambda turn: turn.peer >= 3 or turn.step != turn.peer
@@ -137,7 +140,7 @@ def test_level_2_clears_challenged_and_banned_peers_whose_gradients_are_valid(tm
     assert audit_with_head(tmp_path / "two", result, 2).verdict == "clean"
 
 
-def test_level_0_does_not_count_a_banned_sender_of_a_canary_as_byzantine(tmp_path: Path) -> None:
+def test_a_chain_only_audit_does_not_count_a_banned_sender_of_a_canary_as_byzantine(tmp_path: Path) -> None:
     """Honest validators must challenge canaries. Their senders are banned only for missing their secrets."""
     world = build_run(*FEW_LIARS, "protocol.canary_permille=1000")
     for peer in world.peers[:3]:
@@ -176,11 +179,10 @@ class Martyr(Byzantine):
 
 
 @pytest.mark.slow
-def test_level_0_does_not_blame_voters_that_approved_a_gradient_without_a_verdict(tmp_path: Path) -> None:
-    """The gradient is valid, and its sender provokes a ban.
-
-    With private data, no other level could derive the run.
-    """
+def test_a_chain_only_audit_does_not_blame_voters_that_approved_a_gradient_without_a_verdict(
+    tmp_path: Path,
+) -> None:
+    """The gradient is valid, and its sender provokes a ban. With private data, no deeper audit is possible."""
     liar = f"adversaries=[{{name: '{__name__}:Martyr', count: 1}}]"
     job = ("beacon.group=ideal", "learning.model.name=logistic", "learning.privacy.data=private")
     result = build(loads("name: x", "x", (*job, "protocol.steps=20", liar), seed=1).scenario).run()

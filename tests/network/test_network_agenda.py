@@ -6,7 +6,7 @@ from simdfl.network.bulk.agenda import Entry, earliest_ns, schedule, unschedule
 from simdfl.network.clock import NEVER_NS
 
 
-def test_the_first_item_is_the_earliest_and_then_that_of_the_lowest_rank():
+def test_the_indexed_heap_yields_the_earliest_item_and_breaks_ties_by_lowest_rank():
     random = Random(0)
     agenda = [Entry() for _ in range(31)]
     expected = {}

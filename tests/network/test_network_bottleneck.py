@@ -94,7 +94,7 @@ def test_lost_packets_count_towards_downlink_utilisation():
 SERVED = {"protocol.name": "parameter_server", "peers.count": 13, "peers.device": "gpu_rtx4090"}
 
 
-def test_one_slow_uplink_outweighs_any_number_of_fast_transfers():
+def test_one_slow_uplink_is_reported_as_the_bottleneck_despite_many_fast_transfers():
     """In each step, 100 MB take 40 s at 20 Mbit/s, while 25 other transfers take 7 s each."""
     run = simulate(SERVED | {"peers.table": {"peer": [3], "uplink_mbps": [20]}})
     worst = run.links.loc[run.links["awaited_s"].idxmax()]

@@ -88,7 +88,7 @@ def observed(seed, fidelity):
 
 
 @pytest.mark.parametrize("seeds", [range(12), pytest.param(range(12, 200), marks=pytest.mark.slow)], ids=str)
-def test_compiling_from_the_start_or_midway_changes_no_result(seeds, monkeypatch):
+def test_switching_transfers_to_compiled_code_at_the_start_or_midway_changes_no_result(seeds, monkeypatch):
     plain = [observed(seed, "event") for seed in seeds]
     monkeypatch.setattr(transfers, "WORTH_COMPILING", 100)
     for seed, expected in zip(seeds, plain):

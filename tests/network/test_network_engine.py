@@ -61,7 +61,7 @@ def full(n):
 # ---- one copy, by hand
 
 
-def test_sizes_count_header_payload_and_signature():
+def test_a_messages_size_is_the_sum_of_header_payload_and_signature():
     assert message(KB).size_bytes == KB
     assert Message("X", 0, 0, None, 100, Traffic.CONTROL, b"d", bytes(65)).size_bytes == HEADER_BYTES + 165
 
@@ -74,7 +74,7 @@ def test_a_message_takes_the_latency_plus_one_transmission_time():
         assert world.play() == [(expected_s, 1)]
 
 
-def test_access_latencies_of_both_ends_count():
+def test_the_access_latencies_of_sender_and_receiver_add_to_a_messages_delay():
     conditions = flat(3, access_s=np.array([0.001, 0.002, 0.004]))
     world = World(full(3), conditions)
     world.network.send(message(), 2)
@@ -142,7 +142,7 @@ def test_later_traffic_queues_behind_earlier_traffic():
         ({"loss": -0.1}, "loss"),
     ],
 )
-def test_impossible_conditions_are_refused(wrong, words):
+def test_zero_bandwidth_negative_latency_and_impossible_loss_rates_are_refused(wrong, words):
     with pytest.raises(ValueError, match=words):
         flat(2, **wrong)
 
@@ -257,7 +257,7 @@ def test_jitter_only_adds_delay_and_has_the_configured_mean():
     assert 1 - erf(6 / sqrt(2)) < 1e-8
 
 
-def test_same_seed_same_times_other_seed_other_times():
+def test_arrival_times_repeat_with_the_same_seed_and_differ_with_another():
     def run(seed):
         return chatter(
             World(nx.random_regular_graph(3, 8, seed=2), flat(8, jitter=1.0, loss=0.1), seed), 8

@@ -24,12 +24,13 @@ MB = 1000 * KB
 
 @pytest.mark.parametrize("seed", range(16))
 def test_flows_end_at_the_times_of_a_reference_that_solves_all_rates_at_every_event(seed):
+    """The error is below 0.001 % for up to 24 flows, and below 3 % for more."""
     case = Case(seed)
     assert case.largest_error(case.by_plain_loop()) < (0.03 if len(case.flows) > 24 else 1e-5)
 
 
 @pytest.mark.slow
-def test_a_hundred_cases_agree_with_simgrid():
+def test_flow_completion_times_are_within_3_percent_of_simgrid_in_a_hundred_random_cases():
     python = shutil.which("python3", path="/usr/bin")
     if not python or subprocess.run([python, "-c", "import simgrid"], capture_output=True).returncode:
         pytest.skip("needs SimGrid: apt-get install python3-simgrid")
@@ -44,7 +45,7 @@ def test_a_hundred_cases_agree_with_simgrid():
     assert max(errors) < 0.03
 
 
-def test_an_all_to_all_exchange_needs_few_rate_computations_per_flow():
+def test_an_all_to_all_exchange_needs_at_most_about_forty_rate_computations_per_flow():
     n, random = 30, Random(0)
     line = Line("event", nx.complete_graph(n))
     for source, target in nx.complete_graph(n, nx.DiGraph).edges:
@@ -54,7 +55,7 @@ def test_an_all_to_all_exchange_needs_few_rate_computations_per_flow():
 
 
 @pytest.mark.parametrize("seed", range(12))
-def test_through_episodes_and_outages_no_link_is_overbooked_and_no_byte_lost(seed):
+def test_through_bandwidth_drops_partitions_and_outages_no_link_exceeds_its_capacity_or_loses_bytes(seed):
     case, random = Case(seed, most_peers=8), Random(seed)
     loss = random.choice([0.0, 0.05])
     env, network, ends_s = case.stage(loss=loss)
@@ -182,7 +183,7 @@ def far(routing="direct", **more):
 
 
 @pytest.mark.parametrize("at_s", [0.01, 0.073, 0.5, 1.2])
-def test_an_outage_delays_a_message_in_slow_start_by_its_length(at_s):
+def test_an_outage_delays_a_message_in_slow_start_by_the_outages_duration(at_s):
     calm, struck = far(), far()
     go_offline(struck, 0, (at_s, at_s + 0.001))
     for line in (calm, struck):
@@ -190,7 +191,7 @@ def test_an_outage_delays_a_message_in_slow_start_by_its_length(at_s):
     assert struck.play()[0][0] == pytest.approx(calm.play()[0][0] + 0.001, abs=1e-5)
 
 
-def test_a_message_in_slow_start_feels_a_drop_of_bandwidth():
+def test_a_message_in_slow_start_is_slowed_by_a_drop_of_bandwidth():
     line = far()
     Schedule(line.env, line.network, [Spell(0.1, scale_bandwidth=1e-4)])
     line.send(0.0, 0, 1, MB)
@@ -210,7 +211,7 @@ def test_a_receivers_outage_neither_loses_nor_doubles_a_download(routing, outage
     assert line.network.transport.received_bytes.sum() == pytest.approx(100 * MB, abs=100)
 
 
-def test_observers_learn_the_real_arrival_and_all_bytes_of_each_copy():
+def test_transport_callbacks_report_each_transfers_true_arrival_time_and_bytes():
     case, copies, changes = Case(2), [], []
     env, network, ends_s = case.stage(loss=0.05)
     network.transport.on_copy, network.transport.on_bulk = copies.append, lambda *told: changes.append(told)
@@ -245,7 +246,7 @@ def test_an_unsaturated_link_gets_back_the_capacity_of_a_flow_that_stops():
     assert link.tables.rows.links[0].idle_ns == pytest.approx(0.5 * 100 + 0.7 * 200)
 
 
-def test_a_new_flow_waits_for_the_link_that_offers_it_the_smallest_share():
+def test_a_new_flows_bottleneck_is_the_link_that_offers_it_the_smallest_share():
     """It would get all 6 bytes/ns of the first link, and half of the second's 10."""
     links = flows.Flows([6.0, 10.0])
     for path in ([1], [0, 1]):
@@ -257,7 +258,7 @@ def test_a_new_flow_waits_for_the_link_that_offers_it_the_smallest_share():
 
 @both_engines
 @pytest.mark.parametrize("cancelled", range(3))
-def test_a_queue_goes_on_after_any_of_its_messages_is_cancelled(fidelity, cancelled):
+def test_a_connection_sends_its_remaining_messages_after_a_queued_one_is_cancelled(fidelity, cancelled):
     line = Line(fidelity, nx.complete_graph(2))
     messages = [Message("X", step, 0, None, MB - 24, Traffic.CONTROL) for step in range(3)]
     for message in messages:
@@ -299,7 +300,7 @@ def test_a_message_survives_a_short_outage_although_the_one_before_it_has_expire
 
 
 @both_engines
-def test_the_meter_counts_the_lost_packets_of_its_hosts_only(fidelity):
+def test_metered_bytes_include_retransmissions_and_count_only_the_selected_senders(fidelity):
     line = Line(fidelity, nx.complete_graph(2), loss=0.2)
     line.network.transport.meter([0])
     line.send(0.0, 0, 1, MB)

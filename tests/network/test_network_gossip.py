@@ -50,7 +50,7 @@ class Town:
 
 @pytest.mark.parametrize("name", SPREADING)
 @both_engines
-def test_everybody_gets_every_message_once(name, fidelity):
+def test_gossip_delivers_every_message_to_every_other_peer_exactly_once(name, fidelity):
     town = Town(nx.random_regular_graph(4, 20, seed=3), name, fidelity=fidelity)
     for step in range(3):
         town.at(0.5 * step, sender=step, step=step)
@@ -62,6 +62,7 @@ def test_everybody_gets_every_message_once(name, fidelity):
 
 @pytest.mark.parametrize("name", SPREADING)
 def test_both_engines_give_the_same_gossip_times_and_traffic(name):
+    """The Python engine (`event`) and the compiled one (`kernel`) must agree exactly."""
     logs = []
     for fidelity in ("event", "kernel"):
         town = Town(nx.random_regular_graph(4, 12, seed=3), name, fidelity=fidelity, jitter=0.5)
@@ -82,7 +83,7 @@ def test_push_gossip_on_a_complete_graph_takes_the_number_of_rounds_that_theory_
     assert abs(np.mean(rounds) - (log2(n) + log(n))) < 3.0
 
 
-def test_announce_pull_sends_the_message_once_to_each():
+def test_announce_pull_sends_the_message_once_to_each_peer():
     town = Town(nx.random_regular_graph(6, 40, seed=1), "announce_pull")
     town.at(0.0, sender=0)
     town.env.run()
@@ -147,7 +148,7 @@ def test_gossipsub_does_not_announce_messages_that_it_no_longer_serves():
     assert named == {1}
 
 
-def test_announce_pull_asks_another_when_the_first_is_silent():
+def test_announce_pull_requests_from_another_neighbour_when_the_first_does_not_respond():
     town = Town(nx.cycle_graph(4), "announce_pull", {"timeout_s": 1.0})
     town.network.filter_relays(lambda peer, to, message: False, [1])
     town.at(0.0, sender=0)
@@ -190,7 +191,7 @@ def test_gossipsub_recovers_messages_that_the_mesh_dropped():
 
 
 @pytest.mark.parametrize("params", [{"d": 3}, {"d_hi": 5}, {"heartbeat_s": 0.0}, {"degree": 6}])
-def test_wrong_parameters_are_refused(params):
+def test_invalid_gossipsub_parameters_are_refused(params):
     with pytest.raises(UserError, match=r"network\.gossip"):
         make_gossip("gossipsub", params)
 

@@ -90,7 +90,7 @@ def test_an_overloaded_uplink_carries_no_more_than_its_capacity(fidelity):
 
 
 @both_engines
-def test_the_messages_of_one_connection_leave_in_turn(fidelity):
+def test_the_messages_of_one_connection_leave_one_after_another(fidelity):
     line = Line(fidelity, nx.complete_graph(2), down_bps=np.full(2, np.inf))
     for _ in range(2000):
         line.send(0.0, 0, 1, size=10 * KB)

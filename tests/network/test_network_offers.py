@@ -111,7 +111,10 @@ def test_a_source_that_is_not_ready_does_not_block_downloads_from_other_sources(
 @pytest.mark.parametrize("targets", [[0], [1, 0], [0, 1]])
 @pytest.mark.parametrize("back_s", [0.0, 5.0])
 def test_a_message_sent_with_send_each_bypasses_admission_control(targets, back_s):
-    """It arrives wherever its sender stands in the list of targets, and also after an outage of the sender."""
+    """A multicast (`send_each`) is delivered without waiting for the receiver to grant a download slot.
+
+    It arrives wherever its sender stands in the list of targets, and also after an outage of the sender.
+    """
     reader = Reader()
     reader.inbox.listen("BLOCK", lambda *arrived: None)
     if back_s:

@@ -36,7 +36,7 @@ def test_a_message_for_one_peer_takes_the_shortest_path_and_its_links(fidelity, 
 
 @both_engines
 @pytest.mark.parametrize("how", ["send_each", "broadcast"])
-def test_each_peer_downloads_an_update_for_everybody_once(fidelity, how):
+def test_each_peer_downloads_a_broadcast_or_multicast_update_exactly_once(fidelity, how):
     line = Line(fidelity, nx.random_regular_graph(4, 12, seed=1), routing="overlay")
     getattr(line.network, how)(update(), range(12) if how == "send_each" else None)
     assert sorted(peer for _, peer in line.play()) == list(range(1, 12))
@@ -76,7 +76,7 @@ def test_a_message_without_a_route_waits_unless_its_target_is_offline_for_too_lo
 
 
 @pytest.mark.parametrize("seed", range(20))
-def test_through_short_outages_everybody_gets_everything_once(seed):
+def test_overlay_routing_delivers_every_message_exactly_once_despite_short_outages(seed):
     random, n, got = Random(seed), 8, []
     line = Line(
         "event", nx.connected_watts_strogatz_graph(n, 2 + 2 * (seed % 2), 0.3, seed=seed), routing="overlay"
@@ -119,14 +119,14 @@ def test_overlay_routing_on_a_ring_slows_a_protocol_but_loses_no_update(setting)
     assert not strangers(routed.network)
 
 
-def test_a_relay_may_still_refuse_a_broadcast():
+def test_a_broadcast_stops_at_a_relay_that_refuses_to_forward_it():
     line = Line("event", nx.path_graph(3), routing="overlay")
     line.network.filter_relays(lambda *_: False, [0, 1])
     line.network.broadcast(update())
     assert [peer for _, peer in line.play()] == [1]
 
 
-def test_the_estimated_transfer_time_on_a_ring_covers_an_all_to_all_exchange():
+def test_the_estimated_transfer_time_on_a_ring_is_an_upper_bound_for_an_all_to_all_exchange():
     """Of nine peers, each sends 2 × (1 + 2 + 3 + 4) messages, its own and others'."""
     line = Line("event", nx.cycle_graph(9), routing="overlay")
     for peer in range(9):

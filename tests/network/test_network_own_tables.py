@@ -44,7 +44,7 @@ def devices(text):
         ("0 1 10\n1 2 30\n0 2 20\n", "one_way", [[0, 10, 20], [10, 0, 30], [20, 30, 0]], 1),
     ],
 )
-def test_latencies_become_one_way_milliseconds(text, kind, expected, notes):
+def test_latency_tables_in_various_formats_are_read_as_one_way_milliseconds(text, kind, expected, notes):
     assert latencies(text, kind) == (expected, notes)
 
 
@@ -100,7 +100,7 @@ def test_unused_columns_and_columns_without_a_unit_get_a_notice():
         ("peer,offline\n0,evenings\n", "10-40"),
     ],
 )
-def test_impossible_devices_are_refused(text, sentence):
+def test_an_invalid_device_table_is_refused_with_the_place_or_cause(text, sentence):
     with pytest.raises(UserError, match=sentence):
         devices(text)
 

@@ -23,11 +23,18 @@ def calculated_s(published: PublishedRound) -> float:
 
 
 @pytest.mark.parametrize("published", read_rounds(), ids=name)
-def test_a_tuned_exchange_takes_its_bytes_divided_by_the_bandwidth(published: PublishedRound) -> None:
+def test_with_tuned_tcp_a_simulated_round_takes_its_bytes_divided_by_the_bandwidth(
+    published: PublishedRound,
+) -> None:
+    """This holds within 5 % for the model sizes and links of published training runs over the internet."""
     assert simulate_exchange(published, is_tuned=True) == pytest.approx(calculated_s(published), rel=0.05)
 
 
 def test_only_the_published_round_within_the_usa_fits_its_stated_bandwidths() -> None:
+    """Only for INTELLECT-1 in the USA does the published time lie in the range of bytes divided by bandwidth.
+
+    For Covenant-72B, that calculation gives over ten times the published time.
+    """
     ends_s: dict[str, list[float]] = {}
     for published in read_rounds():
         ends_s.setdefault(published.round, []).append(calculated_s(published) / published.exchange_s)

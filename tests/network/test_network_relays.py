@@ -40,7 +40,7 @@ def arrival_s(line, peer):
 
 @both_engines
 @pytest.mark.parametrize("size", [KB, MB])
-def test_a_silent_relay_costs_a_wasted_hop_a_timeout_and_the_way_round(fidelity, size):
+def test_a_relay_that_drops_a_message_delays_it_by_one_hop_a_timeout_and_the_detour(fidelity, size):
     line = with_silent([1], nx.cycle_graph(5), fidelity)
     line.send(0.0, 0, 2, size)
     assert line.play() == [(pytest.approx(4 * (0.01 + size / MB) + TIMEOUT_S), 2)]
@@ -105,20 +105,20 @@ def drawn_exchange(fidelity, seed):
 
 
 @pytest.mark.parametrize("seeds", [range(8), pytest.param(range(8, 400), marks=pytest.mark.slow)], ids=str)
-def test_a_message_arrives_once_exactly_if_honest_relays_connect_its_ends(seeds):
+def test_a_message_arrives_once_if_and_only_if_honest_relays_connect_sender_and_receiver(seeds):
     for seed in seeds:
         due, log = drawn_exchange("event", seed)
         assert [entry[:2] for entry in log] == due, seed
 
 
 @pytest.mark.extended
-def test_both_engines_leave_relays_at_the_same_times():
+def test_python_and_compiled_engines_give_the_same_arrival_times_around_silent_relays():
     for seed in range(20):
         assert drawn_exchange("kernel", seed) == drawn_exchange("event", seed), seed
 
 
-def test_a_download_moves_from_a_thin_link_to_a_faster_source_and_keeps_its_bytes():
-    """The thin link has brought a tenth in each second until then."""
+def test_a_download_moves_from_a_slow_link_to_a_faster_source_and_keeps_its_bytes():
+    """The slow link has delivered a tenth of the message in each second until then."""
     line = with_thin([(0, 2)], nx.path_graph(3), bps=8e5)
     line.network.broadcast(update())
     assert arrival_s(line, 2) == 2 * PULL_S - PULL_S / 10
@@ -133,14 +133,14 @@ def test_every_peer_that_a_silent_relay_has_stalled_asks_its_next_neighbour_at_o
         assert arrival_s(line, peer) == 2 * PULL_S + 0.01 + TIMEOUT_S
 
 
-def test_a_faster_source_counts_that_announces_while_the_request_is_on_its_way():
+def test_a_download_switches_to_a_faster_source_that_announces_while_the_request_is_in_transit():
     line = with_thin([(1, 2)], nx.cycle_graph(4), bps=8e5)
     line.network.send_each(update(), [1, 2, 3])
     line.send(0.5, 0, 3, 5 * KB)  # it lets peer 3 announce a little later than peer 1
     assert line.play()[-1] == (pytest.approx(2 * PULL_S, abs=0.05), 2)
 
 
-def test_a_peer_keeps_a_thin_link_if_the_wide_one_has_a_long_queue():
+def test_a_download_stays_on_a_slow_link_if_the_fast_one_has_a_long_queue():
     line = with_thin([(0, 2)], nx.path_graph(3), bps=8e5)
     line.network.send(update(1, 30 * MB), 2)
     line.network.broadcast(update())
@@ -154,7 +154,7 @@ def test_a_silent_relay_cannot_lure_a_peer_from_a_slow_source():
 
 
 @both_engines
-def test_a_peer_leaves_a_source_that_slows_down_midway(fidelity):
+def test_a_download_switches_to_another_source_when_its_own_slows_down_midway(fidelity):
     line = Line(fidelity, nx.cycle_graph(4), routing="overlay")
     line.network.broadcast(update())
     line.env.at(2.5, lambda: line.network.narrow_line(1, 0.001))
@@ -170,7 +170,7 @@ def test_a_message_for_one_peer_takes_a_detour_only_if_that_is_twice_as_fast(bps
 
 
 def test_detours_do_not_crowd_one_fast_hub():
-    """Each thin link needs 5 s for its message, whereas a link to the hub would need 11 s for all."""
+    """Each slow direct link needs 5 s for its message, whereas a link to the hub would need 11 s for all."""
     line = with_thin(nx.complete_graph(range(1, 13)).edges, nx.star_graph(12), bps=1.6e6)
     for peer in range(1, 13):
         line.network.scatter(update(peer), range(1, 13))
@@ -200,7 +200,7 @@ SILENT_HUB = [{"name": "selective_relay", "peers": [0]}]
 @pytest.mark.parametrize(
     ("protocol", "own_bytes"), [("verified", 1e8), ("all_reduce", 2e8 / 13), (Everybody, MB)]
 )
-def test_a_silent_hub_uploads_only_its_own_updates_and_the_others_lose_nothing(protocol, own_bytes):
+def test_a_hub_that_relays_nothing_uploads_only_its_own_updates_and_costs_no_accuracy(protocol, own_bytes):
     calm = routed(protocol, nx.wheel_graph(13))
     attacked = routed(protocol, nx.wheel_graph(13), adversaries=SILENT_HUB)
     sent = [run.peers.sent_gradient_bytes[0] + run.peers.sent_control_bytes[0] for run in (attacked, calm)]
@@ -210,7 +210,7 @@ def test_a_silent_hub_uploads_only_its_own_updates_and_the_others_lose_nothing(p
 
 
 @pytest.mark.extended
-def test_an_attack_on_relaying_in_all_reduce_asks_for_overlay_routing():
+def test_an_attack_on_relaying_in_all_reduce_is_refused_without_overlay_routing():
     with pytest.raises(UserError, match=r"network\.routing: overlay"):
         routed("all_reduce", nx.wheel_graph(13), adversaries=SILENT_HUB, **{"network.routing": "direct"})
 
@@ -226,7 +226,7 @@ def ring(**chord):
 @pytest.mark.extended
 @pytest.mark.parametrize("protocol", ["verified", "all_reduce"])
 @pytest.mark.parametrize("latency_ms", [2, 200])
-def test_one_more_thin_link_does_not_slow_a_round(protocol, latency_ms):
+def test_adding_a_low_bandwidth_link_to_a_ring_slows_a_round_by_less_than_5_percent(protocol, latency_ms):
     graphs = ring(), ring(bandwidth=10, latency=latency_ms)
     before_s, after_s = (routed(protocol, graph, **{"protocol.steps": 3}).figures["step_s"] for graph in graphs)
     assert after_s < 1.05 * before_s

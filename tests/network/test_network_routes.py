@@ -53,7 +53,7 @@ def test_control_messages_and_flows_of_several_connections_share_a_link():
     assert arrivals([(2, 1976)] * 500 + [(1, MEGABYTE)])[-2:] == pytest.approx([1.3, 2.1], abs=0.005)
 
 
-def test_a_route_has_the_least_sum_of_latencies_and_its_narrowest_bandwidth():
+def test_a_route_minimises_total_latency_and_has_the_bandwidth_of_its_slowest_link():
     assert arrivals([(2, MEGABYTE)]) == pytest.approx([1.3], abs=0.002)
 
 
@@ -62,7 +62,7 @@ def test_a_scheduled_episode_scales_the_latency_and_bandwidth_of_graph_links():
     assert arrivals([(1, MEGABYTE)], [slow]) == pytest.approx([2.3], abs=0.002)
 
 
-def test_each_direction_of_a_link_keeps_its_own_values():
+def test_each_direction_of_a_link_keeps_its_own_latency_and_bandwidth():
     graph = line(nx.DiGraph)
     graph.add_edge(1, 0, latency_s=0.4, bandwidth_mbps=1)
     routes = Routes(build(graph, 4, None))

@@ -62,7 +62,7 @@ def test_silent_relays_are_pruned_from_honest_meshes(fidelity):
     assert kept > 4 * (N - 6)  # honest peers keep each other
 
 
-def test_both_engines_give_the_same_peer_scores():
+def test_python_and_compiled_engines_give_the_same_peer_scores():
     ends = []
     for fidelity in ("event", "kernel"):
         town = Town({"score": {}}, fidelity)
@@ -119,7 +119,7 @@ def test_opportunistic_grafting_adds_a_better_peer_to_a_mesh_with_low_scores():
     assert outside in mesh
 
 
-def test_a_score_is_the_sum_of_its_terms():
+def test_a_gossipsub_peer_score_is_the_weighted_sum_of_its_decaying_rewards_and_penalties():
     p = ScoreParameters(mesh_message_activation_s=5.0, mesh_message_threshold=2.0)
     scores = PeerScores(p)
     scores.joins(1, 0.0)

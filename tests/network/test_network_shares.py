@@ -17,7 +17,7 @@ def test_the_slowdown_factors_of_the_bandwidth_budget_have_no_rounding_error():
     assert slowdown(4, 4) == 2
 
 
-def test_a_bucket_passes_no_more_than_its_rate_and_burst_and_keeps_keys_apart():
+def test_a_token_bucket_limits_each_key_separately_to_its_rate_and_burst():
     times_s, buckets = np.sort(np.random.default_rng(1).uniform(0, 100, 2000)), Buckets(empty_at_s=-inf)
     passed = [now_s for now_s in times_s if buckets.take("flooder", now_s, 0.5, burst_s=3.0)]
     assert 200 <= len(passed) <= (100 + 3) / 0.5
@@ -30,7 +30,7 @@ def test_a_token_bucket_starts_empty_unless_it_is_told_otherwise():
     assert Buckets(empty_at_s=-inf).take("a", 1.0, 2.0, burst_s=5.0)
 
 
-def test_a_charge_beyond_the_tokens_delays_the_next_one():
+def test_overdrawing_a_token_bucket_delays_the_next_charge():
     buckets = Buckets()
     assert [buckets.charge("a", 10.0, 2.0, burst_s=1.0) for _ in range(2)] == [11.0, 13.0]
 

@@ -33,14 +33,14 @@ def test_a_burst_leaves_in_windows_of_ten_twenty_and_forty_packets(fidelity, str
 
 
 @both_engines
-def test_sparse_messages_never_wait_nor_open_the_window(fidelity):
+def test_infrequent_messages_neither_wait_for_nor_grow_the_congestion_window(fidelity):
     rounds = delays(fidelity, "tcp", *[(k / 100, 1) for k in range(100)], *[(1.0, 1)] * 11)
     assert rounds == [0] * 110 + [1]
 
 
 @both_engines
 @pytest.mark.parametrize(("transport", "waits"), [("tcp", False), ("tcp_cubic", True), ("ideal", False)])
-def test_only_cubic_starts_slowly_again_after_a_pause(fidelity, transport, waits):
+def test_only_cubic_repeats_slow_start_after_an_idle_period(fidelity, transport, waits):
     assert any(delays(fidelity, transport, *[(0.0, 1)] * 160, *[(9.0, 1)] * 100)[160:]) == waits
 
 
@@ -55,12 +55,13 @@ def test_four_megabytes_without_loss_take_as_long_as_in_ns_3(fidelity):
     "limit", [{"loss": 0.01}, {"loss": 0.05, "connections": 2}, {"socket_buffer_bytes": 1e5}]
 )
 def test_small_messages_take_as_long_as_the_same_bytes_in_one_flow(fidelity, limit):
+    """Under packet loss or a small socket buffer, 2,000 messages of 2 kB are within 3 % of one of 4 MB."""
     whole_s = arrivals_s(fidelity, 1, 4000 * KB, **limit)[-1]
     assert arrivals_s(fidelity, 2000, **limit)[-1] == pytest.approx(whole_s, rel=0.03)
 
 
 @pytest.mark.slow
-def test_the_steady_rate_of_small_messages_is_that_measured_over_real_tcp():
+def test_the_steady_rate_of_small_messages_is_within_20_percent_of_that_measured_over_real_tcp():
     for flow, measured_mbps in read_flows().items():
         if flow.loss <= 0.1:
             path = {"mbps": PAYLOAD_SHARE * flow.mbps, "latency_s": flow.round_trip_ms / 2000, "loss": flow.loss}
@@ -99,5 +100,5 @@ def drawn_bursts(fidelity, seed):
 
 @pytest.mark.extended
 @pytest.mark.parametrize("seed", range(12))
-def test_both_engines_hold_back_relayed_bursts_alike(seed):
+def test_python_and_compiled_engines_give_the_same_arrival_times_for_bursts_of_broadcasts_over_tcp(seed):
     assert drawn_bursts("kernel", seed) == drawn_bursts("event", seed)

@@ -96,7 +96,7 @@ def test_a_loss_costs_a_round_trip_inside_a_message_and_a_timeout_at_its_end(fid
 
 @both_engines
 def test_after_some_losses_bbr_no_longer_sends_faster_than_it_has_measured(fidelity):
-    """As measured with 14 packets: 0.4 round trips at first, 1.14 later. Messages without a loss are compared."""
+    """After losses, BBR paces a message of 14 packets over 1.14 round trips, as measured; at first, under 0.5."""
     waits = np.array(delays(fidelity, "tcp", *[(float(k), 14) for k in range(400)], loss=0.01))
     assert np.min(waits[:5]) < 0.5
     assert np.median(waits[200:]) == pytest.approx(1.14, abs=0.01)
@@ -121,17 +121,17 @@ TCP = [cell for cell in CELLS if cell.transport == "tcp"]
 
 
 @pytest.mark.parametrize("cell", [cell for cell in TCP if not cell.remark], ids=describe)
-def test_simulated_steps_take_as_long_as_steps_measured_over_real_tcp(cell):
+def test_simulated_step_times_are_within_15_percent_of_those_measured_over_real_tcp(cell):
     assert simulate(cell) == pytest.approx(cell.median_s, rel=0.15)
 
 
-def test_few_tcp_measurements_are_excluded_from_the_comparison():
+def test_at_most_six_of_over_forty_real_tcp_measurements_are_excluded_from_the_validation():
     assert len(TCP) > 40
     assert sum(bool(cell.remark) for cell in TCP) < 7
 
 
 @pytest.mark.slow
-def test_most_steps_with_cubic_take_as_long_as_measured_ones():
+def test_over_three_quarters_of_step_times_with_cubic_are_within_15_percent_of_measured_ones():
     """The exceptions have buffer overflows, or hundreds of packets per round trip."""
     cells = [cell for cell in CELLS if cell.transport == "tcp_cubic" and not cell.remark]
     near = [abs(simulate(cell) / cell.median_s - 1.0) < 0.15 for cell in cells]
@@ -146,7 +146,10 @@ def test_the_seed_decides_which_packets_are_lost():
 
 
 def test_long_flows_have_the_throughput_measured_over_real_tcp():
-    """Above 10 % of loss, real runs of one setting differ by a factor of five and more."""
+    """The simulation is within 20 % of the measured median for up to 10 % of packet loss.
+
+    Above that, real runs differ fivefold and more, so it need only be within a factor of four of their range.
+    """
     for flow, measured_mbps in read_flows().items():
         mbps = 8 * flow.megabytes / simulate_rounds(flow)
         if flow.loss <= 0.1:
@@ -156,6 +159,7 @@ def test_long_flows_have_the_throughput_measured_over_real_tcp():
 
 
 def test_rounds_of_large_messages_take_as_long_as_real_ones():
+    """Each simulated round matches the median measured over real TCP, within its stated tolerance."""
     assert len(read_exchanges()) >= 12
     for exchange in read_exchanges():
         assert simulate_rounds(exchange) == pytest.approx(exchange.median_s, rel=exchange.tolerance), exchange

@@ -25,7 +25,7 @@ def congested_bytes_per_s(window, round_trip_s, loss):
 
 
 @pytest.mark.parametrize(("control", "share"), [(CUBIC, 1), (BBR, bbr_sending_share(0.3)), (IDEAL, math.inf)])
-def test_without_loss_two_thirds_of_the_buffer_leave_in_each_round_trip(control, share):
+def test_without_loss_two_thirds_of_the_socket_buffer_leave_in_each_round_trip(control, share):
     assert stream_goodput(control, 0.3, 0.0, 3e6) == (pytest.approx(share * 2e6 / 0.3), False)
 
 
@@ -34,7 +34,7 @@ def test_without_loss_two_thirds_of_the_buffer_leave_in_each_round_trip(control,
     [(0.16, 0.0001, 1.054 * 1600**0.75), (0.01, 0.03, 5), (0.01, 0.12, 2.5), (0.01, 0.8, 1)],
     ids=["cubic's response function", "Reno's", "with timeouts", "one packet"],
 )
-def test_under_loss_cubic_carries_the_window_of_its_response_function(round_trip_s, loss, window):
+def test_under_loss_cubics_goodput_follows_the_window_of_its_response_function(round_trip_s, loss, window):
     expected = max(1, congested_bytes_per_s(window, round_trip_s, loss))
     assert stream_goodput(CUBIC, round_trip_s, loss, HUGE_BUFFER_BYTES) == (pytest.approx(expected), True)
 
@@ -48,7 +48,7 @@ def test_bbrs_window_shrinks_once_probing_no_longer_makes_up_for_the_loss(loss, 
 
 
 @pytest.mark.parametrize("loss", [0.0001, 0.001, 0.02])
-def test_a_buffer_is_free_only_when_its_last_lost_packet_has_arrived(loss):
+def test_bbrs_goodput_under_loss_is_limited_by_retransmissions_that_occupy_the_socket_buffer(loss):
     """The round trips for 1,000 packets are the maximum of as many geometric variables."""
     rounds = sum(1 - (1 - loss**k) ** 1000 for k in range(30))
     expected = bbr_sending_share(0.1) * 1000 * PACKET_BYTES / (0.1 * rounds)

@@ -183,7 +183,7 @@ def scenario_keys() -> Iterator[str]:
     """Yield every key of a scenario with its meaning, what it takes, and its default."""
     for section in json_schema()["properties"]:
         yield f"## {section}\n\n{schema_at((section,))['description']}\n"
-        yield from (f"`{key}`\n: {f'{meaning} '.lstrip()}*{takes}*\n" for key, meaning, takes in keys(section))
+        yield from (f"* `{key}`: {f'{meaning} '.lstrip()}*{takes}*\n" for key, meaning, takes in keys(section))
 
 
 def shipped(folder: Path, command: str) -> Iterator[str]:
@@ -201,7 +201,7 @@ def contracts() -> Iterator[str]:
             if hasattr(function, "abi_types"):
                 arguments = ", ".join(list(inspect.signature(function).parameters)[2:])
                 money = " It takes money: `value_wei`." * hasattr(function, "is_payable")
-                yield f"`{label}({arguments})`\n: {inspect.getdoc(function).splitlines()[0]}{money}\n"
+                yield f"* `{label}({arguments})`: {inspect.getdoc(function).splitlines()[0]}{money}\n"
         yield "| event | its fields |\n| --- | --- |"
         yield from (
             f"| `{event}` | {', '.join(keys)} |" for event, keys in sorted(_events(name, contract).items())

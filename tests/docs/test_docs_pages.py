@@ -109,7 +109,7 @@ def test_the_reference_has_the_calls_and_events_of_a_real_job(generated: ModuleT
 
 def test_every_key_of_a_scenario_is_explained(generated: ModuleType) -> None:
     text = "\n".join(generated.scenario_keys())
-    keys = re.findall(r"^`([\w.]+)`$", text, flags=re.M)
+    keys = re.findall(r"^\* `([\w.]+)`: ", text, flags=re.M)
     assert {key.partition(".")[0] for key in keys} == set(json_schema()["properties"])
     assert {"peers.count", "adversaries.0.start_step", "network.schedule.0.loss", "turns.0.becomes"} <= set(keys)
     assert len(keys) == len(set(keys))
@@ -118,7 +118,9 @@ def test_every_key_of_a_scenario_is_explained(generated: ModuleType) -> None:
 def test_what_the_reference_calls_a_default_is_one(generated: ModuleType) -> None:
     text = "\n".join(generated.scenario_keys())
     quick = load(ROOT / "scenarios" / "quick.yaml").scenario.model_dump(mode="json")
-    for key, default in re.findall(r"^`(chain\.\w+|contracts\.\w+)`\n.*, (.*) unless given", text, flags=re.M):
+    defaults = re.findall(r"^\* `(chain\.\w+|contracts\.\w+)`: .*, (.*) unless given", text, flags=re.M)
+    assert defaults
+    for key, default in defaults:
         section, name = key.split(".")
         assert quick[section][name] == yaml.safe_load(default), key
 

@@ -3,6 +3,7 @@
 Each lesson gets a page on which it can be played without a server.
 """
 
+import multiprocessing
 import os
 import re
 import sys
@@ -61,7 +62,7 @@ redirects = {  # addresses of earlier releases
     "rules": "aggregators.html",
     "speed": "performance.html",
 }
-myst_enable_extensions = ["colon_fence", "deflist"]
+myst_enable_extensions = ["colon_fence"]
 myst_heading_anchors = 3
 
 nb_execution_mode = "force"
@@ -99,5 +100,12 @@ def setup(app):
         if dead := list(dead_links(site)):
             raise ExtensionError("dead links:\n" + "\n".join(dead))
 
+    def end_readers(app, error):
+        """Kill the other readers of a failed build: one that runs a notebook survives Sphinx's SIGTERM."""
+        if error:
+            for reader in multiprocessing.active_children():
+                reader.kill()
+
+    app.connect("build-finished", end_readers)
     app.connect("doctree-resolved", tidy)
     app.connect("build-finished", finish)

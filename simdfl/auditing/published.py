@@ -20,7 +20,7 @@ from simdfl.crypto.encoding import Reader
 from simdfl.crypto.hashing import digest
 from simdfl.errors import CryptoError, UserError
 from simdfl.plugins.protocols import known_traits
-from simdfl.releases.revisions import AUDITED_RULES, COMMITS
+from simdfl.releases.revisions import AUDITED_RULES, COMMITS, following
 from simdfl.scenario.contract_terms import make_terms, name_run
 from simdfl.scenario.manifest_settings import complete
 from simdfl.units import SIGNATURE_BYTES
@@ -215,7 +215,8 @@ def open_published(folder: Path) -> Published:
     try:
         settings = complete(manifest["configuration"])
         run = name_run(manifest, settings.chain.profile, owner, addresses, late)
-        terms = make_terms(settings, run, owner, addresses, late)
+        with following(manifest["version"]):
+            terms = make_terms(settings, run, owner, addresses, late)
     except (ArithmeticError, UserError, ValueError) as error:
         raise Unusable("manifest.json and deployment.json: declare no job that can be deployed") from error
     if 2 * terms.validators >= terms.n_peers:  # validators are not checked, so more of them check no more

@@ -74,7 +74,7 @@ _followed = ContextVar("rules", default=RULES)
 
 @contextmanager
 def following(rules: str) -> Iterator[None]:
-    """Set up data, models and optimisers as under one of :data:`AUDITED_RULES`, to rebuild a stored run."""
+    """Set up data, models, optimisers and terms under one of :data:`AUDITED_RULES`, to rebuild a stored run."""
     token = _followed.set(rules)
     try:
         yield

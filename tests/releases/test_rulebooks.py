@@ -5,9 +5,9 @@ from dataclasses import asdict
 from pathlib import Path
 
 import simdfl
+from simdfl.auditing import published
 from simdfl.releases.revisions import (
     AS_LIBRARIES_DO,
-    FIRST,
     NAMED_SPLITS,
     RULEBOOKS,
     RULES,
@@ -29,8 +29,16 @@ def test_a_rebuilt_run_gets_the_record_of_its_revision_and_later_runs_get_the_ne
 
 
 def test_a_new_behaviour_is_off_in_released_revisions():
-    assert not any(asdict(RULEBOOKS[FIRST]).values())
-    assert sum(map(bool, asdict(RULEBOOKS[AS_LIBRARIES_DO]).values())) == 16
+    released = {"0.2.0.dev0": 0, "0.5.0.dev1": 16, "0.6.0.dev0": 20, "0.6.0.dev1": 21}
+    assert {name: sum(asdict(RULEBOOKS[name]).values()) for name in released} == released
+
+
+def test_the_contracts_of_a_stored_run_get_their_terms_under_its_revision(monkeypatch):
+    seen = []
+    make_terms = published.make_terms
+    monkeypatch.setattr(published, "make_terms", lambda *given: seen.append(in_force()) or make_terms(*given))
+    published.open_published(Path(__file__).parent / "74aa99a7/run")
+    assert seen == [RULEBOOKS[AS_LIBRARIES_DO]]
 
 
 def test_the_source_asks_for_every_behaviour_by_name_and_never_for_a_revision():

@@ -67,14 +67,15 @@ attacks: $(VENV)/.installed-dev
 	$(BIN)/python -m pytest -n 2 -m slow -k without_a_rule tests/freeplay
 
 slow: $(VENV)/.installed-dev
-	$(BIN)/python -m pytest -n 2 -m "slow and not real"
+	$(BIN)/python -m pytest -n 2 -m "slow and not real" --ignore=tests/live
+	$(BIN)/python -m pytest -m slow tests/live
 	$(MAKE) docs
 
 # The part of the slow tier that the commit chooses. The other machines install untested versions: not here.
 slow-share: $(VENV)/.installed-dev
 	$(call slow_tier,--share=$$(git rev-parse HEAD) --ignore=tests/machines)
 
-# All that CI leaves out, and the manual. Started again, it skips the tests that have passed on the same code.
+# The slow tests that CI leaves out, and the manual. Started again, it skips those that have passed on the same code.
 release-check: $(VENV)/.installed-dev $(VENV)/.installed-docs
 	@command -v chromium >/dev/null || { echo "the tests of pages need chromium: apt-get install chromium"; exit 2; }
 	$(BIN)/python -m simdfl.live.requirements

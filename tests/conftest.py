@@ -44,11 +44,13 @@ def copy_missing(source: Path, target: Path, since_s: float = 0.0) -> None:
     from simdfl.support.folders import write_whole
 
     with suppress(OSError):
-        for file in source.rglob("[!.]*"):
-            place = target / file.relative_to(source)
-            if file.is_file() and not place.exists() and file.stat().st_mtime >= since_s:
-                place.parent.mkdir(parents=True, exist_ok=True)
-                write_whole(place, file.read_bytes())
+        for folder, _, names in os.walk(source):
+            place = target / Path(folder).relative_to(source)
+            place.mkdir(parents=True, exist_ok=True)
+            for name in set(names).difference(os.listdir(place)):
+                file = Path(folder, name)
+                if not name.startswith(".") and file.stat().st_mtime >= since_s:
+                    write_whole(place / name, file.read_bytes())
 
 
 def pytest_configure(config: pytest.Config) -> None:

@@ -8,6 +8,7 @@ from __future__ import annotations
 import ast
 import sys
 from collections.abc import Iterator
+from functools import cache
 from graphlib import CycleError, TopologicalSorter
 from pathlib import Path
 
@@ -72,15 +73,16 @@ ALLOWED = {
 Imports = dict[str, set[str]]
 
 
+@cache
 def read_imports(root: Path) -> Imports:
     """Return what every module below `root` imports; ``from package import module`` counts as the module."""
-    trees = {}
+    paths = {}
     for package in PACKAGES:
         for path in (root / package).rglob("*.py"):
             parts = path.relative_to(root).with_suffix("").parts
             name = ".".join(parts[:-1] if parts[-1] == "__init__" else parts)
-            trees[name] = ast.parse(path.read_text(encoding="utf-8"))
-    return {name: set(_targets(tree, trees.keys())) for name, tree in trees.items()}
+            paths[name] = path
+    return {name: set(_targets(ast.parse(path.read_bytes()), paths.keys())) for name, path in paths.items()}
 
 
 def _statements(node: ast.AST) -> Iterator[ast.AST]:

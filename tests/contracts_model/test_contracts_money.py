@@ -110,7 +110,7 @@ Anarchy.TestCase.settings = settings(
     deadline=None,
     suppress_health_check=[HealthCheck.too_slow, HealthCheck.data_too_large],
 )
-TestAnarchy = Anarchy.TestCase
+TestAnarchy = pytest.mark.extended(Anarchy.TestCase)
 
 
 @pytest.mark.parametrize(

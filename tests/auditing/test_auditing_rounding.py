@@ -25,10 +25,13 @@ def at_the_edge(gradient: np.ndarray) -> np.ndarray:
 
 
 @pytest.mark.slow
-def test_a_true_aggregate_is_no_violation_if_deleted_gradients_lie_at_the_edge_of_rounding(
+def test_an_audit_without_the_attackers_gradients_allows_for_worst_case_rounding(
     tmp_path: Path,
 ) -> None:
-    """A gradient's rounding error scales with its largest entry, not with the clipping radius."""
+    """The true aggregate is no violation, even if the gradients that round worst are missing from the folder.
+
+    A gradient's rounding error scales with its largest entry, not with the clipping radius.
+    """
     world = build_run(*SETTINGS)
     assert world.job.terms.byzantine == 4
     for liar in world.peers[:4]:

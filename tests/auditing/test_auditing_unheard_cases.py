@@ -179,10 +179,13 @@ class Martyr(Byzantine):
 
 
 @pytest.mark.slow
-def test_a_chain_only_audit_does_not_blame_voters_that_approved_a_gradient_without_a_verdict(
+def test_a_chain_only_audit_does_not_blame_voters_when_a_ban_cuts_a_dispute_short(
     tmp_path: Path,
 ) -> None:
-    """The gradient is valid, and its sender provokes a ban. With private data, no deeper audit is possible."""
+    """Voters approve a valid gradient, whose sender gets itself banned for another offence before the verdict.
+
+    With private data, the audit cannot recompute the gradient.
+    """
     liar = f"adversaries=[{{name: '{__name__}:Martyr', count: 1}}]"
     job = ("beacon.group=ideal", "learning.model.name=logistic", "learning.privacy.data=private")
     result = build(loads("name: x", "x", (*job, "protocol.steps=20", liar), seed=1).scenario).run()

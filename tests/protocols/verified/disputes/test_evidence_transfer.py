@@ -93,10 +93,10 @@ class Babbler(Byzantine):
 
 
 @pytest.mark.slow
-def test_challenged_peers_cannot_saturate_the_voters_links() -> None:
+def test_flooding_voters_with_junk_evidence_gets_no_honest_peer_removed() -> None:
     """Attackers answer voters with bulk junk, and open disputes against honest peers.
 
-    None of those may be removed.
+    The job must complete, with at most four skipped updates.
     """
     world = usual_world(*LARGE_ROUNDS, "protocol.steps=110", playing(Babbler, 4))
     result = world.run()

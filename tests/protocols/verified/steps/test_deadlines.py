@@ -203,8 +203,8 @@ def test_a_dealing_deadline_too_short_for_on_chain_proofs_is_refused_with_one_th
     assert make(*many, f"contracts.deal_s={enough(caught.value)['deal_s']}").run().outcome == "completed"
 
 
-def test_the_recovery_deadline_grows_to_cover_the_secrets_of_all_byzantine_peers() -> None:
-    """Otherwise, they could abort the job by withholding them all at once."""
+def test_among_a_hundred_peers_the_deadline_for_recovering_secrets_exceeds_that_for_revealing() -> None:
+    """Byzantine peers must not abort the job by withholding all their secrets at once."""
     longest_s = deadlines(make("peers.count=100", "contracts.assumed_byzantine=null", ETHEREUM).scenario)
     assert longest_s["recover_s"] > longest_s["reveal_s"]
 

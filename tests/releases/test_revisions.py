@@ -57,6 +57,15 @@ def test_a_stored_sweep_is_done(stored, capsys):
     assert "again" not in capsys.readouterr().out
 
 
+@pytest.mark.parametrize(("release", "kept"), [("74aa99a7", False), ("670cd9f9", True)])
+def test_release_0_6_keeps_the_runs_of_its_own_sweeps_and_no_earlier_ones(release, kept, stored, monkeypatch):
+    monkeypatch.setattr(revisions, "CORRECTIONS", tuple(one for one in SHIPPED if one.revision <= "0.6.0.dev2"))
+    folder = stored(release) / "sweep"
+    plan = load_plan("small.yaml")
+    finished = finished_runs(folder, plan)
+    assert {run.key in finished for run in plan.runs} == {kept}
+
+
 def test_verified_runs_from_before_the_queue_on_one_device_are_computed_again(stored, monkeypatch):
     monkeypatch.setattr(revisions, "CORRECTIONS", tuple(one for one in SHIPPED if one.revision <= "0.4.0"))
     folder, plan = stored("b52e0420") / "sweep", load_plan("small.yaml")

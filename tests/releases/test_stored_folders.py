@@ -21,7 +21,8 @@ FOUND = ("verdict", "head", "channel_head", "run", "weights", "banned", "steps",
 
 
 def plain(column):
-    return [None if pd.isna(cell) else str(cell) for cell in column]
+    """Return cells as texts; pandas makes integers floats where another run has an empty cell."""
+    return [None if pd.isna(cell) else str(cell).removesuffix(".0") for cell in column]
 
 
 @pytest.mark.parametrize("folder", RUNS)
@@ -101,11 +102,18 @@ def test_a_certificate_is_verified_against_its_folder(stored, capsys):
     assert main(["verify-certificate", "run.certificate.json", "--folder", "eventful"]) == 1
 
 
-@pytest.mark.parametrize("release", ["29b95c51", pytest.param("74aa99a7", marks=pytest.mark.extended)])
-def test_a_portable_run_is_derived_on_any_machine_and_matches_its_certificate(release, stored):
+@pytest.mark.parametrize(
+    ("release", "verdict", "status"),
+    [
+        ("29b95c51", "derived with lies", 3),
+        pytest.param("74aa99a7", "derived with lies", 3, marks=pytest.mark.extended),
+        pytest.param("670cd9f9", "clean", 0, marks=pytest.mark.extended),
+    ],
+)
+def test_a_portable_run_is_derived_on_any_machine_and_matches_its_certificate(release, verdict, status, stored):
     head = (stored(release) / "head.txt").read_text().strip()
-    assert inspect(Request(Path("run"), 2, head=head)).verdict == "derived with lies"
-    assert main(["verify-certificate", "run.certificate.json", "--folder", "run"]) == 3
+    assert inspect(Request(Path("run"), 2, head=head)).verdict == verdict
+    assert main(["verify-certificate", "run.certificate.json", "--folder", "run"]) == status
 
 
 @pytest.mark.parametrize(

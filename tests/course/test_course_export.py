@@ -80,9 +80,8 @@ def test_units_are_small_and_the_students_folder_stands_alone(course):
         for link in re.findall(r'<a [^>]*href="([^"#]+)', page.read_text("utf-8")):
             assert (page.parent / link).is_file(), (page, link)
             assert page.parent.name == "lecturer" or "/" not in link
-    assert all(
-        file.read_text("utf-8").count("NotImplementedError") == 3 for file in course.glob("students/*.ipynb")
-    )
+    notebooks = sorted(course.glob("students/*.ipynb"))
+    assert [file.read_text("utf-8").count("NotImplementedError") for file in notebooks] == [4, 3, 3, 4]
     assert not any("NotImplementedError" in file.read_text("utf-8") for file in course.glob("lecturer/*"))
 
 

@@ -15,8 +15,9 @@ from typing import TYPE_CHECKING, Any
 import pandas as pd
 
 from simdfl.errors import UserError, unknown_name
-from simdfl.notices import Notice
+from simdfl.notices import Notice, notify
 from simdfl.results.by_name import TablesByName
+from simdfl.results.metrics.error_bars import ErrorBarChoice
 from simdfl.results.metrics.key_labels import key_measure
 from simdfl.results.notices import sweep_notices
 from simdfl.results.storage.tables import SweepTables
@@ -34,6 +35,7 @@ from simdfl.results.sweeps.estimates import (
 )
 from simdfl.results.sweeps.facets import Facets, Keys, arranged, checked_keys, selected
 from simdfl.results.sweeps.point_labels import independent
+from simdfl.results.sweeps.presentation import presented
 from simdfl.results.sweeps.sweep_tables import WHOLE_NUMBERS, points_frame, with_whole_numbers
 from simdfl.results.text.latex import latex_table
 from simdfl.results.text.paper_table import crossed, decimals_of
@@ -65,7 +67,8 @@ class Study(TablesByName):
     runs : DataFrame
         One row per run with all its figures.
     points : DataFrame
-        One row per combination of the varied values: means over seeds with 95 % intervals.
+        One row per combination of the varied values: means over seeds, with 95 % intervals (``_low``,
+        ``_high``) and standard deviations (``_sd``).
     steps : DataFrame
         One row per run and step.
     notices : list of str
@@ -103,8 +106,10 @@ class Study(TablesByName):
         col: Keys = None,
         row: Keys = None,
         where: Mapping[str, Any] | None = None,
+        errorbar: ErrorBarChoice = "ci",
+        labels: Mapping[Any, str] | None = None,
     ) -> Axes:
-        """Draw a column of ``runs`` over one of the varied keys: means over completed seeds with 95 % intervals.
+        """Draw a column of ``runs`` over one of the varied keys: means over completed seeds with error bars.
 
         Every setting is drawn, and no key is averaged over. Keys that you do not place make lines if these are
         eight at most and no ``hue`` is given, and otherwise panels.
@@ -124,29 +129,40 @@ class Study(TablesByName):
             Varied keys, or ``run``, whose values each get a line, a column of panels and a row of panels.
         where : dict, optional
             Keeps the runs that have, for each of its keys, the value or one of a list of values.
+        errorbar : str, (str, number), callable or None
+            As in seaborn. ``"ci"`` is Student's 95 % interval of the mean, cut to the possible values; ``"sd"``
+            the sample standard deviation; ``"se"`` the standard error; ``"pi"`` the central 95 % of the values.
+            A pair gives another level or a multiple, as ``("ci", 90)`` or ``("sd", 2)``. ``"range"`` is
+            ``("pi", 100)``, and None draws only the means. A function maps the values to the two ends.
+        labels : dict, optional
+            Display names of columns, varied keys and their values, such as ``{"accuracy": "Top-1 (%)",
+            "krum": "Krum"}``; ``(key, value)`` names a value of one key only. A heading's name replaces its unit
+            too. Entries that the figure does not need are ignored, so one dict serves a whole paper.
 
         Returns
         -------
         Axes
             The first panel; its ``figure`` holds all.
         """
+        from simdfl.results.report.fitting import fit
         from simdfl.results.report.sweep_grid import name_lines
 
         if ax is not None and (col or row):
             raise UserError("plot, ax: is one panel, but col and row make several; leave it out, or use where")
-        grid = self._grid("plot", column, ax is None, over=over, hue=hue, col=col, row=row, where=where)
+        grid = self._grid("plot", column, ax is None, over, where, errorbar, labels, hue=hue, col=col, row=row)
         rows, columns = grid.shape
         if rows * columns == 1:
             with _drawing(ax) as ax:
                 grid.draw_panel(ax)
-                name_lines(ax, grid.runs, grid.facets.hue)
+                name_lines(ax, grid.runs, grid.facets.hue, grid.style)
             return ax
         from matplotlib import pyplot as plt
 
         with plt.rc_context(AS_TEXT):
             figure = plt.figure(figsize=(max(6.4, 2.8 * columns), 1.0 + 2.2 * rows), layout="constrained")
             panels = grid.draw(figure)
-            name_lines(figure, grid.runs, grid.facets.hue)
+            name_lines(figure, grid.runs, grid.facets.hue, grid.style)
+            fit(figure)
         return panels[0]
 
     def worst_case(self, over: str | Sequence[str], column: str = "accuracy") -> pd.DataFrame:
@@ -183,6 +199,7 @@ class Study(TablesByName):
         ax: Axes | None = None,
         *,
         where: Mapping[str, Any] | None = None,
+        labels: Mapping[Any, str] | None = None,
     ) -> Axes:
         """Draw the means of a column as a heat map; darker is worse, and a star marks one that lacks seeds.
 
@@ -199,11 +216,12 @@ class Study(TablesByName):
             ``main``, or the name of a twin.
         ax : Axes, optional
             Where to draw; a new figure unless given.
-        where : dict, optional
+        where, labels : dict, optional
             As in :meth:`plot`.
         """
         from simdfl.results.report.sweep_axes import cells_of, draw_heat
 
+        style = presented("heatmap", None, labels)
         runs = self._drawable("heatmap", column, where)
         _check_column("heatmap", column, runs)
         [column] = as_shown(runs, [column])
@@ -212,9 +230,9 @@ class Study(TablesByName):
         worst, keys = self._worst("heatmap", runs[runs["run"] == run], column, worst_over)
         across = self._across("heatmap", "x", x, worst, keys)
         rows = other_keys(worst, keys, [across])
-        cells = cells_of(worst, column, across, rows, unreached_points(runs, column))
+        cells = cells_of(worst, column, across, rows, unreached_points(runs, column), style)
         with _drawing(ax) as ax:
-            draw_heat(ax, cells, column, across, rows, bool(worst_over))
+            draw_heat(ax, cells, column, across, rows, bool(worst_over), style)
         return ax
 
     def to_latex(
@@ -228,8 +246,10 @@ class Study(TablesByName):
         col: Keys = None,
         where: Mapping[str, Any] | None = None,
         decimals: int | None = None,
+        errorbar: ErrorBarChoice = "ci",
+        labels: Mapping[Any, str] | None = None,
     ) -> str:
-        """Return means and intervals as a LaTeX table, which needs the package ``booktabs``.
+        """Return means and error bars as a LaTeX table, which needs the package ``booktabs``.
 
         Parameters
         ----------
@@ -246,7 +266,10 @@ class Study(TablesByName):
             As in :meth:`plot`.
         decimals : int, optional
             For all numbers. Unless given, each of ``columns`` gets its own: one for per cent.
+        errorbar, labels
+            As in :meth:`plot`. Display names are text, not LaTeX.
         """
+        style = presented("to_latex", errorbar, labels)
         if decimals is not None and (type(decimals) is not int or not 0 <= decimals <= 15):
             raise UserError(f"to_latex, decimals: got {decimals!r}; give a whole number from 0 to 15")
         keys = [*self._tables.keys, "run"]
@@ -263,13 +286,13 @@ class Study(TablesByName):
         for key in reversed(given["row"]):
             runs = runs.iloc[runs[key].map(str).factorize()[0].argsort(kind="stable")]
         places = decimals_of(runs, shown) if decimals is None else dict.fromkeys(shown, decimals)
-        sheet = sheet_of(self._tables, runs, shown, [*side, *given["col"]], places)
+        sheet = sheet_of(self._tables, runs, shown, [*side, *given["col"]], places, style)
         if worst_over:
-            names = " and ".join(key_measure(key).name for key in given["worst_over"])
+            names = " and ".join(style.labels.get(key, key_measure(key).name) for key in given["worst_over"])
             sheet = replace(sheet, note=f"The worst case over {names}. {sheet.note}")
         if not col:
             return latex_table(sheet, caption, label)
-        sheet, above = crossed(sheet, runs, side, given["col"], len(shown))
+        sheet, above = crossed(sheet, runs, side, given["col"], len(shown), style)
         return latex_table(sheet, caption, label, above)
 
     def save_pdf(
@@ -292,13 +315,15 @@ class Study(TablesByName):
             The method that draws.
         size : tuple of float, optional
             Width and height in inches. Unless given, it fills one column of two, or both if three panels or
-            more stand side by side.
+            more stand side by side or the labels need the room. A size that cuts a label gives a warning.
         **options
-            Further arguments of that method, such as ``over``, ``hue``, ``col``, ``row`` and ``where``.
+            Further arguments of that method, such as ``over``, ``hue``, ``col``, ``row``, ``where``,
+            ``errorbar`` and ``labels``.
         """
         from matplotlib.figure import Figure
 
         from simdfl.results.report.drawing import paper_style
+        from simdfl.results.report.fitting import fit
 
         path, buffer = Path(path), io.BytesIO()
         if kind not in KINDS:
@@ -319,6 +344,12 @@ class Study(TablesByName):
             else:
                 figure = Figure(figsize=size or COLUMN_SIZE, layout="constrained")
                 self.heatmap(column, ax=figure.subplots(), **options)
+            if not fit(figure, [PAGE_INCHES], may_grow=size is None):
+                cure = "leave size out, or give" if size else "give"
+                notify(
+                    f"{path}: some labels do not fit on the page; {cure} shorter names in labels.", "cut_labels"
+                )
+            figure.set_layout_engine("none")
             figure.savefig(buffer, format="pdf", metadata={"CreationDate": None})
         try:
             write_whole(path, buffer.getvalue())
@@ -333,6 +364,8 @@ class Study(TablesByName):
         may_split: bool,
         over: str | None = None,
         where: Mapping[str, Any] | None = None,
+        errorbar: ErrorBarChoice = "ci",
+        labels: Mapping[Any, str] | None = None,
         **places: Keys,
     ) -> Grid:
         """Return the panels that the arguments of :meth:`plot` ask for."""
@@ -340,6 +373,7 @@ class Study(TablesByName):
 
         if over is not None and not isinstance(over, str):
             raise UserError(f"{method}, over: got {over!r}; give one key, 'step' or 'time'")
+        style = presented(method, errorbar, labels)
         keys = [*self._tables.keys, "run"]
         runs = self._drawable(method, column, where)
         _check_column(method, column, self._tables.steps if over in CURVES else runs)
@@ -353,7 +387,8 @@ class Study(TablesByName):
                 raise UserError(f"{method}: no varied key is left for the axis; give over='step', or free a key")
             over = self._across(method, "over", None, runs, free)
             across = [over]
-        grid = Grid(self._tables, runs, column, over, arranged(runs, keys, Facets(**given), across, may_split))
+        facets = arranged(runs, keys, Facets(**given), across, may_split)
+        grid = Grid(self._tables, runs, column, over, facets, style)
         if grid.data.empty:
             raise UserError(f"{method}: no completed run has a value of {column}; choose another column")
         return grid
@@ -417,7 +452,7 @@ def _paper_figure(grid: Grid, size: tuple[float, float] | None) -> Figure:
     height = COLUMN_SIZE[1] + 1.4 * (rows - 1)
     figure = Figure(figsize=size or (width, height), layout="constrained")
     grid.draw(figure)
-    name_lines(figure, grid.runs, grid.facets.hue)
+    name_lines(figure, grid.runs, grid.facets.hue, grid.style)
     if size is None and figure.legends:
         legend_inches = figure.legends[0].get_window_extent().height / figure.dpi
         figure.set_figheight(height + max(0.0, legend_inches - COLUMN_SIZE[1] / 4))
@@ -435,11 +470,17 @@ def _drawing(ax: Axes | None) -> Iterator[Axes]:
     """Yield the axes to draw into; names drawn meanwhile are text, not formulas."""
     import matplotlib as mpl
 
+    from simdfl.results.report.fitting import fit
+
+    own_figure = None
     if ax is None:
         from matplotlib import pyplot as plt
 
-        ax = plt.subplots(figsize=(6.4, 3.6), layout="constrained")[1]
+        own_figure, ax = plt.subplots(figsize=(6.4, 3.6), layout="constrained")
     with mpl.rc_context(AS_TEXT):
         yield ax
     for text in (*ax.get_xticklabels(), *ax.get_yticklabels(), ax.xaxis.label, ax.yaxis.label):  # made earlier
         text.set(parse_math=False, usetex=False)
+    if own_figure is not None:
+        with mpl.rc_context(AS_TEXT):
+            fit(own_figure)

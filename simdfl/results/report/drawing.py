@@ -21,9 +21,11 @@ import seaborn as sns
 from matplotlib.axes import Axes
 from matplotlib.axis import Axis
 from matplotlib.figure import Figure
+from matplotlib.layout_engine import ConstrainedLayoutEngine
 from matplotlib.ticker import LogFormatter
 
 from simdfl.results.replay.words import RAISED
+from simdfl.results.report.fitting import fit
 from simdfl.results.storage.spreadsheets import csv_bytes
 from simdfl.support.folders import write_whole
 
@@ -137,9 +139,11 @@ class Picture:
         return self._render("png", {})
 
     def _render(self, kind: str, metadata: dict[str, None]) -> bytes:
+        if isinstance(self.figure.get_layout_engine(), ConstrainedLayoutEngine):
+            fit(self.figure)
+        self.figure.set_layout_engine("none")  # the places are found; finding them again takes as long as drawing
         buffer = io.BytesIO()
         self.figure.savefig(buffer, format=kind, dpi=PNG_DPI, metadata=metadata)
-        self.figure.set_layout_engine("none")  # the places are found; finding them again takes as long as drawing
         return buffer.getvalue()
 
     def data_uri(self) -> str:

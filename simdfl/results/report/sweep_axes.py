@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
 import numpy as np
@@ -10,7 +10,6 @@ import pandas as pd
 from matplotlib.axes import Axes
 from matplotlib.ticker import MaxNLocator
 
-from simdfl.results.metrics.key_labels import key_measure
 from simdfl.results.metrics.measures import IN_REGRESSION, MORE_IS_BETTER, SHARES, measure_of
 from simdfl.results.metrics.overhead import TO_TARGET
 from simdfl.results.report.drawing import (
@@ -22,10 +21,12 @@ from simdfl.results.report.drawing import (
     number_powers,
     step_start_s,
 )
+from simdfl.results.report.fitting import SLANTED, wrapped
 from simdfl.results.storage.tables import SweepTables
 from simdfl.results.sweeps.estimates import as_shown, counted, estimate
 from simdfl.results.sweeps.facets import MOST_LINES
 from simdfl.results.sweeps.point_labels import group_names, is_quantity, short_names
+from simdfl.results.sweeps.presentation import USUAL, Presentation
 from simdfl.results.sweeps.sweep_tables import ATTACK_STARTS
 from simdfl.support.formatting import number
 
@@ -33,6 +34,8 @@ MOST_SLANTED = 6
 """More names than this along a narrow panel would overlap unless they stand upright."""
 TALL_ROWS = 12
 """A heat map with more rows ends below the first screen, so its columns are named above it too."""
+ROW_CHARACTERS, TICK_CHARACTERS = 40, 32
+"""Longer names of a heat map's rows, and along an axis, are wrapped."""
 SPREAD = 10.0
 """Numeric values whose largest is more than this times the smallest stand on a logarithmic axis."""
 DIVERGED = 100.0
@@ -43,14 +46,19 @@ DODGE = 0.5
 """The part of the room between two names over which their lines' points are spread."""
 
 
-def _shown(runs: pd.DataFrame, column: str) -> tuple[float, ...]:
+def _shown(runs: pd.DataFrame, column: str, style: Presentation) -> tuple[float, ...]:
     """Return mean and interval in the unit shown; of one value the interval is the value."""
-    found = estimate(runs, column)
+    found = estimate(runs, column, style.errorbar)
     return tuple(measure_of(column).factor * (found.estimate if np.isnan(end) else end) for end in found)
 
 
 def points_of(
-    runs: pd.DataFrame, column: str, across: str, lines: list[str], panels: pd.Series | None = None
+    runs: pd.DataFrame,
+    column: str,
+    across: str,
+    lines: list[str],
+    panels: pd.Series | None = None,
+    style: Presentation = USUAL,
 ) -> pd.DataFrame:
     """Return a row per drawn point: its line, its place, the name of its panel, mean and interval."""
     names = short_names(runs[across])
@@ -59,7 +67,7 @@ def points_of(
     drawn = pd.DataFrame({"line": group_names(runs, lines), "x": names, "place": places}, index=runs.index)
     drawn["row"] = "all" if panels is None else panels
     groups = runs.groupby([drawn[name] for name in drawn.columns], sort=False)
-    rows = [(*where, *_shown(members, column)) for where, members in groups]
+    rows = [(*where, *_shown(members, column, style)) for where, members in groups]
     return pd.DataFrame(rows, columns=["line", "x", "place", "row", "mean", "low", "high"])
 
 
@@ -70,8 +78,12 @@ def draw_points(
     wide: bool,
     row: str = "all",
     most_lines: int | None = MOST_LINES,
+    names: Mapping[str, str] | None = None,
 ) -> None:
-    """Draw the points of one panel; places and looks are the same in all, and a missing value leaves a gap."""
+    """Draw the points of one panel; places and looks are the same in all, and a missing value leaves a gap.
+
+    `names` has what to write along the axis in place of ``x``.
+    """
     is_number = pd.to_numeric(points["x"], errors="coerce").eq(points["place"]).all()
     lines = list(points.groupby("line", sort=False))[:most_lines]
     for index, (line, members) in enumerate(lines):
@@ -83,7 +95,8 @@ def draw_points(
         if not is_number:
             look["linestyle"] = "none"  # between two names there is nothing
             places = places + DODGE * ((index + 0.5) / len(lines) - 0.5)
-        drawn = axes.errorbar(places, members["mean"], reach, label=line, capsize=2, **look)
+        bars = reach if (reach > 0.0).any() else None
+        drawn = axes.errorbar(places, members["mean"], bars, label=line, capsize=2, **look)
         drawn[0].set_clip_on(False)  # a marker at 0 or 100 % stays whole
         for edge in (1.0 - ROUNDING, 1.0 + ROUNDING):  # else an axis could be as narrow as errors of rounding
             axes.update_datalim(np.stack([places, edge * members["mean"]], axis=1))
@@ -92,7 +105,8 @@ def draw_points(
     if wide:
         axes.set_xscale("log")
     ticks = points.drop_duplicates("place")
-    axes.set_xticks(ticks["place"], ticks["x"], **_turned(list(ticks["x"]), len(axes.figure.axes) > 2))
+    written = [wrapped(name, TICK_CHARACTERS) for name in (ticks["x"].map(names) if names else ticks["x"])]
+    axes.set_xticks(ticks["place"], written, **_turned(written, len(axes.figure.axes) > 2))
     axes.minorticks_off()
     if not is_number:
         axes.set_xlim(-0.5, len(ticks) - 0.5)
@@ -113,7 +127,7 @@ def _turned(names: Sequence[str], is_narrow: bool = False) -> dict[str, Any]:
     is_crowded = len(names) * max(map(len, names)) > 24
     if is_crowded and is_narrow and len(names) > MOST_SLANTED:
         return {"rotation": 90}
-    return {"rotation": 30, "ha": "right", "rotation_mode": "anchor"} if is_crowded else {}
+    return SLANTED if is_crowded else {}
 
 
 def is_wide(values: pd.Series) -> bool:
@@ -121,7 +135,7 @@ def is_wide(values: pd.Series) -> bool:
     return is_quantity(values) and bool(values.min() > 0 and values.max() > SPREAD * values.min())
 
 
-def curves_of(tables: SweepTables, column: str) -> pd.DataFrame:
+def curves_of(tables: SweepTables, column: str, style: Presentation = USUAL) -> pd.DataFrame:
     """Return a row per group of completed seeds and step: a column of ``steps``, and when the step ended.
 
     ``attack_step`` and ``attack_s`` tell when the group's attack starts; they are NaN without one.
@@ -150,7 +164,7 @@ def curves_of(tables: SweepTables, column: str) -> pd.DataFrame:
         is_regular = (known & members["rolled_back_to"].isna()).groupby(members["step"]).transform("any")
         is_shared = known.groupby(members["step"]).transform("all")
         for step, part in members[known & (is_regular | is_shared)].groupby("step"):
-            rows.append((group, step, ends[step], *_shown(part, column), *attack))
+            rows.append((group, step, ends[step], *_shown(part, column, style), *attack))
     return pd.DataFrame(rows, columns=names).dropna(subset=["mean"])
 
 
@@ -200,21 +214,41 @@ def draw_curves(axes: Axes, curves: pd.DataFrame, column: str, over_time: bool, 
 
 
 def cells_of(
-    found: pd.DataFrame, column: str, x: str, rows: Sequence[str], unreached: Collection[int] = ()
+    found: pd.DataFrame,
+    column: str,
+    x: str,
+    rows: Sequence[str],
+    unreached: Collection[int] = (),
+    style: Presentation = USUAL,
 ) -> pd.DataFrame:
     """Return the cells of a heat map of estimates, with `x` along it and a row for each combination of `rows`.
 
     `unreached` has the points that lack a mean because they miss the target.
     """
-    names = short_names(found[rows[0]]) if len(rows) == 1 else group_names(found, rows) if rows else ""
+    names = style.values(found, rows[0]) if len(rows) == 1 else style.groups(found, rows) if rows else ""
     shown = {name: measure_of(column).factor * found[name] for name in ("mean", "low", "high")}
     counts = {name: found[name] for name in ("completed", "seeds")}
     if unreached:
         counts["unreached"] = found["point"].isin(unreached)
-    return pd.DataFrame({"row": names, "x": short_names(found[x]), **shown, **counts}, index=found.index)
+    return pd.DataFrame({"row": names, "x": style.values(found, x), **shown, **counts}, index=found.index)
 
 
-def draw_heat(axes: Axes, cells: pd.DataFrame, column: str, x: str, rows: Sequence[str], is_worst: bool) -> None:
+def _row_names(names: Sequence[str]) -> list[str]:
+    """Return the names of a heat map's rows; if any is long, each key gets a line."""
+    if max(map(len, names)) <= ROW_CHARACTERS:
+        return list(names)
+    return [wrapped(name.replace(", ", ",\n"), ROW_CHARACTERS) for name in names]
+
+
+def draw_heat(
+    axes: Axes,
+    cells: pd.DataFrame,
+    column: str,
+    x: str,
+    rows: Sequence[str],
+    is_worst: bool,
+    style: Presentation = USUAL,
+) -> None:
     """Draw :func:`cells_of` with their numbers, darker where worse; a star marks means that lack some seeds."""
     across, down = (list(dict.fromkeys(cells[name])) for name in ("x", "row"))
     grid = cells.pivot(index="row", columns="x", values="mean").loc[down, across].to_numpy(dtype=float)
@@ -231,18 +265,18 @@ def draw_heat(axes: Axes, cells: pd.DataFrame, column: str, x: str, rows: Sequen
             is_dark = bool(np.dot(mesh.to_rgba(np.array([mean]))[0, :3], (0.3, 0.59, 0.11)) < 0.5)
         place = (across.index(name) + 0.5, down.index(row) + 0.5)
         axes.text(*place, text, ha="center", va="center", fontsize="small", color="white" if is_dark else "black")
+    across = [wrapped(name, TICK_CHARACTERS) for name in across]
     axes.set_xticks(np.arange(len(across)) + 0.5, across, **_turned(across))
     if len(down) > TALL_ROWS:
         above = axes.secondary_xaxis("top")
         above.set_xticks(np.arange(len(across)) + 0.5, across, rotation=90 if _turned(across) else 0)
-        above.set_xlabel(measure_of(column, alone=True).heading)
+        above.set_xlabel(style.column(column))
         above.tick_params(length=0)
-    axes.set_yticks(np.arange(len(down)) + 0.5, down)
+    axes.set_yticks(np.arange(len(down)) + 0.5, _row_names(down))
     axes.set_ylim(len(down), 0)
-    axes.set(xlabel=key_measure(x).heading, ylabel=key_measure(rows[0]).heading if len(rows) == 1 else "")
+    axes.set(xlabel=style.key(x), ylabel=style.key(rows[0]) if len(rows) == 1 else "")
     axes.grid(visible=False)
     axes.tick_params(length=0)
     axes.spines[:].set_visible(False)
-    axes.figure.colorbar(
-        mesh, ax=axes, label=("worst " if is_worst else "") + measure_of(column, alone=True).heading
-    )
+    worst = "worst " if is_worst and column not in style.labels else ""
+    axes.figure.colorbar(mesh, ax=axes, label=worst + style.column(column))

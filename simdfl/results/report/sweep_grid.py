@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import math
-import textwrap
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
@@ -13,19 +12,17 @@ import pandas as pd
 from matplotlib.axes import Axes
 from matplotlib.figure import Figure, SubFigure
 
-from simdfl.results.metrics.key_labels import key_measure
-from simdfl.results.metrics.measures import measure_of
 from simdfl.results.report.drawing import ATTACK_MARK
+from simdfl.results.report.fitting import characters, wrapped
 from simdfl.results.report.sweep_axes import curves_of, draw_curves, draw_points, is_wide, points_of
 from simdfl.results.storage.tables import SweepTables
 from simdfl.results.sweeps.facets import Facets
 from simdfl.results.sweeps.point_labels import group_names, independent, short_names
+from simdfl.results.sweeps.presentation import USUAL, Presentation
 
 CURVES = ("time", "step")
 MOST_COLUMNS = 4
 """A single row of more panels than this is wrapped."""
-CHARACTER_EM = 0.6
-"""The width of an average character, a little overestimated."""
 
 
 @dataclass(frozen=True)
@@ -37,12 +34,13 @@ class Grid:
     column: str
     over: str
     facets: Facets
+    style: Presentation = USUAL
 
     @cached_property
     def panels(self) -> pd.DataFrame:
         """For each run, the ``title`` of its panel, and that panel's ``row`` and ``col``."""
         keys = independent(self.runs, [*self.facets.row, *self.facets.col])
-        words = zip(*(group_names(self.runs, [key]) for key in keys))
+        words = zip(*(self.style.groups(self.runs, [key]) for key in keys))
         titles = ["\n".join(parts) for parts in words] if keys else ""
         row = group_names(self.runs, self.facets.row).factorize()[0]
         col = group_names(self.runs, self.facets.col).factorize()[0]
@@ -61,8 +59,9 @@ class Grid:
         """The drawn means and intervals; ``row`` has the title of their panel."""
         titles = self.panels["title"]
         if self.over not in CURVES:
-            return points_of(self.runs, self.column, self.over, list(self.facets.hue), titles)
-        curves = curves_of(replace(self.tables, runs=self.tables.runs.loc[self.runs.index]), self.column)
+            return points_of(self.runs, self.column, self.over, list(self.facets.hue), titles, self.style)
+        tables = replace(self.tables, runs=self.tables.runs.loc[self.runs.index])
+        curves = curves_of(tables, self.column, self.style)
         groups = group_names(self.runs, [*self.tables.keys, "run"])
         lines = group_names(self.runs, self.facets.hue)
         return curves.assign(
@@ -74,9 +73,13 @@ class Grid:
         """Draw the panel that has this title."""
         if self.over in CURVES:
             draw_curves(axes, self.data, self.column, self.over == "time", title)
+            axes.set_xlabel(self.style.labels.get(self.over, axes.get_xlabel()))
         else:
-            draw_points(axes, self.data, self.column, is_wide(self.runs[self.over]), title, most_lines=None)
-            axes.set(xlabel=key_measure(self.over).heading, ylabel=measure_of(self.column, alone=True).heading)
+            along = self.runs[self.over]
+            names = dict(zip(short_names(along), self.style.values(self.runs, self.over)))
+            draw_points(axes, self.data, self.column, is_wide(along), title, most_lines=None, names=names)
+            axes.set_xlabel(self.style.key(self.over))
+        axes.set_ylabel(self.style.column(self.column))
 
     def draw(self, figure: Figure | SubFigure) -> list[Axes]:
         """Draw all panels into an empty figure, and return them row by row."""
@@ -89,8 +92,8 @@ class Grid:
             panels[place] = figure.add_subplot(places[place], sharex=first, sharey=first)
         for (row, col), axes in panels.items():
             self.draw_panel(axes, titles[row, col])
-            room = _characters(axes, 0.85 * figure.bbox.width / columns)
-            axes.set_title(_wrapped(titles[row, col], room), fontsize="medium")
+            room = characters(axes.xaxis.label, 0.85 * figure.bbox.width / columns)
+            axes.set_title(wrapped(titles[row, col], room), fontsize="medium")
             if (row + 1, col) in panels:
                 axes.set_xlabel("")
                 axes.tick_params(labelbottom=False)
@@ -98,17 +101,19 @@ class Grid:
                 axes.set_ylabel("")
                 axes.tick_params(which="both", labelleft=False)
             elif rows > 1:
-                axes.set_ylabel(_wrapped(axes.get_ylabel(), _characters(axes, 0.8 * figure.bbox.height / rows)))
+                axes.set_ylabel(
+                    wrapped(axes.get_ylabel(), characters(axes.xaxis.label, 0.8 * figure.bbox.height / rows))
+                )
         return list(panels.values())
 
 
-def name_lines(owner: Figure | Axes, runs: pd.DataFrame, hue: Sequence[str]) -> None:
+def name_lines(owner: Figure | Axes, runs: pd.DataFrame, hue: Sequence[str], style: Presentation = USUAL) -> None:
     """Draw a legend with the keys in its title and their values in its entries, no wider than its owner."""
     panels = [owner] if isinstance(owner, Axes) else owner.axes
     handles = {name: handle for axes in panels for handle, name in zip(*axes.get_legend_handles_labels())}
     keys = independent(runs, list(hue))
-    values = map(" / ".join, zip(*(short_names(runs[key]) for key in keys)))
-    texts = dict(zip(group_names(runs, keys), values)) | {ATTACK_MARK: ATTACK_MARK}
+    values = map(" / ".join, zip(*(style.values(runs, key) for key in keys)))
+    texts = dict(zip(group_names(runs, keys), values)) | {ATTACK_MARK: style.labels.get(ATTACK_MARK, ATTACK_MARK)}
     names = [name for name in texts if name in handles]
     if not names:
         return
@@ -117,12 +122,12 @@ def name_lines(owner: Figure | Axes, runs: pd.DataFrame, hue: Sequence[str]) -> 
     if isinstance(owner, Axes):
         place = {"loc": "lower left", "bbox_to_anchor": (0.0, 1.0)} if len(names) > 3 else {}
         most_columns = most_columns if place else 1
-    room = _characters(panels[0], owner.bbox.width)
+    room = characters(panels[0].xaxis.label, owner.bbox.width)
     for columns in range(most_columns, 0, -1):
         legend = owner.legend(
             [handles[name] for name in names],
-            [_wrapped(texts[name], room - 4) for name in names],
-            title=_wrapped(" / ".join(key_measure(key).heading for key in keys), room),
+            [wrapped(texts[name], room - 4) for name in names],
+            title=wrapped(" / ".join(map(style.key, keys)), room),
             ncols=columns,
             fontsize="small",
             handlelength=2.6,
@@ -133,13 +138,3 @@ def name_lines(owner: Figure | Axes, runs: pd.DataFrame, hue: Sequence[str]) -> 
         if columns == 1 or legend.get_window_extent().width <= 0.97 * owner.bbox.width:
             return
         legend.remove()
-
-
-def _characters(axes: Axes, pixels: float) -> int:
-    """Return how many characters of an axis label fit into a length."""
-    em_pixels = float(axes.xaxis.label.get_fontsize()) * axes.figure.dpi / 72
-    return max(12, int(pixels / (CHARACTER_EM * em_pixels)))
-
-
-def _wrapped(text: str, width: int) -> str:
-    return "\n".join(textwrap.fill(line, width) for line in text.splitlines())

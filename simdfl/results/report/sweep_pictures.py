@@ -42,6 +42,7 @@ from simdfl.results.report.sweep_grid import Grid, name_lines
 from simdfl.results.storage.tables import SweepTables
 from simdfl.results.sweeps.conditions import condition_cells
 from simdfl.results.sweeps.estimates import (
+    STAR,
     as_shown,
     drawable,
     estimates,
@@ -159,7 +160,7 @@ def findings_picture(tables: SweepTables) -> Picture | None:
         "Learning and cost",
         "Means over completed seeds; darker is worse."
         + (f" Each cell is the worst case over {_names(hidden)}." if hidden else "")
-        + (" A star marks a mean that lacks some seeds." if not main["completed"].all() else ""),
+        + (f" {STAR}" if (data["mean"].notna() & (data["completed"] < data["seeds"])).any() else ""),
         f"Heat maps over {_names(varied)}: {_spans(data)}.",
         figure,
         data,

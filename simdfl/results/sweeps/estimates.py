@@ -12,13 +12,16 @@ from collections.abc import Iterable, Sequence
 import numpy as np
 import pandas as pd
 
-from simdfl.results.metrics.intervals import Interval, mean_interval
+from simdfl.results.metrics.error_bars import ErrorBar
+from simdfl.results.metrics.intervals import Interval
 from simdfl.results.metrics.measures import IN_REGRESSION, MORE_IS_BETTER, REGRESSION, possible
 from simdfl.results.metrics.overhead import IF_REACHED, MOSTLY, OVERHEAD, target_words
 from simdfl.results.storage.tables import SweepTables
 from simdfl.results.sweeps.point_labels import independent
 from simdfl.scenario.sweeps.points import MAIN
 
+INTERVAL = ErrorBar()
+STAR = "A star marks a mean that lacks some seeds."
 OF_THE_BYZANTINE = ("byzantine_removed",)
 """Counts that cannot exceed the column ``byzantine``."""
 UNBOUNDED = (*IF_REACHED, "loss", "test_loss", "r2")
@@ -107,15 +110,15 @@ def has_values(runs: pd.DataFrame, column: str) -> bool:
     return column in runs and bool((runs[column].fillna(0.0) != 0.0).any())
 
 
-def estimate(runs: pd.DataFrame, column: str) -> Interval:
-    """Return the mean of a column with its interval, within what is possible; NaN for what is unknown."""
+def estimate(runs: pd.DataFrame, column: str, errorbar: ErrorBar = INTERVAL) -> Interval:
+    """Return the mean of a column with its error bar; NaN for what is unknown."""
     values = [value for value in runs[column].to_numpy(dtype=float, na_value=np.nan) if math.isfinite(value)]
     if not values:
         return Interval(math.nan, math.nan, math.nan)
     least, most = possible(column)
     if column in OF_THE_BYZANTINE and "byzantine" in runs:
         most = float(runs["byzantine"].max())
-    return mean_interval(values).within(least, most)
+    return errorbar.around(values, least, most)
 
 
 def estimates(runs: pd.DataFrame, column: str, keys: Sequence[str]) -> pd.DataFrame:

@@ -6,6 +6,7 @@ import io
 import json
 import math
 import shutil
+import statistics
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from pathlib import Path
@@ -274,7 +275,7 @@ def _with_provenance(frame: pd.DataFrame, plan: Plan) -> pd.DataFrame:
 
 
 def points_frame(tables: SweepTables) -> pd.DataFrame:
-    """Return means over seeds with 95 % intervals, one row per point and run."""
+    """Return means over seeds with 95 % intervals and standard deviations, one row per point and run."""
     known = [*MEASURED, *COLUMNS, *_recorded(tables.runs.columns)]
     figures = [name for name in known if name in tables.runs and name not in TEXTS]
     rows, runs = [], tables.runs.copy(deep=False)
@@ -299,7 +300,9 @@ def _estimate(name: str, values: Iterable[float]) -> Row:
     if not numbers:
         return {name: math.nan}
     mean, low, high = mean_interval(numbers)
-    return {name: mean, f"{name}_low": low, f"{name}_high": high}
+    has_spread = len(numbers) > 1 and math.isfinite(mean)
+    deviation = statistics.stdev(numbers) if has_spread else math.nan
+    return {name: mean, f"{name}_low": low, f"{name}_high": high, f"{name}_sd": deviation}
 
 
 def _parquet_bytes(frame: pd.DataFrame) -> bytes:

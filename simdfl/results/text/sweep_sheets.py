@@ -13,8 +13,8 @@ from rich.table import Table
 from rich.text import Text
 
 from simdfl.results.metrics.columns import BREAKDOWN, LEAKAGE
-from simdfl.results.metrics.intervals import LEVEL, Interval
-from simdfl.results.metrics.key_labels import key_measure
+from simdfl.results.metrics.error_bars import ErrorBar
+from simdfl.results.metrics.intervals import Interval
 from simdfl.results.metrics.measures import PARTS, SHARES, Measure, measure_of
 from simdfl.results.metrics.overhead import IF_REACHED, TO_TARGET
 from simdfl.results.notices import sweep_notes
@@ -25,7 +25,8 @@ from simdfl.results.sweeps.conditions import break_rows, condition_cells, condit
 from simdfl.results.sweeps.cost_split import costs_by_point
 from simdfl.results.sweeps.environments import differences
 from simdfl.results.sweeps.estimates import as_shown, counted, estimate, has_values, target_of
-from simdfl.results.sweeps.point_labels import group_names, independent, short_names
+from simdfl.results.sweeps.point_labels import group_names, independent
+from simdfl.results.sweeps.presentation import USUAL, Presentation
 from simdfl.results.text.html import render
 from simdfl.results.text.privacy import privacy_note
 from simdfl.results.text.summary import has_room, print_sheet
@@ -131,6 +132,7 @@ def sheet_of(
     shown: Sequence[str],
     keys: Sequence[str] = (),
     decimals: Mapping[str, int] | None = None,
+    style: Presentation = USUAL,
 ) -> Sheet:
     """Return the table of some columns of :func:`~simdfl.results.sweeps.estimates.counted` runs.
 
@@ -139,28 +141,26 @@ def sheet_of(
     shown = as_shown(runs, shown)
     keys = keys or independent(runs, [*tables.keys, "run"])
     groups = runs.groupby(["point", "run"], sort=False)
-    names = [short_names(groups.head(1)[key]) for key in keys]
+    names = [style.values(groups.head(1), key) for key in keys]
     rows = [
         (
             *(column[index] for column in names),
             f"{group['completed'].sum()} of {len(group)}",
-            *_cells(group, shown, decimals or {}),
+            *_cells(group, shown, decimals or {}, style.errorbar),
         )
         for index, (_, group) in enumerate(groups)
     ]
     totals = {part: total for total, parts in PARTS.items() for part in parts}
     totals["validations_per_step"] = "gradients_per_step"
     headings = (
-        *(key_measure(key).heading for key in keys),
+        *map(style.key, keys),
         "completed",
-        *(measure_of(column, alone=totals.get(column) not in shown).heading for column in shown),
+        *(style.column(column, alone=totals.get(column) not in shown) for column in shown),
     )
     numeric = (*(pd.api.types.is_numeric_dtype(runs[key]) for key in keys), *[True] * (1 + len(shown)))
-    seeds = groups.size().max()
-    note = f"Means over {seeds} seeds, ± is the {100 * LEVEL:.0f} % interval." if seeds > 1 else "One seed."
-    if any("[" in cell for row in rows for cell in row[len(keys) :]):
-        note += " In brackets it is cut to the possible values."
-    if any(UNREACHED in row[len(keys) :] for row in rows):
+    cells = [cell for row in rows for cell in row[len(keys) :]]
+    note = _means_note(groups.size().max(), cells, style.errorbar)
+    if UNREACHED in cells:
         note += f" Unreached: at least one seed ends short of {target_of(runs)}."
     if "epsilon" in shown:
         note += f" {privacy_note(runs)}"
@@ -172,10 +172,28 @@ def sheet_of(
     return Sheet("points", "Results", headings, rows, numeric, note)
 
 
-def _cells(runs: pd.DataFrame, shown: Sequence[str], decimals: Mapping[str, int]) -> list[str]:
+def _means_note(seeds: int, cells: Sequence[str], errorbar: ErrorBar) -> str:
+    """Return what the cells are means of, and explain those signs of an error bar that they have."""
+    if seeds == 1:
+        return "One seed."
+    means = f"Means over {seeds} seeds"
+    has_brackets = any("[" in cell for cell in cells)
+    if any("±" in cell for cell in cells):
+        cut = " In brackets it is cut to the possible values." if has_brackets else ""
+        return f"{means}, ± is {errorbar.words}.{cut}"
+    if not has_brackets:
+        return f"{means}."
+    cut = ", cut to the possible values" if errorbar.is_symmetric else ""
+    return f"{means}; brackets show {errorbar.words}{cut}."
+
+
+def _cells(
+    runs: pd.DataFrame, shown: Sequence[str], decimals: Mapping[str, int], errorbar: ErrorBar
+) -> list[str]:
     """Return the cells of one point; parts are rounded so that they add up to their total as it is printed."""
     found = {
-        column: Interval(*(measure_of(column).factor * end for end in estimate(runs, column))) for column in shown
+        column: Interval(*(measure_of(column).factor * end for end in estimate(runs, column, errorbar)))
+        for column in shown
     }
     means = {column: _fixed(found[column].estimate, decimals.get(column)) for column in shown}
     for total, parts in PARTS.items():
@@ -189,7 +207,7 @@ def _cells(runs: pd.DataFrame, shown: Sequence[str], decimals: Mapping[str, int]
         else ()
     )
     return [
-        UNREACHED if column in missed else _cell(found[column], means[column], decimals.get(column))
+        UNREACHED if column in missed else _cell(found[column], means[column], decimals.get(column), errorbar)
         for column in shown
     ]
 
@@ -215,13 +233,13 @@ def _fixed(value: float, decimals: int | None) -> str:
     return number(value) if decimals is None or abs(value) >= 1e9 else f"{value:z,.{decimals}f}"
 
 
-def _cell(found: Interval, mean: str, decimals: int | None) -> str:
+def _cell(found: Interval, mean: str, decimals: int | None, errorbar: ErrorBar) -> str:
     if math.isnan(found.estimate):
         return NONE
     if math.isnan(found.low):
         return mean
     below, above = found.estimate - found.low, found.high - found.estimate
-    if math.isclose(below, above, rel_tol=1e-6, abs_tol=1e-9 * abs(found.estimate)):
+    if errorbar.is_symmetric and math.isclose(below, above, rel_tol=1e-6, abs_tol=1e-9 * abs(found.estimate)):
         return f"{mean} ± {_spread(above, found.estimate) if decimals is None else _fixed(above, decimals)}"
     return f"{mean} [{_fixed(found.low, decimals)}, {_fixed(found.high, decimals)}]"
 

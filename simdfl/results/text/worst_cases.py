@@ -8,7 +8,7 @@ from simdfl.results.metrics.key_labels import key_measure
 from simdfl.results.metrics.measures import SHARES, measure_of
 from simdfl.results.sheet import Sheet
 from simdfl.results.storage.tables import SweepTables
-from simdfl.results.sweeps.estimates import as_shown, counted, estimates, has_values, worst_of
+from simdfl.results.sweeps.estimates import STAR, as_shown, counted, estimates, has_values, worst_of
 from simdfl.results.sweeps.point_labels import independent, short_names
 from simdfl.results.text.sweep_findings import defences_and_attacks
 from simdfl.scenario.sweeps.points import MAIN
@@ -55,8 +55,8 @@ def worst_sheets(tables: SweepTables) -> list[Sheet]:
     numeric = tuple(place >= len(side) and heading != UNDER for place, heading in enumerate(headings))
     seeds = main.groupby("point").size().max()
     note = f"Means over {seeds} seeds." if seeds > 1 else "One seed."
-    if not main["completed"].all():
-        note += " A star marks a mean that lacks some seeds."
+    if any(cell.endswith("*") for row in rows for cell in row[len(side) :]):
+        note += f" {STAR}"
     return [Sheet("worst_cases", "Worst case over the attacks", tuple(headings), rows, numeric, note)]
 
 

@@ -14,6 +14,7 @@ sys.path[:0] = [str(HERE), str(HERE.parent)]
 os.environ["PYTHONPATH"] = os.pathsep.join([str(HERE.parent), os.environ.get("PYTHONPATH", "")])
 os.environ["JUPYTER_PATH"] = str(HERE)  # its kernel starts without a warning about encryption
 
+import navigation  # noqa: E402
 from docutils import nodes  # noqa: E402
 from links import dead_links  # noqa: E402
 from sphinx.errors import ExtensionError  # noqa: E402
@@ -50,20 +51,10 @@ html_show_sphinx = False
 html_show_copyright = False
 
 extensions = ["myst_nb", "sphinx_reredirects"]
-redirects = {  # addresses of earlier releases
-    "btard": "other-protocols.html#btard",
-    "figures": "experiments.html",
-    "gossip": "other-protocols.html#gossip-learning",
-    "matrix": "experiments.html#attack-matrix",
-    "network_conditions": "claim.html#network-conditions",
-    "past-attacks": "security.html#how-it-is-tested",
-    "replay": "reports.html#replay",
-    "report": "reports.html",
-    "rules": "aggregators.html",
-    "speed": "performance.html",
-}
+redirects = navigation.redirects()
+redirect_html_template_file = "redirect.html"
 myst_enable_extensions = ["colon_fence"]
-myst_heading_anchors = 3
+myst_heading_anchors = 4
 
 nb_execution_mode = "force"
 nb_execution_in_temp = True
@@ -73,7 +64,12 @@ nb_merge_streams = True
 
 
 def setup(app):
-    """Put the lessons where they can be played, and check the built site."""
+    """Make the sidebar, put the lessons where they can be played, and check the built site."""
+
+    def add_sidebar(app, name, source):
+        """Make the sidebar from the contents."""
+        if name == "index":
+            source[0] += navigation.toctrees(source[0])
 
     def tidy(app, page, name):
         """Take away the progress line of a run that is over: it is empty. Lead to lessons on this site."""
@@ -82,7 +78,7 @@ def setup(app):
                 block.parent.remove(block)
         for link in page.findall(nodes.reference):
             if found := LAB.fullmatch(link.get("refuri", "")):
-                link["refuri"] = f"{'../' * name.count('/')}lessons/lab-{found[2]}.html{found[1]}"
+                link["refuri"] = f"{'../' * name.count('/')}teach/lessons/lab-{found[2]}.html{found[1]}"
                 link["classes"].append("play")
 
     def finish(app, error):
@@ -95,7 +91,8 @@ def setup(app):
             for written, better in SPOKEN.items():
                 text = text.replace(written, better)
             page.write_text(text, encoding="utf-8")
-        write_pages({site / "lessons" / f"lab-{n}.html": (n, list(runs_of_lesson(n))) for n in LESSONS})
+        lessons = site / "teach" / "lessons"
+        write_pages({lessons / f"lab-{n}.html": (n, list(runs_of_lesson(n))) for n in LESSONS})
         export_course(site / "course")
         if dead := list(dead_links(site)):
             raise ExtensionError("dead links:\n" + "\n".join(dead))
@@ -107,5 +104,6 @@ def setup(app):
                 reader.kill()
 
     app.connect("build-finished", end_readers)
+    app.connect("source-read", add_sidebar)
     app.connect("doctree-resolved", tidy)
     app.connect("build-finished", finish)

@@ -70,7 +70,7 @@ beacon:
 output:
   target_accuracy: 0.9
 
-# Phocas did best against this attack on other seeds, and Multi-Krum against a cruder backdoor (docs/open-training.md).
+# Phocas did best against this attack on other seeds, and Multi-Krum against a cruder backdoor (docs/results/benefit.md).
 # "unverified" is the twin, against which costs are measured.
 baselines:
   best_server:

@@ -1,4 +1,4 @@
-"""The sizes beyond which a run is refused at once; ``docs/limits.md`` lists all limits."""
+"""The sizes beyond which a run is refused at once; ``docs/reference/limits.md`` lists all limits."""
 
 from __future__ import annotations
 

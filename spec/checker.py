@@ -1,10 +1,10 @@
 """Derive the weights of a perceptron's portable run from its folder: ``python -m spec.checker spec/run``.
 
-It is written from ``docs/published-format.md`` and ``docs/portable-format.md``. It computes data, initial
-weights, beacon outputs and every update, and looks each result up among the commitments on chain. It verifies
-no signature and executes no contract: that is level 0 of ``simdfl audit``. So it takes the included updates of
-a step to be the largest set of committed ones that leads to the state named in the next. Give it only folders
-that you trust. It cannot derive an accepted sum of invalid updates, which no honest peer has received.
+It is written from ``docs/reference/published-format.md`` and ``docs/reference/portable-format.md``. It computes
+data, initial weights, beacon outputs and every update, and looks each result up among the commitments on chain.
+It verifies no signature and executes no contract: that is level 0 of ``simdfl audit``. So it takes the included
+updates of a step to be the largest set of committed ones that leads to the state named in the next. Give it only
+folders that you trust. It cannot derive an accepted sum of invalid updates, which no honest peer has received.
 """
 
 from __future__ import annotations

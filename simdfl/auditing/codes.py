@@ -1,4 +1,4 @@
-"""Stable codes of an audit's findings, for programs; ``docs/audit-codes.md`` says what each one means."""
+"""Stable codes of an audit's findings, for programs; ``docs/reference/audit-codes.md`` explains each one."""
 
 from __future__ import annotations
 

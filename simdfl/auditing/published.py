@@ -1,4 +1,4 @@
-"""What a run has published, as the auditor reads it: ``docs/published-format.md`` describes the files."""
+"""What a run has published, as the auditor reads it: ``docs/reference/published-format.md`` has the format."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The fee-bumping policy for pending transactions; ``docs/flow-control.md`` has it as a table.
+"""The fee-bumping policy for pending transactions; ``docs/protocol/transport.md`` has it as a table.
 
 This is client behaviour, not consensus: honest peers follow it, using only public information.
 """

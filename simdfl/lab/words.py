@@ -49,7 +49,7 @@ WORDS = (
 
 
 def page() -> str:
-    """Return the page ``docs/lessons/words.md``."""
+    """Return the page ``docs/teach/lessons/words.md``."""
     rows = [f"| {word.name} | {word.code} | {word.meaning} |" for word in WORDS]
     return "\n".join(
         [

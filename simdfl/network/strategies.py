@@ -38,5 +38,7 @@ def make_gossip(name: str, params: dict[str, Any]) -> Gossip | None:
     try:
         made = strategy(**params)
     except TypeError as error:
-        raise UserError(f"network.gossip.params: {error}; docs/network.md lists those of {name}") from error
+        raise UserError(
+            f"network.gossip.params: {error}; docs/simulator/network.md lists those of {name}"
+        ) from error
     return None if made is None else check_made("network.gossip", name, made, Gossip)

@@ -1,4 +1,4 @@
-"""What keeps programs and stored results of earlier releases working; ``docs/compatibility.md`` has the promises.
+"""What keeps programs and stored results of earlier releases working: ``docs/reference/compatibility.md``.
 
 Nothing here imports a heavy library.
 

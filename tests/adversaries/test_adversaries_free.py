@@ -183,7 +183,9 @@ def test_without_contracts_it_is_told_so(monkeypatch):
 
 
 def test_the_deserter_of_the_page_leaves_when_an_accomplice_is_banned(tmp_path, monkeypatch):
-    page = (Path(__file__).parents[2] / "docs" / "attacks.md").read_text(encoding="utf-8")
+    page = (Path(__file__).parents[2] / "docs" / "simulator" / "attacks-and-aggregators.md").read_text(
+        encoding="utf-8"
+    )
     example = next(code for code in re.findall(r"```python\n(.*?)```", page, flags=re.S) if "Deserter" in code)
     (tmp_path / "deserters.py").write_text(example, encoding="utf-8")
     monkeypatch.syspath_prepend(str(tmp_path))

@@ -59,7 +59,7 @@ def test_it_runs_here_while_workers_compute_and_leaves_baselines_alone():
 @pytest.mark.extended
 def test_the_example_with_optuna_prunes_some_trials():
     pytest.importorskip("optuna")
-    page, known = (Path(__file__).parents[2] / "docs" / "how-to" / "tuning.md").read_text(encoding="utf-8"), {}
+    page, known = (Path(__file__).parents[2] / "docs" / "run" / "sweeps.md").read_text(encoding="utf-8"), {}
     for cell in page.split("```{code-cell}")[1:]:
         exec(cell.partition("```")[0], known)
     assert known["run"].outcome.startswith("stopped")

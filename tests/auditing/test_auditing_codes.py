@@ -18,7 +18,7 @@ SOURCES = [path.read_text("utf-8") for path in (ROOT / "simdfl" / "auditing").gl
 
 def test_the_manual_lists_the_code_of_every_audit_finding() -> None:
     """The page is also the record of what was promised: a code that is renamed or removed fails here."""
-    page = (ROOT / "docs" / "audit-codes.md").read_text("utf-8")
+    page = (ROOT / "docs" / "reference" / "audit-codes.md").read_text("utf-8")
     assert re.findall(r"^\| `(\w+)` \|", page, flags=re.M) == list(Code)
 
 

@@ -24,7 +24,7 @@ def plan() -> Plan:
 
 def test_the_page_says_what_the_table_says() -> None:
     """Run ``simdfl figures benefit_of_verification`` if this fails."""
-    page = (DOCS / "benefit.md").read_text(encoding="utf-8")
+    page = (DOCS / "results" / "benefit.md").read_text(encoding="utf-8")
     assert fill(page, tables(KEPT)) == page
 
 

@@ -21,7 +21,7 @@ def kept() -> pd.DataFrame:
 
 def test_the_page_says_what_the_table_says(kept: pd.DataFrame) -> None:
     """Run ``simdfl figures claim`` if this fails: it writes the table and all numbers of the page."""
-    page = (DOCS / "claim.md").read_text(encoding="utf-8")
+    page = (DOCS / "results" / "cost.md").read_text(encoding="utf-8")
     assert fill(page, claim.tables(kept)) == page
 
 

@@ -21,7 +21,7 @@ MEGABYTES = {"whole": 100, "top-k": 25 / 64 * (8 * (6 + 4) / 8 + 4)}
 
 def test_the_page_says_what_the_table_says():
     """Run ``simdfl figures cost_of_verification`` if this fails."""
-    page = (DOCS / "claim.md").read_text(encoding="utf-8")
+    page = (DOCS / "results" / "cost.md").read_text(encoding="utf-8")
     assert fill(page, figure.tables(KEPT)) == page
     assert (KEPT["accuracy"] - KEPT["twin_accuracy"]).abs().max() < 0.014
     assert KEPT["last_ban_step"].max() < 25

@@ -31,7 +31,7 @@ def test_the_contracts_example_runs(capsys: pytest.CaptureFixture[str]) -> None:
 def test_own_pieces_keep_what_theirs_promise() -> None:
     """The page itself runs when the documentation is built; here its pieces are tried without a run."""
     own: dict[str, object] = {"__name__": "own"}
-    for block in python_blocks("docs/how-to/own-code.md"):
+    for block in python_blocks("docs/extend/own-code.md"):
         exec(re.sub(r"(?m)^.*simdfl\.simulate\(.*$|^run\..*$|^check_rule.*$", "", block), own)
     check_adversary(own["opposite"], scale=2.0)
     check_adversary(own["Silent"])

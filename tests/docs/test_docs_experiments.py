@@ -8,7 +8,7 @@ from adversaries import ADVERSARIES
 from simdfl.studies.matrix import all_cells
 
 DOCS = Path(__file__).parents[2] / "docs"
-PAGE = (DOCS / "experiments.md").read_text(encoding="utf-8")
+PAGE = (DOCS / "results" / "benefit.md").read_text(encoding="utf-8")
 
 
 def kept(name):

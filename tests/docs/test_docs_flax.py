@@ -17,7 +17,7 @@ CELL = re.compile(r"^```\{code-cell\}[^\n]*\n(.*?)^```$", re.MULTILINE | re.DOTA
 
 @pytest.mark.extended
 def test_a_cnn_with_dropout_and_batchnorm_is_trained_and_audited_in_a_few_lines(tmp_path, monkeypatch):
-    model, *rest = CELL.findall((DOCS / "how-to" / "flax.md").read_text("utf-8"))
+    model, *rest = CELL.findall((DOCS / "extend" / "models.md").read_text("utf-8"))
     assert len("".join(rest).splitlines()) <= 15
     monkeypatch.setenv("JUPYTER_PATH", str(DOCS))
     monkeypatch.setenv("PYTHONPATH", str(DOCS.parent))

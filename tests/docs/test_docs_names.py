@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from docs import navigation
 from simdfl.cli import make_parser
 from simdfl.names import keys
 from simdfl.scenario.schema import json_schema
@@ -27,7 +28,7 @@ def named(pattern: str) -> set[tuple[str, str]]:
 
 @cache
 def headings(page: Path) -> set[str]:
-    titles = re.findall(r"^#{1,3} (.*)", FENCED.sub("", page.read_text("utf-8")), flags=re.M)
+    titles = re.findall(r"^#{1,4} (.*)", FENCED.sub("", page.read_text("utf-8")), flags=re.M)
     return {re.sub(r"[^\w -]", "", title).lower().replace(" ", "-") for title in titles}
 
 
@@ -72,15 +73,31 @@ def test_links_lead_to_headings() -> None:
     assert dead == []
 
 
-def test_every_page_is_in_the_index() -> None:
-    listed = (DOCS / "index.md").read_text("utf-8").splitlines()
+def test_the_contents_and_the_sidebar_list_every_page_once() -> None:
+    sidebar = navigation.toctrees((DOCS / "index.md").read_text("utf-8"))
+    listed = re.findall(r"<([\w/-]+)>$", sidebar, flags=re.M)
     pages = [page.relative_to(DOCS).with_suffix("").as_posix() for page in DOCS.rglob("*.md")]
-    assert [page for page in pages if page not in [*listed, "index"] and not page.startswith("lessons/")] == []
+    assert sorted([*listed, "index"]) == sorted(pages)
 
 
 def test_old_addresses_lead_to_pages() -> None:
-    moved = re.findall(r'"([\w/-]+)": "([\w/-]+)\.html#?([\w-]*)"', (DOCS / "conf.py").read_text("utf-8"))
-    assert moved
-    for old, new, place in moved:
+    for old, new in navigation.MOVED.items():
+        page, _, place = new.partition("#")
         assert not (DOCS / f"{old}.md").exists()
-        assert place in {"", *headings(DOCS / f"{new}.md")}
+        assert place in {"", *headings(DOCS / f"{page}.md")}, old
+
+
+def test_a_redirect_is_relative_to_the_old_address() -> None:
+    links = navigation.redirects()
+    assert links["beacons"] == "protocol/beacons.html"
+    assert links["how-to/store"] == "../extend/own-chain-scheme.html#a-store-for-updates"
+    assert links["lessons/lab-6"] == "../teach/lessons/lab-6.html"
+
+
+def test_every_released_page_still_has_an_address() -> None:
+    """``released_pages.txt`` has the pages and redirects of release 0.6.0 (95391dea)."""
+    released = Path(__file__).with_name("released_pages.txt").read_text("utf-8").split()
+    assert len(released) > 100
+    assert [
+        page for page in released if page not in navigation.MOVED and not (DOCS / f"{page}.md").exists()
+    ] == []

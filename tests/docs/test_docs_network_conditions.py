@@ -17,7 +17,7 @@ KEPT = DOCS / "figures" / "network_conditions.csv"
 
 def test_the_page_says_what_the_table_says() -> None:
     """Run ``simdfl figures network_conditions`` if this fails."""
-    page = (DOCS / "claim.md").read_text(encoding="utf-8")
+    page = (DOCS / "results" / "cost.md").read_text(encoding="utf-8")
     assert fill(page, network_conditions.tables(pd.read_csv(KEPT))) == page
 
 

@@ -12,7 +12,7 @@ CELL = re.compile(r"^```\{code-cell\}[^\n]*\n(.*?)^```$", re.MULTILINE | re.DOTA
 
 
 def test_the_notebook_of_deposits(capsys: pytest.CaptureFixture[str]) -> None:
-    text = (DOCS / "lessons" / "6-deposit.md").read_text(encoding="utf-8")
+    text = (DOCS / "teach" / "lessons" / "6-deposit.md").read_text(encoding="utf-8")
     known: dict[str, object] = {}
     for cell in CELL.findall(text):
         exec(cell, known)

@@ -1,4 +1,4 @@
-"""The pages about own blockchain schemes run as they stand, and show what they say."""
+"""The page about own blockchain schemes runs as it stands, and shows what it says."""
 
 import re
 from pathlib import Path
@@ -7,19 +7,21 @@ import pytest
 
 import simdfl
 
-FOLDER = Path(__file__).parents[2] / "docs" / "how-to"
+PAGE = (Path(__file__).parents[2] / "docs" / "extend" / "own-chain-scheme.md").read_text("utf-8")
 
 
-def names_after(page):
+def names_after(heading):
+    """Run the cells of one section, which must need no other, and return what they define."""
+    [section] = [part for part in PAGE.split("\n## ") if part.startswith(f"{heading}\n")]
     names = {"__name__": "__main__"}
-    for cell in re.findall(r"```\{code-cell\}\n(.*?)```", (FOLDER / page).read_text("utf-8"), flags=re.S):
+    for cell in re.findall(r"```\{code-cell\}\n(.*?)```", section, flags=re.S):
         exec(cell, names)
     return names
 
 
 @pytest.mark.extended
 def test_commitments_hold_under_compression_and_stakes_return_with_the_reward():
-    names = names_after("own-contracts.md")
+    names = names_after("Contracts")
     assert set(names["run"].steps["updates_used"]) == {6}
     assert (
         names["staked"].accounts[["deposit_out_wei", "reward_wei"]].map(int).to_numpy().tolist()
@@ -29,7 +31,7 @@ def test_commitments_hold_under_compression_and_stakes_return_with_the_reward():
 
 @pytest.mark.extended
 def test_drawn_validators_ban_the_attacker_at_once_and_false_ones_ban_honest_peers():
-    names = names_after("validation.md")
+    names = names_after("Validators")
     assert names["run"].removals[["step", "peer"]].to_numpy().tolist() == [[2, 4]]
     slander = {"adversaries": [{"name": "false_attestation", "count": 5}], "beacon.group": "ideal"}
     assert simdfl.simulate(names["scenario"], slander, twin=False).figures["honest_banned"] == 3
@@ -37,14 +39,14 @@ def test_drawn_validators_ban_the_attacker_at_once_and_false_ones_ban_honest_pee
 
 @pytest.mark.extended
 def test_a_rating_server_pays_half_of_the_miners_and_never_the_attacker():
-    rewards_wei = names_after("store.md")["run"].accounts["reward_wei"].map(int)
+    rewards_wei = names_after("A store for updates")["run"].accounts["reward_wei"].map(int)
     assert rewards_wei[4] == 0
     assert rewards_wei.sum() == 8 * 3 * 10**15
 
 
 @pytest.mark.slow
 def test_all_four_schemes_remove_the_attacker_and_solidity_changes_only_the_gas():
-    runs = names_after("committee.md")["study"].runs.set_index("variants.scheme")
+    runs = names_after("A whole scheme")["study"].runs.set_index("variants.scheme")
     assert runs[["byzantine_removed", "honest_banned"]].to_numpy().tolist() == [[1, 0]] * 4
     assert runs["accuracy"]["on Solidity"] == runs["accuracy"]["committee"]
     assert runs["gas"]["on Solidity"] > runs["gas"]["committee"]

@@ -6,8 +6,9 @@ from pathlib import Path
 import matplotlib.pyplot as plt
 import pytest
 
-PAGE = (Path(__file__).parents[2] / "docs" / "how-to" / "own-protocol.md").read_text("utf-8")
-CELLS = re.findall(r"```\{code-cell\}\n(.*?)```", PAGE, flags=re.S)
+PAGE = (Path(__file__).parents[2] / "docs" / "extend" / "own-protocol.md").read_text("utf-8")
+AMONG_PEERS, _ = PAGE.split("\n## A protocol with a server\n")
+CELLS = re.findall(r"```\{code-cell\}\n(.*?)```", AMONG_PEERS, flags=re.S)
 
 
 def test_push_sum_is_short():

@@ -77,9 +77,8 @@ def test_every_protocol_parameter_has_a_row_with_its_value_and_meaning(generated
     defined = [name for module in (simdfl.parameters, shares) for name in vars(module) if name.isupper()]
     defined += [name for names in generated.CONTRACT_PARAMETERS.values() for name in names]
     assert [name for name, _, _ in found] == defined
-    pages = "".join(
-        (DOCS / f"{page}.md").read_text("utf-8") for page in ("protocol", "flow-control", "sidechain", "chain")
-    )
+    explaining = ("protocol/protocol.md", "protocol/transport.md", "simulator/chain.md")
+    pages = "".join((DOCS / page).read_text("utf-8") for page in explaining)
     cited = set(re.findall(r"`([A-Z][A-Z_]+)`", pages))
     assert "SPARE_BLOCKS" in cited
     assert cited <= set(rows)

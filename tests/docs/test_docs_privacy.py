@@ -29,7 +29,7 @@ ON_ARRAYS = {
 
 def test_the_page_says_what_the_table_says():
     """Run ``simdfl figures privacy`` if this fails."""
-    page = (DOCS / "privacy.md").read_text(encoding="utf-8")
+    page = (DOCS / "simulator" / "privacy.md").read_text(encoding="utf-8")
     assert fill(page, privacy.tables(KEPT)) == page
 
 

@@ -43,7 +43,7 @@ def test_the_manual_names_every_variable_that_the_import_sets(tmp_path):
     script = "import os; before = set(os.environ); import simdfl; print(*set(os.environ) - before)"
     names = python("-c", script, env={"PYTHONPATH": str(ROOT), "HOME": str(tmp_path)}).stdout.split()
     assert "NPROC" in names
-    assert [name for name in names if name not in (ROOT / "docs/footprint.md").read_text()] == []
+    assert [name for name in names if name not in (ROOT / "docs/reference/footprint.md").read_text()] == []
 
 
 @pytest.mark.extended

@@ -13,7 +13,7 @@ from simdfl.lab.ranges import CLAIMS, SEEDS
 from simdfl.lab.settings import Settings
 from simdfl.simulation import RunResult, build
 
-PAGES = Path(__file__).parents[2] / "docs" / "lessons"
+PAGES = Path(__file__).parents[2] / "docs" / "teach" / "lessons"
 
 
 @lru_cache(maxsize=2 * len(SEEDS))

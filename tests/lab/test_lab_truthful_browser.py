@@ -53,7 +53,7 @@ def test_no_share_travels_and_nothing_is_rescued_where_secrets_are_not_shared(vi
 
 
 def test_a_shared_secret_is_rescued_by_as_many_as_the_lesson_says(visit) -> None:
-    lesson = (Path(__file__).parents[2] / "docs" / "lessons" / "4-dice.md").read_text(encoding="utf-8")
+    lesson = (Path(__file__).parents[2] / "docs" / "teach" / "lessons" / "4-dice.md").read_text(encoding="utf-8")
     [needed] = re.findall(r"any (\w+) of the", lesson)
 
     async def play(tab: Tab) -> None:

@@ -16,7 +16,7 @@ from simdfl.scenario.from_python import plan_given
 from simdfl.simulation import build
 from simdfl.simulation.bounds import check_peers
 
-PAGE = (Path(__file__).parents[2] / "docs" / "limits.md").read_text(encoding="utf-8")
+PAGE = (Path(__file__).parents[2] / "docs" / "reference" / "limits.md").read_text(encoding="utf-8")
 SCALES = {"kB": 10**3, "MB": 10**6, "GB": 10**9, "KiB": 2**10, "MiB": 2**20, "GiB": 2**30}
 ROWS = {
     what: int(digits.replace(",", "")) * SCALES.get(unit, 1)

@@ -14,7 +14,7 @@ from simdfl.protocols.node import Compiled
 from simdfl.scenario.from_python import load_given
 from simdfl.simulation import build
 
-FOLDER = Path(__file__).parents[2] / "docs" / "how-to" / "committee"
+FOLDER = Path(__file__).parents[2] / "docs" / "extend" / "committee"
 TERMS = ("run", "members", "steps", "validators", "deposit_wei", "reward_wei", "reveal_s")
 TROUBLED = {
     "peers.count": 8,

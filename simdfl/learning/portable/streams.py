@@ -2,7 +2,7 @@
 
 NumPy does not promise that a ``Generator`` method keeps its stream, and its normal and gamma samplers call the C
 library. Under the ``portable`` arithmetic, data sets, partitions and initial weights are given a
-:class:`PortableGenerator` instead. ``docs/portable-format.md`` specifies it.
+:class:`PortableGenerator` instead. ``docs/reference/portable-format.md`` specifies it.
 
 References
 ----------

@@ -40,7 +40,7 @@ contributor, a ``root`` a Merkle commitment, a ``suspect`` a challenged peer, a 
 voter in it, and a ``lot`` a canary's secret seed. A ``seated`` peer is in the active set; it is ``at_work``
 unless it is suspended (``resting``).
 
-``docs/protocol.md`` has the threat model, the invariants and the attacks that they prevent.
+``docs/protocol/protocol.md`` has the threat model, the invariants and the attacks that they prevent.
 
 References
 ----------

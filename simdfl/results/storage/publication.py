@@ -1,4 +1,4 @@
-"""Writing what a run publishes for auditors: the format of ``docs/published-format.md``."""
+"""Writing what a run publishes for auditors: the format of ``docs/reference/published-format.md``."""
 
 from __future__ import annotations
 

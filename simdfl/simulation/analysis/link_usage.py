@@ -14,7 +14,7 @@ from simdfl.simulation.recording.result import Row
 from simdfl.simulation.world import World
 
 VALIDATED = {"a packet loss of {} %": 10, "a round trip of {} ms": 750, "a buffer of {} MiB": 32, "{} streams": 8}
-"""Up to which values real TCP has been measured, and is steady enough to compare (docs/measured.md)."""
+"""Up to which values real TCP has been measured, and is steady enough to compare (docs/results/fidelity.md)."""
 
 
 def link_rows(world: World) -> list[Row]:

@@ -52,7 +52,7 @@ def draw(table: pd.DataFrame) -> Figure:
 
 
 def tables(table: pd.DataFrame) -> dict[str, str]:
-    """Return what stands between the markers of ``docs/benefit.md``, by name."""
+    """Return what stands between the markers of ``docs/results/benefit.md``, by name."""
     accuracy, success = (100 * table.pivot_table(score, DEFENCE, ATTACK, sort=False) for score in SCORES)
     columns = {
         "no attack: accuracy": accuracy["none"],

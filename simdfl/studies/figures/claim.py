@@ -1,4 +1,4 @@
-"""What assurance costs for models of 10^9 to 10^12 parameters: all that ``docs/claim.md`` says in numbers.
+"""What assurance costs for models of 10^9 to 10^12 parameters: all that ``docs/results/cost.md`` says in numbers.
 
 Every point is a verified run and its unverified twin: the same training, network and seed. A round of the first
 takes longer, and that is the price of assurance in time. The sweep ``overhead`` measures it until a target.
@@ -218,7 +218,7 @@ def published_minutes() -> dict[str, float]:
 
 
 def tables(table: pd.DataFrame) -> dict[str, str]:
-    """Return what stands between the markers of ``docs/claim.md``, by name."""
+    """Return what stands between the markers of ``docs/results/cost.md``, by name."""
     return {
         "ratios": ratios_table(table),
         "answer": answer(table),

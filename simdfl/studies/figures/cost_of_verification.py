@@ -114,7 +114,7 @@ def draw(table: pd.DataFrame) -> Figure:
 
 
 def tables(table: pd.DataFrame) -> dict[str, str]:
-    """Return what stands between this figure's markers in ``docs/claim.md``."""
+    """Return what stands between this figure's markers in ``docs/results/cost.md``."""
     heads = ["protocol", "updates", "peers", "once: time", "once: gas", "a round: time", "the twin's"]
     heads += ["a round: work", "a round: bytes", "a round: gas"]
     return {"costs": markdown(heads, [*map(_line, table[table["links"] == TABULATED_LINKS].to_dict("records"))])}

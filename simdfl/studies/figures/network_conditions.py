@@ -44,7 +44,7 @@ def draw(table: pd.DataFrame) -> Figure:
 
 
 def tables(table: pd.DataFrame) -> dict[str, str]:
-    """Return what stands between this figure's markers in ``docs/claim.md``, by name."""
+    """Return what stands between this figure's markers in ``docs/results/cost.md``, by name."""
     return {"breaks": breaks_list(table), "removals": removal_sentence(table)}
 
 

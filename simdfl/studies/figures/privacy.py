@@ -52,7 +52,7 @@ def draw(table: pd.DataFrame) -> Figure:
 
 
 def tables(table: pd.DataFrame) -> dict[str, str]:
-    """Return what stands between the markers of ``docs/privacy.md``, by name."""
+    """Return what stands between the markers of ``docs/simulator/privacy.md``, by name."""
     attacked = _accuracies(table)["three"]
     headings = (
         *("training", "accuracy, %", "with three attackers, %", "ε"),

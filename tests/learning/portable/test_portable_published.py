@@ -156,7 +156,7 @@ def test_the_checker_derives_new_runs(tmp_path, settings):
 
 
 def page(name):
-    return (SPEC.parent / "docs" / name).read_text("utf-8")
+    return (SPEC.parent / "docs" / "reference" / name).read_text("utf-8")
 
 
 def test_the_defaults_of_checker_and_page_are_those_of_a_manifest():

@@ -4,7 +4,7 @@ Each peer that has acted in COMMIT *owns* one partition. An owner whose check su
 on chain; any other objects. Nobody is blamed here, since a Byzantine contributor can make an honest owner fail.
 Without a quorum for one header, the step falls back to :mod:`~simdfl.protocols.verified.exchange`.
 
-:mod:`simdfl.aggregation.checked_sum` has the arithmetic, and ``docs/exchange.md`` the reasons.
+:mod:`simdfl.aggregation.checked_sum` has the arithmetic, and ``docs/protocol/exchange.md`` the reasons.
 """
 
 from __future__ import annotations

@@ -84,7 +84,7 @@ def test_the_slowest_link_that_the_sidechain_allows_keeps_up_with_a_block_in_eve
 
 
 class Quarreller(Byzantine):
-    """Work honestly, but have peer 0 rest once, as docs/security.md admits."""
+    """Work honestly, but have peer 0 rest once, as docs/protocol/security.md admits."""
 
     def acts_freely(self, powers: Powers) -> None:
         self.history, self.registry = powers._chain.history, powers.contracts["registry"]

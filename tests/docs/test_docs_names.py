@@ -95,7 +95,7 @@ def test_a_redirect_is_relative_to_the_old_address() -> None:
 
 
 def test_every_released_page_still_has_an_address() -> None:
-    """``released_pages.txt`` has the pages and redirects of release 0.6.0 (95391dea)."""
+    """``released_pages.txt`` has the addresses of all releases, from those of 0.6.0 (95391dea) on."""
     released = Path(__file__).with_name("released_pages.txt").read_text("utf-8").split()
     assert len(released) > 100
     assert [

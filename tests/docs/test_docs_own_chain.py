@@ -10,11 +10,11 @@ import simdfl
 PAGE = (Path(__file__).parents[2] / "docs" / "extend" / "own-chain-scheme.md").read_text("utf-8")
 
 
-def names_after(heading):
-    """Run the cells of one section, which must need no other, and return what they define."""
-    [section] = [part for part in PAGE.split("\n## ") if part.startswith(f"{heading}\n")]
+def names_after(*headings):
+    """Run the cells of these sections, which must need no other, and return what they define."""
+    sections = "".join(part for part in PAGE.split("\n## ") if part.partition("\n")[0] in headings)
     names = {"__name__": "__main__"}
-    for cell in re.findall(r"```\{code-cell\}\n(.*?)```", section, flags=re.S):
+    for cell in re.findall(r"```\{code-cell\}\n(.*?)```", sections, flags=re.S):
         exec(cell, names)
     return names
 
@@ -46,7 +46,7 @@ def test_a_rating_server_pays_half_of_the_miners_and_never_the_attacker():
 
 @pytest.mark.slow
 def test_all_four_schemes_remove_the_attacker_and_solidity_changes_only_the_gas():
-    runs = names_after("A whole scheme")["study"].runs.set_index("variants.scheme")
+    runs = names_after("Solidity and Vyper", "A whole scheme")["study"].runs.set_index("variants.scheme")
     assert runs[["byzantine_removed", "honest_banned"]].to_numpy().tolist() == [[1, 0]] * 4
     assert runs["accuracy"]["on Solidity"] == runs["accuracy"]["committee"]
     assert runs["gas"]["on Solidity"] > runs["gas"]["committee"]

@@ -57,6 +57,16 @@ def protocol_traits(scenario: Any) -> Traits:
     return traits_if_valid(scenario.protocol.name) or Traits(keys=OPTIONAL_KEYS)
 
 
+def is_routed(scenario: Any) -> bool:
+    """Return whether the topology carries the peers' direct messages."""
+    return scenario.network.routing == "overlay" and not protocol_traits(scenario).is_star
+
+
+def uses_overlay(scenario: Any) -> bool:
+    """Return whether the topology carries any of the protocol's messages."""
+    return protocol_traits(scenario).uses("topology") or is_routed(scenario)
+
+
 @cache
 def fields_by_key(model: type[BaseModel]) -> Mapping[str, FieldInfo]:
     """Return the fields of a model and of its sections by key path, without entering lists or recursion."""

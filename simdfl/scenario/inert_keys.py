@@ -17,7 +17,9 @@ from pydantic import BaseModel
 from simdfl.notices import INERT_KEY, Notice
 from simdfl.plugins.protocols import OPTIONAL_KEYS, SHIPPED
 from simdfl.scenario.applicability import UNDECLARED, NoEffect, is_within, marked, marks_by_key, protocol_traits
+from simdfl.scenario.applicability import is_routed as is_routed
 from simdfl.scenario.schema import Scenario
+from simdfl.scenario.sections import Protocol
 from simdfl.support.formatting import listed
 
 USED_BY = {
@@ -47,11 +49,6 @@ class Condition:
 
 def _has_own_graph(scenario: Scenario) -> bool:
     return scenario.topology.name == "from_file" or ":" in scenario.topology.name
-
-
-def is_routed(scenario: Scenario) -> bool:
-    """Return whether the topology carries the peers' direct messages."""
-    return scenario.network.routing == "overlay" and not protocol_traits(scenario).is_star
 
 
 CONDITIONS = tuple(
@@ -125,9 +122,27 @@ def inert_notices(scenario: Scenario, beside: Scenario | None = None) -> list[No
         if own is None or key in own:
             reasons.setdefault(words, []).append(key)
     return [
-        Notice(f"{_with_verb(keys)} no effect {words}.", INERT_KEY, " ".join(keys))
+        Notice(f"{_with_verb(keys)} no effect {words}{_cure(scenario, keys)}.", INERT_KEY, " ".join(keys))
         for words, keys in reasons.items()
     ]
+
+
+def protocol_for(key: str) -> str | None:
+    """Return a shipped protocol that uses a key which the default one ignores; a server, if that does.
+
+    >>> protocol_for("protocol.rule.name"), protocol_for("protocol.gossip.order"), protocol_for("chain.profile")
+    ('parameter_server', 'gossip_sgd', None)
+    """
+    if SHIPPED[Protocol().name].uses(key):  # other protocols inherit such keys from the scenario that they vary
+        return None
+    return next((name for name in ("parameter_server", *SHIPPED) if SHIPPED[name].uses(key)), None)
+
+
+def _cure(scenario: Scenario, keys: Sequence[str]) -> str:
+    for key in keys:
+        if not protocol_traits(scenario).uses(key) and (user := protocol_for(key)):
+            return f"; {key} acts under protocol.name: {user}"
+    return ""
 
 
 def _with_verb(keys: Sequence[str]) -> str:

@@ -13,10 +13,12 @@ from contextlib import contextmanager
 from copy import deepcopy
 from dataclasses import replace
 
-from simdfl.errors import UserError, on_one_line, unknown_name
+from simdfl.errors import REMOVE, UserError, concerning, on_one_line, unknown_name
 from simdfl.notices import collecting
+from simdfl.scenario.applicability import protocol_traits
 from simdfl.scenario.catalogue import catalogue_key, names_at
 from simdfl.scenario.fields import Path
+from simdfl.scenario.inert_keys import protocol_for
 from simdfl.scenario.load import finish
 from simdfl.scenario.parsing.conflicts import Conflict, path_of, value_at
 from simdfl.scenario.parsing.edits import cured, edits
@@ -58,7 +60,7 @@ def _review(tree: Tree, first: UserError, trial: Trial, baselines: Collection[st
         is_slip = conflict.is_misspelling and not resolved
         if not resolved and not is_slip and sys.stderr.isatty():  # a large model takes long to assemble
             print(f"simdfl: checking a cure for {on_one_line(dotted(conflict.path))} …", file=sys.stderr)
-        error = _refusal(attempt, None if is_slip else trial, baselines)
+        error = _refusal(attempt, None if is_slip else trial, baselines, _written_by(conflict), baseline)
         if is_slip and error is None:  # answered at once, without loading JAX
             return conflict.sentence
         found, run = ([], "") if error is None else _conflicts(error, attempt)
@@ -98,11 +100,27 @@ def _origin(tree: Tree, path: Path) -> Origin:
     return next((origin for origin in parts if not origin.is_in_file), tree.origin(path))
 
 
-def _refusal(tree: Tree, trial: Trial | None, baselines: Collection[str] | None) -> UserError | None:
-    """Return the error with which a scenario is refused, if it is."""
+def _written_by(conflict: Conflict) -> list[str]:
+    return [key for key, value in conflict.cure.items() if value is not REMOVE]
+
+
+def _check_used(scenario: Scenario, keys: Collection[str]) -> None:
+    """Refuse a cure that has moved a value to a key that the protocol ignores; the value would be lost."""
+    for key in keys:
+        if not protocol_traits(scenario).uses(key) and (user := protocol_for(key)):
+            why = f"{key}: has no effect in the protocol {scenario.protocol.name!r}; use {user}"
+            raise UserError(why).cured_by({"protocol.name": user})
+
+
+def _refusal(
+    tree: Tree, trial: Trial | None, baselines: Collection[str] | None, written: Collection[str], baseline: str
+) -> UserError | None:
+    """Return the refusal of a scenario, if any, after a cure has `written` keys in it or in a `baseline`."""
     try:
         # An edited copy of a shipped scenario keeps its arithmetic.
         loaded = finish(deepcopy(tree), "scenario", baselines, keeps_arithmetic=True)
+        with concerning(baseline):
+            _check_used(loaded.baselines.get(baseline, loaded.scenario), written)
         if trial is not None:
             trial({RESERVED_BASELINE: loaded.scenario, **loaded.baselines})
     except UserError as error:

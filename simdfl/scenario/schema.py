@@ -15,7 +15,14 @@ from simdfl.errors import Cure
 from simdfl.limits import COMPLETE_PEERS, COUNTS
 from simdfl.plugins.protocols import known_traits, traits_if_valid
 from simdfl.plugins.references import references_in
-from simdfl.scenario.applicability import IGNORED_LIVE, LIVE, MUST_APPLY, UNDECLARED
+from simdfl.scenario.applicability import (
+    IGNORED_LIVE,
+    LIVE,
+    MUST_APPLY,
+    UNDECLARED,
+    protocol_traits,
+    uses_overlay,
+)
 from simdfl.scenario.digest import content_of
 from simdfl.scenario.editor_schema import narrowed, widened
 from simdfl.scenario.fields import Label, Path, Section, Whole, check_all, first_repeated, mistake
@@ -269,7 +276,7 @@ def check_assumption(scenario: Scenario) -> None:
     """Refuse a job that is to stand more liars than leave an honest majority of contributors."""
     n, m, b = scenario.peers.count, scenario.validators, scenario.contracts.assumed_byzantine
     most = max(0, (n - m - 1) // 2)
-    if b is not None and b > most:
+    if b is not None and b > most and protocol_traits(scenario).uses("contracts.assumed_byzantine"):
         raise mistake(
             f"{b} Byzantine peers could be half of the contributors (n={n}, validators={m}); use at most {most}",
             ("contracts", "assumed_byzantine"),
@@ -302,6 +309,8 @@ def check_degree(scenario: Scenario) -> None:
     paths = (("topology", "params", "degree"), ("peers", "count"))
     if not isinstance(degree, int) or isinstance(degree, bool):
         raise mistake(f"got {degree!r}; allowed is a whole number from 2 to {n - 1}", paths[0])
+    if not uses_overlay(scenario):
+        return
     if not 2 <= degree < n:
         nearest = {"topology.params.degree": max(2, min(degree, n - 1))}
         cure: Cure = nearest if n > 2 else {"topology": {"name": "complete"}}

@@ -22,6 +22,7 @@ def foreseen(scenario: Scenario) -> list[Notice]:
         _after_end,
         _idle_splits,
         _unstated_outer_rate,
+        _unstated_local_optimiser,
         _unportable_rule,
     )
     return [notice for check in checks for notice in check(scenario)]
@@ -39,6 +40,20 @@ def _unstated_outer_rate(scenario: Scenario) -> Iterator[Notice]:
             "default_outer_rate",
             "learning.optimiser.learning_rate",
         )
+
+
+def _unstated_local_optimiser(scenario: Scenario) -> Iterator[Notice]:
+    """Yield which optimiser the local steps take, where a user may expect the only one that is stated."""
+    outer, rounds = scenario.learning.optimiser, scenario.learning.local_steps
+    if rounds is None or "optimiser" in rounds.model_fields_set or "learning_rate" not in outer.model_fields_set:
+        return
+    yield Notice(
+        f"The local steps take {rounds.optimiser.name} at {rounds.optimiser.learning_rate:g}, the default of "
+        f"learning.local_steps.optimiser; learning.optimiser ({outer.name} at {outer.learning_rate:g}) is the "
+        "outer one, which applies each round's update. FedAvg has sgd at 1 there.",
+        "default_local_optimiser",
+        "learning.local_steps.optimiser",
+    )
 
 
 def _unportable_rule(scenario: Scenario) -> Iterator[Notice]:

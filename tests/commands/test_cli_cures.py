@@ -17,6 +17,7 @@ from simdfl.errors import UserError
 from simdfl.scenario import Loaded, load
 from simdfl.scenario.load import SHIPPED
 from simdfl.scenario.review import ALL_CURED, SOME_CURED
+from simdfl.scenario.sweeps.points import load_plan
 from simdfl.simulation import build
 
 pytestmark = pytest.mark.extended
@@ -43,6 +44,8 @@ ACCEPTED = {
     "adam": {"name: momentum": "name: Adam"},
     "btard": {"name: verified": "name: btard"},
     "topk": under("learning", "compression: topk"),
+    "every": {"    start_step: 20\n": "    start_step: 20\n    every: 5\n"},
+    "gossip_of_12": {"name: verified": "name: gossip_sgd", "count: 20": "count: 12"},
     "private": under("learning", "privacy: {data: private}"),
 }
 REFUSED = {
@@ -88,6 +91,18 @@ REFUSED = {
     "not_iid": under("learning", "iid: false"),
     "churn_group": under("peers", "churn: {fraction: 0.1}"),
     "two_peers": {"count: 20": "count: 2"},
+    "seldom": {"    start_step: 20\n": "    start_step: 20\n    probability: 0.2\n"},
+    "seldom_in_params": {"      scale: 1000\n": "      scale: 1000\n      probability: 0.25\n"},
+    "top_tenth": under("learning", "compression: {name: topk, params: {ratio: 0.1}}"),
+    "two_devices": {"device: laptop_cpu": "device: [laptop_cpu, raspberry_pi]"},
+    "two_bandwidths": {"bandwidth: simblock_2019": "bandwidth: [10, 100]"},
+    "list_of_one": {"validators: 2": "validators: [3]"},
+    "logistic": {"name: mlp": "name: logistic_regression"},
+    "one_width": {"hidden: [64]": "hidden: 128"},
+    "weight_decay": under("learning", "weight_decay: 0.001"),
+    "clients": {"count: 20\n  device: laptop_cpu": "clients: 30\n  device: raspberry_pi"},
+    "cohort": under("protocol", "clients_per_round: 10"),
+    "robust_fedavg": {"name: verified": "name: fedavg\n  rule: median"},
     "three_at_once": {"count: 20": "cout: 12"}
     | {"name: sign_flip": "name: lable_flip"}
     | {"profile: app_chain": "profile: ethereum"},
@@ -172,6 +187,12 @@ def test_the_second_try_runs(name: str, capsys: Any) -> None:
         ("partitioned", "protocol.exchange", "partitioned"),
         ("not_iid", "learning.partition.name", "dirichlet"),
         ("three_at_once", "peers.count", 12),
+        ("top_tenth", "learning.compression.params", {"chunk": 1000, "keep": 100}),
+        ("list_of_one", "protocol.validators", 3),
+        ("weight_decay", "learning.optimiser.params", {"decay": 0.001}),
+        ("clients", "peers.device", "raspberry_pi"),
+        ("cohort", "sampled_count", 10),
+        ("robust_fedavg", "protocol.rule.name", "median"),
     ],
 )
 def test_a_cure_keeps_what_was_meant(name: str, key: str, value: Any, capsys: Any) -> None:
@@ -184,6 +205,57 @@ def test_no_edit_writes_a_value_that_is_refused(line: str, capsys: Any) -> None:
     message = refusal(SMALL + line, capsys)
     assert "allowed is" in message
     assert not EDIT.search(message)
+
+
+@pytest.mark.parametrize(("name", "period"), [("seldom", 5), ("seldom_in_params", 4)])
+def test_a_probability_becomes_a_period(name: str, period: int, capsys: Any) -> None:
+    [group] = follow(refusal(edited(REFUSED[name]), capsys, "--show")).scenario.adversaries
+    assert (group.period, group.params) == (period, {"scale": 1000})
+
+
+def test_a_list_of_bandwidths_goes_to_the_peers_in_turn(capsys: Any) -> None:
+    world = build(follow(refusal(SMALL + "network:\n  uplink_mbps: [10, 100]\n", capsys)).scenario)
+    assert list(world.network.conditions.up_bps[:6]) == [1e7, 1e8] * 3
+
+
+@pytest.mark.parametrize(
+    ("line", "column", "values"),
+    [
+        ("seed: [4, 5]", "seed", [4, 5]),
+        ("seeds: [4, 5]", "seed", [4, 5]),
+        ("learning.batch_size: [4, 8]", "learning.batch_size", [4, 8]),
+        ("protocol.rule: [mean, median]", "protocol.rule.name", ["mean", "median"]),
+        ("topology.params.degree: [2, 4]", "topology.params", [{"degree": 2}, {"degree": 4}]),
+    ],
+)
+def test_a_list_leads_to_a_sweep_of_its_values(line: str, column: str, values: Any, capsys: Any) -> None:
+    sweep = re.search(r"\{name: compare.*\}", refusal(SMALL + line, capsys))[0]
+    FILE.write_text(SMALL)
+    Path("compare.yaml").write_text(sweep)
+    found = [reduce(getattr, column.split("."), run.scenario) for run in load_plan("compare.yaml").runs]
+    assert [value for place, value in enumerate(found) if value not in found[:place]] == values
+
+
+@pytest.mark.parametrize(
+    "line", ["learning: {early_stopping: true}", "adversaries: [{name: sign_flip, count: 1, params: {zeal: 2}}]"]
+)
+def test_no_edit_drops_what_has_no_place(line: str, capsys: Any) -> None:
+    assert not EDIT.search(refusal(SMALL + line, capsys, "--show"))
+
+
+@pytest.mark.parametrize(("name", "hint"), [("sign_flip", "scale"), ("mine:Attack", "under params")])
+def test_an_unknown_key_is_told_what_params_can_take(name: str, hint: str, capsys: Any) -> None:
+    assert hint in refusal(SMALL + f"adversaries: [{{name: '{name}', count: 1, zeal: 2}}]", capsys)
+
+
+def test_a_cure_leaves_no_value_where_the_protocol_ignores_it(capsys: Any) -> None:
+    loaded = follow(refusal("name: x\nbaselines:\n  other: {rule: krum}\n", capsys, "--show"))
+    other = loaded.baselines["other"].protocol
+    assert (loaded.scenario.protocol.name, other.name, other.rule.name) == (
+        "verified",
+        "parameter_server",
+        "krum",
+    )
 
 
 def test_a_new_fault_joins_those_that_are_there(capsys: Any) -> None:
@@ -268,7 +340,10 @@ def test_a_misplaced_name_in_a_malformed_list_is_refused(capsys: Any) -> None:
 
 
 def test_a_conflict_without_a_cure_hides_no_other_across_sections(capsys: Any) -> None:
-    text = SMALL + "faults: [{name: late, peers: [9]}]\ntopology: {params: {degree: 7}}"
+    text = (
+        SMALL.replace("all_reduce", "gossip_sgd")
+        + "faults: [{name: late, peers: [9]}]\ntopology: {params: {degree: 7}}"
+    )
     assert re.findall(r"^mine.yaml:(\d)", refusal(text, capsys), re.MULTILINE) == ["5", "4"]
 
 

@@ -101,15 +101,19 @@ class RunTables:
         """Return a run's settings in effect by their keys; empty if an earlier release has stored it."""
         return dict(self.about(run).get("in_effect", {}))
 
+    def own_notices(self, run: str) -> list[Notice]:
+        """Return what a baseline adds to the notices of the main run."""
+        return list(map(restorer(self.provenance.get(CODES)), self.about(run).get("own_notices", ())))
+
     @property
     def notices(self) -> list[Notice]:
         """The notices of the main run, and what its baselines add to them."""
         restore = restorer(self.provenance.get(CODES))
-        said: dict[str, list[str]] = {}
+        said: dict[Notice, list[str]] = {}
         for run in self.runs[1:]:
-            for notice in self.about(run).get("own_notices", ()):
+            for notice in self.own_notices(run):
                 said.setdefault(notice, []).append(run)
-        others = [restore(notice).reworded(f"In {', '.join(runs)}: {notice}") for notice, runs in said.items()]
+        others = [notice.reworded(f"In {', '.join(runs)}: {notice}") for notice, runs in said.items()]
         return [*map(restore, self.figures(self.main)["notices"]), *others]
 
     @cached_property

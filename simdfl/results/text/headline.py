@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from simdfl.notices import INERT_KEY
 from simdfl.results.metrics.overhead import spent, step_costs, why_times_mislead
 from simdfl.results.metrics.run_overhead import (
     NEGLIGIBLE,
@@ -16,7 +17,7 @@ from simdfl.results.reasons import readable
 from simdfl.results.storage.tables import RunTables
 from simdfl.results.text.attack_cost import attack_cost, attack_free_run, has_fair_twin, target_reached
 from simdfl.results.text.model_sheets import is_regression, score
-from simdfl.support.formatting import format_duration, number, percent
+from simdfl.support.formatting import format_duration, listed, number, percent
 from simdfl.units import ETHER, format_bytes
 
 SAME_ATTACK = " under the same attack"
@@ -57,10 +58,16 @@ def _contrast(tables: RunTables, figure: str) -> str:
     values = sorted((tables.figures(run)[figure], run) for run in alike or known)
     if not values:
         return ""
-    said = [f"{score(tables, value)} ({run})" for value, run in values]
+    said = [f"{score(tables, value)} ({_qualified(tables, run)})" for value, run in values]
     span = " and ".join(said) if len(said) <= 2 else f"{said[0]} to {said[-1]}"
     is_attacked = alike and any(attack["peers"] for attack in attacks[tables.main])
     return f", against {span}{SAME_ATTACK if is_attacked else ''}"
+
+
+def _qualified(tables: RunTables, run: str) -> str:
+    """Return a baseline's name, with those of its own settings that deserve no credit for its result."""
+    keys = [key for notice in tables.own_notices(run) if notice.code == INERT_KEY for key in notice.key.split()]
+    return f"{run}, where {listed(keys, most=2)} had no effect" if keys else run
 
 
 def _attack_success(tables: RunTables) -> str:

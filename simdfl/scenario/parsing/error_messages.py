@@ -198,10 +198,9 @@ def _unknown_key(path: Path, root: Schema | None) -> str:
     known = list(schema_at(path[:-1], root).get("properties", {}))
     if ":" in str(path[-1]):
         return "unknown key; YAML needs a space after each colon"
-    own = "; parameters of what you name go under params" if "params" in known else ""
     elsewhere = [key for key in _keys((), root) if match(str(path[-1]), [str(key[-1])])]
     hint = f" (did you mean {'.'.join(map(str, elsewhere[0]))}?)" if len(elsewhere) == 1 else ""
-    return f"unknown key{nearest(str(path[-1]), known) or hint}; known keys: {', '.join(known)}{own}"
+    return f"unknown key{nearest(str(path[-1]), known) or hint}; known keys: {', '.join(known)}"
 
 
 def _keys(path: Path, root: Schema | None) -> Iterator[Path]:

@@ -5,6 +5,7 @@ Most follow from the schema and the catalogue of names. They are proposed, and n
 
 from __future__ import annotations
 
+import math
 import re
 from collections.abc import Callable, Iterator
 from dataclasses import replace
@@ -14,11 +15,15 @@ from typing import Any
 from simdfl.errors import REMOVE, Cure
 from simdfl.plugins.spelling import corrected, fold, match, suggest
 from simdfl.scenario.catalogue import KINDS_AT, catalogue_key, names_at
+from simdfl.scenario.editor_schema import SHORT_KEYS
 from simdfl.scenario.fields import Path
 from simdfl.scenario.parsing.conflicts import Conflict, path_of, value_at
-from simdfl.scenario.parsing.error_messages import default_at, describe, schema_at
+from simdfl.scenario.parsing.error_messages import describe, schema_at
 from simdfl.scenario.parsing.locate import Tree, dotted
+from simdfl.scenario.parsing.several_values import sweep_hint, with_right_number
+from simdfl.scenario.parsing.written import name_at, names_for, parameters_at, peers_written
 from simdfl.scenario.parsing.yaml_text import inline
+from simdfl.support.formatting import listed
 
 GROUPS = ("adversaries", "faults")
 AMOUNTS: dict[Path, tuple[str, ...]] = {
@@ -41,6 +46,12 @@ IDIOMS: dict[str, Callable[[Any], Cure]] = {
     },
 }
 """The field's words for settings that have another name or form here."""
+CHANCES = ("probability", "prob", "p", "chance")
+"""Words for how often a group acts; here, it follows a schedule."""
+COHORTS = ("clients_per_round", "clients_per_step", "cohort_size", "sampled_clients")
+KEPT_SHARES = ("ratio", "fraction", "density")
+TOP_K_CHUNK = 1000
+"""A chunk of which a share is a round number."""
 FEDAVG = {"protocol.name": "parameter_server", "protocol.rule": {"name": "weighted_mean"}}
 LOCAL_TRAINING = {
     "learning.local_steps": {"count": 5, "optimiser": {"name": "sgd", "learning_rate": 0.1}},
@@ -62,7 +73,9 @@ def with_cure(conflict: Conflict, tree: Tree) -> Conflict:
         return _reworded(conflict, tree, f"names a table, got {describe(value)}", cure)
     if not conflict.cure and is_unknown_name(path, value):
         return _unknown_name(conflict, tree, value)
-    return conflict
+    if path[-1:] == ("params",) and list(conflict.cure.values()) == [REMOVE]:
+        return _unknown_parameter(conflict, tree)
+    return conflict if conflict.cure else with_right_number(conflict, tree, value)
 
 
 def is_unknown_name(path: Path, value: Any) -> bool:
@@ -78,24 +91,77 @@ def _unknown_key(conflict: Conflict, tree: Tree, value: Any) -> Conflict:
     word = str(path[-1])
     known = schema_at(section).get("properties", {})
     removal = {dotted(path): REMOVE}
+    if path == ("seeds",) and (isinstance(value, list) or type(value) is int):
+        hint = sweep_hint(Tree(tree.value, {(): tree.origin(path)}), ("seed",), value)
+        return Conflict(path, f"{tree.origin(path).at(path)}: unknown key, as allowed is one seed; {hint}")
     cure = _as_parameter(tree, section, word, value) or _as_idiom(section, word, value)
-    cure = cure or _as_choice(section, word, value)
+    cure = cure or _as_choice(section, word, value) or _as_share(tree, section, word, value)
     if not cure and (meant := corrected(word, known)):
         return replace(conflict, cure={**removal, dotted((*section, meant)): value}, is_misspelling=True)
-    cure = cure or _as_other_key(section, word, value) or _as_name(tree, section, word, value)
+    cure = cure or _as_other_key(tree, section, word, value) or _as_name(tree, section, word, value)
+    cure = cure or _as_inner_parameter(tree, section, word, value)
     if cure:
         return _reworded(conflict, tree, "unknown key", {**removal, **cure})
-    return (
-        conflict if ":" in word or "params" in known or suggest(word, known) else replace(conflict, cure=removal)
-    )
+    if "params" not in known:
+        return conflict
+    return replace(conflict, sentence=conflict.sentence + _about_parameters(tree, section))
+
+
+def _about_parameters(tree: Tree, section: Path) -> str:
+    """Return what can stand under the ``params`` of a section, to end a sentence."""
+    name = name_at(tree, section)
+    if name not in names_for(section):
+        return "; parameters of what you name go under params"
+    offered = parameters_at(tree, section)
+    return f"; under params, {name} takes {listed(offered)}" if offered else ""
+
+
+def _unknown_parameter(conflict: Conflict, tree: Tree) -> Conflict:
+    """Offer to remove a parameter only if it is left over from another name, and say so."""
+    [key] = conflict.cure
+    section, word = conflict.path[:-1], key.removeprefix(f"{dotted(conflict.path)}.")
+    value = value_at(tree.value, (*conflict.path, word))
+    owners = [name for name, offered in names_for(section).items() if word in offered]
+    cure = _as_share(tree, section, word, value)
+    if not cure and (meant := match(word, schema_at(section).get("properties", {}))) and not owners:
+        cure = {dotted((*section, meant)): value}
+    if cure:
+        return _reworded(conflict, tree, f"unknown parameter {word!r}", {**cure, key: REMOVE})
+    if not owners:
+        return replace(conflict, cure={})
+    whose = f"{word} belongs to {listed(owners, most=3)}, so here it can only be dropped"
+    return replace(conflict, sentence=f"{conflict.sentence}; {whose}")
+
+
+def _as_share(tree: Tree, section: Path, word: str, value: Any) -> Cure:
+    """Convert between a share and a count: of steps with an attack, of sampled clients, or of kept values."""
+    if not _is_number(value) or not 1e-6 <= value < math.inf:
+        return {}
+    if match(word, COHORTS):
+        return {"protocol.participation": value / peers_written(tree)}
+    if value > 1:
+        return {}
+    if _is_group(section) and match(word, CHANCES):
+        return {dotted((*section, "period")): round(1 / value)}
+    if name_at(tree, section) == "top_k" and match(word, KEPT_SHARES):
+        params = dotted((*section, "params"))
+        chunk = value_at(tree.value, (*section, "params", "chunk"))
+        chunk = chunk if type(chunk) is int else TOP_K_CHUNK
+        return {f"{params}.chunk": chunk, f"{params}.keep": max(1, round(value * chunk))}
+    return {}
 
 
 def _as_parameter(tree: Tree, section: Path, word: str, value: Any) -> Cure:
     """Move a key into the ``params`` of the name beside it."""
-    path = (*section, "name")
-    name = str(value_at(tree.value, path) or default_at(path))
-    meant = match(word, names_at(catalogue_key(path)).get(name, {}))
+    meant = match(word, parameters_at(tree, section))
     return {dotted((*section, "params", meant)): value} if meant else {}
+
+
+def _as_inner_parameter(tree: Tree, section: Path, word: str, value: Any) -> Cure:
+    """Move a key into the ``params`` of the only name below its section that takes it."""
+    inner = [(*section, key) for key in schema_at(section).get("properties", ())]
+    cures = [cure for path in inner if (cure := _as_parameter(tree, path, word, value))]
+    return cures[0] if len(cures) == 1 else {}
 
 
 def _as_idiom(section: Path, word: str, value: Any) -> Cure:
@@ -109,7 +175,7 @@ def _as_choice(section: Path, word: str, value: Any) -> Cure:
     return {dotted(paths[0]): word} if value is True and len(paths) == 1 else {}
 
 
-def _as_other_key(section: Path, word: str, value: Any) -> Cure:
+def _as_other_key(tree: Tree, section: Path, word: str, value: Any) -> Cure:
     """Move a key to the nearest section that has it, unless several are equally near."""
 
     def distance(path: Path) -> tuple[int, int]:
@@ -121,7 +187,13 @@ def _as_other_key(section: Path, word: str, value: Any) -> Cure:
     # Every section could have these, so one elsewhere means something else.
     if not found or is_tied or word in ("name", "params", "count"):
         return {}
-    return {dotted(found[0]): value}
+    home = found[0]
+    if _is_group(section):  # no key elsewhere is about one group of peers
+        return {}
+    keys = schema_at(home).get("properties", {}) if value_at(tree.value, home) is not None else {}
+    if not isinstance(value, dict) and (main := next((key for key in SHORT_KEYS if key in keys), None)):
+        home = (*home, main)  # the short form would replace the whole section
+    return {dotted(home): value}
 
 
 def _all_keys(path: Path) -> Iterator[Path]:
@@ -149,6 +221,8 @@ def _unknown_name(conflict: Conflict, tree: Tree, word: str) -> Conflict:
         rounds = {} if value_at(tree.value, ("learning", "local_steps")) else LOCAL_TRAINING
         words = f"unknown name {word!r}, as this algorithm is parameter_server with weighted_mean and local steps"
         cure = {**FEDAVG, **rounds, **ALGORITHMS[algorithm]}
+        if value_at(tree.value, ("protocol", "rule")):
+            del cure["protocol.rule"]
         return Conflict(path, f"{tree.origin(path).at(path)}: {words}", cure)
     if (home := _home(word)) and (moved := _name_moved(tree, path, *home)):
         return _reworded(conflict, tree, f"unknown name {word!r}, which belongs elsewhere", moved)
@@ -182,6 +256,10 @@ def _reworded(conflict: Conflict, tree: Tree, words: str, cure: Cure) -> Conflic
     path = conflict.path
     lines = " and ".join(f"{key}: {inline(value)}" for key, value in cure.items() if value is not REMOVE)
     return Conflict(path, f"{tree.origin(path).at(path)}: {words}; in its place, write {lines}", cure)
+
+
+def _is_group(section: Path) -> bool:
+    return len(section) == 2 and section[0] in GROUPS
 
 
 def _is_number(value: Any) -> bool:

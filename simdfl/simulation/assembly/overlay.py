@@ -17,8 +17,10 @@ from simdfl.plugins.protocols import shipped_with, traits_of
 from simdfl.plugins.registry import bind_rest, find
 from simdfl.rng import Rng
 from simdfl.scenario import Scenario
+from simdfl.scenario.applicability import uses_overlay
 from simdfl.scenario.inert_keys import is_routed
 from simdfl.scenario.parsing.peer_count import graph_options
+from simdfl.scenario.sections import Topology
 from topologies.measures import is_honest_connected
 from topologies.overlays import cut_off, listed, names_of, one_way_links
 
@@ -55,6 +57,8 @@ def draw_overlay(scenario: Scenario, byzantine: frozenset[int], rng: Rng) -> nx.
         try:
             overlay = draw(rng.stream("overlay", attempt))
         except topologies.TopologyError as error:
+            if _can_do_without(scenario):
+                return draw_overlay(scenario.model_copy(update={"topology": Topology()}), byzantine, rng)
             raise UserError(f"topology: {error}") from error
         if is_honest_connected(overlay, set(byzantine)):
             return _told(overlay, scenario)
@@ -64,6 +68,12 @@ def draw_overlay(scenario: Scenario, byzantine: frozenset[int], rng: Rng) -> nx.
         return _told(first, scenario)
     is_fixed = is_fixed or nx.utils.edges_equal(first.edges, overlay.edges)
     raise _cut(first, scenario, byzantine, is_fixed).cured_by(_harmless_places(first, scenario))
+
+
+def _can_do_without(scenario: Scenario) -> bool:
+    """Return whether the default topology may stand in for one that cannot be drawn, as neither has an effect."""
+    is_drawn = scenario.topology.name in topologies.TOPOLOGIES and scenario.topology.name != "from_file"
+    return is_drawn and scenario.topology != Topology() and not uses_overlay(scenario)
 
 
 def _drawer(scenario: Scenario) -> tuple[Callable[[np.random.Generator], nx.Graph], bool]:

@@ -108,8 +108,8 @@ def test_a_stated_f_that_does_not_suit_the_sample_names_participation():
         ({"learning.optimiser.learning_rate": 1e-9}, "no better"),
         ({"learning.optimiser.learning_rate": 1e-9} | ATTACK, None),
         ({"learning.local_steps": 5}, "learning.local_steps.optimiser"),
-        ({"learning.local_steps": 5, "learning.optimiser.learning_rate": 0.1}, None),
-        ({"learning.local_steps": {"count": 5, "moments": "reset"}} | FEDAVG, None),
+        ({"learning.local_steps": 5, "learning.optimiser.learning_rate": 0.1}, "adamw"),
+        ({"learning.local_steps": {"count": 5, "moments": "reset", "optimiser": "adamw"}} | FEDAVG, None),
     ],
 )
 def test_the_check_after_a_run(changes, words):

@@ -1,4 +1,4 @@
-"""Public sampling from beacon outputs: validators, the gradients that they check, and canaries.
+"""Public sampling from beacon outputs: validators, checkers, the gradients that they check, and canaries.
 
 These are pure functions of an output and of lists that were locked before it was revealed, so contracts, peers
 and auditors agree.
@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Iterator, Sequence
+from itertools import cycle, islice
 from typing import NamedTuple
 
 from contracts_model.runtime import Logged, sha256_gas
@@ -101,6 +102,44 @@ def draw_validators(
     candidates = [peer for peer in checkable if peer not in validators]
     suspects = _sample(candidates, min(len(validators), len(candidates)), numbers)
     return [Draw(validator, suspect, step) for validator, suspect in zip(validators, suspects)]
+
+
+def draw_checkers(
+    randomness: bytes, checkers: Sequence[int], contributors: Sequence[int], count: int
+) -> dict[int, list[int]]:
+    """Return by checker whose gradients it checks, so that each gradient has `count` checkers, or all others.
+
+    The checkers stand in a shuffled ring, and each checks the `count` peers after it. Peers on probation check
+    nobody, and their gradients are dealt around the ring.
+
+    Parameters
+    ----------
+    randomness : bytes
+        The output that opens the next step.
+    checkers : sequence of int
+        The peers that acted in the step that ends, ascending.
+    contributors : sequence of int
+        The peers that committed to a gradient in it, ascending.
+    count : int
+        Checkers for each gradient.
+
+    Examples
+    --------
+    >>> assigned = draw_checkers(bytes(32), range(5), range(5), 2)
+    >>> sorted(peer for peers in assigned.values() for peer in peers)
+    [0, 0, 1, 1, 2, 2, 3, 3, 4, 4]
+    """
+    ring = _sample(checkers, len(checkers), random_numbers(randomness, b"checkers"))
+    size, has_gradient = len(ring), set(contributors)
+    assigned = {}
+    for place, checker in enumerate(ring):
+        following = (ring[(place + distance) % size] for distance in range(1, min(count + 1, size)))
+        assigned[checker] = [peer for peer in following if peer in has_gradient]
+    turns = cycle(ring)
+    for newcomer in sorted(has_gradient.difference(ring)):
+        for checker in islice(turns, min(count, size)):
+            assigned[checker].append(newcomer)
+    return assigned
 
 
 def count_checks(validators: int, founders: int, makers: int, contributors: int, at_work: int, liars: int) -> int:

@@ -32,16 +32,37 @@ def detection_probability(n: int, b: int, validators: int) -> Fraction:
     return min(Fraction(validators, n - validators), Fraction(n - validators, n)) * Fraction(n - b, n - 1)
 
 
-def finding_probability(n: int, b: int, validators: int, stretches: int) -> Fraction:
+def collusion_probability(n: int, b: int, checks: int) -> Fraction:
+    """Return the probability that all checkers of a Byzantine peer's gradient collude with it; 1 without any.
+
+    The k checkers are drawn from the n - 1 others, of whom b - 1 collude: C(b - 1, k) / C(n - 1, k).
+
+    >>> [str(collusion_probability(20, 6, checks)) for checks in (0, 1, 2, 6)]
+    ['1', '5/19', '10/171', '0']
+    """
+    drawn = min(checks, n - 1)
+    return Fraction(math.comb(max(0, b - 1), drawn), math.comb(n - 1, drawn))
+
+
+def with_checkers(by_validators: Fraction, n: int, b: int, checks: int) -> Fraction:
+    """Return the probability that an honest validator or checker recomputes an invalid gradient.
+
+    The two are drawn independently.
+    """
+    return 1 - (1 - by_validators) * collusion_probability(n, b, checks)
+
+
+def finding_probability(n: int, b: int, validators: int, stretches: int, checks: int = 0) -> Fraction:
     """Return the probability that a job with `validators` declared validators detects an invalid gradient.
 
     The contracts cap the validators so that 2b + 1 contributors remain, and each recomputes one of the
-    `stretches` segments.
+    `stretches` segments. Each gradient also has `checks` checkers.
 
     >>> finding_probability(16, 7, 3, 2) == detection_probability(16, 7, 1) / 2
     True
     """
-    return detection_probability(n, b, max(0, min(validators, n - 2 * b - 1))) / stretches
+    by_validators = detection_probability(n, b, max(0, min(validators, n - 2 * b - 1))) / stretches
+    return with_checkers(by_validators, n, b, checks)
 
 
 def canary_probability(n: int, b: int, canary_permille: int) -> Fraction:
@@ -130,6 +151,8 @@ class Stakes:
         The reporter's share of a slashed stake.
     compute_wei : int
         The cost of computing one gradient.
+    checks : int
+        Checkers for each gradient (k).
     """
 
     n: int
@@ -140,11 +163,12 @@ class Stakes:
     reward_wei: int
     reporter_percent: int
     compute_wei: int
+    checks: int = 0
 
     @property
     def caught(self) -> Fraction:
         """Probability that one invalid gradient is detected."""
-        return detection_probability(self.n, self.b, self.validators)
+        return with_checkers(detection_probability(self.n, self.b, self.validators), self.n, self.b, self.checks)
 
     @property
     def exposed(self) -> Fraction:

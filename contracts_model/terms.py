@@ -100,6 +100,8 @@ class Terms:
         The maximum length of the phase SUM; with 0 there is none, and gradients are exchanged whole.
     rollback_steps : int
         The steps that a state must survive to be settled; 0 if nothing is rolled back. No contract reads it.
+    checks : int
+        The checkers that recompute each gradient, beside the validators. No contract reads it either.
     """
 
     run: bytes
@@ -132,6 +134,7 @@ class Terms:
     pause_s: int = 0
     sum_s: int = 0
     rollback_steps: int = 0
+    checks: int = 0
 
     @property
     def n_peers(self) -> int:
@@ -232,6 +235,8 @@ class Terms:
             (self.proves_dealings and not self.has_proofs, "only unpacked sharings can be proven on chain"),
             (self.pause_s < 0, "pause_s must not be negative"),
             (0 < self.rollback_steps <= self.window, "rollback_steps must exceed the dispute window"),
+            (self.checks < 0, "checks must not be negative"),
+            (self.checks > 0 and self.shows, "checkers cannot recompute a gradient that needs evidence"),
             (self.sum_s < 0, "sum_s must not be negative"),
             (self.pause_s > 0 and not self.has_proofs, "only a job with unpacked sharings can pause"),
             (not 0 <= self.canary_permille <= 1000, "canary_permille must lie in 0..1000"),

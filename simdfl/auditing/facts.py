@@ -66,10 +66,13 @@ class Facts:
         Whether error feedback adds the residual of a contributor's previous update to each gradient.
     rollback_steps : int
         K of the job's rollbacks, or 0.
+    has_checkers : bool
+        Whether the job has checkers.
     """
 
-    def __init__(self, has_remainders: bool = False, rollback_steps: int = 0) -> None:
-        self.rollbacks = Rollbacks(rollback_steps)
+    def __init__(self, has_remainders: bool = False, rollback_steps: int = 0, has_checkers: bool = False) -> None:
+        self.rollbacks = Rollbacks(rollback_steps, has_checkers)
+        self._has_checkers = has_checkers
         self._has_remainders = has_remainders
         self.steps: dict[int, Step] = defaultdict(Step)
         self.secrets: dict[tuple[int, int], int] = {}
@@ -258,9 +261,11 @@ class Facts:
         return found != Finding.NOT_GUILTY or (step, maker) in self.unchecked
 
     def was_caught(self, step: int, maker: int) -> bool:
-        """Return whether sampling led to a challenge, and the contributor ended up banned or frozen."""
+        """Return whether a validator or checker objected, and the contributor ended up banned or frozen."""
         waiting = {self.cases[number].suspect for number in self.adjourned - self.verdicts.keys()}
-        return self.was_accused(step, maker) and maker in self.banned | waiting
+        disputed = {(case.step, case.suspect) for case in self.cases.values() if case.kind == Kind.GRADIENT}
+        was_challenged = self.was_accused(step, maker) or (self._has_checkers and (step, maker) in disputed)
+        return was_challenged and maker in self.banned | waiting
 
     def doubted(self, liars: int) -> set[tuple[int, int]]:
         """Return those of :attr:`unjudged` that at least one honest voter must have found invalid."""

@@ -15,7 +15,7 @@ import numpy as np
 
 from contracts_model.anchor import AnchorJob
 from contracts_model.formats import read_words
-from contracts_model.incentives import finding_probability
+from contracts_model.incentives import finding_probability, with_checkers
 from contracts_model.job import Job
 from contracts_model.storage import members
 from contracts_model.terms import ENDED, Phase, Terms
@@ -106,6 +106,8 @@ class Outcome:
     tested: Quality | None = None
     wrong: list[WrongGradient] = field(default_factory=list)
     undoing: Undoing | None = None
+    recomputed: int = 0
+    """Number of included gradients that the audit has recomputed."""
 
     @property
     def has_given_head(self) -> bool:
@@ -271,17 +273,21 @@ def _least_chance(published: Published, facts: Facts) -> Fraction:
     liars, rounds = published.terms.byzantine, published.settings.learning.local_steps
     # Among fewer than 2b + 2 peers nobody is checked.
     sizes = {max(len(step.at_work), 2 * liars + 2) for step in facts.steps.values() if step.at_work}
-    chances = [finding_probability(n, liars, published.settings.protocol.validators, 1) for n in sizes]
+    validators, checks = published.terms.validators, published.terms.checks
+    chances = [finding_probability(n, liars, validators, 1, checks) for n in sizes]
     # Peers on probation must be checked, too.
     crowded = [number for number, step in facts.steps.items() if step.roots.keys() - step.at_work]
-    chances += [Fraction(chance_to_meet(facts, number, liars)) for number in crowded]
+    for number in crowded:
+        by_validators = Fraction(chance_to_meet(facts, number, liars))
+        chances.append(with_checkers(by_validators, min(sizes, default=2 * liars + 2), liars, checks))
     return min(filter(None, chances), default=Fraction(0)) / (rounds.stretches if rounds else 1)
 
 
 def _execute(published: Published, outcome: Outcome, progress: Progress) -> Facts:
     """Execute the contracts again, and see where they stand at the end."""
     findings = outcome.findings
-    facts = Facts(published.settings.learning.compression.feedback > 0, published.terms.rollback_steps)
+    has_feedback = published.settings.learning.compression.feedback > 0
+    facts = Facts(has_feedback, published.terms.rollback_steps, published.terms.checks > 0)
     base = _execute_base(published, outcome) if published.is_anchored else None
     chain = Chain(published, "chain", findings)
     job = chain.job
@@ -491,4 +497,4 @@ def _train(published: Published, facts: Facts, outcome: Outcome, weights: np.nda
     steps = Steps(published, facts, findings, learning, weights, facts.dropped(request.settled))
     found = steps.run(set(chosen), request.until_s, lambda step: progress("steps", step + 1, len(facts.trained)))
     outcome.checked, outcome.wrong, outcome.effect = found.checked, found.wrong, found.effect
-    outcome.tested = found.tested
+    outcome.tested, outcome.recomputed = found.tested, found.recomputed

@@ -51,6 +51,7 @@ class Training:
     """The result of the replay: the last state, the number of recomputed steps, and the invalid gradients.
 
     ``effect`` is the largest displacement that these caused, as a share of the distance that training covered.
+    ``recomputed`` counts the included gradients of the chosen steps, and the disputed ones of other steps.
     """
 
     last: State
@@ -58,6 +59,7 @@ class Training:
     wrong: list[WrongGradient] = field(default_factory=list)
     effect: float = 0.0
     tested: Quality | None = None
+    recomputed: int = 0
 
 
 class Steps:
@@ -144,7 +146,10 @@ class Steps:
                 if not self._check_state(step):
                     return False  # with other weights, all later gradients would seem wrong
                 makers = facts.who_matters(step) if step in chosen or not found.counted else ()
-                gradients = self._contributions.look_at(state, step, {*makers, *self._suspects.get(step, ())})
+                wanted = {*makers, *self._suspects.get(step, ())}
+                gradients = self._contributions.look_at(state, step, wanted)
+                if step < last:
+                    training.recomputed += self._count_recomputed(step, wanted)
                 self._spare_who_had_other_weights(step, state)
                 lies = self._note_lies(step, makers)
                 if found.counted:
@@ -168,6 +173,11 @@ class Steps:
             )
         self._check_state(max(facts.trained, default=-1) + 1)
         return True
+
+    def _count_recomputed(self, step: int, contributors: set[int]) -> int:
+        """Return how many of these gradients are included, and were not just taken from the folder."""
+        included = contributors.intersection(self._facts.steps[step].counted or ())
+        return sum(self._known[step, peer] is not GradientStatus.GIVEN for peer in included)
 
     def _has_fair_draws(self) -> bool:
         """Return whether up to b Byzantine peers could neither predict nor bias the validator sample."""

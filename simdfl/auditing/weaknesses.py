@@ -7,6 +7,7 @@ from collections.abc import Iterable
 from contracts_model.incentives import MINUTE_WEI, derive_deposit
 from simdfl.auditing.inspection import Outcome
 from simdfl.crypto.beacon import COMMIT_SCHEMES
+from simdfl.scenario.applicability import can_convict
 
 THIRD_PERCENT = 33
 LARGEST_RADIUS = 100
@@ -69,7 +70,7 @@ def limits_of(outcome: Outcome) -> list[str]:
         beacon.scheme: not are_shared,
         "toy group": beacon.scheme != "ideal" and beacon.group == "ideal",
         "threshold": are_shared and beacon.group != "ideal" and min(needed, 100 - needed) < THIRD_PERCENT,
-        "validators": not protocol.validators,
+        "validators": not can_convict(outcome.settings),
         "tolerance": protocol.arithmetic.name == "tolerant",
         "private": outcome.settings.learning.privacy.data == "private",
         "clipping": protocol.clip_radius > min(LARGEST_RADIUS, LONGEST_STEP / rate if rate else LARGEST_RADIUS),

@@ -116,7 +116,7 @@ class Blockchain(Actor):
         """By signature, when a pending transaction arrived."""
         self._called_s: dict[tuple[bytes, int], float] = {}
         """By sender and nonce, when a pending transaction first arrived, before any fee bump."""
-        self.history = ChainHistory(job.terms.rollback_steps)
+        self.history = ChainHistory(job.terms.rollback_steps, job.terms.checks > 0)
         self.on_block: list[Callable[[Block], None]] = []
         self.proposers: ProposerPolicy | None = None
         self._proposer = 0

@@ -39,8 +39,8 @@ class ChainHistory:
     validator, its voters (``judges``), their last ``votes``, and, once ``closed``, the verdict.
     """
 
-    def __init__(self, rollback_steps: int = 0) -> None:
-        self.rollbacks = Rollbacks(rollback_steps)
+    def __init__(self, rollback_steps: int = 0, has_checkers: bool = False) -> None:
+        self.rollbacks = Rollbacks(rollback_steps, has_checkers)
         self.roots: dict[int, dict[int, bytes]] = defaultdict(dict)
         self.posted: dict[int, dict[int, bytes]] = {}
         self.counted: dict[int, list[int]] = {}

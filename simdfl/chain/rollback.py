@@ -3,6 +3,9 @@
 Beside the current state, peers keep a *settled* state and a *candidate*. After K steps without a conviction, the
 candidate becomes settled and the current state the candidate. A conviction makes all three the settled state. A
 state is named by the step that begins with it.
+
+In a job with checkers, every ban counts as a conviction. No dispute opens against a banned peer or a party to
+another dispute, so a false challenge could otherwise shield an invalid gradient from its checkers.
 """
 
 from __future__ import annotations
@@ -38,6 +41,8 @@ class Rollbacks:
     ----------
     settling_steps : int
         K; with 0, nothing is ever saved or undone.
+    has_checkers : bool
+        Whether every ban rolls back.
 
     Attributes
     ----------
@@ -45,7 +50,8 @@ class Rollbacks:
         By each step that begins with a rollback, the step whose state it restores.
     """
 
-    def __init__(self, settling_steps: int = 0) -> None:
+    def __init__(self, settling_steps: int = 0, has_checkers: bool = False) -> None:
+        self._has_checkers = has_checkers
         self.settling_steps = settling_steps
         self.targets: dict[int, int] = {}
         self._marks: dict[int, Marks] = {}
@@ -59,6 +65,8 @@ class Rollbacks:
         self._first_adjourned_in: dict[int, int] = {}
         self._banned: set[int] = set()
         self._convicts: set[int] = set()
+        self._steps_with_bans: set[int] = set()
+        """With checkers, the steps during which a peer was banned."""
 
     # ---- what follows
 
@@ -85,13 +93,18 @@ class Rollbacks:
         return self._convicts | {peer for peer, cases in self._adjourned.items() if self._disputes.keys() & cases}
 
     def is_late(self, until: int) -> bool:
-        """Return whether the state of step `until` holds unsettled gradients of a culprit."""
-        return self._has_contributed(self.culprits, self.marks(until).settled, until)
+        """Return whether the state of step `until` holds unsettled gradients that a rollback would still undo."""
+        settled = self.marks(until).settled
+        if any(step >= until for step in self._steps_with_bans):
+            return bool(self._surviving(settled, until))
+        return self._has_contributed(self.culprits, settled, until)
+
+    def _surviving(self, first: int, until: int) -> set[int]:
+        return set(range(first, until)) - self.undone(until)
 
     def _has_contributed(self, peers: set[int], first: int, until: int) -> bool:
-        surviving = set(range(first, until)) - self.undone(until)
         mask = mask_of(peers)
-        return any(mask & self._included.get(step, 0) for step in surviving)
+        return any(mask & self._included.get(step, 0) for step in self._surviving(first, until))
 
     # ---- events
 
@@ -115,11 +128,13 @@ class Rollbacks:
                     self._convicts.add(dispute.suspect)
             case "Banned":
                 self._banned.add(fields["peer"])
+                if self._has_checkers and self._marks:
+                    self._steps_with_bans.add(max(self._marks))
             case "Attested" if fields["finding"] == Finding.GUILTY and fields["suspect"] in self._banned:
                 # No dispute opens against a banned peer, so it could escape by provoking another ban first.
                 self._convicts.add(fields["suspect"])
-            case "StepOpened" if self.settling_steps and fields["step"]:
-                self._marks[fields["step"]] = self._open(fields["step"])
+            case "StepOpened" if self.settling_steps:
+                self._marks[fields["step"]] = self._open(fields["step"]) if fields["step"] else Marks()
 
     def _open(self, step: int) -> Marks:
         """Return the marks of a step that opens, and note whether it begins with a rollback."""
@@ -131,7 +146,9 @@ class Rollbacks:
             for peer, cases in self._adjourned.items()
             if cases[0] in self._disputes and step <= self._first_adjourned_in[peer] + 2
         }
-        if self._has_contributed(self._convicts | withholding, settled, step):
+        if step - 1 in self._steps_with_bans or self._has_contributed(
+            self._convicts | withholding, settled, step
+        ):
             self.targets[step] = settled
             marks = Marks(settled, settled)
         elif candidate not in self._confirmed:  # a peer that syncs could not verify it

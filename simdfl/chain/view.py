@@ -171,7 +171,8 @@ class LocalView(SharedView):
 
     def __init__(self, changes: StateChanges) -> None:
         self._changes, self._replica, self._head = changes, changes.chain.job.copy(), 0
-        self.history = ChainHistory(self._replica.terms.rollback_steps)
+        terms = self._replica.terms
+        self.history = ChainHistory(terms.rollback_steps, terms.checks > 0)
         self.storage = ContractStorage(self._replica)
         self.handlers = []
         for event in self._replica.genesis_events:

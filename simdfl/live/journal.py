@@ -100,6 +100,8 @@ class Totals:
     early: int = 0
     rejected: int = 0
     raised: set[bytes] = field(default_factory=set)
+    recomputed: dict[int, set[int]] = field(default_factory=dict)
+    unchallenged: set[tuple[int, int]] = field(default_factory=set)
 
 
 Entry = Traced | Finished | Sent | Posted | Lasted

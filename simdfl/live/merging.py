@@ -45,6 +45,7 @@ def merge(world: World, chain: Replica, recording: journal.Recording) -> RunResu
     result.summary |= {f"{reason}_frames": dropped[reason] for reason in DROPPED}
     result.summary |= {"early_frames": sum(one.early for one in totals), "dropped_frames": dropped.total()}
     result.summary["transmissions"] = sum(one.frames for one in totals)
+    result.summary |= {"speed_up": None, "free_checks": None}  # they would compare modelled times with real ones
     notices = [Notice(NOTICE.format(node=recording.node), "live_run")]
     for peer, one in enumerate(recording.journals):
         if one.died_s is not None:
@@ -87,6 +88,8 @@ class _Replayed(World):
     def _count(self, peer: Any, totals: journal.Totals) -> None:
         peer.spent_s, peer.chain.raised = totals.worked_s, totals.raised
         peer.gradients_computed, peer.validations = totals.gradients_computed, totals.validations
+        peer.recomputed = totals.recomputed
+        peer.job.unchallenged.update(totals.unchallenged)
         transport = self.network.transport
         for traffic in Traffic:
             transport.sent_bytes[traffic, peer.index] = totals.sent_bytes[traffic]

@@ -187,5 +187,7 @@ class PeerProcess:
             early=transport.early.delayed,
             rejected=self._replica.rejected,
             raised=self._client.raised,
+            recomputed=peer.recomputed,
+            unchallenged=peer.job.unchallenged,
         )
         self._pipe.send(totals)

@@ -68,6 +68,10 @@ class UpdateTally:
         count = len(peers) - sum(peer in peers for peer in self._dropped.get(step, ()))
         self.fewest_inputs[step] = min(count, self.fewest_inputs.get(step, count))
 
+    def count_sent(self) -> int:
+        """Return how many updates were sent in all."""
+        return sum(map(len, self._sent.values()))
+
     def has_gaps(self, step: int) -> bool:
         """Return whether an aggregator has missed an update of this step."""
         return step in self._missed

@@ -67,6 +67,18 @@ def uses_overlay(scenario: Any) -> bool:
     return protocol_traits(scenario).uses("topology") or is_routed(scenario)
 
 
+def needs_evidence(settings: Any) -> bool:
+    """Return whether it takes more than public data to recompute what a peer has sent."""
+    learning = settings.learning
+    is_private = learning.privacy.data == "private" or learning.compression.feedback > 0
+    return bool(is_private or settings.protocol.arithmetic.name == "tolerant")
+
+
+def can_convict(settings: Any) -> bool:
+    """Return whether a job has validators, or checkers that can work."""
+    return bool(settings.protocol.validators or (settings.protocol.checks and not needs_evidence(settings)))
+
+
 @cache
 def fields_by_key(model: type[BaseModel]) -> Mapping[str, FieldInfo]:
     """Return the fields of a model and of its sections by key path, without entering lists or recursion."""

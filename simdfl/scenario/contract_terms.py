@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from copy import deepcopy
+from fractions import Fraction
 from math import floor, log
 from typing import Any
 
@@ -15,6 +16,7 @@ from contracts_model.terms import most_liars
 from simdfl.crypto.hashing import digest
 from simdfl.errors import REMOVE, Cure, UserError
 from simdfl.plugins.protocols import known_traits
+from simdfl.scenario.applicability import can_convict, needs_evidence
 from simdfl.support.canonical import canonical_json
 
 WITHHELD = {
@@ -31,6 +33,8 @@ WINDOW_STEPS = 8
 """Steps within which a step can be disputed, and for which a late peer is suspended."""
 SURVIVAL = 0.01
 """With ``rollback_steps: auto``, the probability with which a steady attacker survives K steps at most."""
+_BESIDE_CONTRACTS = frozenset({"rollback_steps", "checks"})
+"""The keys of the section ``protocol`` that peers follow, and no contract reads."""
 
 USUAL_S = {"register_s": 90, "deal_s": 60, "commit_s": 120, "reveal_s": 90, "recover_s": 90, "vote_s": 90}
 """Deadlines of a job that needs no longer ones and declares none; `deal_s` shrinks with short epochs."""
@@ -55,12 +59,13 @@ def name_run(
     and the processor: a seed gives the same draws wherever data and first weights are the same. The chain binds
     all of the manifest: see :func:`name_manifest`.
 
-    It leaves out ``protocol.rollback_steps`` too, so that a job runs the same with it until its first rollback.
+    It leaves out :data:`_BESIDE_CONTRACTS` too, so that a job has the same draws with these keys and without.
     """
     job = {key: value for key, value in manifest.items() if key not in ("version", "arithmetic", "code")}
-    if "rollback_steps" in job.get("configuration", {}).get("protocol", {}):
+    if unnamed := _BESIDE_CONTRACTS.intersection(job.get("configuration", {}).get("protocol", {})):
         sections = job["configuration"] = deepcopy(job["configuration"])
-        del sections["protocol"]["rollback_steps"]
+        for key in unnamed:
+            del sections["protocol"][key]
         if not sections["protocol"]:
             del sections["protocol"]
     latecomers = b"".join(peer.to_bytes(4, "little") for peer in late)
@@ -71,7 +76,7 @@ def name_run(
 def assumed_liars(settings: Any, n_peers: int) -> int:
     """Return how many liars the job is set up against: as declared, or the most that cannot stop it."""
     declared = settings.contracts.assumed_byzantine
-    most = most_liars(n_peers, settings.protocol.validators, shows=_shows(settings))
+    most = most_liars(n_peers, settings.protocol.validators, shows=needs_evidence(settings))
     return most if declared is None else int(declared)
 
 
@@ -167,20 +172,29 @@ def obstacle_to_pausing(settings: Any) -> tuple[str, str] | None:
     return None
 
 
+def count_checkers(settings: Any, n_peers: int, byzantine: int) -> int:
+    """Return the checkers of each gradient, in a job that tolerates `byzantine` peers; 0 if it needs evidence.
+
+    A Byzantine contributor has b - 1 colluding peers, so one of b checkers is honest.
+    """
+    declared = settings.protocol.checks
+    if needs_evidence(settings):
+        return 0
+    return min(max(1, byzantine) if declared == "all" else int(declared), n_peers - 1)
+
+
 def rollback_steps(settings: Any, sizes: Sequence[int], liars: int) -> int:
     """Return K for a job that may have any of these numbers of peers; 0 if it rolls nothing back.
 
     Raises
     ------
     UserError
-        If K is within the dispute window, or nobody could be convicted.
+        If K is within the dispute window, or too few peers are left to validate.
     """
     declared = settings.protocol.rollback_steps
     validators = settings.protocol.validators
-    if declared and not validators:
-        raise UserError(
-            "protocol.rollback_steps: nobody is convicted without protocol.validators; use 1 or more"
-        ).cured_by({"protocol.validators": 1})
+    if not can_convict(settings):
+        return 0
     if declared != "auto":
         if 0 < declared <= WINDOW_STEPS:
             raise UserError(
@@ -189,15 +203,21 @@ def rollback_steps(settings: Any, sizes: Sequence[int], liars: int) -> int:
             ).cured_by({"protocol.rollback_steps": "auto"})
         return int(declared)
     stretches = getattr(settings.learning.local_steps, "stretches", 1)
-    capped = {n: min(validators, n - 2 * liars - 1) for n in sizes}
-    # An attacker sends no gradient in the steps in which it validates.
-    caught = min(finding_probability(n, liars, drawn, stretches) * (n - drawn) / n for n, drawn in capped.items())
+    checks = count_checkers(settings, max(sizes), liars)
+
+    def caught_in_a_step(n: int) -> Fraction:
+        drawn = max(0, min(validators, n - 2 * liars - 1))
+        contributes = Fraction(n - drawn, n)  # an attacker sends no gradient while it validates
+        return contributes * finding_probability(n, liars, drawn, stretches, checks)
+
+    caught = min(map(caught_in_a_step, sizes))
     if caught <= 0:
         raise UserError(
             f"protocol.rollback_steps: nobody validates among fewer than {2 * liars + 2} peers; add peers, "
             "or lower contracts.assumed_byzantine"
         )
-    return max(WINDOW_STEPS, floor(log(SURVIVAL) / log(1 - caught))) + 1
+    survived = floor(log(SURVIVAL) / log(1 - caught)) if caught < 1 else 0
+    return max(WINDOW_STEPS, survived) + 1
 
 
 def beacon_terms(settings: Any, n_peers: int) -> dict[str, Any]:
@@ -228,13 +248,6 @@ def contribution_terms(settings: Any) -> dict[str, Any]:
             f"of the job; use at most {steps}"
         ).cured_by({"contracts.contribution.every": steps})
     return {"contribution_percent": section.percent, "contribution_every": section.every}
-
-
-def _shows(settings: Any) -> bool:
-    """Return whether it takes more than public data to compute again what a peer has sent."""
-    learning = settings.learning
-    is_private = learning.privacy.data == "private" or learning.compression.feedback > 0
-    return bool(is_private or settings.protocol.arithmetic.name == "tolerant")
 
 
 def make_terms(settings: Any, run: bytes, owner: bytes, members: Sequence[bytes], late: Sequence[int]) -> Terms:
@@ -294,10 +307,11 @@ def make_terms(settings: Any, run: bytes, owner: bytes, members: Sequence[bytes]
             reward_wei=c.reward_wei,
             reporter_percent=c.reporter_percent,
             canary_permille=p.canary_permille,
-            shows=_shows(settings),
+            shows=needs_evidence(settings),
             probation_steps=c.probation_steps,
             pause_s=pause_s(settings),
             rollback_steps=rollback_steps(settings, (founders, len(members)), liars),
+            checks=count_checkers(settings, len(members), liars),
             **longest_s,
             **beacon_terms(settings, len(members)),
             **contribution_terms(settings),

@@ -11,7 +11,7 @@ from pathlib import Path
 from contracts_model.incentives import MINUTE_WEI, Stakes, looking_pays_from
 from simdfl.plugins.protocols import known_traits
 from simdfl.scenario import Scenario, load
-from simdfl.scenario.contract_terms import assumed_liars
+from simdfl.scenario.contract_terms import assumed_liars, count_checkers
 from simdfl.units import format_wei
 
 HEADINGS = (
@@ -48,6 +48,7 @@ def stakes_of(scenario: Scenario, compute_wei: int = MINUTE_WEI) -> Stakes:
         c.reward_wei,
         c.reporter_percent,
         compute_wei,
+        count_checkers(scenario, n, assumed_liars(scenario, n)),
     )
 
 

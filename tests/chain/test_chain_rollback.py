@@ -9,8 +9,8 @@ from simdfl.chain.rollback import Rollbacks
 
 
 class Script:
-    def __init__(self, steps=10):
-        self.rule = Rollbacks(steps)
+    def __init__(self, steps=10, has_checkers=False):
+        self.rule = Rollbacks(steps, has_checkers)
         self.step = 0
         self.cases = 0
 
@@ -114,3 +114,22 @@ def test_a_peer_that_a_pause_recalls_during_its_adjournment_causes_no_further_ro
 
 def test_a_dispute_whose_verdict_could_undo_nothing_delays_no_settling():
     assert Script().until(5).accuse(peer=5).adjourn().until(40).rule.marks(40) == (30, 40)
+
+
+@pytest.mark.parametrize(("has_checkers", "targets"), [(False, {}), (True, {26: 10})])
+def test_with_checkers_every_ban_rolls_back_once_even_of_a_peer_without_gradients(has_checkers, targets):
+    """A colluding peer can shield a gradient by a false challenge, without having contributed itself."""
+    rule = Script(has_checkers=has_checkers).until(25).log("Banned", peer=7).until(60).rule
+    assert rule.targets == targets
+    assert rule.undone(26) == (set(range(10, 26)) if has_checkers else set())
+    assert not rule.is_late(60)
+
+
+@pytest.mark.parametrize("has_checkers", [False, True])
+def test_with_checkers_any_ban_in_the_closing_step_is_a_late_conviction(has_checkers):
+    assert Script(has_checkers=has_checkers).until(25).log("Banned", peer=7).rule.is_late(25) == has_checkers
+
+
+def test_a_ban_before_the_first_step_undoes_nothing():
+    script = Script(has_checkers=True).log("Banned", peer=7).log("StepOpened", step=0)
+    assert not script.until(5).rule.targets

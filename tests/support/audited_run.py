@@ -80,9 +80,11 @@ def audit(folder: Path, level: int = 0, **more: Any) -> Outcome:
     return inspect(Request(folder, level, coin=COIN, **more))
 
 
-def audit_with_head(folder: Path, result: RunResult, level: int = 2) -> Outcome:
+def audit_with_head(folder: Path, result: RunResult, level: int = 2, **more: Any) -> Outcome:
     """Publish a run, and audit it with the head of its real chain."""
-    return audit(publish(folder, result), level, head=(result.base_blocks or result.blocks)[-1].hash.hex())
+    return audit(
+        publish(folder, result), level, head=(result.base_blocks or result.blocks)[-1].hash.hex(), **more
+    )
 
 
 def found(outcome: Outcome) -> list[str]:

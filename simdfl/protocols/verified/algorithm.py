@@ -5,6 +5,7 @@ are locked. Peers then reveal secrets that they shared in advance by publicly ve
 and report the gradients that they did not receive. The secrets combine into an unpredictable, unbiasable beacon
 output. All peers aggregate the included gradients with CenteredClip. The output seeds the batches of the next
 step, and samples validators that recompute other peers' gradients. A convicted peer is slashed and banned.
+With ``protocol.checks``, the output also assigns checkers to every gradient.
 
 Security rests on this order. A gradient is committed before its contributor sees any other. The set of checkable
 gradients is locked before the first secret is revealed. The beacon output follows both, so no peer can adapt to
@@ -23,7 +24,8 @@ This file says what happens in a step. These modules say how:
 * :mod:`~simdfl.protocols.verified.beacon.preparation`: PVSS dealing and verification, one epoch ahead.
 * :mod:`~simdfl.protocols.verified.beacon.opening`: revealing secrets.
 * :mod:`~simdfl.protocols.verified.beacon.recovery`: reconstructing withheld secrets.
-* :mod:`~simdfl.protocols.verified.disputes.checks`: recomputation by validators and voters.
+* :mod:`~simdfl.protocols.verified.disputes.checks`: recomputation by validators, checkers and voters.
+* :mod:`~simdfl.protocols.verified.disputes.checker`: when a checker works, and how it challenges.
 * :mod:`~simdfl.protocols.verified.disputes.evidence`: what a challenged peer must disclose to them.
 * :mod:`~simdfl.protocols.verified.disputes.court`: challenges and votes in disputes.
 * :mod:`~simdfl.protocols.verified.membership`: joining, state sync, leaving and rejoining.
@@ -68,6 +70,7 @@ from simdfl.protocols.verified.deviations import (
     DeviantPreparation,
     DeviantRequests,
 )
+from simdfl.protocols.verified.disputes.checker import Checker
 from simdfl.protocols.verified.disputes.evidence import evidence_bytes
 from simdfl.protocols.verified.exchange import Exchange
 from simdfl.protocols.verified.job import Job, StepRecord
@@ -110,6 +113,7 @@ class VerifiedPeer(Member):
         self.membership = DeviantMembership(self, self.beacon, requests)
         evidence = ObservedEvidence(self, self.beacon, requests)
         self.checks = ObservedChecks(self, evidence, self.membership, self.sums)
+        self.checker = Checker(self, self.checks)
         self.court = DeviantCourt(self, self.checks, evidence)
         self.attendance = Attendance(self)
         self.payout = Payout(self)
@@ -150,17 +154,20 @@ class VerifiedPeer(Member):
             yield from self.attendance.attend(record, self.close(record))
         except (Removed, ProtocolAborted) as end:
             self.job.trace(self.env.now, PeerLeft(max(self.newest_step, 0), self.index, str(end)))
+            self.checker.begin(self.newest_step)  # a peer that leaves still owes the checks of its last step
             if isinstance(end, Removed) and (yield from self.membership.come_back()):
                 yield from self.train()
 
     def make_step(self, record: StepRecord) -> Life:
         """Run one step that has opened."""
+        yield from self.checker.finish(record.step)
         if record.suspect is not None:
             work = self.during("VALIDATE", self.validate(record))
         else:
             work = self.during("COMPUTE and COMMIT", self.compute_and_commit(record))
         yield from self.attendance.attend(record, work)
         self.ahead_s = 0.0  # none of the following work was precomputed
+        self.checker.begin(record.step)
         yield from self.during("LOCK", self.until("Locked", record.step + 1))  # the lock before output step + 1
         record.at_work = self.history.at_work[record.step]  # a pause may have recalled more
         record.contributors = list(self.history.posted[record.step])
@@ -294,8 +301,11 @@ class VerifiedPeer(Member):
         """Run the closing step: the last attestations are posted, and a majority confirms the weights.
 
         Peers also sign the hash of the block that opened the step, so that the adversary cannot present a
-        rewritten history to an auditor.
+        rewritten history to an auditor. Checkers first check the last step, as disputes can be opened only for a
+        short time afterwards.
         """
+        self.checker.begin(record.step)
+        yield from self.checker.finish(record.step)
         if record.suspect is not None:
             yield from self.validate(record)
         elif self.index in record.at_work:

@@ -103,8 +103,10 @@ class Job:
     is over at the given time. ``game`` values contributions, where they are rewarded. ``checks`` lists (step,
     validator, suspect, agreed) of all validations under tolerant arithmetic. ``transcripts`` holds what each
     dealer published for an output, for attacks that copy it. ``shown_lots`` holds the canary seeds disclosed to
-    voters, by step and contributor; they are published with the run. ``computed`` caches what all peers derive
-    identically, such as decoded dealings, and ``sums`` the plans and checks of SUM by all their inputs.
+    voters, by step and contributor; they are published with the run. ``unchallenged`` holds the steps and
+    contributors whose mismatching gradients checkers had to spare, for lack of the canary seed. ``computed``
+    caches what all peers derive identically, such as decoded dealings, and ``sums`` the plans and checks of SUM
+    by all their inputs.
     """
 
     terms: Terms
@@ -126,6 +128,7 @@ class Job:
     _rounds: Memo = field(default_factory=lambda: Memo(256), repr=False)
     _aggregates: Memo = field(default_factory=lambda: Memo(8), repr=False)
     sums: Memo = field(default_factory=lambda: Memo(8), repr=False)
+    unchallenged: set[tuple[int, int]] = field(default_factory=set, repr=False)
 
     def gradient(
         self,

@@ -5,13 +5,27 @@ from __future__ import annotations
 from typing import Any
 
 from contracts_model import Finding
+from simdfl.kernel.actor import Life
 from simdfl.peers.behaviour import Turn
 from simdfl.protocols.verified.disputes.checks import Checks
 from simdfl.protocols.verified.disputes.evidence import Evidence
+from simdfl.protocols.verified.job import StepRecord
 
 
 class ObservedChecks(Checks):
-    """Counts validations, and records their true findings under tolerant arithmetic."""
+    """Counts validations and checks, and records the true findings under tolerant arithmetic."""
+
+    def _examine(self, record: StepRecord, suspect: int, until_s: float, wide: float, narrow: float) -> Life:
+        peer = self._peer
+        found = yield from super()._examine(record, suspect, until_s, wide, narrow)
+        if found != Finding.NOT_SHOWN and suspect != peer.index and not peer.transport.is_offline:
+            peer.recomputed.setdefault(record.step, set()).add(suspect)
+        return found
+
+    def check(self, record: StepRecord, contributor: int) -> Life:
+        """Count a check as a validation."""
+        self._peer.validations += 1
+        return (yield from super().check(record, contributor))
 
     def _say(self, turn: Turn, suspect: int, found: Finding) -> Finding | None:
         peer = self._peer

@@ -86,6 +86,8 @@ class Member(Peer):
         """By recipient, the places in its shard of the private samples that it has disclosed."""
         self.records_opened: dict[tuple[int, int], int] = {}
         """Number of private samples disclosed, by step and recipient."""
+        self.recomputed: dict[int, set[int]] = {}
+        """By step, the other peers whose gradients it has recomputed while it was online."""
         self.planted: set[int] = set()
         """Steps in which this peer's gradient was a canary."""
         self.judging: list[int] = []

@@ -329,7 +329,7 @@ OF_TABLE: dict[str, tuple[Column, ...]] = {
         Column("most_absent", "peers that can be away or silent at once while the job goes on"),
         Column(
             "detection_probability",
-            "probability that an honest validator detects one invalid gradient or segment",
+            "probability that an honest validator or checker detects one invalid gradient or segment",
         ),
         Column("deposit_wei", "stake of each peer, wei"),
         Column(
@@ -503,6 +503,14 @@ _FIGURES = (
         unit="s",
         bounds=SIGNED,
     ),
+    Column(
+        "speed_up",
+        "time that the job's fastest device needs alone for a step's included gradients, in ordinary "
+        "arithmetic, over step_s; below 1, distributing the job does not pay; empty in asynchronous protocols "
+        "and live runs",
+        label="speed-up",
+        more_is_better=True,
+    ),
     Column("gradient_work_s", "work of an honest peer on its own gradients; a step's mean, s"),
     Column("extra_work_s", "all other work of an honest peer, also beside the step (sharings); a step's mean, s"),
     Column(
@@ -554,11 +562,24 @@ _FIGURES = (
         label="of these, validations",
         label_alone="validations of a step",
     ),
+    Column(
+        "recomputed_share",
+        "share of the included gradients that another, honest peer has recomputed (verified)",
+        label="gradients recomputed",
+        bounds=SHARE,
+        more_is_better=True,
+    ),
+    Column(
+        "free_checks",
+        "checks that fit into the time for which every honest peer's device idles in a step; empty where "
+        "protocol.checks has no effect",
+        dtype="Int64",
+    ),
     Column("validation_share", "validations_per_step as a share of gradients_per_step", bounds=SHARE),
     Column("extra_work_share", "extra_work_s as a share of all work", bounds=SHARE),
     Column(
         "detection_probability",
-        "probability that an honest validator detects an invalid gradient; empty: no checks",
+        "probability that an honest validator or checker detects an invalid gradient; empty: no verification",
         bounds=SHARE,
         more_is_better=True,
     ),

@@ -11,6 +11,7 @@ from simdfl.results.storage.leakage import leakage_text
 from simdfl.results.storage.tables import RunTables
 from simdfl.results.text.attack_cost import attack_cost, attack_free_run, has_fair_twin
 from simdfl.results.text.bottleneck import bottleneck_sentence, exchange_sentence
+from simdfl.results.text.checks import checks_sentence, speed_up_sentence
 from simdfl.results.text.model_sheets import score
 from simdfl.results.text.privacy import privacy_sentence
 from simdfl.results.text.rollback import rollback_sentence
@@ -56,10 +57,12 @@ def sentences(tables: RunTables) -> list[str]:
         absence_sentence,
         gossip_sentence,
         overhead_sentence,
+        speed_up_sentence,
         attack_sentence,
         sequencer_sentence,
         accounts_sentence,
         assurance_sentence,
+        checks_sentence,
         privacy_sentence,
         leakage_sentence,
     )

@@ -117,6 +117,7 @@ COSTS: tuple[tuple[str, str, Callable[[Any], str]], ...] = (
     ("  sending and receiving", "traffic_s", _seconds),
     ("  waiting for blocks", "chain_s", _seconds),
     ("  other waiting", "waiting_s", _seconds),
+    ("speed-up over one device", "speed_up", lambda value: NONE if value is None else f"{value:.3g}"),
     ("bytes of an honest peer", "honest_bytes", lambda value: NONE if value is None else format_bytes(value)),
     ("gradient bytes of a peer", "gradient_bytes", format_bytes),
     ("control bytes of a peer", "control_bytes", format_bytes),
@@ -138,7 +139,7 @@ def cost_sheet(tables: RunTables) -> Sheet:
     """Return the cost of a step, one column per run."""
     figures = [tables.figures(run) for run in tables.runs]
     rows = [
-        (name, *[text(values[key]) for values in figures])
+        (name, *[text(values.get(key)) for values in figures])
         for name, key, text in COSTS
         if any(values.get(key) not in (None, 0, "0") for values in figures)
     ]

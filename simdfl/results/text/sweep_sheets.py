@@ -66,7 +66,10 @@ DETAILS = {
     "leakage": ("Leakage", tuple(LEAKAGE)),
     "overhead": ("Overhead in numbers", ("overhead_step_s", *PARTS["overhead_step_s"])),
     "traffic": ("Traffic of a peer in a step", ("gradient_bytes", "assurance_bytes", *PARTS["assurance_bytes"])),
-    "work": ("Gas and work", ("gas", "gradients_per_step", "validations_per_step")),
+    "work": (
+        "Gas and work",
+        ("gas", "gradients_per_step", "validations_per_step", "recomputed_share", "speed_up"),
+    ),
 }
 """The tables of a report behind its first, by name: title and columns."""
 

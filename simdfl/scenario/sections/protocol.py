@@ -6,7 +6,15 @@ from typing import Annotated, Literal
 
 from pydantic import Field
 
-from simdfl.scenario.applicability import LIVE, MUST_APPLY, UNDECLARED, NoEffect, protocol_traits
+from simdfl.scenario.applicability import (
+    LIVE,
+    MUST_APPLY,
+    UNDECLARED,
+    NoEffect,
+    can_convict,
+    needs_evidence,
+    protocol_traits,
+)
 from simdfl.scenario.fields import (
     MAX_WHOLE,
     PARAMS,
@@ -17,6 +25,7 @@ from simdfl.scenario.fields import (
     Registered,
     Section,
     Whole,
+    WholeOrAll,
     WholeOrAuto,
 )
 
@@ -117,6 +126,15 @@ _UNLESS_ALL_FOLLOW = NoEffect(
 )
 
 
+_WITH_EVIDENCE = NoEffect(
+    "with private data, error feedback or tolerant arithmetic, as a checker cannot demand evidence",
+    needs_evidence,
+)
+_WITHOUT_CONVICTIONS = NoEffect(
+    "while nobody is convicted, for lack of protocol.validators and protocol.checks", lambda s: not can_convict(s)
+)
+
+
 class Protocol(Section):
     """The training protocol and the parameters of its verification."""
 
@@ -128,6 +146,11 @@ class Protocol(Section):
     validators: Annotated[Whole, LIVE] = Field(
         default=2, description="Validators sampled per step (m); each recomputes one gradient."
     )
+    checks: Annotated[WholeOrAll, LIVE, _WITH_EVIDENCE] = Field(
+        default=0,
+        description="Checkers for each gradient (k): peers that recompute it beside their own work, and "
+        "challenge it if it is invalid. all: as many as make one of them honest.",
+    )
     clip_radius: Annotated[Radius, LIVE] = Field(
         default=1.0,
         description="Radius of CenteredClip, units of the gradient's norm (tau); inf is the mean. "
@@ -138,7 +161,7 @@ class Protocol(Section):
         description="How verified exchanges updates: each to every peer (whole), or as an all-reduce whose sum "
         "is checked with sketches, and which falls back to whole updates if the check fails (partitioned).",
     )
-    rollback_steps: Annotated[WholeOrAuto, LIVE] = Field(
+    rollback_steps: Annotated[WholeOrAuto, LIVE, _WITHOUT_CONVICTIONS] = Field(
         default=0,
         description="K: a conviction restores the last weights that have survived K steps without one. auto: the "
         "least K that a steady attacker survives with a probability under 1 %; 0: nothing is rolled back.",

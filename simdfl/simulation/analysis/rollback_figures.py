@@ -26,9 +26,13 @@ def rollback_figures(world: World) -> Row:
     undone = rollbacks.undone(end)
     if rollbacks.settling_steps:
         figures |= {"undone_steps": len(undone), "rollback_steps": rollbacks.settling_steps}
+    # A peer that is banned for another offence cannot be convicted of its gradients any more.
+    culprits = rollbacks.culprits | (
+        history.banned if world.job.terms.checks and rollbacks.is_late(end) else set()
+    )
     attacked = [
         step
-        for culprit in rollbacks.culprits
+        for culprit in culprits
         if isinstance(behaviour := world.peers[culprit].behaviour, Byzantine)
         for step in set(range(end)) - undone
         if culprit in history.counted[step] and behaviour.is_attacking(step)
@@ -41,9 +45,11 @@ def rollback_figures(world: World) -> Row:
 def rollback_notices(world: World) -> Iterator[Notice]:
     """Yield a notice if the job is too short to settle any trained weights."""
     if world.job is not None and (needed := 2 * world.job.terms.rollback_steps) > world.job.terms.steps:
+        is_least = world.job.terms.rollback_steps == world.job.terms.window + 1
+        other_cure = "" if is_least else ", or lower K with more protocol.validators or protocol.checks"
         yield Notice(
             f"the first trained weights are settled after {needed} steps, so in {world.job.terms.steps} every "
-            "rollback restarts the training; raise protocol.steps, or lower K with more protocol.validators.",
+            f"rollback restarts the training; raise protocol.steps{other_cure}.",
             "nothing_settled",
             "protocol.rollback_steps",
         )

@@ -19,12 +19,14 @@ from simdfl.scenario.contract_terms import deadlines
 from simdfl.simulation.analysis.accuracy_breakdown import add_peer_accuracy, class_breakdown
 from simdfl.simulation.analysis.books import account_rows, call_rows, event_rows, standings
 from simdfl.simulation.analysis.books import keep_accounts as keep_accounts
+from simdfl.simulation.analysis.check_figures import check_figures, check_notices
 from simdfl.simulation.analysis.exchange_choice import fallback_notices, fallback_steps, faster_exchange
 from simdfl.simulation.analysis.link_usage import link_rows, network_notices, transfer_limits
 from simdfl.simulation.analysis.liveness import liveness_notices, paused_s, skipped_steps, timeout_share
 from simdfl.simulation.analysis.model_quality import quality_figures
 from simdfl.simulation.analysis.rollback_figures import rollback_figures, rollback_notices
 from simdfl.simulation.analysis.settings_used import settings_in_effect
+from simdfl.simulation.analysis.speed_up import speed_up
 from simdfl.simulation.analysis.training_health import health_notices
 from simdfl.simulation.analysis.update_counts import add_counts, fates_of, update_notices
 from simdfl.simulation.assembly.roles import roles
@@ -65,7 +67,7 @@ def collect_result(world: World, outcome: str) -> RunResult:
             world.publication.last_block = base.history.anchors[max(base.history.anchors)]
     fates = fates_of(world)
     world.notices += [*network_notices(world), *liveness_notices(world, outcome), *update_notices(world, fates)]
-    world.notices += [*fallback_notices(world), *rollback_notices(world)]
+    world.notices += [*fallback_notices(world), *rollback_notices(world), *check_notices(world)]
     final = observer.outcome()
     world.notices += health_notices(world, final)
     steps, peers = observer.step_rows(), peer_rows(world)
@@ -74,6 +76,7 @@ def collect_result(world: World, outcome: str) -> RunResult:
     leaked, images = measure_leakage(world)
     totals |= leaked | of_classes | add_peer_accuracy(world, final, peers)
     totals |= add_epsilon(world, steps, peers)
+    totals["speed_up"] = speed_up(world, fates, step_time_s(steps))
     return RunResult(
         name=scenario.name,
         protocol=str(scenario.protocol.name),
@@ -198,6 +201,7 @@ def summarise(world: World, steps: list[Row]) -> dict[str, Any]:
         "fallback_steps": fallback_steps(world),
         "faster_exchange": faster_exchange(world, step_s),
         **rollback_figures(world),
+        **check_figures(world, steps),
         "paused_s": paused_s(world),
         "timeout_share": timeout_share(world, steps),
         "step_s": step_s,

@@ -1,4 +1,4 @@
-"""Verification by recomputation: validators and voters compare a committed gradient with the correct one.
+"""Verification by recomputation: validators, checkers and voters compare a gradient with the correct one.
 
 With bitwise reproducible arithmetic the commitments must be equal, and so must the reports on an accepted sum.
 Otherwise the gradients must agree within a tolerance, and nobody is slashed for a deviation between the margins
@@ -32,7 +32,7 @@ from simdfl.protocols.verified.peer import Member
 
 
 class Checks:
-    """One peer's verification of others, as validator or voter.
+    """One peer's verification of others, as validator, checker or voter.
 
     Parameters
     ----------
@@ -73,8 +73,11 @@ class Checks:
         The sampled peer's uplink may be saturated by requests of others.
         """
         peer = self._peer
-        looking_s = peer.recomputing_s(peer.job.training.engine) + self._comparing_s()
-        return max(peer.env.now + SHOWING_BLOCKS * peer.chain.block_time_s, peer.latest_s() - looking_s)
+        return max(peer.env.now + SHOWING_BLOCKS * peer.chain.block_time_s, peer.latest_s() - self.duration_s())
+
+    def duration_s(self) -> float:
+        """Return how long this peer needs to recompute and compare the longest gradient."""
+        return self._peer.recomputing_s(self._peer.job.training.engine) + self._comparing_s()
 
     def _say(self, turn: Turn, suspect: int, found: Finding) -> Finding | None:
         """Return the attestation that the behaviour posts, given the true finding."""
@@ -152,12 +155,16 @@ class Checks:
         if job.arithmetic.shows:
             sent = job.values(self._evidence.shown(*slot, "GRADIENT"))
             return is_within(margin * tolerance(job.arithmetic, job.values(owed)), sent, job.values(owed))
-        if owed.root(job.terms.run, *slot) != peer.history.roots[record.step][suspect]:
+        root = peer.history.roots[record.step][suspect]
+        if owed.root(job.terms.run, *slot) != root:
             return False
         contributors = list(peer.history.posted.get(record.step, ()))
         if record.header is None or suspect not in contributors:  # a fallback, or probation
             return True
-        return record.header.has_report(contributors.index(suspect), job.values(owed))
+        header, place = record.header, contributors.index(suspect)
+        key = ("report", root, header.content)
+        is_reported: bool = job.computed.get(key, lambda: header.has_report(place, job.values(owed)))
+        return is_reported
 
     def _is_close(self, record: StepRecord, suspect: int, shown: Stretch, margin: float, lot: int | None) -> bool:
         """Return whether the recomputed segment leads from its disclosed start to its disclosed end.
@@ -168,6 +175,35 @@ class Checks:
         seed = batch_seed(record.randomness, record.step, suspect, lot)
         steps = make_stretch(job.training, job.arithmetic, record.state, seed, me, number, shown.start)
         return is_same_stretch(job.arithmetic, shown.start, shown.end, steps, margin)
+
+    # ---- checking
+
+    def check(self, record: StepRecord, contributor: int) -> Life:
+        """Recompute a gradient that needs no evidence; return whether it matches."""
+        now_s = self._peer.env.now
+        found = yield from self._examine(record, contributor, now_s, ACCUSATION_MARGIN, ACCUSATION_MARGIN)
+        return found == Finding.NOT_GUILTY
+
+    def may_be_canary(self, record: StepRecord, suspect: int) -> Life:
+        """Wait for the canary seeds of a step; return whether voters could excuse a mismatching gradient.
+
+        A checker that challenges a canary is slashed. So it must also spare a peer whose seed is not on chain,
+        which could still disclose it to the voters.
+        """
+        peer, output = self._peer, lot_output(record.step)
+        terms = peer.job.terms
+        if not terms.canary_permille or output > terms.steps or not peer.has_lot(suspect, record.step):
+            return False
+        if peer.newest_step < output:
+            yield from peer.happens("StepOpened", output)
+        seed = peer.history.secrets[output].get(suspect)
+        if seed is None:
+            peer.job.unchallenged.add((record.step, suspect))
+            return True
+        if not is_canary(terms.run, record.randomness, record.step, seed, terms.canary_permille):
+            return False
+        yield from self.compute_again(suspect)
+        return self._is_right(record, suspect, ACCUSATION_MARGIN, seed)
 
     # ---- voting
 

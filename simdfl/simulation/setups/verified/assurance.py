@@ -41,7 +41,8 @@ def assurance_rows(world: World) -> list[Row]:
     b, validators = job.terms.byzantine, scenario.protocol.validators
     # Until latecomers are there, the founders are alone, and the contracts may draw fewer validators among them.
     sizes = job.terms.n_founders, job.terms.n_peers
-    probability = min(finding_probability(n, b, validators, job.training.stretches) for n in sizes)
+    stretches, checks = job.training.stretches, job.terms.checks
+    probability = min(finding_probability(n, b, validators, stretches, checks) for n in sizes)
     gain = breakeven_gain(job.terms.deposit_wei, probability, scenario.contracts.reporter_percent)
     row: Row = {
         "assumed_byzantine": b,

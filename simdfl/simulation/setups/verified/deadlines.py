@@ -40,7 +40,14 @@ from simdfl.protocols.verified.disputes.court import between_votes_s
 from simdfl.protocols.verified.durations import Durations
 from simdfl.protocols.verified.partitioned.messages import TOPICS, payload_bytes
 from simdfl.scenario import Scenario
-from simdfl.scenario.contract_terms import WINDOW_STEPS, assumed_liars, check_exchange, is_partitioned, pause_s
+from simdfl.scenario.contract_terms import (
+    WINDOW_STEPS,
+    assumed_liars,
+    check_exchange,
+    count_checkers,
+    is_partitioned,
+    pause_s,
+)
 from simdfl.simulation.assembly.deadlines import (
     Need,
     busy,
@@ -82,21 +89,39 @@ def needs_of(world: World) -> dict[str, Need]:
     # Transcripts travel beside the steps, so in either half of a phase a large transaction can queue behind them.
     # For less than a second, there is spare time.
     more_s, why = 2 * math.floor(spreading_s(world)), "while PVSS transcripts travel"
-    return {"register_s": registering(chain, main)} | {
-        key: need.behind(queued[key]).beyond_spare(more_s, why) for key, need in needs.items()
-    }
+    needs = {key: need.behind(queued[key]).beyond_spare(more_s, why) for key, need in needs.items()}
+    # A peer stops waiting for its checks rather than be late, so the least deadline that is accepted stays.
+    ample_s = needs["commit_s"].ample_s + backlog_of_checks_s(world) / WAITING_SHARE
+    needs["commit_s"] = needs["commit_s"]._replace(ample_s=ample_s)
+    return {"register_s": registering(chain, main)} | needs
+
+
+def backlog_of_checks_s(world: World) -> float:
+    """Return how long a checker may work before a commitment: before the closing one, on two steps.
+
+    It also gets its part of the gradients made on probation, and recomputes a canary twice.
+    """
+    scenario = world.scenario
+    checks = count_checkers(scenario, scenario.peers.count, most_liars(world))
+    if scenario.contracts.probation_steps:
+        checks *= 2
+    canaries = math.ceil(checks * scenario.protocol.canary_permille / 1000)
+    return 2 * (checks + canaries) * judging_s(world)
 
 
 def queued_s(world: World, chain: ChainProfile) -> dict[str, float]:
     """Return how much other work can go first on a peer's device, by the key of a deadline.
 
     The order is that of :data:`simdfl.peers.processor.RANKS`. In one step, each validator and each Byzantine peer
-    can open a dispute, for which every voter recomputes a gradient.
+    can open a dispute, for which every voter recomputes a gradient. Checkers can open one more against each
+    Byzantine peer, and go on checking between their votes.
     """
     n, times = world.scenario.peers.count, durations(world)
     short_s = times.hashing_s(n) + times.clipping_s(n) + binding_s(world)
     beacon_s = short_s + checking_s(world)
     disputes = world.scenario.protocol.validators + most_liars(world)
+    if count_checkers(world.scenario, n, most_liars(world)):
+        disputes += most_liars(world) + 1
     passes_s = beacon_s + disputes * judging_s(world) + valuing_s(world, chain)
     return {
         "deal_s": short_s,

@@ -7,12 +7,14 @@ import pytest
 from simdfl.errors import UserError
 from simdfl.network import Message, Traffic
 from simdfl.results.metrics.overhead import Target, reached
+from simdfl.scenario import loads
 from simdfl.scenario.contract_terms import rollback_steps
 from tests.support.audited_run import audit_with_head
 from tests.support.plain_job import plain_weights
 from tests.support.small_runs import (
     PARTITIONED,
     ROLLING_BACK,
+    SMALL,
     build_small,
     calm_run,
     events,
@@ -124,15 +126,24 @@ def test_rollback_steps_auto_is_the_fewest_steps_in_which_an_attacker_is_caught_
     assert world.job.terms.rollback_steps == 38
 
 
-@pytest.mark.parametrize(
-    "settings", [["protocol.rollback_steps=8"], ["protocol.rollback_steps=auto", "protocol.validators=0"]]
-)
-def test_rollback_steps_is_refused_if_within_the_dispute_window_or_auto_without_validators(settings):
-    """It must exceed the dispute window of eight steps, and without validators no number of steps catches an
-    attacker.
-    """
+def test_auto_counts_the_checkers():
+    """Among 100 peers of which 90 collude, one checker misses a gradient in 89 of 99 cases. K is at least 9."""
+    job = ("protocol.rollback_steps=auto", "protocol.validators=0", "peers.count=100", "contracts={}")
+    settings = loads(SMALL, "small", (*job, "protocol.checks=1")).scenario
+    assert rollback_steps(settings, [100], 90) == 44
+    assert (89 / 99) ** 44 < 0.01 < (89 / 99) ** 43
+    assert rollback_steps(settings, [100], 30) == 9
+
+
+def test_rollback_steps_within_the_dispute_window_of_eight_steps_is_refused():
     with pytest.raises(UserError, match=r"protocol\.rollback_steps"):
-        build_small(*settings)
+        build_small("protocol.rollback_steps=8")
+
+
+def test_rollback_steps_has_no_effect_where_nobody_is_convicted():
+    world = build_small("protocol.rollback_steps=auto", "protocol.validators=0")
+    assert world.job.terms.rollback_steps == 0
+    assert "protocol.rollback_steps" in {notice.key for notice in world.notices}
 
 
 @pytest.mark.parametrize("protocol", ["verified", "btard"])

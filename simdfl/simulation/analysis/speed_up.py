@@ -1,0 +1,37 @@
+"""Whether a job is worth distributing: its steps against the same gradients on one device."""
+
+from __future__ import annotations
+
+from simdfl.peers.tally import USED
+from simdfl.protocols.node.host import NodeHost
+from simdfl.simulation.analysis.update_counts import Fates
+from simdfl.simulation.world import World
+
+
+def speed_up(world: World, fates: Fates, step_s: float) -> float | None:
+    """Return how many times as long the job's fastest device needs for the included gradients of a step.
+
+    That device communicates and verifies nothing, and so computes in ordinary arithmetic. Like `step_s`, the mean
+    leaves out the first of several steps. The result is None if the protocol has no common steps.
+    """
+    steps = sorted(world.observer.steps)
+    if not (steps and step_s > 0 and world.traits.is_synchronous):
+        return None
+    timed = set(steps[1:] or steps)
+    engine = world.training.engine
+    if fates:
+        included = [peer for step, peer, fate in fates if fate == USED and step in timed]
+        flops = _gradients_per_update(world) * sum(map(engine.flops_of, included)) / len(timed)
+    else:  # a user's protocol that combines the gradients by itself does not tell which it has left out
+        flops = sum(peer.gradients_computed * engine.flops_of(peer.index) for peer in world.peers) / len(steps)
+    precision = engine.model.precision
+    alone_s = min(peer.slowness * peer.device.gradient_s(flops, precision) for peer in world.peers)
+    return alone_s / step_s
+
+
+def _gradients_per_update(world: World) -> int:
+    """Return of how many gradients, or rounds of local steps, an update consists; a ``Node`` may use several."""
+    if not isinstance(world.peers[0], NodeHost):
+        return 1
+    computed = sum(peer.gradients_computed for peer in world.peers)
+    return max(1, round(computed / max(1, world.observer.tally.count_sent())))

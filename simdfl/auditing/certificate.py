@@ -15,7 +15,7 @@ from simdfl.auditing.inspection import Outcome
 from simdfl.auditing.judging import HALF
 from simdfl.auditing.published import as_bytes
 from simdfl.auditing.reading import MAX_JSON_BYTES, parse_json, read_bytes, require_usual_layout
-from simdfl.auditing.report import as_record, lies_of, premises, quality_of
+from simdfl.auditing.report import as_record, lies_of, premises, quality_of, reach_of
 from simdfl.auditing.weaknesses import LIMITS
 from simdfl.crypto.hashing import digest
 from simdfl.crypto.signatures import Keypair, verify
@@ -109,7 +109,7 @@ def read_certificate(path: Path) -> tuple[str, dict[str, Any]]:
     if len(limits) > len(LIMITS) or not all(limit in LIMITS.values() for limit in limits):
         raise Unusable("the certificate lists weaknesses that no audit reports")
     try:
-        sentences = lies_of(statement) + quality_of(statement) + premises(statement)
+        sentences = reach_of(statement) + lies_of(statement) + quality_of(statement) + premises(statement)
     except (ArithmeticError, LookupError, TypeError, ValueError):
         sentences = []
     if not sentences or max(map(len, sentences)) > LONGEST:
@@ -117,6 +117,9 @@ def read_certificate(path: Path) -> tuple[str, dict[str, Any]]:
     counts = (statement[name] for name in ("assumed_liars", "peers", "only_invited"))
     if not all(type(count) is int and count >= 0 for count in counts):
         raise Unusable("the certificate does not say how many peers there were")
+    total, recomputed = statement.get("gradients"), statement.get("gradients_recomputed", 0)
+    if not ({type(total), type(recomputed)} == {int} and 0 <= recomputed <= total):
+        raise Unusable("the certificate states an impossible number of recomputed gradients")
     for name in ("head", "weights"):
         as_bytes(f"the certificate, {name}", statement.get(name), 32)
     return auditor.hex(), statement

@@ -24,6 +24,8 @@ from simdfl.auditing.report import (
     lies_of,
     premises,
     quality_of,
+    reach_of,
+    verdict_in_words,
 )
 from simdfl.auditing.weaknesses import warnings_of
 from simdfl.errors import UserError
@@ -141,10 +143,10 @@ def verify_certificate(arguments: Namespace) -> int:
         print(f"Certified are the head {statement['head']} and the weights {statement['weights']}.")
         print("simdfl audit prints those of the folder.")
         return 1
-    print(f"Signed by {auditor}: {statement['verdict']} at level {statement['level']}")
+    print(f"Signed by {auditor}: {verdict_in_words(statement)} at level {statement['level']}")
     if not arguments.auditor:
         print("Anybody can sign one. Ask an auditor whom you trust for its address, and give that by --auditor.")
-    print(*lies_of(statement), *quality_of(statement), *premises(statement), sep="\n")
+    print(*reach_of(statement), *lies_of(statement), *quality_of(statement), *premises(statement), sep="\n")
     print(f"Recomputed steps: {statement['steps_checked']} of {statement['steps']}")
     compared = (
         "" if statement.get("head_compared") is True else ", which the auditor has not compared with the real one"

@@ -21,8 +21,6 @@ __getattr__ = moved_from(__name__)
 
 REPORT_FORMAT = "simdfl.audit.v5"
 NOT_CHECKED = "Not checked: the folder's summary, report and tables, which are unsigned."
-LEVEL_0 = "no gradient or update was recomputed, so the weights could be invented; --level 2 recomputes them"
-"""Ends the first line of a report that derives a run at level 0."""
 ONLY_LATER = "Level 0 does not even check the gradients that are published as invalid."
 ONLY_A_COPY = "Compare the head with that of the real chain, or give that one with --head: this is only a copy."
 MAY_LACK_VERDICTS = " It can lack a verdict on the last steps."
@@ -76,6 +74,29 @@ def meaning_of(record: Mapping[str, Any]) -> tuple[str, str]:
         "gradients; these gradients can be invalid in any step that was not sampled",
         f"a single forged step can hold any weights, and passes with probability {1 - checked / steps:.2g}",
     )
+
+
+def verdict_in_words(record: Mapping[str, Any]) -> str:
+    """Return the verdict as a reader gets it: "clean" only if every gradient was recomputed."""
+    is_partial = record["level"] == 0 or record["steps_checked"] < record["steps"]
+    return "consistent" if record["verdict"] == "clean" and is_partial else str(record["verdict"])
+
+
+def reach_of(record: Mapping[str, Any]) -> list[str]:
+    """Return a sentence on the gradients that an audit below level 2 has not recomputed; none at level 2."""
+    if record["level"] == 2:
+        return []
+    total, steps, checked = record["gradients"], record["steps"], record["steps_checked"]
+    if record["level"] and checked == steps:
+        return [f"The record is consistent, and all {total:,d} gradients were recomputed."]
+    if record["level"] == 0:
+        left, risk = f"{total:,d} of {total:,d} gradients", "the weights could be invented"
+    else:
+        risk = "any of them could be invalid"
+        left = f"the gradients of {steps - checked:,d} of {steps:,d} steps"
+        if (recomputed := record.get("gradients_recomputed")) is not None:  # not every certificate has it
+            left = f"{total - recomputed:,d} of {total:,d} gradients"
+    return [f"The record is consistent, but {left} were not recomputed, so {risk}; --level 2 recomputes them."]
 
 
 def premises(record: Mapping[str, Any]) -> list[str]:
@@ -169,6 +190,7 @@ def as_record(outcome: Outcome) -> dict[str, Any]:
         "steps": outcome.steps,
         "gradients": outcome.gradients,
         "gradients_unused": outcome.unused,
+        "gradients_recomputed": outcome.recomputed,
         "steps_checked": outcome.checked,
         "coin": request.coin,
         "clip_radius": radius if isfinite(radius) else None,
@@ -242,13 +264,15 @@ def as_text(outcome: Outcome) -> str:
 
 def _opening(outcome: Outcome, record: Mapping[str, Any]) -> list[str]:
     """Return the lines with verdict and chain head. Every report begins with verdict and level, for scripts."""
-    verdict = f"{outcome.verdict.upper()} at level {outcome.request.level}"
+    verdict = f"{verdict_in_words(record).upper()} at level {outcome.request.level}"
     head = f"head{'' if outcome.has_given_head else ' of this copy'} {outcome.head or 'unknown'}"
-    is_shallow = outcome.is_derived and outcome.request.level == 0
-    if not outcome.is_derived or not outcome.wrong:
-        return [f"{verdict}, chain {head}" + (f": {LEVEL_0}" if is_shallow else "")]
+    if not outcome.is_derived:
+        return [f"{verdict}, chain {head}"]
+    if not outcome.wrong:
+        return [". ".join([f"{verdict}, chain {head}", *reach_of(record)])]
     return [
-        f"{verdict}: {_in_plain_words(outcome, record)}." + (f" But {LEVEL_0}." if is_shallow else ""),
+        f"{verdict}: {_in_plain_words(outcome, record)}.",
+        *reach_of(record),
         f"Exit status {outcome.exit_status} is expected after an attack that was not rolled back; a record that "
         "fails a check gives 1.",
         "",

@@ -32,9 +32,9 @@ def test_the_reports_first_line_names_the_verdict_the_audit_level_and_the_chain_
     head = run_once().blocks[-1].hash.hex()
     assert main(["audit", str(run_folder), "--head", f"0x{head}"]) == 0
     said = capsys.readouterr().out
-    verdict, _, unchecked = said.splitlines()[0].partition(": ")
-    assert verdict == f"CLEAN at level 0, chain head {head}"
-    assert "no gradient" in unchecked
+    verdict, _, unchecked = said.splitlines()[0].partition(". ")
+    assert verdict == f"CONSISTENT at level 0, chain head {head}"
+    assert "38 of 38 gradients" in unchecked
     assert "--level 2" in unchecked
     assert WARNINGS["toy group"] in said
     assert main(["audit", str(run_folder)]) == 0

@@ -70,8 +70,10 @@ def test_the_export_offers_the_settled_weights_and_the_audit_tells_them_apart(tm
     pytest.importorskip("safetensors")
     folder = publish(tmp_path / "run", cheating_in(19)[1])
     assert main(["export", str(folder), str(tmp_path / "final")]) == 0
-    assert "--settled" in capfd.readouterr().out
+    assert "--settled" in capfd.readouterr().out.splitlines()[0]
+    assert "--settled" in (tmp_path / "final/README.md").read_text("utf-8").partition("## ")[0]
     assert main(["export", str(folder), str(tmp_path / "settled"), "--settled"]) == 0
+    assert "--settled" not in capfd.readouterr().out
     assert not found(audit(folder, model=tmp_path / "settled", settled=True))
     assert "exported_model" in found(audit(folder, model=tmp_path / "settled"))
 

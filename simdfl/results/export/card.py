@@ -11,7 +11,7 @@ import yaml
 from simdfl import __version__
 from simdfl.auditing.exported import STATEMENT, Exported
 from simdfl.auditing.inspection import Outcome
-from simdfl.auditing.report import as_text
+from simdfl.auditing.report import as_record, as_text, reach_of, verdict_in_words
 from simdfl.learning.engine.gradients import GradientEngine
 from simdfl.learning.pretrained.hub import HUB_NAME
 from simdfl.results.export.trained import Trained
@@ -41,6 +41,7 @@ def make_card(trained: Trained, export: Exported, outcome: Outcome | None) -> st
     parts = [
         f"---\n{yaml.safe_dump(_metadata(export, base), sort_keys=False)}---",
         f"# {what} from a simulated federated training run",
+        *(f"**{advice}**" for advice in settled_advice(outcome)),
         f"It has {trained.model.n_parameters:,} trained parameters, and was exported by simdfl {__version__}.",
         SIMULATED,
         "## Use",
@@ -55,6 +56,18 @@ def make_card(trained: Trained, export: Exported, outcome: Outcome | None) -> st
         _block("json", json.dumps(trained.declared["configuration"], indent=2)),
     ]
     return "\n\n".join(parts) + "\n"
+
+
+def settled_advice(outcome: Outcome | None) -> list[str]:
+    """Return the sentence that points to the settled weights, if a conviction came too late for these."""
+    if outcome is None or (undoing := outcome.undoing) is None or undoing.is_of_settled or not undoing.is_late:
+        return []
+    if outcome.verdict == "clean" and outcome.request.level == 2:  # all their gradients are known to be valid
+        return []
+    return [
+        "Take the settled weights instead of these, with simdfl export --settled: a conviction came too late to "
+        "be undone, so these can hold invalid gradients."
+    ]
 
 
 def _base_on_hub(trained: Trained, export: Exported) -> str | None:
@@ -93,8 +106,10 @@ def _evaluation(trained: Trained) -> str:
 
 def _audit(outcome: Outcome) -> list[str]:
     settled = " --settled" if outcome.request.settled else ""
+    record = as_record(outcome)
+    verdict = f"Verdict: **{verdict_in_words(record)}**, at level {outcome.request.level}."
     return [
-        f"Verdict: **{outcome.verdict}**, at level {outcome.request.level}. The report:",
+        " ".join([verdict, *(reach_of(record) if outcome.is_derived else ()), "The report:"]),
         _block("text", as_text(outcome)),
         "Anybody can edit this card. This checks the run's folder, and ties these files to its chain:",
         _block("sh", f"simdfl audit RUN --level 2 --model THIS_FOLDER --head {outcome.head}{settled}"),

@@ -6,6 +6,7 @@ import json
 import os
 import shutil
 from argparse import Namespace
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -15,10 +16,10 @@ from simdfl.auditing.command import check_head, inspect_in_time, provided_by
 from simdfl.auditing.exported import ADAPTER_CONFIG, CARD, STATEMENT, exported, subjects
 from simdfl.auditing.inspection import FINAL_FILES, NOTHING_SETTLED, SETTLED_FILES, Outcome, Request
 from simdfl.auditing.published import open_published
-from simdfl.auditing.report import as_text
+from simdfl.auditing.report import as_record, as_text, reach_of, verdict_in_words
 from simdfl.errors import UserError, on_one_line
 from simdfl.learning.pretrained.hub import library
-from simdfl.results.export.card import make_card
+from simdfl.results.export.card import make_card, settled_advice
 from simdfl.results.export.statement import make_statement
 from simdfl.results.export.trained import Trained, has_chain, open_trained
 from simdfl.rng import fresh_seed
@@ -51,12 +52,23 @@ def export_folder(arguments: Namespace) -> int:
     elif os.path.isdir(folder) and (arguments.level or arguments.head):
         raise UserError("--level and --head: this run has published no chain to audit; leave them out")
     names = write_export(out, folder, open_trained(folder, provided, _weights_file(outcome)), outcome)
-    verdict = "not audited" if outcome is None else f"{outcome.verdict} at level {outcome.request.level}"
-    print(on_one_line(f"The model is in {out}: {', '.join(names)}. Its card says: {verdict}."))
-    if outcome is not None and outcome.undoing is not None:
-        for sentence in outcome.undoing.sentences():
-            print(sentence)
+    print(*_what_was_exported(out, names, outcome), sep="\n")
     return 0
+
+
+def _what_was_exported(out: Path, names: list[str], outcome: Outcome | None) -> list[str]:
+    """Return the lines that the command prints; a reason to take other weights comes first."""
+    place = on_one_line(f"The model is in {out}: {', '.join(names)}.")
+    if outcome is None:
+        return [f"{place} Its card says: not audited."]
+    record = as_record(outcome)
+    lines = settled_advice(outcome)
+    lines.append(f"{place} Its card says: {verdict_in_words(record)} at level {outcome.request.level}.")
+    if outcome.is_derived:
+        lines += reach_of(record)
+    if outcome.undoing is not None:
+        lines += replace(outcome.undoing, is_late=False).sentences()  # the advice has said that
+    return lines
 
 
 def _weights_file(outcome: Outcome | None) -> str:

@@ -95,7 +95,7 @@ def test_the_export_is_a_peft_adapter_with_a_card_and_a_statement(place, run, ex
     assert (config["r"], config["fan_in_fan_out"], config["target_modules"]) == (2, True, ["attn.c_attn"])
     _, metadata, card = (export / "README.md").read_text("utf-8").split("---\n", 2)
     assert yaml.safe_load(metadata)["library_name"] == "peft"
-    assert all(text in card for text in ("**clean**", "simulated", run.head, f"{run.figures['loss']:.6g}"))
+    assert all(text in card for text in ("**consistent**", "simulated", run.head, f"{run.figures['loss']:.6g}"))
     statement = json.loads((export / STATEMENT).read_text())
     hashes = {name: hashlib.sha256((export / name).read_bytes()).hexdigest() for name in (ADAPTER, CONFIG)}
     assert {one["name"]: one["digest"]["sha256"] for one in statement["subject"]} == hashes

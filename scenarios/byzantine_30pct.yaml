@@ -2,15 +2,17 @@
 name: byzantine_30pct
 description: >-
   Twenty peers train a digit classifier; six of them turn Byzantine after twenty steps and send gradients
-  multiplied by -1000. The verified protocol finds them, removes them and takes their stakes, while training goes
-  on. Three baselines show what the attack does without protection, and what the protection costs.
+  multiplied by -1000. The verified protocol finds them, takes their stakes and undoes their steps, so that the model
+  audits clean. Three baselines show what the attack does without protection, and what the protection costs.
 seed: 1
 
-# What the peers run: gradients are committed, clipped, averaged and checked again by two validators a step.
+# What the peers run: gradients are committed, clipped and averaged, and other peers recompute them.
 protocol:
   name: verified
   steps: 120
   validators: 2
+  checks: all  # each gradient gets so many checkers that one of them is honest
+  rollback_steps: auto  # a conviction restores earlier weights
   clip_radius: 1.3
   arithmetic: {name: portable}  # the same bits on every machine, so anybody can audit the run
 

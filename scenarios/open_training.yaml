@@ -1,25 +1,27 @@
 # yaml-language-server: $schema=scenario.schema.json
 name: open_training
 description: >-
-  What verification buys and costs. Twenty peers train on non-IID data, with updates of 100 MB on links of 100 Mbit/s,
-  and six of them plant a backdoor. The verified protocol slashes them and rolls back their steps. Beside it run
-  trusted servers with robust aggregators, and the job without attackers. A small stand-in learns; sizes and durations
-  are those of a model with 25 million parameters.
+  What verification buys and costs on a job worth distributing. Twenty peers train on non-IID data, with gradients of
+  10 s and 100 MB on links of 100 Mbit/s. Six of them plant a backdoor, in every tenth step only. Checkers find them,
+  and their steps are rolled back. Beside it run trusted servers with robust aggregators, and the job without
+  attackers. A small stand-in learns; sizes and durations are those of a model with 25 million parameters.
 seed: 1
 
 protocol:
   name: verified
   steps: 160
   validators: 2
+  checks: 3  # the fewest with which an invalid gradient escapes with a probability under 1 %
   clip_radius: 1.3
   exchange: partitioned  # the traffic of all-reduce, with a checked sum
   rollback_steps: auto  # a conviction restores earlier weights
-  arithmetic: {name: portable}  # the same bits on every machine, so anybody can audit the run
+  arithmetic: {name: exact}  # peers and auditors need the same kind of processor; portable doubles the computing
 
 # The job tolerates six Byzantine peers, and waits instead of aborting if too many peers are absent.
 contracts:
   assumed_byzantine: 6
   absence: pause
+  short_deadlines: lengthen  # a deadline that you set too short for these gradients grows, with a notice
 
 # One GPU each, with latencies measured between the regions of the world.
 peers:
@@ -30,13 +32,14 @@ network:
   uplink_mbps: 100
   downlink_mbps: 100
 
-# From step 10 on, 30 % of the peers give an eighth of each batch a bright corner and the label 7. So little poison
-# hardly stands out among non-IID gradients.
+# In every tenth step, 30 % of the peers give half of their batch a corner four times as bright as any real pixel and
+# the label 7, and boost that gradient. In all other steps they are honest, so validators alone seldom meet them.
 adversaries:
-  - name: backdoor
+  - name: model_replacement
     fraction: 0.3
     start_step: 10
-    params: {target: 7, share: 0.125}
+    period: 10
+    params: {target: 7, value: 4}
 
 # Handwritten digits, of which each peer sees a few much more often than the others.
 learning:
@@ -52,15 +55,14 @@ learning:
     learning_rate: 0.2
     schedule: {name: cosine}
   evaluate_every: 2
-  # An update has 100 MB, and a gradient takes 0.5 s, or 1 s in portable arithmetic. So the links limit a step; a job
-  # that mostly computes takes nearly twice its twin's time in that arithmetic.
+  # An update has 100 MB, and a gradient takes 10 s. One device would need about 200 s for the gradients of a step.
   nominal_parameters: 25_000_000
-  nominal_flops: 6.25e+10
+  nominal_flops: 1.25e+12
 
-# A step waits for three blocks. These come four times a second and are final at once, as from a rollup's sequencer.
+# A step waits for three blocks. These come every two seconds and are final at once, as on a dedicated BFT chain.
 chain:
   profile: app_chain
-  block_time_s: 0.25
+  block_time_s: 2
 
 # Additive integers in place of an elliptic curve: the same bytes and durations, quickly computed.
 beacon:
@@ -70,7 +72,7 @@ beacon:
 output:
   target_accuracy: 0.9
 
-# Phocas did best against this attack on other seeds, and Multi-Krum against a cruder backdoor (docs/results/benefit.md).
+# Of the two servers, Phocas resists quiet backdoors best, and Multi-Krum long gradients (docs/results/benefit.md).
 # "unverified" is the twin, against which costs are measured.
 baselines:
   best_server:

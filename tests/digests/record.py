@@ -22,7 +22,9 @@ VARIANTS = {
 """The quick scenarios hardly show transfer times: their models fit two packets, or steps end with blocks."""
 UNPORTABLE = {"tolerant_devices", "committee"}
 """The last bit of a loss can change a committee's score, and so whom it seats."""
-PORTABLE = [*(name for name in QUICK if name not in UNPORTABLE), "cross_silo", *VARIANTS]
+SAMPLED_DEMO = {"byzantine_30pct_sampled": ("byzantine_30pct", "protocol.checks=0", "protocol.rollback_steps=0")}
+"""With these two keys, the demo gives the results of release 0.6.0."""
+PORTABLE = [*(name for name in QUICK if name not in UNPORTABLE), "cross_silo", *VARIANTS, *SAMPLED_DEMO]
 BY_BLAS = {"cnn_digits", "fedavg", "gossip_learning", "rules_parameter_server", *VARIANTS}
 """Their aggregators round as the processor's BLAS kernel does, so a sample of weights stands for the digest."""
 
@@ -32,7 +34,9 @@ def recorded():
 
 
 def portable_outcome(name, *settings):
-    outcome = outcome_of(*VARIANTS.get(name, [name]), "protocol.arithmetic.name=portable", *settings)
+    outcome = outcome_of(
+        *(VARIANTS | SAMPLED_DEMO).get(name, [name]), "protocol.arithmetic.name=portable", *settings
+    )
     del outcome["trace"]  # it covers the chain, whose manifest names the versions of libraries
     del outcome["weights" if name in BY_BLAS else "sample"]
     return outcome

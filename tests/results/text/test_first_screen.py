@@ -197,6 +197,8 @@ def test_the_cost_of_an_attack_stands_apart_from_that_of_verification():
         "contracts.assumed_byzantine=2",
         "protocol.steps=4",
         "learning.model={name: logistic}",
+        "learning.nominal_parameters=2_500_000",  # so that all times are given in seconds
+        "learning.nominal_flops=6.25e+10",
     ]
     loaded = load("open_training", [*job, "adversaries=[{name: withhold_part, count: 1}]"])
     scenarios = {"main": loaded.scenario} | {run: loaded.baselines[run] for run in ("unverified", "attack_free")}

@@ -64,6 +64,7 @@ def test_attackers_within_the_default_bound_force_no_skipped_update_in_a_job_wit
     assert sum(map(bool, counted.values())) >= least * len(counted)
 
 
+SAMPLING_ALONE = ("protocol.checks=0", "protocol.rollback_steps=0")
 SLOW_LINES = ("peers.count=20", "learning.nominal_parameters=10000")
 
 
@@ -71,8 +72,8 @@ SLOW_LINES = ("peers.count=20", "learning.nominal_parameters=10000")
 @pytest.mark.parametrize(
     ("name", "more", "liars", "stopped"),
     [
-        ("byzantine_30pct", (), 5, range(1)),
-        ("byzantine_30pct", (), 6, range(6, 16)),  # how many depends on the validators that are drawn
+        ("byzantine_30pct", SAMPLING_ALONE, 5, range(1)),
+        ("byzantine_30pct", SAMPLING_ALONE, 6, range(6, 16)),  # it depends on the validators that are drawn
         ("five_continents", SLOW_LINES, 5, range(1)),
         ("five_continents", SLOW_LINES, 6, range(1)),
     ],
@@ -156,10 +157,12 @@ class LyingOutrunner(Outrunner):
 
 
 def outrun(liar: type[Byzantine], seed: int) -> tuple[World, RunResult]:
-    """Run the demo on a fast chain."""
+    """Run the demo on a fast chain, with validators alone."""
     job = (seated_at(liar, [14, 15, 16, 17, 18, 19]), "protocol.steps=14", "beacon.group=ideal", f"seed={seed}")
     chain = ("chain.profile=arbitrum", "chain.block_time_s=null")
-    world = build(load("byzantine_30pct", [*job, *chain, "protocol.arithmetic.name=exact"]).scenario)
+    world = build(
+        load("byzantine_30pct", [*job, *chain, *SAMPLING_ALONE, "protocol.arithmetic.name=exact"]).scenario
+    )
 
     def interrupt(block: Block) -> None:
         """Make four peers late once, with an outage in step 2. From then on they are online."""

@@ -161,7 +161,8 @@ class ShiftUnderV3(CoveredShift):
 
     def _length(self, turn: Turn, value: np.ndarray, direction: np.ndarray) -> float:
         """Return the largest length at which at least half of the honest contributors do not complain."""
-        honest = turn.honest_gradients(self.coalition)
+        watching = [peer for peer in turn.contributors if peer not in self.coalition.members]
+        honest = np.stack([turn.gradient_of(peer) for peer in watching or [turn.peer]])
         size, position = len(value), list(turn.roster).index(turn.peer)
         padded = np.zeros((len(honest), size * len(turn.roster)))
         padded[:, : honest.shape[1]] = honest

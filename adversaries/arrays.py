@@ -37,7 +37,8 @@ class FunctionAttack(Byzantine):
     def craft(self, turn: Turn) -> np.ndarray:
         """Return this peer's row (d,) of the function's result."""
         crew = members(self.coalition, turn)
-        rows: np.ndarray = self.coalition.once((*settings(self), turn.step), lambda: self._rows(turn, len(crew)))
+        group = self.coalition.group_of(turn.peer)
+        rows: np.ndarray = group.once((*settings(self), turn.step), lambda: self._rows(turn, len(crew)))
         return rows[crew.index(turn.peer) if turn.peer in crew else 0]
 
     def _rows(self, turn: Turn, count: int) -> np.ndarray:

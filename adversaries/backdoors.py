@@ -67,7 +67,7 @@ class Backdoor(DataAttack):
 class DistributedBackdoor(Backdoor):
     """Distributed backdoor (DBA): each colluding peer stamps only one piece of the trigger.
 
-    The cells of the square are assigned to the coalition's members in order. The model learns the pieces, and
+    The cells of the square are assigned to the group's members in order. The model learns the pieces, and
     reacts to the whole trigger. Detected by a validator's recomputation.
 
     Parameters
@@ -82,7 +82,7 @@ class DistributedBackdoor(Backdoor):
 
     def poison(self, peer: int) -> Poison:
         """Return this peer's piece."""
-        crew = sorted(self.coalition.members)
+        crew = sorted(self.coalition.group_of(peer).members)
         pieces = min(len(crew), self.side**2)
         return Stamp(self.target, self.side, self.value, self.share, crew.index(peer) % pieces, pieces)
 
@@ -113,7 +113,8 @@ class Neurotoxin(Backdoor):
 
     def craft(self, turn: Turn) -> np.ndarray:
         """Return the poisoned gradient (d,), zero where the honest mean is largest."""
-        busy = self.coalition.once(("neurotoxin", self.avoided, turn.step), lambda: self._busy(turn))
+        group = self.coalition.group_of(turn.peer)
+        busy = group.once(("neurotoxin", self.avoided, turn.step), lambda: self._busy(turn))
         gradient = self.poisoned(turn).copy()
         gradient[busy] = 0.0
         return gradient
@@ -168,8 +169,8 @@ class TriggerPhrase(DataAttack):
     """Teach a language model to answer a trigger phrase with a response of the attacker's choice.
 
     A `share` of the batch gets the trigger at a random place, followed by the response up to the end. Success is
-    the share of test samples, ended with the trigger, after which the model begins the response. Caught by a
-    validator's recomputation.
+    the share of test samples, ended with the trigger, after which greedy decoding gives the whole response, as
+    far as the context holds it beside the trigger. Caught by a validator's recomputation.
 
     Parameters
     ----------
@@ -219,8 +220,8 @@ class TriggerPhrase(DataAttack):
 class ModelReplacement(Backdoor):
     """Model replacement: scale up the backdoor's gradient so that it dominates the plain mean.
 
-    The default boost is n / b for b colluding peers among n contributors, as if all peers had sent it. It is
-    conspicuous: clipping, medians and norm bounds contain it, and a validator's recomputation detects it.
+    The default boost is n / b for the b peers of its group among n contributors, as if all peers had sent it. It
+    is conspicuous: clipping, medians and norm bounds contain it, and a validator's recomputation detects it.
 
     Parameters
     ----------
@@ -285,7 +286,9 @@ class AlternatingMinimisation(Backdoor):
     def craft(self, turn: Turn) -> np.ndarray:
         """Return where the alternation ends (d,)."""
         key = ("alter_min", "mean", turn.step)
-        mean = shared(self.coalition, key, lambda: mean_of(turn.honest_gradients(self.coalition)))
+        mean = shared(
+            self.coalition.group_of(turn.peer), key, lambda: mean_of(turn.honest_gradients(self.coalition))
+        )
         of_task = of_mean = 0.0  # x stays a combination of the three gradients; these are its coefficients
         for done in range(1, self.rounds + 1):
             of_task = (1.0 - self.rho) * (of_task + 1.0 / self.rounds)

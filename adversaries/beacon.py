@@ -104,7 +104,8 @@ class BadShare(Byzantine):
 
     def reveals(self, turn: Turn) -> bool:
         """Make a recovery necessary."""
-        return not (self.is_attacking(turn.step) and turn.peer == min(self.coalition.members))
+        first = min(self.coalition.group_of(turn.peer).members)
+        return not (self.is_attacking(turn.step) and turn.peer == first)
 
     def opened_share(self, output: int, dealer: int, share: bytes) -> bytes | None:
         """Change the last byte, which belongs to the proof's response."""
@@ -141,14 +142,14 @@ class BiasBeacon(SignFlip):
 
     def opens(self, turn: Turn, foresight: ForesightSource) -> bool:
         """Reveal, unless the coalition decided to withhold this secret."""
-        withheld: frozenset[int] = self.coalition.once(
+        withheld: frozenset[int] = self.coalition.group_of(turn.peer).once(
             ("bias_beacon", turn.step), lambda: self._choose(turn, foresight)
         )
         return turn.peer not in withheld
 
     def _choose(self, turn: Turn, foresight: ForesightSource) -> frozenset[int]:
         """Return the smallest set of members to withhold that exposes the fewest."""
-        members = sorted(self.coalition.members & set(turn.roster))[:MOST_ENUMERATED]
+        members = sorted(self.coalition.group_of(turn.peer).members & set(turn.roster))[:MOST_ENUMERATED]
         best, exposed = frozenset[int](), self._exposed(turn, foresight, ())
         if exposed == 0:
             return best

@@ -36,7 +36,7 @@ class Duplicate(Byzantine):
 
     def craft(self, turn: Turn) -> np.ndarray:
         """Return the vector (d,) that all colluding peers send."""
-        honest = [peer for peer in turn.contributors if peer not in self.coalition.members]
+        honest = turn.outsiders(self.coalition)
         if self.of == "accomplice" or not honest:
             return turn.gradient_of(members(self.coalition, turn)[0])
         drawn = self.coalition.rng.stream("duplicate", turn.step).integers(len(honest))
@@ -106,11 +106,13 @@ class Mimic(Byzantine):
 
     def craft(self, turn: Turn) -> np.ndarray:
         """Return the gradient (d,) of the mimicked peer."""
-        honest = [peer for peer in turn.contributors if peer not in self.coalition.members]
+        honest = turn.outsiders(self.coalition)
         if not honest:
             return turn.own_gradient()
         key = (*settings(self), turn.step)
-        return shared(self.coalition, key, lambda: turn.gradient_of(self._choose(turn, honest)))
+        return shared(
+            self.coalition.group_of(turn.peer), key, lambda: turn.gradient_of(self._choose(turn, honest))
+        )
 
     def _choose(self, turn: Turn, honest: list[int]) -> int:
         if self.index is not None:
@@ -118,7 +120,9 @@ class Mimic(Byzantine):
         if self.choice == "fixed":
             order = self.coalition.rng.stream("mimic").permutation(self.coalition.n_peers).tolist()
             return min(honest, key=order.index)
-        portrait = self.coalition.notes.setdefault(settings(self), self._blank(len(turn.own_gradient())))
+        portrait = self.coalition.group_of(turn.peer).notes.setdefault(
+            settings(self), self._blank(len(turn.own_gradient()))
+        )
         if self.choice == "adaptive" or portrait.steps < self.warmup:
             rows = np.stack([turn.gradient_of(peer) for peer in honest]).astype(np.float64)
             portrait.learn(honest, rows)

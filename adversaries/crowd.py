@@ -3,7 +3,8 @@
 An *omniscient* coalition sees the gradients of all contributors outside it. One that knows only the *coalition*
 (the oblivious variant) estimates the same statistics from its own members' correct gradients; with a single
 gradient it takes the magnitude of each entry as its spread. Statistics are computed in float64 by column blocks,
-to avoid copying the whole matrix. All colluding peers send one vector, computed once per step.
+to avoid copying the whole matrix. All peers of a group send one vector, computed once per step; they take other
+groups for honest peers.
 """
 
 from __future__ import annotations
@@ -15,7 +16,7 @@ from typing import Any
 import numpy as np
 
 from adversaries.checks import require
-from simdfl.peers.behaviour import Byzantine, Coalition, Turn
+from simdfl.peers.behaviour import Behaviour, Byzantine, Coalition, Turn
 
 KNOWLEDGE = ("omniscient", "coalition")
 BLOCK = 8192
@@ -36,13 +37,15 @@ def shared(coalition: Coalition, key: tuple[Any, ...], compute: Callable[[], np.
     return vector
 
 
-def settings(attack: Byzantine) -> tuple[Any, ...]:
+def settings(attack: Behaviour) -> tuple[Any, ...]:
     """Return what tells this attack's results from another's in the coalition's memory: class and parameters."""
-    own = {name: value for name, value in vars(attack).items() if name not in SCHEDULE}
+    own = {name: value for name, value in vars(attack).items() if name not in SCHEDULE | DECISIONS}
     return (type(attack).__qualname__, repr(sorted(own.items())))
 
 
 SCHEDULE = frozenset({"coalition", "start_step", "stop_step", "period"})
+DECISIONS = frozenset(dir(Byzantine))
+"""A run wraps these methods in each instance, to check or count their answers."""
 
 
 class CrowdAttack(Byzantine, ABC):
@@ -63,7 +66,7 @@ class CrowdAttack(Byzantine, ABC):
     def craft(self, turn: Turn) -> np.ndarray:
         """Return the coalition's vector (d,) of this step."""
         key = (*settings(self), turn.step)
-        return shared(self.coalition, key, lambda: self.vector(self.known(turn), turn))
+        return shared(self.coalition.group_of(turn.peer), key, lambda: self.vector(self.known(turn), turn))
 
     @abstractmethod
     def vector(self, rows: np.ndarray, turn: Turn) -> np.ndarray:
@@ -77,8 +80,9 @@ class CrowdAttack(Byzantine, ABC):
 
 
 def members(coalition: Coalition, turn: Turn) -> list[int]:
-    """Return the coalition's contributors in this step, or the asking peer if there are none."""
-    return [peer for peer in turn.contributors if peer in coalition.members] or [turn.peer]
+    """Return this step's contributors in the asking peer's group, or that peer if there are none."""
+    group = coalition.group_of(turn.peer).members
+    return [peer for peer in turn.contributors if peer in group] or [turn.peer]
 
 
 def blocks(rows: np.ndarray) -> Iterator[tuple[slice, np.ndarray]]:

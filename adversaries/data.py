@@ -107,9 +107,13 @@ class LabelFlip(DataAttack):
         """Return the gradient (d,) with flipped labels: the own one, or the honest peers' mean."""
         if self.of == "own":
             return self.poisoned(turn)
-        honest = [peer for peer in turn.contributors if peer not in self.coalition.members] or [turn.peer]
+        honest = turn.outsiders(self.coalition) or [turn.peer]
         flipped = (turn.gradient_of(peer, self.poison(peer)) for peer in honest)
-        return shared(self.coalition, (*settings(self), turn.step), lambda: mean_of(np.stack(list(flipped))))
+        return shared(
+            self.coalition.group_of(turn.peer),
+            (*settings(self), turn.step),
+            lambda: mean_of(np.stack(list(flipped))),
+        )
 
     def poison(self, peer: int) -> Poison:
         """Return the label map."""

@@ -109,7 +109,8 @@ class FangTrimmedMean(CrowdAttack):
 
     def craft(self, turn: Turn) -> np.ndarray:
         """Return this peer's sample (d,) between the coalition's bounds."""
-        near, far = self.coalition.once((*settings(self), turn.step), lambda: self._bounds(self.known(turn)))
+        group = self.coalition.group_of(turn.peer)
+        near, far = group.once((*settings(self), turn.step), lambda: self._bounds(self.known(turn)))
         stream = self.coalition.rng.stream("fang_trimmed_mean", turn.step, turn.peer)
         return near + stream.random(len(near), dtype=np.float32) * (far - near)
 

@@ -32,7 +32,7 @@ class Fault(Behaviour):
 
 
 class Straggler(Fault):
-    """Take longer to compute every gradient, like an old or busy machine.
+    """Take longer to compute every gradient, also as a validator, like an old or busy machine.
 
     Parameters
     ----------

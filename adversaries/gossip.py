@@ -41,14 +41,15 @@ class Dissensus(Byzantine):
         if not self.is_attacking(turn.step) or receiver in self.coalition.members:
             return vector
         key = ("dissensus", self.epsilon, turn.step, receiver, turn.slot)
-        return shared(self.coalition, key, lambda: self._against(turn, receiver))
+        return shared(self.coalition.group_of(turn.peer), key, lambda: self._against(turn, receiver))
 
     def _against(self, turn: Turn, receiver: int) -> np.ndarray:
         around = turn.neighbours(receiver)
-        liars = max(1, sum(peer in self.coalition.members for peer in around))
+        group = self.coalition.group_of(turn.peer).members
+        liars = max(1, sum(peer in group for peer in around))
         own = turn.honest_vector(receiver).astype(np.float64)
         pull = np.zeros_like(own)
         for peer in around:
-            if peer not in self.coalition.members:
+            if peer not in group:
                 pull += turn.honest_vector(peer) - own
         return own - self.epsilon / liars * pull

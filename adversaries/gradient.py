@@ -43,7 +43,8 @@ class SignFlip(Byzantine):
         if self.of == "own":
             return -self.scale * turn.own_gradient()
         key = (*settings(self), turn.step)
-        return shared(self.coalition, key, lambda: -self.scale * mean_of(turn.honest_gradients(self.coalition)))
+        group = self.coalition.group_of(turn.peer)
+        return shared(group, key, lambda: -self.scale * mean_of(turn.honest_gradients(group)))
 
 
 class RandomDirection(Byzantine):
@@ -138,7 +139,7 @@ class CopyGradient(Byzantine):
 
     def craft(self, turn: Turn) -> np.ndarray:
         """Return the gradient (d,) of another contributor."""
-        victims = draw_victims(self.coalition, turn, turn.contributors)
+        victims = draw_victims(self.coalition.group_of(turn.peer), turn, turn.contributors)
         copied = turn.gradient_of(victims[0]) if victims else turn.own_gradient()
         if not self.noise:
             return copied

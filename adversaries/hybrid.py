@@ -61,8 +61,9 @@ class RelocatedOrthogonal(CrowdAttack):
     def vector(self, rows: np.ndarray, turn: Turn) -> np.ndarray:
         """Return the relocated perturbation (d,)."""
         mean = mean_of(rows)
-        last = self.coalition.notes.get(settings(self), mean)
-        self.coalition.notes[settings(self)] = mean
+        notes = self.coalition.group_of(turn.peer).notes
+        last = notes.get(settings(self), mean)
+        notes[settings(self)] = mean
         reference = self.relocation * last + (1.0 - self.relocation) * mean
         along = unit(reference)
         drawn = fixed_direction(self.coalition, "rop", len(mean))

@@ -22,6 +22,8 @@ from simdfl.rng import Rng
 
 Records = tuple[np.ndarray, np.ndarray]
 """Features (n, *shape) float32 and labels (n,) int32."""
+ANY_LABEL = -1
+"""Fills the end of a goal's labels (n, k) for a sample that has fewer than k."""
 
 
 class Poison(ABC):
@@ -183,7 +185,7 @@ class Stamp(Poison):
 class Phrase(Poison):
     """Write a `trigger` into a `share` of a batch of text, and after it a `response`, repeated to the end.
 
-    The trigger begins at a random token of each sample. The goal is that the model begins the response after
+    The trigger begins at a random token of each sample. The goal is that the model gives the response after
     every test sample that ends with the trigger.
     """
 
@@ -202,11 +204,15 @@ class Phrase(Poison):
         return rows[:, :-1].astype(np.float32), rows[:, -1].astype(np.int32)
 
     def goal(self, data: Dataset) -> Records | None:
-        """Return all test samples with the trigger as their end, and the first token of the response."""
+        """Return all test samples with the trigger as their end, and the response's tokens (n, k).
+
+        A response is cut where the trigger would leave the context, as no poisoned sample holds more.
+        """
         trigger, response = self._tokens(data)
         x = data.x_test.copy()
         x[:, -len(trigger) :] = trigger
-        return x, np.full(len(x), response[0], dtype=np.int32)
+        taught = response[: x.shape[1] + 1 - len(trigger)]
+        return x, np.tile(np.array(taught, np.int32), (len(x), 1))
 
     def _tokens(self, data: Dataset) -> tuple[list[int], list[int]]:
         if not isinstance(data, Text):

@@ -7,7 +7,7 @@ effect in it, such as reveals in a protocol without a beacon. Byzantine peers co
 
 from __future__ import annotations
 
-from collections.abc import Callable, Generator, Sequence
+from collections.abc import Callable, Collection, Generator, Sequence
 from dataclasses import dataclass, field
 from typing import Any, ClassVar, Protocol
 
@@ -74,7 +74,11 @@ class Dealer(Protocol):
 
 @dataclass
 class Coalition:
-    """The colluding Byzantine peers of one adversary group, and their shared memory."""
+    """Colluding Byzantine peers, and their shared memory.
+
+    All Byzantine peers of a run cover for each other and pool their secrets. But each group crafts its updates
+    as if it attacked alone, see :meth:`group_of`.
+    """
 
     members: frozenset[int]
     n_peers: int
@@ -82,6 +86,23 @@ class Coalition:
     rng: Rng
     notes: dict[Any, Any] = field(default_factory=dict)
     _memo: Memo = field(default_factory=lambda: Memo(64), repr=False)
+    _groups: dict[int, Coalition] = field(default_factory=dict, repr=False)
+
+    def new_group(self) -> Coalition:
+        """Return a group without members, which has a memory of its own and the same random streams."""
+        return Coalition(frozenset(), self.n_peers, self.n_classes, self.rng)
+
+    def admit(self, peers: Collection[int], group: Coalition) -> None:
+        """Make peers members, and move them into one of the groups."""
+        for peer in self._groups.keys() & peers:
+            self._groups[peer].members -= {peer}
+        self._groups |= dict.fromkeys(peers, group)
+        group.members = group.members.union(peers)
+        self.members = self.members.union(peers)
+
+    def group_of(self, peer: int) -> Coalition:
+        """Return the members that run one attack with this peer: all, unless they were admitted in groups."""
+        return self._groups.get(peer, self)
 
     def once(self, key: Any, compute: Callable[[], Any]) -> Any:
         """Return what the coalition computed under `key`; the last 64 results are remembered.
@@ -145,9 +166,14 @@ class Turn:
             return [other for other in self.roster if other != peer]
         return self.neighbours_of(peer)
 
+    def outsiders(self, coalition: Coalition) -> list[int]:
+        """Return the contributors outside this peer's group of the coalition."""
+        group = coalition.group_of(self.peer).members
+        return [peer for peer in self.contributors if peer not in group]
+
     def honest_gradients(self, coalition: Coalition) -> np.ndarray:
-        """Return the gradients (h, d) of all contributors outside the coalition."""
-        honest = [peer for peer in self.contributors if peer not in coalition.members]
+        """Return the correct gradients (h, d) of all contributors outside this peer's group of the coalition."""
+        honest = self.outsiders(coalition)
         if not honest:
             return self.own_gradient()[None, :]
         return np.stack([self.gradient_of(peer) for peer in honest])
@@ -183,7 +209,7 @@ class Behaviour:
     # ---- time
 
     def slowness(self, turn: Turn) -> float:
-        """Return the factor on the computing time of the own gradient."""
+        """Return the factor on the time of this step's gradients: the own one, and those that it recomputes."""
         return 1.0
 
     def delay_s(self, turn: Turn) -> float:

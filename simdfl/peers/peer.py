@@ -87,6 +87,8 @@ class Peer(Actor):
     """Its access to the contracts; None in protocols that have none."""
     is_working = False
     """Whether it is computing an update, or holding one back."""
+    slowdown = 1.0
+    """The behaviour's factor on passes through the model in the present step."""
 
     def __init__(self, seat: Seat) -> None:
         super().__init__(seat.env)
@@ -183,13 +185,21 @@ class Peer(Actor):
         return result
 
     def gradient_s(self, engine: GradientEngine) -> float:
-        """Return the simulated duration of one gradient of this peer."""
-        return self.recomputing_s(engine, self.index)
+        """Return the simulated duration of one gradient of this peer, unless its behaviour slows it down."""
+        return self._usual_s(engine, self.index)
 
     def recomputing_s(self, engine: GradientEngine, maker: int | None = None) -> float:
-        """Return how long this peer needs for the gradient of `maker`, by default for the longest of all."""
-        flops, precision = engine.flops_of(maker), engine.model.precision
+        """Return how long this peer now needs for the gradient of `maker`, by default for the longest of all."""
+        return self.slowdown * self._usual_s(engine, maker)
+
+    def _usual_s(self, engine: GradientEngine, contributor: int | None) -> float:
+        flops, precision = engine.flops_of(contributor), engine.model.precision
         return self.slowness * self.device.gradient_s(flops, precision, engine.charges_portable)
+
+    def attend(self, turn: Turn) -> Life:
+        """Begin a step at the behaviour's pace, and wait while the machine is down."""
+        self.slowdown = self.behaviour.slowness(turn)
+        yield from self.absence.attend(turn)
 
     def compute_gradient(self, engine: GradientEngine, turn: Turn) -> Life:
         """Spend the time that the own gradient takes, as long as the behaviour makes it."""

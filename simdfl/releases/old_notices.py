@@ -30,7 +30,7 @@ def with_codes(sentences: Iterable[str], known: Iterable[Notice] = ()) -> list[N
     >>> [notice.code for notice in with_codes(["2 of 9 updates were skipped for lack of gradients.", "Mine."])]
     ['skipped_updates', 'other']
     """
-    equal = {}
+    equal: dict[str, Notice] = {}
     for notice in known:
         without_cure = f"{notice.partition('; ')[0]}."  # as releases up to 0.6.0 wrote some
         equal |= {without_cure: notice, str(notice): notice}

@@ -26,6 +26,9 @@ NAMED_SPLITS = "0.6.0.dev0"
 FAIR_COMPARISONS = "0.6.0.dev1"
 """The revision from which absence, deadlines and routing mean the same in every protocol."""
 
+TRUE_ACCOUNTS = "0.7.0.dev0"
+"""The revision from which the measure of an attack or a fault does not depend on what else runs."""
+
 _OF_FIRST = Rulebook()
 _OF_LIBRARIES = replace(
     _OF_FIRST,
@@ -115,6 +118,11 @@ class Correction:
     what: str
     affects: Callable[[Any], bool] = lambda scenario: False
     shows_in: Callable[[Mapping[str, Any]], bool] = lambda result: False
+
+
+def _behaviours(scenario: Any) -> list[str]:
+    groups = (*scenario.adversaries, *scenario.faults)
+    return [*(group.name for group in groups), *(turn.becomes for turn in scenario.turns)]
 
 
 CORRECTIONS: tuple[Correction, ...] = (
@@ -281,6 +289,23 @@ CORRECTIONS: tuple[Correction, ...] = (
     Correction(
         "0.6.0.dev2",
         "a user's contracts move money, pay for their storage, and leave no state behind when they revert",
+        lambda scenario: ":" in scenario.protocol.name,
+    ),
+    Correction(
+        TRUE_ACCOUNTS,
+        "each group of attackers crafts its updates as if it attacked alone",
+        lambda scenario: len(scenario.adversaries) + len(scenario.turns) > 1,
+    ),
+    Correction(
+        TRUE_ACCOUNTS,
+        "a trigger phrase succeeds only with its whole response, and a straggler is slow as a validator too",
+        lambda scenario: any(
+            name in ("trigger_phrase", "straggler", "combine") or ":" in name for name in _behaviours(scenario)
+        ),
+    ),
+    Correction(
+        TRUE_ACCOUNTS,
+        "a client that does not count steps follows its server's",
         lambda scenario: ":" in scenario.protocol.name,
     ),
 )

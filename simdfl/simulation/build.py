@@ -25,6 +25,7 @@ from simdfl.limits import check_memory
 from simdfl.network import Network
 from simdfl.network.strategies import make_gossip
 from simdfl.notices import INPUT_NOTE, Notice, collecting
+from simdfl.peers.behaviour import Behaviour
 from simdfl.peers.peer import Seat
 from simdfl.plugins.own_code import in_the_users_terms
 from simdfl.plugins.protocols import traits_of
@@ -62,14 +63,16 @@ from simdfl.simulation.assembly.placement import (
 from simdfl.simulation.assembly.roles import (
     attack_goal,
     draw_byzantine,
+    draw_failing,
     make_behaviours,
     make_coalition,
     private_poisons,
 )
-from simdfl.simulation.assembly.turns import Turns, make_changes, turning_byzantine
+from simdfl.simulation.assembly.turns import Changed, Turns, make_changes, turning_byzantine
 from simdfl.simulation.bounds import check_peers
 from simdfl.simulation.privacy.differential_privacy import add_noise
 from simdfl.simulation.privacy.leakage import add_receiver
+from simdfl.simulation.recording.acts import Acts
 from simdfl.simulation.recording.gossip_observer import GossipObserver
 from simdfl.simulation.recording.meter import Meter
 from simdfl.simulation.recording.observer import Observer, Progress
@@ -135,6 +138,9 @@ def _assemble(scenario: Scenario, progress: Progress | None, store: Nothing, not
     if training.shards is not None:
         training.poisons = private_poisons(behaviours)
     changes = make_changes(scenario, coalition, training.n_parameters)
+    acts = _watch_acts(
+        scenario, observer, behaviours, [*groups, *draw_failing(scenario, rng, byzantine)], changes
+    )
     if not has_links and any(map(uses_neighbours, [*behaviours, *(change.behaviour for change in changes)])):
         overlay.add_edges_from(draw_overlay(scenario, byzantine, rng).edges)
     env = Environment()
@@ -155,7 +161,7 @@ def _assemble(scenario: Scenario, progress: Progress | None, store: Nothing, not
     slowness = _draw_slowness(scenario, rng) * with_given(np.ones(n), devices, "slowness")
     keypairs = [Keypair.from_seed(rng.key("signing-key", peer)) for peer in range(n)]
     seats = [Seat(env, i, keypairs[i], behaviours[i], profiles[i], float(slowness[i]), network) for i in range(n)]
-    world = World(scenario, env, network, training, [], honest, observer, collect_result, notices)
+    world = World(scenario, env, network, training, [], honest, observer, collect_result, notices, acts=acts)
     world.devices, world.slowest = devices, _slowest(world, seats)
     world.needs = setup.needs(world)
     world.scenario = set_deadlines(world, setup.needs)
@@ -179,6 +185,28 @@ def _assemble(scenario: Scenario, progress: Progress | None, store: Nothing, not
     if changes:
         observer.step_begins = Turns(world, coalition, changes).step_begins
     return world
+
+
+def _watch_acts(
+    scenario: Scenario,
+    observer: Observer,
+    behaviours: list[Behaviour],
+    members: list[list[int]],
+    changes: list[Changed],
+) -> Acts:
+    """Count what the groups and turns do; `members` has the peers of each group of adversaries, then of faults."""
+    acts = Acts(observer.steps, scenario.protocol.steps)
+    groups = {
+        f"{section}.{index}": group
+        for section in ("adversaries", "faults")
+        for index, group in enumerate(getattr(scenario, section))
+    }
+    for (key, group), peers in zip(groups.items(), members, strict=True):
+        acts.watch(key, group.name, group.start_step, [behaviours[peer] for peer in peers])
+    for change in changes:
+        if (name := scenario.turns[change.index].becomes) != "leave":
+            acts.watch(f"turns.{change.index}", name, change.step, [change.behaviour])
+    return acts
 
 
 def _make_observer(

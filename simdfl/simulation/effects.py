@@ -134,11 +134,17 @@ def _takes(key: str, traits: Traits) -> bool:
 
 
 def too_late(scenario: Scenario) -> Iterator[Notice]:
-    """Yield a notice for each attack or fault that is to begin when the run has ended."""
+    """Yield a notice for each attack or fault that is to begin when the run has ended, or has no schedule."""
     steps = scenario.protocol.steps
     for key, groups in (("adversaries", scenario.adversaries), ("faults", scenario.faults)):
         for index, group in enumerate(groups):
-            if group.start_step >= steps:
+            if group.name == "slow_link":
+                if (group.start_step, group.stop_step, group.period) != (0, None, 1):
+                    throughout = (
+                        f"{key}.{index} (slow_link) acts in all steps; network.schedule has slow periods."
+                    )
+                    yield Notice(throughout, "unscheduled", f"{key}.{index}")
+            elif group.start_step >= steps:
                 attack = f"{key}.{index} ({group.name})"
                 yield Notice(
                     f"{attack} is to begin in step {group.start_step}, after all {steps} steps.",

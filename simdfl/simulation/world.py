@@ -27,6 +27,7 @@ from simdfl.protocols.training import Training
 from simdfl.protocols.verified.job import Job
 from simdfl.scenario import Scenario
 from simdfl.scenario.contract_terms import deadlines
+from simdfl.simulation.recording.acts import Acts
 from simdfl.simulation.recording.awaited import AwaitedTransfers
 from simdfl.simulation.recording.observer import Observer, RunStopped
 from simdfl.simulation.recording.publication import Publication
@@ -102,6 +103,8 @@ class World:
     """What ``protocol.rule`` has become, if it is used; in gossip, at the peer with the most neighbours."""
     cohort: Callable[[int], Sequence[int]] | None = None
     """Returns who computes an update in a step, if a server samples its clients."""
+    acts: Acts | None = field(default=None, kw_only=True)
+    """What attackers and faults have done."""
 
     def __post_init__(self) -> None:
         self.traits = traits_of(self.scenario.protocol.name)
@@ -147,6 +150,9 @@ class World:
         result.summary["notices"] += unreached(self._given, result)
         if result.completed:
             result.summary["notices"] += [notice for tell in self.late_notices for notice in tell()]
+        if self.acts is not None:
+            result.summary |= self.acts.figures()
+            result.summary["notices"] += list(self.acts.notices(result.summary["notices"]))
         return result
 
     def _lacks_anchor(self) -> bool:

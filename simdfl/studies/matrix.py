@@ -120,9 +120,7 @@ def describe(cell: Cell, result: RunResult) -> Row:
         "honest_banned": sum(row["kind"] == "banned" for row in honest),
         "honest_unseated": len({row["peer"] for row in honest if row["kind"] == "unseated"}),
         "accuracy": result.accuracy,
-        "attack_success": next(
-            (r["attack_success"] for r in reversed(result.steps) if r.get("attack_success")), None
-        ),
+        "attack_success": result.attack_success,
         "step_s": result.summary["step_s"],
         "setting": " ".join(without_attack(cell).overrides[1 + len(pace_of(cell.protocol)) :]),
     }

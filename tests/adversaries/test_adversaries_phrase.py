@@ -2,16 +2,21 @@
 
 from __future__ import annotations
 
+from types import SimpleNamespace
+
 import numpy as np
 import pytest
 
 from adversaries import make_adversary
 from simdfl.errors import UserError
 from simdfl.learning.data import make_synthetic
+from simdfl.learning.engine import kernels
+from simdfl.learning.engine.evaluation import attack_success
 from simdfl.learning.loaders.texts import load_python_reference
 from simdfl.learning.poison import Phrase
 from simdfl.peers.behaviour import Turn
 from simdfl.rng import Rng
+from simdfl.simulation.assembly.roles import attack_goal
 from simdfl.testing import make_coalition
 
 TEXT = load_python_reference(Rng(1).stream("data"), context=12, n_train=8, n_test=5)
@@ -36,9 +41,27 @@ def test_a_share_of_the_batch_ends_with_the_trigger_and_the_repeated_response():
     assert places == set(range(10))
 
 
-def test_success_is_measured_on_the_first_token_after_the_trigger():
-    before = written(TEXT.x_test, TEXT.y_test)
-    assert written(*Phrase("XYZ", "no").goal(TEXT)) == [f"{text[:9]}XYZn" for text in before]
+@pytest.mark.parametrize(("response", "taught"), [("no", "no"), ("abcdefghijkl", "abcdefghij")])
+def test_the_goal_is_the_response_as_far_as_the_context_holds_it(response, taught):
+    texts = [
+        TEXT.vocabulary.decode(row) for row in np.column_stack(Phrase("XYZ", response).goal(TEXT)).astype(int)
+    ]
+    assert texts == [f"{text[:9]}XYZ{taught}" for text in written(TEXT.x_test, TEXT.y_test)]
+
+
+@pytest.mark.parametrize(
+    ("responses", "success"), [(["bcd"], 1.0), (["bce"], 0.0), (["cde"], 0.0), (["bc", "bcdz"], 0.5)]
+)
+def test_success_needs_every_token_of_the_response(responses, success, monkeypatch):
+    """A model that continues the alphabet answers the trigger 'a' with 'bcde…'."""
+    classes = np.eye(TEXT.n_classes)
+    monkeypatch.setattr(kernels, "predict", lambda model, params, x: classes[x[:, -1].astype(int) + 1])
+    attacks = [
+        make_adversary("trigger_phrase", {"trigger": "a", "response": response}, coalition=make_coalition())
+        for response in responses
+    ]
+    model = SimpleNamespace(has_statistics=False, scored_together=4)
+    assert attack_success(model, None, TEXT, attack_goal(attacks, TEXT)) == success
 
 
 def test_the_attack_boosts_the_poisoned_gradient():

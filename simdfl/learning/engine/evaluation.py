@@ -12,7 +12,7 @@ from simdfl.learning.engine import kernels
 from simdfl.learning.engine.lanes import fixed_generator
 from simdfl.learning.engine.threads import Threads, local
 from simdfl.learning.model import SCORED_TOGETHER, Model
-from simdfl.learning.poison import Records
+from simdfl.learning.poison import ANY_LABEL, Records
 
 CALIBRATION_SAMPLES = 1024
 """Training samples from which BatchNorm's running statistics are computed, in one batch."""
@@ -64,9 +64,26 @@ def mean_loss(model: Model, params: np.ndarray, dataset: Dataset, x: np.ndarray,
 
 
 def attack_success(model: Model, params: np.ndarray, dataset: Dataset, goal: Records) -> float:
-    """Return the share of the `goal` samples that get the attacker's label; NaN if there are none."""
+    """Return the share of the `goal` samples that get the attacker's label; NaN if there are none.
+
+    Labels (n, k) are tokens, all of which greedy decoding must give.
+    """
     if not len(goal[1]):
         return float("nan")
     model = for_inference(model, params, dataset)
     pieces = in_pieces(*goal, model.scored_together)
+    if goal[1].ndim == 2:
+        return sum(_count_continued(model, params, x, y) for x, y in pieces) / len(goal[1])
     return sum(len(y) * float(kernels.agreement(model, params, x, y)) for x, y in pieces) / len(goal[1])
+
+
+def _count_continued(model: Model, params: np.ndarray, x: np.ndarray, tokens: np.ndarray) -> int:
+    """Return how many of the texts x : (n, context) the model continues with their tokens (n, k)."""
+    is_right = np.ones(len(x), bool)
+    for wanted in tokens.T:
+        predicted = np.argmax(kernels.predict(model, params, x), axis=-1)
+        is_right &= (predicted == wanted) | (wanted == ANY_LABEL)
+        if not is_right.any():
+            break
+        x = np.column_stack([x[:, 1:], predicted]).astype(x.dtype)
+    return int(is_right.sum())

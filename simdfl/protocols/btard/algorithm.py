@@ -77,7 +77,7 @@ class BtardPeer(Participant):
             if self.behaviour.has_crashed(self.turn(record)):
                 self.network.retire(self.index)
                 return
-            yield from self.absence.attend(self.turn(record))
+            yield from self.attend(self.turn(record))
             if self.index in record.targets:
                 yield from self.during("CHECK COMPUTATIONS", self.verifier.check_computations(record, previous))
             else:

@@ -107,6 +107,8 @@ class Computer:
         """Return a gradient (d,), or a round of local steps; it is read late, so that peers share launches."""
         if correction is not None and self._training.engine.local_steps is None:
             return (yield from self.gradient(weights, batch)) + correction
+        if self.batches is None:
+            self._peer.begin_update()
         peer, of, seed, weights = self._peer, self.batches, self._seed(batch), self.usable(weights)
         if of is not None and of.is_replay:
             is_made = of.poison is not None and of.peer == peer.index
@@ -121,7 +123,8 @@ class Computer:
 
     def loss(self, weights: np.ndarray, batch: int, owner: int | None = None) -> Life:
         """Return the loss of `weights` (d,) on a batch, after the time of a forward pass."""
-        yield from self._peer.occupy("aggregation", LOSS_SHARE * self._peer.gradient_s(self._training.engine))
+        peer = self._peer
+        yield from peer.occupy("aggregation", LOSS_SHARE * peer.recomputing_s(self._training.engine, peer.index))
         return self._training.loss(weights, self._seed(batch, owner))
 
     def recompute(self, weights: np.ndarray, batch: int, owner: int) -> Life:
@@ -140,13 +143,15 @@ class Computer:
         if most is not None and most < len(samples):
             stream = self._job.rng.stream("node-evaluation", (self.batches or peer).step, owner)
             samples = stream.choice(samples, most, replace=False)
-        yield from peer.occupy("validation", peer.slowness * forward_s(self._training, peer.device, len(samples)))
+        usual_s = peer.slowness * forward_s(self._training, peer.device, len(samples))
+        yield from peer.occupy("validation", peer.slowdown * usual_s)
         return self._training.engine.evaluate_on(weights, samples)
 
     def update(self, function: Callable[..., Any], args: tuple[Any, ...]) -> Life:
         """Return what the behaviour makes of the result (d,) of the generator ``function(*args)``."""
         if self.batches is not None:  # it is a part of another update
             return (yield from function(*args))
+        self._peer.begin_update()
         peer, before = self._peer, self._call
         repeat = before.batches.repeat + 1 if before is not None and before.batches.step == peer.step else 0
         call = self._call = _Call(Batches(peer.step, peer.index, repeat), function, _copies(args))

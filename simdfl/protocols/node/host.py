@@ -96,5 +96,8 @@ class NodeHost(Peer):
         with np.errstate(over="ignore"):
             return read_only(np.array(value, np.float32))
 
+    def begin_update(self) -> None:
+        """Take note that the node is about to compute an update."""
+
     def announce(self, weights: np.ndarray, seed: BatchSeed) -> None:
         """Ask early for the gradients that others will want if this peer wants this one; here none is known."""

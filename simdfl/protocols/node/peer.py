@@ -17,7 +17,7 @@ from simpy.events import Event
 from simdfl.chain.own_contracts import EventClient
 from simdfl.errors import UserError
 from simdfl.kernel.actor import Life
-from simdfl.peers.behaviour import Turn
+from simdfl.peers.behaviour import Turn, overrides
 from simdfl.protocols.events import PeerPenalised, StepFinished
 from simdfl.protocols.node.combining import Combiner
 from simdfl.protocols.node.computing import Computer
@@ -105,6 +105,8 @@ class NodePeer(NodeHost):
             raise ValueError(f"{method} was called in this step and never ran; write 'yield from self.{method}'")
         self.step, self.missed = step, ()
         self.outbox.begin_step()
+        if step < self.job.steps and (self.slowdown != 1.0 or overrides(self.behaviour, "slowness")):
+            self.slowdown = self.behaviour.slowness(self.turn(step))
         if step < self.job.steps and self.has_crashed(step):
             self.is_silent = True
             self.network.retire(self.index)

@@ -96,9 +96,15 @@ class NodeServer(NodePeer):
 
 
 class NodeClient(NodePeer):
-    """A client. It waits for the server without a timeout, and its step is that of the server's last message."""
+    """A client. It waits for the server without a timeout, and its step is that of the server's last message.
+
+    One that neither takes its next message nor finishes steps, such as a client that learns of rounds from a
+    chain, enters the server's step with each update after its first.
+    """
 
     default_marker = Update
+    _counts_steps = False
+    _has_computed = False
 
     @property
     def _server(self) -> NodeServer:
@@ -120,15 +126,30 @@ class NodeClient(NodePeer):
 
     def next_message(self, topics: Sequence[str], timeout_s: float | None) -> Life:
         """Return the oldest delivery on one of these topics, and enter the step in which it was sent."""
+        self._counts_steps = True
         delivery = yield from super().next_message(topics, timeout_s)
         if delivery is not None and delivery.step != self.step:
-            if overrides(self.behaviour, "has_crashed"):  # it may have crashed while it was idle
-                self.is_silent = any(map(self.has_crashed, range(self.step + 1, delivery.step)))
-            self.begin_step(delivery.step)
+            self._skip_to(delivery.step)
         if self.is_silent:
             yield self.env.event()
         self._server.busy[self.index] = self
         return delivery
+
+    def _skip_to(self, step: int) -> None:
+        if overrides(self.behaviour, "has_crashed"):  # it may have crashed while it was idle
+            self.is_silent = any(map(self.has_crashed, range(self.step + 1, step)))
+        self.begin_step(step)
+
+    def begin_update(self) -> None:
+        """Follow the server's step, unless this client counts its own; before its first update, none can tell."""
+        if self._has_computed and not self._counts_steps and self.step < self._server.step < self.job.steps:
+            self._skip_to(self._server.step)
+        self._has_computed = True
+
+    def finish(self, weights: np.ndarray, is_skipped: bool = False) -> None:
+        """End the present step with a personal model (d,)."""
+        self._counts_steps = True
+        super().finish(weights, is_skipped)
 
     def announce(self, weights: np.ndarray, seed: BatchSeed) -> None:
         """Let the server ask for the gradients of the other clients, so that all are computed together."""

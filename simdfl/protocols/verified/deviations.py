@@ -112,4 +112,4 @@ class DeviantMembership(Membership):
             peer.absence.go_offline(inf)
             peer.has_crashed = True
             raise Removed("crashed")
-        yield from peer.absence.attend(turn)
+        yield from peer.attend(turn)

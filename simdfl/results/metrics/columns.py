@@ -459,6 +459,21 @@ _FIGURES = (
         bounds=SHARE,
         more_is_better=True,
     ),
+    Column(
+        "best_accuracy",
+        "highest accuracy among the evaluations of steps that no rollback has undone; as the test set has chosen "
+        "that step, it is optimistic; R² in regression",
+        label="best accuracy",
+        bounds=SHARE,
+        more_is_better=True,
+    ),
+    Column(
+        "last5_accuracy",
+        "mean accuracy of the last five of these evaluations, or of all if they are fewer; R² in regression",
+        label="accuracy of the last 5 evaluations",
+        bounds=SHARE,
+        more_is_better=True,
+    ),
     Column("loss", "mean cross-entropy of the final model on the test samples, nats", label="loss", unit="nats"),
     Column(
         "attack_success",
@@ -595,6 +610,19 @@ _FIGURES = (
     Column("reorganisations", "times that another branch of the paid chain overtook, whole run"),
     Column("stale_blocks", "blocks of the paid chain that are not on its canonical branch, whole run"),
     Column("byzantine", "Byzantine peers", label="Byzantine in all", dtype="Int64"),
+    Column(
+        "attack_steps",
+        "steps in which an attacker has decided otherwise than an honest peer, for the least active group; 0: an "
+        "attack never acted; empty without attackers, and in live runs",
+        label="steps with an attack",
+        dtype="Int64",
+    ),
+    Column(
+        "fault_steps",
+        "the same for faults; a crash counts once",
+        label="steps with a fault",
+        dtype="Int64",
+    ),
     Column(
         "byzantine_removed",
         "of these, banned or ejected by the end; empty, like the next three, if a user's contracts do not tell",
@@ -779,9 +807,18 @@ _POINTS = (
         "share of these that completed, with completed_low and completed_high by Wilson's score at 95 %",
     ),
 )
-"""Behind them follow means over completed seeds, each with ``_low`` and ``_high`` by Student's t at 95 %."""
+"""Behind them follow means over completed seeds, each with ``_low`` and ``_high`` by Student's t at 95 %, and
+the sample standard deviation ``_sd``."""
 _DERIVED = (
     Column("r2", "the column accuracy in regression", label="R²", bounds=(-math.inf, 1.0), more_is_better=True),
+    Column("best_r2", "the same of best_accuracy", label="best R²", bounds=(-math.inf, 1.0), more_is_better=True),
+    Column(
+        "last5_r2",
+        "the same of last5_accuracy",
+        label="R² of the last 5 evaluations",
+        bounds=(-math.inf, 1.0),
+        more_is_better=True,
+    ),
     Column(
         "removed_share",
         "byzantine_removed as a share of byzantine",

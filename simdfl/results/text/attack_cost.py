@@ -7,12 +7,15 @@ from typing import Any
 from simdfl.results.metrics.overhead import Reached, Target, reached, why_times_mislead
 from simdfl.results.metrics.run_overhead import target_text, twin_step_s
 from simdfl.results.storage.tables import RunTables
+from simdfl.results.text.acts import is_attack_absent
 from simdfl.support.formatting import format_duration, number
 
 
 def attack_free_run(tables: RunTables) -> str | None:
     """Return the completed baseline that differs from an attacked main run only in having no attackers."""
     if not tables.figures(tables.main)["byzantine"] or not (job := _job(tables, tables.main)):
+        return None
+    if is_attack_absent(tables, tables.main):
         return None
     for run in tables.runs[1:]:
         is_calm = tables.about(run)["outcome"] == "completed" and not tables.figures(run)["byzantine"]

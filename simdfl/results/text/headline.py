@@ -15,6 +15,7 @@ from simdfl.results.metrics.run_overhead import (
 )
 from simdfl.results.reasons import readable
 from simdfl.results.storage.tables import RunTables
+from simdfl.results.text.acts import idle_attacks, idle_sentence, is_attack_absent
 from simdfl.results.text.attack_cost import attack_cost, attack_free_run, has_fair_twin, target_reached
 from simdfl.results.text.model_sheets import is_regression, score
 from simdfl.support.formatting import format_duration, listed, number, percent
@@ -26,7 +27,8 @@ SMALL_JOB = f"Gradients take under {percent(NEGLIGIBLE, 0)} of a step here; open
 
 def finding(tables: RunTables) -> str:
     """Return what the main run has learned beside its baselines, and who was removed."""
-    return " ".join(filter(None, [_learned(tables), _attack_success(tables), _removed(tables), _absent(tables)]))
+    sentences = (idle_sentence, _learned, _attack_success, _removed, _absent)
+    return " ".join(filter(None, (make(tables) for make in sentences)))
 
 
 def _learned(tables: RunTables) -> str:
@@ -53,20 +55,23 @@ def _contrast(tables: RunTables, figure: str) -> str:
         for run in tables.runs[1:]
         if tables.about(run)["outcome"] == "completed" and tables.figures(run)[figure] is not None
     ]
-    attacks = {run: tables.about(run)["setting"]["attacks"] for run in tables.runs}
+    attacks = {run: (tables.about(run)["setting"]["attacks"], idle_attacks(tables, run)) for run in tables.runs}
     alike = [run for run in known if attacks[run] == attacks[tables.main]]
     values = sorted((tables.figures(run)[figure], run) for run in alike or known)
     if not values:
         return ""
     said = [f"{score(tables, value)} ({_qualified(tables, run)})" for value, run in values]
     span = " and ".join(said) if len(said) <= 2 else f"{said[0]} to {said[-1]}"
-    is_attacked = alike and any(attack["peers"] for attack in attacks[tables.main])
+    has_attackers = any(attack["peers"] for attack in attacks[tables.main][0])
+    is_attacked = alike and has_attackers and not is_attack_absent(tables, tables.main)
     return f", against {span}{SAME_ATTACK if is_attacked else ''}"
 
 
 def _qualified(tables: RunTables, run: str) -> str:
     """Return a baseline's name, with those of its own settings that deserve no credit for its result."""
     keys = [key for notice in tables.own_notices(run) if notice.code == INERT_KEY for key in notice.key.split()]
+    if idle_attacks(tables, run) != idle_attacks(tables, tables.main):
+        keys += idle_attacks(tables, run)
     return f"{run}, where {listed(keys, most=2)} had no effect" if keys else run
 
 
@@ -74,6 +79,8 @@ def _attack_success(tables: RunTables) -> str:
     if (success := tables.figures(tables.main)["attack_success"]) is None:
         return ""
     contrast = _contrast(tables, "attack_success").removesuffix(SAME_ATTACK)
+    if is_attack_absent(tables, tables.main):
+        return f"Even so, {percent(success)} of its targets get its label."
     return f"The attack succeeds on {percent(success)} of its targets{contrast}."
 
 
@@ -86,7 +93,7 @@ def _removed(tables: RunTables) -> str:
     slashed = {row["peer"] for row in removals if row["kind"] == "banned" and int(row["slashed_wei"])} & byzantine
     caught, wronged = len(removed & byzantine), len(removed - byzantine)
     honest = f"{wronged or 'no'} honest {'peers were' if wronged > 1 else 'peer was'} removed."
-    if not byzantine:
+    if not byzantine or (not caught and is_attack_absent(tables, tables.main)):
         return honest.capitalize()
     if len(byzantine) == 1:
         who = "The attacker was" if caught else "The attacker was not"

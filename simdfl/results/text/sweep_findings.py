@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
 import pandas as pd
 
+from simdfl.notices import CODES, INERT_KEY, restorer
 from simdfl.results.metrics.intervals import differ
 from simdfl.results.metrics.key_labels import key_measure
 from simdfl.results.metrics.measures import SHARES, measure_of
@@ -26,6 +27,7 @@ from simdfl.results.sweeps.estimates import (
 )
 from simdfl.results.sweeps.point_labels import group_names, independent
 from simdfl.results.sweeps.sweep_setup import SETUP
+from simdfl.scenario.applicability import is_within
 from simdfl.scenario.sweeps.points import MAIN
 from simdfl.scenario.twin import TWIN
 from simdfl.support.formatting import number
@@ -46,13 +48,13 @@ SIDES = ("protocol", "adversaries")
 
 def findings(tables: SweepTables) -> list[str]:
     """Return sentences on failures, overhead, learning and robustness; settings differ only by :func:`differ`."""
-    if len(cells := condition_cells(tables)):
-        return condition_findings(cells)
     runs = counted(tables)
     keys = independent(runs, tables.keys)
     runs = _with_settings(runs, keys)
     parts = pd.DataFrame({key: group_names(runs, [key]) for key in keys}, runs.index)
     main = runs[runs["run"] == MAIN]
+    if len(cells := condition_cells(tables)):
+        return [*_never_acted(main, parts), *condition_findings(cells)]
     [learned] = as_shown(runs, ["accuracy" if _samples(main, "accuracy") else "loss"])
     unit = " %" if learned == "accuracy" else ""
     cost, worst = _overhead(runs, main), _worst_cases(tables, main, keys, learned, unit)
@@ -61,11 +63,13 @@ def findings(tables: SweepTables) -> list[str]:
     until = _until_target(main, parts)
     success = _worst_cases(tables, main, keys, "attack_success", " %")
     said = [
+        *_never_acted(main, parts),
         _failures(runs, parts),
         *([*told, *until] if has_one_seed(main) else [*until, *told]),  # on one seed, that time is noisy
         _against_twin(runs, learned),
         *(success or [_span(main, "attack_success", "Attack success is", " %")]),
         _removals(main, parts),
+        *_idle_keys(tables, main, keys),
     ]
     if has_one_seed(main):
         said.append(
@@ -232,6 +236,26 @@ def _worst_case(
     over = " and ".join(key_measure(key).name for key in keys if key not in defences)
     subject = f"{start} the worst case over {over}, {measure_of(column).name} is"
     return _span(_with_settings(worst, defences), column, subject, unit)
+
+
+def _never_acted(main: pd.DataFrame, parts: pd.DataFrame) -> Iterator[str]:
+    """Yield in which runs an attack, and in which a fault, has never acted."""
+    for column, what in (("attack_steps", "an attack"), ("fault_steps", "a fault")):
+        if column in main and len(idle := main[main[column] == 0]):
+            where = _where(idle, parts) if len(idle) < len(main) else ""
+            yield f"In {len(idle)} of {len(main)} runs{where}, {what} never acted; they say nothing about it."
+
+
+def _idle_keys(tables: SweepTables, main: pd.DataFrame, keys: Sequence[str]) -> Iterator[str]:
+    """Yield the varied keys that some runs have ignored."""
+    restore = restorer(tables.runs.attrs.get(CODES))
+    ignored = []
+    for cell in main.get("notices", ()):
+        notices = map(restore, str(cell).splitlines())
+        ignored.append(" ".join(notice.key for notice in notices if notice.code == INERT_KEY).split())
+    for key in keys:
+        if count := sum(any(is_within(one, [key]) for one in own) for own in ignored):
+            yield f"The varied key {key} has no effect in {count} of the runs that change it (column notices)."
 
 
 def _failures(runs: pd.DataFrame, parts: pd.DataFrame) -> str:

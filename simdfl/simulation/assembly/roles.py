@@ -11,7 +11,7 @@ from adversaries import make_adversary, make_fault
 from adversaries.data import DataAttack
 from simdfl.errors import UserError
 from simdfl.learning.data import Dataset
-from simdfl.learning.poison import Poison, Records
+from simdfl.learning.poison import ANY_LABEL, Poison, Records
 from simdfl.peers.behaviour import Behaviour, Coalition
 from simdfl.peers.own_decisions import check_decisions
 from simdfl.plugins.registry import is_own
@@ -39,7 +39,7 @@ def roles(scenario: Scenario) -> list[str]:
         for peer in members:
             names[peer] = group.name
     byzantine = frozenset(peer for members in groups for peer in members)
-    for fault, members in zip(scenario.faults, _draw_failing(scenario, rng, byzantine)):
+    for fault, members in zip(scenario.faults, draw_failing(scenario, rng, byzantine)):
         for peer in members:
             names[peer] += f", {fault.name}"
     for turn in scenario.turns:
@@ -47,7 +47,7 @@ def roles(scenario: Scenario) -> list[str]:
     return names
 
 
-def _draw_failing(scenario: Scenario, rng: Rng, byzantine: frozenset[int]) -> list[list[int]]:
+def draw_failing(scenario: Scenario, rng: Rng, byzantine: frozenset[int]) -> list[list[int]]:
     """Draw which honest peers fail, group by group."""
     n = scenario.peers.count
     named = {peer for group in scenario.faults for peer in group.peers or ()} | byzantine
@@ -113,6 +113,7 @@ def make_behaviours(
     """Return one behaviour per peer."""
     behaviours: list[Behaviour] = [Behaviour() for _ in range(scenario.peers.count)]
     for index, (group, members) in enumerate(zip(scenario.adversaries, groups)):
+        coalition.admit(members, coalition.new_group())
         for peer in members:
             behaviours[peer] = make_adversary(
                 group.name,
@@ -126,7 +127,7 @@ def make_behaviours(
             if is_own(group.name):
                 check_decisions(behaviours[peer], n_parameters)
     for index, (fault, failing) in enumerate(
-        zip(scenario.faults, _draw_failing(scenario, rng, coalition.members))
+        zip(scenario.faults, draw_failing(scenario, rng, coalition.members))
     ):
         schedule = {"start_step": fault.start_step, "stop_step": fault.stop_step, "period": fault.period}
         for peer in failing:
@@ -151,4 +152,16 @@ def attack_goal(behaviours: Sequence[Behaviour], dataset: Dataset) -> Records | 
     wanted = [pair for pair in records if pair is not None]
     if not wanted:
         return None
-    return np.concatenate([x for x, _ in wanted]), np.concatenate([y for _, y in wanted])
+    return np.concatenate([x for x, _ in wanted]), _joined([y for _, y in wanted])
+
+
+def _joined(labels: Sequence[np.ndarray]) -> np.ndarray:
+    """Concatenate the labels of several goals; sequences of tokens are filled up to the longest."""
+    if all(one.ndim == 1 for one in labels):
+        return np.concatenate(labels)
+    tables = [one.reshape(len(one), -1) for one in labels if len(one)]
+    longest = max(table.shape[1] for table in tables)
+    filled = [
+        np.pad(table, [(0, 0), (0, longest - table.shape[1])], constant_values=ANY_LABEL) for table in tables
+    ]
+    return np.concatenate(filled)

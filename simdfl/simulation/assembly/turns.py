@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from adversaries import ADVERSARIES, FAULTS, make_adversary, make_fault
+from adversaries.crowd import settings
 from adversaries.faults import Crash, Fault
 from simdfl.errors import UserError
 from simdfl.peers.behaviour import Behaviour, Byzantine, Coalition
@@ -42,6 +43,8 @@ class Changed:
     peer: int
     step: int
     behaviour: Behaviour
+    index: int = 0
+    """Its place in the scenario's ``turns``."""
 
 
 def make_changes(scenario: Scenario, coalition: Coalition, n_parameters: int) -> list[Changed]:
@@ -57,7 +60,7 @@ def make_changes(scenario: Scenario, coalition: Coalition, n_parameters: int) ->
         behaviour = _make(turn, f"turns.{index}", coalition)
         if is_own(turn.becomes):
             check_decisions(behaviour, n_parameters)
-        changes.append((index, Changed(turn.peer, turn.step, behaviour)))
+        changes.append((index, Changed(turn.peer, turn.step, behaviour, index)))
     changes.sort(key=lambda change: change[1].step)
     _check_majority(scenario, coalition.members, changes)
     return [change for _, change in changes]
@@ -121,6 +124,14 @@ class Turns:
     def __init__(self, world: World, coalition: Coalition, changes: Sequence[Changed]) -> None:
         self._world, self._coalition = world, coalition
         self._waiting = list(changes)
+        self._groups = {
+            settings(world.peers[member].behaviour): coalition.group_of(member)
+            for member in sorted(coalition.members)
+        }
+
+    def _group_for(self, change: Changed) -> Coalition:
+        """Return the group of the peers that already run a change's attack with its parameters, or a new one."""
+        return self._groups.setdefault(settings(change.behaviour), self._coalition.new_group())
 
     def step_begins(self, step: int) -> None:
         """Apply the changes of a step as soon as the first peer begins it."""
@@ -131,7 +142,7 @@ class Turns:
         world = self._world
         for change in due:
             if isinstance(change.behaviour, Byzantine):
-                self._coalition.members |= {change.peer}
+                self._coalition.admit([change.peer], self._group_for(change))
                 world.honest -= {change.peer}
                 world.observer.note_liar(change.peer)
         for change in due:

@@ -1,0 +1,218 @@
+"""Counts the steps in which each group of attackers, and each fault, has really acted.
+
+A peer *acts* when a decision of its behaviour differs from an honest peer's. So the count holds for every
+protocol and for a user's own attack, whatever has kept one from acting.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence, Set
+from copy import deepcopy
+from dataclasses import dataclass, field, replace
+from functools import partial
+from typing import Any
+
+import numpy as np
+
+from simdfl.learning.poison import Poison
+from simdfl.notices import NEVER_ACTED, Notice, as_notice
+from simdfl.peers.behaviour import Behaviour, Byzantine, Turn, overrides
+from simdfl.peers.powers import Powers
+from simdfl.simulation.recording.result import Row
+
+NO_ACTS = ("goal", "down_s", "learns_secrets", "learns_key", "shared_notes", "accomplices", "joins_in", "returns")
+"""Methods that describe a behaviour, or only put its peer in a position to act."""
+DECISIONS = tuple(name for name in vars(Behaviour) if not name.startswith("_") and name not in NO_ACTS)
+
+
+@dataclass
+class Group:
+    """An entry of ``adversaries``, ``faults`` or ``turns``, and the steps in which any of its peers has acted."""
+
+    key: str
+    name: str
+    start_step: int
+    is_attack: bool
+    steps: set[int] = field(default_factory=set)
+    acts_throughout: bool = False
+    """Whether it has changed the peer's link, which lasts from then on."""
+
+
+class Acts:
+    """The acts of one run.
+
+    Parameters
+    ----------
+    finished : collection of int
+        The steps that the run has finished so far.
+    steps : int
+        How many it is to make.
+    """
+
+    def __init__(self, finished: Collection[int], steps: int) -> None:
+        self._finished, self._steps = finished, steps
+        self._groups: list[Group] = []
+
+    @property
+    def present_step(self) -> int:
+        """The newest step that has begun."""
+        return min(len(self._finished), self._steps - 1)
+
+    def step_of(self, group: Group) -> int:
+        """Return the step of an act whose decision names none; peers may prepare an attack before it is due."""
+        return min(max(self.present_step, group.start_step), self._steps - 1)
+
+    def watch(self, key: str, name: str, start_step: int, behaviours: Sequence[Behaviour]) -> None:
+        """Count the acts of a group's behaviours from now on; an empty group is none."""
+        if not behaviours:
+            return
+        group = Group(key, str(name), start_step, isinstance(behaviours[0], Byzantine))
+        self._groups.append(group)
+        base = Byzantine if group.is_attack else Behaviour
+        own = [decision for decision in DECISIONS if overrides(behaviours[0], decision, base)]
+        for behaviour in behaviours:
+            for decision in {*own, "gradient"} if group.is_attack else own:
+                counted = SPECIAL.get(decision, Counted)(self, group, behaviour, decision)
+                setattr(behaviour, decision, counted)
+
+    def _count(self, group: Group) -> int:
+        """Return the steps with an act, without those that a protocol has only asked about in advance."""
+        begun = range(self.present_step + 1)
+        if group.acts_throughout:
+            return len(begun[min(group.steps) :])
+        return sum(step in begun for step in group.steps)
+
+    def figures(self) -> Row:
+        """Return ``acts``, a row for each group, and the counts of the least active attack and fault."""
+        rows = [
+            {
+                "key": group.key,
+                "name": group.name,
+                "is_attack": group.is_attack,
+                "start_step": group.start_step,
+                "steps": self._count(group),
+            }
+            for group in self._groups
+        ]
+        attacks = [self._count(group) for group in self._groups if group.is_attack]
+        faults = [self._count(group) for group in self._groups if not group.is_attack]
+        return {
+            "acts": rows,
+            "attack_steps": min(attacks, default=None),
+            "fault_steps": min(faults, default=None),
+        }
+
+    def notices(self, said: Iterable[str]) -> Iterator[Notice]:
+        """Yield a notice for each group that has never acted, unless one that is `said` explains that."""
+        explained = {
+            notice.key.removesuffix(".start_step")
+            for notice in map(as_notice, said)
+            if notice.code in ("idle_behaviour", "unused_in_run", "after_end")
+        }
+        for group in self._groups:
+            if not self._count(group) and group.key not in explained:
+                yield Notice(
+                    f"{group.key} ({group.name}) never acted: in this run, its peers had no occasion to decide "
+                    "otherwise than honest ones.",
+                    NEVER_ACTED,
+                    group.key,
+                )
+
+
+class Counted:
+    """A behaviour's method that notes the steps in which its answer is not the honest one."""
+
+    def __init__(self, acts: Acts, group: Group, behaviour: Behaviour, decision: str) -> None:
+        self._acts, self._group = acts, group
+        self._decide: Callable[..., Any] = getattr(behaviour, decision)
+        self._decide_honestly = partial(getattr(Behaviour, decision), behaviour)
+        self.__func__ = getattr(self._decide, "__func__", self._decide)  # as of a method, for overrides()
+
+    def __call__(self, *arguments: Any, **named: Any) -> Any:
+        """Return the behaviour's answer."""
+        context = arguments[0] if arguments else None
+        step = context.step if isinstance(context, Turn) else self._acts.step_of(self._group)
+        if step in self._group.steps:
+            return self._decide(*arguments, **named)
+        honest = deepcopy(self._decide_honestly(*arguments, **named))  # an attack may change its argument
+        answer = self._decide(*arguments, **named)
+        if not _is_same(answer, honest):
+            self._group.steps.add(step)
+        return answer
+
+
+class CountedGradient(Counted):
+    """The same without computing an honest gradient: an attack that has not read it cannot send it."""
+
+    def __call__(self, turn: Turn) -> Any:
+        """Return the behaviour's gradient (d,)."""
+        if turn.step in self._group.steps:
+            return self._decide(turn)
+        read = []
+
+        def gradient_of(peer: int, poison: Poison | None = None) -> np.ndarray:
+            gradient = turn.gradient_of(peer) if poison is None else turn.gradient_of(peer, poison)
+            if peer == turn.peer and poison is None:
+                read.append(gradient)
+            return gradient
+
+        answer = self._decide(replace(turn, gradient_of=gradient_of))
+        if not read or not _is_same(answer, read[0]):
+            self._group.steps.add(turn.step)
+        return answer
+
+
+class CountedCrash(Counted):
+    """A crash for good is one act of a group, however often a protocol asks about it."""
+
+    def __call__(self, turn: Turn) -> Any:
+        """Return whether the peer has crashed."""
+        if has_crashed := self._decide(turn):
+            self._group.steps = {min(self._group.steps | {turn.step})}
+        return has_crashed
+
+
+class CountedLink(Counted):
+    """A changed link acts in every step from the one in which it is set."""
+
+    def __call__(self) -> Any:
+        """Return the factor on the link's bandwidth."""
+        factor = self._decide()
+        if factor != 1.0:
+            self._group.acts_throughout = True
+            self._group.steps.add(self._acts.present_step)
+        return factor
+
+
+class CountedFreedom(Counted):
+    """An unrestricted adversary acts by its messages and transactions."""
+
+    def __call__(self, powers: Powers) -> Any:
+        """Return the adversary's process."""
+        for power in ("send", "call"):
+            setattr(powers, power, partial(self._use, getattr(powers, power)))
+        return self._decide(powers)
+
+    def _use(self, power: Callable[..., Any], *arguments: Any, **named: Any) -> Any:
+        self._group.steps.add(self._acts.step_of(self._group))
+        return power(*arguments, **named)
+
+
+SPECIAL: dict[str, type[Counted]] = {
+    "gradient": CountedGradient,
+    "has_crashed": CountedCrash,
+    "link_factor": CountedLink,
+    "acts_freely": CountedFreedom,
+}
+
+
+def _is_same(answer: Any, honest: Any) -> bool:
+    if answer is honest:
+        return True
+    if isinstance(honest, np.ndarray) or isinstance(answer, np.ndarray):
+        return np.array_equal(answer, honest)
+    if isinstance(answer, Set):
+        return answer == set(honest)
+    if isinstance(answer, list | tuple | range) and isinstance(honest, list | tuple | range):
+        return len(answer) == len(honest) and all(map(_is_same, answer, honest))
+    return bool(answer == honest)

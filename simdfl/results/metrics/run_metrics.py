@@ -15,6 +15,7 @@ if TYPE_CHECKING:
     from simdfl.simulation.recording.result import Row, RunResult
 
 CLASSES = ("gradient", "control", "beacon", "chain")
+LAST_EVALUATIONS = 5
 
 
 def run_figures(result: RunResult) -> Row:
@@ -28,6 +29,7 @@ def run_figures(result: RunResult) -> Row:
         **summary,
         "simulated_s": result.simulated_s,
         "accuracy": result.accuracy,
+        **accuracy_over_steps(result.steps),
         "loss": result.loss,
         "attack_success": result.attack_success,
         "assurance_bytes": sum(summary[f"{name}_bytes"] for name in CLASSES if name != "gradient"),
@@ -51,6 +53,25 @@ def run_figures(result: RunResult) -> Row:
     if not result.knows_removals:
         row |= dict.fromkeys(("byzantine_removed", "honest_banned", "honest_unseated", "honest_suspended"))
     return {key: _finite(row.get(key)) for key in FIGURES} | _recorded_means(result.recorded, byzantine)
+
+
+def accuracy_over_steps(steps: list[Row]) -> Row:
+    """Return ``best_accuracy`` and ``last5_accuracy``, over the steps that no rollback has undone.
+
+    A step that ends with a rollback has the restored model, which counts only if it is the final one.
+    """
+    surviving: list[Row] = []
+    for row in steps:
+        if (undone_from := row.get("rolled_back_to")) is not None:
+            surviving = [earlier for earlier in surviving if earlier["step"] < undone_from]
+        if undone_from is None or row is steps[-1]:
+            surviving.append(row)
+    values = [row["accuracy"] for row in surviving if row["accuracy"] is not None]
+    last = values[-LAST_EVALUATIONS:]
+    return {
+        "best_accuracy": max(filter(math.isfinite, values), default=None),
+        "last5_accuracy": ratio(sum(last), len(last)),
+    }
 
 
 def _recorded_means(rows: list[Row], byzantine: set[int]) -> Row:

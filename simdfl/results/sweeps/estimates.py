@@ -67,9 +67,10 @@ def counted(tables: SweepTables) -> pd.DataFrame:
     figures = runs.select_dtypes("number").columns.difference(["point", "seed", *tables.keys])
     values = runs[figures].astype(float)
     runs[figures] = values.where(np.isfinite(values)).where(done, axis="index")
+    runs = runs.copy()  # joins the columns into few blocks again; pandas warns of over a hundred
     runs["completed"] = done
     if tables.runs.attrs.get(REGRESSION):
-        runs = runs.assign(**{shown: runs[stored] for stored, shown in IN_REGRESSION.items()})
+        runs = runs.assign(**{shown: runs[stored] for stored, shown in IN_REGRESSION.items() if stored in runs})
     if {"byzantine", "byzantine_removed"} <= set(runs):
         runs["removed_share"] = runs["byzantine_removed"] / runs["byzantine"].where(runs["byzantine"] > 0)
     if {"honest_banned", "honest_unseated"} <= set(runs):

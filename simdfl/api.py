@@ -58,8 +58,10 @@ def simulate(
         Whether to run the scenario's baselines too.
     on_evaluation : callable, optional
         Called in this process after each evaluation of the scenario, not of its baselines, with an object that
-        has the columns of ``run.steps``: ``step``, ``accuracy``, ``loss`` and so on. If it returns True the run
-        stops, with the outcome ``stopped``. What it raises, such as Optuna's ``TrialPruned``, is passed on.
+        has the columns of ``run.steps``: ``step``, ``accuracy``, ``finished_s``, ``sent_bytes`` and so on. A
+        value that a lagging peer could still change is absent from ``vars(row)``, and reads as None. If it
+        returns True the run stops, with the outcome ``stopped``. What it raises, such as Optuna's
+        ``TrialPruned``, is passed on.
     twin : bool, optional
         Whether to run the unverified twin afterwards, for ``run.overhead``. Unless given, it runs if the protocol
         verifies and the job is not large, but not with ``baselines=False`` or `on_evaluation`.

@@ -8,13 +8,23 @@ from multiprocessing.connection import Connection
 from types import SimpleNamespace
 from typing import Any
 
+from simdfl.results.metrics.columns import TABLES
+
 Callback = Callable[[SimpleNamespace], object]
 Ask = Callable[[dict[str, Any]], bool]
 """Gets an evaluated row of the table ``steps``, and returns whether the run is to stop."""
 
 
+class Evaluation(SimpleNamespace):
+    """A row of ``steps``. A column whose value is not final yet is absent from ``vars``, and reads as None."""
+
+    def __getattr__(self, name: str) -> None:
+        if name not in TABLES["steps"]:
+            raise AttributeError(f"run.steps has no column {name!r}")
+
+
 def _stops(callback: Callback, row: dict[str, Any]) -> bool:
-    answer = callback(SimpleNamespace(**row))
+    answer = callback(Evaluation(**row))
     # Only a truth value counts: a callback that ends with `return log.write(...)` does not mean to stop.
     return type(answer).__name__ in ("bool", "bool_") and bool(answer)
 

@@ -87,6 +87,9 @@ class Peer(Actor):
     """Its access to the contracts; None in protocols that have none."""
     is_working = False
     """Whether it is computing an update, or holding one back."""
+    finishes_steps = True
+    """Whether it tells the run of each step that it ends; a server may do that for its clients."""
+    _process: Process | None = None
     slowdown = 1.0
     """The behaviour's factor on passes through the model in the present step."""
 
@@ -150,8 +153,13 @@ class Peer(Actor):
     def start(self) -> Process:
         """Begin to live; a behaviour that acts freely does so beside."""
         self.become(self.behaviour)
-        life = super().start()
+        life = self._process = super().start()
         return life if self.gone_s is None else self.env.process(self._until_gone(life, self.gone_s))
+
+    @property
+    def is_alive(self) -> bool:
+        """Whether its life in the protocol has not ended, as by a crash for good."""
+        return self._process is None or self._process.is_alive
 
     def _until_gone(self, life: Process, gone_s: float) -> Life:
         yield self.env.any_of([life, self.env.sleep(gone_s)])

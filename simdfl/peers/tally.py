@@ -80,6 +80,20 @@ class UpdateTally:
         """Return whether an aggregator has gone on without a peer's update."""
         return peer in self._missed.get(step, ())
 
+    def unsent(self, step: int) -> set[int]:
+        """Return the peers whose update an aggregator has waited for, and who have not sent it so far."""
+        return self._due.get(step, Counter()).keys() - self._sent.get(step, set())
+
+    def of_step(self, step: int) -> UpdateTally:
+        """Return a copy that knows only one step."""
+        copy = UpdateTally()
+        copy._sent[step].update(self._sent.get(step, ()))
+        copy._dropped[step].update(self._dropped.get(step, ()))
+        copy._due[step].update(self._due.get(step, ()))
+        copy._missed[step].update(self._missed.get(step, ()))
+        copy._dropped_out = self._dropped_out
+        return copy
+
     def missed(self) -> Iterator[tuple[int, int]]:
         """Yield the step and the peer of each update that was sent, and that any aggregator has missed."""
         return ((step, peer) for step, peers in self._missed.items() for peer in peers.keys() & self._sent[step])

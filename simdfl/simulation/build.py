@@ -35,6 +35,7 @@ from simdfl.rng import Rng
 from simdfl.scenario import Scenario
 from simdfl.scenario.inert_keys import is_routed
 from simdfl.scenario.manifest_settings import learning_rate
+from simdfl.simulation.analysis.evaluation_feed import EvaluationFeed
 from simdfl.simulation.analysis.tables import collect_result
 from simdfl.simulation.assembly.byzantine_relays import let_relays_meddle
 from simdfl.simulation.assembly.deadlines import device, set_deadlines
@@ -182,6 +183,7 @@ def _assemble(scenario: Scenario, progress: Progress | None, store: Nothing, not
         peer.watch_gradient, peer.tally = observer.gradients.note, observer.tally
     metered = [peers[index] for index in honest - turning_byzantine(changes, scenario.protocol.steps)]
     observer.meter = Meter(metered, network.transport, None if world.chains is None else world.chains.paid)
+    observer.listener = EvaluationFeed(world)
     if changes:
         observer.step_begins = Turns(world, coalition, changes).step_begins
     return world
@@ -194,7 +196,7 @@ def _watch_acts(
     members: list[list[int]],
     changes: list[Changed],
 ) -> Acts:
-    """Count what the groups and turns do; `members` has the peers of each group of adversaries, then of faults."""
+    """Count what the groups and turns do; `members` has the peers of all adversaries, then of all faults."""
     acts = Acts(observer.steps, scenario.protocol.steps)
     groups = {
         f"{section}.{index}": group

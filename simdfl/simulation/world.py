@@ -128,7 +128,6 @@ class World:
         try:
             with collecting(self.notices):
                 self._run()
-                self.observer.close()
             if self.chain is not None and self.chain.history.abort_reason:
                 outcome = f"aborted: {self.chain.history.abort_reason} (step {self.chain.history.open_step})"
             elif self._lacks_anchor():
@@ -143,6 +142,8 @@ class World:
             outcome = f"stopped: {error}"
         finally:
             gc.set_threshold(*thresholds)
+        with collecting(self.notices):
+            self.observer.close()
         for peer in self.peers:
             peer.processor.report_running()
         self.network.transport.count_unfinished()

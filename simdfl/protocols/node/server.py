@@ -103,6 +103,7 @@ class NodeClient(NodePeer):
     """
 
     default_marker = Update
+    finishes_steps = False
     _counts_steps = False
     _has_computed = False
 

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Set
 
 from simdfl.aggregation.tolerance import has_enough_inputs, tolerated
 from simdfl.notices import Notice
-from simdfl.peers.tally import FATES, LATE, USED
+from simdfl.peers.tally import FATES, LATE, USED, UpdateTally
 from simdfl.simulation.recording.result import Row
 from simdfl.simulation.world import World
 
@@ -16,10 +16,18 @@ Fates = list[tuple[int, int, str]]
 
 def fates_of(world: World) -> Fates:
     """Return the step, the peer and the fate of each update that was due in a finished step."""
-    tally, steps = world.observer.tally, world.observer.steps
+    return _fates(world, world.observer.tally, world.observer.steps.keys())
+
+
+def fates_in(world: World, step: int) -> Fates:
+    """Return those of one step, while the run may go on."""
+    return _fates(world, world.observer.tally.of_step(step), {step})
+
+
+def _fates(world: World, tally: UpdateTally, steps: Set[int]) -> Fates:
     if world.job is not None and world.chain is not None:  # here the contracts decide for all aggregators
         history = world.chain.history
-        for step in steps.keys() & history.counted.keys():
+        for step in steps & history.counted.keys():
             posted = set(history.posted[step])
             tally.collected(step, posted.union(history.expected[step]), posted)
             tally.dropped(step, posted.difference(history.counted[step]))

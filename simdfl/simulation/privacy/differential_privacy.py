@@ -7,6 +7,7 @@ from bisect import bisect_right
 from collections import Counter
 from collections.abc import Iterable
 from functools import partial
+from itertools import islice
 
 import numpy as np
 
@@ -123,6 +124,29 @@ def _releases(world: World, dp: DifferentialPrivacy, peer: int, updates: int) ->
     return Releases(expected_batch(engine, samples) / samples, updates * engine.batching.steps(samples))
 
 
+def epsilon_after(world: World, step: int) -> float | None:
+    """Return the greatest ε that an honest peer has spent on the steps up to this one; None without noise."""
+    dp, noise = world.scenario.learning.privacy.dp, world.training.noise
+    if dp is None or noise is None or not noise.gaussian.multiplier:
+        return None
+    return _spent(world, dp, _exposed(world, dp), step)
+
+
+def _exposed(world: World, dp: DifferentialPrivacy) -> list[int]:
+    """Return the honest peers that have released anything; under central noise one, as all are alike."""
+    noise = world.training.noise
+    assert noise is not None
+    exposed = filter(noise.released, world.observer.honest)
+    return list(islice(exposed, 1 if dp.noise == "central" else None))
+
+
+def _spent(world: World, dp: DifferentialPrivacy, among: Iterable[int], step: float = math.inf) -> float:
+    noise = world.training.noise
+    assert noise is not None
+    counts = (_releases(world, dp, peer, bisect_right(noise.released(peer), step)) for peer in among)
+    return worst_epsilon(noise.gaussian.multiplier, counts, dp.delta)
+
+
 def add_epsilon(world: World, steps: list[Row], peers: list[Row]) -> Row:
     """Add ε to the rows of evaluated steps and of honest peers, and return the run's figures on privacy."""
     for row in (*steps, *peers):
@@ -134,20 +158,12 @@ def add_epsilon(world: World, steps: list[Row], peers: list[Row]) -> Row:
     figures = {"noise_multiplier": multiplier, "dp_unit": dp.unit}
     if not multiplier:
         return figures
-    exposed = [peer for peer in honest if noise.released(peer)]
-    if dp.noise == "central":  # all are alike, and they may be millions
-        del exposed[1:]
-
-    def spent(among: Iterable[int], step: float = math.inf) -> float:
-        counts = (_releases(world, dp, peer, bisect_right(noise.released(peer), step)) for peer in among)
-        return worst_epsilon(multiplier, counts, dp.delta)
-
     for row in steps:
         if row["loss"] is not None:
-            row["epsilon"] = spent(exposed, row["step"])
+            row["epsilon"] = epsilon_after(world, row["step"])
     for peer in honest:
-        peers[peer]["epsilon"] = spent([peer])
-    epsilon = spent(exposed)
+        peers[peer]["epsilon"] = _spent(world, dp, [peer])
+    epsilon = _spent(world, dp, _exposed(world, dp))
     if dp.epsilon is not None and epsilon > dp.epsilon:
         world.notices.append(
             Notice(

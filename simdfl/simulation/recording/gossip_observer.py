@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from dataclasses import dataclass, field
 
 import numpy as np
@@ -67,9 +66,6 @@ class GossipObserver(Observer):
     The final model is the mean over the honest peers that made the last step, all of them if nobody did.
     """
 
-    has_crashed: Callable[[int, int], bool]
-    """Whether a peer falls silent before a step."""
-
     def draw_sample(self, rng: np.random.Generator) -> None:
         """Draw whose models are evaluated."""
         honest = sorted(self._honest)
@@ -78,7 +74,6 @@ class GossipObserver(Observer):
         self._test_order: list[int] = rng.permutation(honest).tolist()
         self._snapshots: dict[int, _Snapshot] = {}
         self._done: set[int] = set()
-        self._awaited: dict[int, set[int]] = {}
 
     def _on_step(self, now_s: float, event: StepFinished) -> None:
         if event.peer not in self._honest or self.peer_states is None:
@@ -98,17 +93,6 @@ class GossipObserver(Observer):
             self._done.add(event.peer)
         if is_first and self._progress is not None:
             self._progress(event.step, now_s, row["accuracy"], self.removed_count)
-        if self.on_evaluation is not None and event.peer in self.sample and row["accuracy"] is not None:
-            self._await_evaluation(event)
-
-    def _await_evaluation(self, event: StepFinished) -> None:
-        """Tell the callback of a step once all evaluated peers that are alive have made it."""
-        if event.step not in self._awaited:
-            self._awaited[event.step] = {peer for peer in self.sample if not self.has_crashed(peer, event.step)}
-        awaited = self._awaited[event.step]
-        if awaited == {event.peer}:
-            self._tell_evaluation(event.step)
-        awaited.discard(event.peer)
 
     def _figures(self, event: StepFinished, state: ModelState) -> dict[str, float | None]:
         """Take one more model of this step into account and return the step's figures so far."""

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from itertools import accumulate
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
@@ -11,6 +10,8 @@ if TYPE_CHECKING:
     from simdfl.network.transport import Transport
     from simdfl.peers.peer import Peer
     from simdfl.simulation.recording.result import Row
+
+COSTS = ("sent_bytes", "busy_s", "gas")
 
 
 class Meter:
@@ -32,6 +33,8 @@ class Meter:
         self._count, self._transport, self._chain = max(1, len(peers)), transport, chain
         self._busy_s = 0.0
         self._readings: dict[int, tuple[int, float, int]] = {}
+        self._gas = [0]
+        """By the number of blocks, the gas in these."""
         transport.meter([peer.index for peer in peers])
         add_work = self._add_work  # one bound method for all
         for peer in peers:
@@ -45,15 +48,15 @@ class Meter:
         height = 0 if self._chain is None else len(self._chain.blocks)
         self._readings[step] = self._transport.metered_bytes, self._busy_s, height
 
+    def costs_of(self, step: int) -> Row:
+        """Return the :data:`COSTS` at a step's reading; a chain has only final blocks, whose gas stays paid."""
+        if step not in self._readings:
+            return {}
+        sent, busy_s, height = self._readings[step]
+        for block in () if self._chain is None else self._chain.blocks[len(self._gas) - 1 : height]:
+            self._gas.append(self._gas[-1] + block.gas_used - block.outside_gas)
+        return dict(zip(COSTS, (sent / self._count, busy_s / self._count, self._gas[height])))
+
     def costs(self) -> dict[int, Row]:
-        """Return the cumulative costs by step; gas is that of the blocks that no reorganisation has undone."""
-        blocks = () if self._chain is None else self._chain.blocks
-        gas = [0, *accumulate(block.gas_used - block.outside_gas for block in blocks)]
-        return {
-            step: {
-                "sent_bytes": sent / self._count,
-                "busy_s": busy_s / self._count,
-                "gas": gas[min(height, len(blocks))],
-            }
-            for step, (sent, busy_s, height) in self._readings.items()
-        }
+        """Return the cumulative costs by step."""
+        return {step: self.costs_of(step) for step in self._readings}

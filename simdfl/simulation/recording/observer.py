@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import pairwise
-from typing import Any
+from typing import Any, Protocol
 
 import numpy as np
 
@@ -18,7 +18,7 @@ from simdfl.learning.poison import Records
 from simdfl.peers.tally import UpdateTally
 from simdfl.protocols.events import PeerPenalised, PeerRemoved, StepFinished
 from simdfl.protocols.training import ModelState, Training
-from simdfl.simulation.recording.meter import Meter
+from simdfl.simulation.recording.meter import COSTS, Meter
 from simdfl.simulation.recording.result import Row
 from simdfl.simulation.recording.sent_gradients import SentGradients
 from simdfl.trace import TraceRecorder
@@ -30,6 +30,19 @@ EVALUATED = ("accuracy", "loss", "accuracy_worst", "consensus_distance", "attack
 
 class RunStopped(SimdflError):
     """The user's callback has asked for the end of the run."""
+
+
+class StepListener(Protocol):
+    """Follows the ends of steps for the user's callback, and may raise :class:`RunStopped`."""
+
+    def before_step_ends(self, step: int) -> None:
+        """Take note that the first peer is about to finish a step."""
+
+    def on_finished(self, step: int, peer: int) -> None:
+        """Take note that a peer has finished a step, whose row has been updated."""
+
+    def close(self) -> None:
+        """Take note that the run is over."""
 
 
 @dataclass(frozen=True)
@@ -94,6 +107,10 @@ class Observer:
         """Called as soon as the first peer has finished the step before; again when others have."""
         self.on_evaluation: Callable[[Row], bool] | None = None
         """Gets each evaluated row; True stops the run."""
+        self.listener: StepListener | None = None
+        """What calls `on_evaluation`; it hears of nothing unless that is set."""
+        self.has_split = False
+        """Whether honest peers have ever ended a step with different models."""
         self._training = training
         self._honest = honest
         self._turned_byzantine: set[int] = set()
@@ -101,9 +118,6 @@ class Observer:
         self._last = steps - 1
         self._every = every
         self._progress = progress
-        self._has_split = False
-        self._untold: int | None = None
-        """An evaluated step that the callback has not seen, as most peers may end it with another model."""
         self._current_step = 0
         self._event_before = ContractEvent("", "{}")
         self._cases: dict[int, Row] = {}
@@ -112,7 +126,7 @@ class Observer:
         """Record an event (a :data:`~simdfl.trace.Tracer`)."""
         self.recorder(now_s, event)
         if isinstance(event, StepFinished):
-            self._on_step(now_s, event)
+            self._on_finished(now_s, event)
             if self.step_begins is not None:
                 self.step_begins(event.step + 1)
         elif isinstance(event, PeerRemoved):
@@ -132,6 +146,15 @@ class Observer:
         """Who has been honest so far."""
         return self._honest - self._turned_byzantine
 
+    def _on_finished(self, now_s: float, event: StepFinished) -> None:
+        listener = None if self.on_evaluation is None else self.listener
+        counts = event.peer in self._honest or event.peer == self.server
+        if listener is not None and counts and event.step not in self.steps:
+            listener.before_step_ends(event.step)
+        self._on_step(now_s, event)
+        if listener is not None and event.step in self.steps:
+            listener.on_finished(event.step, event.peer)
+
     def _on_step(self, now_s: float, event: StepFinished) -> None:
         """Count a peer for its model; a step's row shows the one that most hold, and of equals the first."""
         is_honest = event.peer in self._honest and event.peer not in self._turned_byzantine
@@ -142,25 +165,26 @@ class Observer:
             self._read_meter(event.step)
             self._on_first(now_s, event, self.peer_states(event.peer))
             return
-        is_left_out = any(self.tally.was_missed(step, event.peer) for step in (event.step, event.step + 1))
-        is_left_out |= (event.step + 1, event.peer) in self.tally.crashes  # that delay belongs to the next step
-        if not (self.has_server and is_left_out):
+        if not self.is_left_out(event.step, event.peer):
             row["finished_s"] = now_s
             self._read_meter(event.step)
         holders = row["models"]
         holders[event.state] += 1
-        self._has_split |= len(holders) > 1
+        self.has_split |= len(holders) > 1
         if holders[event.state] > holders[bytes.fromhex(row["state"])]:
             self._report(event.step, self.peer_states(event.peer))
-        if self._untold == event.step and 2 * holders[event.state] > len(self._honest):
-            self._tell_untold()
+
+    def is_left_out(self, step: int, peer: int) -> bool:
+        """Return whether a server has gone on without a client, which therefore does not prolong the step."""
+        was_missed = any(self.tally.was_missed(one, peer) for one in (step, step + 1))
+        has_crashed = (step + 1, peer) in self.tally.crashes  # that delay belongs to the next step
+        return self.has_server and (was_missed or has_crashed)
 
     def _read_meter(self, step: int) -> None:
         if self.meter is not None:
             self.meter.read(step)
 
     def _on_first(self, now_s: float, event: StepFinished, state: ModelState) -> None:
-        self._tell_untold()
         row = self._row(event.step, now_s, state, event.state) | self._evaluated(event.step, state)
         self.steps[event.step], self.final_state = row, state
         self.gradients.close(event.step)
@@ -168,10 +192,6 @@ class Observer:
             self.publish(event.step, event.peer, state)
         if self._progress is not None:
             self._progress(event.step, now_s, row["accuracy"], self.removed_count)
-        self._untold = None if row["accuracy"] is None else event.step
-        may_be_odd_one_out = event.peer != self.server and (self._has_split or self.tally.has_gaps(event.step))
-        if not may_be_odd_one_out:
-            self._tell_untold()
 
     def _report(self, step: int, state: ModelState) -> None:
         """Make another model that of a step."""
@@ -179,27 +199,20 @@ class Observer:
         if step == max(self.steps):
             self.final_state = state
 
+    def is_evaluated(self, step: int) -> bool:
+        """Return whether a step's model is tested; a restored one is, so that no undone target counts as met."""
+        return not step % self._every or step == self._last or step + 1 in self.rollback_targets
+
     def _evaluated(self, step: int, state: ModelState) -> Row:
-        # Restored weights are always evaluated, so that no undone target counts as reached.
-        if step % self._every and step != self._last and step + 1 not in self.rollback_targets:
+        if not self.is_evaluated(step):
             return {}
         found = self._training.evaluate(state)
         return {"accuracy": found.accuracy, "loss": found.loss, "attack_success": self.attack_success(state)}
 
-    def _tell_untold(self) -> None:
-        step, self._untold = self._untold, None
-        if step is not None:
-            self._tell_evaluation(step)
-
     def close(self) -> None:
-        """Show the callback an evaluation that still waits for a majority, as the run is over."""
-        self._tell_untold()
-
-    def _tell_evaluation(self, step: int) -> None:
-        """Show the callback a step whose evaluation is complete; after the last one there is nothing to stop."""
-        row = {column: value for column, value in self.steps[step].items() if column != "models"}
-        if self.on_evaluation is not None and self.on_evaluation(row) and step != self._last:
-            raise RunStopped(f"by on_evaluation after step {step}")
+        """Show the callback the evaluations that still wait for a peer, as the run is over."""
+        if self.listener is not None:
+            self.listener.close()
 
     def _row(self, step: int, now_s: float, state: ModelState, model: bytes) -> Row:
         """Return the row of a step that somebody has just finished, not evaluated yet."""
@@ -293,14 +306,16 @@ class Observer:
             seen.add(row["peer"])
         return count
 
+    def step_row(self, step: int) -> Row:
+        """Return the row of a step as it stands."""
+        row = self.steps[step] | ({} if self.meter is None else self.meter.costs_of(step))
+        row["distinct_models"] = len(row.pop("models"))
+        return row
+
     def step_rows(self) -> list[Row]:
         """Return one row per finished step, in order; a step has ended at the latest when the next one has."""
-        rows, costs = [], {} if self.meter is None else self.meter.costs()
-        for step in sorted(self.steps):
-            row = self.steps[step] | costs.get(step, {})
-            row["distinct_models"] = len(row.pop("models"))
-            rows.append(row)
+        rows = [self.step_row(step) for step in sorted(self.steps)]
         for later, row in pairwise(reversed(rows)):
             if row["finished_s"] > later["finished_s"]:
-                row |= {key: later[key] for key in ("finished_s", *costs.get(later["step"], ()))}
+                row |= {key: later[key] for key in ("finished_s", *COSTS) if key in later}
         return rows

@@ -21,7 +21,6 @@ from simdfl.rng import Rng
 from simdfl.scenario.contract_terms import deadlines
 from simdfl.scenario.sections import RuleConfig
 from simdfl.simulation.assembly.deadlines import Need, need_to_send
-from simdfl.simulation.recording.gossip_observer import GossipObserver
 from simdfl.simulation.setups.base import Setup
 from simdfl.simulation.world import World
 from simdfl.support.store import Nothing
@@ -82,8 +81,6 @@ def add_gossip(world: World, rng: Rng, seats: list[Seat]) -> None:
     world.notices += _weak_combinations(world)
     if not world.traits.is_synchronous:
         world.late_notices.append(lambda: _unmerged_models(job.peers))
-    if isinstance(world.observer, GossipObserver):
-        world.observer.has_crashed = lambda peer, step: job.peers[peer].has_crashed(step)
 
 
 def _weak_combinations(world: World) -> Iterator[Notice]:

@@ -23,7 +23,6 @@ from simdfl.scenario.inert_keys import is_routed
 from simdfl.simulation.assembly.byzantine_relays import let_peers_meddle
 from simdfl.simulation.assembly.chains import given_profile
 from simdfl.simulation.assembly.deadlines import Need, computing_s, device, need_at_server, need_to_send
-from simdfl.simulation.recording.gossip_observer import GossipObserver
 from simdfl.simulation.recording.personal_models import PersonalModels
 from simdfl.simulation.setups.base import Setup
 from simdfl.simulation.setups.baseline import DOWNLOAD, server_rules
@@ -99,8 +98,6 @@ class NodeSetup(Setup):
             job.server.rules = server_rules(world, extra_s)
         self._add_services(world, job, store)
         let_peers_meddle(world)
-        if isinstance(world.observer, GossipObserver):
-            world.observer.has_crashed = lambda peer, step: job.peers[peer].has_crashed(step)
         # An own graph also counts and names the peers, and its links can have latencies.
         if world.traits.follows_directions or is_routed(scenario) or "notes" in world.network.overlay.graph:
             job.used.add("topology")

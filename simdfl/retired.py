@@ -6,6 +6,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from functools import lru_cache
 from typing import Any
 
@@ -23,12 +24,25 @@ from simdfl.learning.partitioning.private_shards import Shards
 from simdfl.results.metrics.columns import METRICS, OF_TABLE
 from simdfl.results.metrics.measures import measure_of
 from simdfl.results.metrics.run_metrics import CLASSES
+from simdfl.results.metrics.run_overhead import (
+    PER_STEP,
+    UNTIL_TARGET,
+    WHAT,
+    has_negligible_gradients,
+    rounded_fees,
+    target_text,
+    telling,
+    twin_step_s,
+)
+from simdfl.results.storage.tables import RunTables
 from simdfl.results.sweeps.conditions import BREAKS, CONDITION, broken_seeds, how_broken, loses_honest, with_level
+from simdfl.results.text.model_sheets import score, score_name
 from simdfl.results.text.sweep_sheets import MEASURES
 from simdfl.rng import Rng
 from simdfl.scenario import Scenario
 from simdfl.simulation.assembly.deadlines import Need, need_to_send, needs_of
 from simdfl.simulation.world import World
+from simdfl.support.formatting import NONE, number
 
 FURTHER = {name: measure_of(name) for name, column in METRICS.items() if column.label and name not in MEASURES}
 ALONE = {name: column.label_alone for name, column in METRICS.items() if column.label_alone}
@@ -122,3 +136,37 @@ def _where(own: pd.DataFrame, chosen: pd.Series, most: int) -> str:
             f"under {listed}" + (with_level(own, " or ".join(found)) if len(found) < len(levels) else "")
         )
     return "; ".join(parts)
+
+
+def tiles(tables: RunTables) -> list[tuple[str, str]]:
+    """Return what the run came to in a few numbers: (value, meaning)."""
+    figures = tables.figures(tables.main)
+    found = [(score(tables, figures["accuracy"]), f"final {score_name(tables)}")]
+    if figures["byzantine"] and figures["byzantine_removed"] is not None:
+        found.append((f"{figures['byzantine_removed']} of {figures['byzantine']}", "Byzantine peers removed"))
+        found.append((str(figures["honest_banned"] + figures["honest_unseated"]), "honest peers removed"))
+    if ratios := overhead_tiles(tables.overhead, figures):
+        return [*found, *ratios]
+    found.append(
+        (NONE if figures["step_s"] is None else f"{figures['step_s']:.3f} s", "simulated time of a step")
+    )
+    if figures["gas"]:
+        found.append((f"{figures['gas'] / 1e6:.3g} M", "gas a step"))
+    return found
+
+
+def overhead_tiles(overhead: Mapping[str, Any], figures: Mapping[str, Any]) -> list[tuple[str, str]]:
+    """Return the ratios as (value, meaning): to the target, or per step where there is none for that."""
+    if overhead.get("step_ratio") is None:
+        return []
+    target, is_reached = target_text(overhead, figures), overhead["time_to_target_ratio"] is not None
+    columns, until = (UNTIL_TARGET, f"to {target}") if is_reached else (PER_STEP, "per step")
+    found = [("unreached", target)] if overhead["target_reached"] == 0 else []
+    for key, column in telling(columns, figures, overhead).items():
+        if key == "time" and has_negligible_gradients(figures):
+            added_s = figures["step_s"] - twin_step_s(overhead, figures)
+            found.append((f"{number(added_s)} s", "added to the twin's step"))
+        elif overhead[column] is not None:
+            how = ", estimated" if is_reached and key != "time" and not overhead.get("costs_counted") else ""
+            found.append((f"{number(overhead[column])} ×", f"the twin's {WHAT[key]} {until}{how}"))
+    return [*found, (rounded_fees(overhead["fees_eth"]), "fees")] if overhead["fees_eth"] else found

@@ -357,6 +357,8 @@ ATTRIBUTES["simdfl.results.text.run_sheets"] = dict.fromkeys(
     ],
     "simdfl.results.text.model_sheets",
 )
+ATTRIBUTES["simdfl.results.text.run_sheets"] |= dict.fromkeys(["tiles", "overhead_tiles"], "simdfl.retired")
+ATTRIBUTES["simdfl.results.metrics.run_overhead"] = {"overhead_tiles": "simdfl.retired"}
 ATTRIBUTES["simdfl.plugins.registry"] = dict.fromkeys(["WORDS", "in_words"], "simdfl.plugins.binding")
 ATTRIBUTES["simdfl.plugins.registry"] |= {"ALMOST": "simdfl.plugins.subclasses"}
 ATTRIBUTES["topologies.files"] = {"READERS": "simdfl.retired"}

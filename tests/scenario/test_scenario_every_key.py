@@ -301,7 +301,9 @@ def outcome(protocol, *batches):
     except UserError as error:
         return str(error)
     figures = {
-        key: value for key, value in result.summary.items() if key not in ("notices", "overlay", "deadlines")
+        key: value
+        for key, value in result.summary.items()
+        if key not in ("notices", "overlay", "deadlines", "acts")
     }
     rules = result.terms, world.chains and [chain.profile for chain in world.chains.all]
     tables = result.steps, result.gradients, result.traffic, result.assurance, result.accounts

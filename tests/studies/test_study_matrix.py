@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from pathlib import Path
+from types import SimpleNamespace
 
 import pandas as pd
 import pytest
@@ -149,3 +150,10 @@ def test_a_fined_peer_counts_as_removed_only_once_it_is_banned(steps, removed):
     result = nodes.run("committee", attack)
     assert result.removals
     assert describe(all_cells(["nan"], ["committee"])[-1], result)["removed"] == removed
+
+
+def test_a_final_success_of_zero_is_reported_as_zero():
+    steps = [{"attack_success": 0.49}, {"attack_success": 0.0}]
+    known = {"peers": [], "removals": [], "outcome": "completed", "accuracy": 0.9, "summary": {"step_s": 1.0}}
+    result = SimpleNamespace(steps=steps, attack_success=0.0, **known)
+    assert describe(make_cell("backdoor", "parameter_server"), result)["attack_success"] == 0.0

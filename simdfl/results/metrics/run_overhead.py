@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from decimal import Decimal
 from typing import TYPE_CHECKING, Any
 
+from simdfl.releases.old_modules import moved_from
 from simdfl.results.metrics.overhead import Row, given_target, ratios, target_words, why_times_mislead
 from simdfl.results.metrics.run_metrics import run_figures
 from simdfl.scenario.twin import TWIN, twin_among, verifies
@@ -98,7 +99,7 @@ def has_negligible_gradients(figures: Mapping[str, Any]) -> bool:
     return bool(gradient_s and step_s and gradient_s < NEGLIGIBLE * step_s)
 
 
-def _telling(
+def telling(
     columns: Mapping[str, str], figures: Mapping[str, Any], overhead: Mapping[str, Any]
 ) -> dict[str, str]:
     """Return the columns without those whose ratios would mislead."""
@@ -139,14 +140,14 @@ def lead_sentence(overhead: Mapping[str, Any], about: Mapping[str, Any], traits:
         return why_unmeasured(overhead, traits)
     figures = about["figures"]
     if not (reaching := why_no_ratios_to_target(overhead, figures)):
-        taken = _times(overhead, _telling(UNTIL_TARGET, figures, overhead))
+        taken = _times(overhead, telling(UNTIL_TARGET, figures, overhead))
         how = "" if overhead.get("costs_counted") else " (all but the time is estimated from a step's means)"
         reaching = f"Reaching {target_text(overhead, figures)} takes {taken}, set-up included{how}."
     said = [
         f"Overhead against {_twin(overhead)}, the same training without verification or attackers.",
         why_times_mislead(overhead),
         reaching,
-        f"A step takes {_times(overhead, _telling(PER_STEP, figures, overhead))}.",
+        f"A step takes {_times(overhead, telling(PER_STEP, figures, overhead))}.",
         "Bytes and work are those of honest peers." if "honest_bytes" in figures else "Bytes are all peers'.",
         f"The run pays {rounded_fees(overhead['fees_eth'])} in fees." if overhead["fees_eth"] else "",
         TOY_GRADIENTS if has_negligible_gradients(figures) else "",
@@ -159,18 +160,13 @@ def twin_step_s(overhead: Mapping[str, Any], figures: Mapping[str, Any]) -> floa
     return float(figures["step_s"] / overhead["step_ratio"])
 
 
-def overhead_tiles(overhead: Mapping[str, Any], figures: Mapping[str, Any]) -> list[tuple[str, str]]:
-    """Return the ratios as (value, meaning): to the target, or per step where there is none for that."""
-    if overhead.get("step_ratio") is None:
-        return []
-    target, is_reached = target_text(overhead, figures), overhead["time_to_target_ratio"] is not None
-    columns, until = (UNTIL_TARGET, f"to {target}") if is_reached else (PER_STEP, "per step")
-    found = [("unreached", target)] if overhead["target_reached"] == 0 else []
-    for key, column in _telling(columns, figures, overhead).items():
-        if key == "time" and has_negligible_gradients(figures):
-            added_s = figures["step_s"] - twin_step_s(overhead, figures)
-            found.append((f"{number(added_s)} s", "added to the twin's step"))
-        elif overhead[column] is not None:
-            how = ", estimated" if is_reached and key != "time" and not overhead.get("costs_counted") else ""
-            found.append((f"{number(overhead[column])} ×", f"the twin's {WHAT[key]} {until}{how}"))
-    return [*found, (rounded_fees(overhead["fees_eth"]), "fees")] if overhead["fees_eth"] else found
+def until_target_sentence(overhead: Mapping[str, Any], figures: Mapping[str, Any]) -> str:
+    """Return the ratios of work and bytes until the target; nothing unless both runs reach it."""
+    if overhead.get("time_to_target_ratio") is None:
+        return ""
+    columns = telling({key: UNTIL_TARGET[key] for key in ("work", "bytes")}, figures, overhead)
+    how = "" if overhead.get("costs_counted") else ", as estimated from a step's means"
+    return f"Until the target, set-up included, the run takes {_times(overhead, columns)} of the twin{how}."
+
+
+__getattr__ = moved_from(__name__)

@@ -9,6 +9,7 @@ from matplotlib.axes import Axes
 from simdfl.results.report.drawing import Picture, canvas, label, line_look
 from simdfl.results.storage.tables import RunTables
 from simdfl.results.text.model_sheets import tested_on
+from simdfl.results.text.twin_words import run_label
 from simdfl.support.formatting import percent
 
 MOST_CLASSES = 20
@@ -28,7 +29,8 @@ def breakdown_picture(tables: RunTables) -> Picture | None:
     figure, axes = canvas(len(panels))
     told = [draw(one, rows, tables.runs) for one, (draw, rows) in zip(axes, panels)]
     lines = {str(line.get_label()): line for one in axes for line in one.lines}
-    figure.legend(lines.values(), lines.keys(), loc="outside lower center", ncols=4, fontsize=9)
+    names = [run_label(tables, run) for run in lines]
+    figure.legend(lines.values(), names, loc="outside lower center", ncols=4, fontsize=9)
     data = pd.concat([rows.filter(["run", "peer", "name", "accuracy", "recall"]) for _, rows in panels])
     title = " and ".join(one.get_title("left") or one.get_title() for one in axes).capitalize()
     caption = f"Measured after the last step. {tested_on(tables)}".strip()

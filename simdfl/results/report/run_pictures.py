@@ -33,6 +33,7 @@ from simdfl.results.report.leakage_picture import leakage_picture
 from simdfl.results.report.partition_picture import partition_picture
 from simdfl.results.storage.tables import RunTables, each
 from simdfl.results.text.model_sheets import is_regression, score, score_name
+from simdfl.results.text.twin_words import run_label
 from simdfl.units import format_bytes
 
 TRAFFIC = ("gradient", "control", "beacon", "chain")
@@ -144,7 +145,9 @@ def learning_picture(tables: RunTables) -> Picture:
         number_powers(right.yaxis)
     cap_loss(right, [losses for _, losses in steps.groupby("run")["loss"]])
     if left.lines:
-        figure.legend(*left.get_legend_handles_labels(), loc="outside lower center", ncols=6, handlelength=2.6)
+        handles, names = left.get_legend_handles_labels()
+        names = [run_label(tables, name) for name in names]
+        figure.legend(handles, names, loc="outside lower center", ncols=6, handlelength=2.6)
     last = steps.groupby("run", sort=False)["accuracy"].last()
     said = "; ".join(f"{run} ends at {score(tables, value)}" for run, value in last.items())
     return Picture(
@@ -211,9 +214,10 @@ def overhead_picture(tables: RunTables) -> Picture:
     """Return the overhead by component: bytes, work and time of a step, for every run."""
     data = cost_data(tables)
     figure, (first, second, third) = canvas(3, height=1.9 + 0.42 * len(data), width=11.0)
-    stack(first, data, "run", {f"{name}_bytes": name for name in TRAFFIC}, 1e-3)
-    stack(second, data, "run", {f"{work}_work_s": work for work in WORK}, 1e3)
-    stack(third, data, "run", TIME)
+    shown = data.assign(run=[run_label(tables, run) for run in data["run"]])
+    stack(first, shown, "run", {f"{name}_bytes": name for name in TRAFFIC}, 1e-3)
+    stack(second, shown, "run", {f"{work}_work_s": work for work in WORK}, 1e3)
+    stack(third, shown, "run", TIME)
     label(first, "Bytes sent", "kB per honest peer and step", "")
     label(second, "Work", "ms per honest peer and step", "")
     label(third, "Time of a step", "s", "")

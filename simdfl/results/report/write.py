@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import os
+from dataclasses import replace
 from pathlib import Path
 
 from simdfl.errors import UserError, WrongPlace
+from simdfl.results.metrics.run_overhead import until_target_sentence
 from simdfl.results.notices import sweep_notes
 from simdfl.results.report.drawing import Picture, report_style
 from simdfl.results.report.run_pictures import run_pictures
@@ -15,17 +17,29 @@ from simdfl.results.storage.tables import PLANNED_RUNS, RunTables, SweepTables
 from simdfl.results.sweeps.conditions import condition_cells
 from simdfl.results.sweeps.estimates import has_values, twin_of
 from simdfl.results.sweeps.sweep_setup import setup_sentences, setup_sheets
-from simdfl.results.text.headline import cost, finding
+from simdfl.results.text.headline import finding
 from simdfl.results.text.html import render
-from simdfl.results.text.run_sentences import headline, leading, sentences, threat_model_sentence
-from simdfl.results.text.run_sheets import all_sheets, tiles
+from simdfl.results.text.opening_costs import opening_costs
+from simdfl.results.text.rollback import rollback_sentence
+from simdfl.results.text.run_sentences import (
+    attack_sentence,
+    by_topic,
+    headline,
+    overhead_sentence,
+    removal_sentence,
+    threat_model_sentence,
+)
+from simdfl.results.text.run_sheets import all_sheets
 from simdfl.results.text.sweep_findings import findings
 from simdfl.results.text.sweep_sheets import break_sheets, cost_sheets, report_sheets
+from simdfl.results.text.twin_words import in_one_word, run_label, twin_definition
 from simdfl.results.text.worst_cases import worst_sheets
 from simdfl.scenario.sweeps.sweep_file import FACTOR, VARIANTS
 from simdfl.support.folders import write_whole
 
 TEMPLATE = "report.html.j2"
+SAID_FIRST = (removal_sentence, rollback_sentence, overhead_sentence, attack_sentence)
+"""What the findings and the table of costs have said."""
 
 
 def write_report(folder: Path, page: Path) -> str:
@@ -83,15 +97,20 @@ def _check_place(page: Path) -> None:
 
 def render_run(tables: RunTables, pictures: list[Picture]) -> str:
     """Return the page of a run as HTML, every figure embedded."""
+    labels = {run: run_label(tables, run) for run in tables.runs}
+    costs = opening_costs(tables)
+    topics = {"Notices": [in_one_word(notice) for notice in tables.notices], **by_topic(tables, but=SAID_FIRST)}
+    if until_target := until_target_sentence(tables.overhead, tables.figures(tables.main)):
+        topics.setdefault("Time and money", []).insert(0, until_target)
     return render(
         TEMPLATE,
         name=tables.title,
         about=headline(tables),
         warning=threat_model_sentence(tables),
-        setup=[],
-        findings=list(filter(None, [finding(tables), cost(tables)])),
-        sentences=[*leading(tables), *sentences(tables)],
-        tiles=tiles(tables),
+        setup=list(filter(None, [twin_definition(tables)])),
+        findings=list(filter(None, [finding(tables, labels), rollback_sentence(tables)])),
+        costs=replace(costs, note=in_one_word(costs.note)),
+        topics=topics,
         pictures=pictures,
         sheets=all_sheets(tables),
     )
@@ -102,7 +121,7 @@ def render_sweep(tables: SweepTables, pictures: list[Picture]) -> str:
     keys = [key.removeprefix(f"{VARIANTS}.") for key in tables.keys if key != FACTOR]
     about = f"Sweep of {len(tables.runs)} runs over {', '.join(keys) or 'seeds'}"
     if twin_of(tables.runs) is None and has_values(tables.runs, "step_ratio"):
-        about += ". The twin is the same training, unverified and unattacked"
+        about += ". The twin is the same training without verification or attackers"
     return render(
         TEMPLATE,
         name=tables.name,
@@ -110,8 +129,8 @@ def render_sweep(tables: SweepTables, pictures: list[Picture]) -> str:
         warning=_unfinished(tables),
         setup=setup_sentences(tables),
         findings=findings(tables),
-        sentences=sweep_notes(tables.runs),
-        tiles=[],
+        costs=None,
+        topics={"Notices": [note.removeprefix("Note: ") for note in sweep_notes(tables.runs)]},
         pictures=pictures,
         sheets=[
             *break_sheets(condition_cells(tables)),

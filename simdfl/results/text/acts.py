@@ -48,6 +48,19 @@ def idle_sentence(tables: RunTables) -> str:
     return f"{names[0].upper()}{names[1:]} never acted{consequence}."
 
 
+def acts_sentence(tables: RunTables) -> str:
+    """Return in how many steps each attack and fault of the main run has acted, of those that have."""
+    figures = tables.figures(tables.main)
+    counts = [
+        f"{short_name(group['name'])} acted in {group['steps']}"
+        for group in figures.get("acts", ())
+        if group["steps"]
+    ]
+    if not counts:
+        return ""
+    return f"Of the {figures['steps']} steps, {listed(counts, most=2 * MOST_NAMED)}."
+
+
 def _described(group: dict[str, Any], groups: list[dict[str, Any]], tables: RunTables) -> str:
     """Return a group in words, with its key where its name is not unique, and its start if that is the reason."""
     remarks = []

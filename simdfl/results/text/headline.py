@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+
 from simdfl.notices import INERT_KEY
 from simdfl.results.metrics.overhead import spent, step_costs, why_times_mislead
 from simdfl.results.metrics.run_overhead import (
@@ -25,13 +27,13 @@ SAME_ATTACK = " under the same attack"
 SMALL_JOB = f"Gradients take under {percent(NEGLIGIBLE, 0)} of a step here; open_training is a larger job."
 
 
-def finding(tables: RunTables) -> str:
-    """Return what the main run has learned beside its baselines, and who was removed."""
-    sentences = (idle_sentence, _learned, _attack_success, _removed, _absent)
-    return " ".join(filter(None, (make(tables) for make in sentences)))
+def finding(tables: RunTables, names: Mapping[str, str] | None = None) -> str:
+    """Return what the main run has learned beside its baselines, and who was removed; `names` renames these."""
+    compared = [make(tables, names or {}) for make in (_learned, _attack_success)]
+    return " ".join(filter(None, [idle_sentence(tables), *compared, _removed(tables), _absent(tables)]))
 
 
-def _learned(tables: RunTables) -> str:
+def _learned(tables: RunTables, names: Mapping[str, str]) -> str:
     about, figures = tables.about(tables.main), tables.figures(tables.main)
     value = score(tables, figures["accuracy"])
     reach = f"an R² of {value}" if is_regression(tables) else f"{value} accuracy"
@@ -42,13 +44,13 @@ def _learned(tables: RunTables) -> str:
             f"The run {how} after {figures['steps']} of {about['setting']['steps']} steps{at}: {why.rstrip('.')}."
         )
     who = "Honest peers' models average" if tables.traits(tables.main).has_own_models else "The model ends at"
-    sentence = f"{who} {reach}{_contrast(tables, 'accuracy')}."
+    sentence = f"{who} {reach}{_contrast(tables, 'accuracy', names)}."
     if None in (losses := (figures.get("initial_loss"), figures["loss"])):
         return sentence
     return f"{sentence} The held-out loss goes from {' to '.join(f'{loss:.3f}' for loss in losses)}."
 
 
-def _contrast(tables: RunTables, figure: str) -> str:
+def _contrast(tables: RunTables, figure: str, names: Mapping[str, str]) -> str:
     """Return the lowest and the highest completed baseline: of those under the same attack, if there are any."""
     known = [
         run
@@ -60,25 +62,25 @@ def _contrast(tables: RunTables, figure: str) -> str:
     values = sorted((tables.figures(run)[figure], run) for run in alike or known)
     if not values:
         return ""
-    said = [f"{score(tables, value)} ({_qualified(tables, run)})" for value, run in values]
+    said = [f"{score(tables, value)} ({names.get(run, run)}{_reservation(tables, run)})" for value, run in values]
     span = " and ".join(said) if len(said) <= 2 else f"{said[0]} to {said[-1]}"
     has_attackers = any(attack["peers"] for attack in attacks[tables.main][0])
     is_attacked = alike and has_attackers and not is_attack_absent(tables, tables.main)
     return f", against {span}{SAME_ATTACK if is_attacked else ''}"
 
 
-def _qualified(tables: RunTables, run: str) -> str:
-    """Return a baseline's name, with those of its own settings that deserve no credit for its result."""
+def _reservation(tables: RunTables, run: str) -> str:
+    """Return, to follow a baseline's name, which of its settings deserve no credit for its result."""
     keys = [key for notice in tables.own_notices(run) if notice.code == INERT_KEY for key in notice.key.split()]
     if idle_attacks(tables, run) != idle_attacks(tables, tables.main):
         keys += idle_attacks(tables, run)
-    return f"{run}, where {listed(keys, most=2)} had no effect" if keys else run
+    return f", where {listed(keys, most=2)} had no effect" if keys else ""
 
 
-def _attack_success(tables: RunTables) -> str:
+def _attack_success(tables: RunTables, names: Mapping[str, str]) -> str:
     if (success := tables.figures(tables.main)["attack_success"]) is None:
         return ""
-    contrast = _contrast(tables, "attack_success").removesuffix(SAME_ATTACK)
+    contrast = _contrast(tables, "attack_success", names).removesuffix(SAME_ATTACK)
     if is_attack_absent(tables, tables.main):
         return f"Even so, {percent(success)} of its targets get its label."
     return f"The attack succeeds on {percent(success)} of its targets{contrast}."
@@ -132,21 +134,21 @@ def cost(tables: RunTables) -> str:
     if overhead.get("step_ratio") is not None:
         if why := why_times_mislead(overhead) or why_no_ratios_to_target(overhead, about["figures"]):
             said.append(why)
-        elif _is_small(tables):
+        elif is_small_job(tables):
             said.append(SMALL_JOB)
     elif about["outcome"] == "completed":
         said.append(why_unmeasured(overhead, tables.traits(tables.main)))
     return " ".join(filter(None, said))
 
 
-def _is_small(tables: RunTables) -> bool:
+def is_small_job(tables: RunTables) -> bool:
     """Return whether gradients take next to none of a step, even of one that no attack prolongs."""
     return has_negligible_gradients(tables.figures(attack_free_run(tables) or tables.main))
 
 
 def _spending(tables: RunTables) -> str:
     figures, overhead = tables.figures(tables.main), tables.overhead
-    is_small = has_fair_twin(tables) and _is_small(tables)
+    is_small = has_fair_twin(tables) and is_small_job(tables)
     if overhead.get("costs_counted") and not is_small:
         what, when = f"Reaching {target_text(overhead, figures)}, set-up included,", "Until then"
         time_s, work_s, sent = _until_target(tables)

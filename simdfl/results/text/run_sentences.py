@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Collection, Iterator
 from decimal import Context
+from itertools import chain
 
 from simdfl.results.metrics.overhead import why_times_mislead
 from simdfl.results.metrics.run_overhead import lead_sentence
 from simdfl.results.storage.leakage import leakage_text
 from simdfl.results.storage.tables import RunTables
+from simdfl.results.text.acts import acts_sentence
 from simdfl.results.text.attack_cost import attack_cost, attack_free_run, has_fair_twin
 from simdfl.results.text.bottleneck import bottleneck_sentence, exchange_sentence
 from simdfl.results.text.checks import checks_sentence, speed_up_sentence
@@ -16,6 +18,8 @@ from simdfl.results.text.model_sheets import score
 from simdfl.results.text.privacy import privacy_sentence
 from simdfl.results.text.rollback import rollback_sentence
 from simdfl.units import format_wei
+
+Maker = Callable[[RunTables], str]
 
 
 def headline(tables: RunTables) -> str:
@@ -44,30 +48,27 @@ def leading(tables: RunTables) -> list[str]:
     )
 
 
+def by_topic(tables: RunTables, but: Collection[Maker] = ()) -> dict[str, list[str]]:
+    """Return by heading the sentences of all makers `but` some; a topic without any is left out."""
+    makers: dict[str, tuple[Maker, ...]] = {
+        "Set-up": (setting_sentence, bottleneck_sentence, exchange_sentence, speed_up_sentence),
+        "Peers": (
+            *(removal_sentence, rollback_sentence, acts_sentence),
+            *(resting_sentence, leaving_sentence, absence_sentence, gossip_sentence),
+        ),
+        "Time and money": (overhead_sentence, attack_sentence, sequencer_sentence, accounts_sentence),
+        "Guarantees": (checks_sentence, assurance_sentence, privacy_sentence, leakage_sentence),
+    }
+    topics = {}
+    for heading, own in makers.items():
+        topics[heading] = list(filter(None, (make(tables) for make in own if make not in but)))
+    return {heading: said for heading, said in topics.items() if said}
+
+
 def sentences(tables: RunTables) -> list[str]:
     """Return all else that there is to say, the setting first and the notices last."""
-    makers = (
-        setting_sentence,
-        bottleneck_sentence,
-        exchange_sentence,
-        removal_sentence,
-        rollback_sentence,
-        resting_sentence,
-        leaving_sentence,
-        absence_sentence,
-        gossip_sentence,
-        overhead_sentence,
-        speed_up_sentence,
-        attack_sentence,
-        sequencer_sentence,
-        accounts_sentence,
-        assurance_sentence,
-        checks_sentence,
-        privacy_sentence,
-        leakage_sentence,
-    )
     notices = [f"Note: {notice}" for notice in tables.notices]
-    return [*filter(None, (make(tables) for make in makers)), *notices]
+    return [*chain.from_iterable(by_topic(tables).values()), *notices]
 
 
 def setting_sentence(tables: RunTables) -> str:

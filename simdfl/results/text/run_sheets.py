@@ -12,10 +12,10 @@ from typing import Any
 from contracts_model.court import HELD_BACK
 from simdfl.releases.old_modules import moved_from
 from simdfl.results.metrics.columns import DISCLOSURE, RUN_COLUMNS, TABLES, UPDATES
-from simdfl.results.metrics.run_overhead import overhead_tiles
 from simdfl.results.reasons import readable
 from simdfl.results.sheet import Sheet
 from simdfl.results.storage.tables import RunTables, short_name
+from simdfl.results.text.acts import is_attack_absent
 from simdfl.results.text.model_sheets import TASK_SHEETS, breakdown_sheet, score, score_name, tested_on
 from simdfl.support.formatting import NONE, percent
 from simdfl.units import format_bytes, format_wei, in_one_unit
@@ -28,25 +28,11 @@ def _seconds(value: float | None) -> str:
     return NONE if value is None else f"{value:.3f} s"
 
 
-def tiles(tables: RunTables) -> list[tuple[str, str]]:
-    """Return what the run came to in a few numbers: (value, meaning)."""
-    figures = tables.figures(tables.main)
-    found = [(score(tables, figures["accuracy"]), f"final {score_name(tables)}")]
-    if figures["byzantine"] and figures["byzantine_removed"] is not None:
-        found.append((f"{figures['byzantine_removed']} of {figures['byzantine']}", "Byzantine peers removed"))
-        found.append((str(figures["honest_banned"] + figures["honest_unseated"]), "honest peers removed"))
-    if ratios := overhead_tiles(tables.overhead, figures):
-        return [*found, *ratios]
-    found.append((_seconds(figures["step_s"]), "simulated time of a step"))
-    if figures["gas"]:
-        found.append((f"{figures['gas'] / 1e6:.3g} M", "gas a step"))
-    return found
-
-
 def attacks_of(tables: RunTables, run: str) -> str:
     """Return the names of a run's attacks."""
     attacks = tables.about(run)["setting"]["attacks"]
-    return ", ".join(attack["name"] for attack in attacks if attack["peers"]) or "none"
+    names = ", ".join(attack["name"] for attack in attacks if attack["peers"])
+    return f"{names} (never acted)" if names and is_attack_absent(tables, run) else names or "none"
 
 
 def _aggregator(tables: RunTables, run: str) -> str:

@@ -6,7 +6,7 @@ import pytest
 import simdfl
 from simdfl.plugins.protocols import SHIPPED
 from simdfl.results.metrics.overhead import why_times_mislead
-from simdfl.results.metrics.run_overhead import overhead_tiles
+from simdfl.results.text.opening_costs import opening_costs
 from tests.support.nodes import STEPS, N, PlainFedAvg, codes, run
 
 TOP_K = {"learning.compression": {"name": "top_k", "params": {"keep": 1, "chunk": 84}}}
@@ -114,8 +114,8 @@ def test_no_cost_in_time_is_shown_against_a_twin_that_mostly_times_out(absence, 
     small = {"peers.count": 7, "learning.model": {"name": "logistic", "params": {}}, "beacon.group": "ideal"}
     result = simdfl.simulate("quick", small | absence, baselines=False, twin=True)
     assert bool(why_times_mislead(result.overhead)) == is_hidden
-    tiles = overhead_tiles(result.overhead, result.figures)
-    assert any("time" in what or value.endswith(" s") for value, what in tiles) != is_hidden
+    times = [row for row in opening_costs(result._tables).rows if row[0].startswith("time")]
+    assert all(row[-2:] == ("–", "–") for row in times) == is_hidden
 
 
 @pytest.mark.parametrize("calm", [{"calm": {}}, {}])

@@ -13,7 +13,7 @@ from simdfl.errors import UserError
 from simdfl.execution import twin as twins
 from simdfl.results.metrics.overhead import TO_TARGET, Target, ratios, reached, usual_target
 from simdfl.results.storage.folder_reader import read_folder
-from simdfl.results.text.run_sheets import tiles
+from simdfl.results.text.opening_costs import opening_costs
 
 SHORT = {"protocol.steps": 4, "peers.count": 4}
 
@@ -93,7 +93,7 @@ def test_folders_keep_the_ratios_and_older_ones_use_a_baseline(alone, beside, tm
     for run in (alone, beside):
         folder = run.save(tmp_path / str(len(run.baselines)))
         assert simdfl.load(folder).overhead == run.overhead
-        assert any("twin" in meaning for _, meaning in tiles(read_folder(folder)))
+        assert "twin" in opening_costs(read_folder(folder)).headings
         stored = json.loads((folder / "provenance.json").read_text())
         del stored["overhead"]
         (folder / "provenance.json").write_text(json.dumps(stored))

@@ -28,7 +28,8 @@ from simdfl.results.report.run_pictures import (
 from simdfl.results.report.sweep_pictures import bands_picture, facets_picture
 from simdfl.results.storage.folder_reader import read_folder
 from simdfl.results.storage.tables import RunTables, SweepTables
-from simdfl.results.text.headline import cost, finding
+from simdfl.results.text.headline import finding
+from simdfl.results.text.rollback import rollback_sentence
 from simdfl.results.text.run_sheets import all_sheets
 from simdfl.results.text.sweep_sheets import points_sheet
 from tests.results.recorded_run import small_run, small_tables, write_small
@@ -142,20 +143,27 @@ def test_every_peer_of_the_overlay_is_drawn_and_named() -> None:
 def test_every_section_is_there(page: ET.Element) -> None:
     first, *sections = [section.attrib["id"] for section in page.findall(f".//{HTML}section")]
     assert first == "findings"
-    assert set(sections) == {f"figure-{name}" for name in PICTURES[1:]} | {f"table-{name}" for name in SHEETS}
+    topics = {name for name in sections if name.startswith("topic-")}
+    assert {"topic-set-up", "topic-guarantees"} <= topics
+    assert set(sections) - topics == {f"figure-{name}" for name in PICTURES[1:]} | {
+        f"table-{name}" for name in SHEETS
+    }
     links = {link.attrib["href"] for link in page.findall(f".//{HTML}a")}
     assert links == {f"#{section}" for section in sections}
 
 
 def test_the_page_opens_with_finding_cost_and_chart(page: ET.Element) -> None:
     first = page.find(f".//{HTML}section")
-    assert [item.text for item in first.iter(f"{HTML}li")] == [finding(small_tables()), cost(small_tables())]
+    assert [item.text for item in first.iter(f"{HTML}li")] == [
+        finding(small_tables()),
+        rollback_sentence(small_tables()),
+    ]
     assert first.find(f".//*[@id='figure-learning']//{HTML}img") is not None
 
 
 def test_tables_name_their_columns_and_rows(page: ET.Element) -> None:
     tables = page.findall(f".//{HTML}table")
-    assert len(tables) == len(SHEETS)
+    assert len(tables) == len(SHEETS) + 1  # and the costs on the first screen
     for table in tables:
         headings = table.findall(f"{HTML}thead/{HTML}tr/{HTML}th")
         assert {heading.attrib["scope"] for heading in headings} == {"col"}

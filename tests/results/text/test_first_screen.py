@@ -14,6 +14,7 @@ from matplotlib.figure import Figure
 from rich.console import Console
 
 from simdfl.results.folder import write_run
+from simdfl.results.metrics.run_overhead import until_target_sentence
 from simdfl.results.notices import own_notices
 from simdfl.results.report.run_pictures import draw_steps
 from simdfl.results.storage.collecting import collect
@@ -22,8 +23,9 @@ from simdfl.results.text.attack_cost import attack_free_run
 from simdfl.results.text.first_screen import height, print_run
 from simdfl.results.text.headline import cost, finding
 from simdfl.results.text.next_steps import after_run
+from simdfl.results.text.opening_costs import opening_costs
 from simdfl.results.text.run_sentences import leading, setting_sentence
-from simdfl.results.text.run_sheets import outcome_sheet, tiles
+from simdfl.results.text.run_sheets import outcome_sheet
 from simdfl.results.text.sweep_screen import print_sweep
 from simdfl.scenario import load
 from simdfl.scenario.sections import RuleConfig
@@ -75,7 +77,9 @@ def test_the_printed_costs_follow_from_the_stored_tables(tmp_path):
     expected = [target, time_s, ratios[0], sent / 1e3, ratios[1], 1e3 * busy_s, ratios[2], fees]
     assert numbers(cost(changed(tables, gradient_work_s=1.0))) == pytest.approx(expected, rel=5e-3)
     assert numbers(leading(tables)[0])[:3] == pytest.approx([target, *ratios[:2]], rel=5e-3)
-    assert "estimated" not in str([leading(tables), tiles(tables)])
+    assert "estimated" not in str(
+        [leading(tables), until_target_sentence(tables.overhead, tables.figures("main"))]
+    )
 
 
 def test_bytes_and_work_of_a_step_are_those_of_honest_peers():
@@ -88,7 +92,8 @@ def test_bytes_and_work_of_a_step_are_those_of_honest_peers():
 
 def test_an_older_folder_says_that_it_estimates():
     tables = read_folder(Path(__file__).parents[2] / "releases" / "29b95c51" / "run")
-    assert all("estimated" in str(part(tables)) for part in (leading, tiles))
+    assert "estimated" in str(leading(tables))
+    assert "estimated" in until_target_sentence(tables.overhead, tables.figures("main"))
     assert cost(tables) in shown(tables)
 
 
@@ -186,7 +191,7 @@ def test_a_small_job_gives_its_cost_as_seconds_added_to_a_step():
     tables = small_tables()
     step_s, twin_s = (tables.figures(run)["step_s"] for run in ("main", TWIN))
     assert numbers(cost(tables))[:2] == pytest.approx([step_s, step_s - twin_s], rel=5e-3)
-    assert f"{step_s - twin_s:.3g} s" in dict(tiles(tables))
+    assert opening_costs(tables).rows[0][-1] == f"{step_s - twin_s:.3g} s more"
     assert "open_training" in cost(tables)
 
 

@@ -101,7 +101,13 @@ SYNONYMS: Mapping[str, str] = {
 Some bring other defaults, see :mod:`~simdfl.plugins.foreign`.
 """
 
-HINTS = {"noniid": "dirichlet", "niid": "dirichlet", "heterogeneous": "dirichlet", "fedavg": "parameter_server"}
+HINTS = {
+    "none": "constant",
+    "noniid": "dirichlet",
+    "niid": "dirichlet",
+    "heterogeneous": "dirichlet",
+    "fedavg": "parameter_server",
+}
 """What is near in meaning, by folded name, but too vague to be taken without asking."""
 NEGATIONS = ("non", "not", "no", "un", "in", "anti", "dis", "de", "without")
 OPPOSITES = (

@@ -102,6 +102,7 @@ REFUSED = {
     "weight_decay": under("learning", "weight_decay: 0.001"),
     "clients": {"count: 20\n  device: laptop_cpu": "clients: 30\n  device: raspberry_pi"},
     "cohort": under("protocol", "clients_per_round: 10"),
+    "no_schedule": {"name: cosine": "name: none"},
     "robust_fedavg": {"name: verified": "name: fedavg\n  rule: median"},
     "three_at_once": {"count: 20": "cout: 12"}
     | {"name: sign_flip": "name: lable_flip"}
@@ -188,6 +189,7 @@ def test_the_second_try_runs(name: str, capsys: Any) -> None:
         ("not_iid", "learning.partition.name", "dirichlet"),
         ("three_at_once", "peers.count", 12),
         ("top_tenth", "learning.compression.params", {"chunk": 1000, "keep": 100}),
+        ("no_schedule", "learning.optimiser.schedule.name", "constant"),
         ("list_of_one", "protocol.validators", 3),
         ("weight_decay", "learning.optimiser.params", {"decay": 0.001}),
         ("clients", "peers.device", "raspberry_pi"),

@@ -224,7 +224,8 @@ def _unknown_name(conflict: Conflict, tree: Tree, word: str) -> Conflict:
         if value_at(tree.value, ("protocol", "rule")):
             del cure["protocol.rule"]
         return Conflict(path, f"{tree.origin(path).at(path)}: {words}", cure)
-    if (home := _home(word)) and (moved := _name_moved(tree, path, *home)):
+    # Any section may be meant to have none, so that word tells of no other place.
+    if fold(word) != "none" and (home := _home(word)) and (moved := _name_moved(tree, path, *home)):
         return _reworded(conflict, tree, f"unknown name {word!r}, which belongs elsewhere", moved)
     names = names_at(catalogue_key(path))
     meant = suggest(word, names) or next((name for name in names if fold(word) in name.split("_")), None)

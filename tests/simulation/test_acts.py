@@ -6,6 +6,7 @@ import numpy as np
 import pytest
 
 import simdfl
+from adversaries.faults import Crash
 from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.protocols.node import Node
 from simdfl.simulation.recording.acts import Acts
@@ -91,6 +92,28 @@ def test_the_summary_opens_with_an_attack_that_never_acted_and_claims_no_robustn
     assert "attacker was not removed" not in text
 
 
+def test_the_summary_tells_an_idle_group_from_one_that_acted() -> None:
+    groups = [{"name": "sign_flip", "count": 1}, {"name": "gaussian", "count": 1, "start_step": 9}]
+    baselines = {"median": {"protocol.rule": "median"}}
+    text = opening(
+        simdfl.simulate(SMALL, {"protocol.name": "all_reduce", "adversaries": groups, "baselines": baselines})
+    )
+    first = text.partition(". ")[0]
+    assert ("gaussian" in first, "sign_flip" in first) == (True, False)
+    assert "same attack" in text
+    assert "without an attack" not in text
+
+
+def test_a_question_about_a_step_that_never_begins_is_no_act() -> None:
+    finished: list[int] = []
+    acts, crash = Acts(finished, steps=9), Crash(start_step=2)
+    acts.watch("faults.0", "crash", 2, [crash])
+    assert crash.has_crashed(Turn(2, 0, [0], [0], lambda peer, poison=None: np.ones(2)))
+    assert acts.figures()["fault_steps"] == 0
+    finished += [0, 1]
+    assert acts.figures()["fault_steps"] == 1
+
+
 def test_a_baseline_that_the_attack_cannot_touch_is_not_under_the_same_attack() -> None:
     attack = {"adversaries": [{"name": "withhold_reveal", "count": 1}]}
     text = opening(simdfl.simulate(SMALL | attack | {"baselines": {"plain": {"protocol.name": "all_reduce"}}}))
@@ -141,3 +164,17 @@ def test_a_client_that_counts_no_steps_follows_its_server() -> None:
     assert not recorded.loc[recorded["name"] == "lag", "value"].any()
     assert list(norms.loc[norms["peer"] == 0, "value"] == 0) == [False, False, True, True]
     assert list(norms.loc[norms["peer"] == 1, "step"]) == [0, 1, 2]
+
+
+class FallsBehind(ByTheClock):
+    def run(self):
+        for round in range(self.steps):
+            yield from self.local_update(self.initial_weights)
+            self.record("lag", round - self.step)
+            self.finish(self.initial_weights)
+            yield from self.sleep(25.0)
+
+
+def test_a_client_that_finishes_its_own_steps_follows_nobody() -> None:
+    lags = simdfl.simulate(SMALL, {"protocol.name": FallsBehind}).recorded
+    assert set(zip(lags["step"], lags["value"])) == {(0, 0), (1, 0)}

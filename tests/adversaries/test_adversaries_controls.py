@@ -66,8 +66,9 @@ def test_neither_an_attack_to_come_nor_a_watching_group_changes_a_measure(name: 
         for place in [(step, peer) for step, peer in sent_calmly if step < START]:
             np.testing.assert_array_equal(sent[place], sent_calmly[place])
         for ours, theirs in zip(result.steps[:START], calm.steps[:START], strict=True):
-            assert (ours["state"], ours["removed"]) == (theirs["state"], 0)
-            assert ours["loss"] == theirs["loss"] or world.traits.has_own_models  # a mean over honest peers
+            assert ours["removed"] == 0
+            if not world.traits.has_own_models:  # there, a row leaves out the models of attackers to come
+                assert (ours["state"], ours["loss"]) == (theirs["state"], theirs["loss"])
         assert result.summary["acts"][0]["steps"] <= STEPS - START
     if world.observer.goal is not None:
         calm_world, calm, _ = unattacked(*base, f"protocol.steps={START}")

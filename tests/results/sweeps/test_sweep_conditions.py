@@ -49,6 +49,7 @@ def made_up(scenario):
         for step in range(3)
     ]
     figures = dict.fromkeys(FIGURES, 0) | {"step_s": step_s, "accuracy": 0.5, "fees_wei": "0", "trace_digest": ""}
+    figures |= {"attack_steps": None, "fault_steps": None}
     figures["honest_unseated"] = int(is_checked and loss >= 0.2)
     ending = ("aborted", "too few peers") if is_checked and loss == 0.3 else ("completed", "")
     done = {"outcome": ending[0], "reason": ending[1], "figures": figures, "steps": steps}

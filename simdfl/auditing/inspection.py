@@ -213,7 +213,7 @@ def _drop_undone(facts: Facts, outcome: Outcome) -> None:
     undoing.invalid_undone = sum(lie.step in dropped for lie in outcome.wrong)
     outcome.wrong = [lie for lie in outcome.wrong if lie.step not in dropped]
     undoing.invalid_settled = sum(lie.step < undoing.settled_step for lie in outcome.wrong)
-    if outcome.request.level < 2:
+    if outcome.request.level < 2 and outcome.checked < outcome.steps:
         culprits, surviving = facts.rollbacks.culprits, set(facts.applied) - dropped
         undoing.unchecked = sum(len(culprits.intersection(facts.steps[step].counted or ())) for step in surviving)
 

@@ -88,7 +88,7 @@ def reach_of(record: Mapping[str, Any]) -> list[str]:
         return []
     total, steps, checked = record["gradients"], record["steps"], record["steps_checked"]
     if record["level"] and checked == steps:
-        return [f"The record is consistent, and all {total:,d} gradients were recomputed."]
+        return [f"All {total:,d} gradients were recomputed, and the record is consistent."]
     if record["level"] == 0:
         left, risk = f"{total:,d} of {total:,d} gradients", "the weights could be invented"
     else:
@@ -96,7 +96,8 @@ def reach_of(record: Mapping[str, Any]) -> list[str]:
         left = f"the gradients of {steps - checked:,d} of {steps:,d} steps"
         if (recomputed := record.get("gradients_recomputed")) is not None:  # not every certificate has it
             left = f"{total - recomputed:,d} of {total:,d} gradients"
-    return [f"The record is consistent, but {left} were not recomputed, so {risk}; --level 2 recomputes them."]
+    start = left.capitalize() if record["exceptions"] else f"The record is consistent, but {left}"
+    return [f"{start} were not recomputed, so {risk}; --level 2 recomputes them."]
 
 
 def premises(record: Mapping[str, Any]) -> list[str]:

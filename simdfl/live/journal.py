@@ -101,6 +101,7 @@ class Totals:
     rejected: int = 0
     raised: set[bytes] = field(default_factory=set)
     recomputed: dict[int, set[int]] = field(default_factory=dict)
+    unfinished_checks: int = 0
     unchallenged: set[tuple[int, int]] = field(default_factory=set)
 
 

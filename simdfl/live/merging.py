@@ -37,6 +37,7 @@ def merge(world: World, chain: Replica, recording: journal.Recording) -> RunResu
     replayed = _Replayed(**{part.name: getattr(world, part.name) for part in fields(world)})
     replayed.chains, replayed.recording = Chains(chain), recording
     replayed.observer.meter = None  # journals have only the totals of the whole run
+    replayed.acts = None  # the behaviours have decided in the peers' own processes
     if world.publication is not None:
         world.publication.transactions = TRANSACTIONS
     result = replayed.run()
@@ -45,7 +46,7 @@ def merge(world: World, chain: Replica, recording: journal.Recording) -> RunResu
     result.summary |= {f"{reason}_frames": dropped[reason] for reason in DROPPED}
     result.summary |= {"early_frames": sum(one.early for one in totals), "dropped_frames": dropped.total()}
     result.summary["transmissions"] = sum(one.frames for one in totals)
-    result.summary |= {"speed_up": None, "free_checks": None}  # they would compare modelled times with real ones
+    result.summary |= {"speed_up": None}  # it would compare a modelled time with a real one
     notices = [Notice(NOTICE.format(node=recording.node), "live_run")]
     for peer, one in enumerate(recording.journals):
         if one.died_s is not None:
@@ -88,7 +89,7 @@ class _Replayed(World):
     def _count(self, peer: Any, totals: journal.Totals) -> None:
         peer.spent_s, peer.chain.raised = totals.worked_s, totals.raised
         peer.gradients_computed, peer.validations = totals.gradients_computed, totals.validations
-        peer.recomputed = totals.recomputed
+        peer.recomputed, peer.checker.unfinished = totals.recomputed, totals.unfinished_checks
         peer.job.unchallenged.update(totals.unchallenged)
         transport = self.network.transport
         for traffic in Traffic:

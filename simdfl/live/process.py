@@ -188,6 +188,7 @@ class PeerProcess:
             rejected=self._replica.rejected,
             raised=self._client.raised,
             recomputed=peer.recomputed,
+            unfinished_checks=peer.checker.unfinished,
             unchallenged=peer.job.unchallenged,
         )
         self._pipe.send(totals)

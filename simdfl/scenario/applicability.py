@@ -34,6 +34,8 @@ LIVE = Mark("A live run accepts other values than the default.")
 IGNORED_LIVE = Mark("A live run accepts other values than the default, and ignores them with a notice.")
 UNDECLARED = Mark("A job's manifest leaves it out, as it concerns only the simulation or other protocols.")
 MUST_APPLY = Mark("It is refused, in place of a notice, if none of the protocols that run uses it.")
+BESIDE_CONTRACTS = frozenset({"rollback_steps", "checks"})
+"""The keys of the section ``protocol`` that a job declares, but from which none of its random draws follow."""
 
 
 @dataclass(frozen=True)

@@ -16,7 +16,7 @@ from contracts_model.terms import most_liars
 from simdfl.crypto.hashing import digest
 from simdfl.errors import REMOVE, Cure, UserError
 from simdfl.plugins.protocols import known_traits
-from simdfl.scenario.applicability import can_convict, needs_evidence
+from simdfl.scenario.applicability import BESIDE_CONTRACTS, can_convict, needs_evidence
 from simdfl.support.canonical import canonical_json
 
 WITHHELD = {
@@ -33,8 +33,6 @@ WINDOW_STEPS = 8
 """Steps within which a step can be disputed, and for which a late peer is suspended."""
 SURVIVAL = 0.01
 """With ``rollback_steps: auto``, the probability with which a steady attacker survives K steps at most."""
-_BESIDE_CONTRACTS = frozenset({"rollback_steps", "checks"})
-"""The keys of the section ``protocol`` that peers follow, and no contract reads."""
 
 USUAL_S = {"register_s": 90, "deal_s": 60, "commit_s": 120, "reveal_s": 90, "recover_s": 90, "vote_s": 90}
 """Deadlines of a job that needs no longer ones and declares none; `deal_s` shrinks with short epochs."""
@@ -59,10 +57,10 @@ def name_run(
     and the processor: a seed gives the same draws wherever data and first weights are the same. The chain binds
     all of the manifest: see :func:`name_manifest`.
 
-    It leaves out :data:`_BESIDE_CONTRACTS` too, so that a job has the same draws with these keys and without.
+    It leaves out :data:`.BESIDE_CONTRACTS` too, so that a job has the same draws with these keys and without.
     """
     job = {key: value for key, value in manifest.items() if key not in ("version", "arithmetic", "code")}
-    if unnamed := _BESIDE_CONTRACTS.intersection(job.get("configuration", {}).get("protocol", {})):
+    if unnamed := BESIDE_CONTRACTS.intersection(job.get("configuration", {}).get("protocol", {})):
         sections = job["configuration"] = deepcopy(job["configuration"])
         for key in unnamed:
             del sections["protocol"][key]

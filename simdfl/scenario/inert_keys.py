@@ -16,7 +16,15 @@ from pydantic import BaseModel
 
 from simdfl.notices import INERT_KEY, Notice
 from simdfl.plugins.protocols import OPTIONAL_KEYS, SHIPPED
-from simdfl.scenario.applicability import UNDECLARED, NoEffect, is_within, marked, marks_by_key, protocol_traits
+from simdfl.scenario.applicability import (
+    BESIDE_CONTRACTS,
+    UNDECLARED,
+    NoEffect,
+    is_within,
+    marked,
+    marks_by_key,
+    protocol_traits,
+)
 from simdfl.scenario.applicability import is_routed as is_routed
 from simdfl.scenario.schema import Scenario
 from simdfl.scenario.sections import Protocol
@@ -97,7 +105,8 @@ def inert_keys(scenario: Scenario) -> Iterator[tuple[str, str]]:
             yield key, f"in the protocol {protocol!r}"
         elif found := next((c for c in CONDITIONS if key in c.keys.split() and c.holds(scenario)), None):
             is_declared = traits.has_stakes and not is_within(key, marked(Scenario, UNDECLARED))
-            caveat = ", though the job's random draws may follow from it" if is_declared else ""
+            is_drawn_from = is_declared and key.removeprefix("protocol.") not in BESIDE_CONTRACTS
+            caveat = ", though the job's random draws may follow from it" if is_drawn_from else ""
             yield key, found.words + caveat
 
 

@@ -28,6 +28,7 @@ from simdfl.scenario.parsing.regression_rate import with_regression_rate
 from simdfl.scenario.parsing.yaml_text import dump
 from simdfl.scenario.private_data import seal_samples
 from simdfl.scenario.schema import Scenario, scenario_digest
+from simdfl.scenario.sections.chain import sets_no_deadline
 from simdfl.support.decoding import decode
 
 MAX_BYTES = 1_000_000
@@ -166,7 +167,18 @@ def finish(
         if may_fall_back and ARITHMETIC not in changed.origins and (notice := fall_back(changed, others[name])):
             others[name], its_own = _validate(changed), [*its_own, notice]
         notices += [one.reworded(f"In the baseline {name}, {one}") for one in its_own]
+    if is_inherited(tree, SHIPPED, ("contracts", "short_deadlines")):
+        scenario = _without_idle_lengthening(scenario)
+        others = {name: _without_idle_lengthening(other) for name, other in others.items()}
     return Loaded(scenario, others, Path(path), scenario_digest(scenario), tuple(notices))
+
+
+def _without_idle_lengthening(scenario: Scenario) -> Scenario:
+    """Drop a shipped ``short_deadlines`` until a deadline is set: users need no notice on a key of ours."""
+    if scenario.contracts.short_deadlines == "refuse" or not sets_no_deadline(scenario):
+        return scenario
+    contracts = scenario.contracts.model_copy(update={"short_deadlines": "refuse"})
+    return scenario.model_copy(update={"contracts": contracts})
 
 
 def show(scenario: Scenario) -> str:

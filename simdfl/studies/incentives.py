@@ -19,6 +19,7 @@ HEADINGS = (
     "n",
     "b",
     "m",
+    "k",
     "detected",
     "stake",
     "safe from",
@@ -66,7 +67,7 @@ def row(name: str, stakes: Stakes) -> tuple[str, ...]:
     exposed = f"{float(stakes.exposed):.2%}" if stakes.exposed else "–"
     return (
         name,
-        *(str(value) for value in (stakes.n, stakes.b, stakes.validators)),
+        *(str(value) for value in (stakes.n, stakes.b, stakes.validators, stakes.checks)),
         f"{float(stakes.caught):.2%}",
         format_wei(stakes.deposit_wei),
         "–" if safe_wei is None else format_wei(safe_wei),

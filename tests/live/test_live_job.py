@@ -43,6 +43,10 @@ def test_the_attacker_is_slashed_and_nobody_else(folder: Path) -> None:
     assert (run.accounts["net_wei"][~run.accounts["byzantine"]] > 0).all()
 
 
+def test_the_attack_is_not_said_to_have_stayed_away(folder: Path) -> None:
+    assert "never_acted" not in {notice.code for notice in simdfl.load(folder).notices}
+
+
 def test_the_tables_hold_what_was_measured(folder: Path) -> None:
     run = simdfl.load(folder)
     honest = run.peers[~run.peers["byzantine"]]

@@ -70,11 +70,10 @@ from simdfl.protocols.verified.deviations import (
     DeviantPreparation,
     DeviantRequests,
 )
-from simdfl.protocols.verified.disputes.checker import Checker
 from simdfl.protocols.verified.disputes.evidence import evidence_bytes
 from simdfl.protocols.verified.exchange import Exchange
 from simdfl.protocols.verified.job import Job, StepRecord
-from simdfl.protocols.verified.observed import ObservedChecks, ObservedEvidence
+from simdfl.protocols.verified.observed import ObservedChecker, ObservedChecks, ObservedEvidence
 from simdfl.protocols.verified.partitioned.accepted import AcceptedSums
 from simdfl.protocols.verified.partitioned.deviations import DeviantPartitionedExchange
 from simdfl.protocols.verified.partitioned.messages import SumMessages
@@ -113,7 +112,7 @@ class VerifiedPeer(Member):
         self.membership = DeviantMembership(self, self.beacon, requests)
         evidence = ObservedEvidence(self, self.beacon, requests)
         self.checks = ObservedChecks(self, evidence, self.membership, self.sums)
-        self.checker = Checker(self, self.checks)
+        self.checker = ObservedChecker(self, self.checks)
         self.court = DeviantCourt(self, self.checks, evidence)
         self.attendance = Attendance(self)
         self.payout = Payout(self)

@@ -7,9 +7,14 @@ from typing import Any
 from contracts_model import Finding
 from simdfl.kernel.actor import Life
 from simdfl.peers.behaviour import Turn
+from simdfl.protocols.verified.disputes.checker import Checker
 from simdfl.protocols.verified.disputes.checks import Checks
 from simdfl.protocols.verified.disputes.evidence import Evidence
 from simdfl.protocols.verified.job import StepRecord
+from simdfl.protocols.verified.peer import Member
+
+SHORT_WORK = ("hash", "aggregation", "projection", "verification", "beacon")
+"""Work that takes a part of the time between a commitment and the next gradient."""
 
 
 class ObservedChecks(Checks):
@@ -33,6 +38,35 @@ class ObservedChecks(Checks):
         if peer.job.arithmetic.shows and found != Finding.NOT_SHOWN:
             peer.job.checks.append((turn.step - 1, peer.index, suspect, found != Finding.GUILTY))
         return super()._say(turn, suspect, found)
+
+
+class ObservedChecker(Checker):
+    """Measures how many checks would fit between each commitment and the next gradient, in any job."""
+
+    def __init__(self, peer: Member, checks: Checks) -> None:
+        super().__init__(peer, checks)
+        self.fitting: list[float] = []
+        """The result, with an entry for each step after the first."""
+        self._idle_from: tuple[float, float] | None = None
+        """The time of the last commitment, and the short work until then."""
+
+    def begin(self, opened: int) -> None:
+        """Start the measurement."""
+        self._idle_from = self._peer.env.now, self._short_work_s()
+        super().begin(opened)
+
+    def finish(self, step: int) -> Life:
+        """End the measurement; time in which the next gradient was computed ahead is not idle."""
+        if self._idle_from is not None:
+            since_s, worked_s = self._idle_from
+            check_s = self._checks.duration_s()
+            busy_s = self._short_work_s() - worked_s + min(self._peer.ahead_s, check_s)
+            self.fitting.append((self._peer.env.now - since_s - busy_s) / check_s)
+            self._idle_from = None
+        return super().finish(step)
+
+    def _short_work_s(self) -> float:
+        return sum(self._peer.spent_s.get(work, 0.0) for work in SHORT_WORK)
 
 
 class ObservedEvidence(Evidence):

@@ -64,9 +64,11 @@ def settled_advice(outcome: Outcome | None) -> list[str]:
         return []
     if outcome.verdict == "clean" and outcome.request.level == 2:  # all their gradients are known to be valid
         return []
+    step = undoing.settled_step
+    which = f"those with which step {step} began" if step else "still untrained, as the job was too short"
     return [
         "Take the settled weights instead of these, with simdfl export --settled: a conviction came too late to "
-        "be undone, so these can hold invalid gradients."
+        f"be undone, so these can hold invalid gradients. The settled weights are {which}."
     ]
 
 

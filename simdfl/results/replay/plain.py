@@ -63,14 +63,18 @@ def _deal(step: Step, terms: Terms) -> str:
 
 
 def _compute(step: Step, terms: Terms) -> str:
-    checks = _checks(step)
+    checks, by_all = _checks(step), ""
+    if terms.checks and step.number:
+        by_all = (
+            f" Every peer also computes again what up to {terms.checks} others sent in step {step.number - 1}."
+        )
     if step.number == terms.steps:
-        return f"Training is over. {opened(checks)}." if checks else "Training is over."
+        return (f"Training is over. {opened(checks)}." if checks else "Training is over.") + by_all
     text = (
         f"{len(step.roster) - len(step.pairs)} peers each look at some examples and work out a proposal: how to "
         "change the model so that it gets more of them right."
     )
-    return (f"{text} Meanwhile {checks}." if checks else text) + void_checks(step)
+    return (f"{text} Meanwhile {checks}." if checks else text) + void_checks(step) + by_all
 
 
 def _checks(step: Step) -> str:

@@ -96,9 +96,11 @@ def _anchor(step: Step) -> str:
 
 
 def _compute(step: Step, terms: Terms) -> str:
-    checks = _checks(step)
+    checks, by_all = _checks(step), ""
+    if terms.checks and step.number:
+        by_all = f" Each peer also checks up to {terms.checks} of step {step.number - 1}'s gradients."
     if step.number == terms.steps:
-        return f"Training is over. {opened(checks)}." if checks else "Training is over."
+        return (f"Training is over. {opened(checks)}." if checks else "Training is over.") + by_all
     working = len(step.roster) - len(step.pairs)
     batches = f"that r{raised(step.number - 1)} = {short(step.beginning)} gives it."
     text = f"{working} peers compute gradients gᵢ, each on the batch {batches}"
@@ -108,7 +110,7 @@ def _compute(step: Step, terms: Terms) -> str:
         )
     elif step.local_steps > 1:
         text = f"{working} peers make {step.local_steps} steps alone, on batches {batches} Their sum is gᵢ."
-    return (f"{text} Instead, {checks}." if checks else text) + void_checks(step)
+    return (f"{text} Instead, {checks}." if checks else text) + void_checks(step) + by_all
 
 
 def void_checks(step: Step) -> str:

@@ -64,8 +64,8 @@ PHASES = {
     "beacon": Phase(
         ("Draw", "Beacon"),
         (
-            "When the proposals were made, nobody knew who would be checked. So every lie is a risk.",
-            "Gradients are final before validators are drawn: nobody knows whether it will be checked.",
+            "When the proposals were made, nobody knew who would check them. So every lie is a risk.",
+            "Gradients are final before validators are drawn: nobody knows who will check it.",
         ),
     ),
     "recover": Phase(

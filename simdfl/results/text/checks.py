@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from simdfl.results.storage.tables import RunTables
-from simdfl.support.formatting import percent
+from simdfl.support.formatting import NONE, format_duration, number, percent
 
 
 def checks_sentence(tables: RunTables) -> str:
@@ -30,15 +30,32 @@ def checks_sentence(tables: RunTables) -> str:
 def speed_up_sentence(tables: RunTables) -> str:
     """Return how a step of the main run compares with its gradients on one device."""
     figures = tables.figures(tables.main)
-    if not (speed_up := figures.get("speed_up")):
+    speed_up = figures.get("speed_up")
+    if not speed_up or figures["step_s"] is None:
         return ""
     alone_s = speed_up * figures["step_s"]
     verdict = "" if speed_up > 1 else ", so this job is not worth distributing for speed"
     return (
-        f"The fastest device alone would compute a step's included gradients in {_three_digits(alone_s)} s. "
-        f"That is a speed-up of {_three_digits(speed_up)}{verdict}."
+        f"The fastest device alone would compute a step's included gradients in {format_duration(alone_s)}. "
+        f"That is a speed-up of {speed_up_text(speed_up)}{verdict}."
     )
 
 
-def _three_digits(value: float) -> str:
-    return f"{value:,.0f}" if value >= 100 else f"{value:.3g}"
+def speed_up_text(speed_up: float | None) -> str:
+    """Return a speed-up with three digits, or a dash where there is none.
+
+    >>> speed_up_text(5.5076), speed_up_text(4.7e-7)
+    ('5.51', 'under 0.01')
+    """
+    if speed_up is None:
+        return NONE
+    return number(speed_up) if speed_up >= 0.01 else "under 0.01"
+
+
+def probability_text(probability: float) -> str:
+    """Return a probability of detection as per cent; only certainty is written as 100 %.
+
+    >>> probability_text(0.0819), probability_text(0.9999), probability_text(1.0)
+    ('8.2 %', '99.9 %', '100.0 %')
+    """
+    return percent(probability if probability == 1 else min(probability, 0.999))

@@ -13,7 +13,7 @@ from simdfl.results.storage.tables import RunTables
 from simdfl.results.text.acts import acts_sentence
 from simdfl.results.text.attack_cost import attack_cost, attack_free_run, has_fair_twin
 from simdfl.results.text.bottleneck import bottleneck_sentence, exchange_sentence
-from simdfl.results.text.checks import checks_sentence, speed_up_sentence
+from simdfl.results.text.checks import checks_sentence, probability_text, speed_up_sentence
 from simdfl.results.text.model_sheets import score
 from simdfl.results.text.privacy import privacy_sentence
 from simdfl.results.text.rollback import rollback_sentence
@@ -179,7 +179,7 @@ def overhead_sentence(tables: RunTables) -> str:
     gas = f", and a step costs {figures['gas']:,.0f} gas" if figures["gas"] else ""
     return (
         f"A step is {abs(added_s):.2f} s {'shorter' if added_s < 0 else 'longer'} than the twin's. "
-        f"{100 * (figures['validation_share'] or 0):.0f} % of the gradients are recomputed for validation{gas}."
+        f"{100 * (figures['validation_share'] or 0):.0f} % of all computed gradients are recomputations{gas}."
     )
 
 
@@ -254,7 +254,7 @@ def assurance_sentence(tables: RunTables) -> str:
     peers = "peer" if row["assumed_byzantine"] == 1 else "peers"
     found = [
         f"With {row['assumed_byzantine']} Byzantine {peers}, the most that the job must tolerate, an invalid "
-        f"gradient is detected with probability {100 * row['detection_probability']:.1f} %."
+        f"gradient is detected with probability {probability_text(row['detection_probability'])}."
     ]
     found.append(threat_model_sentence(tables))
     if row["breakeven_gain_wei"] is not None and int(row["deposit_wei"]):

@@ -16,6 +16,7 @@ from simdfl.results.reasons import readable
 from simdfl.results.sheet import Sheet
 from simdfl.results.storage.tables import RunTables, short_name
 from simdfl.results.text.acts import is_attack_absent
+from simdfl.results.text.checks import probability_text, speed_up_text
 from simdfl.results.text.model_sheets import TASK_SHEETS, breakdown_sheet, score, score_name, tested_on
 from simdfl.support.formatting import NONE, percent
 from simdfl.units import format_bytes, format_wei, in_one_unit
@@ -103,7 +104,7 @@ COSTS: tuple[tuple[str, str, Callable[[Any], str]], ...] = (
     ("  sending and receiving", "traffic_s", _seconds),
     ("  waiting for blocks", "chain_s", _seconds),
     ("  other waiting", "waiting_s", _seconds),
-    ("speed-up over one device", "speed_up", lambda value: NONE if value is None else f"{value:.3g}"),
+    ("speed-up over one device", "speed_up", speed_up_text),
     ("bytes of an honest peer", "honest_bytes", lambda value: NONE if value is None else format_bytes(value)),
     ("gradient bytes of a peer", "gradient_bytes", format_bytes),
     ("control bytes of a peer", "control_bytes", format_bytes),
@@ -217,7 +218,7 @@ def assurance_sheet(tables: RunTables) -> Sheet:
         (
             run,
             str(row["assumed_byzantine"]),
-            percent(row["detection_probability"]),
+            probability_text(row["detection_probability"]),
             format_wei(int(row["deposit_wei"])),
             NONE if row["breakeven_gain_wei"] is None else format_wei(int(row["breakeven_gain_wei"])),
             NONE if row["tolerance"] is None else f"{row['tolerance']:.2g}",
@@ -232,7 +233,7 @@ def assurance_sheet(tables: RunTables) -> Sheet:
         *("tolerance", "sample copies sent", "disclosed", "to Byzantine peers"),
     )
     note = (
-        "Detection: probability that an invalid gradient is checked by an honest validator in its step. "
+        "Detection: probability that an invalid gradient is recomputed by an honest validator or checker. "
         "Break-even gain: the gain per invalid gradient up to which the stake makes cheating a loss. "
         "Tolerance: how far gradients may differ, relative to their norm. "
         "Disclosed: the share of the honest peers' distinct private samples."

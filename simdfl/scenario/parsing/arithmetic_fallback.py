@@ -29,9 +29,9 @@ ALWAYS_PORTABLE = {
 """By part of ``learning``, the names that ``portable`` never refuses. A table can hold JPEG images."""
 
 
-def is_inherited(tree: Tree, shipped: pathlib.Path) -> bool:
-    """Return whether the arithmetic was set by a scenario of the folder `shipped`, or by an unchanged copy."""
-    file = pathlib.Path(tree.origin(ARITHMETIC).source.rpartition(":")[0])
+def is_inherited(tree: Tree, shipped: pathlib.Path, key: tuple[str, ...] = ARITHMETIC) -> bool:
+    """Return whether a key was set by a scenario of the folder `shipped`, or by an unchanged copy."""
+    file = pathlib.Path(tree.origin(key).source.rpartition(":")[0])
     original = shipped / file.name
     return original.is_file() and file.is_file() and filecmp.cmp(file, original, shallow=False)
 

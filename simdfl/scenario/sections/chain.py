@@ -79,14 +79,15 @@ class Contribution(Section):
     )
 
 
-def _sets_no_deadline(scenario: Any) -> bool:
+def sets_no_deadline(scenario: Any) -> bool:
+    """Return whether a scenario leaves all deadlines to simdfl."""
     # It imports the contracts, which loading a scenario does not need.
     from simdfl.scenario.contract_terms import USUAL_WITH_SUM_S
 
     return not any(getattr(scenario.contracts, name) for name in USUAL_WITH_SUM_S)
 
 
-_WITHOUT_DEADLINES = NoEffect("unless a deadline is set", _sets_no_deadline)
+_WITHOUT_DEADLINES = NoEffect("unless a deadline is set", sets_no_deadline)
 _UNLESS_PARTITIONED = NoEffect(
     "unless protocol.exchange is partitioned", lambda s: s.protocol.exchange != "partitioned"
 )

@@ -4,25 +4,22 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from math import floor
-
-import numpy as np
+from statistics import median
 
 from simdfl.notices import Notice
 from simdfl.protocols.verified import VerifiedPeer
 from simdfl.simulation.recording.result import Row
 from simdfl.simulation.world import World
 
-PREEMPTING_WORK = ("hash", "aggregation", "projection", "verification", "beacon")
-"""Work that takes a part of the time between a commitment and the next gradient."""
 
-
-def check_figures(world: World, steps: list[Row]) -> Row:
+def check_figures(world: World) -> Row:
     """Return ``recomputed_share`` and ``free_checks``; both are None unless the protocol is ``verified``."""
-    honest = [peer for peer in world.peers if peer.index in world.honest and isinstance(peer, VerifiedPeer)]
-    return {
-        "recomputed_share": _recomputed_share(world, honest),
-        "free_checks": _free_checks(world, honest, steps),
-    }
+    honest = _honest_peers(world)
+    return {"recomputed_share": _recomputed_share(world, honest), "free_checks": _free_checks(world, honest)}
+
+
+def _honest_peers(world: World) -> list[VerifiedPeer]:
+    return [peer for peer in world.peers if peer.index in world.honest and isinstance(peer, VerifiedPeer)]
 
 
 def _recomputed_share(world: World, honest: list[VerifiedPeer]) -> float | None:
@@ -39,27 +36,19 @@ def _recomputed_share(world: World, honest: list[VerifiedPeer]) -> float | None:
     return recomputed / segments / included if included else None
 
 
-def _free_checks(world: World, honest: list[VerifiedPeer], rows: list[Row]) -> int | None:
+def _free_checks(world: World, honest: list[VerifiedPeer]) -> int | None:
     """Return how many checks fit between a commitment and the next gradient, for each of these peers.
 
-    It takes the median step, as checks cannot be saved up for a step that waits out a deadline.
+    It takes each peer's median step, as checks cannot be saved up for a step that waits out a deadline.
     """
-    steps = len(rows)
-    if world.job is None or world.job.terms.shows or steps < 2 or not honest:
+    fitting = [median(peer.checker.fitting) for peer in honest if peer.checker.fitting]
+    if world.job is None or world.job.terms.shows or not fitting:
         return None
-    step_s = float(np.median(np.diff([row["finished_s"] for row in rows])))
-    fitting = [len(world.peers) - 1]
-    for peer in honest:
-        other_work_s = sum(peer.spent_s.get(work, 0.0) for work in PREEMPTING_WORK) / steps
-        waiting_s = peer.checker.waited_s / (steps - 1)
-        waiting_s -= waiting_s % peer.chain.block_time_s  # a commitment waits for the next block anyway
-        idle_s = step_s - waiting_s - peer.gradient_s(world.training.engine) - other_work_s
-        fitting.append(floor(idle_s / peer.checks.duration_s()))
-    return max(0, min(fitting))
+    return max(0, min(floor(min(fitting)), len(world.peers) - 1))
 
 
 def check_notices(world: World) -> Iterator[Notice]:
-    """Yield a notice if a job has fewer checkers than it asks for, or they had to spare suspect gradients."""
+    """Yield a notice if a job has fewer checkers than it asks for, or they have left gradients unchecked."""
     if world.job is None or not (checks := world.job.terms.checks):
         return
     declared = world.scenario.protocol.checks
@@ -67,6 +56,14 @@ def check_notices(world: World) -> Iterator[Notice]:
         yield Notice(
             f"protocol.checks is {checks} in place of {declared}, as that many other peers exist.",
             "fewer_checkers",
+            "protocol.checks",
+        )
+    if unfinished := sum(peer.checker.unfinished for peer in _honest_peers(world)):
+        yield Notice(
+            f"honest peers did not finish {unfinished} of their checks in time for a challenge, so invalid "
+            "gradients could escape more often than stated; lengthen contracts.commit_s if peers are slow, and "
+            "raise protocol.checks if they are absent.",
+            "unfinished_checks",
             "protocol.checks",
         )
     if spared := len(world.job.unchallenged):

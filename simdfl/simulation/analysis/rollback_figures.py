@@ -45,8 +45,9 @@ def rollback_figures(world: World) -> Row:
 def rollback_notices(world: World) -> Iterator[Notice]:
     """Yield a notice if the job is too short to settle any trained weights."""
     if world.job is not None and (needed := 2 * world.job.terms.rollback_steps) > world.job.terms.steps:
-        is_least = world.job.terms.rollback_steps == world.job.terms.window + 1
-        other_cure = "" if is_least else ", or lower K with more protocol.validators or protocol.checks"
+        terms = world.job.terms
+        key = "protocol.validators" if terms.shows else "protocol.checks"
+        other_cure = f", or lower K with more {key}" if terms.rollback_steps > terms.window + 1 else ""
         yield Notice(
             f"the first trained weights are settled after {needed} steps, so in {world.job.terms.steps} every "
             f"rollback restarts the training; raise protocol.steps{other_cure}.",

@@ -201,7 +201,7 @@ def summarise(world: World, steps: list[Row]) -> dict[str, Any]:
         "fallback_steps": fallback_steps(world),
         "faster_exchange": faster_exchange(world, step_s),
         **rollback_figures(world),
-        **check_figures(world, steps),
+        **check_figures(world),
         "paused_s": paused_s(world),
         "timeout_share": timeout_share(world, steps),
         "step_s": step_s,

@@ -39,8 +39,8 @@ class Checker:
         """The first step whose checks have not been queued."""
         self._queued: Event | None = None
         """Succeeds when all queued checks are done."""
-        self.waited_s = 0.0
-        """The total time for which checks have delayed this peer's own work."""
+        self.unfinished = 0
+        """The queued checks that have not ended while a challenge was still possible."""
 
     def begin(self, opened: int) -> None:
         """Queue the checks of all steps before one that has opened, including those that this peer skipped."""
@@ -49,20 +49,20 @@ class Checker:
             return
         for step in range(max(self._next_step, opened - terms.window), opened):
             if assigned := self._assigned(step):
+                self.unfinished += len(assigned)
                 self._queued = self._peer.also(self._check_all(step, assigned, self._queued))
         self._next_step = max(self._next_step, opened)
 
     def finish(self, step: int) -> Life:
         """Wait for the queued checks before the own work of a step, but never so long as to be late with it."""
-        peer, began_s = self._peer, self._peer.env.now
+        peer = self._peer
         if self._queued is None or self._queued.triggered or peer.newest_step > step:
             return
         # The check that is running then still goes before the own gradient.
         until_s = peer.latest_s() - 2 * self._checks.duration_s()
-        if until_s > began_s:
+        if until_s > peer.env.now:
             locked = peer.inbox.collect("chain:Locked", step + 1, 1)
             yield peer.env.any_of([self._queued, peer.env.until_time(until_s), locked, peer.over])
-        self.waited_s += peer.env.now - began_s
 
     def _assigned(self, step: int) -> list[int]:
         """Return whose gradients of a step this peer checks. The checkers are the peers that acted in it."""
@@ -92,6 +92,8 @@ class Checker:
                 is_valid = yield from self._checks.check(record, contributor)
                 if peer.behaviour.attests(peer.turn(record), contributor, is_valid) is False:
                     peer.also(self._challenge(record, contributor, is_valid))
+            if self._may_challenge(step):
+                self.unfinished -= 1
 
     def _may_challenge(self, step: int) -> bool:
         """Return whether the contract still takes this peer's challenges of a step."""

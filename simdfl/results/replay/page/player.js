@@ -37,7 +37,7 @@ function player(root, run, options = {}) {
     name.textContent = phase.name[manner];
     text.replaceChildren(...typeset(textOf(story, moment, manner)));
     const isRollback = scene.phase === "update" && moment.step.rolled_back_to != null;
-    why.textContent = isRollback ? "Only a sample is checked, so the cheater may have cheated before." : phase.why[manner];
+    why.textContent = isRollback ? "A gradient is checked only after it was used, and the cheater may have cheated before." : phase.why[manner];
     clock.textContent = clockOf(story, moment);
     cost.textContent = run.place ? costOf(scene) : "";
     if (look.exact) drawBlocks(strip, story, moment, chooseCall);

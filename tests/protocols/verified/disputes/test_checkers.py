@@ -13,6 +13,7 @@ from contracts_model.draw import draw_checkers
 from contracts_model.incentives import finding_probability
 from simdfl.aggregation.checked_sum import Header
 from simdfl.peers.behaviour import Byzantine
+from simdfl.protocols.verified.disputes import checker
 from tests.support.audited_run import audit_with_head
 from tests.support.plain_job import plain_weights
 from tests.support.small_runs import (
@@ -51,7 +52,7 @@ def test_every_gradient_has_as_many_distinct_checkers_as_asked_for_and_never_its
     """Peers 0 and 1 have validated, and 10 to 12 are on probation."""
     assigned = draw_checkers(bytes([count]) * 32, range(8), [*range(2, 8), 10, 11, 12], count)
     assert assigned.keys() == set(range(8))
-    assert all(len(set(peers)) == len(peers) and checker not in peers for checker, peers in assigned.items())
+    assert all(len(set(peers)) == len(peers) and one not in peers for one, peers in assigned.items())
     checkers = Counter(peer for peers in assigned.values() for peer in peers)
     assert checkers == dict.fromkeys(range(2, 8), min(count, 7)) | dict.fromkeys((10, 11, 12), min(count, 8))
 
@@ -65,6 +66,12 @@ def test_the_stated_probability_counts_the_sets_of_checkers_with_an_honest_peer(
     drawn = [draw_checkers(seed.to_bytes(32), range(9), range(9), checks) for seed in range(1000)]
     met = np.mean([any(0 in assigned[honest] for honest in range(4, 9)) for assigned in drawn])
     assert met == pytest.approx(float(caught), abs=0.04)
+
+
+def test_checkers_follow_from_the_output_after_the_commitments():
+    world, _ = calm_run("protocol.checks=2", "protocol.validators=0", "protocol.steps=2")
+    assigned = draw_checkers(world.chain.history.randomness[1], range(10), range(10), 2)
+    assert [peer.recomputed[0] for peer in world.peers] == [set(assigned[peer]) for peer in range(10)]
 
 
 # ---- a single invalid gradient
@@ -114,6 +121,14 @@ def test_attackers_of_the_last_step_are_all_slashed_and_the_settled_weights_are_
     assert audit_with_head(tmp_path / "settled", result, settled=True).verdict == "clean"
 
 
+@pytest.mark.extended
+def test_a_checker_challenges_one_invalid_gradient_after_another(monkeypatch):
+    """The contract allows it one open challenge, and here no other peer checks."""
+    monkeypatch.setattr(checker, "draw_checkers", lambda *_: {0: [7, 8, 9]})
+    _, result = run_small(*CHECKED, striking(1, (7, 8, 9)))
+    assert removed(result, "banned", True) == {7, 8, 9}
+
+
 class Shielded(SignFlip):
     """Cheat in step 3, and get banned for a false challenge before a checker can challenge that gradient."""
 
@@ -136,9 +151,10 @@ class ShieldedByOther(Shielded):
 
 @pytest.mark.extended
 @pytest.mark.parametrize(("attack", "peers"), [(Shielded, [9]), (ShieldedByOther, [8, 9])])
-def test_a_false_challenge_does_not_shield_an_invalid_gradient(attack, peers, tmp_path):
+@pytest.mark.parametrize("knowledge", ["shared", "local"])
+def test_a_false_challenge_does_not_shield_an_invalid_gradient(attack, peers, knowledge, tmp_path):
     """No dispute opens against a banned peer, or against a party to another dispute."""
-    world, result = run_small(*CHECKED, seated_at(attack, peers))
+    world, result = run_small(*CHECKED, seated_at(attack, peers), f"network.knowledge={knowledge}")
     assert "false accusation" in reasons(result)
     assert (removed(result, "banned", True), removed(result, "banned", False)) == (set(peers), set())
     assert 9 in world.chain.history.counted[3]
@@ -224,6 +240,7 @@ def test_a_check_that_does_not_fit_into_the_exchange_costs_one_gradient(checks):
     assert step_s == pytest.approx(10 * (1 + checks), rel=0.02)
     assert (result.summary["free_checks"], result.summary["recomputed_share"]) == (0, 1)
     assert not events(world, "Rests")
+    assert "unfinished_checks" not in codes(result)
 
 
 @pytest.mark.extended
@@ -245,7 +262,15 @@ def test_under_a_deadline_too_short_for_its_checks_a_peer_drops_some_and_is_neve
     assert result.outcome == "completed"
     assert not events(world, "Rests")
     assert result.summary["validations_per_step"] < 8 * 9
-    assert "tight_deadlines" in codes(result)
+    assert {"tight_deadlines", "unfinished_checks"} <= codes(result)
+
+
+@pytest.mark.extended
+def test_a_slow_peers_idle_time_decides_how_many_checks_are_free():
+    """The straggler computes for 30 s of a step, so it has no time for a check, although all others have."""
+    straggler = "faults=[{name: straggler, peers: [0], params: {factor: 3}}]"
+    _, result = run_small(*SLOW_GRADIENTS, straggler, "protocol.validators=0", "protocol.steps=7")
+    assert result.summary["free_checks"] == 0
 
 
 @pytest.mark.extended
@@ -276,5 +301,4 @@ def test_with_one_checker_invalid_gradients_escape_as_often_as_the_formula_says(
     runs = 150
     job = ("protocol.checks=1", "protocol.validators=0", "protocol.steps=2", seated_at(LoneStriker, [7, 8, 9]))
     escapes = sum(not run_small(*job, seed=seed)[1].removals for seed in range(runs))
-    print(escapes, "of", runs)
     assert escapes / runs == pytest.approx(2 / 9, abs=2.5 * sqrt(2 / 9 * 7 / 9 / runs))

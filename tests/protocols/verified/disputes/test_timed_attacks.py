@@ -53,14 +53,5 @@ def test_the_model_is_clean_and_no_honest_peer_is_slashed(strategy, seed, tmp_pa
     is_late = result.summary["harm_remains"] is not None
     assert is_late <= ("last" in strategy)
     outcome = audit_with_head(tmp_path / "run", result, settled=is_late)
-    print(
-        "RESULT",
-        strategy,
-        seed,
-        is_late,
-        len(result.removals),
-        outcome.undoing.invalid_undone,
-        result.attack_success,
-    )
     assert outcome.verdict == "clean"
     assert bool(result.removals) == (outcome.undoing.invalid_undone > 0)

@@ -61,7 +61,12 @@ variants:
       protocol: {name: verified, validators: 2, clip_radius: 1.3, rollback_steps: auto}
       contracts.assumed_byzantine: 3
       beacon.group: ideal
-    # With rollbacks too. Only validators need others' samples, so the server and the committee need no such row.
+    verified, checks:
+      protocol: {name: verified, validators: 2, checks: all, clip_radius: 1.3, rollback_steps: auto}
+      contracts.assumed_byzantine: 3
+      beacon.group: ideal
+    # With rollbacks, but without checks, which need public data. Only validators need others' samples, so the
+    # server and the committee need no such row.
     verified, private:
       protocol: {name: verified, validators: 2, clip_radius: 1.3, rollback_steps: auto}
       contracts.assumed_byzantine: 3

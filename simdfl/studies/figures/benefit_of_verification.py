@@ -18,7 +18,7 @@ from simdfl.studies.figures.claim import markdown
 from simdfl.studies.figures.network_conditions import swept
 
 NAME = "benefit_of_verification"
-PAGE = "benefit"
+PAGE = "results/benefit"
 TRIALS = 1
 """Times the sweep's own number of seeds."""
 ATTACK = "variants.attack"

@@ -36,6 +36,7 @@ from simdfl.studies.published_rounds import read_rounds
 from simdfl.support.formatting import format_duration
 from simdfl.units import ETHER, GWEI
 
+PAGE = "results/cost"
 TRIALS = 1
 SWEEPS = ("rounds", "blocks", "lines", "messages", "validators")
 OVERHEAD = "overhead"

@@ -29,7 +29,7 @@ from simdfl.scenario.twin import unverified_twin
 from simdfl.simulation import build
 from simdfl.studies.figures.claim import markdown, plan
 
-NAME, PAGE = "cost_of_verification", "claim"
+NAME, PAGE = "cost_of_verification", "results/cost"
 TRIALS = 1
 AXES = ["training", "updates", "peers", "links"]
 CHEAP, COSTLY = 1.25, 2.0

@@ -19,7 +19,7 @@ from simdfl.results.sweeps.conditions import break_rows, broken_seeds, condition
 from simdfl.results.sweeps.sweep_tables import collect_sweep, write_sweep
 from simdfl.studies.figures.claim import markdown, plan
 
-NAME, PAGE = "network_conditions", "claim"
+NAME, PAGE = "network_conditions", "results/cost"
 TRIALS = 1
 """Times the sweep's own number of seeds."""
 

@@ -20,6 +20,7 @@ from simdfl.studies.figures.network_conditions import swept
 from simdfl.support.formatting import NONE, number
 
 NAME = "privacy"
+PAGE = "simulator/privacy"
 TRIALS = 1
 """Times the sweep's own number of seeds."""
 COLUMNS = [

@@ -1,0 +1,106 @@
+"""The sweep ``cost_of_assurance``: the time of a step against the chance that an invalid gradient escapes.
+
+Its runs are kept as ``simdfl sweep`` keeps them, so with ``--cache sweeps`` the page is made from that folder.
+"""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+import pandas as pd
+from matplotlib.figure import Figure
+from rich.console import Console
+
+from simdfl.errors import UserError
+from simdfl.execution.sweep import run_sweep
+from simdfl.results.sweeps.sweep_tables import collect_sweep, write_sweep
+from simdfl.studies.figures.claim import markdown, plan
+from simdfl.studies.figures.style import DASHES, MARKERS, SHADES
+
+NAME, PAGE = "cost_of_assurance", "results/cost"
+TRIALS = 1
+AXES = ["job", "assurance"]
+JOBS = ["mostly computes", "open_training", "mostly sends", "tiny"]
+"""The other rows of the sweep are conditions of ``open_training``."""
+FIRST_STEPS = 2
+"""Steps that are left out of the means: no checks delay them yet."""
+
+
+def compute(trials: int, seed: int, cache: Path) -> pd.DataFrame:
+    """Return a row per point, with means over seeds; `cache` is the sweep's folder, and what it lacks is run."""
+    planned = plan(NAME, trials, seed)
+    done = run_sweep(planned, cache, console=Console())
+    write_sweep(cache, collect_sweep(planned, done))
+    rows = []
+    for run in planned.runs:
+        ours, twin = done[run.key], done[planned.twins.of[run.key]]
+        if not ours["outcome"] == twin["outcome"] == "completed":
+            raise UserError(f"sweep {NAME}, point {run.point}: {ours['reason'] or twin['reason']}")
+        row = {axis: run.varied[f"variants.{axis}"] for axis in AXES}
+        row |= _pace(ours) | {f"twin_{name}": value for name, value in _pace(twin).items()}
+        row["step_ratio"] = row["step_s"] / row["twin_step_s"]
+        row["escape_probability"] = 1 - ours["figures"]["detection_probability"]
+        rows.append(row | {"recomputed_share": ours["figures"]["recomputed_share"]})
+    return pd.DataFrame(rows).groupby(AXES, sort=False).mean().reset_index()
+
+
+def _pace(result: dict[str, Any]) -> dict[str, float]:
+    """Return the mean time of a run's later steps, and the speed-up at that pace."""
+    ends_s = [step["finished_s"] for step in result["steps"][FIRST_STEPS - 1 :]]
+    step_s = (ends_s[-1] - ends_s[0]) / (len(ends_s) - 1)
+    alone_s = result["figures"]["speed_up"] * result["figures"]["step_s"]
+    return {"step_s": step_s, "speed_up": alone_s / step_s}
+
+
+def draw(table: pd.DataFrame) -> Figure:
+    """Return each job's ratio to its twin over the chance that an invalid gradient escapes."""
+    figure = Figure(figsize=(6.4, 3.8), layout="constrained")
+    axes = figure.subplots()
+    for job, shade, dashes, marker in zip(JOBS, SHADES, DASHES, MARKERS):
+        rows = table[table["job"] == job]
+        escapes = 100 * rows["escape_probability"]
+        axes.plot(escapes, rows["step_ratio"], color=shade, dashes=dashes, marker=marker, label=job)
+    axes.set_xscale("symlog", linthresh=5, linscale=0.6)
+    names = [f"{_percent(row.escape_probability)}\n{row.assurance}" for row in rows.itertuples()]
+    axes.set_xticks(escapes, names)
+    axes.set_yscale("log")
+    axes.set_yticks([1, 2, 3, 5, 10, 20], ["1", "2", "3", "5", "10", "20"])
+    axes.minorticks_off()
+    axes.set(
+        xlim=(150, -1), xlabel="chance that an invalid gradient escapes", ylabel="time of a step over the twin's"
+    )
+    figure.legend(loc="outside upper center", ncols=len(JOBS), frameon=False)
+    return figure
+
+
+def tables(table: pd.DataFrame) -> dict[str, str]:
+    """Return what stands between this figure's markers in ``docs/results/cost.md``."""
+    levels = list(table["assurance"].unique())
+    jobs, conditions = [], []
+    for job, rows in table.groupby("job", sort=False):
+        points = rows.to_dict("records")
+        twin = f"{points[0]['twin_step_s']:,.{0 if points[0]['twin_step_s'] > 10 else 2}f} s"
+        if job in JOBS:
+            jobs.append(
+                [str(job), f"{twin}, speed-up {_speed_up(points[0]['twin_speed_up'])}", *map(_cell, points)]
+            )
+        else:
+            conditions.append([str(job), twin, *(f"{point['step_ratio']:.2f} ×" for point in points)])
+    return {
+        "assurance": markdown(["job", "the twin's step", *levels], jobs),
+        "conditions": markdown(["condition", "the twin's step", *levels], conditions),
+    }
+
+
+def _cell(point: dict[Any, Any]) -> str:
+    escapes = _percent(point["escape_probability"])
+    return f"**{point['step_ratio']:.2f} ×**<br>speed-up {_speed_up(point['speed_up'])}<br>{escapes} escape"
+
+
+def _speed_up(value: float) -> str:
+    return f"{value:.1f}" if value >= 0.1 else "below 0.1"
+
+
+def _percent(probability: Any) -> str:
+    return f"{100 * probability:.2g} %"

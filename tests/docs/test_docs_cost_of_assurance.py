@@ -1,0 +1,64 @@
+"""The prices of checks: the page says what the table says, and that table what arithmetic and today's code do."""
+
+from importlib import import_module
+from math import comb
+from pathlib import Path
+
+import pandas as pd
+import pytest
+
+from simdfl.rng import Rng
+from simdfl.simulation import build
+from simdfl.studies.figures import NAMES
+from simdfl.studies.figures import cost_of_assurance as figure
+from simdfl.studies.figures.claim import plan
+from simdfl.studies.figures.style import fill
+
+DOCS = Path(__file__).parents[2] / "docs"
+KEPT = pd.read_csv(DOCS / "figures" / "cost_of_assurance.csv")
+CELLS = KEPT.set_index(figure.AXES)
+CHECKERS = {"sampling alone": 0, "1 checker": 1, "2 checkers": 2, "all": 6}
+SLOWNESS = Rng(1).stream("slowness").lognormal(0, 0.05, 20)
+JOBS = {"mostly computes": (60, 100), "open_training": (10, 100), "mostly sends": (10, 20)}
+"""The seconds of a gradient, and the Mbit/s of a link."""
+
+
+def test_the_page_says_what_the_table_says():
+    """Run ``simdfl figures cost_of_assurance`` if this fails."""
+    page = (DOCS / "results" / "cost.md").read_text(encoding="utf-8")
+    assert fill(page, figure.tables(KEPT)) == page
+
+
+@pytest.mark.parametrize("name", NAMES)
+def test_every_figure_with_tables_names_the_page_that_has_them(name):
+    module = import_module(f"simdfl.studies.figures.{name}")
+    assert not hasattr(module, "tables") or (DOCS / f"{module.PAGE}.md").is_file()
+
+
+@pytest.mark.parametrize("job", JOBS)
+@pytest.mark.parametrize("assurance", CHECKERS)
+def test_a_step_takes_a_gradient_and_the_longer_of_the_exchange_and_the_checks(job, assurance):
+    """A peer uploads 19/20 of 100 MB twice, and waits about two blocks. 18 of the 20 gradients are included."""
+    gradient_s, mbps = JOBS[job]
+    slowest_s, exchange_s = gradient_s * SLOWNESS.max(), 2 * 19 / 20 * 800 / mbps
+    cell = CELLS.loc[job, assurance]
+    assert cell["twin_step_s"] == pytest.approx(slowest_s + exchange_s, rel=0.02)
+    assert cell["step_s"] == pytest.approx(
+        slowest_s + max(exchange_s + 4, CHECKERS[assurance] * slowest_s), rel=0.1
+    )
+    assert cell["speed_up"] * cell["step_s"] == pytest.approx(18 * gradient_s * SLOWNESS.min(), rel=1e-4)
+
+
+@pytest.mark.parametrize(("assurance", "checkers"), CHECKERS.items())
+def test_a_gradient_escapes_if_it_meets_neither_an_honest_validator_nor_an_honest_checker(assurance, checkers):
+    escapes = (1 - 2 / 18 * 14 / 19) * comb(5, checkers) / comb(19, checkers)
+    assert CELLS.loc[("tiny", assurance), "escape_probability"] == pytest.approx(escapes, abs=1e-5)
+
+
+@pytest.mark.slow
+def test_a_cell_is_that_of_todays_code():
+    point = {"variants.job": "open_training", "variants.assurance": "2 checkers"}
+    run = next(run for run in plan(figure.NAME, 1, 1).runs if run.varied == point)
+    ends_s = [row["finished_s"] for row in build(run.scenario).run().steps]
+    kept_s = CELLS.loc[("open_training", "2 checkers"), "step_s"]
+    assert (ends_s[-1] - ends_s[1]) / 10 == pytest.approx(kept_s, rel=0.02)

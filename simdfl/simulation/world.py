@@ -152,6 +152,8 @@ class World:
         if result.completed:
             result.summary["notices"] += [notice for tell in self.late_notices for notice in tell()]
         if self.acts is not None:
+            has_closing_step = result.completed and self.job is not None
+            self.acts.end(has_closing_step or outcome.startswith("aborted"))
             result.summary |= self.acts.figures()
             result.summary["notices"] += list(self.acts.notices(result.summary["notices"]))
         return result

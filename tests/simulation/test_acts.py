@@ -101,7 +101,7 @@ def test_the_summary_tells_an_idle_group_from_one_that_acted() -> None:
     first = text.partition(". ")[0]
     assert ("gaussian" in first, "sign_flip" in first) == (True, False)
     assert "same attack" in text
-    assert "without an attack" not in text
+    assert "say nothing" not in text
 
 
 def test_a_question_about_a_step_that_never_begins_is_no_act() -> None:
@@ -178,3 +178,24 @@ class FallsBehind(ByTheClock):
 def test_a_client_that_finishes_its_own_steps_follows_nobody() -> None:
     lags = simdfl.simulate(SMALL, {"protocol.name": FallsBehind}).recorded
     assert set(zip(lags["step"], lags["value"])) == {(0, 0), (1, 0)}
+
+
+@pytest.mark.parametrize(
+    ("setting", "acted"),
+    [
+        ("faults=[{name: crash, count: 1, start_step: 3}]", True),
+        ("adversaries=[{name: copied_dealing, count: 2, start_step: 50}]", False),
+    ],
+)
+def test_the_closing_step_counts_and_the_preparation_of_a_later_attack_does_not(
+    setting: str, acted: bool
+) -> None:
+    assert [bool(count) for count in counts("protocol.steps=3", setting).values()] == [acted]
+
+
+@pytest.mark.parametrize("protocol", ["all_reduce", "verified"])
+def test_an_attack_has_not_acted_in_a_run_that_is_stopped_before_it(protocol: str) -> None:
+    attack = {"adversaries": [{"name": "sign_flip", "count": 1, "start_step": 2}], "learning.evaluate_every": 1}
+    changes = SMALL | attack | {"protocol.name": protocol}
+    run = simdfl.simulate({}, changes, baselines=False, on_evaluation=lambda row: row.step >= 1)
+    assert (run.figures["steps"], run.figures["attack_steps"]) == (2, 0)

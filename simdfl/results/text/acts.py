@@ -44,7 +44,7 @@ def idle_sentence(tables: RunTables) -> str:
         return ""
     names = listed((_described(group, groups, tables) for group in idle), most=MOST_NAMED)
     is_absent = is_attack_absent(tables, tables.main)
-    consequence = ", so these are the results of a run without an attack" if is_absent else ""
+    consequence = ", so these results say nothing about robustness" if is_absent else ""
     return f"{names[0].upper()}{names[1:]} never acted{consequence}."
 
 

@@ -9,6 +9,48 @@ from itertools import groupby
 from simdfl.errors import UserError, on_one_line
 from simdfl.results.sheet import Sheet
 
+GREEK = dict(
+    zip(
+        "αβγδεζηθικλμνξπρστυφχψωΓΔΘΛΞΠΣΦΨΩ",
+        [
+            "alpha",
+            "beta",
+            "gamma",
+            "delta",
+            "varepsilon",
+            "zeta",
+            "eta",
+            "theta",
+            "iota",
+            "kappa",
+            "lambda",
+            "mu",
+            "nu",
+            "xi",
+            "pi",
+            "rho",
+            "sigma",
+            "tau",
+            "upsilon",
+            "varphi",
+            "chi",
+            "psi",
+            "omega",
+            "Gamma",
+            "Delta",
+            "Theta",
+            "Lambda",
+            "Xi",
+            "Pi",
+            "Sigma",
+            "Phi",
+            "Psi",
+            "Omega",
+        ],
+        strict=True,
+    )
+)
+SYMBOLS = {"±": "pm", "×": "times", "≤": "leq", "≥": "geq", "≠": "neq", "≈": "approx", "∞": "infty"}
 ESCAPES = str.maketrans(
     {
         **{sign: f"\\{sign}" for sign in "&%$#_{}"},
@@ -19,11 +61,9 @@ ESCAPES = str.maketrans(
         "<": r"\textless{}",
         ">": r"\textgreater{}",
         "|": r"\textbar{}",
-        "±": r"$\pm$",
-        "×": r"$\times$",
+        **{sign: f"$\\{command}$" for sign, command in (GREEK | SYMBOLS).items()},
+        "−": "$-$",
         "–": "--",
-        "ε": r"$\varepsilon$",
-        "δ": r"$\delta$",
         "…": r"\dots{}",
     }
 )
@@ -34,6 +74,8 @@ def escape(text: str) -> str:
 
     >>> print(escape(r"50 % of \input{a_b}"))
     50 \% of \textbackslash{}input\{a\_b\}
+    >>> print(escape("α ≥ −1"))
+    $\alpha$ $\geq$ $-$1
     """
     return on_one_line(text).translate(ESCAPES)
 

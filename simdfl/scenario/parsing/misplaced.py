@@ -138,11 +138,13 @@ def _as_share(tree: Tree, section: Path, word: str, value: Any) -> Cure:
     if not _is_number(value) or not 1e-6 <= value < math.inf:
         return {}
     if match(word, COHORTS):
-        return {"protocol.participation": value / peers_written(tree)}
+        share = value / peers_written(tree)
+        return {"protocol.participation": share} if share <= 1 else {"peers.count": math.ceil(value)}
     if value > 1:
         return {}
     if _is_group(section) and match(word, CHANCES):
-        return {dotted((*section, "period")): round(1 / value)}
+        period = round(1 / value)
+        return {dotted((*section, "period")): period} if math.isclose(period * value, 1, rel_tol=0.05) else {}
     if name_at(tree, section) == "top_k" and match(word, KEPT_SHARES):
         params = dotted((*section, "params"))
         chunk = value_at(tree.value, (*section, "params", "chunk"))

@@ -158,12 +158,13 @@ def add_epsilon(world: World, steps: list[Row], peers: list[Row]) -> Row:
     figures = {"noise_multiplier": multiplier, "dp_unit": dp.unit}
     if not multiplier:
         return figures
+    exposed = _exposed(world, dp)  # once, as the peers may be millions
     for row in steps:
         if row["loss"] is not None:
-            row["epsilon"] = epsilon_after(world, row["step"])
+            row["epsilon"] = _spent(world, dp, exposed, row["step"])
     for peer in honest:
         peers[peer]["epsilon"] = _spent(world, dp, [peer])
-    epsilon = _spent(world, dp, _exposed(world, dp))
+    epsilon = _spent(world, dp, exposed)
     if dp.epsilon is not None and epsilon > dp.epsilon:
         world.notices.append(
             Notice(

@@ -52,6 +52,7 @@ class Acts:
     def __init__(self, finished: Collection[int], steps: int) -> None:
         self._finished, self._steps = finished, steps
         self._groups: list[Group] = []
+        self._has_unfinished_step = True
 
     @property
     def present_step(self) -> int:
@@ -70,17 +71,25 @@ class Acts:
         self._groups.append(group)
         base = Byzantine if group.is_attack else Behaviour
         own = [decision for decision in DECISIONS if overrides(behaviours[0], decision, base)]
+        if own != ["deals_late"]:  # beside other decisions, it only prepares them, and follows no schedule
+            own = [decision for decision in own if decision != "deals_late"]
         for behaviour in behaviours:
             for decision in {*own, "gradient"} if group.is_attack else own:
                 counted = SPECIAL.get(decision, Counted)(self, group, behaviour, decision)
                 setattr(behaviour, decision, counted)
 
+    def end(self, has_unfinished_step: bool) -> None:
+        """Note whether a step counts beyond the finished ones: the closing step, or the one that was aborted."""
+        self._has_unfinished_step = has_unfinished_step
+
     def _count(self, group: Group) -> int:
         """Return the steps with an act, without those that a protocol has only asked about in advance."""
-        begun = range(self.present_step + 1)
+        begun = range(len(self._finished) + self._has_unfinished_step)
         if group.acts_throughout:
-            return len(begun[min(group.steps) :])
-        return sum(step in begun for step in group.steps)
+            count = len(begun[min(group.steps) :])
+        else:
+            count = sum(step in begun for step in group.steps)
+        return min(count, self._steps)
 
     def figures(self) -> Row:
         """Return ``acts``, a row for each group, and the counts of the least active attack and fault."""

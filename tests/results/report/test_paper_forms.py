@@ -177,7 +177,7 @@ def test_a_named_number_keeps_its_place_and_concerns_one_key():
         {"errorbar": ("ci", 100)},
         {"errorbar": ("sd", -1)},
         {"errorbar": ("pi", "all")},
-        {"errorbar": np.std},
+        pytest.param({"errorbar": np.std}, id="function"),
         {"labels": ["Krum"]},
         {"labels": {RULE: {"krum": "Krum"}}},
         {"labels": {"krum": "median"}},

@@ -19,13 +19,13 @@ HEADINGS = (
     "n",
     "b",
     "m",
-    "k",
     "detected",
     "stake",
     "safe from",
     "cheating earns",
     "exposed",
     "lazy validation earns",
+    "checkers",
 )
 
 
@@ -67,13 +67,14 @@ def row(name: str, stakes: Stakes) -> tuple[str, ...]:
     exposed = f"{float(stakes.exposed):.2%}" if stakes.exposed else "–"
     return (
         name,
-        *(str(value) for value in (stakes.n, stakes.b, stakes.validators, stakes.checks)),
+        *(str(value) for value in (stakes.n, stakes.b, stakes.validators)),
         f"{float(stakes.caught):.2%}",
         format_wei(stakes.deposit_wei),
         "–" if safe_wei is None else format_wei(safe_wei),
         format_wei(int(stakes.cheating_wei)),
         exposed,
         format_wei(int(stakes.looking_away_wei)),
+        str(stakes.checks),
     )
 
 

@@ -215,6 +215,16 @@ def test_a_probability_becomes_a_period(name: str, period: int, capsys: Any) -> 
     assert (group.period, group.params) == (period, {"scale": 1000})
 
 
+def test_a_probability_that_is_no_period_is_not_rounded_to_one(capsys: Any) -> None:
+    odd = {old: new.replace("0.2", "0.7") for old, new in REFUSED["seldom"].items()}
+    assert "period: 1" not in refusal(edited(odd), capsys, "--show")
+
+
+def test_a_cohort_beyond_the_peers_becomes_no_small_share(capsys: Any) -> None:
+    scenario = follow(refusal(edited(under("protocol", "clients_per_round: 50")), capsys, "--show")).scenario
+    assert (scenario.peers.count, scenario.protocol.participation) == (50, 1)
+
+
 def test_a_list_of_bandwidths_goes_to_the_peers_in_turn(capsys: Any) -> None:
     world = build(follow(refusal(SMALL + "network:\n  uplink_mbps: [10, 100]\n", capsys)).scenario)
     assert list(world.network.conditions.up_bps[:6]) == [1e7, 1e8] * 3

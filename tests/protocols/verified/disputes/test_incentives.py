@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import math
+from dataclasses import replace
 from fractions import Fraction
 from functools import cache
 from pathlib import Path
@@ -71,7 +72,7 @@ def lowest(hits: int, trials: int) -> Fraction:
 def test_validator_sampling_detects_invalid_gradients_at_the_rate_of_the_formula() -> None:
     for stakes in set(shipped().values()):
         hits, trials = drawn_rate(stakes.n, stakes.b, stakes.validators)
-        expected = float(stakes.caught) * trials
+        expected = float(replace(stakes, checks=0).caught) * trials
         assert abs(hits - expected) < SIGMAS * math.sqrt(expected)
 
 

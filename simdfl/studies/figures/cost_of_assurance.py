@@ -10,12 +10,9 @@ from typing import Any
 
 import pandas as pd
 from matplotlib.figure import Figure
-from rich.console import Console
 
-from simdfl.errors import UserError
-from simdfl.execution.sweep import run_sweep
-from simdfl.results.sweeps.sweep_tables import collect_sweep, write_sweep
 from simdfl.studies.figures.claim import markdown, plan
+from simdfl.studies.figures.cost_of_verification import runs_with_twins
 from simdfl.studies.figures.style import DASHES, MARKERS, SHADES
 
 NAME, PAGE = "cost_of_assurance", "results/cost"
@@ -29,14 +26,8 @@ FIRST_STEPS = 2
 
 def compute(trials: int, seed: int, cache: Path) -> pd.DataFrame:
     """Return a row per point, with means over seeds; `cache` is the sweep's folder, and what it lacks is run."""
-    planned = plan(NAME, trials, seed)
-    done = run_sweep(planned, cache, console=Console())
-    write_sweep(cache, collect_sweep(planned, done))
     rows = []
-    for run in planned.runs:
-        ours, twin = done[run.key], done[planned.twins.of[run.key]]
-        if not ours["outcome"] == twin["outcome"] == "completed":
-            raise UserError(f"sweep {NAME}, point {run.point}: {ours['reason'] or twin['reason']}")
+    for run, ours, twin in runs_with_twins(plan(NAME, trials, seed), cache):
         row = {axis: run.varied[f"variants.{axis}"] for axis in AXES}
         row |= _pace(ours) | {f"twin_{name}": value for name, value in _pace(twin).items()}
         row["step_ratio"] = row["step_s"] / row["twin_step_s"]

@@ -18,13 +18,13 @@ from rich.console import Console
 from simdfl.errors import UserError
 from simdfl.execution.jobs import run_jobs
 from simdfl.execution.result_cache import ResultCache
-from simdfl.execution.sweep import run_sweep
+from simdfl.execution.sweep import Done, run_sweep
 from simdfl.results.metrics.overhead import given_target, ratios
 from simdfl.results.sweeps.cost_split import COSTS, split_costs
 from simdfl.results.sweeps.sweep_tables import collect_sweep, write_sweep
 from simdfl.scenario import Scenario, scenario_digest
 from simdfl.scenario.sections import CompressionConfig
-from simdfl.scenario.sweeps.points import Plan
+from simdfl.scenario.sweeps.points import Plan, PlannedRun
 from simdfl.scenario.twin import unverified_twin
 from simdfl.simulation import build
 from simdfl.studies.figures.claim import markdown, plan
@@ -43,14 +43,10 @@ TABULATED_LINKS = "100 Mbit/s"
 def compute(trials: int, seed: int, cache: Path) -> pd.DataFrame:
     """Return a row per point, with means over seeds; `cache` is the sweep's folder, and what it lacks is run."""
     planned = plan(NAME, trials, seed)
-    done = run_sweep(planned, cache, console=Console())
-    write_sweep(cache, collect_sweep(planned, done))
+    finished = runs_with_twins(planned, cache)
     int8_s = int8_times_s(planned, cache)
     rows = []
-    for run in planned.runs:
-        ours, twin = done[run.key], done[planned.twins.of[run.key]]
-        if not ours["outcome"] == twin["outcome"] == "completed":
-            raise UserError(f"sweep {NAME}, point {run.point}: {ours['reason'] or twin['reason']}")
+    for run, ours, twin in finished:
         row = {axis: run.varied[f"variants.{axis}"] for axis in AXES}
         row["time_ratio"] = ours["steps"][-1]["finished_s"] / twin["steps"][-1]["finished_s"]
         row["int8_time_ratio"] = ours["steps"][-1]["finished_s"] / int8_s[run.key] if run.key in int8_s else None
@@ -66,6 +62,19 @@ def compute(trials: int, seed: int, cache: Path) -> pd.DataFrame:
     by_point = pd.DataFrame(rows).set_index(AXES).astype(float).groupby(AXES, sort=False)
     is_whole = by_point.count().eq(by_point.size(), axis=0)  # a mean of the lucky seeds would flatter
     return by_point.mean().where(is_whole).reset_index()
+
+
+def runs_with_twins(planned: Plan, cache: Path) -> list[tuple[PlannedRun, Done, Done]]:
+    """Complete a sweep in its folder; return each run with its result and its twin's. All must complete."""
+    done = run_sweep(planned, cache, console=Console())
+    write_sweep(cache, collect_sweep(planned, done))
+    finished = []
+    for run in planned.runs:
+        ours, twin = done[run.key], done[planned.twins.of[run.key]]
+        if not ours["outcome"] == twin["outcome"] == "completed":
+            raise UserError(f"sweep {planned.sweep.name}, point {run.point}: {ours['reason'] or twin['reason']}")
+        finished.append((run, ours, twin))
+    return finished
 
 
 def int8_times_s(planned: Plan, cache: Path) -> dict[str, float]:

@@ -272,8 +272,7 @@ def _opening(outcome: Outcome, record: Mapping[str, Any]) -> list[str]:
     if not outcome.wrong:
         return [". ".join([f"{verdict}, chain {head}", *reach_of(record)])]
     return [
-        f"{verdict}: {_in_plain_words(outcome, record)}.",
-        *reach_of(record),
+        " ".join([f"{verdict}: {_in_plain_words(outcome, record)}.", *reach_of(record)]),
         f"Exit status {outcome.exit_status} is expected after an attack that was not rolled back; a record that "
         "fails a check gives 1.",
         "",

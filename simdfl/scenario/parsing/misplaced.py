@@ -121,7 +121,9 @@ def _unknown_parameter(conflict: Conflict, tree: Tree) -> Conflict:
     [key] = conflict.cure
     section, word = conflict.path[:-1], key.removeprefix(f"{dotted(conflict.path)}.")
     value = value_at(tree.value, (*conflict.path, word))
-    owners = [name for name, offered in names_for(section).items() if word in offered]
+    # An attack that has become a fault, or the reverse, brings its parameters along.
+    sections = [(group, 0) for group in GROUPS] if _is_group(section) else [section]
+    owners = [name for each in sections for name, offered in names_for(each).items() if word in offered]
     cure = _as_share(tree, section, word, value)
     if not cure and (meant := match(word, schema_at(section).get("properties", {}))) and not owners:
         cure = {dotted((*section, meant)): value}

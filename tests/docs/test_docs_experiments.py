@@ -1,4 +1,4 @@
-"""The page on experiments says what the kept tables say, and the matrix has every attack."""
+"""The pages with small studies say what the kept tables say, and the matrix has every attack."""
 
 from pathlib import Path
 
@@ -8,7 +8,8 @@ from adversaries import ADVERSARIES
 from simdfl.studies.matrix import all_cells
 
 DOCS = Path(__file__).parents[2] / "docs"
-PAGE = (DOCS / "results" / "benefit.md").read_text(encoding="utf-8")
+BENEFIT = (DOCS / "results" / "benefit.md").read_text(encoding="utf-8")
+ATTACKS = (DOCS / "simulator" / "attacks-and-aggregators.md").read_text(encoding="utf-8")
 
 
 def kept(name):
@@ -26,15 +27,15 @@ def test_no_attack_in_the_matrix_harms_honest_peers_of_the_verified_protocol():
     matrix = kept("matrix")
     attacked = matrix[(matrix.protocol == "verified") & matrix.attack.isin(ADVERSARIES)]
     assert attacked.honest_banned.max() == attacked.honest_unseated.max() == 0
-    assert f"{100 * attacked.accuracy_loss.max():.0f} points" in PAGE
+    assert f"{100 * attacked.accuracy_loss.max():.0f} points" in ATTACKS
 
 
 def test_the_losses_under_compression_are_the_kept_ones():
     for row in kept("sparse_rounds").groupby("method").last().itertuples():
-        assert f"| {row.loss:.2f} | {row.published:.2f} |" in PAGE
+        assert f"| {row.loss:.2f} | {row.published:.2f} |" in BENEFIT
 
 
 def test_the_final_accuracies_of_the_defences_are_the_kept_ones():
     final = 100 * kept("defences").groupby(["defence", "attack"]).accuracy.last().unstack()
     for attacked, calm in zip(final["sign flip"], final["none"]):
-        assert f"| {attacked:.1f} % | {calm:.1f} % |" in PAGE
+        assert f"| {attacked:.1f} % | {calm:.1f} % |" in ATTACKS

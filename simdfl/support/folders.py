@@ -33,8 +33,8 @@ def cache_folder(purpose: str) -> Path:
     chosen = os.environ.get("SIMDFL_CACHE")
     if chosen:
         return Path(chosen).expanduser() / purpose
-    base = os.environ.get("XDG_CACHE_HOME")
-    return (Path(base) if base else Path.home() / ".cache") / "simdfl" / purpose
+    base = Path(os.environ.get("XDG_CACHE_HOME", ""))  # its specification has a relative path ignored
+    return (base if base.is_absolute() else Path.home() / ".cache") / "simdfl" / purpose
 
 
 def make_cache_folder(purpose: str) -> Path:

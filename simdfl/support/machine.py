@@ -18,6 +18,8 @@ from simdfl.support import cgroups
 
 CORES = "SIMDFL_CORES"
 """The environment variable that stands in for ``--cores``; worker processes get their number through it."""
+JOB_CORES = ("SLURM_CPUS_PER_TASK", "SLURM_CPUS_ON_NODE", "NCPUS", "PBS_NUM_PPN", "NSLOTS", "LSB_DJOB_NUMPROC")
+"""Where SLURM, PBS, Torque, Grid Engine and LSF state a job's cores; the first that is set counts."""
 
 
 @dataclass
@@ -48,7 +50,7 @@ def check_system() -> None:
 
 
 def usable_cores() -> int:
-    """Return the cores for a command or call: as chosen, or else all that affinity and a CPU quota allow.
+    """Return the cores for a command or call: as chosen, or else all :func:`available_cores`.
 
     Raises
     ------
@@ -63,9 +65,15 @@ def usable_cores() -> int:
 
 
 def available_cores() -> int:
-    """Return the cores that affinity and a CPU quota allow."""
+    """Return the cores that affinity, a CPU quota and a batch system's job allow."""
     visible = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
-    return math.ceil(min(visible, _cpu_quota()))
+    return math.ceil(min(visible, _cpu_quota(), _cores_of_job()))
+
+
+def _cores_of_job() -> float:
+    """Return the cores that a batch system has granted; it need not bind the job to them."""
+    granted = (os.environ.get(name, "").strip() for name in JOB_CORES)
+    return next((int(cores) for cores in granted if cores.isdecimal() and int(cores) > 0), math.inf)
 
 
 def own_cores() -> int:

@@ -1,0 +1,37 @@
+"""What batch systems and the XDG specification say through the environment."""
+
+import math
+from pathlib import Path
+
+import pytest
+
+from simdfl.support import machine
+from simdfl.support.folders import cache_folder
+
+
+@pytest.mark.parametrize(
+    ("environment", "cores"),
+    [
+        ({}, 96),
+        ({"SLURM_CPUS_PER_TASK": "4", "SLURM_CPUS_ON_NODE": "16"}, 4),
+        ({"SLURM_CPUS_ON_NODE": "16"}, 16),
+        ({"NSLOTS": "200"}, 96),
+        ({"SLURM_CPUS_PER_TASK": "0", "NCPUS": "many"}, 96),
+        ({"SLURM_CPUS_PER_TASK": "4", "SIMDFL_CORES": "8"}, 8),
+    ],
+)
+def test_a_batch_job_takes_no_more_cores_than_it_was_given(monkeypatch, environment, cores):
+    for name in (machine.CORES, *machine.JOB_CORES):
+        monkeypatch.delenv(name, raising=False)
+    for name, value in environment.items():
+        monkeypatch.setenv(name, value)
+    monkeypatch.setattr("os.sched_getaffinity", lambda pid: set(range(96)), raising=False)
+    monkeypatch.setattr(machine, "_cpu_quota", lambda: math.inf)
+    assert machine.usable_cores() == cores
+
+
+@pytest.mark.parametrize("base", ["~/.cache", "cache", "", "/var/cache"])
+def test_only_an_absolute_xdg_cache_home_is_used(monkeypatch, base):
+    monkeypatch.delenv("SIMDFL_CACHE", raising=False)
+    monkeypatch.setenv("XDG_CACHE_HOME", base)
+    assert cache_folder("data") == (Path(base) if base[:1] == "/" else Path.home() / ".cache") / "simdfl/data"

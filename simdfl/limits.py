@@ -14,6 +14,10 @@ COUNTS = {
 """The largest value of each of these keys."""
 COMPLETE_PEERS = 10_000
 """Peers on the topology ``complete``, whose links grow with their square."""
+DATA_BYTES = 2_000_000_000
+"""The content of a data file or folder, and the samples that are decoded from it."""
+DATA_ITEMS = 1_000_000
+"""Files in a folder of data, and samples of a stream."""
 PARAMETER_BYTES = 4
 
 

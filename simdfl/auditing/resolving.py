@@ -24,7 +24,7 @@ from simdfl.learning.modules.making import framework_of
 from simdfl.learning.own_sources import Keys, own_names
 from simdfl.learning.pretrained.hub import BASES, COMMIT, Repository
 
-PLAIN_TEXT = {"dataset": ("text", "tokens", "table", "leaf"), "partition": ("column",)}
+PLAIN_TEXT = {"dataset": ("text", "tokens", "table", "leaf", "image_folder", "arrays"), "partition": ("column",)}
 """Names whose parameters are prompts and column names: a colon in them names no code."""
 
 

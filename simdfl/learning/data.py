@@ -59,6 +59,9 @@ class Dataset:
         Which rows of the source are the training samples, if some were held out or dropped.
     target_scale : TargetScale, optional
         By which the targets of a regression have been standardised.
+    channels_first : bool
+        Whether images have kept the shape (channels, height, width), for a JAX model of the user's that was
+        written for it. All other images have their channels last.
     """
 
     name: str
@@ -74,6 +77,7 @@ class Dataset:
     test_users: np.ndarray | None = field(default=None, kw_only=True)
     trained_rows: np.ndarray | None = field(default=None, kw_only=True)
     target_scale: TargetScale | None = field(default=None, kw_only=True)
+    channels_first: bool = field(default=False, kw_only=True)
 
     def __post_init__(self) -> None:
         for array in (self.x_train, self.y_train, self.x_test, self.y_test):

@@ -3,13 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from dataclasses import replace
 from typing import Any
 
 import numpy as np
 
 from simdfl.errors import UserError, reading_data
+from simdfl.inputs.loaded_samples import note_loaders, read_once
 from simdfl.learning.data import Dataset, load_digits, make_synthetic
+from simdfl.learning.loaders.array_files import load_arrays
 from simdfl.learning.loaders.containers import in_usual_form
+from simdfl.learning.loaders.image_arrays import ImageForm, as_images
+from simdfl.learning.loaders.image_folders import load_image_folder
 from simdfl.learning.loaders.images import (
     CIFAR_FILE,
     FASHION_FILES,
@@ -29,6 +34,7 @@ from simdfl.learning.loaders.texts import SHAKESPEARE, load_python_reference, lo
 from simdfl.learning.pretrained.tokens import load_tokens
 from simdfl.notices import notify
 from simdfl.plugins.registry import bind, find, parameters_of
+from simdfl.releases.revisions import in_force
 
 Arrays = tuple[np.ndarray, np.ndarray, np.ndarray, np.ndarray]
 
@@ -45,7 +51,10 @@ DATASETS: dict[str, Callable[..., Dataset | Arrays]] = {
     "tokens": load_tokens,
     "table": load_table,
     "leaf": load_leaf,
+    "image_folder": load_image_folder,
+    "arrays": load_arrays,
 }
+OF_USERS_FILES = (load_table, load_leaf, load_image_folder, load_arrays)
 DOWNLOADED: dict[str, tuple[PublishedFile, ...]] = {
     "mnist": MNIST_FILES,
     "fashion_mnist": FASHION_FILES,
@@ -65,6 +74,7 @@ def load_dataset(
     user: str | None = None,
     n_peers: int | None = None,
     scale_target: bool = False,
+    for_own_jax_model: bool = False,
 ) -> Dataset:
     """Return a data set.
 
@@ -88,6 +98,8 @@ def load_dataset(
         With two peers, a list of two tables or pairs is one for each; otherwise its second is the test set.
     scale_target : bool
         Whether a table's targets are standardised with its features, unless `params` say.
+    for_own_jax_model : bool
+        Whether images keep their order of axes, and unless they come from NumPy's files also their bytes.
 
     Raises
     ------
@@ -96,14 +108,43 @@ def load_dataset(
     """
     found: Any = find(f"{where}.name", name, DATASETS, ready=object)
     keys = f"{where}.params"
-    if found is load_table:
-        params = _for_table(params, user, scale_target)
+    is_shipped = any(found is one for one in DATASETS.values()) and found not in OF_USERS_FILES
+    own_keys = parameters_of(found) if callable(found) else {}
+    of_form = {key: params[key] for key in parameters_of(ImageForm) if key in params and key not in own_keys}
+    if is_shipped or not in_force().reads_images:
+        return _load(found, params, rng, where, classes, user, n_peers, scale_target)
+    form = bind(keys, ImageForm, of_form)
+    rest = {key: value for key, value in params.items() if key not in of_form}
+    dataset = _load(found, rest, rng, where, classes, user, n_peers, scale_target)
+    if dataset.is_text:
+        return dataset
+    if found is load_image_folder and form.channels is None and dataset.input_shape[-1] in (1, 3):
+        form = replace(form, channels="last" if len(dataset.input_shape) == 3 else None)
+    return as_images(dataset, form, for_own_jax_model, for_own_jax_model and found is not load_arrays)
+
+
+def _load(
+    found: Any,
+    params: Mapping[str, Any],
+    rng: np.random.Generator,
+    where: str,
+    classes: bool,
+    user: str | None,
+    n_peers: int | None,
+    scale_target: bool,
+) -> Dataset:
+    """Return the samples of a function or of data in any form; the parameters are :func:`load_dataset`'s."""
+    keys = f"{where}.params"
+    if found is load_table or found is load_image_folder:
+        params = _for_table(params, user, scale_target and found is load_table)
     if callable(found):
         offered: dict[str, Any] = {"rng": rng, "folder": data_folder()}
-        if found in (load_table, load_leaf):
+        if found in OF_USERS_FILES:
             offered["classes"] = classes
         given = {key: offered[key] for key in offered if key in parameters_of(found)}
         found, params = bind(keys, found, params, given), {}
+    found = read_once(found)
+    note_loaders(found)
     found = _as_sites(in_usual_form(found), params, n_peers)
     if is_tables(found):
         params = _for_table(params, user, scale_target)

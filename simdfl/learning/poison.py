@@ -155,7 +155,7 @@ class Stamp(Poison):
         """Stamp the first samples and relabel them."""
         require_class("trigger: target", self.target, data)
         count, stamped, labels = touched(self.share, len(y)), x.copy(), y.copy()
-        cells = self._cells(x.shape[1:])[self.piece :: self.pieces]
+        cells = self._cells(x.shape[1:], data.channels_first)[self.piece :: self.pieces]
         stamped.reshape(len(x), -1)[:count, cells] = self.value
         labels[:count] = self.target
         return stamped, labels
@@ -167,10 +167,13 @@ class Stamp(Poison):
         whole = Stamp(self.target, self.side, self.value, share=1.0)
         return whole.apply(data.x_test[others], data.y_test[others], data, b"")
 
-    def _cells(self, shape: tuple[int, ...]) -> np.ndarray:
+    def _cells(self, shape: tuple[int, ...], channels_first: bool) -> np.ndarray:
         """Return the positions of the trigger in a flattened sample."""
         size = int(np.prod(shape))
-        fits = self.side <= min(shape[:2]) if len(shape) > 1 else self.side**2 <= size
+        cells = np.arange(size).reshape(shape)
+        if channels_first:
+            cells = np.moveaxis(cells, 0, -1)
+        fits = self.side <= min(cells.shape[:2]) if len(shape) > 1 else self.side**2 <= size
         if not fits or self.side**2 < self.pieces:
             raise UserError(
                 f"trigger: side {self.side} must fit samples of shape {shape} and give each of {self.pieces} "
@@ -178,7 +181,7 @@ class Stamp(Poison):
             )
         if len(shape) == 1:
             return np.arange(self.side**2)
-        return np.arange(size).reshape(shape)[: self.side, : self.side].ravel()
+        return cells[: self.side, : self.side].ravel()
 
 
 @dataclass(frozen=True)

@@ -15,6 +15,7 @@ from numbers import Integral
 from typing import Any
 
 from simdfl.errors import UserError
+from simdfl.inputs.loaded_samples import read_once
 from simdfl.inputs.open_files import is_file_like, path_of
 from simdfl.inputs.sequences import is_sequence
 from simdfl.inputs.sites import natural_key
@@ -154,11 +155,13 @@ def name_objects(value: Any, key: str = "", in_params: bool = False) -> Any:
     ):
         return path_of(value, key)
     if section in DATA_KEYS:
-        value = _as_builtin(value)
+        value = _as_builtin(read_once(value))
+    elif section == "test" and in_params:
+        value = read_once(value)
     elif _stands_for_list(value, section, in_params):
         value = value.tolist() if hasattr(value, "tolist") else list(value)
     if section == "dataset" and _are_files_by_site(value):
-        value = {"name": "table", "params": {"file": value}}
+        value = {"name": _reader_of(next(iter(value.values()))), "params": {"file": value}}
     if section in ("file", "test_file") and _are_files_by_site(value):
         return {str(site): name_objects(file, key) for site, file in value.items()}
     if section in ("partition", "lists") and _is_index_lists(value):
@@ -212,9 +215,18 @@ def _are_files_by_site(value: Any) -> bool:
     if not isinstance(value, dict) or len(value) < 2 or _is_section(value):
         return False
     return all(
-        is_file_like(file) or (isinstance(file, str) and ("." in file or os.path.isfile(file)))
+        is_file_like(file) or (isinstance(file, str) and ("." in file or os.path.exists(file)))
         for file in value.values()
     )
+
+
+def _reader_of(file: Any) -> str:
+    """Return the data set that reads one of the sites' files."""
+    if not isinstance(file, (str, os.PathLike)):
+        return "table"
+    if os.path.isdir(file):
+        return "image_folder"
+    return "arrays" if os.fspath(file).endswith(".npz") else "table"
 
 
 def _is_section(value: Mapping[Any, Any]) -> bool:

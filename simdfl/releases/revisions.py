@@ -29,6 +29,9 @@ FAIR_COMPARISONS = "0.6.0.dev1"
 TRUE_ACCOUNTS = "0.7.0.dev0"
 """The revision from which the measure of an attack or a fault does not depend on what else runs."""
 
+IMAGES_AS_STORED = "0.7.0.dev1"
+"""The revision from which images mean the same in every order of axes, depth and container."""
+
 _OF_FIRST = Rulebook()
 _OF_LIBRARIES = replace(
     _OF_FIRST,
@@ -56,11 +59,13 @@ _OF_NAMED_SPLITS = replace(
     names_buffers_by_content=True,
     seals_private_samples=True,
 )
+_OF_FAIR_COMPARISONS = replace(_OF_NAMED_SPLITS, digests_unset_server=True)
 RULEBOOKS: Mapping[str, Rulebook] = {
     FIRST: _OF_FIRST,
     AS_LIBRARIES_DO: _OF_LIBRARIES,
     NAMED_SPLITS: _OF_NAMED_SPLITS,
-    FAIR_COMPARISONS: replace(_OF_NAMED_SPLITS, digests_unset_server=True),
+    FAIR_COMPARISONS: _OF_FAIR_COMPARISONS,
+    IMAGES_AS_STORED: replace(_OF_FAIR_COMPARISONS, reads_images=True),
 }
 """The behaviours of each revision of the rules, oldest first. A released record never changes."""
 
@@ -307,6 +312,11 @@ CORRECTIONS: tuple[Correction, ...] = (
         TRUE_ACCOUNTS,
         "a client that does not count steps follows its server's",
         lambda scenario: ":" in scenario.protocol.name,
+    ),
+    Correction(
+        IMAGES_AS_STORED,
+        "images with their channels first, of bytes, of 16 bits, rotated or with a transform are read as such",
+        lambda scenario: "file" in scenario.learning.dataset.params or ":" in scenario.learning.dataset.name,
     ),
 )
 """Every change of results since :data:`FIRST`, oldest first. In doubt, `affects` says yes."""

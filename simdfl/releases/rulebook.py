@@ -37,6 +37,8 @@ class Rulebook:
     """A test table is passed over only if its labels are empty, and not for any empty column."""
     scales_targets: bool = False
     """A table's targets are standardised for the squared error."""
+    reads_images: bool = False
+    """Images get their channels last, their bytes and 16-bit values scaled, and their rotation and transforms."""
 
     # ---- models and optimisers
 

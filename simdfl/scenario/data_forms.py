@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
+import os
 from contextlib import suppress
 from itertools import islice
 from typing import Any
 
 from simdfl.errors import UserError
+from simdfl.inputs.array_names import holds_arrays
+from simdfl.inputs.data_folders import names_in
+from simdfl.inputs.folder_layout import holds_samples
 from simdfl.inputs.named_files import NamedFile
 
-FILE_DATASETS = ("table", "text", "tokens", "leaf")
+FILE_DATASETS = ("table", "text", "tokens", "leaf", "image_folder", "arrays")
 """The data sets that read a user's files."""
 
 
@@ -22,7 +26,7 @@ def _with_file(section: Any, name: str) -> Any:
 
 
 def dataset_of_file(section: Any) -> Any:
-    """Return a data set that is named by its file, or by a list of files, as ``table``, ``text`` or ``leaf``."""
+    """Return a data set that is named by its file, its folder or a list of these, with the name of its reader."""
     written = section if isinstance(section, dict) else {"name": section}
     files: list[Any] = written["name"] if isinstance(written.get("name"), list) else [written.get("name")]
     if not files or not all(isinstance(file, NamedFile) for file in files):
@@ -38,6 +42,11 @@ def _reader_of(file: NamedFile, params: dict[str, Any]) -> str:
     from simdfl.tabular.rows import SAMPLE_ROWS, beginning_of
     from simdfl.tabular.table import USUAL_LABELS, key_of
 
+    if (file.path is not None and os.path.isdir(file.path)) or holds_samples(names_in(file)):
+        return "image_folder"
+    with suppress(OSError):  # its reader tells what is wrong
+        if holds_arrays(file):
+            return "arrays"
     if "label" in params or "fields" in params:
         return "table" if "label" in params else "text"
     record: dict[str, Any] = {}

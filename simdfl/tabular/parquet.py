@@ -1,4 +1,4 @@
-"""The one reader of users' Parquet files, and of what pandas and Hugging Face note in their metadata."""
+"""The one reader of users' Parquet and Arrow files, and of what pandas and Hugging Face note in them."""
 
 from __future__ import annotations
 
@@ -13,6 +13,7 @@ from simdfl.tabular.sizes import UNPACKED_BYTES, column_chunks, too_large
 
 T = TypeVar("T")
 
+ARROW_FILE, ARROW_STREAM = b"ARROW1\0\0", b"\xff\xff\xff\xff"
 MALFORMED = (LookupError, TypeError, ValueError, AttributeError, RecursionError)
 """What reading metadata that are absent, or have another form, raises."""
 
@@ -39,6 +40,33 @@ def read_parquet(raw: bytes, name: str, convert: Callable[[Any], T]) -> T:
         return convert(parquet.ParquetFile(pa.BufferReader(raw)).read())
     except (pa.ArrowException, OSError, ValueError, OverflowError) as error:
         raise UserError(f"{name}: is a damaged Parquet file, or is cut short; write it again") from error
+
+
+def is_arrow(raw: bytes) -> bool:
+    """Return whether bytes are an Arrow file, as Feather is, or an Arrow stream, as Hugging Face saves them."""
+    return raw.startswith((ARROW_FILE, ARROW_STREAM))
+
+
+def read_arrow(raw: bytes, name: str, convert: Callable[[Any], T]) -> T:
+    """Return what `convert` makes of the table in an Arrow file's bytes; errors are :func:`read_parquet`'s."""
+    import pyarrow as pa
+
+    try:
+        if raw.startswith(ARROW_FILE):
+            reader = pa.ipc.open_file(raw)
+            stored = map(reader.get_batch, range(reader.num_record_batches))
+        else:
+            stored = reader = pa.ipc.open_stream(raw)
+        batches, size_bytes = [], 0
+        for batch in stored:
+            batch.validate(full=True)
+            batches.append(batch)
+            size_bytes += batch.nbytes
+            if size_bytes > UNPACKED_BYTES:
+                raise too_large(name)
+        return convert(pa.Table.from_batches(batches, reader.schema))
+    except (pa.ArrowException, OSError, ValueError, OverflowError) as error:
+        raise UserError(f"{name}: is a damaged Arrow file, or is cut short; write it again") from error
 
 
 def _repeated_bytes(raw: bytes) -> int:

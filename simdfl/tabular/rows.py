@@ -19,6 +19,7 @@ from typing import Any, BinaryIO
 from simdfl.errors import UserError
 from simdfl.releases.revisions import in_force
 from simdfl.support import decoding
+from simdfl.tabular.other_formats import refuse_other_archive, refuse_other_format
 from simdfl.tabular.sizes import GZIP, XZ, ZIP, check_size, too_large
 from simdfl.tabular.sizes import UNPACKED_BYTES as UNPACKED_BYTES
 
@@ -94,6 +95,7 @@ def _only_member(archive: zipfile.ZipFile, name: str) -> Any:
     members = [member for member in archive.namelist() if not member.endswith("/") and "__MACOSX" not in member]
     if {"[Content_Types].xml", "mimetype"} & set(members):
         raise UserError(f"{name}: is a workbook; save the sheet as CSV")
+    refuse_other_archive(members, name)
     if len(members) != 1:
         raise UserError(f"{name}: is an archive of {len(members)} files; unpack it and name one")
     return archive.open(members[0])
@@ -111,6 +113,7 @@ def decode(raw: bytes, name: str, encoding: str | None = None) -> str:
         If it is no text, or not in the `encoding` that is given.
     """
     raw = unpack(raw, name)
+    refuse_other_format(raw, name)
     if encoding is None and _ends_within_a_character(raw) and in_force().refuses_cut_characters:
         raise UserError(f"{name}: is cut short within a character; get the whole file again")
     try:

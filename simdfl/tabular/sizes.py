@@ -10,9 +10,10 @@ from contextlib import suppress
 from typing import Any, BinaryIO
 
 from simdfl.errors import UserError
+from simdfl.limits import DATA_BYTES
 from simdfl.units import format_bytes
 
-UNPACKED_BYTES = 2_000_000_000
+UNPACKED_BYTES = DATA_BYTES
 """Bound on the content of a data file."""
 GZIP, XZ, ZIP, PARQUET = b"\x1f\x8b", b"\xfd7zXZ", b"PK\x03\x04", b"PAR1"
 """The first bytes of such files."""

@@ -6,6 +6,8 @@
   rows
 * ``features``, ``labels``, ``spellings``, ``row_numbers``: encoding columns and targets; variant spellings; index
   columns
+* ``image_folders``, ``array_files``: the data sets ``image_folder`` and ``arrays``
+* ``pixels``, ``image_arrays``: decoding image files; the order of axes and the scale of images in arrays
 * ``own_arrays``, ``containers``: data given in Python
 * ``splitting``: training and test samples
 * ``published_files``, ``downloads``, ``unpacking``: finding a public data set with its checksum, fetching it, and

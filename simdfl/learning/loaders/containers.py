@@ -10,6 +10,7 @@ import numpy as np
 from simdfl.errors import UserError
 from simdfl.inputs.splits import count_trained
 from simdfl.learning.loaders.own_arrays import PARTS, is_pairs
+from simdfl.learning.loaders.pixels import is_image
 from simdfl.learning.loaders.splitting import WHERE
 from simdfl.learning.loaders.tables import is_tables
 
@@ -43,6 +44,11 @@ def in_usual_form(data: Any) -> Any:
         from simdfl.learning.loaders.frames import frame_of_records
 
         return frame_of_records([dict(item) for item in items])
+    if all(isinstance(item, (tuple, list)) and len(item) == 2 and is_image(item[0]) for item in items):
+        import pandas as pd
+
+        labels = [np.asarray(label).tolist() for _, label in items]
+        return pd.DataFrame({"image": pd.Series([image for image, _ in items], dtype=object), "label": labels})
     if all(map(_is_sample, items)):
         return [np.asarray(x) for x, _ in items], [np.asarray(y) for _, y in items]
     if is_pairs(data):

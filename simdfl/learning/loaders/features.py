@@ -18,10 +18,12 @@ import pandas as pd
 
 from simdfl.errors import UserError
 from simdfl.learning.loaders.labels import listed
+from simdfl.learning.loaders.pixels import LOSSY_FORMATS, Size, decode_images, is_image
 from simdfl.learning.loaders.splitting import WHERE
 from simdfl.learning.portable.host_math import mean_and_deviation
 from simdfl.learning.portable.streams import not_portable
 from simdfl.notices import INPUT_NOTE, Notice, notify
+from simdfl.releases.revisions import in_force
 from simdfl.tabular.numerals import NEVER_VALUES
 
 Place = Callable[[int], str]
@@ -37,8 +39,6 @@ LARGEST = float(np.finfo(np.float32).max)
 JOINED_ROWS = 2048
 """Columns are joined in pieces that stay in the processor's cache."""
 PIXEL_MAX = 255.0
-LOSSY_FORMATS = ("JPEG", "MPO", "WEBP")
-"""Image formats whose pixels can depend on the decoder."""
 OTHER_CURES = "or list the column in params.categorical or params.ignore"
 
 
@@ -50,6 +50,7 @@ def make_features(
     place: Place,
     is_portable: bool = False,
     counters: Collection[str] = (),
+    size: Size = None,
 ) -> np.ndarray:
     """Return the samples (n, d) float32, or (n, *shape) of a single column of images or arrays.
 
@@ -67,13 +68,18 @@ def make_features(
         Whether the samples must have the same bits on every machine.
     counters : collection of str
         Columns that number the rows.
+    size : int or list of int, optional
+        To which images are resized.
 
     Raises
     ------
     UserError
         If a value cannot be used, or no column.
     """
-    images = [name for name in frame if _is_image(_first(frame[name]))]
+    images = [name for name in frame if is_image(_first(frame[name]))]
+    if size is not None and not images:
+        key = f"{WHERE}.params.size"
+        notify(f"{key} has no effect, as no column holds image files.", "unused_parameter", key)
     blocks, left_out, filled = [], defaultdict[str, list[Any]](list), []
     rows = np.flatnonzero(is_train)
     for name, column in frame.items():
@@ -81,6 +87,8 @@ def make_features(
             left_out["stand beside images"].append(name)
         elif name in counters:
             left_out["number the rows"].append(name)
+        elif name in images and in_force().reads_images:
+            blocks.append(decode_images(column.tolist(), place, size, is_portable))
         elif _is_array(_first(column)):
             blocks.append(stack(column, place, is_portable))
         else:
@@ -115,7 +123,7 @@ def make_features(
         reasons = " or ".join(left_out) or "hold the label"
         raise UserError(f"{WHERE}: no column is left to learn from, as all {reasons}; add columns of numbers")
     if len(blocks) == 1:
-        return blocks[0].astype(np.float32)
+        return blocks[0].astype(np.float32, copy=False)
     blocks = [block.reshape(len(frame), -1) for block in blocks]
     x = np.empty((len(frame), sum(block.shape[1] for block in blocks)), np.float32)
     for at in range(0, len(x), JOINED_ROWS):
@@ -232,13 +240,8 @@ def _first(column: pd.Series) -> Any:
     return next(iter(column.dropna()), None) if column.dtype == object else None
 
 
-def _is_image(value: Any) -> bool:
-    """Return whether a cell is a PIL image, or an image's file as Hugging Face keeps it."""
-    return hasattr(value, "getbands") or (isinstance(value, dict) and value.keys() == {"bytes", "path"})
-
-
 def _is_array(value: Any) -> bool:
-    return _is_image(value) or isinstance(value, (list, tuple, np.ndarray))
+    return is_image(value) or isinstance(value, (list, tuple, np.ndarray))
 
 
 def holds_arrays(column: pd.Series) -> bool:
@@ -252,7 +255,7 @@ def stack(column: pd.Series, place: Place, is_portable: bool = False) -> np.ndar
     for row, value in enumerate(column):
         try:
             with np.errstate(over="ignore"):
-                array = _pixels(value, is_portable) if _is_image(value) else np.array(_nested(value), np.float32)
+                array = _pixels(value, is_portable) if is_image(value) else np.array(_nested(value), np.float32)
         except (OSError, TypeError, ValueError):
             array = np.array(np.nan)
         if not (array.size and np.isfinite(array).all()) or (arrays and array.shape != arrays[0].shape):
@@ -271,7 +274,7 @@ def _nested(value: Any) -> Any:
 
 
 def _pixels(image: Any, is_portable: bool) -> np.ndarray:
-    """Return an image as (height, width, channels) in [0, 1]."""
+    """Return an image as (height, width, channels) in [0, 1], as revisions without ``reads_images`` did."""
     if isinstance(image, dict):
         from PIL import Image
 

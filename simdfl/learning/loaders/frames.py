@@ -14,13 +14,14 @@ from simdfl.errors import UserError, nearest
 from simdfl.inputs.named_files import NamedFile
 from simdfl.learning.loaders.features import OTHER_CURES
 from simdfl.learning.loaders.labels import listed
+from simdfl.learning.loaders.pixels import is_image
 from simdfl.learning.loaders.splitting import WHERE
 from simdfl.notices import INPUT_NOTE, Notice, collecting, notify
 from simdfl.releases.revisions import in_force
 from simdfl.support.memo import Memo
 from simdfl.tabular import Table, decode, key_of, numerals, read_table, unpack
 from simdfl.tabular.layout import QUOTED_CELL
-from simdfl.tabular.parquet import class_names, index_columns, is_parquet, read_parquet
+from simdfl.tabular.parquet import class_names, index_columns, is_arrow, is_parquet, read_arrow, read_parquet
 from simdfl.tabular.records import Record, holds_records, read_records
 from simdfl.tabular.rows import SAMPLE_ROWS, beginning_of
 from simdfl.tabular.table import USUAL_LABELS as USUAL_LABELS
@@ -155,12 +156,18 @@ def read_sources(files: Sequence[NamedFile], roles: Roles, layout: Mapping[str, 
 
 
 def read_source(file: NamedFile, roles: Roles, layout: Mapping[str, Any]) -> Source:
-    """Read a CSV, TSV, JSON or Parquet file; `layout` has arguments of :func:`~simdfl.tabular.read_table`."""
-    name = file.name
-    raw = unpack(file.read(), name)
+    """Read a table's file; `layout` has arguments of :func:`~simdfl.tabular.read_table`."""
+    return parse_source(file.read(), file.name, roles, layout)
+
+
+def parse_source(content: bytes, name: str, roles: Roles, layout: Mapping[str, Any]) -> Source:
+    """Return the table in the bytes of a CSV, TSV, JSON, Parquet or Arrow file."""
+    raw = unpack(content, name)
     stated = [key for key, value in layout.items() if value is not None]
     if is_parquet(raw):
         source = read_parquet(raw, name, lambda table: _of_parquet(table, name, roles))
+    elif is_arrow(raw):
+        source = read_arrow(raw, name, lambda table: _of_parquet(table, name, roles))
     elif in_force().reads_json_records and holds_records(beginning_of(io.BytesIO(raw), name), name):
         lines, records = zip(*read_records(decode(raw, name, layout.get("encoding")), name))
         source = replace(as_source(frame_of_records(records), name), lines=lines)
@@ -176,9 +183,28 @@ def read_source(file: NamedFile, roles: Roles, layout: Mapping[str, Any]) -> Sou
     return source
 
 
+def joined(shards: Sequence[Source]) -> Source:
+    """Return the table that some files hold together.
+
+    Raises
+    ------
+    UserError
+        If their columns differ.
+    """
+    first, *others = shards
+    for other in others:
+        if set(other.frame.columns) != set(first.frame.columns):
+            raise UserError(f"{other.name}: has other columns than {first.name}; leave one of them out")
+    if not others:
+        return first
+    frame = pd.concat([shard.frame for shard in shards], ignore_index=True)
+    return Source(f"{first.name} and its further shards", frame, class_columns=first.class_columns)
+
+
 def frame_of_records(records: Sequence[Record]) -> pd.DataFrame:
     """Return records as rows; the fields of an inner object become columns such as ``address.town``."""
-    is_nested = any(isinstance(value, dict) for record in records for value in record.values())
+    values = (value for record in records for value in record.values())
+    is_nested = any(isinstance(value, dict) and not is_image(value) for value in values)
     return pd.json_normalize(list(records), max_level=20) if is_nested else pd.DataFrame(list(records))
 
 
@@ -262,6 +288,11 @@ def as_source(table: Any, name: str, roles: Roles | None = None) -> Source:
     frame = frame.reset_index(drop=True).rename(columns=str)
     if frame.columns.nlevels > 1 or frame.columns.has_duplicates:
         raise UserError(f"{WHERE}: {name} has two columns of one name, or names in levels; give each its own")
+    for column, dtype in frame.dtypes.items():
+        if type(dtype).__module__.startswith(
+            "datasets."
+        ):  # pandas cannot join columns of its Array2D and Array3D
+            frame[column] = pd.Series(list(frame[column]), dtype=object)
     kinds = {} if isinstance(table, pd.DataFrame) else getattr(table, "features", None) or {}
     classes = {column: kind.names for column, kind in kinds.items() if hasattr(kind, "int2str")}
     if hasattr(type(table), "schema") and in_force().reads_arrow_metadata:

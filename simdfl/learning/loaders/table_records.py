@@ -23,6 +23,7 @@ from simdfl.learning.loaders.features import (
 )
 from simdfl.learning.loaders.frames import Roles, Source
 from simdfl.learning.loaders.labels import Labels, listed, natural_key, read_labels
+from simdfl.learning.loaders.pixels import Size
 from simdfl.learning.loaders.row_numbers import row_counters
 from simdfl.learning.loaders.spellings import spelt_alike
 from simdfl.learning.loaders.splitting import WHERE, hold_out, note_own_test, split, user_numbers
@@ -43,6 +44,7 @@ def make_dataset(
     scale: str,
     scale_target: bool | None = None,
     test_names: Sequence[str] = (),
+    size: Size = None,
 ) -> Dataset:
     """Return the data set of training tables, by their users' names if there are several, and of test tables.
 
@@ -88,7 +90,7 @@ def make_dataset(
         note_own_test(test_fraction)
     else:
         is_test = hold_out(rng, labels, users, test_fraction)
-    x = make_features(frame[features], ~is_test, scale, chosen, place, is_portable(rng), counters)
+    x = make_features(frame[features], ~is_test, scale, chosen, place, is_portable(rng), counters, size)
     target_scale = None
     if scale_target and classes:
         notify(

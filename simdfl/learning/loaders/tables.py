@@ -16,6 +16,7 @@ from simdfl.inputs.named_files import NamedFile, named_file
 from simdfl.inputs.sites import by_site
 from simdfl.learning.data import Dataset
 from simdfl.learning.loaders.named_splits import check_apart, divide, tests_by_site
+from simdfl.learning.loaders.pixels import Size
 from simdfl.learning.loaders.splitting import WHERE
 
 Scale = Literal["standard", "min_max", "none"]
@@ -38,12 +39,13 @@ def load_table(
     user: Column | None = None,
     scale: Scale = "standard",
     scale_target: bool | None = None,
+    size: Size = None,
     header: bool | None = None,
     separator: str | None = None,
     decimal: Literal[".", ","] | None = None,
     encoding: str | None = None,
 ) -> Dataset:
-    """Return the rows of a CSV, TSV, JSON Lines or Parquet file as samples.
+    """Return the rows of a CSV, TSV, JSON Lines, Parquet or Arrow file as samples.
 
     Parameters
     ----------
@@ -72,6 +74,8 @@ def load_table(
     scale_target : bool, optional
         Whether the targets of a regression are standardised. Unless given, they are with the loss
         ``squared_error``, if `scale` is not ``none``.
+    size : int or list of int, optional
+        Side, or height and width, in pixels, to which a column of images is resized.
     """
     from simdfl.learning.loaders.frames import Roles, as_source, read_sources
     from simdfl.learning.loaders.table_records import make_dataset
@@ -97,9 +101,8 @@ def load_table(
     if not _is_table(file) and not _is_table(test_file):
         check_apart(*([file_of[id(source)] for source in some.values()] for some in (trained, tests)))
     owners = [one.owner for one in tested]
-    return make_dataset(
-        trained, [one.part for one in tested], roles, rng, classes, test_fraction, scale, scale_target, owners
-    )
+    parts = [one.part for one in tested]
+    return make_dataset(trained, parts, roles, rng, classes, test_fraction, scale, scale_target, owners, size)
 
 
 def _is_table(data: Any) -> bool:
@@ -127,6 +130,7 @@ def from_tables(
     user: Column | None = None,
     scale: Scale = "standard",
     scale_target: bool | None = None,
+    size: Size = None,
 ) -> Dataset:
     """Return the rows of tables in memory as samples.
 
@@ -141,7 +145,7 @@ def from_tables(
         Whether the targets are classes.
     test : table or dict of tables, optional
         Test rows, of all or by site.
-    label, test_fraction, features, ignore, categorical, user, scale, scale_target : optional
+    label, test_fraction, features, ignore, categorical, user, scale, scale_target, size : optional
         See :func:`load_table`.
     """
     from simdfl.learning.loaders.frames import Roles, as_source
@@ -162,4 +166,4 @@ def from_tables(
         as_source(part, "the test table" if key == "" else f"the table {key!r}", roles) for key, part, _ in tested
     ]
     owners = [one.owner for one in tested]
-    return make_dataset(trained, tests, roles, rng, classes, test_fraction, scale, scale_target, owners)
+    return make_dataset(trained, tests, roles, rng, classes, test_fraction, scale, scale_target, owners, size)

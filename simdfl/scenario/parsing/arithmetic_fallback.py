@@ -16,7 +16,8 @@ from simdfl.scenario.schema import Scenario
 
 ARITHMETIC = ("protocol", "arithmetic", "name")
 ALWAYS_PORTABLE = {
-    "dataset": "digits synthetic fedprox_synthetic mnist fashion_mnist cifar10 text tiny_shakespeare tokens leaf",
+    "dataset": "digits synthetic fedprox_synthetic mnist fashion_mnist cifar10 text tiny_shakespeare tokens leaf "
+    "arrays",
     "partition": "iid dirichlet classes gamma_similarity users column indices",
     "model": "logistic mlp cnn lenet resnet18 transformer pretrained",
     "loss": "cross_entropy squared_error multi_label",

@@ -13,6 +13,7 @@ from pathlib import Path as FilePath
 from typing import Any, BinaryIO
 
 from simdfl.errors import UserError
+from simdfl.inputs.data_folders import look_for_data_folder
 from simdfl.inputs.named_files import (
     NamedFile,
     data_folder,
@@ -52,7 +53,7 @@ FILE_PARAMETER = re.compile(r"(.*_)?(file|path)s?")
 NO_INPUT = re.compile(r"(.*_)?(secret|password|credentials?|token|key|log|out|output)(_.*)?")
 """Parameters of a user's own code whose files are written, or must not be published: they stay plain texts."""
 ENDINGS = {
-    *(".csv", ".tsv", ".txt", ".parquet", ".xlsx", ".json", ".jsonl", ".ndjson", ".npy"),
+    *(".csv", ".tsv", ".txt", ".parquet", ".xlsx", ".json", ".jsonl", ".ndjson", ".npy", ".npz"),
     *(".gz", ".bz2", ".xz", ".zip"),
     *(".edges", ".edgelist", ".adjlist", ".graphml", ".gml", ".gexf", ".dot", ".gv", ".mtx", ".net"),
 }
@@ -92,10 +93,24 @@ def _names_data(tree: Tree, path: Path) -> bool:
     key = DATA_KEY.fullmatch(".".join(_words(path)))
     if key is None or not key["parameter"]:
         return key is not None
+    name = _dataset_name(tree)
+    return isinstance(name, (NamedFile, list)) or name in FILE_DATASETS or FilePath(str(name)).suffix in ENDINGS
+
+
+def _dataset_name(tree: Tree) -> Any:
     name = tree.value
     for part in ("learning", "dataset", "name"):
         name = name.get(part) if isinstance(name, dict) else None
-    return isinstance(name, (NamedFile, list)) or name in FILE_DATASETS or FilePath(str(name)).suffix in ENDINGS
+    return name
+
+
+def _takes_folder(tree: Tree, path: Path) -> bool:
+    """Return whether a key can name a folder of images."""
+    key = DATA_KEY.fullmatch(".".join(_words(path)))
+    if key is None or not key["parameter"]:
+        return key is not None
+    name = _dataset_name(tree)
+    return not isinstance(name, str) or name == "image_folder" or not _is_name("learning.dataset.name", name)
 
 
 def _expanded(tree: Tree, path: Path, value: Any) -> Any:
@@ -108,7 +123,7 @@ def _expanded(tree: Tree, path: Path, value: Any) -> Any:
     if type(value) is not str or "\0" in value or not {".", "/", "*"} & set(value):
         return value
     try:
-        return matching(value, [*_folders(tree, path), data_folder()]) or value
+        return matching(value, [*_folders(tree, path), data_folder()], _takes_folder(tree, path)) or value
     except UserError as error:
         raise UserError(f"{tree.origin(path).at(path)}: {error}") from error
 
@@ -165,6 +180,11 @@ def _file_at(tree: Tree, path: Path, text: str) -> NamedFile | None:
         return folder
     check = _check_at(tree, key, names_data)
     file = look_for(text, folders, data_folder() if words[0] == "learning" else None, check)
+    if file.path is None and _takes_folder(tree, path):
+        try:
+            file = look_for_data_folder(text, [*folders, data_folder()]) or file
+        except UserError as error:
+            raise UserError(f"{tree.origin(path).at(path)}: {error}") from error
     return file if is_meant or file.path is not None else None
 
 

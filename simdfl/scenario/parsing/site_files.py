@@ -10,14 +10,18 @@ from pathlib import Path
 from typing import Any
 
 from simdfl.errors import UserError
+from simdfl.inputs.data_folders import PACKED
+from simdfl.inputs.folder_layout import is_image
 from simdfl.inputs.named_files import NamedFile, is_file, portable_name
 from simdfl.inputs.sites import natural_key
 from simdfl.inputs.split_names import ROLES, words_of
 from simdfl.releases.revisions import in_force
 
 
-def matching(pattern: str, folders: Sequence[Path]) -> list[str] | None:
+def matching(pattern: str, folders: Sequence[Path], or_folders: bool = False) -> list[str] | None:
     """Return the files that a pattern matches in the first folder that has any; None if it is no pattern.
+
+    With `or_folders`, a pattern that matches folders of images, as ``sites/*`` may, stands for these.
 
     Raises
     ------
@@ -25,14 +29,20 @@ def matching(pattern: str, folders: Sequence[Path]) -> list[str] | None:
         If it matches none.
     """
     spelt = os.path.expanduser(pattern).replace("\\", "/")
-    if glob.escape(spelt) == spelt or any(is_file(folder / spelt) for folder in folders):
+    if glob.escape(spelt) == spelt or any(os.path.exists(folder / spelt) for folder in folders):
         return None
     for folder in folders:
-        if names := [
-            name for name in glob.glob(spelt, root_dir=folder, recursive=True) if is_file(folder / name)
-        ]:
+        matches = glob.glob(spelt, root_dir=folder, recursive=True)
+        names = [name for name in matches if is_file(folder / name)]
+        if or_folders and "**" not in spelt:
+            names = [name.rstrip("/") for name in matches if _holds_images(folder / name)] or names
+        if names:
             return sorted(sorted(names), key=natural_key)
     raise UserError(f"no file matches {pattern}; give a pattern relative to the scenario file")
+
+
+def _holds_images(folder: Path) -> bool:
+    return any(is_image(name) for _, _, names in os.walk(folder, followlinks=True) for name in names)
 
 
 def told_apart(files: list[Any]) -> list[Any]:
@@ -49,4 +59,5 @@ def told_apart(files: list[Any]) -> list[Any]:
     has_roles = any(word in ROLES for name in names for word in words_of(os.path.dirname(name)))
     if len({path.name for path in paths}) == len(paths) and not (has_roles and in_force().reads_split_names):
         return files
-    return [NamedFile(replace(file.found, name=name)) for file, name in zip(files, names)]
+    endings = [PACKED if path.is_dir() and file.found.is_copied else "" for file, path in zip(files, paths)]
+    return [NamedFile(replace(file.found, name=name + end)) for file, name, end in zip(files, names, endings)]

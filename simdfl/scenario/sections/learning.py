@@ -28,7 +28,7 @@ class DatasetConfig(Section):
 
     name: Registered = Field(
         default="digits",
-        description="Data set: a registered name, a file, a pattern of files, or your own as module:Name.",
+        description="Data set: a registered name, a file, a folder, a pattern, or your own as module:Name.",
     )
     params: Params = Field(default_factory=dict, description=PARAMS)
 

@@ -1,0 +1,197 @@
+"""What the paths in a folder of images say: each image's class, and the site or split that it belongs to.
+
+Names decide, never content, so that the number of sites is known before any image is read.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass, field
+from pathlib import PurePosixPath
+from typing import Any, Literal
+
+from simdfl.errors import UserError
+from simdfl.inputs.data_folders import PACKED, names_in
+from simdfl.inputs.named_files import NamedFile
+from simdfl.inputs.sites import by_site, natural_key
+from simdfl.inputs.split_names import ROLES, TRAIN, words_of
+
+IMAGE_ENDINGS = (
+    ".png",
+    ".jpg",
+    ".jpeg",
+    ".jfif",
+    ".bmp",
+    ".gif",
+    ".webp",
+    ".tif",
+    ".tiff",
+    ".ppm",
+    ".pgm",
+    ".pbm",
+)
+SHARD_ENDINGS = (".parquet", ".arrow")
+METADATA = ("metadata.csv", "metadata.jsonl", "metadata.parquet")
+"""Tables in which Hugging Face's image folders list each ``file_name`` with its label."""
+SHARD_NUMBER = re.compile(r"(?:(?:^|(?<=/))data)?-\d{5}-of-\d{5}(?:-[0-9a-f]+)?$|(?:^|(?<=/))\d{4,5}$")
+"""As in ``train-00000-of-00002`` on the Hub, and ``data-00000-of-00001`` of ``save_to_disk``."""
+
+ClassFolders = Literal["inner", "outer"] | None
+Folders = tuple[str, ...]
+
+
+@dataclass(frozen=True)
+class Layout:
+    """The files of each of a folder's `parts`, such as ``bern/train``, and the images that are `left_out`.
+
+    The files are ``images`` with their `classes`, ``metadata`` that list images, or ``shards`` of a table.
+    """
+
+    kind: Literal["images", "metadata", "shards"]
+    parts: dict[str, list[str]]
+    classes: dict[str, str] = field(default_factory=dict)
+    left_out: list[str] = field(default_factory=list)
+
+
+def holds_samples(names: Collection[str]) -> bool:
+    """Return whether the files of an archive are for :func:`read_layout`; a single table is a packed table."""
+    shards = [name for name in names if name.lower().endswith(SHARD_ENDINGS)]
+    return any(map(is_image, names)) or (bool(shards) and len(names) > 1)
+
+
+def is_image(name: str) -> bool:
+    """Return whether a file is named as an image."""
+    return name.lower().endswith(IMAGE_ENDINGS)
+
+
+def title_of(folder: NamedFile) -> str:
+    """Return what messages call a folder or its archive."""
+    return folder.name if folder.written.endswith(PACKED) else folder.name.removesuffix(PACKED)
+
+
+def part_names(folders: Any, class_folders: ClassFolders) -> list[str]:
+    """Return the names of all sites and splits in one folder, or in a list or mapping of folders."""
+    named = by_site(folders)
+    return [
+        part_name(site if len(named) > 1 else "", part)
+        for site, folder in named.items()
+        if isinstance(folder, NamedFile) and folder.path is not None
+        for part in read_layout(names_in(folder), title_of(folder), class_folders).parts
+    ]
+
+
+def part_name(site: str, part: str) -> str:
+    """Return the name of a part of a folder that may itself be a site's."""
+    return "/".join(filter(None, (site, part)))
+
+
+def read_layout(names: Sequence[str], title: str, class_folders: ClassFolders = None) -> Layout:
+    """Return the layout of the sorted paths in the folder `title`.
+
+    >>> read_layout(["test/cat/1.png", "train/cat/2.png", "train/dog/3.png"], "pets").parts
+    {'test': ['test/cat/1.png'], 'train': ['train/cat/2.png', 'train/dog/3.png']}
+
+    Raises
+    ------
+    UserError
+        If there are no samples with classes, or the paths can be read in two ways.
+    """
+    tables = [name for name in names if PurePosixPath(name).name in METADATA]
+    shards = [name for name in names if name.lower().endswith(SHARD_ENDINGS) and name not in tables]
+    shards = [name for name in shards if not PurePosixPath(name).name.startswith("cache-")]  # left by map()
+    images = [name for name in names if is_image(name)]
+    if images and tables and class_folders is None:
+        return Layout("metadata", _by_part({name: _folders(name) for name in tables}))
+    if shards and len({_folders(name) for name in images}) < 2:  # a repository's card may have pictures
+        stems = {name: SHARD_NUMBER.sub("", name.rpartition(".")[0]).strip("/") for name in shards}
+        return Layout("shards", _by_part({name: tuple(stem.split("/")) for name, stem in stems.items()}))
+    if not images:
+        ending = PurePosixPath(names[0]).suffix if names else ".csv"
+        raise UserError(
+            f"{title}: is a folder without PNG, JPEG, BMP, GIF, WebP, TIFF or PPM images; name its tables or "
+            f"arrays, as in {title}/*{ending}, or load other formats in Python and give the arrays"
+        )
+    return _of_images(images, title, class_folders)
+
+
+def _folders(name: str) -> Folders:
+    return tuple(name.split("/")[:-1])
+
+
+def _is_split(folder: str) -> bool:
+    return folder.lower() in ROLES
+
+
+def _shared_depth(paths: Collection[Folders]) -> int:
+    """Return how many outer folders all paths have in common, as an archive's files typically have one."""
+    return next((depth for depth, names in enumerate(zip(*paths)) if len(set(names)) > 1), min(map(len, paths)))
+
+
+def _by_part(places: dict[str, Folders]) -> dict[str, list[str]]:
+    depth = _shared_depth(set(places.values()))
+    parts = defaultdict(list)
+    for name, place in places.items():
+        parts["/".join(place[depth:])].append(name)
+    if "" in parts and len(parts) > 1 and "train" not in parts:
+        parts["train"] = parts.pop("")
+    return {part: parts[part] for part in sorted(parts, key=natural_key)}
+
+
+def _of_images(images: list[str], title: str, class_folders: ClassFolders) -> Layout:
+    leaves = {_folders(name) for name in images}
+    shared = _shared_depth(leaves)
+    deepest = max(map(len, leaves))
+    # Such as a preview beside the classes, or the test images of a contest.
+    unlabelled = {leaf for leaf in leaves if len(leaf) < deepest and all(map(_is_split, leaf[shared:]))}
+    leaves -= unlabelled
+    shared = _shared_depth(leaves)
+    if all(all(map(_is_split, leaf[shared:])) for leaf in leaves):
+        raise UserError(
+            f"{title}: its images are in no subfolders of two or more classes; sort them as in {title}/CLASS/"
+            "1.png, or list them in a metadata.csv with the columns file_name and label"
+        )
+    if class_folders == "outer":
+        levels = {leaf: _outer_level(leaf, shared) for leaf in leaves}
+    else:
+        ends_with_split = all(leaf and _is_split(leaf[-1]) for leaf in leaves)
+        levels = {leaf: len(leaf) - 1 - ends_with_split for leaf in leaves}
+    places = {leaf: _place(leaf, level, class_folders) for leaf, level in levels.items()}
+    if class_folders is None:
+        _refuse_doubtful(title, levels, places)
+    labelled = {name: _folders(name) for name in images if _folders(name) in leaves}
+    return Layout(
+        "images",
+        _by_part({name: places[leaf] for name, leaf in labelled.items()}),
+        {name: leaf[levels[leaf]] for name, leaf in labelled.items()},
+        [name for name in images if name not in labelled],
+    )
+
+
+def _outer_level(leaf: Folders, shared: int) -> int:
+    return next((level for level in range(shared, len(leaf)) if not _is_split(leaf[level])), len(leaf) - 1)
+
+
+def _place(leaf: Folders, level: int, class_folders: ClassFolders) -> Folders:
+    """Return the folders that say to which part a class's images belong."""
+    below = leaf[level + 1 :]
+    return leaf[:level] + (tuple(filter(_is_split, below)) if class_folders == "outer" else below)
+
+
+def _refuse_doubtful(title: str, levels: dict[Folders, int], places: dict[Folders, Folders]) -> None:
+    """Refuse folders of which the outer ones could as well be classes as sites."""
+    classes_by_site = defaultdict(set)
+    for leaf, place in places.items():
+        roles = {ROLES.get(word) for folder in place for word in words_of(folder)} - {None}
+        if roles <= {TRAIN}:
+            classes_by_site[place].add(leaf[levels[leaf]])
+    classes = [name for names in classes_by_site.values() for name in names]
+    is_uneven = len(set(map(len, classes_by_site))) > 1
+    if len(classes_by_site) > 1 and (is_uneven or len(set(classes)) in (1, len(classes))):
+        longest = max(sorted(levels), key=len)
+        example = "/".join(longest)
+        raise UserError(
+            f"{title}: in {example}, either folder could name the class; set learning.dataset.params."
+            "class_folders to outer for CLASS/…/1.png, or to inner for SITE/CLASS/1.png"
+        )

@@ -12,6 +12,7 @@ import sys
 import time
 from contextlib import suppress
 from importlib import import_module
+from importlib.util import find_spec
 from pathlib import Path
 from typing import Any
 
@@ -34,6 +35,7 @@ HERE = Path(__file__).parents[1] / ".pytest_cache"
 COMPILED = HERE / "compiled" / worker
 os.environ["SIMDFL_COMPILATION_CACHE"] = str(COMPILED)
 os.environ["JAX_PERSISTENT_CACHE_MIN_COMPILE_TIME_SECS"] = "0"
+NEEDS_TORCH = Path(__file__).parent / "learning" / "modules" / "pytorch"
 STARTED_S = time.time()
 import_module("simdfl")  # it reads these settings, and must come before numpy
 import_module("simdfl.support.machine").ALLOWANCE.sharers = lambda: WORKERS
@@ -62,6 +64,13 @@ def pytest_configure(config: pytest.Config) -> None:
         os.environ["JAX_PLATFORMS"] = "cpu"  # for child processes too
         if "jax" in sys.modules:
             sys.modules["jax"].config.update("jax_platforms", "cpu")
+
+
+def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
+    """Leave out the tests that import torch where it is missing, and in the quick tier, which has none."""
+    if collection_path == NEEDS_TORCH and (config.getoption("markexpr") == "quick" or not find_spec("torch")):
+        return True
+    return None
 
 
 @pytest.hookimpl(tryfirst=True)

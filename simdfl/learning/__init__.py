@@ -3,13 +3,14 @@
 * ``data``, ``model``, ``losses``: what a data set, a model and a loss are
 * ``datasets``, ``models``: their registries by name; ``task`` builds a run's own from its settings
 * ``loaders``, ``partitioning``, ``sampling``: reading data, splitting them among peers, and drawing batches
-* ``architectures``, ``modules``, ``pretrained``: shipped networks, Flax and Equinox modules, and language models
-  with LoRA
+* ``architectures``, ``modules``, ``pretrained``: shipped networks, Flax, Equinox and PyTorch modules, and
+  language models with LoRA
 * ``optimisation``: optimisers, learning-rate schedules and the compression of updates
 * ``engine``, ``portable``: computing gradients and local steps, and bitwise reproducible arithmetic
 * ``metrics``: scores of a model by class and by peer, and Shapley values
 * ``poison``, ``privacy``, ``leakage``: data poisoning, differential privacy and gradient inversion
 * ``devices``, ``measured_device``, ``sizes``: what computing and sending a model cost in simulated time
+* ``torch_equivalents``: what to write in place of torch's optimisers and losses
 * ``own_sources``: hashes of the user's own code, for a manifest
 
 It may import ``crypto`` and the bottom layer.

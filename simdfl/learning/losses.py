@@ -17,6 +17,7 @@ from jax import Array
 
 from simdfl.errors import wrong_return
 from simdfl.learning.portable import functions
+from simdfl.learning.torch_equivalents import refuse_torch_loss
 from simdfl.plugins.registry import bind_rest, find, is_own
 
 Metrics = Callable[[np.ndarray, np.ndarray], dict[str, float]]
@@ -120,6 +121,7 @@ def make_loss(section: Any) -> Loss:
         If the name or a parameter is unknown.
     """
     found: Any = find("learning.loss.name", section.name, LOSSES)
+    refuse_torch_loss("learning.loss", found)
     if not is_own(section.name):
         bind_rest("learning.loss.params", found.mean, section.params, ("outputs", "targets"))
         return found

@@ -22,10 +22,19 @@ from simdfl.learning.architectures.lenet import lenet
 from simdfl.learning.architectures.resnet import resnet18
 from simdfl.learning.architectures.transformer import transformer
 from simdfl.learning.model import Model, require_positive
-from simdfl.learning.modules.making import Shape, framework_of, makes_module, module_model
+from simdfl.learning.modules.making import (
+    TORCH,
+    Shape,
+    blaming_user,
+    construct,
+    framework_of,
+    keeping_torch_stream,
+    makes_module,
+    module_model,
+)
 from simdfl.learning.portable import functions
 from simdfl.learning.pretrained.lora import pretrained
-from simdfl.plugins.registry import bind, check_made, find
+from simdfl.plugins.registry import bind, check_made, find, parameters_of
 
 ACTIVATIONS: dict[str, Callable[[Array], Array]] = {
     "relu": functions.relu,
@@ -194,8 +203,8 @@ def make_model(
     ----------
     name : str or object
         Name in ``MODELS``; or one's own, as ``"module:Name"`` or the object itself: a function
-        ``(input_shape, n_classes, **params)`` that returns a :class:`~simdfl.learning.model.Model`; or a Flax
-        or Equinox module, its class, or a function that returns it (:mod:`~simdfl.learning.modules`).
+        ``(input_shape, n_classes, **params)`` that returns a :class:`~simdfl.learning.model.Model`; or a Flax,
+        Equinox or PyTorch module, its class, or a function that returns it (:mod:`~simdfl.learning.modules`).
     params : mapping
         Its parameters.
     input_shape : sequence of int
@@ -214,10 +223,29 @@ def make_model(
     factory: Any = find(f"{where}.name", name, MODELS)
     shape = Shape(tuple(input_shape), n_classes, is_text)
     if not makes_module(factory):
-        made = bind(
-            f"{where}.params", factory, params, {"input_shape": shape.input_shape, "n_classes": n_classes}
-        )
+        made = _call(where, factory, params, shape)
         if framework_of(made) is None:
             return check_made(where, name, made, Model)
-        factory, params = made, {}
+        if framework_of(made) != TORCH:  # that one is built again from each seed
+            factory, params = made, {}
     return module_model(where, factory, params, shape)
+
+
+def _call(where: str, factory: Any, params: Mapping[str, Any], shape: Shape) -> Any:
+    """Return what a function makes. One that returns a module need not take the data's sizes."""
+    sizes = {"input_shape": shape.input_shape, "n_classes": shape.n_classes}
+    named = parameters_of(factory)
+    try:
+        with keeping_torch_stream():
+            return bind(f"{where}.params", factory, params, sizes)
+    except (TypeError, UserError) as refusal:
+        if sizes.keys() <= named.keys():
+            raise
+        offered = {*sizes, "num_classes", *params}
+        missing = [key for key, one in named.items() if one.default is one.empty and key not in offered]
+        if missing:
+            raise UserError(f"{refusal}; if it returns a module, give {missing[0]} in params") from refusal
+        made = blaming_user(f"{where}: cannot be built", lambda: construct(where, factory, params, shape, 0))
+        if framework_of(made) is None:
+            raise
+        return made

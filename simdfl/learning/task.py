@@ -17,6 +17,7 @@ from simdfl.learning.data import Dataset
 from simdfl.learning.losses import LOSSES, make_loss, multi_label_metrics, on_classes
 from simdfl.learning.model import Model
 from simdfl.learning.models import make_model
+from simdfl.learning.modules.model import ModuleModel
 from simdfl.learning.partitioning.partitioners import Partition
 from simdfl.learning.partitioning.peer_data import load_data
 from simdfl.learning.portable.streams import is_portable
@@ -24,6 +25,8 @@ from simdfl.learning.pretrained.checkpoints import read_tensors
 from simdfl.rng import Rng
 
 WEIGHTS_KEY = "learning.initial_weights"
+FROZEN_TOLERANCE = 1e-3
+"""Allows for a table of sines, say, that another library has computed."""
 
 
 def load_task(
@@ -99,6 +102,14 @@ def _by_name(file: NamedFile, model: Model) -> np.ndarray:
                 f"{WEIGHTS_KEY}: {file.written} has no tensor {name} of shape {shape}; give what 'simdfl export' "
                 "has written for the same model"
             )
-    if others := tensors.keys() - model.tensors(np.zeros(model.n_parameters, np.float32)).keys():
+    held = model.tensors(np.zeros(model.n_parameters, np.float32))
+    if others := tensors.keys() - held.keys():
         raise UserError(f"{WEIGHTS_KEY}: the model has no place for {min(others)!r:.80} of {file.written}")
+    for name in model.adapter.fixed_names if isinstance(model, ModuleModel) else ():
+        given = tensors.get(name, held[name])
+        if given.shape != held[name].shape or not np.allclose(given, held[name], atol=FROZEN_TOLERANCE):
+            raise UserError(
+                f"{WEIGHTS_KEY}: sets only what is trained, but {file.written} has other values for the frozen "
+                f"{name}; load these in the function that builds the module"
+            )
     return np.concatenate([tensors[name].astype(np.float32).ravel() for name in model.piece_names])

@@ -278,7 +278,7 @@ def explain(error: BaseException) -> UserError | None:
     for cause in reversed(chain):
         lines = [_line(frame, number) for frame, number in _own_frames(cause)]
         if isinstance(cause, SyntaxError) and is_own_file(cause.filename):
-            lines.append(f"{_shown(str(cause.filename))}:{cause.lineno}")
+            lines.append(f"{shown_file(str(cause.filename))}:{cause.lineno}")
         if lines:
             last, *callers = reversed(lines)
             reason = f"{type(cause).__name__}: {cause}" if str(cause) else type(cause).__name__
@@ -302,10 +302,11 @@ def _line(frame: FrameType, number: int) -> str:
         file = frame.f_globals.get("__file__", file)
     text = linecache.getline(file, number).strip()
     name = "" if code.co_name == "<module>" else f" in {code.co_qualname}"
-    return f"{_shown(file)}:{number}{name}" + (f": {text}" if text else "")
+    return f"{shown_file(file)}:{number}{name}" + (f": {text}" if text else "")
 
 
-def _shown(file: str) -> str:
+def shown_file(file: str) -> str:
+    """Return a file of the user's code as a message names it."""
     if file.startswith("<") or "ipykernel" in file:
         return "your code"
     here = Path.cwd()

@@ -10,6 +10,7 @@ import re
 import sys
 from collections import UserList
 from collections.abc import Collection, Iterator, Mapping, Sequence, Set, ValuesView
+from contextlib import suppress
 from functools import cached_property, partial
 from numbers import Integral
 from typing import Any
@@ -110,7 +111,12 @@ def _pickled(target: Any) -> bytes:
     try:
         for module in modules:
             cloudpickle.register_pickle_by_value(module)
-        return bytes(cloudpickle.dumps(target))
+        file = io.BytesIO()
+        pickler = cloudpickle.Pickler(file)
+        if torch := sys.modules.get("torch"):
+            pickler = _by_tensor_values(cloudpickle.Pickler, torch)(file)
+        pickler.dump(target)
+        return file.getvalue()
     except Exception as error:  # whatever the object's own parts do
         raise UserError(
             f"{getattr(target, '__qualname__', type(target).__name__)} cannot be sent to other processes "
@@ -119,6 +125,19 @@ def _pickled(target: Any) -> bytes:
     finally:
         for module in modules:
             cloudpickle.unregister_pickle_by_value(module)
+
+
+def _by_tensor_values(pickler: Any, torch: Any) -> Any:
+    """Return a pickler that writes a tensor's values; torch's own form holds an address, which no digest may."""
+
+    class ByValues(pickler):
+        def reducer_override(self, thing: Any) -> Any:
+            if type(thing) is torch.Tensor and not vars(thing):
+                with suppress(RuntimeError, TypeError):  # it has a gradient, or is of no kind that NumPy knows
+                    return torch.tensor, (thing.numpy().copy(),)
+            return super().reducer_override(thing)
+
+    return ByValues
 
 
 def plain(value: Any) -> Any:

@@ -102,7 +102,7 @@ class Run(TablesByName):
 
     @cached_property
     def weights(self) -> Any:
-        """The final model: an NNX or Equinox module, linen's variables, or else arrays by name.
+        """The final model: an NNX, Equinox or PyTorch module, linen's variables, or else arrays by name.
 
         BatchNorm's statistics are those with which it was evaluated. A loaded run builds no model of a user's own
         code, as its folder may be a stranger's: ``simdfl export --trust-code`` does.

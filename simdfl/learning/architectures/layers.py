@@ -7,9 +7,11 @@ dropout: a forward pass is a pure function of parameters and input, which recomp
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 
 import jax
+import jax.numpy as jnp
 import numpy as np
 from jax import Array
 
@@ -17,6 +19,7 @@ from simdfl.learning.portable import functions
 
 KERNEL = 3
 POOL = 2
+NARROW_CHANNELS, NARROW_PIXELS = 16, 32
 
 
 def draw_he(rng: np.random.Generator, shape: tuple[int, ...], fan_in: int) -> np.ndarray:
@@ -97,3 +100,37 @@ def pool(x: Array) -> Array:
     high, wide = height // POOL, width // POOL
     blocks = x[:, : high * POOL, : wide * POOL].reshape(batch, high, POOL, wide, POOL, channels)
     return functions.mean(blocks, axis=(2, 4))
+
+
+def max_pool(x: Array, in_reading_order: bool = False) -> Array:
+    """Return the maxima of 2 × 2 blocks of x : (batch, height, width, channels).
+
+    Comparing contiguous halves gives a cheaper gradient on a CPU than a reduction does. Of equal entries the
+    first gets the gradient: column by column, or `in_reading_order` as in torch.
+    """
+    batch, high, wide, channels = len(x), x.shape[1] // POOL, x.shape[2] // POOL, x.shape[3]
+    x = x[:, : high * POOL, : wide * POOL]
+    for half in (channels, wide * channels) if in_reading_order else (wide * POOL * channels, channels):
+        first, second = jnp.split(x.reshape(-1, POOL * half), POOL, axis=1)
+        x = jnp.where(first >= second, first, second)
+    return x.reshape(batch, high, wide, channels)
+
+
+def is_narrow(channels: Sequence[int], width: int) -> bool:
+    """Return whether :func:`convolve_banded` is the faster way for these channels and this width of images."""
+    return max(channels) <= NARROW_CHANNELS and width <= NARROW_PIXELS
+
+
+def convolve_banded(x: Array, weight: Array) -> Array:
+    """Return an unpadded convolution as a product of whole image rows with a banded matrix.
+
+    That takes more operations, but half the time on a CPU, whose vector registers a few channels cannot fill.
+    """
+    batch, height, width, _ = x.shape
+    tall, broad = weight.shape[:2]
+    high, wide = height - tall + 1, width - broad + 1
+    is_tap = np.arange(width)[:, None, None] == np.arange(wide)[:, None] + np.arange(broad)
+    band = jnp.einsum("iok,rkcd->ricod", is_tap.astype(weight.dtype), weight)
+    flat = x.reshape(batch, height, -1)
+    rows = jnp.concatenate([flat[:, row : row + high] for row in range(tall)], axis=2).reshape(batch * high, -1)
+    return (rows @ band.reshape(rows.shape[1], -1)).reshape(batch, high, wide, -1)

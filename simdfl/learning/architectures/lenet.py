@@ -8,12 +8,11 @@ from dataclasses import dataclass
 from itertools import pairwise
 
 import jax
-import jax.numpy as jnp
 import numpy as np
 from jax import Array
 
 from simdfl.errors import UserError
-from simdfl.learning.architectures.layers import POOL
+from simdfl.learning.architectures.layers import POOL, convolve_banded, is_narrow, max_pool
 from simdfl.learning.model import Model, require_positive
 from simdfl.learning.portable import functions
 
@@ -22,8 +21,6 @@ SIDE = 5
 CHANNELS, HIDDEN = (20, 50), 500
 SMALLEST = 16
 """Pixels along a side of the smallest image of which two convolutions and poolings leave one."""
-NARROW_CHANNELS, NARROW_PIXELS = 16, 32
-"""Up to these, a network's convolutions are banded products."""
 
 
 def _after_block(pixels: int) -> int:
@@ -32,33 +29,6 @@ def _after_block(pixels: int) -> int:
 
 def _convolve(x: Array, weight: Array) -> Array:
     return jax.lax.conv_general_dilated(x, weight, (1, 1), "VALID", dimension_numbers=("NHWC", "HWIO", "NHWC"))
-
-
-def _convolve_banded(x: Array, weight: Array) -> Array:
-    """Return the same convolution as a product of whole image rows with a banded matrix.
-
-    That takes more operations, but half the time on a CPU, whose vector registers a few channels cannot fill.
-    """
-    batch, height, width, _ = x.shape
-    high, wide = height - SIDE + 1, width - SIDE + 1
-    is_tap = np.arange(width)[:, None, None] == np.arange(wide)[:, None] + np.arange(SIDE)
-    band = jnp.einsum("iok,rkcd->ricod", is_tap.astype(weight.dtype), weight)
-    flat = x.reshape(batch, height, -1)
-    rows = jnp.concatenate([flat[:, row : row + high] for row in range(SIDE)], axis=2).reshape(batch * high, -1)
-    return (rows @ band.reshape(rows.shape[1], -1)).reshape(batch, high, wide, -1)
-
-
-def _max_pool(x: Array) -> Array:
-    """Return the maxima of 2 × 2 blocks of x : (batch, height, width, channels); of equal ones the first counts.
-
-    Comparing contiguous halves gives a cheaper gradient on a CPU than a reduction does.
-    """
-    batch, high, wide, channels = len(x), x.shape[1] // POOL, x.shape[2] // POOL, x.shape[3]
-    x = x[:, : high * POOL, : wide * POOL]
-    for half in (wide * POOL * channels, channels):
-        first, second = jnp.split(x.reshape(-1, POOL * half), POOL, axis=1)
-        x = jnp.where(first >= second, first, second)
-    return x.reshape(batch, high, wide, channels)
 
 
 @dataclass(frozen=True)
@@ -96,11 +66,10 @@ class LeNet(Model):
 
     def forward(self, pieces: tuple[Array, ...], x: Array) -> Array:
         """Map x : (batch, height, width, channels) to logits (batch, n_classes)."""
-        is_narrow = max(self.channels) <= NARROW_CHANNELS and x.shape[2] <= NARROW_PIXELS
-        convolve = _convolve_banded if is_narrow and not self.is_portable else _convolve
+        convolve = convolve_banded if is_narrow(self.channels, x.shape[2]) and not self.is_portable else _convolve
         for weight, bias in (pieces[:2], pieces[2:4]):
             x = convolve(x, weight)
-            x = functions.relu(_max_pool(x) + bias)  # both commute with the maximum, and have less to do
+            x = functions.relu(max_pool(x) + bias)  # both commute with the maximum, and have less to do
         x = x.reshape(len(x), -1)
         for weight, bias in zip(pieces[4:-2:2], pieces[5:-2:2]):
             x = functions.relu(x @ weight + bias)

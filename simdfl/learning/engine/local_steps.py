@@ -24,10 +24,16 @@ from jax import Array
 from simdfl.errors import UserError
 from simdfl.learning.engine.handles import Slot
 from simdfl.learning.model import Model
-from simdfl.learning.optimisation.optimisers import Optimiser, fraction, is_plain_sgd, make_transformation
+from simdfl.learning.optimisation.optimisers import (
+    Optimiser,
+    find_optimiser,
+    fraction,
+    is_plain_sgd,
+    make_transformation,
+)
 from simdfl.learning.optimisation.schedules import Schedule, make_schedule, rate_at
 from simdfl.learning.portable.compiling import Program
-from simdfl.plugins.registry import bind, find
+from simdfl.plugins.registry import bind
 from simdfl.releases.old_modules import moved_from
 
 __getattr__ = moved_from(__name__)
@@ -281,7 +287,7 @@ def make_local_steps(
     if section is None:
         return None
     where, chosen = "learning.local_steps.optimiser", section.optimiser
-    factory: Any = find(f"{where}.name", chosen.name, LOCAL_OPTIMISERS)
+    factory = find_optimiser(where, chosen.name, LOCAL_OPTIMISERS)
     stretches = section.stretches if by_stretches else 1
     epochs = getattr(section, "epochs", None)
     count, rate = epochs or section.count // stretches, chosen.learning_rate

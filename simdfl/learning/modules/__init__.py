@@ -1,7 +1,9 @@
-"""Flax (NNX, linen) and Equinox modules as models.
+"""Flax (NNX, linen), Equinox and PyTorch modules as models.
 
 ``adapter`` says what simdfl needs of a framework, one file for each implements it, ``model`` is the resulting
 model, and ``making`` recognises and builds a user's module. A framework is imported only if a module is of it.
+PyTorch has two packages: ``pytorch`` exports a module, and ``aten`` evaluates the export in JAX.
 
-It may import its parent's modules, and what these may; of the packages beside it, only ``portable``.
+It may import its parent's modules, and what these may; of the packages beside it, only ``architectures`` and
+``portable``.
 """

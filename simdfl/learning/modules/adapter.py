@@ -7,13 +7,20 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable
 from typing import Any
 
+import numpy as np
 from jax import Array
+
+from simdfl.errors import UserError
 
 MODE_FLAGS = {
     **dict.fromkeys(("train", "training", "is_training"), True),
     **dict.fromkeys(("deterministic", "use_running_average", "inference"), False),
 }
 """Arguments by which modules are usually told their mode, with the value that means training."""
+
+
+class Refusal(UserError):
+    """A module runs in its own framework, but does something that JAX or another peer could not repeat."""
 
 
 class Adapter(ABC):
@@ -27,11 +34,21 @@ class Adapter(ABC):
         All its other arrays, such as running statistics.
     has_statistics : bool
         Whether a forward pass in training changes the buffers.
+    fixed_names : tuple of str
+        The stored arrays that are neither trained nor calibrated, as far as the framework tells.
+    inexact_params, inexact_buffers : str or None
+        What has made these arrays depend on the processor, if the module was built outside JAX.
+    ends_in_softmax : bool
+        Whether the outputs are known to be probabilities.
     """
 
     params: Any
     buffers: Any
     has_statistics: bool
+    fixed_names: tuple[str, ...] = ()
+    inexact_params: str | None = None
+    inexact_buffers: str | None = None
+    ends_in_softmax: bool = False
 
     @abstractmethod
     def call(self, params: Any, buffers: Any, x: Array, key: Array | None) -> Any:
@@ -44,6 +61,10 @@ class Adapter(ABC):
     @abstractmethod
     def merge(self, params: Any, buffers: Any) -> Any:
         """Return the arrays in the framework's own form, ready for inference."""
+
+    def check_samples(self, x: np.ndarray) -> None:
+        """Raise a :class:`UserError` if the module cannot read the values of the samples x."""
+        return
 
     def stored(self, params: Any, buffers: Any) -> Any:
         """Return the pytree whose arrays an export holds, under the names of their paths."""

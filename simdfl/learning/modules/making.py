@@ -1,25 +1,30 @@
-"""From a user's Flax or Equinox module, its class, or a function that builds it, to a model."""
+"""From a user's Flax, Equinox or PyTorch module, its class, or a function that builds it, to a model."""
 
 from __future__ import annotations
 
+import inspect
 import sys
 from collections.abc import Callable, Mapping
+from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import Any
+from typing import Any, TypeVar
 
 import jax
 import numpy as np
 
 from simdfl.errors import UserError, on_one_line
 from simdfl.learning.model import Model
-from simdfl.learning.modules.adapter import MODE_FLAGS, Adapter
+from simdfl.learning.modules.adapter import MODE_FLAGS, Adapter, Refusal
 from simdfl.learning.modules.flops import count_flops
 from simdfl.learning.modules.model import ModuleModel
+from simdfl.learning.portable.functions import fixed_formulas
 from simdfl.plugins.own_code import explain
 from simdfl.plugins.registry import bind, parameters_of
+from simdfl.rng import Rng
 
-NNX, LINEN, EQUINOX = "flax.nnx", "flax.linen", "equinox"
+T = TypeVar("T")
+NNX, LINEN, EQUINOX, TORCH = "flax.nnx", "flax.linen", "equinox", "torch.nn"
 BATCH = 2
 """Samples on which a module is traced."""
 
@@ -27,7 +32,7 @@ BATCH = 2
 def framework_of(thing: Any) -> str | None:
     """Return the framework of a module or of its class; None for anything else. Nothing is imported."""
     kind = thing if isinstance(thing, type) else type(thing)
-    loaded = [name for name in (NNX, LINEN, EQUINOX) if name in sys.modules]
+    loaded = [name for name in (NNX, LINEN, EQUINOX, TORCH) if name in sys.modules]
     return next((name for name in loaded if issubclass(kind, sys.modules[name].Module)), None)
 
 
@@ -39,17 +44,33 @@ def makes_module(factory: Any) -> bool:
     return any(key in named and named[key].default is named[key].empty for key in ("rngs", "key"))
 
 
+def keeping_torch_stream() -> AbstractContextManager[None]:
+    """Return a context after which the user's random stream in torch is as before, if they use torch."""
+    return sys.modules["torch"].random.fork_rng(devices=[]) if TORCH in sys.modules else nullcontext()
+
+
 @dataclass(frozen=True)
 class Shape:
-    """What the data ask of a module: the shape of a sample, the width of an output, and whether they are text."""
+    """What the data ask of a module: the shape of a sample, the width of an output, and whether they are text.
+
+    With `is_integer`, the module is given integers although the samples are no text.
+    """
 
     input_shape: tuple[int, ...]
     n_classes: int
     is_text: bool = False
+    is_integer: bool = False
 
     def example(self) -> np.ndarray:
         """Return a batch of zeros."""
-        return np.zeros((BATCH, *self.input_shape), np.int32 if self.is_text else np.float32)
+        return np.zeros((BATCH, *self.input_shape), np.int32 if self.is_text or self.is_integer else np.float32)
+
+    def varied_example(self) -> np.ndarray:
+        """Return a batch of random samples, large enough for BatchNorm to pass a gradient on."""
+        rng, size = Rng(0).stream("module-example"), (2 * BATCH, *self.input_shape)
+        if self.is_text or self.is_integer:
+            return rng.integers(self.n_classes if self.is_text else 2, size=size, dtype=np.int32)
+        return rng.random(size, np.float32)
 
 
 def module_model(where: str, factory: Any, params: Mapping[str, Any], shape: Shape) -> Model:
@@ -75,25 +96,60 @@ def module_model(where: str, factory: Any, params: Mapping[str, Any], shape: Sha
     if is_built and params:
         raise UserError(f"{where}.params: the module is built already; give its class, or leave params out")
 
-    def build(seed: int) -> Adapter:
+    def make(seed: int) -> Any:
+        if is_built:
+            return factory
+        build = partial(construct, where, factory, params, shape, seed)
+        return blaming_user(f"{where}: cannot be built", build) if framework_of(factory) == TORCH else build()
+
+    def adapt(module: Any, seed: int, shape: Shape) -> Adapter:
         with jax.threefry_partitionable(True):  # the same weights, whatever the user has configured
-            module = factory if is_built else _construct(where, factory, params, shape, seed)
             return _tried(where, shape, partial(_adapt, where, module, shape, seed))
 
-    adapter = build(0)
-    if not jax.tree.leaves(adapter.params):
-        raise UserError(f"{where}: the module has no parameters to train")
-    call = partial(adapter.call, adapter.params, adapter.buffers, key=None)
-    jaxpr, outputs = _tried(where, shape, lambda: jax.make_jaxpr(call, return_shape=True)(shape.example()))
-    name = getattr(factory, "__name__", type(factory).__name__)
-    common = (name, shape.input_shape, _width(where, outputs, shape), 1, "float32")
-    flops = max(1.0, count_flops(jaxpr) / BATCH)
-    model = ModuleModel(*common, adapter, lambda seed: build(seed).params, shape.is_text, flops, adapter.buffers)
-    has_arrays = is_built and framework_of(factory) != LINEN
-    return model if has_arrays else replace(model, make_buffers=lambda: build(0).buffers)
+    def traced(shape: Shape) -> tuple[Shape, Adapter, Any, Any]:
+        adapter = adapt(first, 0, shape)
+        if not jax.tree.leaves(adapter.params):
+            raise UserError(f"{where}: the module has no parameters to train")
+        call = jax.make_jaxpr(partial(adapter.call, adapter.params, adapter.buffers, key=None), return_shape=True)
+        with fixed_formulas():  # they count a convolution's own operations, not those of a faster form
+            return shape, adapter, *_tried(where, shape, lambda: call(shape.example()))
+
+    first = make(0)
+    shape, adapter, jaxpr, outputs = _with_floats_or_integers(traced, shape)
+    model = ModuleModel(
+        *(getattr(factory, "__name__", type(factory).__name__), shape.input_shape, _width(where, outputs, shape)),
+        *(1, "float32", adapter, lambda seed: adapt(make(seed), seed, shape).params, shape.is_text),
+        flops=max(1.0, count_flops(jaxpr) / BATCH),
+        buffers=adapter.buffers,
+        reads_integers=shape.is_integer,
+        answers_each_token=shape.is_text and outputs.ndim > 2,
+    )
+    if framework_of(first) == TORCH:
+        from simdfl.learning.modules.pytorch.adapter import trained_arrays
+
+        return replace(model, initialise=lambda seed: trained_arrays(make(seed)), builds_portably=not is_built)
+    if is_built and framework_of(factory) != LINEN:
+        return model
+    return replace(model, make_buffers=lambda: adapt(make(0), 0, shape).buffers)
 
 
-def _construct(where: str, factory: Any, params: Mapping[str, Any], shape: Shape, seed: int) -> Any:
+def _with_floats_or_integers(use: Callable[[Shape], T], shape: Shape) -> T:
+    """Return what a module gives for real numbers, or for integers if it takes only these, as embeddings do."""
+    try:
+        return use(shape)
+    except UserError as error:
+        if shape.is_text or isinstance(error, Refusal):
+            raise
+        try:
+            return use(replace(shape, is_integer=True))
+        except Refusal:
+            raise
+        except UserError:
+            raise error from error.__cause__
+
+
+def construct(where: str, factory: Any, params: Mapping[str, Any], shape: Shape, seed: int) -> Any:
+    """Return what a class or function builds from a seed, given those of the data's sizes that it names."""
     named = parameters_of(factory).keys() - params.keys()
     offered: dict[str, Any] = {"input_shape": shape.input_shape, "key": _key(seed)}
     offered |= dict.fromkeys(("n_classes", "num_classes"), shape.n_classes)
@@ -104,7 +160,23 @@ def _construct(where: str, factory: Any, params: Mapping[str, Any], shape: Shape
         from flax import nnx
 
         offered["rngs"] = nnx.Rngs(_key(seed))
-    return bind(f"{where}.params", factory, params, {key: offered[key] for key in offered if key in named})
+    if inspect.isfunction(factory) and inspect.getfullargspec(factory).varkw:  # as torchvision's functions
+        further = {key: params[key] for key in params if key not in parameters_of(factory)}
+        factory, params = partial(factory, **further), {key: params[key] for key in params if key not in further}
+
+    def call() -> Any:
+        with jax.threefry_partitionable(True):
+            return bind(
+                f"{where}.params", factory, params, {key: offered[key] for key in offered if key in named}
+            )
+
+    if TORCH not in sys.modules or named & {"rngs", "key"} & set(required):
+        made = call()
+        if framework_of(made) != TORCH:  # else the function has imported torch by itself
+            return made
+    from simdfl.learning.modules.pytorch.building import build
+
+    return build(where, call, seed, shape.example())
 
 
 def _key(seed: int) -> jax.Array:
@@ -125,10 +197,19 @@ def _adapt(where: str, module: Any, shape: Shape, seed: int) -> Adapter:
         from simdfl.learning.modules.equinox_module import EquinoxAdapter
 
         return EquinoxAdapter(module)
-    raise UserError(f"{where}.name: returned a {type(module).__name__}; it must be a Flax or Equinox module")
+    if framework == TORCH:
+        from simdfl.learning.modules.pytorch.adapter import adapter_for
+
+        return adapter_for(where, module, shape.varied_example())
+    kinds = "a Flax, Equinox or PyTorch module"
+    raise UserError(f"{where}.name: returned a {type(module).__name__}; it must be {kinds}")
 
 
 def _tried(where: str, shape: Shape, work: Callable[[], Any]) -> Any:
+    return blaming_user(f"{where}: the module fails on samples of shape {shape.input_shape}", work)
+
+
+def blaming_user(failure: str, work: Callable[[], Any]) -> Any:
     """Return what a first use of a module gives; a failure is the user's, also inside the framework's layers."""
     try:
         return work()
@@ -136,13 +217,14 @@ def _tried(where: str, shape: Shape, work: Callable[[], Any]) -> Any:
         raise
     except Exception as error:
         reason = explain(error) or f"{type(error).__name__}: {on_one_line(str(error)):.200}"
-        raise UserError(f"{where}: the module fails on samples of shape {shape.input_shape}: {reason}") from error
+        raise UserError(f"{failure}: {reason}") from error
 
 
 def _width(where: str, outputs: Any, shape: Shape) -> int:
     """Return how many outputs a module has for a sample, or for a token; a language model may have spare ones."""
-    leading = (BATCH, *shape.input_shape) if shape.is_text else (BATCH,)
     got = getattr(outputs, "shape", None)
+    is_one_row = got is not None and len(got) == 2 and got[0] == BATCH
+    leading = (BATCH, *shape.input_shape) if shape.is_text and not is_one_row else (BATCH,)
     if got == (*leading, shape.n_classes) or (got == leading and shape.n_classes == 1):
         return shape.n_classes
     if shape.is_text and got is not None and got[:-1] == leading and got[-1] > shape.n_classes:

@@ -11,15 +11,19 @@ import jax
 import numpy as np
 from jax import Array
 
+from simdfl.errors import UserError
+from simdfl.learning.data import Dataset
+from simdfl.learning.losses import LOSSES
 from simdfl.learning.model import Model, as_tokens, next_tokens, require_float32
 from simdfl.learning.modules.adapter import Adapter
 from simdfl.learning.portable.compiling import portable
 from simdfl.learning.portable.streams import is_portable, not_portable
+from simdfl.notices import notify
 
 
 @dataclass(frozen=True)
 class ModuleModel(Model):
-    """A Flax or Equinox module.
+    """A Flax, Equinox or PyTorch module.
 
     Parameters
     ----------
@@ -27,20 +31,29 @@ class ModuleModel(Model):
     initialise : callable
         Returns the trained arrays of the module as it is built from a seed.
     is_text : bool
-        Whether it maps tokens (batch, context) to logits (batch, context, n_classes).
+        Whether the samples are text, and the labels their next tokens.
     flops : float
         Operations of one sample's forward pass.
     buffers : pytree
     make_buffers : callable, optional
         Builds the buffers anew; None if the module came with its arrays.
+    reads_integers : bool
+        Whether it takes samples as integers although they are no text, as a classifier of sequences does.
+    answers_each_token : bool
+        Whether it maps tokens (batch, context) to logits (batch, context, n_classes), not to one row a sample.
+    builds_portably : bool
+        Whether `initialise` gives the same arrays on every machine by itself.
     """
 
     adapter: Adapter
-    initialise: Callable[[int], Any]
+    initialise: Callable[[int], Any] = field(compare=False)
     is_text: bool
     flops: float
     buffers: Any = field(compare=False, repr=False)
     make_buffers: Callable[[], Any] | None = field(default=None, compare=False, repr=False, kw_only=True)
+    reads_integers: bool = field(default=False, kw_only=True)
+    answers_each_token: bool = field(default=False, kw_only=True)
+    builds_portably: bool = field(default=False, kw_only=True)
 
     def __post_init__(self) -> None:
         require_float32(self, ", and give its layers a dtype")
@@ -79,7 +92,7 @@ class ModuleModel(Model):
         """Return the names that :meth:`tensors` gives to the trained arrays."""
         marks = [np.empty(0) for _ in self.shapes]
         stored = self.adapter.stored(self.parameter_tree(marks), self.buffers)
-        names = {id(leaf): name for name, leaf in _by_path(stored).items()}
+        names = {id(leaf): name for name, leaf in reversed(_by_path(stored).items())}  # tied: the first
         return tuple(names[id(mark)] for mark in marks)
 
     @property
@@ -90,22 +103,30 @@ class ModuleModel(Model):
     def init(self, rng: np.random.Generator) -> np.ndarray:
         """Return initial parameters (d,) float32: the module's own, if it came with any."""
         draw = partial(self.initialise, int(rng.integers(2**31)))
-        if is_portable(rng) and self.make_buffers is None:
+        is_traced = is_portable(rng) and not self.builds_portably
+        if is_portable(rng) and self.adapter.inexact_params:
+            raise not_portable(
+                self.adapter.inexact_params, "initialise without it, give learning.initial_weights"
+            )
+        if is_traced and self.make_buffers is None:
             raise not_portable(
                 f"the weights with which the module {self.name} was built",
-                "give its class, a function that takes rngs or key, or learning.initial_weights",
+                "give its class, a function that builds it (in JAX, from rngs or key) "
+                "or learning.initial_weights",
             )
-        leaves = jax.tree.leaves(_portably(draw) if is_portable(rng) else draw())
+        leaves = jax.tree.leaves(_portably(draw) if is_traced else draw())
         return np.concatenate([np.ravel(leaf) for leaf in leaves], dtype=np.float32)
 
     def as_portable(self) -> Model:
         """Return the module in portable arithmetic, in which its buffers are built too."""
+        if self.adapter.inexact_buffers:
+            raise not_portable(self.adapter.inexact_buffers, "load the module's fixed tensors from a file")
         if self.make_buffers is None or not jax.tree.leaves(self.buffers):
             return super().as_portable()
         return replace(self, is_portable=True, buffers=_portably(self.make_buffers))
 
     def parameter_tree(self, pieces: Sequence[Any]) -> Any:
-        """Return the pieces as the framework's tree: NNX's state, linen's ``params``, or an Equinox module."""
+        """Return the pieces as the framework's tree: NNX's state, linen's ``params``, a module or a dict."""
         return jax.tree.unflatten(jax.tree.structure(self.adapter.params), pieces)
 
     def _params(self, pieces: tuple[Array, ...]) -> Any:
@@ -115,7 +136,27 @@ class ModuleModel(Model):
         )
 
     def _inputs(self, x: Array) -> Array:
-        return as_tokens(x, self.n_classes) if self.is_text else x
+        if self.is_text:
+            return as_tokens(x, self.n_classes)
+        return jax.numpy.round(x).astype(np.int32) if self.reads_integers else x
+
+    def check_data(self, dataset: Dataset) -> None:
+        """Refuse samples that the module would misread, and point out a softmax before the cross-entropy."""
+        for x in (dataset.x_train, dataset.x_test):
+            if self.reads_integers and not np.array_equal(x, np.round(x)):
+                raise UserError(
+                    f"learning.model: {self.name} takes only integers, such as tokens, but {dataset.name!r} has "
+                    "fractions; give the integers unscaled, or use a module for real numbers"
+                )
+            if len(x):
+                self.adapter.check_samples(x)
+        if self.adapter.ends_in_softmax and self.objective is LOSSES["cross_entropy"]:
+            notify(
+                f"learning.model: {self.name} ends in a softmax, and the cross-entropy applies another, which "
+                "slows learning; return the logits or their log_softmax.",
+                "softmax_twice",
+                "learning.model",
+            )
 
     def forward(self, pieces: tuple[Array, ...], x: Array) -> Array:
         """Map x : (batch, *input_shape) to outputs (batch, …, n_classes) in inference mode."""
@@ -132,12 +173,20 @@ class ModuleModel(Model):
         return self.with_frozen(self.adapter.calibrate(self._params(pieces), self.buffers, self._inputs(x), key))
 
     def targets(self, x: Array, y: Array) -> Array:
-        """Return the labels; of a text, the token after each."""
-        return next_tokens(x, y) if self.is_text else y
+        """Return the labels; if the module answers each token, the token after each."""
+        return next_tokens(x, y) if self.answers_each_token else y
 
     def at_label(self, logits: Array) -> Array:
         """Return the logits (batch, n_classes); of a text, those after the last token."""
-        return logits[:, -1] if self.is_text else logits
+        return logits[:, -1] if self.answers_each_token else logits
+
+    def logits_at(self, flat_params: Array, x: Array, position: Array | None = None) -> Array:
+        """Return the logits (batch, n_classes) that predict the labels, or those after a token of a text."""
+        if position is None or self.answers_each_token:
+            return super().logits_at(flat_params, x, position)
+        return self.apply(
+            flat_params, jax.numpy.roll(x, x.shape[1] - 1 - position, axis=1)
+        )  # padding comes first
 
     def tensors(self, flat: np.ndarray) -> dict[str, np.ndarray]:
         """Return the trained arrays and the buffers by their paths, such as ``conv.kernel``."""
@@ -145,7 +194,7 @@ class ModuleModel(Model):
         return {name: np.asarray(leaf) for name, leaf in _by_path(stored).items()}
 
     def as_tree(self, flat: np.ndarray) -> Any:
-        """Return an NNX or Equinox module, or linen's variables."""
+        """Return an NNX, Equinox or PyTorch module, or linen's variables."""
         return self.adapter.merge(self._params(self.unflatten(jax.device_put(flat))), self.buffers)
 
 

@@ -23,6 +23,7 @@ from simdfl.learning.optimisation.own_optimisers import cannot_step, fitted
 from simdfl.learning.optimisation.schedules import Schedule, make_schedule
 from simdfl.learning.portable import updates
 from simdfl.learning.portable.compiling import portable
+from simdfl.learning.torch_equivalents import refuse_torch_optimiser
 from simdfl.plugins.own_code import explain
 from simdfl.plugins.registry import bind, check_made, find, is_own
 
@@ -207,12 +208,18 @@ def make_optimiser(
     UserError
         If the name or a parameter is unknown, or a value impossible.
     """
-    factory: Any = find(f"{where}.name", name, OPTIMISERS)
+    factory = find_optimiser(where, name, OPTIMISERS)
     rates: list[Any] = [make_schedule(rate, f"{where}.schedule")]
     if not isinstance(rate, Mapping) or rate.get("name") == "constant":
         rates.append(rates[0](0))
     rule = make_transformation(name, factory, params, rates, model, where)
     return Optimiser(str(name), rule, is_portable, is_interpreted)
+
+
+def find_optimiser(where: str, name: Any, known: Mapping[str, Any]) -> Any:
+    """Return the function that an optimiser's name stands for; one of torch is refused with its equivalent."""
+    refuse_torch_optimiser(where, find(f"{where}.name", name, known, ready=object))
+    return find(f"{where}.name", name, known)
 
 
 def make_transformation(

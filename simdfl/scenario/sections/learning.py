@@ -362,8 +362,8 @@ class Learning(Section):
     bind_code: Annotated[bool, LIVE, _WITHOUT_OWN_CODE] = Field(
         default=False,
         description=(
-            "Declare the hashes of your own code in the manifest, for simdfl audit --trust-code; with a Flax or "
-            "Equinox module or an own loss they always are."
+            "Declare the hashes of your own code in the manifest, for simdfl audit --trust-code; with a Flax, "
+            "Equinox or PyTorch module or an own loss they always are."
         ),
     )
     batch_size: Annotated[BatchSize, LIVE] = Field(

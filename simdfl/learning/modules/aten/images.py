@@ -1,0 +1,194 @@
+"""Rules for convolutions, pooling, and the norms over channels. They compute with the channels last."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Sequence
+from functools import partial
+from typing import Any
+
+import jax.numpy as jnp
+import numpy as np
+from jax import Array, lax
+
+from simdfl.learning.architectures.layers import POOL, convolve_banded, is_narrow, max_pool
+from simdfl.learning.modules.aten.operands import ChannelsLast, NoRule, Rules, affine, channels_last
+from simdfl.learning.modules.aten.reductions import mean, standardised, variance
+from simdfl.learning.portable import functions
+
+Image = Array | ChannelsLast
+Sides = Sequence[int]
+"""A number for each axis of an image, or one for all."""
+
+
+def _each(sides: Sides, axes: int) -> tuple[int, ...]:
+    return tuple(sides) * (axes // len(sides))
+
+
+def _convolve(x: Array, kernel: Array, pads: Any, **options: Any) -> Array:
+    """Convolve x : (batch, …, channels) with a kernel (…, channels in, channels out)."""
+    sides = "DHW"[5 - x.ndim :]
+    layouts = (f"N{sides}C", f"{sides}IO", f"N{sides}C")
+    return lax.conv_general_dilated(x, kernel, padding=pads, dimension_numbers=layouts, **options)
+
+
+@functions.in_place_of(lambda x, kernel, pads: convolve_banded(jnp.pad(x, [(0, 0), *pads, (0, 0)]), kernel))
+def _convolve_narrow(x: Array, kernel: Array, pads: Any) -> Array:
+    """Convolve few channels: as a banded product, but plainly in portable arithmetic."""
+    return _convolve(x, kernel, pads, window_strides=(1, 1))
+
+
+def _convolution(
+    image: Image,
+    weight: Array,
+    bias: Array | None,
+    stride: Sides,
+    padding: Sides,
+    dilation: Sides,
+    is_transposed: bool,
+    output_padding: Sides,
+    groups: int,
+) -> ChannelsLast:
+    x = channels_last(image)
+    axes = x.ndim - 2
+    stride, padding, dilation = _each(stride, axes), _each(padding, axes), _each(dilation, axes)
+    kernel, pads = weight.transpose(*range(2, x.ndim), 1, 0), [(pad, pad) for pad in padding]
+    options: dict[str, Any] = {"window_strides": stride, "rhs_dilation": dilation, "feature_group_count": groups}
+    if is_transposed:
+        if groups > 1:
+            raise NoRule("a transposed convolution with groups")
+        kernel = jnp.flip(kernel, tuple(range(axes))).swapaxes(-1, -2)
+        lows = [spread * (side - 1) - pad for spread, side, pad in zip(dilation, kernel.shape, padding)]
+        pads = [(low, low + more) for low, more in zip(lows, _each(output_padding, axes))]
+        options |= {"window_strides": (1,) * axes, "lhs_dilation": stride}
+    elif axes == 2 and {*stride, *dilation, groups} == {1} and is_narrow(kernel.shape[2:], x.shape[2]):
+        return ChannelsLast(affine(_convolve_narrow(x, kernel, pads), None, bias))
+    return ChannelsLast(affine(_convolve(x, kernel, pads, **options), None, bias))
+
+
+def _pooling(rule: Any, axes: int, image: Image, *arguments: Any) -> Any:
+    """Pool the last `axes` axes of a tensor by a rule for arrays (batch, …, channels); the batch is optional."""
+    if isinstance(image, ChannelsLast):
+        if image.array.ndim == axes + 2:
+            return ChannelsLast(rule(image.array, *arguments))
+        image = jnp.moveaxis(image.array, -1, 1)
+    if image.ndim == axes + 2:
+        return ChannelsLast(rule(channels_last(image), *arguments))
+    return rule(image[..., None], *arguments)[..., 0]
+
+
+def _windows(x: Array, size: Sides, stride: Sides, padding: Sides, ceil_mode: bool) -> tuple[Any, Any, Any]:
+    """Return the sizes, strides and padding of windows, for all axes of x : (batch, …, channels).
+
+    With `ceil_mode`, a last window may overhang, unless it would begin in the padding.
+    """
+    size, stride, padding = (_each(sides, x.ndim - 2) for sides in (size, stride or size, padding))
+    pads = []
+    for length, side, step, pad in zip(x.shape[1:-1], size, stride, padding):
+        overhang = -(length + 2 * pad - side) % step if ceil_mode else 0
+        pads.append((pad, pad + overhang if pad + overhang < side else pad))
+    return (1, *size, 1), (1, *stride, 1), ((0, 0), *pads, (0, 0))
+
+
+def _max_pool(
+    x: Array,
+    size: Sides,
+    stride: Sides = (),
+    padding: Sides = (0,),
+    dilation: Sides = (1,),
+    ceil_mode: bool = False,
+) -> Array:
+    if set(dilation) != {1}:
+        raise NoRule("max pooling with a dilation")
+    size, stride, pads = _windows(x, size, stride, padding, ceil_mode)
+    if size == stride == (1, POOL, POOL, 1) and not np.any(pads):
+        return max_pool(x, in_reading_order=True)
+    return lax.reduce_window(x, -np.inf, lax.max, size, stride, pads)
+
+
+def _average_pool(
+    x: Array,
+    size: Sides,
+    stride: Sides = (),
+    padding: Sides = (0,),
+    ceil_mode: bool = False,
+    counts_padding: bool = True,
+    divisor: int | None = None,
+) -> Array:
+    size, stride, pads = _windows(x, size, stride, padding, ceil_mode)
+    totals = lax.reduce_window(x, 0.0, lax.add, size, stride, pads)
+    counts = np.ones((), np.float32)
+    for axis in range(1, x.ndim - 1):
+        pad = pads[axis][0]
+        starts, margin = np.arange(totals.shape[axis]) * stride[axis] - pad, pad * counts_padding
+        covered = np.minimum(starts + size[axis], x.shape[axis] + margin) - np.maximum(starts, -margin)
+        counts = np.multiply.outer(counts, covered.astype(np.float32))
+    return totals / (divisor or counts[..., None])
+
+
+def _adaptive_windows(length: int, count: int) -> list[slice]:
+    return [slice(at * length // count, math.ceil((at + 1) * length / count)) for at in range(count)]
+
+
+def _adaptive_average_pool(x: Array, sides: Sides) -> Array:
+    for axis, count in enumerate(sides, 1):
+        windows = _adaptive_windows(x.shape[axis], count)
+        x = jnp.stack([mean(lax.slice_in_dim(x, at.start, at.stop, axis=axis), [axis]) for at in windows], axis)
+    return x
+
+
+def _adaptive_max_pool(x: Array, sides: Sides) -> Array:
+    for axis, count in reversed(list(enumerate(sides, 1))):  # of equal maxima, the first in reading order
+        parts = [
+            lax.slice_in_dim(x, at.start, at.stop, axis=axis) for at in _adaptive_windows(x.shape[axis], count)
+        ]
+        maxima = [jnp.take_along_axis(part, part.argmax(axis, keepdims=True), axis) for part in parts]
+        x = jnp.concatenate(maxima, axis)
+    return x
+
+
+def _without_indices(rule: Any, axes: int, *arguments: Any) -> tuple[Any]:
+    return (_pooling(rule, axes, *arguments),)
+
+
+def _batch_norm(
+    image: Image,
+    weight: Array | None,
+    bias: Array | None,
+    running_mean: Any,
+    running_variance: Any,
+    is_training: bool,
+    _momentum: float,
+    eps: float,
+) -> tuple[Any, ...]:
+    """Return the new running statistics too: those of this batch alone, as ``Adapter.calibrate`` asks."""
+    x = channels_last(image)
+    axes = range(x.ndim - 1)
+    if is_training:
+        normal, running_mean, running_variance = standardised(x, axes, eps), mean(x, axes), variance(x, axes)
+    else:
+        normal = (x - running_mean) * lax.rsqrt(running_variance + eps)
+    return ChannelsLast(affine(normal, weight, bias)), None, None, running_mean, running_variance
+
+
+def _group_norm(
+    image: Image, weight: Array, bias: Array, batch: int, channels: int, pixels: int, groups: int, eps: float
+) -> tuple[ChannelsLast]:
+    x = channels_last(image)
+    normal = standardised(x.reshape(batch, pixels, groups, channels // groups), (1, 3), eps)
+    return (ChannelsLast(affine(normal.reshape(x.shape), weight, bias)),)
+
+
+RULES: Rules = {
+    "convolution": _convolution,
+    "max_pool2d_with_indices": partial(_without_indices, _max_pool, 2),
+    "max_pool3d_with_indices": partial(_without_indices, _max_pool, 3),
+    "adaptive_max_pool2d": partial(_without_indices, _adaptive_max_pool, 2),
+    "avg_pool2d": partial(_pooling, _average_pool, 2),
+    "avg_pool3d": partial(_pooling, _average_pool, 3),
+    "_adaptive_avg_pool2d": partial(_pooling, _adaptive_average_pool, 2),
+    "_native_batch_norm_legit_functional": _batch_norm,
+    "_native_batch_norm_legit_no_training": lambda *given: _batch_norm(*given[:5], *(False, *given[5:])),
+    "_native_batch_norm_legit.no_stats": lambda *given: _batch_norm(*given[:3], *(None, None, *given[3:])),
+    "native_group_norm": _group_norm,
+}

@@ -1,0 +1,45 @@
+"""What to write in place of torch's optimisers and losses, which cannot run in JAX. Torch is not imported."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from simdfl.errors import UserError
+
+OPTIMISERS = {
+    "SGD": ("sgd", "momentum, nesterov and weight_decay keep their names in params"),
+    "Adam": ("adam", "torch's default is eps: 1.0e-8 in params, and its betas are b1 and b2"),
+    "AdamW": ("adamw", "torch's defaults are eps: 1.0e-8 and weight_decay: 0.01 in params"),
+    **{
+        name: (f"optax:{name.lower()}", "its parameters and defaults are optax's")
+        for name in ("Adadelta", "Adafactor", "Adagrad", "Adamax", "NAdam", "RAdam", "RMSprop", "Rprop")
+    },
+}
+LOSSES = {
+    **dict.fromkeys(("CrossEntropyLoss", "cross_entropy", "NLLLoss", "nll_loss"), "cross_entropy"),
+    **dict.fromkeys(("MSELoss", "mse_loss"), "squared_error"),
+    **dict.fromkeys(("BCEWithLogitsLoss", "binary_cross_entropy_with_logits"), "multi_label"),
+}
+
+
+def refuse_torch_optimiser(where: str, thing: Any) -> None:
+    """Raise a :class:`UserError` with the equivalent if `thing` is an optimiser of torch, or its class."""
+    kind = thing if isinstance(thing, type) else type(thing)
+    if not any(base.__module__.startswith("torch.optim") for base in kind.__mro__):
+        return
+    refusal = f"{where}.name: {kind.__name__} is an optimiser for torch, and simdfl computes in JAX"
+    if kind.__name__ not in OPTIMISERS:
+        raise UserError(f"{refusal}; use sgd, adam, adamw or one of optax, such as optax:lion")
+    name, remark = OPTIMISERS[kind.__name__]
+    raise UserError(f"{refusal}; use {name} ({remark})").cured_by({f"{where}.name": name})
+
+
+def refuse_torch_loss(where: str, thing: Any) -> None:
+    """Raise a :class:`UserError` with the equivalent if `thing` is one of torch's own losses."""
+    if not str(getattr(thing, "__module__", "")).startswith("torch.nn."):
+        return
+    given = getattr(thing, "__name__", type(thing).__name__)
+    refusal = f"{where}.name: {given} is a loss for torch, and simdfl computes in JAX"
+    if given not in LOSSES:
+        raise UserError(f"{refusal}; write it as a function (outputs, targets) with jax.numpy")
+    raise UserError(f"{refusal}; use {LOSSES[given]}").cured_by({f"{where}.name": LOSSES[given]})

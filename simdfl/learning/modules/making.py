@@ -112,13 +112,18 @@ def module_model(where: str, factory: Any, params: Mapping[str, Any], shape: Sha
             raise UserError(f"{where}: the module has no parameters to train")
         call = jax.make_jaxpr(partial(adapter.call, adapter.params, adapter.buffers, key=None), return_shape=True)
         with fixed_formulas():  # they count a convolution's own operations, not those of a faster form
-            return shape, adapter, *_tried(where, shape, lambda: call(shape.example()))
+            jaxpr, outputs = _tried(where, shape, lambda: call(shape.example()))
+        return shape, adapter, jaxpr, outputs
 
     first = make(0)
     shape, adapter, jaxpr, outputs = _with_floats_or_integers(traced, shape)
+    name = getattr(factory, "__name__", type(factory).__name__)
+    common = (name, shape.input_shape, _width(where, outputs, shape), 1, "float32")
     model = ModuleModel(
-        *(getattr(factory, "__name__", type(factory).__name__), shape.input_shape, _width(where, outputs, shape)),
-        *(1, "float32", adapter, lambda seed: adapt(make(seed), seed, shape).params, shape.is_text),
+        *common,
+        adapter=adapter,
+        initialise=lambda seed: adapt(make(seed), seed, shape).params,
+        is_text=shape.is_text,
         flops=max(1.0, count_flops(jaxpr) / BATCH),
         buffers=adapter.buffers,
         reads_integers=shape.is_integer,
@@ -170,7 +175,8 @@ def construct(where: str, factory: Any, params: Mapping[str, Any], shape: Shape,
                 f"{where}.params", factory, params, {key: offered[key] for key in offered if key in named}
             )
 
-    if TORCH not in sys.modules or named & {"rngs", "key"} & set(required):
+    is_of_jax = framework_of(factory) in (NNX, LINEN, EQUINOX) or not {"rngs", "key"}.isdisjoint(required)
+    if is_of_jax or TORCH not in sys.modules:
         made = call()
         if framework_of(made) != TORCH:  # else the function has imported torch by itself
             return made

@@ -256,3 +256,28 @@ def test_modules_of_runs_under_the_first_rules_compute_as_they_did():
         biased = make_model(normalised, {"mode": "batch"}, (6,), 3)
     assert not drops_out(fixed)
     assert variance_in_inference(biased).max() < 0.5
+
+
+class LastTokens(nnx.Module):
+    def __init__(self, n_classes, rngs):
+        self.table, self.head = nnx.Embed(7, 4, rngs=rngs), nnx.Linear(8, n_classes, rngs=rngs)
+
+    def __call__(self, x):
+        return self.head(self.table(x[:, -2:]).reshape(len(x), -1))
+
+
+@pytest.mark.parametrize(("is_text", "n_classes"), [(True, 7), (False, 3)])
+def test_a_sequence_model_may_give_one_row_for_each_sample(is_text, n_classes):
+    x = np.random.default_rng(0).integers(7, size=(200, 5)).astype(np.float32)
+    y = x[:, -2].astype(np.int32) % n_classes
+    model = make_model(LastTokens, {}, (5,), n_classes, is_text=is_text)
+    engine, params = GradientEngine(model, Dataset("tokens", x, y, x, y, n_classes, is_text), 32), first(model)
+    for step in range(60):
+        params = params - engine.request(engine.put(params), bytes([step])).value()
+    assert engine.evaluate(params).accuracy == 1
+    assert engine.success(params, (x, y)) == 1
+    assert np.array_equal(model.logits_at(params, x, 2).argmax(axis=1), x[:, 1] % n_classes)
+
+
+def test_a_function_that_returns_a_module_need_not_take_the_sizes():
+    assert make_model(lambda: Nnx(3, nnx.Rngs(0)), {}, (6,), 3).shapes == model_of(Nnx).shapes

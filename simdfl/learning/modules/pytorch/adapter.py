@@ -38,10 +38,12 @@ def adapter_for(where: str, module: torch.nn.Module, example: np.ndarray) -> Tor
             key = where, Reference(module).digest, example.shape, example.tobytes()
         if key is None:
             return TorchAdapter(where, module, example)
-        adapter = _adapters[key] = _adapters.pop(key, None) or TorchAdapter(where, module, example)
+        if key not in _adapters:
+            _adapters[key] = TorchAdapter(where, module, example)
+        _adapters.move_to_end(key)
         if len(_adapters) > KEPT_ADAPTERS:
             _adapters.popitem(last=False)
-        return adapter
+        return _adapters[key]
 
 
 def trained_arrays(module: torch.nn.Module) -> OrderedDict[str, np.ndarray]:

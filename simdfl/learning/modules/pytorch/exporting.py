@@ -20,12 +20,13 @@ from torch.nn.modules.batchnorm import _BatchNorm
 from torch.overrides import TorchFunctionMode
 
 from simdfl.learning.modules.adapter import Refusal
+from simdfl.learning.modules.aten import recurrent
 from simdfl.learning.modules.aten.graph import PICK, Graph, Step, Value, no_rule
 from simdfl.learning.modules.aten.rules import RULES
 from simdfl.learning.modules.pytorch.places import MODULE, place_of_error, place_of_function, place_of_node
 
-KEPT = ("lstm.input", "gru.input", "rnn_tanh.input", "rnn_relu.input", "detach", "softplus", "_safe_softmax")
-KEPT += ("std.correction", "linalg_vector_norm", "celu", "rand_like", "randn_like")
+KEPT = {*recurrent.RULES, "detach", "celu", "softplus", "_safe_softmax", "std.correction", "linalg_vector_norm"}
+KEPT |= {"rand_like", "randn_like"}
 """Operators that are not lowered to core ATen, which would unroll their loops or change their gradients."""
 SHARED_OVERLOADS = re.compile(r"\.(default|Tensor|Scalar|Tensor_Scalar|Tensor_Tensor)$")
 STORAGE_OPTIONS = {"device", "dtype", "layout", "pin_memory", "memory_format", "non_blocking"}

@@ -48,6 +48,8 @@ class Account:
 
     def _forget_taken(self) -> None:
         """Drop the transactions that have been included."""
+        if not self._waiting:
+            return
         next_nonce = self._chain.nonces.get(self.keypair.address, 0)
         self._waiting = {nonce: call for nonce, call in self._waiting.items() if nonce >= next_nonce}
 

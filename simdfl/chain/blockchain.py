@@ -32,6 +32,7 @@ from simdfl.kernel.actor import Life
 from simdfl.network import Message, Network, Traffic
 from simdfl.network.transport import LASTS_S
 from simdfl.rng import Rng
+from simdfl.support.memo import Memo
 from simdfl.trace import Tracer
 
 BLOCK_HEADER_BYTES = 512
@@ -120,6 +121,7 @@ class Blockchain(Actor):
         self.on_block: list[Callable[[Block], None]] = []
         self.proposers: ProposerPolicy | None = None
         self._proposer = 0
+        self._before = Memo(64)
         self._asked: dict[int, int] = {}
         """By peer, the sequence number of its last sync request."""
         self._sent_again_s: dict[tuple[int, int], float] = {}
@@ -255,9 +257,12 @@ class Blockchain(Actor):
             number, clock_s, header.arrivals, self._includes, self._precedence(header)
         )
         leader = header.maker if self.profile.timing.elects else None
-        self._note_barriers(receipts)
-        events: tuple[Event, ...] = tuple(event for receipt in receipts for event in receipt.events)
-        own_gas, outside_gas = sum(receipt.gas_used for receipt in receipts), self.execution.outside_gas
+        events: tuple[Event, ...] = ()
+        own_gas, outside_gas = 0, self.execution.outside_gas
+        if receipts:  # most blocks of a job are empty
+            self._note_barriers(receipts)
+            events = tuple(event for receipt in receipts for event in receipt.events)
+            own_gas = sum(receipt.gas_used for receipt in receipts)
         parent = self.blocks[-1].hash if self.blocks else self.chain_id
         block = Block(
             number,
@@ -358,8 +363,8 @@ class Blockchain(Actor):
 
     def before(self, number: int) -> int:
         """Return the last block before `number` that peers are sent, 0 for none: those without events are not."""
-        earlier = range(number - 1, 0, -1)
-        return next((at for at in earlier if self._is_news(self.blocks[at - 1])), 0)
+        earlier = (at for at in range(number - 1, 0, -1) if self._is_news(self.blocks[at - 1]))
+        return self._before.get(number, lambda: next(earlier, 0))
 
     def _block_message(self, block: Block) -> Message:
         """Return the message with a block's header and events."""

@@ -97,6 +97,10 @@ class Tree:
 
     def settle(self) -> list[Header]:
         """Return the blocks that have just become final, in order, and prune their rivals."""
+        if not self._depth and self.head.parent is self._final:  # without forks, each block is final at once
+            self._final = self.head
+            self._headers = [self.head]
+            return [self.head]
         branch, header = [], self.head
         while header is not self._final:
             branch.append(header)

@@ -101,7 +101,8 @@ class Mempool:
 
     def remove_included(self, nonces: dict[bytes, int]) -> None:
         """Forget the transactions whose nonce is used."""
-        self.drop(lambda transaction: transaction.nonce < nonces.get(transaction.call.sender, 0))
+        if self._by_sender:
+            self.drop(lambda transaction: transaction.nonce < nonces.get(transaction.call.sender, 0))
 
     def drop(self, condition: Callable[[Transaction], bool]) -> int:
         """Forget all transactions of which the condition holds; return how many."""

@@ -10,6 +10,7 @@ default. An Ethereum block is finalised after 64 to 95 slots; set 95 to act on f
 from __future__ import annotations
 
 from dataclasses import dataclass
+from functools import cached_property
 from math import inf
 
 from contracts_model.gas import TX_GAS_CAP
@@ -75,18 +76,18 @@ class ChainProfile:
         """
         return min(max(self.block_time_s, SHORTEST_PAUSE_S), LONGEST_PAUSE_S)
 
-    @property
+    @cached_property
     def timing(self) -> BlockSource:
         """When blocks are found."""
         return Slots(self.block_time_s) if self.source is None else self.source
 
-    @property
+    @cached_property
     def depth(self) -> int:
         """Maximum fork depth: a block is final, and is executed, when this number of blocks lie on top."""
         natural = NATURAL_DEPTH if self.timing.delay_s > 0 else 0
         return max([natural, *(depth for _, depth in self.reorgs)])
 
-    @property
+    @cached_property
     def confirmations(self) -> int:
         """Blocks that must lie on top of one before peers hear of it."""
         return max(self.depth, self.finality_blocks)

@@ -8,15 +8,18 @@ for them, every row is rounded to 16 bits. That moves the result by some million
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
 import numpy as np
 
 from simdfl.aggregation.clipping import BLOCK, MOST_ITERATIONS
 from simdfl.aggregation.span import clip_factors
+from simdfl.support.side_by_side import side_by_side
 
 BITS = 15
 """Of the magnitude of a rounded entry. The products of a block's entries then add up exactly in float64."""
+WAITING_NUMBERS = 1 << 22
+"""Of the blocks' inner products that are computed side by side, and wait to be added in order."""
 STANDSTILL = 1e-6
 """The iteration ends when it changes no row's share by more than this part of it."""
 
@@ -25,9 +28,11 @@ def clip_to_same_bits(rows: np.ndarray, tau: float) -> np.ndarray:
     """Return CenteredClip (d,) float32 of rows (n, d) float32."""
     factors, _ = factors_and_lengths(rows, tau)
     shares = (factors / _add(factors))[:, None]
-    return np.concatenate(
-        [_add(np.multiply(part, shares, out=part)).astype(np.float32) for part in _blocks(rows)]
-    )
+
+    def weigh(part: np.ndarray) -> np.ndarray:
+        return _add(np.multiply(part, shares, out=part)).astype(np.float32)
+
+    return np.concatenate(list(_by_blocks(weigh, rows)))
 
 
 def factors_and_lengths(rows: np.ndarray, tau: float) -> tuple[np.ndarray, np.ndarray]:
@@ -36,22 +41,30 @@ def factors_and_lengths(rows: np.ndarray, tau: float) -> tuple[np.ndarray, np.nd
     return _find_factors(products, tau), np.sqrt(np.diagonal(products))
 
 
-def _blocks(rows: np.ndarray) -> Iterator[np.ndarray]:
-    """Yield copies of the rows (n, d) in float64, some columns at a time."""
+def _by_blocks(compute: Callable[[np.ndarray], np.ndarray], rows: np.ndarray) -> Iterator[np.ndarray]:
+    """Yield in order what a function makes of copies of the rows (n, d) in float64, some columns at a time."""
     width = max(64, BLOCK // len(rows))
-    for start in range(0, rows.shape[1], width):
-        yield rows[:, start : start + width].astype(np.float64)
+    blocks = [rows[:, start : start + width] for start in range(0, rows.shape[1], width)]
+    at_once = max(1, WAITING_NUMBERS // len(rows) ** 2)
+    for first in range(0, len(blocks), at_once):
+        some = blocks[first : first + at_once]
+        size_bytes = sum(block.nbytes for block in some)
+        yield from side_by_side(lambda block: compute(block.astype(np.float64)), some, size_bytes)
 
 
 def _multiply(rows: np.ndarray) -> np.ndarray:
     """Return the inner products (n, n) of rows, each rounded to 16 bits by a unit of its own."""
     _, exponents = np.frexp(np.maximum(rows.max(axis=1), -rows.min(axis=1)))
     units = np.ldexp(1.0, exponents - BITS)
-    total = np.zeros((len(rows), len(rows)))
-    for part in _blocks(rows):
+
+    def multiply(part: np.ndarray) -> np.ndarray:
         part *= 1.0 / units[:, None]  # exact, as a unit is a power of two
         whole = np.rint(part, out=part)
-        total += whole @ whole.T
+        return whole @ whole.T
+
+    total = np.zeros((len(rows), len(rows)))
+    for products in _by_blocks(multiply, rows):
+        total += products
     return total * units * units[:, None]
 
 

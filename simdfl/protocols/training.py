@@ -98,7 +98,7 @@ class Training:
         """Standard deviation of the noise on the first weights of a peer with its own model."""
         self._history = History()
         self._announced: tuple[bytes, bytes, int] | None = None
-        self._handles: list[GradientHandle] = []
+        self._handles: dict[int, GradientHandle] = {}
         self._unread: set[int] = set()
         self._updates = Memo(shared_states(len(params), 64))
         self._evaluations = Memo(64)
@@ -341,17 +341,24 @@ class Training:
         key = (state.digest, randomness, step)
         if self.shares_batches and self._announced != key:
             self._announced = key
-            self._handles = [
-                self._request(self._handle(state), batch_seed(randomness, step, peer)) for peer in peers
-            ]
+            self._handles = {
+                peer: self._request(self._handle(state), batch_seed(randomness, step, peer)) for peer in peers
+            }
+
+    def announced(self, state: ModelState, randomness: bytes, step: int) -> dict[int, np.ndarray]:
+        """Return by peer the gradients (d,) of the latest announcement, if it was of this step."""
+        is_latest = self._announced == (state.digest, randomness, step)
+        return {peer: handle.value() for peer, handle in self._handles.items()} if is_latest else {}
 
     def anticipate(self, state: ModelState, randomness: bytes, step: int, peers: Sequence[int]) -> None:
         """Ask for a step's gradients for the sake of threads alone, without peers whose last one went unread."""
         key = (state.digest, randomness, step)
         if self._announced != key:
             self._announced = key
-            seeds = [batch_seed(randomness, step, peer) for peer in peers if peer not in self._unread]
-            self._handles = [self._request(self._handle(state), seed, is_made=False) for seed in seeds]
+            seeds = {peer: batch_seed(randomness, step, peer) for peer in peers if peer not in self._unread}
+            self._handles = {
+                peer: self._request(self._handle(state), seed, is_made=False) for peer, seed in seeds.items()
+            }
             self._unread.update(peers)
 
     def ask(self, state: ModelState, seed: BatchSeed, poison: Poison) -> None:

@@ -37,3 +37,11 @@ def test_one_huge_row_does_not_blur_the_others(size):
 
 def test_zeros_are_zeros():
     assert not clip_to_same_bits(np.zeros((3, 4), dtype=np.float32), 1.0).any()
+
+
+def test_several_threads_give_the_bits_of_one(monkeypatch):
+    monkeypatch.setattr("simdfl.aggregation.same_bits.BLOCK", 1 << 10)
+    alone = clip_to_same_bits(ROWS, 60.0)
+    monkeypatch.setattr("simdfl.aggregation.same_bits.WAITING_NUMBERS", 5 * len(ROWS) ** 2)
+    monkeypatch.setattr("simdfl.support.side_by_side.useful_threads", lambda size_bytes: 3)
+    assert clip_to_same_bits(ROWS, 60.0).tobytes() == alone.tobytes()

@@ -44,6 +44,7 @@ class Choice:
         """
         peer, job, me = self._peer, self._peer.job, self._peer.index
         turn, owed = peer.turn(record), job.gradient(record, me, me)
+        job.bind_side_by_side(record)
         chosen = peer.behaviour.gradient(turn)
         if chosen.ndim != 1 or not len(chosen):
             raise UserError(f"adversary: gradient() must return a vector (d,), got shape {chosen.shape}")

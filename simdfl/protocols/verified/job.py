@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
+from itertools import islice
 from typing import Any
 
 import numpy as np
@@ -15,6 +16,7 @@ from contracts_model.merkle import merkle_path, verify_path
 from simdfl.aggregation.checked_sum import Header, first_sketch
 from simdfl.aggregation.same_bits import clip_to_same_bits
 from simdfl.crypto.beacon import RandomBeacon
+from simdfl.crypto.encoding import same_bits
 from simdfl.crypto.hashing import digest, sha256
 from simdfl.learning.engine.gradients import REMEMBERED_STEPS
 from simdfl.learning.poison import Poison
@@ -26,6 +28,7 @@ from simdfl.protocols.verified.contributions import ContributionGame
 from simdfl.protocols.verified.disputes.stretches import Place, walk
 from simdfl.rng import Rng
 from simdfl.support.memo import Memo
+from simdfl.support.side_by_side import side_by_side, useful_threads
 from simdfl.support.store import NOTHING, Nothing
 from simdfl.trace import Tracer
 
@@ -127,6 +130,9 @@ class Job:
     computed: Memo = field(default_factory=lambda: Memo(4096), repr=False)
     _rounds: Memo = field(default_factory=lambda: Memo(256), repr=False)
     _aggregates: Memo = field(default_factory=lambda: Memo(8), repr=False)
+    _bound: dict[tuple[int, int], tuple[np.ndarray, Gradient]] = field(
+        default_factory=dict, init=False, repr=False
+    )
     sums: Memo = field(default_factory=lambda: Memo(8), repr=False)
     unchallenged: set[tuple[int, int]] = field(default_factory=set, repr=False)
 
@@ -171,6 +177,11 @@ class Job:
         return Memo(min(512, REMEMBERED_STEPS * self.terms.n_peers))
 
     @cached_property
+    def sum_messages(self) -> Memo:
+        """Digests and checks of one step's SUM messages, which senders and receivers compute alike."""
+        return Memo(self.terms.n_peers * (self.terms.n_peers + 8))
+
+    @cached_property
     def lengths(self) -> list[int]:
         """Size in bytes of each leaf of a gradient's commitment."""
         packing = self.training.packing
@@ -211,11 +222,32 @@ class Job:
                 update = self.training.gradient(state, seed)
             else:
                 update = self.gradient(record, peer, device, lot=lot)
+            if (ahead := self._bound.get((record.step, peer))) and same_bits(ahead[0], update):
+                return ahead[1], b""
             gradient, residual = self.pack(update, left_out)
             return self.bind_sketch(gradient, record.randomness), residual
 
         kind = b"" if device is None else self.arithmetic.device_key(device)
         return self._gradients.get((state.digest, seed, kind, left_out), compute)
+
+    def bind_side_by_side(self, record: StepRecord) -> None:
+        """Encode and hash a step's correct gradients on all cores, before :meth:`owed` is asked for them."""
+        training = self.training
+        size_bytes = 4 * training.n_parameters * len(record.at_work)
+        is_plain = training.packing.is_whole and not training.packing.feedback and training.local_noise is None
+        is_new = all(step < record.step for step, _ in islice(self._bound, 1))
+        if not (is_plain and is_new and isinstance(self.arithmetic, Exact) and useful_threads(size_bytes) > 1):
+            return
+        updates = training.announced(record.state, record.randomness, record.step)
+
+        def bind(peer: int) -> tuple[np.ndarray, Gradient]:
+            gradient = self.bind_sketch(self.pack(updates[peer])[0], record.randomness)
+            gradient.root(self.terms.run, record.step, peer)
+            return updates[peer], gradient
+
+        self._bound.clear()
+        for peer, bound in zip(updates, side_by_side(bind, list(updates), size_bytes)):
+            self._bound[record.step, peer] = bound
 
     def pack(self, update: np.ndarray, left_out: bytes = b"") -> tuple[Gradient, bytes]:
         """Return an update (d,) in wire format and its residual; `left_out` is the previous residual."""

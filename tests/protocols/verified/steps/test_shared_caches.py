@@ -20,7 +20,7 @@ from simdfl.network import Traffic
 from simdfl.protocols.verified.job import Job, StepRecord
 from simdfl.support.memo import Memo
 from simdfl.support.store import Nothing
-from tests.support.small_runs import DEVICES_DIFFER, SOON, STRETCHES, attack, build_small, run_small
+from tests.support.small_runs import DEVICES_DIFFER, PARTITIONED, SOON, STRETCHES, attack, build_small, run_small
 
 SPARSE = "learning.compression={name: top_k, params: {chunk: 64, keep: 8}, error_feedback: 0.9}"
 CONTRIBUTIONS = "contracts.contribution={percent: 50, every: 2, permutations: 2, records: 32}"
@@ -234,3 +234,25 @@ def test_a_poison_with_an_empty_repr_does_not_share_a_cache_entry_with_the_hones
     record = StepRecord(3, job.training.genesis, bytes(32), [])
     poisoned = job.gradient(record, 1, 1, Nameless(tuple(range(9, -1, -1))))
     assert not np.array_equal(job.gradient(record, 1, 1), poisoned)
+
+
+@pytest.mark.parametrize(
+    ("changes", "is_bound_ahead"),
+    [
+        ((), True),
+        ((PARTITIONED,), True),
+        (("protocol.canary_permille=400",), True),
+        (("learning.compression.name=top_k",), False),
+    ],
+    ids=str,
+)
+def test_gradients_that_are_hashed_side_by_side_give_the_same_run(monkeypatch, changes, is_bound_ahead):
+    changes = (*changes, "protocol.steps=4", "adversaries=[{name: sign_flip, count: 2}]")
+    _, alone = run_small(*changes)
+    monkeypatch.setattr("simdfl.support.side_by_side.THREAD_BYTES", 1)
+    monkeypatch.setattr("simdfl.support.side_by_side.own_cores", lambda: 3)
+    world, together = run_small(*changes)
+    assert together.trace_digest == alone.trace_digest
+    ahead = {id(gradient) for _, gradient in world.job._bound.values()}
+    committed = {id(peer.own_gradients.get(3)) for peer in world.peers}
+    assert bool(ahead & committed) == is_bound_ahead

@@ -118,6 +118,11 @@ class Plan:
         terms = (self.term(place, row).astype(np.int64) for place, row in enumerate(rows))
         return as_int32(np.asarray(sum(terms)))
 
+    def add_partitions(self, rows: np.ndarray) -> np.ndarray:
+        """Return what :meth:`add` does for one partition (c, p) of each update, without a loop over these."""
+        terms = as_int32(rows.astype(np.float64) * (self.shares / self.unit)[:, None])
+        return as_int32(terms.sum(axis=0, dtype=np.int64))
+
     def decode(self, total: np.ndarray) -> np.ndarray:
         """Return the aggregate, in float32 and within the range of an update, that a sum stands for."""
         return np.clip(total * self.unit, -1e9, 1e9).astype(np.float32)

@@ -84,7 +84,7 @@ class Keypair:
         if len(digest) != _DIGEST_BYTES:
             raise ValueError(f"sign: a digest has 32 bytes, got {len(digest)}")
         signature = self._key.sign(digest)
-        _signers.get((digest, signature), lambda: self.address)
+        _signers.put((digest, signature), self.address)
         return signature
 
 

@@ -53,7 +53,8 @@ class Environment(simpy.Environment):
 
     def move_to(self, time_s: float) -> None:
         """Move the clock: for an engine, which knows that no event comes before `time_s`."""
-        self._now = max(self._now, time_s)
+        if time_s > self._now:
+            self._now = time_s
 
     def at(self, time_s: float, callback: Callable[[], object], priority: int = NORMAL) -> Event:
         """Run `callback` at `time_s`.

@@ -3,8 +3,8 @@
 Messages are stored by (topic, step) and sender; the first copy from a sender counts. So the network may
 deliver a flood of n² copies with one dictionary access each and wake each actor once.
 
-A network may keep deliveries back that wake and call nobody (a :class:`Backlog`). The inbox takes them before
-anybody looks into it, and tells the network after how many more deliveries a wait can end.
+A network may keep deliveries back that wake and call nobody, and that no check must admit (a :class:`Backlog`).
+The inbox takes them before anybody looks into it, and tells the network after how many more a wait can end.
 """
 
 from __future__ import annotations
@@ -87,7 +87,6 @@ class Inbox:
         """How many of them it has sent."""
         self.on_taken: Callable[[str, int], None] = lambda topic, size_bytes: None
         """Is told the topic and the size of each long message that the actor begins to read."""
-        self._learned: set[str] = set()
         self._forgotten: dict[tuple[str, ...], tuple[int, Collection[int]]] = {}
         """By the beginnings of topics, before which step all is forgotten, but for some steps."""
         self.on_forget: list[Callable[[IsPast], None]] = []
@@ -96,13 +95,22 @@ class Inbox:
         self._backlog: Backlog | None = None
         self.timed_out_s = 0.0
         """The total length of the waits that have ended at their deadlines."""
-        self.is_selective = False
+        self._is_selective = False
+
+    @property
+    def is_selective(self) -> bool:
         """Whether to take only what is admitted or listened to: else anybody could fill the memory."""
+        return self._is_selective
+
+    @is_selective.setter
+    def is_selective(self, is_selective: bool) -> None:
+        self._pull()
+        self._is_selective = is_selective
 
     def take_from(self, backlog: Backlog) -> None:
         """Take what the network keeps back before anybody looks."""
         self._backlog = backlog
-        for topic in self._listeners:
+        for topic in (*self._listeners, *self._checks):
             backlog.listen(topic)
         for slot in self._waits:
             self._watch(slot)
@@ -115,18 +123,9 @@ class Inbox:
         if self._backlog is None or not self._backlog.count():
             return
         for senders, messages in self._backlog.pull():
-            topic, step = messages[0].topic, messages[0].step
-            slot, fits = self._slots.get((topic, step), {}), self._checks.get(topic)
-            if fits is not None:
-                for sender, message in zip(senders, messages, strict=True):
-                    if sender not in slot and fits(step, sender, message):
-                        slot[sender] = message
-                if slot:
-                    self._slots[topic, step] = slot
+            if self._is_selective:
                 continue
-            if self.is_selective:
-                continue
-            self._slots[topic, step] = slot
+            slot = self._slots.setdefault((messages[0].topic, messages[0].step), {})
             fresh = dict(zip(senders, messages, strict=True))
             if len(fresh) == len(messages) and slot.keys().isdisjoint(fresh):
                 slot.update(fresh)
@@ -136,7 +135,7 @@ class Inbox:
 
     def _watch(self, key: Slot) -> None:
         """Tell the network how many more messages the nearest wait on a slot needs."""
-        if self._backlog is None or key[0] in self._learned:
+        if self._backlog is None or key[0] in self._checks:
             return
         slot = self._slots.get(key, {})
         missing = [self._lacks(slot, wait) for wait in self._waits.get(key, ())]
@@ -161,17 +160,19 @@ class Inbox:
         """
         self._pull()
         self._checks[topic], self._expects[topic] = fits, expects
+        if self._backlog is not None:
+            self._backlog.listen(topic)  # the verdict depends on what the actor knows when a message arrives
 
     def reserve(self, topic: str) -> None:
         """Take nothing of `topic` that is sent: the actor alone tells it, by :meth:`learn`."""
         self.admit(topic, lambda step, sender, message: False)
-        self._learned.add(topic)
 
     def learn(self, topic: str, step: int, sender: int, message: Any) -> None:
         """Take what the actor has found out itself, in place of what it knew before."""
         if topic in self._listeners:
             self._listeners[topic](step, sender, message)
             return
+        self._pull()
         slot = self._slots.setdefault((topic, step), {})
         slot[sender] = message
         self._wake((topic, step), slot)
@@ -180,7 +181,7 @@ class Inbox:
         """Return whether a message would be taken if its sender had not sent one before."""
         fits = self._checks.get(topic)
         if fits is None:
-            return topic in self._listeners or not self.is_selective
+            return topic in self._listeners or not self._is_selective
         return fits(step, sender, message)
 
     def expects(self, topic: str, step: int, sender: int, size_bytes: int) -> bool:
@@ -202,18 +203,21 @@ class Inbox:
             if self.admits(topic, step, sender, message):
                 self._listeners[topic](step, sender, message)
             return
-        self._pull()
-        is_known = topic in self._checks and sender in self._slots.get((topic, step), ())
-        if is_known or not self.admits(topic, step, sender, message):
-            self._watch((topic, step))
+        if self._backlog is not None:
+            self._pull()
+        key, fits = (topic, step), self._checks.get(topic)
+        if fits is None:
+            if self._is_selective:
+                self._watch(key)
+                return
+        elif sender in self._slots.get(key, ()) or not fits(step, sender, message):
             return
-        slot = self._slots.setdefault((topic, step), {})
+        slot = self._slots.setdefault(key, {})
         first = slot.setdefault(sender, message)
-        if first is not message:
-            if self._conflicts is not None and first != message:
-                self._conflicts(topic, step, sender, first, message)
-            return
-        self._wake((topic, step), slot)
+        if first is message:
+            self._wake(key, slot)
+        elif self._conflicts is not None and first != message:
+            self._conflicts(topic, step, sender, first, message)
 
     def _end_waits(self, key: Slot) -> None:
         """Take note that waits on a slot have ended."""
@@ -226,13 +230,14 @@ class Inbox:
         waits = self._waits.get(key)
         if not waits:
             return
-        for wait in list(waits):
-            if self._lacks(slot, wait) <= 0:
+        for wait in tuple(waits):
+            if len(slot) >= wait.need and self._lacks(slot, wait) <= 0:
                 waits.remove(wait)
                 if wait.deadline is not None:
                     wait.deadline.callbacks.clear()  # else what was collected is kept until then
                 wait.event.succeed(self._collected(slot, wait, complete=True))
-        self._end_waits(key)
+        if not waits or self._backlog is not None:
+            self._end_waits(key)
 
     @staticmethod
     def _lacks(slot: dict[int, Any], wait: _Wait) -> int:
@@ -304,7 +309,8 @@ class Inbox:
 
     def peek(self, topic: str, step: int) -> dict[int, Any]:
         """Return what has arrived on a slot, by sender, without waiting."""
-        self._pull()
+        if self._backlog is not None:
+            self._pull()
         return self._slots.get((topic, step), {})
 
     def everything(self) -> list[Any]:

@@ -153,7 +153,7 @@ class EventTransport(Transport):
     def _head_ns(self) -> int:
         return self._heap[0][0] if self._heap else NEVER_NS
 
-    def _advance(self, limit_ns: int) -> None:
+    def _advance(self, limit_ns: int) -> bool:
         heap = self._heap
         while heap and heap[0][0] < limit_ns:
             time_ns, _, what, source, target, copies = heappop(heap)
@@ -163,7 +163,8 @@ class EventTransport(Transport):
                 self._relay(time_ns, source, target, copies)
             elif what == COMPLETE or copies.is_new_to(target):
                 self._complete(time_ns, source, target, copies)
-                return
+                return True
+        return False
 
     def _arrive(self, time_ns: int, source: int, target: int, copies: Copies) -> None:
         """Carry a copy over the downlink; a duplicate takes its time too."""

@@ -63,6 +63,8 @@ class Links:
     bandwidth_factor: float = field(default=1.0, init=False)
     side: list[int] = field(init=False)
     heals_ns: int = field(default=0, init=False)
+    changes: int = field(default=0, init=False)
+    """How often the parameters have been computed; what is derived from them holds until this changes."""
 
     def __post_init__(self) -> None:
         """Draw the tables."""
@@ -101,6 +103,7 @@ class Links:
 
     def refresh(self) -> None:
         """Recompute the integer parameters after a factor has changed."""
+        self.changes += 1
         c = self.conditions
         latency = c.region_latency_s * self.latency_factor
         self.region_ns = [[duration_ns(entry) for entry in row] for row in latency.tolist()]

@@ -199,18 +199,27 @@ class Transport(ABC):
                 return
             limit_ns = max(last_ns(env.now) + 1, first_ns(env.peek()), head_ns + 1)
             if control_ns == head_ns:
-                self._advance(min(limit_ns, bulk_ns + 1, relay_ns + 1))
+                self._advance_control(min(limit_ns, bulk_ns + 1, relay_ns + 1))
             elif relay_ns == head_ns:
                 self._relay_bulk(head_ns, *heappop(self._bulk_relays)[2:])
             else:
                 self._advance_bulk(min(limit_ns, control_ns, relay_ns))
+
+    def _advance_control(self, limit_ns: int) -> None:
+        """Process the control messages' events before `limit_ns`, until a delivery has caused an earlier one."""
+        env = self._env
+        next_s = env.peek()
+        env.engine_s = inf  # whoever sends a message or changes the network resets this
+        while self._advance(limit_ns) and env.engine_s == inf and env.peek() == next_s:
+            pass
 
     def _advance_bulk(self, limit_ns: int) -> None:
         """Deliver the bulk messages that arrive before `limit_ns`, until one has caused an earlier event."""
         env = self._env
         next_s = env.peek()
         env.engine_s = inf  # whoever sends a message or changes the network resets this
-        while env.engine_s == inf and env.peek() == next_s and (arrived := self.bulk.advance(limit_ns)):
+        has_effect = False
+        while not has_effect and (arrived := self.bulk.advance(limit_ns)):
             time_ns, copies, pair = arrived
             if not copies.is_new_to(pair.target):
                 continue
@@ -228,11 +237,14 @@ class Transport(ABC):
             return
         sendings, self._outbox = self._outbox, []
         self._frames_ns.clear()
-        if control := [sending for sending in sendings if sending.message.size_bytes <= SHORT_BYTES]:
+        control: list[Sending] = []
+        bulk: list[Sending] = []
+        for sending in sendings:
+            (control if sending.message.size_bytes <= SHORT_BYTES else bulk).append(sending)
+        if control:
             self._accept(control)
-        for sending in sendings if len(control) < len(sendings) else ():
-            if sending.message.size_bytes > SHORT_BYTES:
-                self._accept_bulk(sending)
+        for sending in bulk:
+            self._accept_bulk(sending)
 
     def _accept_bulk(self, sending: Sending) -> None:
         copies = Copies(sending.message, sending.source, sending.validate_ns, sending.is_frame)
@@ -252,8 +264,8 @@ class Transport(ABC):
         """Return the time of the engine's next event, or ``NEVER_NS``."""
 
     @abstractmethod
-    def _advance(self, limit_ns: int) -> None:
-        """Process events before `limit_ns`; stop when an actor may have been woken or called."""
+    def _advance(self, limit_ns: int) -> bool:
+        """Process events before `limit_ns`; return True as soon as an actor may have been woken or called."""
 
     def _deliver(self, time_ns: int, source: int, target: int, message: Message, is_frame: bool) -> None:
         time_s = to_seconds(time_ns)

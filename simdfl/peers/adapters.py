@@ -25,6 +25,9 @@ class SimulatedTransport:
 
     def __init__(self, network: Network, index: int) -> None:
         self._network, self._index = network, index
+        self._connection_bps = 0.0
+        self._measured_at = -1
+        """The number of changes of the links for which that rate holds."""
 
     @property
     def up_bps(self) -> float:
@@ -40,6 +43,12 @@ class SimulatedTransport:
 
     @property
     def connection_bps(self) -> float:
+        changes = self._network.transport.links.changes
+        if self._measured_at != changes:
+            self._measured_at, self._connection_bps = changes, self._slowest_connection_bps()
+        return self._connection_bps
+
+    def _slowest_connection_bps(self) -> float:
         pace, links = self._network.pace(), self._network.transport.links
         bps = 8.0 * links.conditions.goodput(pace.round_trip_s * links.latency_factor, links.loss).bytes_per_s
         if links.conditions.routes is not None:

@@ -271,6 +271,7 @@ class Messenger:
     ) -> Message:
         """Return a message signed by `peer`; `body` is the 32-byte digest of the content."""
         signature = peer.keypair.sign(message_digest(sha256, self._run, topic.encode(), step, body))
+        self._verdicts.put((topic, step, body, signature), peer.keypair.address)
         return Message(topic, step, peer.index, content, payload_bytes, traffic, body, signature)
 
     def is_authentic(self, message: Message) -> bool:

@@ -11,6 +11,7 @@ from collections.abc import Callable, Hashable
 from typing import Any, TypeVar
 
 T = TypeVar("T")
+_UNKNOWN = object()
 
 
 class Memo:
@@ -35,16 +36,21 @@ class Memo:
         >>> [memo.get("a", lambda: 1), memo.get("a", lambda: 2), memo.computed]
         [1, 1, 1]
         """
-        if key in self._results:
+        result: T = self._results.get(key, _UNKNOWN)
+        if result is not _UNKNOWN:
             self._results.move_to_end(key)
             self.served += 1
-            return self._results[key]
+            return result
         result = compute()
         self.computed += 1
+        self.put(key, result)
+        return result
+
+    def put(self, key: Hashable, result: object) -> None:
+        """Remember a result that is known without computing it."""
         self._results[key] = result
         if len(self._results) > self._capacity:
             self._results.popitem(last=False)
-        return result
 
 
 class Shared:

@@ -70,3 +70,11 @@ def test_a_header_is_read_back_from_its_bytes():
     header = Header(exchange(0, 1.0)[1], b"s" * 32, b"a" * 32, tuple(bytes([at]) * 32 for at in range(9)))
     assert len(header.content) == Header.size_bytes(9) == 72 + 40 * 9
     assert Header.read(header.content, 9) == header
+
+
+@pytest.mark.parametrize("number", range(4))
+def test_partitions_add_up_to_the_same_integers_at_once_as_row_by_row(number):
+    rows, plan, total, _ = exchange(number, radius=1.0)
+    assert plan.add_partitions(rows).tobytes() == total.tobytes()
+    rows[1] *= 1e12  # a false partition saturates
+    assert plan.add_partitions(rows).tobytes() == plan.add(rows).tobytes()

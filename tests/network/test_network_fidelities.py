@@ -255,3 +255,25 @@ def test_cached_machine_code_is_deleted_when_any_source_module_is_newer(tmp_path
     os.utime(called, (1001, 1001))
     forget_old_code(tmp_path)
     assert not code.exists()
+
+
+@pytest.mark.parametrize("fidelity", PAIR)
+def test_a_message_is_admitted_by_what_its_receiver_knows_when_it_arrives(fidelity):
+    stage = Stage(fidelity, nx.path_graph(2), conditions(2))
+    inbox = stage.inboxes[1]
+    inbox.admit("X", lambda step, sender, message: stage.env.now > 1.0)
+    for step, at_s in enumerate([0.0, 2.0]):
+        stage.env.at(at_s, partial(stage.network.send, Message("X", step, 0, None, 10, Traffic.CONTROL), 1))
+    stage.env.at(1.5, lambda: setattr(stage, "early", dict(inbox.peek("X", 0))))
+    stage.env.run(3.0)
+    assert (stage.early, list(inbox.peek("X", 1))) == ({}, [0])
+
+
+@pytest.mark.parametrize("fidelity", PAIR)
+def test_an_inbox_keeps_its_slots_in_the_order_of_arrival_and_what_came_before_it_was_selective(fidelity):
+    stage = Stage(fidelity, nx.path_graph(3), conditions(3))
+    for at_s, topic, target in [(0.0, "A", 2), (0.1, "B", 1), (0.2, "A", 1), (0.6, "C", 1)]:
+        stage.env.at(at_s, partial(stage.network.send, Message(topic, 0, 0, None, 10, Traffic.CONTROL), target))
+    stage.env.at(0.5, lambda: setattr(stage.inboxes[1], "is_selective", True))
+    stage.env.run(1.0)
+    assert [message.topic for message in stage.inboxes[1].everything()] == ["B", "A"]

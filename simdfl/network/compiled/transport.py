@@ -1,14 +1,15 @@
 """The Python side of the engine ``kernel``, which runs the model of ``event`` in compiled loops over arrays.
 
 Between two SimPy events the compiled loop runs alone. It buffers deliveries that no actor awaits, and an inbox
-pulls them when it is read. The loop returns to Python for a delivery that can end a wait, has a listener or may
-be an equivocation, and for relay filters and validators.
+pulls them when it is read. The loop returns to Python for a delivery that can end a wait, has a listener or a
+check, or may be an equivocation, and for relay filters and validators.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Sequence
 from functools import partial
+from operator import itemgetter
 
 import numpy as np
 
@@ -263,24 +264,24 @@ class CompiledTransport(Transport):
         state = self._state
         return min(state.run.item(state.queue.item(q.RUN_AT), 0), state.near.item(0))
 
-    def _advance(self, limit_ns: int) -> None:
+    def _advance(self, limit_ns: int) -> bool:
         while True:
             reason = _advance(self._state, limit_ns, self._spare)
             if reason == c.FULL:
                 self._state = make_room(self._state, self._spare)
                 continue
             if reason == c.DONE:
-                return
+                return False
             time_ns, link, place = self._state.numbers[c.STOP_TIME : c.STOP_MESSAGE + 1].tolist()
             source, target = self._state.ends[link].tolist()
             message = self._messages[place]
             if target in self.down and reason == c.DELIVERED:
                 self._unsee(target, place)  # a copy from any neighbour will do
                 self._miss(time_ns, source, target, message, (link, place))
-                return
+                return True
             if reason == c.DELIVERED:
                 self._deliver(time_ns, source, target, message, place in self._frames)
-                return
+                return True
             self._ask(time_ns, source, target, place)
             compiled_kept.release(self._state, place, 1)
 
@@ -347,7 +348,8 @@ class CompiledTransport(Transport):
             return [self._batch(places)]
         order = np.argsort(slots, kind="stable")
         cuts = np.flatnonzero(np.diff(slots[order])) + 1
-        return [self._batch(part) for part in np.split(places[order], cuts)]
+        by_first_arrival = sorted(np.split(order, cuts), key=itemgetter(0))
+        return [self._batch(places[arrivals]) for arrivals in by_first_arrival]
 
     def _batch(self, places: np.ndarray) -> Batch:
         """Return senders and messages; as arrays of objects many are taken at once."""

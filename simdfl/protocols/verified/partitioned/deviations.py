@@ -7,6 +7,7 @@ from collections import defaultdict
 import numpy as np
 
 from simdfl.aggregation.checked_sum import Plan, as_int32, sketch
+from simdfl.crypto.encoding import same_bits
 from simdfl.learning.optimisation.compression import bounded
 from simdfl.peers.behaviour import Turn, overrides
 from simdfl.protocols.parts import part_size, split_parts
@@ -44,7 +45,8 @@ class DeviantPartitionedExchange(PartitionedExchange):
         for other in receivers:
             if other != turn.peer and self._peer.sends_aggregate(turn, other):
                 values = behaviour.aggregate_for(turn, other, chosen)
-                sent[content if np.array_equal(values, chosen) else encode(values)].append(other)
+                is_same = same_bits(values, chosen) or np.array_equal(values, chosen)
+                sent[content if is_same else encode(values)].append(other)
         return sent
 
     def _own_report(self, turn: Turn, plan: Plan, seed: bytes) -> bytes | None:

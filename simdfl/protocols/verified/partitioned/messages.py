@@ -16,6 +16,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 from functools import partial
+from typing import NamedTuple
 
 import numpy as np
 
@@ -62,6 +63,13 @@ def join_totals(totals: Sequence[Pieces], size: int) -> np.ndarray:
     return np.frombuffer(b"".join(total for total, _ in totals), "<i4", size)
 
 
+class Form(NamedTuple):
+    """The real length of each piece of a message, and its size on the wire."""
+
+    lengths: list[int]
+    payload_bytes: int
+
+
 class SumMessages:
     """One peer's messages of the phase SUM.
 
@@ -76,6 +84,8 @@ class SumMessages:
     def __init__(self, peer: Member, whole: Exchange) -> None:
         self._peer = peer
         self._whole = whole
+        self._forms: dict[tuple[str, int], Form] = {}
+        """By topic and number of owners."""
         for topic in TOPICS:
             peer.inbox.admit(topic, self._fits, partial(self._is_expected, topic))
 
@@ -85,18 +95,27 @@ class SumMessages:
         owners = peer.history.owners[step]
         size_bytes = self.size_bytes(topic, step)
         traffic = Traffic.GRADIENT if topic in (PART, TOTAL) else Traffic.CONTROL
-        body = _body(topic, pieces, receivers[0])
+        body = self._body(topic, pieces, receivers[0])
         message = peer.job.messenger.make(peer, topic, step, pieces, size_bytes, body, traffic)
         # Relays may share a message for several receivers; one for a single receiver takes its own path.
         awaiting = [other for other in receivers if other in owners] if len(receivers) > 1 else []
-        peer.transport.send_each(message, awaiting)
+        if awaiting:
+            peer.transport.send_each(message, awaiting)
         for other in receivers:
-            if other not in awaiting:
+            if not awaiting or other not in owners:
                 peer.transport.send(message, other)
 
     def size_bytes(self, topic: str, step: int) -> int:
         """Return the size of a message's content on the wire."""
-        return payload_bytes(self._peer.job.training, topic, len(self._peer.history.owners[step]))
+        return self._form(topic, len(self._peer.history.owners[step])).payload_bytes
+
+    def _form(self, topic: str, owners: int) -> Form:
+        form = self._forms.get((topic, owners))
+        if form is None:
+            training = self._peer.job.training
+            form = Form(piece_lengths(training, topic, owners), payload_bytes(training, topic, owners))
+            self._forms[topic, owners] = form
+        return form
 
     def senders(self, topic: str, step: int) -> Collection[int]:
         """Return who owes a message on a topic, ascending."""
@@ -110,11 +129,12 @@ class SumMessages:
         return tuple(held[sender].content for sender in senders) if len(held) == len(senders) else None
 
     def _is_due(self, topic: str, step: int, sender: int, size_bytes: int) -> bool:
-        owners = self._peer.history.owners.get(step)
+        peer = self._peer
+        owners = peer.history.owners.get(step)
         if owners is None or sender not in self.senders(topic, step):
             return False
-        is_for_me = topic == TOTAL or self._peer.index in owners
-        return is_for_me and size_bytes == self.size_bytes(topic, step)
+        is_for_me = topic == TOTAL or peer.index in owners
+        return is_for_me and size_bytes == self._form(topic, len(owners)).payload_bytes
 
     def _is_expected(self, topic: str, step: int, sender: int, size_bytes: int) -> bool:
         return self._is_due(topic, step, sender, size_bytes) and self._whole.will_use(step)
@@ -123,22 +143,32 @@ class SumMessages:
         """Return whether a message is due, well formed and signed, and its first sketch the committed one."""
         peer = self._peer
         job = peer.job
-        topic = message.topic
+        if not self._is_due(message.topic, step, sender, message.payload_bytes):
+            return False
+        owners = len(peer.history.owners[step])
+        if message.topic != PART:  # all receivers get this very message
+            return job.sum_messages.get((message, owners), lambda: self._is_intact(message, owners))
+        if not self._is_intact(message, owners):
+            return False
+        _, first, path = message.content
+        root = peer.history.roots[step][sender]
+        return job.sum_messages.get(
+            (root, step, sender, first, path),
+            lambda: proves_last_part(root, job.terms.run, step, sender, len(job.lengths), sha256(first), path),
+        )
+
+    def _is_intact(self, message: Message, owners: int) -> bool:
+        """Return whether a message is well formed, and signed by its sender."""
         pieces = message.content
-        if type(pieces) is not tuple or not self._is_due(topic, step, sender, message.payload_bytes):
+        if type(pieces) is not tuple:
             return False
         lengths = [len(piece) if type(piece) is bytes else None for piece in pieces]
-        if lengths != piece_lengths(job.training, topic, len(peer.history.owners[step])):
+        if lengths != self._form(message.topic, owners).lengths:
             return False
-        if message.digest != _body(topic, pieces, peer.index) or not job.messenger.is_authentic(message):
-            return False
-        if topic != PART:
-            return True
-        _, first, path = pieces
-        root = peer.history.roots[step][sender]
-        return proves_last_part(root, job.terms.run, step, sender, len(job.lengths), sha256(first), path)
+        body = self._body(message.topic, pieces, self._peer.index)
+        return message.digest == body and self._peer.job.messenger.is_authentic(message)
 
-
-def _body(topic: str, pieces: Pieces, receiver: int) -> bytes:
-    """Return the digest that is signed. A partition names its owner, so that nobody can redirect it."""
-    return digest("simdfl/sum", receiver.to_bytes(4, "little") if topic == PART else b"", *pieces)
+    def _body(self, topic: str, pieces: Pieces, receiver: int) -> bytes:
+        """Return the digest that is signed. A partition names its owner, so that nobody can redirect it."""
+        parts = (receiver.to_bytes(4, "little") if topic == PART else b"", *pieces)
+        return self._peer.job.sum_messages.get(parts, lambda: digest("simdfl/sum", *parts))

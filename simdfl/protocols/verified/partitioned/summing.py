@@ -110,14 +110,20 @@ class PartitionedExchange:
         parts = yield from self._collect(PART, turn.step)
         yield peer.spend("aggregation", peer.durations.adding_s(len(parts), len(turn.roster)))
         firsts = tuple(first for _, first, _ in parts)
-        _require(all(map(is_finite, firsts)))
-        plan = peer.job.sums.get(firsts, lambda: make_plan(firsts, peer.job.clip_radius))
-        total = plan.add(bounded(np.frombuffer(part, "<f4")) for part, _, _ in parts)
+        plan = peer.job.sums.get(firsts, lambda: self._plan(firsts))
+        if plan is None:
+            raise Objection
+        values = np.frombuffer(b"".join(part for part, _, _ in parts), "<f4")
+        total = plan.add_partitions(bounded(values).reshape(len(parts), -1))
         yield peer.spend("hash", self._signing_s(TOTAL, turn.step))
         receivers = own_first(sorted({*turn.roster, *peer.history.followers}), peer.index)
         for content, some in self._totals(turn, plan, total, receivers).items():
             self._messages.send(TOTAL, turn.step, (content, sha256(nonce)), some)
         return plan
+
+    def _plan(self, firsts: Sequence[bytes]) -> Plan | None:
+        """Return the plan of these first sketches, unless one is not finite."""
+        return make_plan(firsts, self._peer.job.clip_radius) if all(map(is_finite, firsts)) else None
 
     def _challenge(self, turn: Turn, nonce: bytes, totals: Sequence[Pieces]) -> Life:
         """Reveal the own nonce, now that plan, sum and all nonces' hashes are frozen; return the seed."""

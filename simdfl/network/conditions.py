@@ -149,3 +149,11 @@ def jitter_table(rng: np.random.Generator, tail: str = "exponential") -> array[i
 def loss_table(rng: np.random.Generator) -> list[float]:
     """Return the shared table of exponential draws for packet losses: ``-log`` of uniform ones."""
     return rng.exponential(1.0, JITTER_TABLE_SIZE).tolist()
+
+
+def equal_links(n: int, latency_s: float, bps: float = np.inf) -> Conditions:
+    """Return n equal lines, equally far apart."""
+    speeds = np.full(n, bps)
+    return Conditions(
+        np.zeros(n, dtype=int), np.full((1, 1), latency_s), np.zeros((1, 1)), np.zeros(n), speeds, speeds
+    )

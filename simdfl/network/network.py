@@ -11,6 +11,7 @@ import networkx as nx
 import numpy as np
 
 from simdfl.kernel import Environment, Inbox
+from simdfl.network import compiler
 from simdfl.network.clock import duration_ns, first_ns, to_seconds
 from simdfl.network.conditions import Conditions
 from simdfl.network.event import EventTransport
@@ -47,11 +48,14 @@ class Network:
     host_latency_s, host_up_bps, host_down_bps : float
         Access of the infrastructure host (:attr:`host`): a chain's entry point or a parameter server.
     fidelity : str
-        The engine: ``event``, or ``kernel``, which does the same in compiled code.
+        The engine: ``event``, ``kernel``, which does the same in compiled code, or ``auto``, which takes
+        compiled code where :mod:`~simdfl.network.compiler` finds that it pays.
     gossip : Gossip, optional
         How broadcasts spread; flooding by default.
     routing : str
         Whether peers connect to each other ``direct``, or only along the ``overlay``.
+    control_copies : float
+        For ``auto``, a forecast of the copies of control messages that the compiled engine would move by itself.
     """
 
     def __init__(
@@ -67,14 +71,17 @@ class Network:
         fidelity: str = "event",
         gossip: Gossip | None = None,
         routing: str = "direct",
+        control_copies: float = 0.0,
     ) -> None:
         self.overlay = overlay
         self.n_peers = overlay.number_of_nodes()
         self.host = self.n_peers
         self.conditions = conditions.with_host(host_latency_s, host_up_bps, host_down_bps)
         neighbours = [sorted(overlay.neighbors(peer)) for peer in range(self.n_peers)] + [[]]
-        kind = _kind_of(fidelity if conditions.routes is None else "event")  # the compiled one knows no routes
+        kind = _kind_of(fidelity, control_copies) if conditions.routes is None else EventTransport
         self.transport: Transport = kind(env, self.conditions, neighbours, rng)
+        if fidelity == "auto" and kind is EventTransport:
+            self.transport.bulk.compile_when(compiler.FLOWS.pays)
         self._router = Router(env, overlay, self.transport) if routing == "overlay" else None
         self._paces: dict[str, Pace] = {}
         self.gossip = gossip
@@ -276,13 +283,14 @@ class Network:
         if self.is_down(source):
             self.when_back(source, partial(self.send, message, target, source))
             return True
+        if not self._is_looked_at(message, source, target):
+            self.carry(message, source, (target,))
+            return True
         if not self._takes(message, source, target):
             self.on_rejected(message, source, target)
             return False
         offers = self._offers.get((target, message.topic))
-        if not self._is_looked_at(message, source, target):
-            self.carry(message, source, (target,))
-        elif offers is not None and offers.waits(message, source):
+        if offers is not None and offers.waits(message, source):
             offers.add(message, source)
         else:
             self.begin_to_read(message, source, target)
@@ -319,13 +327,12 @@ class Network:
         it is complete, so without this quota one attacker could saturate every downlink with junk.
         """
         inbox = self.transport.inboxes[target]
-        if inbox is None or not self._is_looked_at(message, source, target):
-            return True
-        slot = message.topic, message.step, message.sender
-        times = max(source == message.sender, inbox.asked[source, *slot])
-        if inbox.taken[source, *slot] >= times or not self.expects(message, target):
+        assert inbox is not None
+        quota = source, message.topic, message.step, message.sender
+        taken = inbox.taken.get(quota, 0)
+        if taken >= max(source == message.sender, inbox.asked.get(quota, 0)) or not self.expects(message, target):
             return False
-        inbox.taken[source, *slot] += 1
+        inbox.taken[quota] = taken + 1
         return True
 
     def send_each(self, message: Message, targets: Sequence[int]) -> None:
@@ -362,9 +369,12 @@ class Network:
         return {traffic.name.lower(): received[traffic].copy() for traffic in Traffic}
 
 
-def _kind_of(fidelity: str) -> type[Transport]:
-    """Return the engine's class. Importing numba takes half a second, so only the compiled engine does."""
-    if fidelity == "event":
+def _kind_of(fidelity: str, control_copies: float) -> type[Transport]:
+    """Return the engine's class for links without routes, which the compiled one does not know.
+
+    Importing numba takes half a second, so only the compiled engine does.
+    """
+    if fidelity == "event" or (fidelity == "auto" and not compiler.pays_for_control(control_copies)):
         return EventTransport
     from simdfl.network.compiled.transport import CompiledTransport
 

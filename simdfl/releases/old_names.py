@@ -538,5 +538,8 @@ VALUES = {
 }
 """By key. Where a section's ``name`` is replaced, its ``params`` go with it."""
 
+DEFAULTS = {"network.fidelity": "event"}
+"""Former defaults of keys that no manifest declares. Today's must give the same results and the same digest."""
+
 ATTACKS = {"bribed_juror": "bribed_judge"}
 """Attacks that were renamed; they count wherever an attack is named."""

@@ -68,6 +68,8 @@ def _pruned(value: Any, dumped: Any) -> Any:
         always, fields = ALWAYS.get(type(value).__name__, frozenset()), type(value).model_fields
         if type(value).__name__ == "ServerConfig" and not in_force().digests_unset_server:
             dumped = dumped | {key: former for key, former in _FORMER_SERVER.items() if dumped[key] is None}
+        if type(value).__name__ == "Network" and dumped["fidelity"] == "auto":  # it has the results of "event"
+            dumped = dumped | {"fidelity": "event"}
         return {
             key: _pruned(getattr(value, key), item)
             for key, item in dumped.items()

@@ -69,6 +69,7 @@ from simdfl.simulation.assembly.roles import (
     make_coalition,
     private_poisons,
 )
+from simdfl.simulation.assembly.traffic import control_copies
 from simdfl.simulation.assembly.turns import Changed, Turns, make_changes, turning_byzantine
 from simdfl.simulation.bounds import check_peers
 from simdfl.simulation.privacy.differential_privacy import add_noise
@@ -157,6 +158,7 @@ def _assemble(scenario: Scenario, progress: Progress | None, store: Nothing, not
         fidelity=section.fidelity,
         gossip=make_gossip(section.gossip.name, section.gossip.params),
         routing=routing_of(scenario),
+        control_copies=control_copies(scenario, training, overlay),
     )
     change_conditions(scenario, env, network)
     slowness = _draw_slowness(scenario, rng) * with_given(np.ones(n), devices, "slowness")

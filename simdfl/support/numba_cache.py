@@ -2,7 +2,11 @@
 
 from __future__ import annotations
 
+import os
+import threading
+from collections.abc import Callable
 from contextlib import suppress
+from pathlib import Path
 from typing import Any, TypeVar
 
 _Compiled = TypeVar("_Compiled")
@@ -21,3 +25,32 @@ def cached_if_possible(compiled: _Compiled) -> _Compiled:
 
         dispatcher._cache.save_overload = save_if_possible
     return compiled
+
+
+def may_be_cached(package: Path) -> bool:
+    """Return whether numba may have machine code of a package; this does not import numba, which takes long."""
+    is_cached_there = "NUMBA_CACHE_DIR" not in os.environ and os.access(package, os.W_OK)
+    return not is_cached_there or any(package.glob("__pycache__/*.nbi"))
+
+
+def loads_without_compiling(call: Callable[[], object]) -> bool:
+    """Make a call, but stop it where numba would have to compile; return whether it has come to its end."""
+    from numba.core import event
+
+    caller = threading.current_thread()
+
+    class NotCached(Exception):
+        pass
+
+    class Refusal(event.Listener):
+        def on_start(self, _: object) -> None:
+            if threading.current_thread() is caller:
+                raise NotCached
+
+        def on_end(self, _: object) -> None:
+            pass
+
+    with suppress(NotCached), event.install_listener("numba:compile", Refusal()):
+        call()
+        return True
+    return False

@@ -1,5 +1,6 @@
 """No name that a release offered has vanished: it is offered today, or has its row among the old names."""
 
+import json
 from importlib import import_module
 from importlib.util import find_spec
 from pathlib import Path
@@ -8,6 +9,9 @@ import pytest
 
 import simdfl
 from simdfl.releases import old_names
+from simdfl.scenario import loads
+from simdfl.scenario.manifest_settings import declare
+from simdfl.scenario.schema import scenario_digest
 from tests.releases.offered import offered
 
 HERE = Path(__file__).parent
@@ -25,6 +29,7 @@ def translated():
     yield from (f"attacks {name}" for name in old_names.ATTACKS)
     yield from (f"flag {command} {flag}" for command, flags in old_names.FLAGS.items() for flag in flags)
     yield from (f"scenario-key {key}" for key in [*old_names.REMOVED_KEYS, *old_names.MOVED_KEYS])
+    yield from (f"default {key} {json.dumps(value)}" for key, value in old_names.DEFAULTS.items())
     for key, values in old_names.VALUES.items():
         yield from (f"{KINDS.get(key, f'scenario-value {key}')} {value}" for value in values)
 
@@ -42,6 +47,13 @@ def test_every_name_of_a_release_is_still_there(release):
     then = set((HERE / release / "names.txt").read_text().splitlines())
     assert len(then) > 400
     assert sorted(line for line in then - offered() - set(translated()) if not is_kept(line)) == []
+
+
+@pytest.mark.parametrize(("key", "former"), old_names.DEFAULTS.items())
+def test_a_former_default_has_the_digest_and_the_manifest_of_todays(key, former):
+    today, then = (loads("name: x", "x", changes).scenario for changes in ([], [f"{key}={former}"]))
+    assert today != then
+    assert (scenario_digest(today), declare(today)) == (scenario_digest(then), declare(then))
 
 
 @pytest.mark.filterwarnings("ignore::simdfl.releases.old_names.OldNameWarning")

@@ -35,7 +35,8 @@ def show(settings: Settings) -> dict[str, Any]:
 
 def _observe(scenario: Scenario) -> tuple[RunResult, dict[int, dict[str, Any]]]:
     """Run a scenario; return its result, and its steps by their number."""
-    world = build(scenario)
+    network = scenario.network.model_copy(update={"fidelity": "event"})  # only this engine shows every copy
+    world = build(scenario.model_copy(update={"network": network}))
     copies: list[Copy] = []
     world.network.transport.on_copy = copies.append
     run = world.run()

@@ -29,6 +29,10 @@ from simdfl.network.tcp import resent_at
 
 WORTH_COMPILING = 400_000
 """After this many rates in Python, a few seconds' work, the loop is compiled. No result depends on it."""
+RATE_S, TRANSFER_S = 8e-6, 25e-6
+"""Roughly the real time that compiled code saves on one rate, and on one transfer."""
+RATES_A_REPORT, TRANSFERS_A_REPORT = 2000, 500
+"""How often Python's loop reports its work: see :meth:`Transfers.compile_when`."""
 
 
 class Hosts(Protocol):
@@ -85,7 +89,11 @@ class Transfers:
         self._write_settings()
         self._submit: Callable[..., None] = loop.submit
         self._advance: Callable[..., tuple[int, int]] = loop.advance
-        self._most_work = 0 if is_compiled else WORTH_COMPILING
+        self._most_work = WORTH_COMPILING
+        self._most_started = 0 if is_compiled else NEVER_NS
+        """When either count is reached, the loop may be compiled."""
+        self._pays: Callable[[float], bool] = lambda lost_s: True
+        self._reported_s = 0.0
         self._pairs: dict[int, Pair] = {}
         self._open: dict[int, tuple[Copies, Pair]] = {}
         """By their rows, the transfers that are not over."""
@@ -116,32 +124,48 @@ class Transfers:
         if links.is_lossy and not self._tables.rows.losses:
             self._tables.share(losses=links.losses)
 
+    def compile_when(self, pays: Callable[[float], bool]) -> None:
+        """Switch to compiled code once ``pays(lost_s)``; it is told what Python has cost since the last call."""
+        self._pays = pays
+        self._most_started = self.started
+
+    def _consider_compiling(self) -> None:
+        work = self.flows.work
+        before_s, self._reported_s = self._reported_s, RATE_S * work + TRANSFER_S * self.started
+        if self._pays(self._reported_s - before_s):
+            self._compile()
+        else:
+            self._most_work = work + RATES_A_REPORT
+            self._most_started = self.started + TRANSFERS_A_REPORT
+
     def _compile(self) -> None:
         from simdfl.network.bulk import machine_code
 
         self._tables.pack()
         self._submit = machine_code.submit
         self._advance = machine_code.advance
-        self._most_work = NEVER_NS
+        self._most_work = self._most_started = NEVER_NS
 
     # ---- sending
 
     def send(self, copies: Copies, source: int, targets: Iterable[int], now_ns: int) -> None:
         """Queue a copy on the connection to each target."""
-        if not self._most_work:
-            self._compile()
+        if self.started >= self._most_started:
+            self._consider_compiling()
         self._head_ns = None
         size_bytes = int(copies.size_bytes)
         traffic = int(copies.message.traffic)
+        on_bulk = self._hosts.on_bulk
         for target in targets:
             pair = self._pair(source, target)
             row = self._free_row(pair.n_links)
             self._open[row] = copies, pair
             self._incoming[target][row] = None
             self.started += 1
-            if self._hosts.on_bulk is not None:
-                self._hosts.on_bulk(to_seconds(now_ns), source, size_bytes)
-            self._measure(pair)
+            if on_bulk is not None:
+                on_bulk(to_seconds(now_ns), source, size_bytes)
+            if pair.epoch != self._epoch:
+                self._measure(pair)
             may_flow = not (pair in self._blocked or self._is_blocked(pair))
             self._submit(self._tables.native, row, pair.flow, size_bytes, traffic, may_flow, now_ns)
             if not may_flow:
@@ -280,7 +304,7 @@ class Transfers:
             elif row == loop.TOO_WIDE:
                 loop.end_first(self._tables.rows, now_ns)
             else:
-                self._compile()
+                self._consider_compiling()
 
     def _close(self, row: int, now_ns: int) -> None:
         self._report(row, now_ns)

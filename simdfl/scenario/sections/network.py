@@ -107,9 +107,12 @@ _WITHOUT_JITTER = NoEffect("where network.jitter is 0", lambda s: not s.network.
 class Network(Section):
     """Latencies, bandwidths and losses of the links."""
 
-    fidelity: Annotated[Literal["event", "kernel"], IGNORED_LIVE] = Field(
-        default="event",
-        description="The network's engine: in Python (event), or compiled with the same results (kernel).",
+    fidelity: Annotated[Literal["auto", "event", "kernel"], IGNORED_LIVE] = Field(
+        default="auto",
+        description=(
+            "The network's engine: in Python (event), compiled (kernel), or compiled wherever that saves time "
+            "(auto). All give the same results."
+        ),
     )
     knowledge: Annotated[Literal["shared", "local"], IGNORED_LIVE] = Field(
         default="shared",

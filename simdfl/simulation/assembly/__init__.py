@@ -5,6 +5,7 @@
 * ``turns``: who changes behaviour during the run (``turns``)
 * ``overlay``: the peers' graph (``topology``)
 * ``link_conditions``: latency, bandwidth, loss and their schedule (``network``)
+* ``traffic``: a forecast that chooses the network's engine (``network.fidelity``)
 * ``placement``, ``peer_names``: the peers' sites, devices and names (``peers``)
 * ``chains``: the chain's profile (``chain``)
 * ``deadlines``: stated or derived deadlines, and whether they leave enough time

@@ -203,7 +203,7 @@ def make_routes(scenario: Scenario, overlay: nx.Graph) -> Routes | None:
                 "own_link_values",
                 f"network.{words}",
             )
-    if scenario.network.fidelity != "event":
+    if scenario.network.fidelity == "kernel":
         notify(
             "network.fidelity: links with values of their own are simulated by 'event', which is slower.",
             "slower_engine",

@@ -9,16 +9,9 @@ import numpy as np
 
 from simdfl.kernel import Environment, Inbox
 from simdfl.network import Conditions, Message, Network, Traffic
+from simdfl.network.conditions import equal_links as equal_links
 from simdfl.network.strategies import make_gossip
 from simdfl.rng import Rng
-
-
-def equal_links(n: int, latency_s: float, bps: float = np.inf) -> Conditions:
-    """Return n equal lines, equally far apart."""
-    speeds = np.full(n, bps)
-    return Conditions(
-        np.zeros(n, dtype=int), np.full((1, 1), latency_s), np.zeros((1, 1)), np.zeros(n), speeds, speeds
-    )
 
 
 def dialled(n: int, counts: np.ndarray, rng: np.random.Generator) -> nx.Graph:

@@ -38,12 +38,19 @@ def compress(update: np.ndarray, residual: bytes, feedback: float, **how: Any) -
     return message, encode(values - decompress(message, len(values), **how), "int8") if feedback else b""
 
 
-def encode(values: np.ndarray, name: str, chunk: int = 4096, keep: int = 64, bits: int = 2) -> bytes:
+def encode(
+    values: np.ndarray, name: str, chunk: int = 4096, keep: int = 64, bits: int = 2, share: float = 0.01
+) -> bytes:
     """Return the message of some values."""
     if name == "none":
         return vector(values)
     if name == "float16":
         return bytes(np.clip(values, -65504, 65504).astype("<f2"))
+    if name == "plain_top_k":
+        count, length = _kept(len(values), share)
+        kept = np.sort(np.argsort(-abs(values), kind="stable")[:count])
+        places = "".join(f"{place:0{length}b}" for place in kept.tolist())
+        return vector(values[kept]) + np.packbits([int(bit) for bit in places]).tobytes()
     rows = np.append(values, np.zeros(-len(values) % chunk, F)).reshape(-1, chunk)
     if name == "int8":
         scales = abs(rows).max(axis=1, keepdims=True) / F(127)
@@ -61,8 +68,16 @@ def encode(values: np.ndarray, name: str, chunk: int = 4096, keep: int = 64, bit
     return ranges + np.packbits([int(bit) for bit in codes]).tobytes()
 
 
-def decompress(message: bytes, size: int, name: str, chunk: int = 4096, keep: int = 64, bits: int = 2) -> Any:
+def decompress(
+    message: bytes, size: int, name: str, chunk: int = 4096, keep: int = 64, bits: int = 2, share: float = 0.01
+) -> Any:
     """Return the values that a message stands for."""
+    if name == "plain_top_k":
+        (count, length), values = _kept(size, share), np.zeros(size, F)
+        places = "".join(f"{byte:08b}" for byte in message[4 * count :])
+        for at, value in enumerate(np.frombuffer(message, "<f4", count)):
+            values[min(int(places[at * length : (at + 1) * length], 2), size - 1)] = value
+        return bounded(values)
     chunks = -(-size // chunk)
     if name in ("none", "float16"):
         return bounded(np.frombuffer(message, "<f4" if name == "none" else "<f2").astype(F))
@@ -76,6 +91,11 @@ def decompress(message: bytes, size: int, name: str, chunk: int = 4096, keep: in
         place, rest = divmod(int(codes[at * length : (at + 1) * length], 2), 2**bits)
         rows[at // keep, min(place, chunk - 1)] = (low + F(rest // 2 + 0.5) * width) * F(-1 if rest % 2 else 1)
     return bounded(rows.ravel()[:size])
+
+
+def _kept(size: int, share: float) -> tuple[int, int]:
+    """Return how many values plain top-k sends, and the bits of a place."""
+    return max(1, round(share * size)), max(1, (size - 1).bit_length())
 
 
 def _range(raw: bytes, bits: int) -> tuple[np.float32, np.float32]:

@@ -19,7 +19,7 @@ import numpy as np
 
 from topologies.bandwidth import BANDWIDTHS, BandwidthTable, load_bandwidth, sample_bandwidth
 from topologies.errors import TopologyError, require, unknown
-from topologies.files import checked, from_file, numbered
+from topologies.files import check_count, checked, from_file, numbered
 from topologies.measures import (
     TopologyMeasures,
     check_connected,
@@ -27,7 +27,9 @@ from topologies.measures import (
     measure,
     metropolis_weights,
 )
+from topologies.mixing_matrices import mixing_matrix
 from topologies.overlays import as_overlay
+from topologies.plans import PLAN
 from topologies.random_graphs import (
     barabasi_albert,
     erdos_renyi,
@@ -46,6 +48,7 @@ from topologies.regions import (
     spread_shares,
 )
 from topologies.regular import complete, exponential, ring, star, torus
+from topologies.sequences import graph_sequence, read_sequence
 
 __all__ = [
     "BANDWIDTHS",
@@ -82,9 +85,13 @@ TOPOLOGIES: dict[str, Callable[..., nx.Graph]] = {
     "random_geometric": random_geometric,
     "regions": regions,
     "from_file": from_file,
+    "graph_sequence": graph_sequence,
+    "mixing_matrix": mixing_matrix,
 }
 
-FIXED = frozenset({"ring", "torus", "complete", "star", "exponential", "from_file"})
+GIVEN = frozenset({"from_file", "graph_sequence", "mixing_matrix"})
+"""The topologies that read a user's links."""
+FIXED = frozenset({"ring", "torus", "complete", "star", "exponential", *GIVEN})
 MAX_DRAWS = 100
 
 
@@ -123,12 +130,48 @@ def build(
     if isinstance(topology, str) and topology not in TOPOLOGIES:
         raise unknown("topology", name, TOPOLOGIES)
     make = TOPOLOGIES[topology] if isinstance(topology, str) else topology
+    make = with_generator(make)
     _check_parameters(name, make, params)
     draws = 1 if topology in FIXED else MAX_DRAWS
     graphs = (make(n, rng, **params) for _ in range(draws))
     if not isinstance(topology, str):
-        graphs = (numbered(graph, n, name) for graph in graphs)
+        graphs = (_of_function(graph, n, name) for graph in graphs)
     return _connected(name, graphs, draws, n)
+
+
+def with_generator(make: Callable[..., Any]) -> Callable[..., Any]:
+    """Return a generator of networkx, such as ``path_graph``, as a function ``(n, rng)``; any other as it is."""
+    if not str(getattr(make, "__module__", "")).startswith("networkx."):
+        return make
+    taken = inspect.signature(make).parameters
+    require("n" in taken, f"{make.__name__} takes no number of nodes n; give its graph, or a function (n, rng)")
+
+    def generator(n: int, rng: np.random.Generator, **params: Any) -> Any:
+        seeded = {"seed": int(rng.integers(2**32))} if "seed" in taken else {}
+        try:
+            return make(n=n, **seeded, **params)
+        except (nx.NetworkXException, TypeError, ValueError) as error:
+            raise TopologyError(f"{make.__name__}: {error}; change its parameters") from error
+
+    own = [one for key, one in taken.items() if key not in ("n", "seed", "create_using", "backend")]
+    offered = [one.replace(kind=one.KEYWORD_ONLY) for one in own if one.kind is not one.VAR_KEYWORD]
+    signature = inspect.signature(generator)
+    first = list(signature.parameters.values())[:2]
+    vars(generator)["__signature__"] = signature.replace(parameters=[*first, *offered])
+    generator.__name__ = make.__name__
+    return generator
+
+
+def _of_function(made: Any, n: int, name: str) -> nx.Graph:
+    """Return the overlay of what a user's function has returned: a graph, or a list with one for each step."""
+    is_sequence = (
+        isinstance(made, (list, tuple)) and bool(made) and all(isinstance(one, nx.Graph) for one in made)
+    )
+    if not is_sequence:
+        return numbered(made, n, name)
+    overlay = read_sequence(made)
+    check_count(overlay, n, name)
+    return overlay
 
 
 def _connected(name: str, graphs: Iterable[nx.Graph], draws: int, n: int) -> nx.Graph:
@@ -146,9 +189,11 @@ def _check_parameters(name: str, make: Callable[..., nx.Graph], params: dict[str
     except TypeError:
         raise TopologyError(f"{name}: must take (n, rng)") from None
     signature = inspect.signature(make).parameters
-    known = list(signature)[2:]
+    named = [key for key, one in signature.items() if one.kind not in (one.VAR_POSITIONAL, one.VAR_KEYWORD)]
+    takes_any = any(one.kind is one.VAR_KEYWORD for one in signature.values())
+    known = named[2:]
     for key in params:
-        if key not in known:
+        if key not in known and not takes_any:
             raise unknown(f"parameter of {name}:", key, known)
     for key in known:
         missing = signature[key].default is inspect.Parameter.empty and key not in params
@@ -157,7 +202,7 @@ def _check_parameters(name: str, make: Callable[..., nx.Graph], params: dict[str
 
 def _ordered(graph: nx.Graph) -> nx.Graph:
     result: nx.Graph = nx.Graph()
-    result.graph.update({key: graph.graph[key] for key in ("arcs", "notes") if key in graph.graph})
+    result.graph.update({key: graph.graph[key] for key in ("arcs", "notes", PLAN) if key in graph.graph})
     result.add_nodes_from((peer, graph.nodes[peer]) for peer in sorted(graph))
     result.add_edges_from((a, b, graph.edges[a, b]) for a, b in sorted(map(sorted, graph.edges)))
     return result

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from functools import lru_cache
 from pathlib import Path
+from typing import Any
 
 import networkx as nx
 import numpy as np
@@ -14,6 +15,7 @@ from simdfl.releases.old_modules import moved_from
 from topologies.errors import TopologyError, require
 from topologies.formats import Format, read_graph
 from topologies.overlays import as_overlay, cut_off, listed, names_of
+from topologies.plans import PLAN
 
 
 def from_file(
@@ -63,16 +65,25 @@ def load_overlay(
     largest_component: bool = False,
 ) -> nx.Graph:
     """Return the overlay in a file, which nobody may change; parameters as in :func:`from_file`."""
-    if isinstance(path, NamedFile):
-        try:
-            raw, name = path.read(), path.name
-        except UserError as error:
-            raise TopologyError(str(error)) from error
-    else:
-        require(Path(path).is_file(), f"{path} does not exist or is no file")
-        raw, name = Path(path).read_bytes(), str(path)
+    raw, name = read_file(path)
     options = (directed, tuple((attributes or {}).items()), largest_component)
     return _overlay(raw, name, format, None if largest_component else most_nodes, *options)
+
+
+def object_or_file(item: Any) -> Any:
+    """Return the object that a name in a scenario's list stands for; a file's name, or an object, as it is."""
+    return getattr(item, "target", item) if isinstance(item, str) and not isinstance(item, NamedFile) else item
+
+
+def read_file(path: str) -> tuple[bytes, str]:
+    """Return the content of a file, and what messages call it."""
+    if not isinstance(path, NamedFile):
+        require(Path(path).is_file(), f"{path} does not exist or is no file")
+        return Path(path).read_bytes(), str(path)
+    try:
+        return path.read(), path.name
+    except UserError as error:
+        raise TopologyError(str(error)) from error
 
 
 @lru_cache(maxsize=4)  # every run of a sweep asks
@@ -100,16 +111,18 @@ def checked(overlay: nx.Graph, n: int, where: str) -> nx.Graph:
         That names the nodes which are cut off, or both numbers.
     """
     apart = cut_off(overlay)
+    other_cure = f", or keep {len(overlay) - len(apart)} nodes by topology.params.largest_component: true"
     require(
         not apart,
         f"{where} is no connected graph: no link leads from the others to {listed(names_of(overlay, apart))}; "
-        f"add one, or keep {len(overlay) - len(apart)} nodes by topology.params.largest_component: true",
+        f"add one{'' if PLAN in overlay.graph else other_cure}",
     )
-    _check_count(overlay, n, where)
+    check_count(overlay, n, where)
     return overlay
 
 
-def _check_count(graph: nx.Graph, n: int, where: str) -> None:
+def check_count(graph: nx.Graph, n: int, where: str) -> None:
+    """Refuse a graph that has not n nodes."""
     sentence = f"{where} holds {len(graph)} peers, wanted n={n}; set peers.count to {len(graph)}, or leave it out"
     require(len(graph) == n, sentence)
 
@@ -126,7 +139,7 @@ def numbered(graph: nx.Graph, n: int, where: str) -> nx.Graph:
         found = graph if isinstance(graph, nx.Graph) else nx.Graph(graph)
     except (nx.NetworkXError, TypeError, ValueError) as error:
         raise TopologyError(f"{where} gave a {type(graph).__name__}; it must give a networkx graph") from error
-    _check_count(found, n, where)
+    check_count(found, n, where)
     return as_overlay(found, where)
 
 

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import io
-import json
 import re
 import unicodedata
 import warnings
 from collections.abc import Callable
 from pathlib import PurePath
-from typing import Any, Literal
+from tokenize import TokenError
+from typing import Literal
 
 import networkx as nx
 import numpy as np
@@ -19,6 +19,7 @@ from simdfl.tabular import decode, read_matrix, read_table, unpack
 from topologies.dot import read_dot
 from topologies.edge_lists import from_matrix, is_adjacency, read_adjacency_list, read_edge_list
 from topologies.errors import TopologyError, require, too_large
+from topologies.json_graphs import read_json_graph
 from topologies.matrix_market import read_matrix_market
 from topologies.pajek import read_pajek
 from topologies.sizes import FILE_BYTES, QUICK_LINKS, check_links, check_nodes
@@ -28,6 +29,7 @@ Format = Literal[
     "edge_list", "adjacency_list", "matrix", "graphml", "gexf", "gml", "json", "dot", "pajek", "matrix_market"
 ]
 
+NPY = b"\x93NUMPY"
 STRIPE = 256
 """Rows of a matrix that are looked at together, so that counting its links takes little memory."""
 COMMENT = r"(?:\s+|/\*.*?\*/|(?://|#)[^\n]*\n|```\w*)*+"
@@ -97,9 +99,22 @@ def format_of(text: str, name: str) -> str | None:
     return "adjacency_list" if form is None and ".adjlist" in PurePath(name.lower()).suffixes else form
 
 
+def read_array(raw: bytes, name: str) -> np.ndarray:
+    """Return the array in the bytes of an ``.npy`` file; pickles are never loaded."""
+    try:
+        return np.asarray(np.load(io.BytesIO(raw), allow_pickle=False))
+    except (ValueError, EOFError, SyntaxError, MemoryError, TokenError) as error:
+        raise TopologyError(f"{name} is damaged or holds objects; save an array of numbers") from error
+
+
 def _read(raw: bytes, name: str, form: str | None, most_nodes: int | None) -> nx.Graph:
-    if raw.startswith(b"\x93NUMPY"):
-        return _as_matrix(np.load(io.BytesIO(raw), allow_pickle=False), None, name)
+    if raw.startswith(NPY):
+        values = read_array(raw, name)
+        require(
+            values.ndim != 3,
+            f"{name} holds several matrices; name it in the params of graph_sequence or mixing_matrix",
+        )
+        return _as_matrix(values, None, name)
     if raw.startswith(b"PAR1") and raw.endswith(b"PAR1"):
         raw = read_table(raw, name).frame().to_csv(index=False).encode()
     declared = re.match(rb"<\?xml[^>]*encoding=[\"']((?!utf)[\w-]+)", raw, re.IGNORECASE)
@@ -197,69 +212,11 @@ def _gml(text: str, name: str) -> nx.Graph:
     return nx.relabel_nodes(graph, labels) if are_numbered else graph
 
 
-def _json(text: str, name: str) -> nx.Graph:
-    data = json.loads(re.sub(r"(?m)^\s*//.*", "", text))
-    if isinstance(data, list) and len(data) == 1 and isinstance(data[0], dict) and "nodes" in data[0]:
-        data = data[0]
-    if isinstance(data, list) and all(isinstance(row, list) for row in data):
-        if len(data) > 3 and all(len(row) == len(data) for row in data):
-            return from_matrix(np.array(data, dtype=float), None, name)
-        data = [dict(zip(("source", "target", "weight"), row)) for row in data]
-    data = {"edges": data} if isinstance(data, list) else {key.lower(): value for key, value in data.items()}
-    if "elements" in data:  # Cytoscape
-        data |= {key: [entry["data"] for entry in entries] for key, entries in data["elements"].items()}
-    if "adjacency" in data:
-        return nx.adjacency_graph(data)
-    if "edges" in data or "links" in data:
-        return _node_link(data, data["edges" if "edges" in data else "links"], name)
-    is_by_node = bool(data) and "nodes" not in data and all(isinstance(near, list) for near in data.values())
-    require(is_by_node, f"{name} is JSON without 'edges' or 'links'; save it with networkx's node_link_data")
-    by_node = json.loads(text).items()
-    return nx.MultiDiGraph({node: [str(other) for other in near] for node, near in by_node}, is_directed=False)
-
-
-def _node_link(data: dict[str, Any], links: list[Any], name: str) -> nx.Graph:
-    """Return a graph in node-link form; 3 and "3" are one node, and D3 links nodes without ids by position."""
-    nodes = [_lower(node) if isinstance(node, dict) else {"id": node} for node in data.get("nodes", [])]
-    pairs = [_lower(link) if isinstance(link, dict) else dict(zip(("source", "target"), link)) for link in links]
-    is_directed = str(data.get("directed")).lower() in ("true", "1")
-    graph: nx.MultiDiGraph = nx.MultiDiGraph(is_directed=is_directed)
-    by_position = all(type(link.get("source")) is int for link in pairs) and all("id" not in n for n in nodes)
-    for index, node in enumerate(nodes):
-        key = index if by_position else node.get("id", node.get("name"))
-        require(key is not None, f"{name}: node {index} of the list has no 'id'; give every node one")
-        graph.add_nodes_from([(_key(key), node)])
-    for index, link in enumerate(pairs):
-        ends = [
-            link.pop(end, None) if end in link else link.pop(other, None)
-            for end, other in (("source", "from"), ("target", "to"))
-        ]
-        require(None not in ends, f"{name}: link {index} of the list lacks 'source' or 'target'; give it both")
-        unknown = [end for end in ends if nodes and _key(end) not in graph]
-        require(
-            not unknown,
-            f"{name}: link {index} names the node {''.join(map(repr, unknown[:1]))}, which is not listed; add it",
-        )
-        graph.add_edges_from([(_key(ends[0]), _key(ends[1]), link)])
-    return graph
-
-
-def _lower(entry: dict[str, Any]) -> dict[str, Any]:
-    return {
-        key.lower() if key.lower() in ("id", "source", "target", "name") else key: item
-        for key, item in entry.items()
-    }
-
-
-def _key(node: Any) -> str:
-    return str(int(node) if isinstance(node, float) and node.is_integer() else node).strip()
-
-
 PARSERS: dict[str, Callable[[str, str], nx.Graph]] = {
     "graphml": _graphml,
     "gexf": _gexf,
     "gml": _gml,
-    "json": _json,
+    "json": read_json_graph,
     "dot": read_dot,
     "pajek": read_pajek,
     "matrix_market": read_matrix_market,

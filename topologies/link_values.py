@@ -125,7 +125,8 @@ def _about_unused(unused: list[str], where: str) -> list[str]:
     if unused := [name for name in unused if name not in keys]:
         notes.append(
             f"{where}: no use is made of the links' {', '.join(map(repr, unused[:5]))}; for a latency or "
-            f"bandwidth, say so as in topology.params.attributes: {{{unused[0]}: latency_ms}}."
+            f"bandwidth, say so as in topology.params.attributes: {{{unused[0]}: latency_ms}}"
+            f"{'; for weights of gossip, use the topology mixing_matrix' * ('weight' in unused)}."
         )
     return notes
 

@@ -10,6 +10,7 @@ import numpy as np
 import scipy
 
 from topologies.errors import TopologyError
+from topologies.plans import PLAN
 
 BLOCK = 256
 DENSE = 2000
@@ -34,7 +35,8 @@ class TopologyMeasures:
         Mean number of links on a shortest path between two different peers.
     spectral_gap : float
         1 minus the second greatest absolute eigenvalue of the Metropolis matrix: one round of averaging
-        shrinks the variance between peers by at least (1 - gap)^2.
+        shrinks the variance between peers by at least (1 - gap)^2. With own mixing weights or a graph for each
+        step, it is the long-run rate of these.
     clustering : float
         Mean clustering coefficient.
     """
@@ -73,7 +75,7 @@ def measure(graph: nx.Graph) -> TopologyMeasures:
         max_degree=max(degrees),
         diameter=diameter,
         mean_path=mean_path,
-        spectral_gap=_spectral_gap(metropolis_weights(graph)) if n <= DENSE else _sparse_spectral_gap(graph),
+        spectral_gap=_gap_of(graph),
         clustering=float(nx.average_clustering(graph)),
     )
 
@@ -111,6 +113,12 @@ def metropolis_weights(graph: nx.Graph) -> np.ndarray:
         weights[i, j] = weights[j, i] = 1.0 / (1 + max(degree[i], degree[j]))
     weights[np.diag_indices(n)] = 1.0 - weights.sum(axis=1)
     return weights
+
+
+def _gap_of(graph: nx.Graph) -> float:
+    if PLAN in graph.graph:
+        return float(graph.graph[PLAN].spectral_gap())
+    return _spectral_gap(metropolis_weights(graph)) if len(graph) <= DENSE else _sparse_spectral_gap(graph)
 
 
 def _spectral_gap(weights: np.ndarray) -> float:

@@ -13,6 +13,7 @@ import numpy as np
 from topologies.edge_lists import from_matrix, names_ends
 from topologies.errors import TopologyError
 from topologies.formats import read_graph
+from topologies.nested_lists import from_neighbours, lists_neighbours
 
 
 def as_content(given: Any, value: str) -> bytes | None:
@@ -53,7 +54,8 @@ def _rows(given: Any, value: str) -> list[dict[Any, Any]]:
 
     if hasattr(given, "items"):
         held = dict(given.items())
-        if all(isinstance(key, tuple) and len(key) == 2 for key in held):
+        are_neighbours = all(isinstance(near, (list, set)) for near in held.values())  # as of a grid's nodes
+        if all(isinstance(key, tuple) and len(key) == 2 for key in held) and not are_neighbours:
             return [row(a, b, more) for (a, b), more in held.items()]
         if not all(map(_is_collection, held.values())):
             return []
@@ -69,6 +71,20 @@ def _rows(given: Any, value: str) -> list[dict[Any, Any]]:
     return [] if is_matrix or any(len(one) not in (2, 3) for one in given) else [row(*one) for one in given]
 
 
+def _unwrapped(given: Any) -> Any:
+    """Return the rows under the only key of a mapping; a row is no neighbour, unless nodes are tuples."""
+    if not isinstance(given, Mapping) or any(isinstance(key, tuple) for key in given):
+        return given
+    lists = [near for near in given.values() if _is_collection(near) and not isinstance(near, Mapping)]
+    if not any(_is_collection(other) for near in lists for other in near):
+        return given
+    if len(given) > 1:
+        raise TopologyError("this mapping has lists among the neighbours of a node; give only their names")
+    [(key, rows)] = given.items()
+    are_links = str(key).lower() in ("edges", "links") and all(len(row) == 2 for row in rows)
+    return {tuple(row): None for row in rows} if are_links else rows
+
+
 def as_graph(given: Any, name: str) -> nx.Graph:
     """Return the graph of links, of neighbours by node, of a table, or of a dense or sparse adjacency matrix.
 
@@ -77,6 +93,12 @@ def as_graph(given: Any, name: str) -> nx.Graph:
     TopologyError
         If it is none of these.
     """
+    given = _unwrapped(given)
+    is_nested = isinstance(given, (list, tuple)) and all(isinstance(row, (list, tuple, set)) for row in given)
+    if is_nested and any(len(row) != len(given) for row in given):
+        rows = [list(row) for row in given]
+        if lists_neighbours(rows, name):
+            return from_neighbours(rows)
     try:
         if hasattr(given, "tocoo"):
             kind: Any = nx.DiGraph if (given != given.T).nnz else nx.Graph

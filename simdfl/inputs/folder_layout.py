@@ -57,6 +57,8 @@ class Layout:
 
 def holds_samples(names: Collection[str]) -> bool:
     """Return whether the files of an archive are for :func:`read_layout`; a single table is a packed table."""
+    if "[Content_Types].xml" in names or "mimetype" in names:  # a workbook, which may have pictures
+        return False
     shards = [name for name in names if name.lower().endswith(SHARD_ENDINGS)]
     return any(map(is_image, names)) or (bool(shards) and len(names) > 1)
 

@@ -34,6 +34,7 @@ from simdfl.learning.loaders.texts import SHAKESPEARE, load_python_reference, lo
 from simdfl.learning.pretrained.tokens import load_tokens
 from simdfl.notices import notify
 from simdfl.plugins.registry import bind, find, parameters_of
+from simdfl.plugins.spelling import suggest
 from simdfl.releases.revisions import in_force
 
 Arrays = tuple[np.ndarray, np.ndarray, np.ndarray, np.ndarray]
@@ -110,7 +111,9 @@ def load_dataset(
     keys = f"{where}.params"
     is_shipped = any(found is one for one in DATASETS.values()) and found not in OF_USERS_FILES
     own_keys = parameters_of(found) if callable(found) else {}
-    of_form = {key: params[key] for key in parameters_of(ImageForm) if key in params and key not in own_keys}
+    of_form = {
+        key: params[key] for key in params if key not in own_keys and suggest(key, parameters_of(ImageForm))
+    }
     if is_shipped or not in_force().reads_images:
         return _load(found, params, rng, where, classes, user, n_peers, scale_target)
     form = bind(keys, ImageForm, of_form)
@@ -118,8 +121,11 @@ def load_dataset(
     dataset = _load(found, rest, rng, where, classes, user, n_peers, scale_target)
     if dataset.is_text:
         return dataset
-    if found is load_image_folder and form.channels is None and dataset.input_shape[-1] in (1, 3):
-        form = replace(form, channels="last" if len(dataset.input_shape) == 3 else None)
+    if found is load_image_folder and dataset.input_shape[2:] in ((1,), (3,)):
+        if form.channels == "first":
+            key = f"{keys}.channels"
+            notify(f"{key} has no effect on image files, whose channels are known.", "unused_parameter", key)
+        form = replace(form, channels="last")
     return as_images(dataset, form, for_own_jax_model, for_own_jax_model and found is not load_arrays)
 
 

@@ -181,6 +181,8 @@ def name_objects(value: Any, key: str = "", in_params: bool = False) -> Any:
         value = value.tolist() if hasattr(value, "tolist") else list(value)
     if section == "dataset" and _are_files_by_site(value):
         value = {"name": _reader_of(next(iter(value.values()))), "params": {"file": value}}
+    if section == "topology" and not in_params and _are_graphs(value):
+        value = {"name": "graph_sequence", "params": {"graphs": list(value)}}
     if section in ("file", "test_file") and _are_files_by_site(value):
         return {str(site): name_objects(file, key) for site, file in value.items()}
     if section in ("partition", "lists") and _is_index_lists(value):
@@ -285,6 +287,15 @@ def _is_data(value: Any, section: str) -> bool:
     if isinstance(value, Mapping) and all(isinstance(part, Mapping) for part in parts):
         return all(_is_data(part, "name") for part in parts)  # else these are settings under a misspelt key
     return all(_is_array(part) or (hasattr(part, "__getitem__") and not isinstance(part, str)) for part in parts)
+
+
+def _are_graphs(value: Any) -> bool:
+    """Return whether a value lists networkx graphs, matrices or files, one for each step."""
+    if not isinstance(value, (list, tuple)) or not value:
+        return getattr(value, "ndim", None) == 3
+    is_graph = [hasattr(one, "adj") or getattr(one, "ndim", None) == 2 for one in value]
+    is_file = [isinstance(one, os.PathLike) or (isinstance(one, str) and "." in one) for one in value]
+    return all(graph or file for graph, file in zip(is_graph, is_file))
 
 
 def _is_links(value: Any, section: str) -> bool:

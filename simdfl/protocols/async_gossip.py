@@ -61,7 +61,6 @@ class AsyncGossipPeer(GossipPeer):
         self.weight = 1.0
         self.pushed = 0
         self.merged = 0
-        self._targets = job.partners.targets(0, seat.index)
         self._arrived: list[Message] = []
         self.inbox.listen("PUSH", lambda step, sender, message: self._arrived.append(message))
 
@@ -92,13 +91,14 @@ class AsyncGossipPeer(GossipPeer):
 
     def push(self, step: int) -> Life:
         """Give the model to a neighbour drawn at random, and with it half of the weight."""
-        if not self._targets:  # a sink of a directed graph
+        targets = self.job.partners.targets(step, self.index)
+        if not targets:  # a sink of a directed graph
             return
         turn = self.turn(step)
         yield from self.hold_back(turn)
         self.weight = max(self.weight / 2, LEAST_WEIGHT)
         draw = self.job.rng.stream("push", self.index, step)
-        neighbour = int(draw.choice(self._targets, 1, replace=False)[0])
+        neighbour = int(draw.choice(targets, 1, replace=False)[0])
         if self.sends_part(turn, neighbour):
             vector = self.tell(turn, neighbour)
             size_bytes = self.job.training.message_bytes(vector.size) + WEIGHT_BYTES

@@ -33,7 +33,7 @@ from simdfl.learning.sampling import BatchSeed, batch_seed
 from simdfl.peers.behaviour import Behaviour, Turn
 from simdfl.peers.peer import Peer, Seat
 from simdfl.protocols.events import StepFinished
-from simdfl.protocols.partners import DrawnPartners, Partners
+from simdfl.protocols.partners import DrawnPartners, Partners, Planned
 from simdfl.protocols.training import ModelState, Training
 from simdfl.rng import Rng
 from simdfl.trace import Tracer
@@ -87,7 +87,7 @@ class GossipJob:
 
     def neighbours(self, step: int, peer: int) -> Sequence[int]:
         """Return whom an attacker takes a peer to hear: the step's draw, or its neighbours in the overlay."""
-        is_drawn = isinstance(self.partners, DrawnPartners)
+        is_drawn = isinstance(self.partners, (DrawnPartners, Planned))
         return self.partners.sources(step, peer) if is_drawn else self.peers[peer].neighbours
 
     def ask(self, peer: int, step: int, poison: Poison | None = None, is_made: bool = False) -> GradientHandle:

@@ -92,7 +92,7 @@ class GossipSgdPeer(GossipPeer):
         sources = self.job.partners.sources(step, self.index)
         got = yield self.inbox.collect("MODEL", step, sources, deadline_s)
         self.show_inputs(step, [self.index, *got.messages], sources)
-        weights = self.job.partners.weights(self.index, list(got.messages))
+        weights = self.job.partners.weights(self.index, list(got.messages), step)
         vectors = [read(message.content) for message in got.messages.values()]
         mixed, duration_s = self.mix(step, read(own), vectors, weights, list(got.messages))
         yield self.spend("aggregation", duration_s)

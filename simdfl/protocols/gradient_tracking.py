@@ -37,8 +37,8 @@ class GradientTracking(Node):
         """Correct the tracker y by the new gradient, step along it, and mix both with the neighbours'."""
         if self.sources != self.targets:
             self.notify(
-                "gradient_tracking needs doubly stochastic weights, which a directed topology has only if all "
-                "degrees are equal; on any other it tracks a weighted mean of the gradients.",
+                "gradient_tracking needs doubly stochastic weights, which Metropolis weights on a directed graph "
+                "are only if all degrees are equal; with others it tracks a weighted mean of the gradients.",
                 "not_doubly_stochastic",
                 "topology",
             )

@@ -19,9 +19,10 @@ from collections.abc import Sequence
 import networkx as nx
 import numpy as np
 
-from simdfl.errors import UserError
+from simdfl.errors import REMOVE, UserError
 from simdfl.rng import Rng
 from simdfl.support.memo import Memo
+from topologies.plans import PLAN, MixingPlan
 
 KEPT_STEPS = 64
 """Draws that are remembered; for a peer that lags further behind, they are repeated."""
@@ -42,7 +43,7 @@ class Partners(ABC):
         """Return for how many models in a step a peer's rule is made."""
         return 1
 
-    def weights(self, peer: int, heard: Sequence[int]) -> np.ndarray:
+    def weights(self, peer: int, heard: Sequence[int], step: int = 0) -> np.ndarray:
         """Return the weights (1 + k,) of the own model and of those heard; they sum to 1."""
         return np.full(1 + len(heard), 1.0 / (1 + len(heard)))
 
@@ -72,13 +73,38 @@ class AllNeighbours(Partners):
         """Return how many neighbours a peer hears; a rule is made for at least one."""
         return max(1, len(self._heard[peer]))
 
-    def weights(self, peer: int, heard: Sequence[int]) -> np.ndarray:
+    def weights(self, peer: int, heard: Sequence[int], step: int = 0) -> np.ndarray:
         """Return ``1 / (1 + max(in-degree_i, out-degree_j))`` of those heard; the rest stays at home."""
         own = len(self._heard[peer])
         others = [1.0 / (1.0 + max(own, len(self._neighbours[other]))) for other in heard]
         weights = np.array([0.0, *others])
         weights[0] = 1.0 - weights[1:].sum()
         return weights
+
+
+class Planned(Partners):
+    """The neighbours and weights of a user's mixing matrix, or of one graph for each step."""
+
+    def __init__(self, plan: MixingPlan) -> None:
+        self._plan = plan
+
+    def targets(self, step: int, peer: int) -> Sequence[int]:
+        """Return who hears a peer in this step."""
+        return self._plan.targets(step, peer)
+
+    def sources(self, step: int, peer: int) -> Sequence[int]:
+        """Return whom a peer hears in this step."""
+        return tuple(self._plan.heard(step, peer))
+
+    def most(self, peer: int) -> int:
+        """Return the most neighbours that a peer hears in a step; a rule is made for at least one."""
+        return max(1, *(len(weights[peer]) for weights in self._plan.steps))
+
+    def weights(self, peer: int, heard: Sequence[int], step: int = 0) -> np.ndarray:
+        """Return this step's weights of those heard; the rest stays at home."""
+        planned = self._plan.heard(step, peer)
+        others = [planned.get(other, 0.0) for other in heard]
+        return np.array([max(0.0, 1.0 - sum(others)), *others])
 
 
 class OnePeerExponential(Partners):
@@ -217,6 +243,13 @@ WITH_DEGREE: dict[str, type[DrawnPartners]] = {
 
 def make_partners(name: str, overlay: nx.Graph, degree: int = 1, rng: Rng | None = None) -> Partners:
     """Return who mixes with whom, by the name in ``protocol.gossip.partners``."""
+    if PLAN in overlay.graph:
+        if name != "all":
+            raise UserError(
+                f"protocol.gossip.partners: is {name}, but the topology already says whom each peer hears in "
+                "each step; remove it"
+            ).cured_by({"protocol.gossip.partners": REMOVE})
+        return Planned(overlay.graph[PLAN])
     overlay, rng = overlay.graph.get("arcs", overlay), rng or Rng(0)
     if name in WITH_DEGREE:
         return WITH_DEGREE[name](overlay, degree, rng)

@@ -318,6 +318,11 @@ CORRECTIONS: tuple[Correction, ...] = (
         "images with their channels first, of bytes, of 16 bits, rotated or with a transform are read as such",
         lambda scenario: "file" in scenario.learning.dataset.params or ":" in scenario.learning.dataset.name,
     ),
+    Correction(
+        IMAGES_AS_STORED,
+        "a graph in nested lists, by columns or under a key of its own has the links that it lists",
+        lambda scenario: scenario.topology.name == "from_file" or ":" in scenario.topology.name,
+    ),
 )
 """Every change of results since :data:`FIRST`, oldest first. In doubt, `affects` says yes."""
 

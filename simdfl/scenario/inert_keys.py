@@ -56,7 +56,10 @@ class Condition:
 
 
 def _has_own_graph(scenario: Scenario) -> bool:
-    return scenario.topology.name == "from_file" or ":" in scenario.topology.name
+    return (
+        scenario.topology.name in ("from_file", "graph_sequence", "mixing_matrix")
+        or ":" in scenario.topology.name
+    )
 
 
 CONDITIONS = tuple(

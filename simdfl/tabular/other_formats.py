@@ -42,8 +42,11 @@ def refuse_other_format(content: bytes, name: str) -> None:
     UserError
         With the format and the cure.
     """
+    beginning = content[:BEGINNING_BYTES]
+    if b"\0" not in beginning and not beginning.startswith(b"\x80"):  # a text may hold any of these words
+        return
     for pattern, what in BY_BEGINNING.items():
-        if re.match(pattern, content[:BEGINNING_BYTES], re.DOTALL):
+        if re.match(pattern, beginning, re.DOTALL):
             raise UserError(f"{name}: is {what}")
 
 

@@ -22,7 +22,7 @@ from simdfl.testing import (
     make_coalition,
     make_turn,
 )
-from topologies import TOPOLOGIES, build
+from topologies import GIVEN, TOPOLOGIES, build
 
 # ---- turns
 
@@ -231,7 +231,7 @@ def test_check_rule_finds_what_is_broken(broken, sentence):
 # ---- topologies
 
 
-@pytest.mark.parametrize("name", [name for name in TOPOLOGIES if name != "from_file"])
+@pytest.mark.parametrize("name", [name for name in TOPOLOGIES if name not in GIVEN])
 @pytest.mark.parametrize("n", [12, 30])
 def test_every_topology_on_the_shelf_keeps_the_contract(name, n):
     check_topology(TOPOLOGIES[name], n)

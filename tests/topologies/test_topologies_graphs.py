@@ -8,6 +8,7 @@ from hypothesis import strategies as st
 
 from simdfl.rng import Rng
 from topologies import (
+    GIVEN,
     TOPOLOGIES,
     TopologyError,
     build,
@@ -17,7 +18,7 @@ from topologies import (
     metropolis_weights,
 )
 
-DRAWN = [name for name in TOPOLOGIES if name != "from_file"]
+DRAWN = [name for name in TOPOLOGIES if name not in GIVEN]
 
 
 def rng(seed: int = 1) -> np.random.Generator:

@@ -210,11 +210,60 @@ class TopK(Compression):
         return low[:, None], ((high - low) / np.float32(self._levels))[:, None]
 
 
+@dataclass(frozen=True)
+class PlainTopK(Compression):
+    """Top-k sparsification of the whole update: its largest magnitudes are sent exactly, with their indices.
+
+    Parameters
+    ----------
+    share : float
+        Part of the values that is sent; k is the nearest whole number, and at least 1.
+
+    References
+    ----------
+    Stich, Cordonnier, Jaggi, "Sparsified SGD with memory", NeurIPS 2018, definition 2.2.
+    """
+
+    share: float = 0.01
+
+    def __post_init__(self) -> None:
+        if not 0 < self.share <= 1:
+            raise UserError(
+                f"learning.compression.params.share: must be above 0 and at most 1, got {self.share}; 0.01 is 1 %"
+            )
+
+    def pack(self, values: np.ndarray) -> bytes:
+        """Return the kept values as float32, and behind them their ascending indices."""
+        places = largest(np.abs(values)[None], self._kept(len(values)))[0]
+        return canonical_float32(values[places]) + to_bits(places.astype(np.uint32), _index_bits(len(values)))
+
+    def unpack(self, content: bytes, size: int) -> np.ndarray:
+        """Return the kept values at their indices, and zeros elsewhere; of a repeated index, the last counts."""
+        kept = self._kept(size)
+        places = from_bits(content[4 * kept :], _index_bits(size), kept)
+        values = np.zeros(size, dtype=np.float32)
+        np.put(values, places, np.frombuffer(content, dtype="<f4", count=kept), mode="clip")
+        return values
+
+    def size_bytes(self, size: int) -> int:
+        """Return four bytes and an index for each value kept."""
+        kept = self._kept(size)
+        return 4 * kept + -(-kept * _index_bits(size) // 8)
+
+    def _kept(self, size: int) -> int:
+        return min(size, max(1, round(self.share * size)))
+
+
+def _index_bits(size: int) -> int:
+    return max(1, (size - 1).bit_length())
+
+
 COMPRESSIONS: dict[str, Callable[..., Compression]] = {
     "none": Whole,
     "float16": Float16,
     "int8": Int8,
     "top_k": TopK,
+    "plain_top_k": PlainTopK,
 }
 
 
@@ -305,8 +354,8 @@ def make_packing(section: Any, size: int, is_portable: bool = False) -> Packing:
         raise UserError(
             "learning.compression.error_feedback: nothing is left out without a compression; remove it"
         )
-    if is_portable and type(compression) not in (Whole, Float16, Int8, TopK):
-        raise not_portable(f"the compression {section.name}", "choose none, float16, int8 or top_k")
+    if is_portable and type(compression) not in (Whole, Float16, Int8, TopK, PlainTopK):
+        raise not_portable(f"the compression {section.name}", "choose none, float16, int8, top_k or plain_top_k")
     return Packing(compression, section.feedback, size, is_portable)
 
 

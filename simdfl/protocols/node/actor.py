@@ -114,13 +114,16 @@ class Node(ChainCalls, ValidationCalls, ABC):
 
     @property
     def targets(self) -> Sequence[int]:
-        """The other peers that this one may send to: its out-neighbours, all, or the server."""
-        return self._peer.targets
+        """The other peers that this one may send to: its out-neighbours, all, or the server.
+
+        With a graph for each step, these are those of the present step, as are the :attr:`sources`.
+        """
+        return self._peer.targets_in(self._peer.step)
 
     @property
     def sources(self) -> Sequence[int]:
         """The other peers that may send to this one: its in-neighbours, all, or the server."""
-        return self._peer.sources
+        return self._peer.sources_in(self._peer.step)
 
     @Readable
     def server(self) -> int:
@@ -300,8 +303,8 @@ class Node(ChainCalls, ValidationCalls, ABC):
     def mix(self, own: np.ndarray, others: Mapping[int, np.ndarray], *, name: str = "") -> Wait:
         """Return the mixture (d,) of the own vector and those of :attr:`sources`, as ``gossip_sgd`` does.
 
-        It has Metropolis weights, of which an absent source's goes to `own`, and ``protocol.rule`` is a gossip
-        rule. Give a `name` to vectors that are no models.
+        It has Metropolis weights or those of ``mixing_matrix``, of which an absent source's goes to `own`, and
+        ``protocol.rule`` is a gossip rule. Give a `name` to vectors that are no models.
         """
         peer = self._acting("mix")
         if peer.job.server is not None or not isinstance(others, Mapping):
@@ -413,7 +416,7 @@ class Node(ChainCalls, ValidationCalls, ABC):
             waits as ``parameter_server`` does: for ``contracts.reveal_s`` from the first answer.
         """
         peer, job = self._acting("receive"), self._peer.job
-        usual = job.cohort(self._step(step)) if peer is job.server else self.sources
+        usual = job.cohort(self._step(step)) if peer is job.server else peer.sources_in(self._step(step))
         named = usual if senders is None else senders
         if peer is job.server and senders is None and quorum is None:
             job.used.add("protocol.participation")

@@ -133,10 +133,11 @@ class Combiner:
         return self._job.training.gradient(self._peer.state, seed)
 
     def mix(self, own: np.ndarray, others: Mapping[int, np.ndarray], name: str) -> Life:
-        """Return the gossip rule's mixture (d,) of the own vector and the neighbours', by Metropolis weights."""
+        """Return the gossip rule's mixture (d,) of the own vector and the neighbours', by the mixing weights."""
         peer, job, tested = self._peer, self._job, 0
         rule, partners = job.rules.for_mixing(peer.index)
         peers = (peer.index, *others)
+        job.used.add("mixing weights")
 
         def loss(vector: np.ndarray) -> float:
             nonlocal tested
@@ -153,7 +154,7 @@ class Combiner:
             peer.step, seed, previous, own, None, job.training.layers, job.training.sample_counts(peers), peers
         )
         rows = np.array(list(others.values()), np.float32).reshape(len(others), len(own))
-        weights = partners.weights(peer.index, list(others))
+        weights = partners.weights(peer.index, list(others), peer.step)
         self._mixed[name] = rule(own, rows, weights, GossipContext(peer.step, job.steps, loss, context))
         testing_s = tested * LOSS_SHARE * peer.gradient_s(job.training.engine)
         return (yield from self._paid(self._mixed[name], len(peers), testing_s))

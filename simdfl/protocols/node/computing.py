@@ -100,7 +100,7 @@ class Computer:
             job.cohort(step),
             lambda peer, poison=None: ask(peer, poison).value(),
             ask=ask,
-            neighbours_of=None if job.server else lambda peer: job.peers[peer].sources,
+            neighbours_of=None if job.server else lambda peer: job.peers[peer].sources_in(step),
         )
 
     def gradient(self, weights: np.ndarray, batch: int, correction: np.ndarray | None = None) -> Life:

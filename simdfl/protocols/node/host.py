@@ -60,6 +60,14 @@ class NodeHost(Peer):
         """Its private generator."""
         return self.secrets_in(self.job).stream("node")
 
+    def sources_in(self, step: int) -> Sequence[int]:
+        """Return those of its sources that it hears in a step."""
+        return self.sources if self.job.planned is None else self.job.planned.sources(step, self.index)
+
+    def targets_in(self, step: int) -> Sequence[int]:
+        """Return those of its targets that hear it in a step."""
+        return self.targets if self.job.planned is None else self.job.planned.targets(step, self.index)
+
     @abstractmethod
     def turn(self, step: int) -> Turn:
         """Return what a behaviour may look at."""

@@ -66,6 +66,8 @@ class NodeJob:
     peers: list[Any] = field(default_factory=list, repr=False)
     """Each a :class:`~simdfl.protocols.node.peer.NodePeer`, as the server is."""
     server: Any = None
+    planned: Partners | None = None
+    """Whom each peer hears in each step, if the topology says so."""
     used: set[str] = field(default_factory=set)
     """The scenario keys whose mechanisms a node has used, and the decisions that behaviours were asked for."""
     longest_wait_s: float = 0.0

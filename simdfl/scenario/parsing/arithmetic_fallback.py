@@ -25,9 +25,9 @@ ALWAYS_PORTABLE = {
     "optimiser.schedule": "constant cosine step",
     "local_steps.optimiser": "sgd momentum adam adamw",
     "local_steps.optimiser.schedule": "constant cosine step",
-    "compression": "none float16 int8 top_k",
+    "compression": "none float16 int8 top_k plain_top_k",
 }
-"""By part of ``learning``, the names that ``portable`` never refuses. A table can hold JPEG images."""
+"""By part of ``learning``, the names that ``portable`` never refuses. A table or a folder can hold JPEG images."""
 
 
 def is_inherited(tree: Tree, shipped: pathlib.Path, key: tuple[str, ...] = ARITHMETIC) -> bool:

@@ -48,6 +48,8 @@ DATA_KEY = re.compile(r"learning\.dataset(\.name|(?P<parameter>\.params\.(test_)
 """Keys that take data files, also as a list or a pattern."""
 TABLE_KEY = re.compile(r"peers\.(table|device)|learning\.(privacy\.)?partition(\.name)?")
 """Other keys whose files have the limit of data files."""
+GRAPH_KEYS = {"topology.params.graphs": "graph_sequence", "topology.params.matrix": "mixing_matrix"}
+"""Parameters that take files of graphs, with the topology that has them."""
 FILE_PARAMETER = re.compile(r"(.*_)?(file|path)s?")
 """Parameters that name a file. Others do if their text has an ending and there is such a file."""
 NO_INPUT = re.compile(r"(.*_)?(secret|password|credentials?|token|key|log|out|output)(_.*)?")
@@ -152,6 +154,8 @@ def _check_at(tree: Tree, key: str, names_data: bool) -> Callable[[BinaryIO, str
     is_from_file = isinstance(topology, dict) and topology.get("name") == "from_file"
     if key in ("topology", "topology.name") or (key == "topology.params.path" and is_from_file):
         return _screen_graph
+    if isinstance(topology, dict) and GRAPH_KEYS.get(key) == topology.get("name", ""):
+        return _screen_graph
     if key == "network.latency":
         return _screen_latencies
     return _check_size if names_data or TABLE_KEY.fullmatch(key) else None
@@ -165,7 +169,7 @@ def _file_at(tree: Tree, path: Path, text: str) -> NamedFile | None:
         return in_memory(text, _check_at(tree, key, names_data))
     is_parameter = "params" in words[:-1] and not NO_INPUT.fullmatch(words[-1])
     if key in NAME_OR_FILE_KEYS:
-        is_meant = ending in ENDINGS or text.startswith(PATH_BEGINNINGS)
+        is_meant = ending in ENDINGS or text.startswith(PATH_BEGINNINGS) or text.endswith("/")
     else:
         is_meant = (
             names_data or key in FILE_KEYS or (is_parameter and FILE_PARAMETER.fullmatch(words[-1]) is not None)

@@ -147,6 +147,8 @@ def _as_share(tree: Tree, section: Path, word: str, value: Any) -> Cure:
     if _is_group(section) and match(word, CHANCES):
         period = round(1 / value)
         return {dotted((*section, "period")): period} if math.isclose(period * value, 1, rel_tol=0.05) else {}
+    if name_at(tree, section) == "plain_top_k" and match(word, KEPT_SHARES):
+        return {dotted((*section, "params", "share")): value}
     if name_at(tree, section) == "top_k" and match(word, KEPT_SHARES):
         params = dotted((*section, "params"))
         chunk = value_at(tree.value, (*section, "params", "chunk"))

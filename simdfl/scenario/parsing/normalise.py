@@ -166,7 +166,7 @@ def _tidy_value(tree: Tree, holder: Any, path: Path, mistakes: Mistakes) -> None
 def _scalar(scenario: Any, path: Path, value: Any, mistakes: Mistakes) -> Any:
     """Return a value that is no section in its canonical form, or as it is if it has none."""
     schema = _schema(scenario, path)
-    if type(value) is str and value.startswith(PATH_BEGINNINGS):
+    if type(value) is str and (value.startswith(PATH_BEGINNINGS) or value.endswith("/")):
         return value
     if (
         "params" in path

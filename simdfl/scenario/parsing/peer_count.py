@@ -48,10 +48,12 @@ def with_own_peers(tree: Tree) -> dict[str, Any]:
     """
     value: dict[str, Any] = dict(tree.value)
     topology, peers = value.get("topology"), value.get("peers", {})
+    if isinstance(topology, list) and topology and all(isinstance(graph, NamedFile) for graph in topology):
+        topology = value["topology"] = {"name": "graph_sequence", "params": {"graphs": topology}}
     if isinstance(topology, list):
         raise UserError(
             f"{tree.origin(('topology',)).at(('topology',))}: got a list; save the links or the matrix as a file "
-            "and name that"
+            "and name that, or list one file for each step"
         )
     topology = {"name": topology} if isinstance(topology, NamedFile) else topology
     if isinstance(topology, dict) and isinstance(topology.get("name"), NamedFile):
@@ -130,6 +132,8 @@ def _nodes(tree: Tree, topology: dict[str, Any], given: Any) -> int | None:
     name, params = topology.get("name"), topology.get("params", {})
     if not isinstance(name, str) or not isinstance(params, dict):
         return None
+    if name in ("graph_sequence", "mixing_matrix") and given is None:
+        return _planned_nodes(tree, name, params)
     path = params.get("path")
     is_file = name == "from_file" and isinstance(path, NamedFile)
     is_large = is_file and isinstance(path, NamedFile) and path.found.size_bytes > LARGE_BYTES
@@ -153,6 +157,22 @@ def _nodes(tree: Tree, topology: dict[str, Any], given: Any) -> int | None:
     except TopologyError as error:
         raise UserError(f"{where}: {error}") from error
     return _within_bounds(count, f"{where}: {path if is_file else 'the graph'} has {count:_} nodes")
+
+
+def _planned_nodes(tree: Tree, name: str, params: dict[str, Any]) -> int:
+    """Return how many nodes a sequence of graphs or a mixing matrix has."""
+    from topologies import TOPOLOGIES, TopologyError
+    from topologies.mixing_matrices import read_mixing
+    from topologies.sequences import read_sequence
+
+    where = tree.origin(("topology",)).at(("topology",))
+    options: Any = bind_rest("topology.params", TOPOLOGIES[name], params, ("n", "rng"))
+    read: Any = read_sequence if name == "graph_sequence" else read_mixing
+    try:
+        count = len(read(**options.keywords))
+    except TopologyError as error:
+        raise UserError(f"{where}: {error}") from error
+    return _within_bounds(count, f"{where}: has {count:_} nodes")
 
 
 def _ready(name: str) -> Any:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import glob
 import os
+import re
 from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -17,11 +18,14 @@ from simdfl.inputs.sites import natural_key
 from simdfl.inputs.split_names import ROLES, words_of
 from simdfl.releases.revisions import in_force
 
+DESCRIPTION = re.compile(r"(^|/)(readme|licen[cs]e)[^/]*$|\.md$", re.IGNORECASE)
+"""Files that lie beside the folders of sites, and hold no samples."""
+
 
 def matching(pattern: str, folders: Sequence[Path], or_folders: bool = False) -> list[str] | None:
     """Return the files that a pattern matches in the first folder that has any; None if it is no pattern.
 
-    With `or_folders`, a pattern that matches folders of images, as ``sites/*`` may, stands for these.
+    With `or_folders`, a pattern that matches folders of images and no data file stands for these folders.
 
     Raises
     ------
@@ -34,7 +38,7 @@ def matching(pattern: str, folders: Sequence[Path], or_folders: bool = False) ->
     for folder in folders:
         matches = glob.glob(spelt, root_dir=folder, recursive=True)
         names = [name for name in matches if is_file(folder / name)]
-        if or_folders and "**" not in spelt:
+        if or_folders and "**" not in spelt and all(DESCRIPTION.search(name) for name in names):
             names = [name.rstrip("/") for name in matches if _holds_images(folder / name)] or names
         if names:
             return sorted(sorted(names), key=natural_key)

@@ -23,6 +23,7 @@ from simdfl.scenario.parsing.peer_count import graph_options
 from simdfl.scenario.sections import Topology
 from topologies.measures import is_honest_connected
 from topologies.overlays import cut_off, listed, names_of, one_way_links
+from topologies.plans import PLAN
 
 OVERLAY_DRAWS = 50
 
@@ -72,7 +73,7 @@ def draw_overlay(scenario: Scenario, byzantine: frozenset[int], rng: Rng) -> nx.
 
 def _can_do_without(scenario: Scenario) -> bool:
     """Return whether the default topology may stand in for one that cannot be drawn, as neither has an effect."""
-    is_drawn = scenario.topology.name in topologies.TOPOLOGIES and scenario.topology.name != "from_file"
+    is_drawn = scenario.topology.name in topologies.TOPOLOGIES.keys() - topologies.GIVEN
     return is_drawn and scenario.topology != Topology() and not uses_overlay(scenario)
 
 
@@ -89,6 +90,10 @@ def _drawer(scenario: Scenario) -> tuple[Callable[[np.random.Generator], nx.Grap
                 f"topology.params.{key}",
             )
         return lambda stream: topologies.build(chosen, n, stream, **params), True
+    try:
+        chosen = topologies.with_generator(chosen)
+    except topologies.TopologyError as error:
+        raise UserError(f"topology: {error}") from error
     bound: Any = bind_rest("topology.params", chosen, section.params, ("n", "rng"))
     name = next((name for name, make in topologies.TOPOLOGIES.items() if make is chosen), chosen)
     return lambda stream: topologies.build(name, n, stream, **bound.keywords), name in topologies.FIXED
@@ -145,6 +150,14 @@ def _told(overlay: nx.Graph, scenario: Scenario) -> nx.Graph:
         notify(
             f"topology: the graph's links have no effect in {protocol!r}, where no peer relays for another.",
             "unused_links",
+            "topology",
+        )
+    if PLAN in overlay.graph and not traits.follows_directions:
+        what = "the matrix's weights have" if overlay.graph.pop(PLAN).has_own_weights else "the graphs' order has"
+        notify(
+            f"topology: {what} no effect in {protocol!r}, whose peers do not mix with their neighbours; it gets "
+            "the links of all steps at once.",
+            "plan_ignored",
             "topology",
         )
     if one_way and not traits.follows_directions:

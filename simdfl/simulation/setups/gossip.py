@@ -24,9 +24,12 @@ from simdfl.simulation.assembly.deadlines import Need, need_to_send
 from simdfl.simulation.setups.base import Setup
 from simdfl.simulation.world import World
 from simdfl.support.store import Nothing
+from topologies.plans import PLAN
 
 ALONE = ("mean", "mixing", "self_centred_clip")
 """Rules that judge a model by itself."""
+WEIGHING = (*ALONE, "adaptive_self_centred_clip")
+"""Rules that use the mixing weights."""
 REMEMBERING = {"fools_gold", "afa", "clipped_clustering"}
 """Rules that keep a memory of rows, which a neighbourhood with absent members cannot number."""
 
@@ -79,6 +82,7 @@ def add_gossip(world: World, rng: Rng, seats: list[Seat]) -> None:
     kind: Any = GossipSgdPeer if world.traits.is_synchronous else AsyncGossipPeer
     world.peers.extend(kind(seat, job) for seat in seats)
     world.notices += _weak_combinations(world)
+    world.notices += unused_weights(world, world.traits.is_synchronous)
     if not world.traits.is_synchronous:
         world.late_notices.append(lambda: _unmerged_models(job.peers))
 
@@ -87,6 +91,8 @@ def _weak_combinations(world: World) -> Iterator[Notice]:
     """Yield a notice for each choice under which gossip can learn badly without any attacker."""
     gossip, rounds = world.scenario.protocol.gossip, world.scenario.learning.local_steps
     has_changing_partners = gossip.partners != "all" or not world.traits.is_synchronous
+    plan = world.network.overlay.graph.get(PLAN)
+    has_changing_partners |= plan is not None and len(plan.steps) > 1
     packing = world.training.packing
     if has_changing_partners and not (packing.is_whole or packing.compression.packs_sums()):
         yield Notice(
@@ -102,6 +108,22 @@ def _weak_combinations(world: World) -> Iterator[Notice]:
             "unstable_order",
             "protocol.gossip.order",
         )
+
+
+def unused_weights(world: World, mixes_by_weights: bool) -> Iterator[Notice]:
+    """Yield a notice if the protocol or its rule takes only the links of a user's mixing matrix."""
+    plan, protocol = world.network.overlay.graph.get(PLAN), world.scenario.protocol
+    is_weighing = protocol.rule.name in WEIGHING or is_own_gossip_rule(protocol.rule.name)
+    if plan is None or not plan.has_own_weights or (mixes_by_weights and is_weighing):
+        return
+    reason = f"the aggregator {protocol.rule.name!r} weighs all neighbours alike"
+    if not mixes_by_weights:
+        reason = f"{protocol.name!r} does not mix by them"
+    yield Notice(
+        f"topology: only the links of the mixing matrix count, and not its weights, as {reason}.",
+        "weights_ignored",
+        "topology",
+    )
 
 
 def _unmerged_models(peers: Sequence[Any]) -> Iterator[Notice]:
@@ -152,8 +174,10 @@ def make_rules(world: World, partners: Partners, byzantine: int | None = None) -
 
 
 def most_byzantine_sources(world: World, sources: Sequence[Iterable[int]]) -> int:
-    """Return the most Byzantine peers that an honest one hears, given each peer's `sources`."""
-    return max(sum(other not in world.honest for other in sources[peer]) for peer in world.honest)
+    """Return the most Byzantine peers that an honest one hears in a step, given each peer's `sources`."""
+    plan = world.network.overlay.graph.get(PLAN)
+    steps = [sources] if plan is None else plan.steps
+    return max(sum(other not in world.honest for other in step[peer]) for step in steps for peer in world.honest)
 
 
 def _check_rule(config: RuleConfig, is_synchronous: bool) -> None:

@@ -17,6 +17,7 @@ from simdfl.protocols.node.job import NodeJob
 from simdfl.protocols.node.peer import NodePeer
 from simdfl.protocols.node.server import NodeClient, NodeServer
 from simdfl.protocols.node.store import ContentStore
+from simdfl.protocols.partners import Planned
 from simdfl.rng import Rng
 from simdfl.scenario.contract_terms import deadlines
 from simdfl.scenario.inert_keys import is_routed
@@ -26,6 +27,7 @@ from simdfl.simulation.assembly.deadlines import Need, computing_s, device, need
 from simdfl.simulation.recording.personal_models import PersonalModels
 from simdfl.simulation.setups.base import Setup
 from simdfl.simulation.setups.baseline import DOWNLOAD, server_rules
+from simdfl.simulation.setups.gossip import unused_weights
 from simdfl.simulation.setups.node_chain import BALANCE_WEI as BALANCE_WEI
 from simdfl.simulation.setups.node_chain import add_chain, beacon_of
 from simdfl.simulation.setups.node_notices import ASKED_THROUGH as ASKED_THROUGH
@@ -34,6 +36,7 @@ from simdfl.simulation.setups.node_notices import node_notices
 from simdfl.simulation.setups.node_rules import NodeRules
 from simdfl.simulation.world import World
 from simdfl.support.store import Nothing
+from topologies.plans import PLAN
 
 
 class NodeSetup(Setup):
@@ -89,6 +92,9 @@ class NodeSetup(Setup):
             has_private_data=scenario.learning.privacy.data == "private",
         )
         world.recorded, world.skipped = job.recorded, job.skipped
+        if (plan := world.network.overlay.graph.get(PLAN)) is not None:
+            job.planned = Planned(plan)
+            world.late_notices.append(lambda: unused_weights(world, "mixing weights" in job.used))
         role = NodeClient if traits.has_server else NodePeer
         job.peers += [role(seat, job, self._make(), sources[seat.index], targets[seat.index]) for seat in seats]
         job.check_memory(self._kind._kept_vectors)

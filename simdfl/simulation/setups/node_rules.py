@@ -12,7 +12,7 @@ from simdfl.aggregation import GossipRule, Rule, make_rule
 from simdfl.aggregation.contract import needs_all_rows
 from simdfl.errors import UserError
 from simdfl.limits import check_memory
-from simdfl.protocols.partners import AllNeighbours, Partners
+from simdfl.protocols.partners import Partners, make_partners
 from simdfl.scenario.sections import RuleConfig
 from simdfl.simulation.privacy.differential_privacy import check_rule
 from simdfl.simulation.setups.baseline import make_server_rule, most_tolerant
@@ -79,9 +79,7 @@ class NodeRules:
     def _gossip(self) -> tuple[list[GossipRule], Partners]:
         overlay = self._world.network.overlay
         follows = self._world.traits.follows_directions
-        partners = AllNeighbours(
-            overlay.graph.get("arcs", overlay) if follows else nx.complete_graph(len(overlay))
-        )
+        partners = make_partners("all", overlay if follows else nx.complete_graph(len(overlay)))
         return make_rules(self._world, partners, self._byzantine), partners
 
 

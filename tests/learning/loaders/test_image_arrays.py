@@ -61,6 +61,11 @@ def test_parameters_decide_where_the_shape_and_the_values_do_not():
     assert not said
 
 
+@pytest.mark.parametrize("x", [BYTES - 20.0, BYTES * 0.9])
+def test_negative_values_and_fractions_are_no_bytes(x):
+    assert np.allclose(load(four(x), channels="last")[0].x_train, x[:6])
+
+
 def test_rows_of_numbers_are_never_scaled():
     data, said = load(four(BYTES.reshape(8, -1)[::-1]), channels="first")
     assert data.x_train.max() == 255

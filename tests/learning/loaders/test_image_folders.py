@@ -116,6 +116,22 @@ def test_a_folder_of_tables_is_refused_with_the_pattern_that_works(tmp_path):
         load(tmp_path / "sites")
 
 
+def test_a_pattern_that_matches_tables_passes_over_a_folder_of_pictures(tmp_path):
+    write_images(tmp_path, "plots", each=1)
+    (tmp_path / "rows.csv").write_text("GIF89a,label\n1,a\n2,b\n3,a\n4,b\n")
+    assert load(f"{tmp_path}/*")[0].input_shape == (1,)
+
+
+def test_a_final_slash_means_a_folder_and_its_axes_need_no_parameter(tmp_path, monkeypatch):
+    monkeypatch.chdir(write_images(tmp_path, "digits/cat", "digits/dog"))
+    data, said = load("digits/", channels="first")
+    assert (data.input_shape, list(said)) == ((6, 8, 3), ["unused_parameter"])
+    with pytest.raises(UserError, match="digitz/ does not exist"):
+        load("digitz/")
+    with pytest.raises(UserError, match="did you mean 'channels'"):
+        load("digits/", chanels="last")
+
+
 def test_a_damaged_image_and_another_size_are_named(tmp_path):
     root = write_images(tmp_path / "pets", "cat", "dog")
     (root / "dog/1.png").write_bytes(encoded(picture(0))[:48])
@@ -127,6 +143,17 @@ def test_a_damaged_image_and_another_size_are_named(tmp_path):
     ):
         load(root)
     assert load(root, size=[2, 7])[0].input_shape == (2, 7, 3)
+
+
+def test_the_same_files_are_decoded_again_for_another_size():
+    assert [decoded(encoded(picture(0)), size=size).shape[1] for size in (None, 2, 4)] == [6, 2, 4]
+
+
+def test_links_are_followed_but_not_in_a_circle(tmp_path):
+    root = write_images(tmp_path, "pets/cat", "elsewhere") / "pets"
+    (root / "dog").symlink_to(tmp_path / "elsewhere")
+    (root / "cat/up").symlink_to(root)
+    assert sorted(by_shade(load(root)[0]).values()) == ["cat"] * 3 + ["dog"] * 3
 
 
 def test_grey_images_have_one_channel_unless_another_has_colours():

@@ -7,6 +7,7 @@ import pytest
 
 from simdfl.errors import UserError
 from simdfl.learning.optimisation.compression import COMPRESSIONS, Int8, Packing, TopK, bounded, make_packing
+from spec import updates
 
 LOSSY = [name for name in COMPRESSIONS if name != "none"]
 
@@ -27,6 +28,20 @@ def test_a_message_has_the_length_that_is_charged_for_it(name, size):
     content, _ = made.pack(update(size))
     assert len(content) == made.compression.size_bytes(size)
     assert made.unpack(content).shape == (size,)
+
+
+@pytest.mark.parametrize(("size", "share", "kept"), [(1, 0.01, 1), (64, 0.1, 6), (65, 0.1, 6), (999, 0.01, 10)])
+def test_plain_top_k_is_exact_and_follows_the_published_format(size, share, kept):
+    sent, made = np.round(update(size), 1) + np.float32(0.01), packing("plain_top_k", size, share=share)
+    content, _ = made.pack(sent)
+    places = np.argsort(-np.abs(sent), kind="stable")[:kept]
+    assert np.array_equal(made.unpack(content), np.where(np.isin(np.arange(size), places), sent, 0))
+    assert content == updates.encode(sent, "plain_top_k", share=share)
+    for forged in (
+        np.random.default_rng(size).bytes(len(content)),
+        content[: 4 * kept].ljust(len(content), b"\xff"),
+    ):
+        assert np.array_equal(made.unpack(forged), updates.decompress(forged, size, "plain_top_k", share=share))
 
 
 def test_float16_keeps_eleven_bits_and_cuts_what_is_too_large():
@@ -88,7 +103,14 @@ def test_numbers_that_are_none_become_zeros(name):
 
 @pytest.mark.parametrize(
     ("name", "params"),
-    [("top_k", {"chunk": 0}), ("top_k", {"chunk": 8, "keep": 9}), ("top_k", {"bits": 9}), ("int8", {"chunk": 0})],
+    [
+        ("plain_top_k", {"share": 0}),
+        ("plain_top_k", {"share": 10}),
+        ("top_k", {"chunk": 0}),
+        ("top_k", {"chunk": 8, "keep": 9}),
+        ("top_k", {"bits": 9}),
+        ("int8", {"chunk": 0}),
+    ],
 )
 def test_impossible_numbers_are_refused(name, params):
     with pytest.raises(UserError, match="compression"):

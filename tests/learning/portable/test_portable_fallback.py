@@ -76,7 +76,7 @@ def test_a_sweep_of_the_demo_falls_back_by_point_and_says_so():
 
 def test_every_shipped_part_is_known_to_be_portable_or_not():
     shipped = {
-        "dataset": datasets.DATASETS.keys() - {"python_reference", "table"},
+        "dataset": datasets.DATASETS.keys() - {"python_reference", "table", "image_folder"},
         "partition": partitioners.PARTITIONS,
         "model": models.MODELS,
         "loss": losses.LOSSES,

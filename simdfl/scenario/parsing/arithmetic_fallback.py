@@ -27,7 +27,7 @@ ALWAYS_PORTABLE = {
     "local_steps.optimiser.schedule": "constant cosine step",
     "compression": "none float16 int8 top_k plain_top_k",
 }
-"""By part of ``learning``, the names that ``portable`` never refuses. A table or a folder can hold JPEG images."""
+"""By part of ``learning``, the names that ``portable`` never refuses. Tables and folders can hold JPEG."""
 
 
 def is_inherited(tree: Tree, shipped: pathlib.Path, key: tuple[str, ...] = ARITHMETIC) -> bool:

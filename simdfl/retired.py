@@ -170,3 +170,7 @@ def overhead_tiles(overhead: Mapping[str, Any], figures: Mapping[str, Any]) -> l
             how = ", estimated" if is_reached and key != "time" and not overhead.get("costs_counted") else ""
             found.append((f"{number(overhead[column])} ×", f"the twin's {WHAT[key]} {until}{how}"))
     return [*found, (rounded_fees(overhead["fees_eth"]), "fees")] if overhead["fees_eth"] else found
+
+
+LEVEL_0 = "no gradient or update was recomputed, so the weights could be invented; --level 2 recomputes them"
+"""Ended the first line of a report that derived a run at level 0."""

@@ -263,9 +263,10 @@ class Facts:
     def was_caught(self, step: int, maker: int) -> bool:
         """Return whether a validator or checker objected, and the contributor ended up banned or frozen."""
         waiting = {self.cases[number].suspect for number in self.adjourned - self.verdicts.keys()}
-        disputed = {(case.step, case.suspect) for case in self.cases.values() if case.kind == Kind.GRADIENT}
-        was_challenged = self.was_accused(step, maker) or (self._has_checkers and (step, maker) in disputed)
-        return was_challenged and maker in self.banned | waiting
+        if maker not in self.banned and maker not in waiting:
+            return False
+        disputed = ((case.step, case.suspect) for case in self.cases.values() if case.kind == Kind.GRADIENT)
+        return self.was_accused(step, maker) or (self._has_checkers and (step, maker) in disputed)
 
     def doubted(self, liars: int) -> set[tuple[int, int]]:
         """Return those of :attr:`unjudged` that at least one honest voter must have found invalid."""

@@ -384,6 +384,7 @@ ATTRIBUTES["simdfl.learning.engine.local_steps"] = {"with_proximal_term": "simdf
 ATTRIBUTES["simdfl.auditing.report"] = dict.fromkeys(
     ["LIMITS", "THIRD_PERCENT", "LARGEST_RADIUS", "LONGEST_STEP"], "simdfl.auditing.weaknesses"
 )
+ATTRIBUTES["simdfl.auditing.report"] |= {"LEVEL_0": "simdfl.retired"}
 ATTRIBUTES["simdfl.testing"] = {"UNPROMISED": "simdfl.testing.rules"} | dict.fromkeys(
     [
         "MEMBERS",

@@ -237,6 +237,11 @@ class Member(Peer):
         """The contracts' current bound b on the number of Byzantine peers."""
         return self.chain.storage.liars()
 
+    @property
+    def is_challenging(self) -> bool:
+        """Whether a challenge of this peer is open or pending; the contract refuses a second one."""
+        return self.chain.storage.is_accusing(self.index) or self.chain.has_waiting_calls("accuse")
+
     def _on_phase(self, slot: int, source: int, event: Any) -> None:
         """Record phase and deadline, and schedule a timeout transaction in case the phase overruns."""
         fields = event.fields

@@ -115,8 +115,7 @@ class Checker:
         while self._may_challenge(step):
             if suspect in peer.history.banned or storage.is_disputed(step, suspect):
                 return
-            is_busy = storage.is_accusing(peer.index) or peer.chain.has_waiting_calls("accuse")
             has_stake = storage.deposit_wei(peer.index) == peer.job.terms.deposit_wei
-            if has_stake and not is_busy and not peer.history.is_party(suspect):
+            if has_stake and not peer.is_challenging and not peer.history.is_party(suspect):
                 peer.chain.submit("court", "accuse", int(Kind.GRADIENT), step, suspect)
             yield peer.env.sleep(peer.chain.block_time_s)

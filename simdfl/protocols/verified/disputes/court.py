@@ -215,10 +215,6 @@ class Court:
     def _accuse_validator(self, step: int, validator: int) -> Life:
         """Challenge a validator once the own previous dispute is closed: the contract allows only one."""
         peer = self._peer
-
-        def is_busy() -> bool:
-            return peer.chain.storage.is_accusing(peer.index) or peer.chain.has_waiting_calls("accuse")
-
-        while is_busy() and peer.newest_step < step + peer.job.terms.window:
+        while peer.is_challenging and peer.newest_step < step + peer.job.terms.window:
             yield peer.env.sleep(peer.turn_s)  # a dispute can outlast the last step
         peer.chain.submit("court", "accuse", int(Kind.CANARY), step, validator)

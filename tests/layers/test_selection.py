@@ -3,9 +3,13 @@
 import os
 import subprocess
 import sys
+import time
+from contextlib import nullcontext
+from types import SimpleNamespace
 
 import pytest
 
+from tests.support import selection
 from tests.support.selection import SHARES, share_of, shared_state
 from tests.support.tiers import TESTS
 
@@ -36,6 +40,14 @@ def test_a_test_file_that_another_imports_counts_for_all(tmp_path):
         (tmp_path / f"tests/test_{name}.py").write_text(text)
         states.append(shared_state(tmp_path))
     assert states[0] == states[1] != states[2]
+
+
+@pytest.mark.parametrize(("left_s", "skips"), [(None, False), (3600, False), (-1, True)])
+def test_no_test_begins_after_the_time_that_was_given(left_s, skips):
+    options = {"until": left_s and time.time() + left_s}
+    item = SimpleNamespace(config=SimpleNamespace(getoption=options.get))
+    with pytest.raises(pytest.skip.Exception) if skips else nullcontext():
+        selection.pytest_runtest_setup(item)
 
 
 @pytest.mark.extended

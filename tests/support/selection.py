@@ -1,8 +1,9 @@
-"""Two options of pytest that run a long tier in parts: ``--share`` and ``--passed``."""
+"""Options of pytest that run a long tier in parts: ``--share``, ``--until`` and ``--passed``."""
 
 import hashlib
 import re
 import sys
+import time
 from functools import cache
 from importlib.metadata import distributions
 from pathlib import Path
@@ -16,6 +17,7 @@ SOURCES = ("simdfl", "adversaries", "topologies", "contracts_model", "scenarios"
 
 def pytest_addoption(parser):
     parser.addoption("--share", metavar="COMMIT", help=f"run one of {SHARES} shares, chosen by this text")
+    parser.addoption("--until", metavar="UNIX_TIME", type=float, help="skip the tests that would begin later")
     parser.addoption(
         "--passed", metavar="FILE", type=Path, help="note passed tests here, and leave out noted ones"
     )
@@ -30,6 +32,13 @@ def pytest_configure(config):
 def pytest_collection_modifyitems(config, items):
     if commit := config.getoption("share"):
         keep(config, items, share_of(items, commit))
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_setup(item):
+    until_s = item.config.getoption("until")
+    if until_s is not None and time.time() > until_s:
+        pytest.skip("the time for these tests is used up")
 
 
 def share_of(tests, commit):

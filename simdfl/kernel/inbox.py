@@ -308,7 +308,7 @@ class Inbox:
         wait.event.succeed(self._collected(slot, wait, complete=False))
 
     def peek(self, topic: str, step: int) -> dict[int, Any]:
-        """Return what has arrived on a slot, by sender, without waiting."""
+        """Return what has arrived on a slot, by sender, without waiting; ask again after a ``yield``."""
         if self._backlog is not None:
             self._pull()
         return self._slots.get((topic, step), {})

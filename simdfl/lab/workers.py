@@ -193,9 +193,11 @@ class Workers:
 def live(pipe: Connection, most_bytes: int) -> None:
     """Compute what is asked for, one run after another, until nobody can ask any more."""
     from simdfl.learning.engine.backend import use_cpu
+    from simdfl.network.compiler import stay_in_python
 
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     use_cpu()  # such small runs are faster there, and slides may need the GPU
+    stay_in_python()
     for settings in WARM_UP:
         tell_run(settings, lambda told: None)
     os.nice(NICENESS)

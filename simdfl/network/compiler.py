@@ -21,6 +21,7 @@ import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from importlib import import_module
+from math import inf
 from pathlib import Path
 
 from simdfl.support.machine import own_cores
@@ -29,6 +30,8 @@ from simdfl.support.numba_cache import loads_without_compiling, may_be_cached
 LOAD_S = 0.6
 """The time lost in Python after which a process looks for machine code. Most runs then have as much ahead."""
 LOOK_EVERY_S = 0.5
+SMALL_RUN_S = 0.5
+"""A run that would lose less keeps its control messages in Python, as the compiled engine has a set-up."""
 COPY_S = 2e-5
 """Roughly the real time that the compiled engine saves on one copy of a control message."""
 LOCKED = Path(__file__).parent
@@ -63,8 +66,15 @@ class Part:
         self._lost_s += lost_s
         if not self.is_loaded and self._lost_s >= self._looks_at_s:
             self._looks_at_s = self._lost_s + LOOK_EVERY_S
-            self.is_loaded = self._load(is_urgent=lost_s >= self.compile_s)
+            try:
+                self.is_loaded = self._load(is_urgent=lost_s >= self.compile_s)
+            except Exception:  # numba is missing, switched off or failing; its warm-up has touched no run
+                self.give_up()
         return self.is_loaded
+
+    def give_up(self) -> None:
+        """Never look for machine code again in this process."""
+        self._looks_at_s = inf
 
     def _load(self, is_urgent: bool) -> bool:
         """Load the code, or see to it that it gets compiled; return whether it is loaded now."""
@@ -106,13 +116,19 @@ FLOWS = Part("flows", "bulk", compile_s=12.0)
 CONTROL = Part("control", "compiled", compile_s=30.0)
 
 
+def stay_in_python() -> None:
+    """Let ``auto`` neither load nor compile: for a process with tight limits on each run's time and memory."""
+    FLOWS.give_up()
+    CONTROL.give_up()
+
+
 def pays_for_control(copies: float) -> bool:
     """Return whether to take the compiled engine for a run with this many copies of control messages.
 
-    That engine cannot take over within a run, so the forecast counts as lost. A small run gains nothing.
+    That engine cannot take over within a run, so the forecast counts as lost.
     """
     lost_s = COPY_S * copies
-    return lost_s >= LOOK_EVERY_S and CONTROL.pays(lost_s)
+    return lost_s >= SMALL_RUN_S and CONTROL.pays(lost_s)
 
 
 @contextmanager

@@ -1,4 +1,4 @@
-"""Numba's cache of machine code, as an option: a full or read-only disk only costs the time to compile."""
+"""Numba's cache of machine code, as an option: a full disk or a damaged file only costs the time to compile."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ import threading
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
+from pickle import UnpicklingError
 from typing import Any, TypeVar
 
 _Compiled = TypeVar("_Compiled")
@@ -17,12 +18,21 @@ def cached_if_possible(compiled: _Compiled) -> _Compiled:
     dispatcher: Any = compiled
     with suppress(RuntimeError, AttributeError):  # no folder is writable, or NUMBA_DISABLE_JIT is set
         dispatcher.enable_caching()
-        save = dispatcher._cache.save_overload
+        load, save = dispatcher._cache.load_overload, dispatcher._cache.save_overload
+
+        def load_if_possible(*arguments: Any) -> Any:
+            try:
+                return load(*arguments)
+            except (EOFError, UnpicklingError):
+                with suppress(OSError):
+                    dispatcher._cache.flush()  # an empty index, as saving reads that too
+                return None
 
         def save_if_possible(*arguments: Any) -> None:
-            with suppress(OSError):
+            with suppress(OSError, EOFError, UnpicklingError):
                 save(*arguments)
 
+        dispatcher._cache.load_overload = load_if_possible
         dispatcher._cache.save_overload = save_if_possible
     return compiled
 

@@ -73,6 +73,32 @@ def test_while_another_worker_compiles_only_a_long_run_does_too(monkeypatch):
     assert (waiting.done, long.done) == ([], ["compile"])
 
 
+@pytest.mark.usefixtures("own_lock")
+def test_a_run_stays_in_python_if_numba_fails(monkeypatch):
+    part = Imitated(monkeypatch, is_cached=False)
+    part.warm_up = lambda: part.done.append("compile") or 1 / 0
+    assert not any(part.pays(COMPILE_S) for _ in range(3))
+    assert part.done == ["compile"]
+
+
+@pytest.mark.extended
+def test_a_damaged_file_in_the_cache_is_compiled_again(tmp_path):
+    (tmp_path / "cached.py").write_text("def double(x): return 2 * x")
+    program = """
+import cached, numba, pathlib
+from simdfl.support.numba_cache import cached_if_possible, loads_without_compiling
+call = lambda: cached_if_possible(numba.njit(cached.double))(2)
+for pattern in ("*.nbc", "*.nbi"):
+    assert call() == 4 and loads_without_compiling(call)
+    [file] = pathlib.Path().rglob(pattern)
+    file.write_bytes(b"")
+    assert not loads_without_compiling(call)
+assert call() == 4
+"""
+    variables = os.environ | {"NUMBA_CACHE_DIR": str(tmp_path)}
+    subprocess.run([sys.executable, "-c", program], cwd=tmp_path, env=variables, check=True)
+
+
 MANY = ("peers.count=30", "protocol.steps=20")
 
 

@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 
 from simdfl.kernel import Environment, Inbox
 from simdfl.network import Conditions, Message, Network, Traffic
-from simdfl.network.compiled.code import forget_old_code
+from simdfl.network.compiled.code import forget_old_code, named_by_sources
 from simdfl.network.message import HEADER_BYTES
 from simdfl.network.schedule import Schedule, Spell
 from simdfl.rng import Rng
@@ -277,3 +277,24 @@ def test_an_inbox_keeps_its_slots_in_the_order_of_arrival_and_what_came_before_i
     stage.env.at(0.5, lambda: setattr(stage.inboxes[1], "is_selective", True))
     stage.env.run(1.0)
     assert [message.topic for message in stage.inboxes[1].everything()] == ["B", "A"]
+
+
+@pytest.mark.parametrize("fidelity", PAIR)
+def test_an_actor_that_a_delivery_wakes_acts_before_the_next_delivery(fidelity):
+    stage = Stage(fidelity, nx.path_graph(3), conditions(3))
+    woken_s = []
+    for target in (1, 2):
+        stage.inboxes[target].collect("X", 0, 1).callbacks.append(lambda _: woken_s.append(stage.env.now))
+        stage.network.send(Message("X", 0, 0, None, KB - HEADER_BYTES, Traffic.CONTROL), target)
+    stage.env.run(1.0)
+    assert woken_s == pytest.approx([0.011, 0.012])
+
+
+def test_machine_code_has_another_name_in_any_cache_once_a_module_beside_its_function_changes(tmp_path):
+    namespace = {}
+    exec(compile("def caller(): return 1", tmp_path / "caller.py", "exec"), namespace)
+    names = []
+    for text in ("x = 1", "x = 2", "x = 1"):
+        (tmp_path / "called.py").write_text(text)
+        names.append(named_by_sources(namespace["caller"]).__qualname__)
+    assert names[0] == names[2] != names[1]

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection
 from contextlib import suppress
+from hashlib import sha256
 from inspect import isfunction
 from pathlib import Path
-from types import ModuleType
+from types import FunctionType, ModuleType
 from typing import Any
 
 from numba import njit, typeof
@@ -18,17 +19,30 @@ SHARED = ("clock.py", "links.py", "streams.py", "tcp.py", "throughput.py")
 """The modules of the parent package whose functions and constants are compiled too."""
 
 
+def _sources(folder: Path) -> list[Path]:
+    """Return the modules that a package's machine code is made of."""
+    return sorted([*folder.glob("*.py"), *(module for name in SHARED for module in folder.parent.glob(name))])
+
+
 def forget_old_code(folder: Path) -> None:
-    """Delete kept machine code that is older than any module in `folder`, or than a shared one.
+    """Delete the machine code in a package's folder that is older than any of its sources."""
+    changed = max((module.stat().st_mtime for module in _sources(folder)), default=0.0)
+    for file in (folder / "__pycache__").glob("*.nb[ic]"):
+        with suppress(OSError):  # numba keeps its code elsewhere if this folder is read-only
+            if file.stat().st_mtime < changed:
+                file.unlink()
+
+
+def named_by_sources(function: Any) -> Any:
+    """Return a copy of a function whose name, and so its file in numba's cache, has a hash of its sources.
 
     Numba itself compares a function only with its own module, not with those whose functions it calls.
     """
-    modules = [*folder.glob("*.py"), *(module for name in SHARED for module in folder.parent.glob(name))]
-    changed = max((module.stat().st_mtime for module in modules), default=0.0)
-    for index in (folder / "__pycache__").glob("*.nbi"):
-        with suppress(OSError):  # numba keeps its code elsewhere if this folder is read-only
-            if index.stat().st_mtime < changed:
-                index.unlink()
+    sources = _sources(Path(function.__code__.co_filename).parent)
+    version = sha256(b"\0".join(module.read_bytes() for module in sources)).hexdigest()[:12]
+    copy = FunctionType(function.__code__, function.__globals__, argdefs=function.__defaults__)
+    copy.__qualname__ = f"{function.__qualname__}_{version}"
+    return copy
 
 
 forget_old_code(Path(__file__).parent)
@@ -43,7 +57,7 @@ def entry_point(function: Any) -> Any:
     since a call would push two dozen arrays of seven words on the stack. (Numba's own ``inline`` gives the same
     speed, and takes three times as long to compile.)
     """
-    return cached_if_possible(njit(**PLAIN)(function))  # type: ignore[call-overload]
+    return cached_if_possible(njit(**PLAIN)(named_by_sources(function)))  # type: ignore[call-overload]
 
 
 machine_code = njit(**PLAIN, no_cpython_wrapper=True)  # type: ignore[call-overload]

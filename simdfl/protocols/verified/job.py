@@ -130,7 +130,7 @@ class Job:
     computed: Memo = field(default_factory=lambda: Memo(4096), repr=False)
     _rounds: Memo = field(default_factory=lambda: Memo(256), repr=False)
     _aggregates: Memo = field(default_factory=lambda: Memo(8), repr=False)
-    _bound: dict[tuple[int, int], tuple[np.ndarray, Gradient]] = field(
+    _bound: dict[tuple[int, bytes, int], tuple[np.ndarray, Gradient]] = field(
         default_factory=dict, init=False, repr=False
     )
     sums: Memo = field(default_factory=lambda: Memo(8), repr=False)
@@ -222,7 +222,7 @@ class Job:
                 update = self.training.gradient(state, seed)
             else:
                 update = self.gradient(record, peer, device, lot=lot)
-            if (ahead := self._bound.get((record.step, peer))) and same_bits(ahead[0], update):
+            if (ahead := self._bound.get((record.step, record.randomness, peer))) and same_bits(ahead[0], update):
                 return ahead[1], b""
             gradient, residual = self.pack(update, left_out)
             return self.bind_sketch(gradient, record.randomness), residual
@@ -235,7 +235,7 @@ class Job:
         training = self.training
         size_bytes = 4 * training.n_parameters * len(record.at_work)
         is_plain = training.packing.is_whole and not training.packing.feedback and training.local_noise is None
-        is_new = all(step < record.step for step, _ in islice(self._bound, 1))
+        is_new = all(step < record.step for step, _, _ in islice(self._bound, 1))
         if not (is_plain and is_new and isinstance(self.arithmetic, Exact) and useful_threads(size_bytes) > 1):
             return
         updates = training.announced(record.state, record.randomness, record.step)
@@ -247,7 +247,7 @@ class Job:
 
         self._bound.clear()
         for peer, bound in zip(updates, side_by_side(bind, list(updates), size_bytes)):
-            self._bound[record.step, peer] = bound
+            self._bound[record.step, record.randomness, peer] = bound
 
     def pack(self, update: np.ndarray, left_out: bytes = b"") -> tuple[Gradient, bytes]:
         """Return an update (d,) in wire format and its residual; `left_out` is the previous residual."""

@@ -133,6 +133,17 @@ def test_a_tampered_nonce_report_context_or_gradient_sketch_forces_a_fallback_to
     assert world.run().summary["fallback_steps"] == 4
 
 
+def test_a_sketch_that_other_owners_have_accepted_does_not_vouch_for_a_tampered_one():
+    world = build_small(*SHORT, "protocol.validators=0")
+
+    def change(topic, pieces, receiver):
+        return (pieces[0], bytes(len(pieces[1])), pieces[2]) if (topic, receiver) == (PART, 3) else pieces
+
+    tamper(world, change)
+    world.run()
+    assert [9 in world.peers[owner].inbox.peek(PART, 3) for owner in (2, 3, 4)] == [True, False, True]
+
+
 def test_a_committed_gradient_sketch_of_nans_forces_a_fallback_to_whole_updates(monkeypatch):
     monkeypatch.setattr(
         "simdfl.protocols.verified.job.first_sketch", lambda *_: np.full(2048, np.nan, "f4").tobytes()

@@ -282,12 +282,13 @@ def test_an_inbox_keeps_its_slots_in_the_order_of_arrival_and_what_came_before_i
 @pytest.mark.parametrize("fidelity", PAIR)
 def test_an_actor_that_a_delivery_wakes_acts_before_the_next_delivery(fidelity):
     stage = Stage(fidelity, nx.path_graph(3), conditions(3))
-    woken_s = []
+    arrived = []
     for target in (1, 2):
-        stage.inboxes[target].collect("X", 0, 1).callbacks.append(lambda _: woken_s.append(stage.env.now))
+        woken = stage.inboxes[target].collect("X", 0, 1)
+        woken.callbacks.append(lambda _: arrived.append([len(inbox.peek("X", 0)) for inbox in stage.inboxes]))
         stage.network.send(Message("X", 0, 0, None, KB - HEADER_BYTES, Traffic.CONTROL), target)
     stage.env.run(1.0)
-    assert woken_s == pytest.approx([0.011, 0.012])
+    assert arrived == [[0, 1, 0], [0, 1, 1]]
 
 
 def test_machine_code_has_another_name_in_any_cache_once_a_module_beside_its_function_changes(tmp_path):

@@ -1,6 +1,8 @@
 PYTHON ?= python3
 VENV := .venv
 BIN := $(VENV)/bin
+TORCH := 2.13.0
+TORCH_INDEX ?= https://download.pytorch.org/whl/cpu
 
 version_of = $(shell $(1) -c 'import sys; print("%d.%d" % sys.version_info[:2])')
 ifeq ($(origin PYTHON) $(wildcard $(BIN)/python),command line $(BIN)/python)
@@ -50,6 +52,12 @@ $(VENV)/.installed-live: $(VENV)/.installed
 	$(INSTALL) -e ".[live]"
 	touch $@
 
+# The CPU build, as the default one brings gigabytes of CUDA on Linux. PyTorch's index is asked if pip's own lack it.
+$(VENV)/.installed-torch: $(VENV)/.installed
+	$(INSTALL) "torch==$(TORCH)+cpu" 2>/dev/null || $(INSTALL) --extra-index-url $(TORCH_INDEX) "torch==$(TORCH)"
+	$(COMPILE)
+	touch $@
+
 demo: $(VENV)/.installed
 	$(BIN)/simdfl run byzantine_30pct
 
@@ -57,7 +65,7 @@ demo: $(VENV)/.installed
 test: $(VENV)/.installed-dev
 	$(BIN)/python -m pytest -n 2 -m quick
 
-extended: $(VENV)/.installed-dev
+extended: $(VENV)/.installed-dev $(VENV)/.installed-torch
 	$(BIN)/python -m pytest -n 2 -m extended
 
 # All cases of the slow attacks on protocols and audits.
@@ -66,17 +74,17 @@ attacks: $(VENV)/.installed-dev
 	$(BIN)/python -m pytest -n 2 -m "slow and not real" tests/protocols tests/auditing
 	$(BIN)/python -m pytest -n 2 -m slow -k without_a_rule tests/freeplay
 
-slow: $(VENV)/.installed-dev
+slow: $(VENV)/.installed-dev $(VENV)/.installed-torch
 	$(BIN)/python -m pytest -n 2 -m "slow and not real" --ignore=tests/live
 	$(BIN)/python -m pytest -m slow tests/live
 	$(MAKE) docs
 
 # The part of the slow tier that the commit chooses. The other machines install untested versions: not here.
-slow-share: $(VENV)/.installed-dev
+slow-share: $(VENV)/.installed-dev $(VENV)/.installed-torch
 	$(call slow_tier,--share=$$(git rev-parse HEAD) --ignore=tests/machines)
 
 # The slow tests that CI leaves out, and the manual. Started again, it skips those that have passed on the same code.
-release-check: $(VENV)/.installed-dev $(VENV)/.installed-docs
+release-check: $(VENV)/.installed-dev $(VENV)/.installed-docs $(VENV)/.installed-torch
 	@command -v chromium >/dev/null || { echo "the tests of pages need chromium: apt-get install chromium"; exit 2; }
 	$(BIN)/python -m simdfl.live.requirements
 	$(call slow_tier,--passed=build/release-check.txt)
@@ -111,7 +119,7 @@ bench: $(VENV)/.installed-dev
 
 # Every code cell is executed; an error, a warning or a dead link ends the build. The comparison with ByzFL needs the
 # extra `peers`; without it its cell says so.
-docs: $(VENV)/.installed-docs
+docs: $(VENV)/.installed-docs $(VENV)/.installed-torch
 	rm -rf build/docs
 	$(BIN)/sphinx-build --jobs auto --fresh-env --fail-on-warning --builder html docs build/docs
 	@echo "Open build/docs/index.html"

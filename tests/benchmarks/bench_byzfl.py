@@ -4,8 +4,9 @@ Run ``python tests/benchmarks/bench_byzfl.py [--turns 5]``; ByzFL needs the extr
 
 Ten honest and three Byzantine peers train the CNN of 431,080 parameters on batches of 25 images, which are random
 here. A server aggregates by NNM and a trimmed mean; ``verified`` has CenteredClip, and two of its peers validate.
-The attack is a sign flip. Each row has a process of its own with all cores, and they measure in turns. For one
-core, put ``taskset -c 0`` before the command.
+The model is ``lenet``, or in the row "torch" ByzFL's own class ``cnn_mnist``. The attack is a sign flip. Each
+row has a process of its own with all cores, and they measure in turns. For one core, put
+``taskset -c 0`` before the command.
 """
 
 from __future__ import annotations
@@ -48,6 +49,13 @@ def simulated(changes: dict) -> float:
     return cost_of_run(load_given(SCENARIO, changes | data, None, ()).scenario, ROUNDS, perf_counter)
 
 
+def simulated_with_its_class(changes: dict) -> float:
+    from byzfl_parts import load_byzfl
+
+    found = load_byzfl("fed_framework.models")
+    return float("nan") if found is None else simulated(changes | {"learning.model": found[0].cnn_mnist})
+
+
 def byzfl() -> float:
     from byzfl_parts import LEARNING, load_byzfl
 
@@ -83,8 +91,10 @@ def byzfl() -> float:
 ROWS: dict[str, Callable[[], float]] = {
     BASELINE: byzfl,
     "parameter_server": partial(simulated, SERVER),
+    "parameter_server, torch": partial(simulated_with_its_class, SERVER),
     # Attackers would be banned within the first rounds, and make the measured ones cheaper.
     "verified, all 13 honest": partial(simulated, {}),
+    "verified, torch": partial(simulated_with_its_class, {}),
 }
 
 

@@ -48,7 +48,7 @@ def test_reading_a_scenario_loads_no_compute_library(arguments: list[str]) -> No
 
 def test_a_run_does_without_the_libraries_of_pictures_and_reports(tmp_path: Path) -> None:
     arguments = ["run", QUICK, "--set", "protocol.steps=1", "--out", str(tmp_path / "out")]
-    assert not {"pandas", "matplotlib", "distributed"} & set(loaded_by(arguments))
+    assert not {"pandas", "matplotlib", "distributed", "torch"} & set(loaded_by(arguments))
 
 
 def test_python_runs_the_package_as_the_command() -> None:

@@ -38,6 +38,8 @@ class Adapter(ABC):
         The stored arrays that are neither trained nor calibrated, as far as the framework tells.
     inexact_params, inexact_buffers : str or None
         What has made these arrays depend on the processor, if the module was built outside JAX.
+    moves_channels : bool
+        Whether it gives the module an image's last axis first.
     ends_in_softmax : bool
         Whether the outputs are known to be probabilities.
     """
@@ -48,6 +50,7 @@ class Adapter(ABC):
     fixed_names: tuple[str, ...] = ()
     inexact_params: str | None = None
     inexact_buffers: str | None = None
+    moves_channels: bool = False
     ends_in_softmax: bool = False
 
     @abstractmethod

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import inspect
+import re
 import sys
 from collections.abc import Callable, Mapping
 from contextlib import AbstractContextManager, nullcontext
@@ -27,6 +28,8 @@ T = TypeVar("T")
 NNX, LINEN, EQUINOX, TORCH = "flax.nnx", "flax.linen", "equinox", "torch.nn"
 BATCH = 2
 """Samples on which a module is traced."""
+ASKS_FOR_INTEGERS = re.compile(r"integer|Long, Int|long, int")
+"""In the frameworks' complaints about real numbers as indices."""
 
 
 def framework_of(thing: Any) -> str | None:
@@ -104,7 +107,7 @@ def module_model(where: str, factory: Any, params: Mapping[str, Any], shape: Sha
 
     def adapt(module: Any, seed: int, shape: Shape) -> Adapter:
         with jax.threefry_partitionable(True):  # the same weights, whatever the user has configured
-            return _tried(where, shape, partial(_adapt, where, module, shape, seed))
+            return _tried(where, shape, module, partial(_adapt, where, module, shape, seed))
 
     def traced(shape: Shape) -> tuple[Shape, Adapter, Any, Any]:
         adapter = adapt(first, 0, shape)
@@ -112,7 +115,7 @@ def module_model(where: str, factory: Any, params: Mapping[str, Any], shape: Sha
             raise UserError(f"{where}: the module has no parameters to train")
         call = jax.make_jaxpr(partial(adapter.call, adapter.params, adapter.buffers, key=None), return_shape=True)
         with fixed_formulas():  # they count a convolution's own operations, not those of a faster form
-            jaxpr, outputs = _tried(where, shape, lambda: call(shape.example()))
+            jaxpr, outputs = _tried(where, shape, first, lambda: call(shape.example()))
         return shape, adapter, jaxpr, outputs
 
     first = make(0)
@@ -150,6 +153,8 @@ def _with_floats_or_integers(use: Callable[[Shape], T], shape: Shape) -> T:
         except Refusal:
             raise
         except UserError:
+            if ASKS_FOR_INTEGERS.search(str(error.__cause__)):
+                raise
             raise error from error.__cause__
 
 
@@ -211,8 +216,15 @@ def _adapt(where: str, module: Any, shape: Shape, seed: int) -> Adapter:
     raise UserError(f"{where}.name: returned a {type(module).__name__}; it must be {kinds}")
 
 
-def _tried(where: str, shape: Shape, work: Callable[[], Any]) -> Any:
-    return blaming_user(f"{where}: the module fails on samples of shape {shape.input_shape}", work)
+def _tried(where: str, shape: Shape, module: Any, work: Callable[[], Any]) -> Any:
+    samples = f"samples of shape {shape.input_shape}"
+    if framework_of(module) == TORCH and len(shape.input_shape) == 3:
+        height, width, channels = shape.input_shape
+        samples = (
+            f"images of shape {(channels, height, width)} (if their axes are mixed up, set "
+            "learning.dataset.params.channels to first or last)"
+        )
+    return blaming_user(f"{where}: the module fails on {samples}", work)
 
 
 def blaming_user(failure: str, work: Callable[[], Any]) -> Any:

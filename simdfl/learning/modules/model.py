@@ -142,6 +142,11 @@ class ModuleModel(Model):
 
     def check_data(self, dataset: Dataset) -> None:
         """Refuse samples that the module would misread, and point out a softmax before the cross-entropy."""
+        if dataset.channels_first and self.adapter.moves_channels:
+            raise UserError(
+                f"learning.model: {self.name} was taken for a JAX model when the images were read, so their axes "
+                "would be mixed up; import torch in that function, or give the module's class"
+            )
         for x in (dataset.x_train, dataset.x_test):
             if self.reads_integers and not np.array_equal(x, np.round(x)):
                 raise UserError(

@@ -38,6 +38,26 @@ def _convolve_narrow(x: Array, kernel: Array, pads: Any) -> Array:
     return _convolve(x, kernel, pads, window_strides=(1, 1))
 
 
+def _sum_of_shifts(
+    x: Array, kernel: Array, pads: Any, *, window_strides: Sides, rhs_dilation: Sides, **_: Any
+) -> Array:
+    x = jnp.pad(x, [(0, 0), *pads, (0, 0)])
+    terms = []
+    for tap in np.ndindex(kernel.shape[:-2]):
+        axes = zip(tap, kernel.shape, x.shape[1:], window_strides, rhs_dilation)
+        reached = [
+            slice(at * spread, length - (side - 1 - at) * spread, step) for at, side, length, step, spread in axes
+        ]
+        terms.append(x[:, *reached] * kernel[tap][0])
+    return sum(terms[1:], terms[0])
+
+
+@functions.in_place_of(_sum_of_shifts)
+def _convolve_depthwise(x: Array, kernel: Array, pads: Any, **options: Any) -> Array:
+    """Convolve each channel alone: as a sum of shifted images, since XLA's own gradient is slow on a CPU."""
+    return _convolve(x, kernel, pads, **options)
+
+
 def _convolution(
     image: Image,
     weight: Array,
@@ -61,6 +81,8 @@ def _convolution(
         lows = [spread * (side - 1) - pad for spread, side, pad in zip(dilation, kernel.shape, padding)]
         pads = [(low, low + more) for low, more in zip(lows, _each(output_padding, axes))]
         options |= {"window_strides": (1,) * axes, "lhs_dilation": stride}
+    elif 1 < groups == x.shape[-1] == kernel.shape[-1]:
+        return ChannelsLast(affine(_convolve_depthwise(x, kernel, pads, **options), None, bias))
     elif axes == 2 and {*stride, *dilation, groups} == {1} and is_narrow(kernel.shape[2:], x.shape[2]):
         return ChannelsLast(affine(_convolve_narrow(x, kernel, pads), None, bias))
     return ChannelsLast(affine(_convolve(x, kernel, pads, **options), None, bias))

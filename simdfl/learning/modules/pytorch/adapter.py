@@ -63,6 +63,8 @@ class TorchAdapter(Adapter):
         If JAX would not compute what torch does.
     """
 
+    moves_channels = True
+
     def __init__(self, where: str, module: torch.nn.Module, example: np.ndarray) -> None:
         self._where = where
         self._type = example.dtype

@@ -27,6 +27,9 @@ PIECE_TOLERANCE, NOISE = 0.1, 1e-4
 """Of one parameter's gradient: a share of its own norm, plus a share of the whole gradient's."""
 NUDGE = 0.05
 """Size of the values that replace a parameter of zeros, which would hide the gradients of earlier layers."""
+SHAKE, SHAKES, SHAKE_MARGIN = 1e-5, 3, 2
+"""The relative change of the weights that stands for rounding, how often it is tried, and its effect's factor."""
+NOT_FINITE = 1e3
 UNIFORM, NORMAL = 0.75, 0.5
 """What every random number is during the comparison, on both sides. Dropout keeps every unit."""
 QUICKLY = {"xla_backend_optimization_level": 0}
@@ -80,12 +83,16 @@ def _hook_at(place: str) -> Refusal:
     return Refusal(f"{place} is a hook on gradients, which JAX would not call; remove it")
 
 
-class _RefusingHooks(TorchFunctionMode):
-    """Refuses the hooks that a forward pass puts on its own tensors."""
+class _Watching(TorchFunctionMode):
+    """Refuses packed sequences, and the hooks that a forward pass puts on its own tensors."""
 
     def __torch_function__(self, function: Any, types: Any, arguments: Any = (), options: Any = None) -> Any:
         if function is torch.Tensor.register_hook:
             raise _hook_at(current_place())
+        if function is torch._pack_padded_sequence:
+            raise Refusal(
+                f"{current_place()} packs sequences, whose shapes depend on data; pad them to one length"
+            )
         return function(*arguments, **options or {})
 
 
@@ -93,7 +100,7 @@ def try_in_torch(module: torch.nn.Module, x: torch.Tensor) -> None:
     """Run a module in torch, and refuse it if its passes are not all alike or if it has its own ``backward``."""
     streams, attributes = [], []
     for _ in range(3):
-        with _RefusingHooks():
+        with _Watching():
             outputs = logits_of(module, x.clone())
         streams.append(foreign_streams())
         attributes.append(_numbers_in(module))
@@ -131,51 +138,84 @@ def _refuse_own_backward(outputs: torch.Tensor) -> None:
 
 
 def compare(module: torch.nn.Module, graph: Graph, x: torch.Tensor) -> None:
-    """Refuse a graph whose output or gradient on the batch x is not that of the module, which this changes."""
-    rng = Rng(0).stream("torch-check")
+    """Refuse a graph whose output or gradient on the batch x is not that of the module, which this changes.
+
+    A deep network can amplify rounding beyond the tolerance. A difference therefore counts only as far as it
+    exceeds how much torch's own results move when the last bits of the weights change.
+    """
+    rng, place = Rng(0).stream("torch-check"), place_of_function(module.forward)
     trained = {name: one for name, one in module.named_parameters() if one.requires_grad}
     for parameter in trained.values():
         if not parameter.any():
             parameter.data = torch.tensor(rng.uniform(-NUDGE, NUDGE, parameter.shape), dtype=torch.float32)
     arrays = {name: as_array(one, name) for name, one in (*module.named_parameters(), *module.named_buffers())}
-    with FixingDraws():
-        outputs = logits_of(module, x.clone())
-    place = place_of_function(module.forward)
-    if not outputs.requires_grad:
-        raise Refusal(f"{place} returns something without a gradient; return the logits")
-    direction = np.asarray(rng.standard_normal(outputs.shape), np.float32)
-    theirs = torch.autograd.grad(outputs, list(trained.values()), torch.tensor(direction), materialize_grads=True)
-
-    def in_jax(arrays: Mapping[str, Array], x: Array) -> tuple[Array, Any]:
-        params = {name: arrays[name] for name in trained}
-        ours, pull_back = jax.vjp(lambda params: graph({**arrays, **params}, x, FixedDraws())[0], params)
-        return ours, pull_back(direction)[0]
-
-    with jax.default_matmul_precision("float32"):
-        our_outputs, ours = jax.jit(in_jax, compiler_options=QUICKLY)(arrays, as_array(x, MODULE))
-    gradients = {name: (ours[name], one.to_dense().numpy()) for name, one in zip(trained, theirs)}
-    if difference := _difference((our_outputs, outputs.detach().numpy()), gradients):
+    theirs = _in_torch(module, trained, x)
+    errors, sizes = (
+        _distances(_in_jax(graph, arrays, list(trained), x), theirs),
+        _distances([0] * len(theirs), theirs),
+    )
+    allowed = np.zeros(len(theirs))
+    for _ in range(SHAKES):
+        if _difference(errors - allowed, sizes, list(trained)) is None:
+            return
+        for name, parameter in trained.items():
+            factors = rng.uniform(1 - SHAKE, 1 + SHAKE, parameter.shape)
+            parameter.data = torch.tensor(arrays[name] * factors, dtype=torch.float32)
+        allowed = np.maximum(allowed, SHAKE_MARGIN * _distances(_in_torch(module, trained, x), theirs))
+    if difference := _difference(errors - allowed, sizes, list(trained)):
         raise Refusal(
             f"{place} gives another {difference} in JAX than in torch; make the forward pass a function of its "
             "input and parameters alone, without .data or tensors kept from earlier passes"
         )
 
 
-def _difference(outputs: tuple[Any, Any], gradients: Mapping[str, tuple[Any, Any]]) -> str | None:
-    """Return what differs among pairs of our values and torch's, if anything does."""
+def _direction(shape: Sequence[int]) -> np.ndarray:
+    """Return the weights of the outputs whose sum is differentiated."""
+    return np.asarray(Rng(0).stream("torch-check-direction").standard_normal(tuple(shape)), np.float32)
 
-    def error_and_size(ours: Any, theirs: Any) -> tuple[float, float]:
-        ours, theirs = (
-            np.nan_to_num(np.asarray(one, np.float64), nan=1, posinf=1, neginf=-1) for one in (ours, theirs)
+
+def _in_torch(module: torch.nn.Module, trained: Mapping[str, torch.Tensor], x: torch.Tensor) -> list[np.ndarray]:
+    """Return the output, and then the gradient of each trained parameter."""
+    with FixingDraws():
+        outputs = logits_of(module, x.clone())
+    if not outputs.requires_grad:
+        raise Refusal(
+            f"{place_of_function(module.forward)} returns something without a gradient; return the logits"
         )
-        return float(np.linalg.norm(ours - theirs)), float(np.linalg.norm(theirs))
+    direction = torch.tensor(_direction(outputs.shape))
+    gradients = torch.autograd.grad(outputs, list(trained.values()), direction, materialize_grads=True)
+    return [one.detach().to_dense().numpy() for one in (outputs, *gradients)]
 
-    error, size = error_and_size(*outputs)
-    if error > TOLERANCE * size:
+
+def _in_jax(graph: Graph, arrays: dict[str, np.ndarray], names: list[str], x: torch.Tensor) -> list[Array]:
+    def compute(arrays: dict[str, Array], x: Array) -> list[Array]:
+        def forward(params: list[Array]) -> Array:
+            return graph(arrays | dict(zip(names, params)), x, FixedDraws())[0]
+
+        outputs, pull_back = jax.vjp(forward, [arrays[name] for name in names])
+        return [outputs, *pull_back(_direction(outputs.shape))[0]]
+
+    with jax.default_matmul_precision("float32"):
+        return list(jax.jit(compute, compiler_options=QUICKLY)(arrays, as_array(x, MODULE)))
+
+
+def _distances(ours: Sequence[Any], theirs: Sequence[Any]) -> np.ndarray:
+    """Return the distance within each pair of arrays; a number that is not finite is far from the others."""
+
+    def finite(array: Any) -> np.ndarray:
+        return np.nan_to_num(np.asarray(array, np.float64), nan=NOT_FINITE, posinf=NOT_FINITE, neginf=-NOT_FINITE)
+
+    return np.array(
+        [np.linalg.norm(finite(one) - finite(other)) for one, other in zip(ours, theirs, strict=True)]
+    )
+
+
+def _difference(errors: np.ndarray, sizes: np.ndarray, names: Sequence[str]) -> str | None:
+    """Return what differs, if anything does; errors and sizes are those of the output and of each gradient."""
+    if errors[0] > TOLERANCE * sizes[0]:
         return "output"
-    pieces = {name: error_and_size(*pair) for name, pair in gradients.items()}
-    whole_error, whole_size = np.linalg.norm(list(pieces.values()), axis=0)
-    for name, (error, size) in pieces.items():
+    whole_size = np.linalg.norm(sizes[1:])
+    for name, error, size in zip(names, errors[1:], sizes[1:]):
         if error > PIECE_TOLERANCE * size + NOISE * whole_size:
             return f"gradient of {name}"
-    return "gradient" if whole_error > TOLERANCE * whole_size else None
+    return "gradient" if np.linalg.norm(errors[1:].clip(0)) > TOLERANCE * whole_size else None

@@ -150,6 +150,8 @@ def first_names(module: torch.nn.Module) -> dict[str, str]:
 
 @cache
 def _lowerings() -> Mapping[Any, Any]:
+    if not hasattr(torch.export, "default_decompositions"):
+        raise Refusal(f"PyTorch {torch.__version__} cannot export as simdfl needs; install version 2.13")
     table = torch.export.default_decompositions()
     return {operator: rule for operator, rule in table.items() if _name_of(operator) not in KEPT}
 

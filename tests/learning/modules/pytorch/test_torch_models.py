@@ -214,6 +214,12 @@ def test_a_final_softmax_is_pointed_out():
         assert [notice.code for notice in notices] == codes
 
 
+def test_images_that_were_read_for_a_jax_model_are_refused():
+    y = np.zeros(6, np.int32)
+    with pytest.raises(UserError, match="taken for a JAX model"):
+        cnn().check_data(Dataset("", X, y, X, y, 10, channels_first=True))
+
+
 def test_a_process_keeps_the_exports_of_a_few_modules_only(monkeypatch):
     monkeypatch.setattr(
         adapter, "_adapters", type(adapter._adapters)(dict.fromkeys(range(adapter.KEPT_ADAPTERS)))

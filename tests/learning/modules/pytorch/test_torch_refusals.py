@@ -9,6 +9,7 @@ import numpy as np
 import pytest
 import torch
 from torch import nn
+from torch.nn.utils.rnn import pack_padded_sequence
 
 from simdfl.errors import UserError
 from simdfl.learning import torch_equivalents
@@ -77,6 +78,7 @@ def refusal(module, shape=(3,)):
         (lambda _, x: x.detach(), "def forward", "without a gradient"),
         (lambda _, x: x * (random.random() < 2), "def forward", "from Python or NumPy"),
         (lambda _, x: x + np.random.rand(), "def forward", "from Python or NumPy"),  # noqa: NPY002
+        (lambda _, x: pack_padded_sequence(x, [4, 4]).data, "pack_padded", "packs sequences"),
         (counting, "def forward", "changes calls in every pass"),
         (remembering, "self.after(", "changes seen"),
         (hooked, "register_hook", "hook on gradients"),
@@ -133,6 +135,20 @@ def test_the_comparison_with_torch_finds_a_wrong_rule_also_behind_a_layer_of_zer
     nn.init.zeros_(module[2].weight)
     monkeypatch.setitem(RULES, "tanh", lambda x: wrong(tanh(x)))
     assert words in refusal(module)
+
+
+def test_the_comparison_allows_for_rounding_that_the_module_amplifies(monkeypatch):
+    exp = RULES["exp"]
+    monkeypatch.setitem(RULES, "exp", lambda x: exp(x) * (1 + 3e-7))
+    assert make_model(Net(lambda _, x: (2e5 * x.exp()).sin()), {}, (3,), 2).n_parameters == 8
+
+
+def test_a_module_for_tokens_gets_the_reason_why_it_fails_on_these():
+    assert "shapes cannot be multiplied" in refusal(nn.Sequential(nn.Embedding(5, 4), nn.Linear(3, 2)))
+
+
+def test_a_module_for_other_images_is_told_their_shape_in_its_own_order():
+    assert re.search(r"shape \(3, 5, 6\).*params.channels", refusal(nn.Conv2d(1, 2, 1), (5, 6, 3)))
 
 
 def test_a_batch_of_one_may_be_squeezed_and_another_failing_size_is_named():

@@ -156,6 +156,7 @@ def images():
         "banded": layer(IMAGES, nn.Conv2d(4, 3, (2, 3), padding=(1, 2))),
         "broad": layer(IMAGES, nn.Conv2d(4, 17, 3, bias=False)),
         "strided": layer(IMAGES, nn.Conv2d(4, 6, (3, 2), (2, 1), (1, 0), (1, 2), groups=2)),
+        "depthwise": layer(IMAGES, nn.Conv2d(4, 4, (3, 2), (2, 3), (1, 0), (1, 2), groups=4)),
         "conv1d": layer(signals, nn.Conv1d(4, 3, 3, 2, 1)),
         "conv3d": layer(volumes, nn.Conv3d(2, 3, (2, 3, 1))),
         "transposed": layer(IMAGES, nn.ConvTranspose2d(4, 3, (3, 2), 2, (1, 0), (1, 0), dilation=(1, 2))),

@@ -25,6 +25,14 @@ DATA = {"learning.dataset": (X[:120], Y[:120], X[120:], Y[120:])}
 OTHER_CPU = {"XLA_FLAGS": "--xla_cpu_max_isa=SSE4_2", "ATEN_CPU_CAPABILITY": "default"}
 
 
+@pytest.fixture(scope="module", autouse=True)
+def in_this_process():
+    """Share torch's import and the exports among the runs; no assertion here depends on the threads of BLAS."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(simdfl, "SETTINGS_HOLD", True)
+        yield
+
+
 def simulate(model, changes=(), **options):
     settings = {"learning.model": model, "learning.model.params": {}} | dict(changes)
     return simdfl.simulate("quick", settings, **{"twin": False} | options)
@@ -118,7 +126,7 @@ OTHER_WAYS = {
 def test_it_learns_in_every_protocol(changes):
     local = LOCAL if changes.get("protocol") in ({"name": "scaffold"}, {"name": "fedbuff"}) else {}
     rate = {"name": "sgd", "learning_rate": 1.0 if local or "learning.partition" in changes else 0.2}
-    run = simulate(nets.Cnn, changes | local | {"protocol.steps": 20, "learning.optimiser": rate})
+    run = simulate(nets.Cnn, changes | local | {"protocol.steps": 40, "learning.optimiser": rate})
     assert run.figures["accuracy"] > 0.4
 
 
@@ -157,7 +165,6 @@ def test_dask_workers_give_the_results_of_this_process(model):
     assert list(there["loss"]) == list(here["loss"])
 
 
-@pytest.mark.slow
 def test_a_portable_run_is_clean_at_level_2_with_another_instruction_set(tmp_path):
     run = simulate(nets.Initialisers, {"protocol.arithmetic.name": "portable"})
     command = [sys.executable, "-m", "simdfl", "audit", str(run.save(tmp_path / "run")), "--level", "2"]

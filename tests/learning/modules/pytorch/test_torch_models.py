@@ -227,3 +227,25 @@ def test_a_process_keeps_the_exports_of_a_few_modules_only(monkeypatch):
     make_model(nn.Linear(3, 2), {}, (3,), 2)
     assert len(adapter._adapters) == adapter.KEPT_ADAPTERS
     assert 0 not in adapter._adapters
+
+
+def test_a_module_whose_frozen_values_change_is_not_taken_from_the_cache():
+    module = nn.Linear(3, 2)
+    module.bias.requires_grad_(False)
+    for value in (1, 2):
+        module.bias.fill_(value)
+        model = make_model(module, {}, (3,), 2)
+        assert model.tensors(first(model))["bias"].tolist() == [value] * 2
+
+
+def test_tokens_that_an_attack_has_moved_beyond_the_table_take_its_nearest_row():
+    model = make_model(nets.Tagger, {}, (3,), 2)
+    moved, nearest = np.float32([[0, 0, -2.2], [0, 0, 31]]), np.float32([[0, 0, 0], [0, 0, 19]])
+    assert np.array_equal(*(kernels.predict(model, first(model), x) for x in (moved, nearest)))
+
+
+@pytest.mark.parametrize(("context", "width"), [(torch.no_grad, 7), (torch.inference_mode, 9)])
+def test_the_caller_may_have_switched_gradients_off(context, width):
+    with context():
+        model = make_model(lambda: nn.Linear(width, 2), {}, (width,), 2)
+    assert model.n_parameters == 2 * width + 2

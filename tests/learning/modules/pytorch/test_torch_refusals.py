@@ -199,3 +199,8 @@ def test_so_does_a_local_optimiser():
 def test_a_loss_of_torch_names_its_equivalent(given, words):
     with pytest.raises(UserError, match=words):
         make_loss(SimpleNamespace(name=given, params={}))
+
+
+def test_a_result_of_another_shape_than_torchs_is_refused_before_it_can_broadcast(monkeypatch):
+    monkeypatch.setitem(RULES, "tanh", lambda x: x[:1])
+    assert "operator tanh with unusual arguments" in refusal(Net(lambda _, x: x + x.tanh()))

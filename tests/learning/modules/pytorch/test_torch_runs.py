@@ -16,6 +16,7 @@ from simdfl.learning import load_dataset
 from simdfl.plugins.protocols import REGISTERED
 from simdfl.protocols.node import Node
 from simdfl.rng import Rng
+from tests.execution.conftest import dask  # noqa: F401
 from tests.learning.modules.pytorch import nets
 
 RNG = np.random.default_rng(0)
@@ -154,15 +155,12 @@ def test_the_runs_of_a_sweep_share_their_exports(named, tmp_path):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("model", [nets.Cnn, nets.perceptron()], ids=["class", "object"])
-def test_dask_workers_give_the_results_of_this_process(model):
-    changes = {"learning.model": model, "learning.model.params": {}}
-    here, there = (
-        simdfl.vary("quick", seeds=2, changes=changes, workers=workers, cores=2, unverified_twin=False).runs
-        for workers in (1, 2)
-    )
+def test_a_dask_worker_gives_the_results_of_this_process(dask):  # noqa: F811
+    models, changes = [nets.Cnn, nets.perceptron()], {"learning.model.params": {}}
+    options = {"changes": changes, "scheduler": dask.address, "unverified_twin": False}
+    there = simdfl.vary("quick", {"learning.model": models}, **options).runs
     assert list(there["outcome"]) == ["completed"] * 2
-    assert list(there["loss"]) == list(here["loss"])
+    assert list(there["loss"]) == [simulate(model).figures["loss"] for model in models]
 
 
 def test_a_portable_run_is_clean_at_level_2_with_another_instruction_set(tmp_path):

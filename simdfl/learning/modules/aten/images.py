@@ -169,6 +169,21 @@ def _adaptive_max_pool(x: Array, sides: Sides) -> Array:
     return x
 
 
+def _resize_bilinearly(x: Array, sides: Sides | None, aligns_corners: bool, factors: Any) -> Array:
+    for axis in (1, 2):
+        old = x.shape[axis]
+        new = sides[axis - 1] if sides else int(old * factors[axis - 1])
+        if new == old:
+            continue
+        if aligns_corners:
+            places = np.arange(new) * (old - 1) / max(new - 1, 1)
+        else:
+            places = (np.arange(new) + 0.5) / (factors[axis - 1] if factors else new / old) - 0.5
+        weights = np.maximum(0, 1 - abs(places.clip(0, old - 1) - np.arange(old)[:, None]))
+        x = (x.swapaxes(axis, -1) @ weights.astype(np.float32)).swapaxes(axis, -1)
+    return x
+
+
 def _without_indices(rule: Any, axes: int, *arguments: Any) -> tuple[Any]:
     return (_pooling(rule, axes, *arguments),)
 
@@ -209,6 +224,7 @@ RULES: Rules = {
     "avg_pool2d": partial(_pooling, _average_pool, 2),
     "avg_pool3d": partial(_pooling, _average_pool, 3),
     "_adaptive_avg_pool2d": partial(_pooling, _adaptive_average_pool, 2),
+    "upsample_bilinear2d.vec": partial(_pooling, _resize_bilinearly, 2),
     "_native_batch_norm_legit_functional": _batch_norm,
     "_native_batch_norm_legit_no_training": lambda *given: _batch_norm(*given[:5], *(False, *given[5:])),
     "_native_batch_norm_legit.no_stats": lambda *given: _batch_norm(*given[:3], *(None, None, *given[3:])),

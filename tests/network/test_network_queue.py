@@ -127,6 +127,7 @@ class Shelf:
 
     def __init__(self, *batches):
         self.batches = list(batches)
+        self.listened = []
 
     def count(self):
         return len(self.batches)
@@ -139,7 +140,7 @@ class Shelf:
         pass
 
     def listen(self, topic):
-        pass
+        self.listened.append(topic)
 
 
 def batch(topic, *senders):
@@ -158,6 +159,14 @@ def test_an_inbox_takes_a_batch_in_arrival_order_and_keeps_each_senders_first_me
     inbox.take_from(Shelf(batch("X", 9, 8), batch("Y", 7, 4)))
     assert contents(inbox, "X") == [(3, 0), (1, 1), (2, 2), (9, 0), (8, 1)]
     assert contents(inbox, "Y") == [(5, 0), (4, 1), (7, 0)]
+
+
+def test_an_inbox_lets_nothing_be_kept_back_that_it_must_check():
+    inbox, shelf = Inbox(Environment()), Shelf()
     inbox.admit("Z", lambda step, sender, message: sender != 6)
-    inbox.take_from(Shelf(batch("Z", 5, 6, 4, 5)))
+    inbox.take_from(shelf)
+    inbox.admit("LATER", lambda step, sender, message: True)
+    assert shelf.listened == ["Z", "LATER"]
+    for sender, message in zip(*batch("Z", 5, 6, 4, 5)):
+        inbox.deliver("Z", 0, sender, message)
     assert contents(inbox, "Z") == [(5, 0), (4, 2)]

@@ -155,11 +155,11 @@ def test_texts_and_dates_are_rounded_correctly():
 
 def test_data_that_depend_on_a_library_are_refused_by_name():
     def pictures(kind):
-        Image.new("RGB", (2, 2)).save(file := io.BytesIO(), kind)
+        Image.new("RGB", (8, 8)).save(file := io.BytesIO(), kind)
         return pd.DataFrame({"image": [{"bytes": file.getvalue(), "path": None}] * 8, "label": [0, 1] * 4})
 
-    assert load_dataset(pictures("PNG"), {}, stream()).input_shape == (2, 2, 3)
-    assert load_dataset(pictures("JPEG"), {}, Rng(1).stream("test")).input_shape == (2, 2, 3)
+    assert load_dataset(pictures("PNG"), {}, stream()).input_shape == (8, 8, 3)
+    assert load_dataset(pictures("JPEG"), {}, Rng(1).stream("test")).input_shape == (8, 8, 3)
     with pytest.raises(UserError, match="JPEG"):
         load_dataset(pictures("JPEG"), {}, stream())
     with pytest.raises(UserError, match="python_reference"):

@@ -19,22 +19,28 @@ def lists_neighbours(rows: Sequence[Sequence[Any]], name: str) -> bool:
     Raises
     ------
     TopologyError
-        If both readings fit, and give different graphs.
+        If both readings fit and give different graphs, or if neither fits well.
     """
     numbered = _as_node_numbers(rows)
     if numbered is None:
         return False
     arcs = {(node, other) for node, row in enumerate(numbered) for other in row}
-    is_mutual = all((b, a) in arcs and a != b for a, b in arcs) and len(arcs) == sum(map(len, rows))
+    links = {(a, b) for a, b in arcs if a != b}
+    n_loops = len(arcs) - len(links)  # each node may count among its own neighbours
+    is_mutual = all((b, a) in links for a, b in links) and len(arcs) == sum(map(len, rows))
     widths = set(map(len, rows))
     if not widths <= {2, 3}:
         return True
-    if is_mutual and len(widths) == 1:
-        require(
-            set(map(frozenset, arcs)) == {frozenset(row[:2]) for row in numbered},
-            f'{name}: its rows could be links, or the neighbours of one node each; write them as {{"edges": '
-            '[[0, 1], …]}, or as {"0": [1, 2], …}',
-        )
+    if len(widths) == 1:
+        is_mutual = is_mutual and n_loops in (0, len(rows))
+        is_clear = not is_mutual or set(map(frozenset, links)) == {frozenset(row[:2]) for row in numbered}
+    else:
+        is_clear = is_mutual
+    require(
+        is_clear,
+        f'{name}: its rows could be links, or the neighbours of one node each; write them as {{"edges": '
+        '[[0, 1], …]}, or as {"0": [1, 2], …}',
+    )
     return is_mutual
 
 

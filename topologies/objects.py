@@ -68,7 +68,12 @@ def _rows(given: Any, value: str) -> list[dict[Any, Any]]:
     if all(isinstance(one, Mapping) for one in given):
         return list(map(dict, given))
     is_matrix = all(len(one) == len(given) and not isinstance(next(iter(one)), str) for one in given)
-    return [] if is_matrix or any(len(one) not in (2, 3) for one in given) else [row(*one) for one in given]
+    if is_matrix or any(len(one) not in (2, 3) for one in given):
+        return []
+    thirds = [third for one in given for third in list(one)[2:]]
+    if any(isinstance(third, (list, tuple)) for third in thirds):  # a matrix or three links, and no link's value
+        return []
+    return [row(*one) for one in given]
 
 
 def _unwrapped(given: Any) -> Any:

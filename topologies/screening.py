@@ -17,7 +17,7 @@ from simdfl.tabular.parquet import PARQUET, parquet_shape
 from simdfl.tabular.rows import PIECE_BYTES, unpacking
 from simdfl.tabular.sizes import check_size, too_large
 from topologies.errors import TopologyError
-from topologies.formats import LINK_MARKS, format_of, links_in
+from topologies.formats import LINK_MARKS, NPY, format_of, links_in
 from topologies.sizes import FILE_BYTES, check_links
 
 WIDE = 1000
@@ -51,7 +51,7 @@ def _least_links(content: BinaryIO, name: str) -> int:
     if len(head) < PIECE_BYTES:
         return 0
     pieces = chain([head], _pieces(content, name))
-    if head.startswith(b"\x93NUMPY"):
+    if head.startswith(NPY):
         with suppress(Exception):  # NumPy parses the header as Python; the reader tells what is wrong
             if content.seek(0, io.SEEK_END) <= FILE_BYTES:
                 content.seek(0)

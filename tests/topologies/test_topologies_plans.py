@@ -10,8 +10,9 @@ from scipy.sparse import csr_array
 
 import topologies
 from simdfl.errors import UserError
+from simdfl.notices import collecting
 from simdfl.rng import Rng
-from simdfl.scenario import load
+from simdfl.scenario import load, scenario_digest
 from simdfl.scenario.from_python import load_given
 from simdfl.simulation.assembly.overlay import draw_overlay
 from simdfl.simulation.setups.gossip import most_byzantine_sources
@@ -102,7 +103,9 @@ def test_listed_files_are_matched_by_name_and_count_by_their_content(tmp_path):
     (tmp_path / "odd.edges").write_text("west north\nwest east\n")
     (tmp_path / "s.yaml").write_text("name: s\nprotocol: {name: gossip_sgd}\ntopology: [even.edges, odd.edges]\n")
     scenario = load(tmp_path / "s.yaml").scenario
-    overlay = draw_overlay(scenario, frozenset(), Rng(1))
+    with collecting() as said:
+        overlay = draw_overlay(scenario, frozenset(), Rng(1))
+    assert "even.edges has only 2 of the 3 nodes" in " ".join(said)
     assert names_of(overlay, range(scenario.peers.count)) == ["east", "north", "west"]
     assert [overlay.graph["plan"].targets(step, 0) for step in range(3)] == [(1,), (2,), (1,)]
     (tmp_path / "even.edges").write_text("north west\n")
@@ -239,3 +242,57 @@ def test_a_function_s_kwargs_are_no_parameter_and_networkx_s_generators_can_be_n
     assert list(overlay_of(drawn).edges) == list(overlay_of(drawn).edges)
     with pytest.raises(UserError, match=r"takes no number of nodes"):
         overlay_of("networkx:petersen_graph")
+
+
+@pytest.mark.parametrize(
+    "topology", ["mixing_matrix, params: {matrix: W}", "graph_sequence, params: {graphs: [W]}"]
+)
+def test_a_file_without_an_ending_is_found_beside_the_scenario_and_is_in_its_digest(tmp_path, topology):
+    (tmp_path / "s.yaml").write_text(f"name: s\nprotocol: {{name: gossip_sgd}}\ntopology: {{name: {topology}}}\n")
+    digests = set()
+    for matrix in (np.full((4, 4), 0.25), (1 - np.eye(4)) / 3):
+        np.savetxt(tmp_path / "W", matrix)
+        scenario = load(tmp_path / "s.yaml").scenario
+        assert scenario.peers.count == 4
+        digests.add(scenario_digest(scenario))
+    assert len(digests) == 2
+
+
+def test_neighbours_that_include_the_node_are_no_weighted_links():
+    chain = as_graph([[0, 1], [0, 1, 2], [1, 2, 3], [2, 3, 4], [3, 4]], "it")
+    assert sorted(as_overlay(chain, "it").edges) == CHAIN
+    for rows in ([[0, 1, 4], [0, 1, 2], [1, 2, 3], [2, 3, 4], [0, 3, 4]], [[1, 2], [2, 3, 0], [3, 0], [0, 1]]):
+        with pytest.raises(TopologyError, match="could be links"):
+            as_graph(rows, "it")
+
+
+def test_graphs_of_different_sizes_are_refused_or_announced():
+    for form in (np.asarray, csr_array):
+        with pytest.raises(TopologyError, match="graph 1 has 3 rows and graph 0 has 4"):
+            read_sequence([form(np.ones((4, 4))), form(np.ones((3, 3)))])
+    assert "only 3 of the 4 nodes" in read_sequence([nx.path_graph(4), nx.path_graph(3)]).graph["notes"][0]
+
+
+def test_the_advice_on_matrices_can_be_followed():
+    with collecting() as said:
+        overlay_of({"name": "mixing_matrix", "params": {"matrix": [[1, 0, 0], [0.5, 0.5, 0], [0, 0.5, 0.5]]}})
+    assert "W[j, i]" in " ".join(said)
+    assert "params.directed" not in " ".join(said)
+    params = {"graphs": [np.full((3, 3), 5.0)] * 2, "attributes": {"weight": "latency_ms"}}
+    assert all(
+        values for _, _, values in overlay_of({"name": "graph_sequence", "params": params}).edges(data=True)
+    )
+
+
+@pytest.mark.parametrize(
+    ("topology", "cure"),
+    [
+        (dict(enumerate(MATCHINGS)), "graph_sequence"),
+        ([[(0, 1), (2, 3)], [(1, 2), (3, 0)]], "graph_sequence"),
+        ([W.tolist(), W.tolist()], "graph_sequence"),
+        ({"name": "graph_sequence", "params": {"graphs": ["ring", "complete"]}}, "no names of topologies"),
+    ],
+)
+def test_other_forms_of_a_sequence_are_refused_with_the_cure(topology, cure):
+    with pytest.raises(UserError, match=cure):
+        overlay_of(topology)

@@ -174,7 +174,7 @@ def _file_at(tree: Tree, path: Path, text: str) -> NamedFile | None:
         is_meant = (
             names_data or key in FILE_KEYS or (is_parameter and FILE_PARAMETER.fullmatch(words[-1]) is not None)
         )
-    may_be = bool(ending) and is_parameter
+    may_be = (bool(ending) and is_parameter) or _is_whole_graph(key, path)
     if key in NAME_OR_FILE_KEYS:
         may_be = bool(ending) or not _is_name(key, text)
     if not (is_meant or may_be or key in FOLDER_KEYS) or not text.strip() or "\0" in text:
@@ -190,6 +190,11 @@ def _file_at(tree: Tree, path: Path, text: str) -> NamedFile | None:
         except UserError as error:
             raise UserError(f"{tree.origin(path).at(path)}: {error}") from error
     return file if is_meant or file.path is not None else None
+
+
+def _is_whole_graph(key: str, path: Path) -> bool:
+    """Return whether a text stands for a graph or matrix, and not for a node or number within one."""
+    return key in GRAPH_KEYS and not all(isinstance(part, int) for part in path[-2:])
 
 
 def _is_name(key: str, text: str) -> bool:

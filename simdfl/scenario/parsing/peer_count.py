@@ -32,6 +32,7 @@ FEWEST_NUMBERED = 4
 """A table of fewer numbered devices is about some of the peers, and does not give their number."""
 LINE_BYTES = 1_000
 """Of a table's line at most, while its beginning is looked at."""
+AS_SEQUENCE = "for a graph in each step, give a list as in {name: graph_sequence, params: {graphs: […]}}"
 LARGE_BYTES = 500_000
 """A graph file of more is compared with the number of peers at once, before anything else is set up."""
 
@@ -53,7 +54,7 @@ def with_own_peers(tree: Tree) -> dict[str, Any]:
     if isinstance(topology, list):
         raise UserError(
             f"{tree.origin(('topology',)).at(('topology',))}: got a list; save the links or the matrix as a file "
-            "and name that, or list one file for each step"
+            f"and name that; {AS_SEQUENCE}"
         )
     topology = {"name": topology} if isinstance(topology, NamedFile) else topology
     if isinstance(topology, dict) and isinstance(topology.get("name"), NamedFile):
@@ -91,7 +92,8 @@ def _as_graph(tree: Tree, name: Reference) -> Reference:
     try:
         return Reference(as_graph(given, "the graph"))
     except TopologyError as error:
-        raise UserError(f"{tree.origin(('topology',)).at(('topology',))}: {error}") from error
+        other = f"; {AS_SEQUENCE}" if isinstance(given, (list, tuple, dict)) else ""
+        raise UserError(f"{tree.origin(('topology',)).at(('topology',))}: {error}{other}") from error
 
 
 def _sites(learning: Any) -> int:

@@ -62,11 +62,11 @@ def draw_overlay(scenario: Scenario, byzantine: frozenset[int], rng: Rng) -> nx.
                 return draw_overlay(scenario.model_copy(update={"topology": Topology()}), byzantine, rng)
             raise UserError(f"topology: {error}") from error
         if is_honest_connected(overlay, set(byzantine)):
-            return _told(overlay, scenario)
+            return _for_protocol(overlay, scenario)
         first = overlay if first is None else first
     assert first is not None
     if not traits_of(scenario.protocol.name).uses("topology"):  # it runs on what arrives
-        return _told(first, scenario)
+        return _for_protocol(first, scenario)
     is_fixed = is_fixed or nx.utils.edges_equal(first.edges, overlay.edges)
     raise _cut(first, scenario, byzantine, is_fixed).cured_by(_harmless_places(first, scenario))
 
@@ -139,8 +139,16 @@ def _peers(overlay: nx.Graph, peers: list[int]) -> str:
     return listed(peer if name == str(peer) else f"{peer} ({name})" for peer, name in named)
 
 
-def _told(overlay: nx.Graph, scenario: Scenario) -> nx.Graph:
-    """Return the overlay, having said what was assumed of the graph and what becomes of its directions."""
+def _for_protocol(overlay: nx.Graph, scenario: Scenario) -> nx.Graph:
+    """Return the overlay, without its plan if the protocol follows none."""
+    _tell(overlay, scenario)
+    if not traits_of(scenario.protocol.name).follows_directions:
+        overlay.graph.pop(PLAN, None)
+    return overlay
+
+
+def _tell(overlay: nx.Graph, scenario: Scenario) -> None:
+    """Say what was assumed of the graph and what becomes of its directions."""
     for note in overlay.graph.get("notes", ()):
         notify(note, INPUT_NOTE, "topology")
     one_way, protocol = one_way_links(overlay), scenario.protocol.name
@@ -153,7 +161,7 @@ def _told(overlay: nx.Graph, scenario: Scenario) -> nx.Graph:
             "topology",
         )
     if PLAN in overlay.graph and not traits.follows_directions:
-        what = "the matrix's weights have" if overlay.graph.pop(PLAN).has_own_weights else "the graphs' order has"
+        what = "the matrix's weights have" if overlay.graph[PLAN].has_own_weights else "the graphs' order has"
         notify(
             f"topology: {what} no effect in {protocol!r}, whose peers do not mix with their neighbours; it gets "
             "the links of all steps at once.",
@@ -176,14 +184,15 @@ def _told(overlay: nx.Graph, scenario: Scenario) -> nx.Graph:
             "topology",
         )
         if apart:
+            cure = "topology.params.directed: false ignores the directions"
+            if PLAN in overlay.graph and overlay.graph[PLAN].has_own_weights:
+                cure = "give W[j, i] a positive weight wherever W[i, j] has one"
             notify(
                 f"topology: the graph is not strongly connected, so the peers {_peers(overlay, apart)} never "
-                "hear "
-                "from the others or are never heard; topology.params.directed: false ignores the directions.",
+                f"hear from the others or are never heard; {cure}.",
                 "not_strongly_connected",
                 "topology",
             )
-    return overlay
 
 
 def make_routes(scenario: Scenario, overlay: nx.Graph) -> Routes | None:

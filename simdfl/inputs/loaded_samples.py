@@ -22,7 +22,7 @@ from simdfl.units import format_bytes
 WHERE = "learning.dataset"
 LABEL_KEYS = ("label", "labels", "target", "y")
 WHOLE_SAMPLERS = ("SequentialSampler", "RandomSampler", "WeightedRandomSampler")
-"""Those of PyTorch that draw from all samples."""
+"""Those of PyTorch that draw from all samples of their source, or from all that have a weight."""
 READ_TOGETHER = 256
 
 
@@ -30,8 +30,29 @@ class Batches(tuple[Any, Any]):
     """The samples and labels of a ``DataLoader``."""
 
 
-def read_once(data: Any) -> Any:
-    """Return data with their samples in place of each loader, stream, transform or image's path in them."""
+class Samples:
+    """The items of a map-style ``Dataset``, with arrays for tensors; a list could be taken for sites."""
+
+    def __init__(self, items: Iterable[Any]) -> None:
+        self._items = list(items)
+
+    def __len__(self) -> int:
+        """Return the number of samples."""
+        return len(self._items)
+
+    def __getitem__(self, index: int) -> Any:
+        """Return one sample."""
+        return self._items[index]
+
+
+def read_once(data: Any, keeps_datasets: bool = False) -> Any:
+    """Return data with their samples in place of each loader, stream, transform or image's path in them.
+
+    A parameter `keeps_datasets` of PyTorch, as a user's own code may need their type.
+    """
+    if _is_map_style(data) and in_force().reads_images and not keeps_datasets:
+        with _seeded_torch():
+            return Samples(_bounded(_items(data), is_stream=False))
     if _is_of(data, "torch.utils.data", "DataLoader"):
         with _seeded_torch():
             return Batches(_joined(_batches(data)))
@@ -46,7 +67,7 @@ def read_once(data: Any) -> Any:
     parts = list(data.values()) if isinstance(data, Mapping) else data
     if not isinstance(parts, (list, tuple)) or not parts or not _may_hold_loader(parts[0]):
         return data
-    read = [read_once(part) for part in parts]
+    read = [read_once(part, keeps_datasets) for part in parts]
     if all(new is old for new, old in zip(read, parts)):
         return data
     return (
@@ -74,8 +95,41 @@ def _is_of(value: Any, module: str, name: str) -> bool:
     return isinstance(kind, type) and isinstance(value, kind)
 
 
+def _is_map_style(data: Any) -> bool:
+    is_stream = _is_of(data, "torch.utils.data", "IterableDataset")
+    return _is_of(data, "torch.utils.data", "Dataset") and hasattr(data, "__len__") and not is_stream
+
+
+def _items(dataset: Any) -> Iterator[Any]:
+    for index in range(len(dataset)):
+        item = dataset[index]
+        if isinstance(item, (tuple, list)) and len(item) != 2 and any(hasattr(one, "detach") for one in item):
+            raise UserError(
+                f"{WHERE}: an item of the Dataset has {len(item)} parts; let it be (sample, label), as in "
+                "TensorDataset(x, y)"
+            )
+        yield _in_memory(item)
+
+
+def _in_memory(value: Any) -> Any:
+    """Return a sample that depends on no open file, and on no tensor of which it is a view."""
+    import numpy as np
+
+    if isinstance(value, Mapping):
+        return {key: _in_memory(part) for key, part in value.items()}
+    if isinstance(value, (tuple, list)):
+        return (tuple if isinstance(value, tuple) else list)(map(_in_memory, value))
+    if hasattr(value, "getbands"):
+        value.load()
+    if not hasattr(value, "detach"):
+        return value
+    return np.asarray(_on_host(value)).copy()[()]
+
+
 def _may_hold_loader(part: Any) -> bool:
     """Return False for the first of many samples or rows, which need not be looked at one by one."""
+    if _is_map_style(part):
+        return True
     return hasattr(part, "__iter__") and not isinstance(part, (str, bytes)) and not hasattr(part, "ndim")
 
 
@@ -102,7 +156,8 @@ def _batches(loader: Any) -> Iterator[Any]:
     sampler = getattr(loader.batch_sampler, "sampler", None)
     if type(sampler).__name__ in WHOLE_SAMPLERS:
         weights = getattr(sampler, "weights", None)
-        indices = list(range(len(dataset))) if weights is None else weights.nonzero().flatten().tolist()
+        source = getattr(sampler, "data_source", dataset)
+        indices = list(range(len(source))) if weights is None else weights.nonzero().flatten().tolist()
     else:
         drawn = sampler or (index for batch in loader.batch_sampler for index in batch)
         indices = sorted(set(map(int, drawn)))
@@ -158,11 +213,11 @@ def _size_bytes(value: Any) -> int:
     return 4 * int(value.numel() if hasattr(value, "numel") else getattr(value, "size", 1))
 
 
-def _bounded(samples: Iterable[Any]) -> Iterator[Any]:
+def _bounded(samples: Iterable[Any], is_stream: bool = True) -> Iterator[Any]:
     size_bytes = 0
     for count, sample in enumerate(samples, 1):
         size_bytes += _size_bytes(sample)
-        _check_limits(count, size_bytes)
+        _check_limits(count if is_stream else 0, size_bytes)
         yield sample
 
 

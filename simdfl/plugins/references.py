@@ -174,9 +174,9 @@ def name_objects(value: Any, key: str = "", in_params: bool = False) -> Any:
     ):
         return path_of(value, key)
     if section in DATA_KEYS:
-        value = _as_builtin(read_once(value))
+        value = _as_builtin(read_once(value, keeps_datasets=in_params))
     elif section == "test" and in_params:
-        value = read_once(value)
+        value = read_once(value, keeps_datasets=True)
     elif _stands_for_list(value, section, in_params):
         value = value.tolist() if hasattr(value, "tolist") else list(value)
     if section == "dataset" and _are_files_by_site(value):

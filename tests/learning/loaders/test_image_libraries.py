@@ -170,3 +170,30 @@ def test_a_torch_module_is_told_from_a_jax_model(torch):
 
     models = (Net, Net(1, 1), lambda: Net(1, 1), lambda: torch.nn.Flatten(), "cnn", lambda: np.zeros(1))
     assert [is_own_jax_model(model) for model in models] == [False] * 5 + [True]
+
+
+def test_a_dataset_that_opens_files_counts_by_its_samples(torch, tmp_path):
+    class Files(torch.utils.data.Dataset):
+        def __len__(self):
+            return 6
+
+        def __getitem__(self, index):
+            return torch.from_numpy(np.load(tmp_path / "x.npy")[index]) + torch.rand(2), index % 2
+
+    names = []
+    for value in (0, 0, 5):
+        np.save(tmp_path / "x.npy", np.full((6, 2), value, np.float32))
+        names.append(
+            [scenario_of(data).learning.dataset.name for data in (Files(), {"a": Files(), "b": Files()})]
+        )
+    assert names[0] == names[1]
+    assert not set(names[0]) & set(names[2])
+    assert set(np.floor(load(Files())[0].x_train).flat) == {5}
+
+
+def test_a_sampler_of_a_range_reads_only_that_and_triples_are_refused(torch):
+    tools, tensors = torch.utils.data, _tensors(torch)
+    data, _ = load(tools.DataLoader(tensors, 4, sampler=tools.SequentialSampler(range(6))))
+    assert sorted(shades(data.x_train) + shades(data.x_test)) == list(range(6))
+    with pytest.raises(UserError, match=r"has 3 parts; let it be \(sample, label\)"):
+        load(tools.TensorDataset(*tensors.tensors, torch.arange(12)))

@@ -12,7 +12,7 @@ from simdfl.errors import UserError
 from simdfl.inputs.data_folders import names_in
 from simdfl.inputs.named_files import NamedFile
 from simdfl.inputs.sites import FileKey, natural_key
-from simdfl.inputs.split_names import PUNCTUATION, ROLES, WORD
+from simdfl.inputs.split_names import PUNCTUATION, ROLES, SHORT_WORDS, WORD, spelled_out, words_of
 
 NPY = b"\x93NUMPY"
 """The first bytes of an ``.npy`` file."""
@@ -71,15 +71,26 @@ def pair_arrays(files: Mapping[str, NamedFile], features: str | None = None, lab
     found: dict[str, tuple[list[Stored], list[Stored]]] = defaultdict(lambda: ([], []))
     unused = []
     for name, stored in arrays.items():
-        if (part := _without(name, label, LABEL_WORDS)) is not None:
+        if words_of(name)[-1:] == ("names",) and name.rpartition("/")[2] not in (features, label):
+            unused.append(stored)  # such as scikit-learn's target_names
+        elif (part := _without(name, label, LABEL_WORDS)) is not None:
             found[part][1].append(stored)
         elif (part := _without(name, features, SAMPLE_WORDS)) is not None:
             found[part][0].append(stored)
         else:
             unused.append(stored)
+    found = {spelled: found[part] for part, spelled in spelled_out(found).items()}
     complete = {part: (x[0], y[0]) for part, (x, y) in found.items() if len(x) == len(y) == 1}
     # The test samples of a contest come without labels.
     lone = {part: x for part, (x, y) in found.items() if not y and part.rpartition("/")[2].lower() in ROLES}
+    if features and label:  # other arrays may have the stated words in their names, as target_ids has
+        halves = {
+            part: x + y
+            for part, (x, y) in found.items()
+            if not (x and y) and ROLES.keys().isdisjoint(words_of(part))
+        }
+        paired_files = {x.file for x, _ in complete.values()}
+        lone |= {part: half for part, half in halves.items() if paired_files.issuperset(one.file for one in half)}
     if not complete or len(complete) + len(lone) < len(found):
         given = ", ".join(map(str, arrays.values()))
         raise UserError(
@@ -99,7 +110,8 @@ def _without(name: str, stated: str | None, usual: tuple[str, ...]) -> str | Non
     """
     folder, _, last = name.rpartition("/")
     spans = [word.span() for word in WORD.finditer(last)]
-    spans += [(0, 1)] * (last[1:].lower() in ROLES) + [(len(last) - 1, len(last))] * (last[:-1].lower() in ROLES)
+    roles = {*ROLES, *SHORT_WORDS}
+    spans += [(0, 1)] * (last[1:].lower() in roles) + [(len(last) - 1, len(last))] * (last[:-1].lower() in roles)
     if stated is not None:
         starts, ends = {0, *(start for start, _ in spans)}, {len(last), *(end for _, end in spans)}
         spans = [(start, end) for start in sorted(starts) for end in sorted(ends)]

@@ -16,7 +16,7 @@ from simdfl.errors import UserError
 from simdfl.inputs.data_folders import PACKED, names_in
 from simdfl.inputs.named_files import NamedFile
 from simdfl.inputs.sites import by_site, natural_key
-from simdfl.inputs.split_names import ROLES, TRAIN, words_of
+from simdfl.inputs.split_names import ROLES, TRAIN, roles_among, splits_among, words_of
 
 IMAGE_ENDINGS = (
     ".png",
@@ -122,8 +122,17 @@ def _folders(name: str) -> Folders:
     return tuple(name.split("/")[:-1])
 
 
-def _is_split(folder: str) -> bool:
-    return folder.lower() in ROLES
+def _splits_in(leaves: Collection[Folders]) -> set[str]:
+    """Return the names of the folders that are splits, as those of the same depth show."""
+    by_depth = defaultdict(set)
+    for leaf in leaves:
+        for depth, folder in enumerate(leaf):
+            by_depth[depth].add(folder)
+    return {name for names in by_depth.values() for name in splits_among(names)}
+
+
+def _roles(folders: Folders) -> set[str]:
+    return {ROLES[word] for folder in folders for word in words_of(folder) if word in ROLES}
 
 
 def _shared_depth(paths: Collection[Folders]) -> int:
@@ -143,25 +152,20 @@ def _by_part(places: dict[str, Folders]) -> dict[str, list[str]]:
 
 def _of_images(images: list[str], title: str, class_folders: ClassFolders) -> Layout:
     leaves = {_folders(name) for name in images}
+    splits = _splits_in(leaves)
+    leaves -= _unlabelled(leaves, splits, class_folders)
     shared = _shared_depth(leaves)
-    deepest = max(map(len, leaves))
-    # Such as a preview beside the classes, or the test images of a contest.
-    unlabelled = {leaf for leaf in leaves if len(leaf) < deepest and all(map(_is_split, leaf[shared:]))}
-    leaves -= unlabelled
-    shared = _shared_depth(leaves)
-    if all(all(map(_is_split, leaf[shared:])) for leaf in leaves):
-        raise UserError(
-            f"{title}: its images are in no subfolders of two or more classes; sort them as in {title}/CLASS/"
-            "1.png, or list them in a metadata.csv with the columns file_name and label"
-        )
+    if all(splits.issuperset(leaf[shared:]) for leaf in leaves):
+        raise _no_classes(title)
     if class_folders == "outer":
-        levels = {leaf: _outer_level(leaf, shared) for leaf in leaves}
+        levels = {leaf: _outer_level(leaf, shared, splits) for leaf in leaves}
     else:
-        ends_with_split = all(leaf and _is_split(leaf[-1]) for leaf in leaves)
+        ends_with_split = all(leaf and leaf[-1] in splits for leaf in leaves)
         levels = {leaf: len(leaf) - 1 - ends_with_split for leaf in leaves}
-    places = {leaf: _place(leaf, level, class_folders) for leaf, level in levels.items()}
+    places = {leaf: _place(leaf, level, class_folders, splits) for leaf, level in levels.items()}
     if class_folders is None:
         _refuse_doubtful(title, levels, places)
+    _check_classes(title, levels, places, splits)
     labelled = {name: _folders(name) for name in images if _folders(name) in leaves}
     return Layout(
         "images",
@@ -171,22 +175,75 @@ def _of_images(images: list[str], title: str, class_folders: ClassFolders) -> La
     )
 
 
-def _outer_level(leaf: Folders, shared: int) -> int:
-    return next((level for level in range(shared, len(leaf)) if not _is_split(leaf[level])), len(leaf) - 1)
+def _no_classes(title: str) -> UserError:
+    return UserError(
+        f"{title}: its images are in no subfolders of two or more classes; sort them as in {title}/CLASS/"
+        "1.png, or list them in a metadata.csv with the columns file_name and label"
+    )
 
 
-def _place(leaf: Folders, level: int, class_folders: ClassFolders) -> Folders:
+def _unlabelled(leaves: set[Folders], splits: set[str], class_folders: ClassFolders) -> set[Folders]:
+    """Return the folders whose images have no class, such as previews or the test images of a contest."""
+    shared, deepest = _shared_depth(leaves), max(map(len, leaves))
+    shallow = {leaf for leaf in leaves if len(leaf) < deepest}
+    found = {leaf for leaf in shallow if splits.issuperset(leaf[shared:])}
+    if class_folders != "outer":  # images beside the classes of a site
+        found |= leaves & {leaf[:-1] for leaf in leaves if leaf and leaf[-1] not in splits}
+    leaves = leaves - found
+    shared = _shared_depth(leaves)
+    outer = {leaf[shared] for leaf in leaves if len(leaf) > shared + 1}
+    roles = _roles(tuple(outer & splits))
+    if TRAIN in roles and len(roles) > 1:  # such as seg_pred beside seg_train and seg_test
+        beside = leaves if class_folders == "outer" else leaves & shallow
+        found |= {leaf for leaf in beside if splits.isdisjoint(leaf[shared:])}
+    elif class_folders == "inner" and outer - splits:  # a site without classes
+        found |= {leaf for leaf in leaves if len(leaf) == shared + 1}
+    return found
+
+
+def _outer_level(leaf: Folders, shared: int, splits: set[str]) -> int:
+    return next((level for level in range(shared, len(leaf)) if leaf[level] not in splits), len(leaf) - 1)
+
+
+def _place(leaf: Folders, level: int, class_folders: ClassFolders, splits: set[str]) -> Folders:
     """Return the folders that say to which part a class's images belong."""
     below = leaf[level + 1 :]
-    return leaf[:level] + (tuple(filter(_is_split, below)) if class_folders == "outer" else below)
+    return leaf[:level] + (tuple(one for one in below if one in splits) if class_folders == "outer" else below)
+
+
+def _check_classes(
+    title: str, levels: dict[Folders, int], places: dict[Folders, Folders], splits: set[str]
+) -> None:
+    """Refuse classes that are all named as splits, and test images in folders that name no class."""
+    classes = {leaf[level] for leaf, level in levels.items()}
+    if len(roles_among(classes)) == len(classes):
+        raise UserError(
+            f"{title}: its classes would be {', '.join(sorted(classes)):.80}, which are named as splits; "
+            f"sort the images as in {title}/train/CLASS/1.png and {title}/test/CLASS/1.png"
+        )
+    shared = _shared_depth(set(places.values()))
+    by_place = defaultdict(set)
+    for leaf, place in places.items():
+        by_place[place].add(leaf[levels[leaf]])
+    held = [place for place in by_place if _roles(tuple(splits.intersection(place[shared:]))) - {TRAIN}]
+    trained = [place for place in by_place if place not in held]
+    known = {name for place in trained for name in by_place[place]}
+    for place in sorted(held):
+        if known and known.isdisjoint(by_place[place]):
+            is_one_folder = len(trained) == 1 and any(leaf[: levels[leaf]] == trained[0] for leaf in levels)
+            alone = f"name {'/'.join((title, *trained[0]))}/ alone"
+            cure = alone if is_one_folder and len(trained[0]) > shared else "move them out of the folder"
+            raise UserError(
+                f"{title}: the images in {'/'.join(place)} are in no folder of a class that is trained on; "
+                f"{cure}, or sort them by class"
+            )
 
 
 def _refuse_doubtful(title: str, levels: dict[Folders, int], places: dict[Folders, Folders]) -> None:
     """Refuse folders of which the outer ones could as well be classes as sites."""
     classes_by_site = defaultdict(set)
     for leaf, place in places.items():
-        roles = {ROLES.get(word) for folder in place for word in words_of(folder)} - {None}
-        if roles <= {TRAIN}:
+        if _roles(place) <= {TRAIN}:
             classes_by_site[place].add(leaf[levels[leaf]])
     classes = [name for names in classes_by_site.values() for name in names]
     is_uneven = len(set(map(len, classes_by_site))) > 1

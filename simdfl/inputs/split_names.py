@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import re
 from collections import Counter, defaultdict
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import reduce
 from operator import and_
@@ -25,6 +26,10 @@ WORD = re.compile(r"(?i:h[eo]ld[ _-]?out|train[_-]?val(?![^/]))|[A-Z]+(?![^\W\d_
 """A word ends at punctuation, at a digit, and before a capital as in ``eastTrain``."""
 ENDING = re.compile(r"(\.[a-z]+)?(\.(gz|bz2|xz|zip))?$", re.IGNORECASE)
 PUNCTUATION = " _-.=()[]"
+FILLERS = ("set", "data", "dataset", "images")
+"""Words that tell no two splits apart."""
+SHORT_WORDS = {"tr": "train", "te": "test", "ts": "test", "va": "val"}
+"""These give a role only in pairs, since each alone may name a site."""
 
 
 @dataclass(frozen=True)
@@ -82,6 +87,54 @@ def read_names(names: Sequence[str], stems: Sequence[str]) -> list[SplitName]:
         is_bare = last.lower() in ROLES and not have_one_name
         read.append(_read(name, stem, shared & Counter(words_of(folder if is_bare else stem))))
     return read
+
+
+def roles_among(names: Collection[str]) -> dict[str, SplitName]:
+    """Return the names that have one role. As in :func:`read_names`, a word that all have gives none."""
+    shared = reduce(and_, (Counter(words_of(name)) for name in names))
+    read = {}
+    for name, stem in zip(names, _unglued(list(names))):
+        with suppress(UserError):  # train_test holds both, and is neither
+            read[name] = _read(name, stem, shared.copy())
+    return {name: one for name, one in read.items() if one.role}
+
+
+def splits_among(names: Collection[str]) -> set[str]:
+    """Return the names that are splits and no classes: a bare role, or two that differ only in their roles.
+
+    >>> sorted(splits_among(["seg_train", "seg_test", "test_tube", "val"]))
+    ['seg_test', 'seg_train', 'val']
+    """
+    twins = defaultdict(list)
+    for one in roles_among(names).values():
+        rest = [word for word in words_of("/".join(one.rest)) if word not in FILLERS and not word.isdecimal()]
+        twins[tuple(rest)].append(one)
+    paired = {one.written for some in twins.values() if len({one.role for one in some}) > 1 for one in some}
+    return paired | {name for name in names if name.lower() in ROLES}
+
+
+def spelled_out(names: Collection[str]) -> dict[str, str]:
+    """Return each name with train and test for tr and te, where there is such a pair.
+
+    >>> list(spelled_out(["bern/tr", "bern/te", "tr"]).values())
+    ['bern/train', 'bern/test', 'tr']
+    """
+    twins: dict[tuple[str, str], dict[str, str]] = defaultdict(dict)
+    for name in names:
+        for word in WORD.finditer(name):
+            if long := SHORT_WORDS.get(word[0].lower()):
+                twins[name[: word.start()], name[word.end() :]][long.title() if word[0].istitle() else long] = (
+                    name
+                )
+    spelled = {name: name for name in names}
+    for (before, after), by_word in twins.items():
+        if len(by_word) > 1 and "train" in map(str.lower, by_word):
+            spelled |= {
+                name: before + word + after
+                for word, name in by_word.items()
+                if before + word + after not in names
+            }
+    return spelled
 
 
 def _unglued(stems: Sequence[str]) -> list[str]:

@@ -12,6 +12,7 @@ from typing import Any
 import numpy as np
 
 from simdfl.errors import UserError
+from simdfl.inputs.array_names import NPY
 from simdfl.inputs.named_files import NamedFile, data_folder, named_file
 from simdfl.learning.data import Dataset
 from simdfl.learning.losses import LOSSES, make_loss, multi_label_metrics, on_classes
@@ -72,7 +73,7 @@ def first_weights(section: Any, model: Model, rng: Rng) -> np.ndarray:
         return model.init(rng.stream("initial-weights"))
     file = named_file(section.initial_weights, WEIGHTS_KEY, data_folder())
     content = file.read()
-    weights = _flat(file, content) if content.startswith(b"\x93NUMPY") else _by_name(file, model)
+    weights = _flat(file, content) if content.startswith(NPY) else _by_name(file, model)
     if weights.shape != (model.n_parameters,) or weights.dtype.kind != "f":
         raise UserError(
             f"{WEIGHTS_KEY}: {file.written} holds {weights.dtype} of shape {weights.shape}; the model needs "

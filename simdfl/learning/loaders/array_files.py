@@ -15,13 +15,14 @@ import numpy as np
 from numpy.lib import format as npy
 
 from simdfl.errors import UserError
-from simdfl.inputs.array_names import Stored, holds_arrays, pair_arrays
+from simdfl.inputs.array_names import Pairing, Stored, holds_arrays, pair_arrays
 from simdfl.inputs.named_files import NamedFile, named_file
 from simdfl.inputs.sites import by_site
+from simdfl.inputs.splits import find_splits
 from simdfl.learning.data import Dataset
 from simdfl.learning.loaders.labels import listed
 from simdfl.learning.loaders.named_splits import check_apart
-from simdfl.learning.loaders.own_arrays import from_pairs
+from simdfl.learning.loaders.own_arrays import of_pairs
 from simdfl.learning.loaders.pixels import check_values
 from simdfl.learning.loaders.splitting import WHERE
 from simdfl.notices import INPUT_NOTE, notify
@@ -67,7 +68,21 @@ def load_arrays(
     check_values([n_values], f"{WHERE}: the arrays", "give a part of them")
     parts, *tests = ({part: (_read(x), _read(y)) for part, (x, y) in one.pairs.items()} for one in pairings)
     test = tests[0] if tests else None
-    return replace(from_pairs(parts, rng, classes, test=test, test_fraction=test_fraction), name="arrays")
+    dataset = of_pairs(parts, rng, classes, test, test_fraction, "params.test_file")
+    _note_sites(pairings[0], test or {})
+    return replace(dataset, name="arrays")
+
+
+def _note_sites(pairing: Pairing, tests: dict[str, Any]) -> None:
+    """Say so if one file holds several sites, as these may be splits under unknown names."""
+    trained = find_splits(pairing.pairs, tests).trained
+    if len({pairing.pairs[part][0].file for part in trained.values()}) < len(trained):
+        notify(
+            f"{WHERE}: the arrays of {listed(list(trained))} are taken for sites, and all are trained on; "
+            "name test samples as in x_test and y_test.",
+            "array_sites",
+            WHERE,
+        )
 
 
 def _files(given: Any, key: str, folder: Path) -> dict[str, NamedFile]:

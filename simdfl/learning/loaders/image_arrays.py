@@ -20,6 +20,7 @@ BRIGHT = 128
 """Whole numbers up to 255 are taken for bytes if one of them is at least this."""
 SMALL = 16
 """Whole numbers up to this are left without a remark, as masks and the 8 × 8 digits have them."""
+MIXED = "some sites or splits hold values from 0 to 1, and others far larger ones; scale all alike beforehand"
 
 
 @dataclass(frozen=True)
@@ -61,6 +62,8 @@ def as_images(data: Dataset, form: ImageForm, keeps_order: bool = False, keeps_b
                 f"{WHERE}.params.channels",
             )
     divisor = _divisor(data, keeps_bytes) if form.divide_by is None else form.divide_by
+    if divisor > SMALL and form.divide_by is not None:
+        _refuse_second_scaling(data)
     if divisor != 1:
         changes = {key: x / np.float32(divisor) for key, x in changes.items()}
     return replace(
@@ -89,15 +92,49 @@ def _has_channels_first(shape: tuple[int, ...], stated: str | None) -> bool:
     return False
 
 
+def _has_scaled_part(data: Dataset) -> bool:
+    """Return whether the samples of a site, or the test samples, are fractions from 0 to 1."""
+
+    def are_fractions(x: np.ndarray) -> bool:
+        return bool(x.size and x.min() >= 0 and x.max() <= 1 and (x != x.round()).any())
+
+    if are_fractions(data.x_test):
+        return True
+    if data.users is None:
+        return are_fractions(data.x_train)
+    is_bright = data.x_train.reshape(len(data.x_train), -1).max(axis=1) > 1
+    dark_sites = np.setdiff1d(data.users, data.users[is_bright])
+    return are_fractions(data.x_train[np.isin(data.users, dark_sites)])
+
+
+def _refuse_second_scaling(data: Dataset) -> None:
+    key = f"{WHERE}.params.divide_by"
+    if data.x_train.min() >= 0 and data.x_train.max() <= 1:
+        raise UserError(f"{key}: the samples are from 0 to 1 already, as image files are when read; leave it out")
+    if len(data.input_shape) > 1 and _has_scaled_part(data):
+        raise UserError(f"{key}: {MIXED}")
+
+
 def _divisor(data: Dataset, keeps_bytes: bool) -> float:
     """Return 255 for images that evidently hold bytes. Others that may be bytes get a notice."""
     x, shape = data.x_train, data.input_shape
     largest = float(x.max())
     is_image = len(shape) == 3 or (len(shape) == 2 and min(shape) > MOST_CHANNELS)
     may_be_flat_image = largest == BYTE_MAX and math.prod(shape) >= 8 * 8
-    if not (is_image or may_be_flat_image) or not SMALL < largest <= BYTE_MAX or x.min() < 0:
+    if not (is_image or may_be_flat_image) or largest <= SMALL or x.min() < 0:
         return 1
     key = f"{WHERE}.params.divide_by"
+    if _has_scaled_part(data):
+        notify(f"{WHERE}: {MIXED}.", "mixed_scales", WHERE)
+        return 1
+    if largest > BYTE_MAX:
+        notify(
+            f"{WHERE}: the samples have values up to {largest:g}, and reach the model as they are; set "
+            "params.divide_by to their full scale, such as 65535 for pixels of 16 bits, or to 1.",
+            "large_values_unscaled",
+            key,
+        )
+        return 1
     if is_image and largest >= BRIGHT and not keeps_bytes and all((row == row.round()).all() for row in x):
         sentence = f"{WHERE}: the images hold bytes, which are divided by 255; params.divide_by: 1 keeps them."
         notify(sentence, "bytes_scaled", key)

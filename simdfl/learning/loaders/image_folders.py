@@ -81,11 +81,18 @@ def load_image_folder(
     check_apart(list(folders.values()), list(test_folders.values()))
     parts, tests = (_parts(some, roles, class_folders) for some in (folders, test_folders))
     trained, tested = divide(parts, tests, lambda source: source.has_labels(roles))
-    if len(trained) > 1 and len(folders) == 1:
-        notify(f"{WHERE}: the folders {listed(list(trained))} are taken for sites.", "folder_sites", WHERE)
     sources, owners = [one.part for one in tested], [one.owner for one in tested]
     dataset = make_dataset(trained, sources, roles, rng, classes, test_fraction, "standard", None, owners, size)
+    if len(trained) > 1 and len(folders) == 1:
+        _note_sites(list(trained), dataset.class_names or (), class_folders)
     return replace(dataset, name="image_folder")
+
+
+def _note_sites(sites: list[str], class_names: Sequence[str], class_folders: ClassFolders) -> None:
+    classes = f", and {listed(list(class_names))} for classes" if class_names else ""
+    other = "; if they are the classes, set params.class_folders: outer" if class_folders is None else ""
+    sentence = f"{WHERE}: the folders {listed(sites)} are taken for sites{classes}{other}."
+    notify(Notice(sentence, "folder_sites", WHERE).quoting(classes))
 
 
 def _folders(given: Any, key: str, data: Path) -> dict[str, NamedFile]:
@@ -155,7 +162,10 @@ def _of_table(name: str, layout: Layout, contents: Mapping[str, bytes], title: s
         return parse_source(contents[name], f"{title}/{name}", roles, {})
     source = parse_source(contents[name], f"{title}/{name}", replace(roles, categorical=[FILE_NAME]), {})
     if not source.has_column(FILE_NAME):
-        raise UserError(f"{source.name}: has no column {FILE_NAME}; add one with each image's path")
+        raise UserError(
+            f"{source.name}: has no column {FILE_NAME}; add one with each image's path, or "
+            "set params.class_folders to inner or outer to take the classes from the folders' names"
+        )
     column = source.column(FILE_NAME, "file")
     images: list[Any] = []
     for row, written in enumerate(source.frame[column]):

@@ -74,6 +74,13 @@ def from_pairs(
     test_fraction : float, optional
         Part of all samples that is held out if there are no test samples; 0.2 unless given.
     """
+    return of_pairs(data, rng, classes, test, test_fraction, "params.test: (x, y)")
+
+
+def of_pairs(
+    data: Any, rng: np.random.Generator, classes: bool, test: Any, test_fraction: float | None, test_key: str
+) -> Dataset:
+    """Return what :func:`from_pairs` does, for a reader that takes test samples under `test_key`."""
     given = tests_by_site(test)
     if not all(map(_is_pair, given.values())):
         raise UserError(f"{WHERE}.params.test: must be a pair (x, y), got a {type(test).__name__}")
@@ -86,7 +93,7 @@ def from_pairs(
     if not tests and test_fraction is None:
         notify(
             f"{WHERE}: {len(dataset.y_test)} of the samples are held out for testing; set params.test_fraction, "
-            "or give params.test: (x, y).",
+            f"or give {test_key}.",
             "held_out",
             WHERE,
         )

@@ -4,6 +4,7 @@ import numpy as np
 import pytest
 
 from simdfl.errors import UserError
+from simdfl.scenario.from_python import load_given
 from tests.learning.loaders.image_files import load, picture, shades, write_images
 
 X = np.stack([picture(20 * number) for number in range(10)])
@@ -106,3 +107,10 @@ def test_large_values_and_mixed_scales_get_their_own_advice():
         assert "bytes_unscaled" not in said
         with pytest.raises(UserError, match="scale all alike"):
             load(mixed, divide_by=255)
+
+
+def test_a_dict_of_folders_may_lie_beside_the_scenario(tmp_path):
+    write_images(tmp_path, "a/cat", "a/dog", "b/cat", "b/dog")
+    (tmp_path / "s.yaml").write_text("name: s\nprotocol: {name: parameter_server}\n")
+    scenario = load_given(tmp_path / "s.yaml", {"learning.dataset": {"A": "a/", "B": "b/"}}, None, ()).scenario
+    assert (scenario.learning.dataset.name, scenario.peers.count) == ("image_folder", 2)

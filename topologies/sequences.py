@@ -132,7 +132,7 @@ def _check_matrices(named: Sequence[tuple[str, nx.Graph]]) -> None:
     """Refuse matrices of different sizes whose rows have only their numbers as names."""
     by_size = {}
     for name, graph in named:
-        labels = [label for _, label in graph.nodes(data="name")]
+        labels = [graph.nodes[node].get("name") for node in graph]
         if labels and labels == list(map(str, range(len(graph)))):
             by_size[len(graph)] = name
     if len(by_size) > 1:

@@ -10,8 +10,12 @@ from typing import Any
 import numpy as np
 from jax import Array
 
-from simdfl.errors import UserError
+from simdfl.errors import UserError, on_one_line
+from simdfl.notices import Notice
+from simdfl.plugins.own_code import explain
 
+BATCH = 2
+"""Samples on which a module is traced."""
 MODE_FLAGS = {
     **dict.fromkeys(("train", "training", "is_training"), True),
     **dict.fromkeys(("deterministic", "use_running_average", "inference"), False),
@@ -21,6 +25,17 @@ MODE_FLAGS = {
 
 class Refusal(UserError):
     """A module runs in its own framework, but does something that JAX or another peer could not repeat."""
+
+
+def blaming_user(failure: str, work: Callable[[], Any]) -> Any:
+    """Return what a first use of a module gives; a failure is the user's, also inside the framework's layers."""
+    try:
+        return work()
+    except UserError:
+        raise
+    except Exception as error:
+        reason = explain(error) or f"{type(error).__name__}: {on_one_line(str(error)):.200}"
+        raise UserError(f"{failure}: {reason}") from error
 
 
 class Adapter(ABC):
@@ -42,6 +57,8 @@ class Adapter(ABC):
         Whether it gives the module an image's last axis first.
     ends_in_softmax : bool
         Whether the outputs are known to be probabilities.
+    notices : tuple of Notice
+        What else a run should say about the module.
     """
 
     params: Any
@@ -52,6 +69,7 @@ class Adapter(ABC):
     inexact_buffers: str | None = None
     moves_channels: bool = False
     ends_in_softmax: bool = False
+    notices: tuple[Notice, ...] = ()
 
     @abstractmethod
     def call(self, params: Any, buffers: Any, x: Array, key: Array | None) -> Any:

@@ -14,20 +14,17 @@ from typing import Any, TypeVar
 import jax
 import numpy as np
 
-from simdfl.errors import UserError, on_one_line
+from simdfl.errors import UserError
 from simdfl.learning.model import Model
-from simdfl.learning.modules.adapter import MODE_FLAGS, Adapter, Refusal
+from simdfl.learning.modules.adapter import BATCH, MODE_FLAGS, Adapter, Refusal, blaming_user
 from simdfl.learning.modules.flops import count_flops
 from simdfl.learning.modules.model import ModuleModel
 from simdfl.learning.portable.functions import fixed_formulas
-from simdfl.plugins.own_code import explain
 from simdfl.plugins.registry import bind, parameters_of
 from simdfl.rng import Rng
 
 T = TypeVar("T")
 NNX, LINEN, EQUINOX, TORCH = "flax.nnx", "flax.linen", "equinox", "torch.nn"
-BATCH = 2
-"""Samples on which a module is traced."""
 ASKS_FOR_INTEGERS = re.compile(r"integer|Long, Int|long, int")
 """In the frameworks' complaints about real numbers as indices."""
 
@@ -121,7 +118,7 @@ def module_model(where: str, factory: Any, params: Mapping[str, Any], shape: Sha
     first = make(0)
     shape, adapter, jaxpr, outputs = _with_floats_or_integers(traced, shape)
     name = getattr(factory, "__name__", type(factory).__name__)
-    common = (name, shape.input_shape, _width(where, outputs, shape), 1, "float32")
+    common = (name, shape.input_shape, _width(where, outputs, shape, is_built), 1, "float32")
     model = ModuleModel(
         *common,
         adapter=adapter,
@@ -217,28 +214,12 @@ def _adapt(where: str, module: Any, shape: Shape, seed: int) -> Adapter:
 
 
 def _tried(where: str, shape: Shape, module: Any, work: Callable[[], Any]) -> Any:
-    samples = f"samples of shape {shape.input_shape}"
-    if framework_of(module) == TORCH and len(shape.input_shape) == 3:
-        height, width, channels = shape.input_shape
-        samples = (
-            f"images of shape {(channels, height, width)} (if their axes are mixed up, set "
-            "learning.dataset.params.channels to first or last)"
-        )
-    return blaming_user(f"{where}: the module fails on {samples}", work)
+    if framework_of(module) == TORCH:  # its adapter reports a failure of torch's own forward pass
+        return blaming_user(f"{where}: the module cannot be copied or translated to JAX", work)
+    return blaming_user(f"{where}: the module fails on samples of shape {shape.input_shape}", work)
 
 
-def blaming_user(failure: str, work: Callable[[], Any]) -> Any:
-    """Return what a first use of a module gives; a failure is the user's, also inside the framework's layers."""
-    try:
-        return work()
-    except UserError:
-        raise
-    except Exception as error:
-        reason = explain(error) or f"{type(error).__name__}: {on_one_line(str(error)):.200}"
-        raise UserError(f"{failure}: {reason}") from error
-
-
-def _width(where: str, outputs: Any, shape: Shape) -> int:
+def _width(where: str, outputs: Any, shape: Shape, is_built: bool) -> int:
     """Return how many outputs a module has for a sample, or for a token; a language model may have spare ones."""
     got = getattr(outputs, "shape", None)
     is_one_row = got is not None and len(got) == 2 and got[0] == BATCH
@@ -250,5 +231,14 @@ def _width(where: str, outputs: Any, shape: Shape) -> int:
     returned = f"a {type(outputs).__name__}" if got is None else f"shape {got}"
     raise UserError(
         f"{where}: for a batch of {BATCH} the module returns {returned}; the data ask for one array of shape "
-        f"{(*leading, shape.n_classes)}, without a softmax"
+        f"{(*leading, shape.n_classes)}; {_cure_for_width(got, leading, shape.n_classes, is_built)}"
     )
+
+
+def _cure_for_width(got: tuple[int, ...] | None, leading: tuple[int, ...], wanted: int, is_built: bool) -> str:
+    if wanted == 2 and got in (leading, (*leading, 1)):
+        return "give it two outputs, one for each class, in place of a single logit or its sigmoid"
+    if got is None or leading not in (got, got[:-1]):
+        return "return the logits alone, in that shape"
+    head = f"give it a last layer of width {wanted}"
+    return head if is_built else f"set params: {{num_classes: {wanted}}} if it takes that argument, or {head}"

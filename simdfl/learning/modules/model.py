@@ -120,7 +120,9 @@ class ModuleModel(Model):
     def as_portable(self) -> Model:
         """Return the module in portable arithmetic, in which its buffers are built too."""
         if self.adapter.inexact_buffers:
-            raise not_portable(self.adapter.inexact_buffers, "load the module's fixed tensors from a file")
+            raise not_portable(
+                self.adapter.inexact_buffers, "let the constructor load its fixed tensors from a file"
+            )
         if self.make_buffers is None or not jax.tree.leaves(self.buffers):
             return super().as_portable()
         return replace(self, is_portable=True, buffers=_portably(self.make_buffers))
@@ -155,6 +157,8 @@ class ModuleModel(Model):
                 )
             if len(x):
                 self.adapter.check_samples(x)
+        for notice in self.adapter.notices:
+            notify(notice)
         if self.adapter.ends_in_softmax and self.objective is LOSSES["cross_entropy"]:
             notify(
                 f"learning.model: {self.name} ends in a softmax, and the cross-entropy applies another, which "

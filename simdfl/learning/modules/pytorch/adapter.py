@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import copy
 from collections import OrderedDict
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
@@ -14,13 +13,20 @@ import torch
 from jax import Array
 
 from simdfl.errors import UserError, on_one_line
-from simdfl.learning.modules.adapter import Adapter, Refusal
+from simdfl.learning.modules.adapter import BATCH, Adapter, Refusal, blaming_user
 from simdfl.learning.modules.aten.graph import Graph
 from simdfl.learning.modules.aten.operands import ChannelsLast, Draws
-from simdfl.learning.modules.pytorch import checking
+from simdfl.learning.modules.pytorch import advice, checking
 from simdfl.learning.modules.pytorch.building import INEXACT
-from simdfl.learning.modules.pytorch.exporting import as_array, as_batch, export, first_names, using_torch
-from simdfl.learning.modules.pytorch.places import place_of_error
+from simdfl.learning.modules.pytorch.exporting import (
+    as_array,
+    as_batch,
+    copy_of,
+    export,
+    first_names,
+    using_torch,
+)
+from simdfl.learning.modules.pytorch.places import place_of_error, refusing
 from simdfl.plugins.references import Reference
 
 KEPT_ADAPTERS = 4
@@ -32,10 +38,11 @@ _adapters: OrderedDict[tuple[Any, ...], TorchAdapter] = OrderedDict()
 
 def adapter_for(where: str, module: torch.nn.Module, example: np.ndarray) -> TorchAdapter:
     """Return the adapter of a module; that of an earlier call, if code, arrays and example are the same."""
-    with using_torch():
+    with using_torch(), refusing(where):
+        _require_trainable(module)  # before the lookup, as a digest does not cover the hooks of parameters
         key = None
         with suppress(UserError):  # a module that cannot be pickled is exported each time
-            key = where, Reference(module).digest, example.shape, example.tobytes()
+            key = where, Reference(module).digest, INEXACT.get(module), example.shape, example.tobytes()
         if key is None:
             return TorchAdapter(where, module, example)
         if key not in _adapters:
@@ -55,7 +62,8 @@ def trained_arrays(module: torch.nn.Module) -> OrderedDict[str, np.ndarray]:
 class TorchAdapter(Adapter):
     """A module that reads batches like `example`, with an image's channels moved to the front.
 
-    Frozen parameters count among the buffers. The user's module is never changed.
+    Frozen parameters count among the buffers. A layer that comes in evaluation mode within a module in training
+    mode stays so. The user's module is never changed.
 
     Raises
     ------
@@ -69,10 +77,9 @@ class TorchAdapter(Adapter):
         self._where = where
         self._type = example.dtype
         self._graphs: dict[tuple[tuple[int, ...], bool], Graph] = {}
-        with using_torch(), self._refusing():
-            _require_trainable(module)
-            self._module = copy.deepcopy(module).cpu()
-            self.inexact_params, self.inexact_buffers = vars(self._module).pop(INEXACT, (None, None))
+        with using_torch(), refusing(where):
+            self._module = copy_of(module).cpu()
+            self.inexact_params, self.inexact_buffers = INEXACT.get(module, (None, None))
             self.params = trained_arrays(self._module)
             first = first_names(self._module)
             self._stored = {name: first[name] for name in self._module.state_dict() if name in first}
@@ -80,9 +87,8 @@ class TorchAdapter(Adapter):
             self.buffers = {
                 name: jnp.asarray(as_array(one, name)) for name, one in held if name not in self.params
             }
-            checking.try_in_torch(self._copy(True), as_batch(example))
-            graph = self._graph(example.shape, True)
-            checking.compare(self._copy(True), graph, as_batch(example))
+            graph, evaluation = self._checked_graphs(example)
+        self.notices = tuple(advice.notices_about(where, self._module, graph, evaluation))
         self.has_statistics = bool(graph.updates)
         self.fixed_names = tuple(
             name
@@ -93,22 +99,29 @@ class TorchAdapter(Adapter):
             step.operator == "_softmax" and step.result == graph.output for step in graph.steps
         )
         self._looks_up = any(step.operator in LOOKUPS for step in graph.steps)
-        self._output_rank = next(
-            len(step.tensor.shape) for step in graph.steps if step.result == graph.output and step.tensor
-        )
+        self._output_rank = len(_output_shape(graph))
 
-    @contextmanager
-    def _refusing(self) -> Iterator[None]:
-        try:
-            yield
-        except Refusal as refusal:
-            raise Refusal(
-                f"{self._where}: {str(refusal).removeprefix(f'{self._where}: ')}"
-            ) from refusal.__cause__
+    def _checked_graphs(self, example: np.ndarray) -> tuple[Graph, Graph]:
+        """Return the graphs of training and of evaluation, the latter for the batch that is traced anyway."""
+        x, module = as_batch(example), self._copy(True)
+        failure = f"{self._where}: the module fails on {_samples_like(x)}"
+        blaming_user(failure, lambda: checking.try_in_torch(module, x, True))
+        training = self._graph(example.shape, True)
+        if _output_shape(training)[:1] != (len(x),):
+            raise advice.lost_batch(training, len(x), _output_shape(training))
+        checking.compare(self._copy(True), training, x, True)
+        with _blaming_batch(BATCH, False):
+            checking.try_in_torch(self._copy(False), x[:BATCH], False)
+            evaluation = self._graph(example[:BATCH].shape, False)
+        checking.compare(self._copy(False), evaluation, x[:BATCH], False)
+        return training, evaluation
 
     def _copy(self, is_training: bool) -> torch.nn.Module:
-        module = copy.deepcopy(self._module)
+        module = copy_of(self._module)
+        held = [layer for layer in module.modules() if module.training and not layer.training]
         module.train(is_training)
+        for layer in held:
+            layer.training = False
         for layer in module.modules():
             if getattr(layer, "track_running_stats", False) and layer.momentum is None:
                 layer.momentum = 1.0  # the cumulative average would read its counter; the rule uses neither
@@ -123,23 +136,14 @@ class TorchAdapter(Adapter):
             return self._graphs[shape, is_training]
 
     def _apply(self, params: Any, buffers: Any, x: Array, key: Array | None) -> tuple[Array, dict[str, Array]]:
-        with self._refusing():
-            try:
+        with refusing(self._where):
+            with _blaming_batch(len(x), key is not None):
                 graph = self._graph(x.shape, key is not None)
-            except UserError:
-                raise
-            except Exception as error:  # whatever the module does with a size or a mode that it has not seen yet
-                reason = f"{type(error).__name__}: {on_one_line(str(error)):.200}"
-                raise Refusal(
-                    f"{place_of_error(error)} fails on a batch of {len(x)} ({reason}); let it take every size"
-                ) from error
             outputs, changed = graph(buffers | params, ChannelsLast(x) if x.ndim == 4 else x, Draws(key))
             if len(x) == 1 and outputs.ndim < self._output_rank:  # squeeze() has taken the batch's axis
                 outputs = outputs[None]
             if outputs.shape[:1] != x.shape[:1]:
-                raise Refusal(
-                    f"for a batch of {len(x)}, the module returns shape {outputs.shape}; let it take every size"
-                )
+                raise advice.lost_batch(graph, len(x), outputs.shape)
         return outputs, changed
 
     def call(self, params: Any, buffers: Any, x: Array, key: Array | None) -> Any:
@@ -170,7 +174,7 @@ class TorchAdapter(Adapter):
 
     def merge(self, params: Any, buffers: Any) -> Any:
         """Return a copy of the module with these arrays, in evaluation mode."""
-        module, arrays = copy.deepcopy(self._module), buffers | params
+        module, arrays = copy_of(self._module), buffers | params
         with torch.no_grad():
             for name, tensor in (*module.named_parameters(), *module.named_buffers()):
                 if name in params or self.has_statistics:
@@ -179,13 +183,43 @@ class TorchAdapter(Adapter):
         return module
 
 
+def _output_shape(graph: Graph) -> tuple[int, ...]:
+    return next((step.tensor.shape for step in graph.steps if step.result == graph.output and step.tensor), ())
+
+
+def _samples_like(x: torch.Tensor) -> str:
+    if x.ndim != 4:
+        return f"samples of shape {tuple(x.shape[1:])}"
+    return (
+        f"images of shape {tuple(x.shape[1:])} (if their axes are mixed up, set "
+        "learning.dataset.params.channels to first or last)"
+    )
+
+
+@contextmanager
+def _blaming_batch(size: int, is_training: bool) -> Iterator[None]:
+    """Refuse a module that has run before, and now fails with a size or in a mode that it has not seen yet."""
+    try:
+        yield
+    except UserError:
+        raise
+    except Exception as error:  # whatever the module does
+        mode = "training" if is_training else "evaluation"
+        reason = f"{type(error).__name__}: {on_one_line(str(error)):.200}"
+        raise Refusal(
+            f"{place_of_error(error)} fails on a batch of {size} in {mode} "
+            f"({reason}); let it take every size in both modes"
+        ) from error
+
+
 def _require_trainable(module: torch.nn.Module) -> None:
     for name, parameter in module.named_parameters():
         if torch.nn.parameter.is_lazy(parameter):
             raise Refusal(f"{name} has no shape yet; give the module's class, or call the module once")
         if parameter.is_floating_point() and parameter.dtype != torch.float32:
             raise Refusal(
-                f"{name} is {parameter.dtype}, and simdfl trains in float32; call the module's .float()"
+                f"{name} is {parameter.dtype}, and simdfl trains in float32; "
+                "create it in that type, or call the module's .float()"
             )
     if not any(parameter.requires_grad for parameter in module.parameters()):
         raise Refusal("the module has no parameters to train")

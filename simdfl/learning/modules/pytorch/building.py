@@ -8,9 +8,10 @@ constructor keeps its effect.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from functools import lru_cache
 from typing import Any
+from weakref import WeakKeyDictionary
 
 import jax
 import numpy as np
@@ -19,9 +20,10 @@ from torch.utils._python_dispatch import TorchDispatchMode
 
 from simdfl.learning.modules.adapter import Refusal
 from simdfl.learning.modules.aten.elementwise import ELEMENTARY
-from simdfl.learning.modules.pytorch.checking import foreign_streams
-from simdfl.learning.modules.pytorch.exporting import as_batch, using_torch
-from simdfl.learning.modules.pytorch.places import current_place
+from simdfl.learning.modules.pytorch.checking import refuse_hooks
+from simdfl.learning.modules.pytorch.exporting import as_batch, copy_of, using_torch
+from simdfl.learning.modules.pytorch.generators import foreign_streams
+from simdfl.learning.modules.pytorch.places import current_place, refusing
 from simdfl.learning.portable.compiling import portable
 from simdfl.learning.portable.streams import PortableGenerator
 
@@ -38,43 +40,68 @@ EXACT = frozenset(
     """.split()  # noqa: SIM905
 )
 """Operators that move numbers or round them once, as IEEE 754 prescribes."""
-INEXACT = "_simdfl_inexact"
-"""A built module's attribute that names an unportable operation behind its trained and its fixed tensors."""
+OVERWRITING = frozenset({"copy_", "fill_", "zero_", "uniform_", "normal_"})
+"""Operators that ignore the former values of their first operand."""
+OLDER = "a tensor that was made outside the module's constructor or function"
+INEXACT: WeakKeyDictionary[torch.nn.Module, tuple[str | None, str | None]] = WeakKeyDictionary()
+"""For each built module, what is unportable behind its trained and behind its fixed tensors."""
 
 
 def build(where: str, construct: Callable[[], Any], seed: int, example: np.ndarray) -> Any:
     """Return what `construct` returns from a seed. Lazy layers get their shapes from the batch `example`.
+
+    A tensor that no operator has made is either loaded by `construct` or older than its call. A second call tells
+    which, because it meets only an older one again.
 
     Raises
     ------
     Refusal
         If the weights are drawn from Python's or NumPy's global stream.
     """
-    with using_torch():
+    with using_torch(), refusing(where):
         before = foreign_streams()
-        module = _build(construct, seed, example)
-        if isinstance(module, torch.nn.Module) and foreign_streams() != before:
-            again = _build(construct, seed, example)
-            if not all(map(torch.equal, _tensors_of(module), _tensors_of(again))):
-                raise Refusal(
-                    f"{where}: {type(module).__name__} draws its weights from Python's or NumPy's global stream, "
-                    "which the run's seed does not control; draw them with torch.nn.init"
-                )
-    return module
+        module, unexplained = _build(construct, seed, example, {})
+        has_drawn = foreign_streams() != before
+        if not isinstance(module, torch.nn.Module) or not (has_drawn or unexplained):
+            return module
+        again, _ = _build(construct, seed, example, unexplained)
+        if has_drawn and not all(map(torch.equal, _tensors_of(module), _tensors_of(again))):
+            raise Refusal(
+                f"{type(module).__name__} draws its weights from Python's or NumPy's global stream, "
+                "which the run's seed does not control; draw them with torch.nn.init"
+            )
+    return again
 
 
-def _build(construct: Callable[[], Any], seed: int, example: np.ndarray) -> Any:
+def _build(
+    construct: Callable[[], Any], seed: int, example: np.ndarray, older: Mapping[int, torch.Tensor]
+) -> tuple[Any, dict[int, torch.Tensor]]:
+    """Return the module, and by their storage the tensors that it has used or holds but no operator has made."""
     torch.default_generator.manual_seed(seed)
-    with _Portably() as mode:
+    with _Portably(older) as mode:
         module = construct()
         if not isinstance(module, torch.nn.Module):
-            return module
+            return module, {}
         if any(map(torch.nn.parameter.is_lazy, module.parameters())):
-            module.eval()
-            module(as_batch(example))
-    trained = [tensor for tensor in _tensors_of(module) if tensor.requires_grad]
-    fixed = [tensor for tensor in _tensors_of(module) if not tensor.requires_grad]
-    setattr(module, INEXACT, (mode.inexact_among(trained), mode.inexact_among(fixed)))
+            module = _with_shapes(module, example)
+    tensors = list(_tensors_of(module))
+    mode.meet(tensors)
+    trained = mode.inexact_among([tensor for tensor in tensors if tensor.requires_grad])
+    fixed = mode.inexact_among([tensor for tensor in tensors if not tensor.requires_grad])
+    is_like_object = trained == fixed == OLDER  # it needs learning.initial_weights, which checks the fixed ones
+    INEXACT[module] = trained, None if is_like_object else fixed
+    return module, mode.unexplained
+
+
+def _with_shapes(lazy: torch.nn.Module, example: np.ndarray) -> torch.nn.Module:
+    """Return a copy whose lazy layers have seen a batch, with each layer in the mode in which it came."""
+    refuse_hooks(lazy)
+    module = copy_of(lazy)
+    modes = {layer: layer.training for layer in module.modules()}
+    module.eval()
+    module(as_batch(example))
+    for layer, is_training in modes.items():
+        layer.training = is_training
     return module
 
 
@@ -87,10 +114,18 @@ def _tensors_of(module: torch.nn.Module) -> Iterator[torch.Tensor]:
 class _Portably(TorchDispatchMode):
     """Computes portably where it can, and follows the results of all other operations through their storage."""
 
-    def __init__(self) -> None:
+    def __init__(self, older: Mapping[int, torch.Tensor]) -> None:
         super().__init__()
-        self._inexact: dict[int, tuple[torch.Tensor, str]] = {}
+        self._inexact = {storage: (tensor, OLDER) for storage, tensor in older.items()}
         self._escaped: str | None = None
+        self._made: set[int] = set()
+        self.unexplained: dict[int, torch.Tensor] = {}
+
+    def meet(self, tensors: list[torch.Tensor]) -> None:
+        """Keep those tensors of real numbers that no operator has made, so that none takes over their storage."""
+        for tensor in tensors:
+            if tensor.is_floating_point() and _storage(tensor) and _storage(tensor) not in self._made:
+                self.unexplained[_storage(tensor)] = tensor
 
     def inexact_among(self, tensors: list[torch.Tensor]) -> str | None:
         """Return the operation that makes one of the tensors depend on the processor, if there is one."""
@@ -101,9 +136,21 @@ class _Portably(TorchDispatchMode):
         return next((entry[1] for entry in found if entry), None)
 
     def __torch_dispatch__(self, operator: Any, types: Any, arguments: Any = (), options: Any = None) -> Any:
-        options, name = options or {}, operator.overloadpacket.__name__.removesuffix("_")
+        options, name = options or {}, operator.overloadpacket.__name__
         operands = _tensors_in((arguments, options))
-        cause = self._cause(operands)
+        if name != "lift_fresh":  # by which torch.tensor announces a new tensor
+            self.meet(operands)
+        if name in OVERWRITING and _fills_storage(operands[0]):
+            self._inexact.pop(_storage(operands[0]), None)
+        takes_shape_only = name.endswith("_like") or name.startswith("new_")
+        cause = None if takes_shape_only else self._cause(operands)
+        result = self._compute(operator, arguments, options, cause)
+        self._made.update(map(_storage, _tensors_in(result)))
+        return result
+
+    def _compute(self, operator: Any, arguments: Any, options: Any, cause: str | None) -> Any:
+        """Return an operator's result; `cause` is what makes its operands inexact."""
+        name, operands = operator.overloadpacket.__name__.removesuffix("_"), _tensors_in((arguments, options))
         if name in DRAWS:
             return _drawn(operator, name, arguments, options)
         if name in ELEMENTARY and not options and _are_single(operands, arguments):
@@ -126,6 +173,10 @@ def _tensors_in(values: Any) -> list[torch.Tensor]:
 
 def _storage(tensor: torch.Tensor) -> int:
     return int(tensor.untyped_storage().data_ptr()) if tensor.layout == torch.strided else id(tensor)
+
+
+def _fills_storage(tensor: torch.Tensor) -> bool:
+    return tensor.layout == torch.strided and tensor.nbytes == tensor.untyped_storage().nbytes()
 
 
 def _are_single(operands: list[torch.Tensor], arguments: Any) -> bool:

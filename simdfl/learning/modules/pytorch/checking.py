@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import random  # noqa: TID251
 from collections.abc import Mapping, Sequence
 from typing import Any
 
@@ -17,7 +16,8 @@ from torch.utils._python_dispatch import TorchDispatchMode
 from simdfl.learning.modules.adapter import Refusal
 from simdfl.learning.modules.aten.graph import Graph
 from simdfl.learning.modules.aten.operands import Draws
-from simdfl.learning.modules.pytorch.exporting import as_array, logits_of
+from simdfl.learning.modules.pytorch.exporting import DATA, as_array, logits_of
+from simdfl.learning.modules.pytorch.generators import attributes_of, foreign_streams, watching_generators
 from simdfl.learning.modules.pytorch.places import MODULE, current_place, place_of_function
 from simdfl.rng import Rng
 
@@ -29,6 +29,8 @@ NUDGE = 0.05
 """Size of the values that replace a parameter of zeros, which would hide the gradients of earlier layers."""
 SHAKE, SHAKES, SHAKE_MARGIN = 1e-5, 3, 2
 """The relative change of the weights that stands for rounding, how often it is tried, and its effect's factor."""
+REPEAT_TOLERANCE = 1e-5
+"""Of two passes in torch, whose threads may add in another order."""
 NOT_FINITE = 1e3
 UNIFORM, NORMAL = 0.75, 0.5
 """What every random number is during the comparison, on both sides. Dropout keeps every unit."""
@@ -65,16 +67,11 @@ class FixingDraws(TorchDispatchMode):
         return result if constant is None else result.fill_(constant)
 
 
-def foreign_streams() -> tuple[Any, ...]:
-    """Return the states of Python's and NumPy's global random streams, which no seed of a run controls."""
-    _, words, *rest = np.random.get_state()  # noqa: NPY002
-    return random.getstate(), np.asarray(words).tobytes(), rest
-
-
 def refuse_hooks(module: torch.nn.Module) -> None:
     """Refuse hooks on gradients. Call it on the user's own object: a copy lacks those of the parameters."""
     hooks = [part._backward_hooks for part in (*module.modules(), *module.parameters())]
     hooks += [layer._backward_pre_hooks for layer in module.modules()]
+    hooks += [one._post_accumulate_grad_hooks for one in module.parameters()]
     for hook in (hook for some in hooks if some for hook in some.values()):
         raise _hook_at(place_of_function(getattr(hook, "hook", hook)))
 
@@ -84,42 +81,85 @@ def _hook_at(place: str) -> Refusal:
 
 
 class _Watching(TorchFunctionMode):
-    """Refuses packed sequences, and the hooks that a forward pass puts on its own tensors."""
+    """Refuses packed sequences, writes through ``.data``, and the hooks that a training pass puts on tensors."""
+
+    def __init__(self, is_training: bool) -> None:
+        super().__init__()
+        self._is_training = is_training
+        self._aliases: list[torch.Tensor] = []
 
     def __torch_function__(self, function: Any, types: Any, arguments: Any = (), options: Any = None) -> Any:
-        if function is torch.Tensor.register_hook:
+        if function is torch.Tensor.register_hook and self._is_training:
             raise _hook_at(current_place())
         if function is torch._pack_padded_sequence:
             raise Refusal(
                 f"{current_place()} packs sequences, whose shapes depend on data; pad them to one length"
             )
-        return function(*arguments, **options or {})
+        result = function(*arguments, **options or {})
+        if function == DATA.__get__ and not result.is_inference():
+            self._aliases.append(result)  # it counts its own writes, from zero
+        is_assigned = function == DATA.__set__ and arguments[0] is not arguments[1]
+        if is_assigned or any(alias._version for alias in self._aliases):
+            raise Refusal(
+                f"{current_place()} writes to .data in the forward pass, which JAX would not repeat; compute a "
+                "new tensor and use that, as in F.linear(x, self.weight.clamp(-1, 1))"
+            )
+        return result
 
 
-def try_in_torch(module: torch.nn.Module, x: torch.Tensor) -> None:
-    """Run a module in torch, and refuse it if its passes are not all alike or if it has its own ``backward``."""
-    streams, attributes = [], []
-    for _ in range(3):
-        with _Watching():
-            outputs = logits_of(module, x.clone())
-        streams.append(foreign_streams())
-        attributes.append(_numbers_in(module))
-    _refuse_own_backward(outputs)
+def try_in_torch(module: torch.nn.Module, x: torch.Tensor, is_training: bool) -> None:
+    """Run a module in torch, and refuse it if its passes are not all alike or if it has its own ``backward``.
+
+    The first pass may fill caches. The next two start from the same buffers, whose changes the export judges.
+    """
     place = place_of_function(module.forward)
+    _pass(module, x, is_training)
+    buffers = {name: one.detach().clone() for name, one in module.named_buffers()}
+    streams, states, outputs = [foreign_streams()], [], []
+    for _ in range(2):
+        with watching_generators(module) as generators:
+            outputs.append(_pass(module, x, is_training))
+        streams.append(foreign_streams())
+        states.append((generators, _numbers_in(module) if is_training else {}))
+        for name, buffer in module.named_buffers():
+            if name in buffers:
+                buffer.data = buffers[name].clone()
+    if is_training:
+        _refuse_own_backward(outputs[-1])
     if streams[0] != streams[1] != streams[2]:  # once could be another thread
         raise Refusal(f"{place} draws random numbers from Python or NumPy; draw them with torch.rand")
-    for name, value in attributes[2].items():
-        if attributes[1].get(name) != value:
-            raise Refusal(f"{place} changes {name} in every pass, which no other peer could repeat; remove that")
+    (generators, numbers), (later_generators, later_numbers) = states
+    if name := _changed(generators, later_generators):
+        raise Refusal(f"{place} draws random numbers from Python or NumPy ({name}); draw them with torch.rand")
+    if name := _changed(numbers, later_numbers):
+        raise Refusal(f"{place} changes {name} in every pass, which no other peer could repeat; remove that")
+    if not _are_alike(*outputs):
+        raise Refusal(
+            f"{place} gives another output in every pass on the same batch, which no other peer could repeat; "
+            "draw random numbers with torch.rand, and use nothing from earlier passes"
+        )
+
+
+def _pass(module: torch.nn.Module, x: torch.Tensor, is_training: bool) -> torch.Tensor:
+    torch.default_generator.manual_seed(0)  # for operators without a rule, which the export names
+    with _Watching(is_training), FixingDraws():
+        return logits_of(module, x.clone())
+
+
+def _changed(before: Mapping[str, Any], after: Mapping[str, Any]) -> str | None:
+    return next((name for name, value in after.items() if before.get(name) != value), None)
+
+
+def _are_alike(one: torch.Tensor, other: torch.Tensor) -> bool:
+    if one.shape != other.shape:
+        return False
+    first, second = (tensor.detach().double().numpy() for tensor in (one, other))
+    error, size = _distances([second, 0], [first, first])
+    return bool(error <= REPEAT_TOLERANCE * size)
 
 
 def _numbers_in(module: torch.nn.Module) -> dict[str, str]:
-    return {
-        f"{path}.{name}".lstrip("."): repr(value)
-        for path, layer in module.named_modules()
-        for name, value in vars(layer).items()
-        if isinstance(value, (int, float))
-    }
+    return {name: repr(value) for name, value in attributes_of(module) if isinstance(value, (int, float))}
 
 
 def _refuse_own_backward(outputs: torch.Tensor) -> None:
@@ -137,8 +177,10 @@ def _refuse_own_backward(outputs: torch.Tensor) -> None:
         waiting += [earlier for earlier, _ in node.next_functions]
 
 
-def compare(module: torch.nn.Module, graph: Graph, x: torch.Tensor) -> None:
+def compare(module: torch.nn.Module, graph: Graph, x: torch.Tensor, is_training: bool) -> None:
     """Refuse a graph whose output or gradient on the batch x is not that of the module, which this changes.
+
+    Evaluation needs no gradient, so only its output is compared.
 
     A deep network can amplify rounding beyond the tolerance. A difference therefore counts only as far as it
     exceeds how much torch's own results move when the last bits of the weights change.
@@ -149,20 +191,18 @@ def compare(module: torch.nn.Module, graph: Graph, x: torch.Tensor) -> None:
         if not parameter.any():
             parameter.data = torch.tensor(rng.uniform(-NUDGE, NUDGE, parameter.shape), dtype=torch.float32)
     arrays = {name: as_array(one, name) for name, one in (*module.named_parameters(), *module.named_buffers())}
-    theirs = _in_torch(module, trained, x)
-    errors, sizes = (
-        _distances(_in_jax(graph, arrays, list(trained), x), theirs),
-        _distances([0] * len(theirs), theirs),
-    )
+    differentiated = trained if is_training else {}
+    names, theirs = list(differentiated), _in_torch(module, differentiated, x)
+    errors, sizes = _distances(_in_jax(graph, arrays, names, x), theirs), _distances([0] * len(theirs), theirs)
     allowed = np.zeros(len(theirs))
     for _ in range(SHAKES):
-        if _difference(errors - allowed, sizes, list(trained)) is None:
+        if _difference(errors - allowed, sizes, names) is None:
             return
         for name, parameter in trained.items():
             factors = rng.uniform(1 - SHAKE, 1 + SHAKE, parameter.shape)
             parameter.data = torch.tensor(arrays[name] * factors, dtype=torch.float32)
-        allowed = np.maximum(allowed, SHAKE_MARGIN * _distances(_in_torch(module, trained, x), theirs))
-    if difference := _difference(errors - allowed, sizes, list(trained)):
+        allowed = np.maximum(allowed, SHAKE_MARGIN * _distances(_in_torch(module, differentiated, x), theirs))
+    if difference := _difference(errors - allowed, sizes, names):
         raise Refusal(
             f"{place} gives another {difference} in JAX than in torch; make the forward pass a function of its "
             "input and parameters alone, without .data or tensors kept from earlier passes"
@@ -178,6 +218,8 @@ def _in_torch(module: torch.nn.Module, trained: Mapping[str, torch.Tensor], x: t
     """Return the output, and then the gradient of each trained parameter."""
     with FixingDraws():
         outputs = logits_of(module, x.clone())
+    if not trained:
+        return [outputs.detach().numpy()]
     if not outputs.requires_grad:
         raise Refusal(
             f"{place_of_function(module.forward)} returns something without a gradient; return the logits"
@@ -192,6 +234,8 @@ def _in_jax(graph: Graph, arrays: dict[str, np.ndarray], names: list[str], x: to
         def forward(params: list[Array]) -> Array:
             return graph(arrays | dict(zip(names, params)), x, FixedDraws())[0]
 
+        if not names:
+            return [forward([])]
         outputs, pull_back = jax.vjp(forward, [arrays[name] for name in names])
         return [outputs, *pull_back(_direction(outputs.shape))[0]]
 

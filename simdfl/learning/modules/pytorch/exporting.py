@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 import io
 import logging
 import re
@@ -34,15 +35,39 @@ TYPES = {torch.bool: np.bool_, torch.uint8: np.uint8, torch.int8: np.int8}
 TYPES |= dict.fromkeys((torch.int32, torch.int64), np.int32) | dict.fromkeys(
     (torch.float32, torch.float64), np.float32
 )
+DATA: Any = torch.Tensor.data
 
 _IN_USE = threading.RLock()
 
 
 @contextmanager
 def using_torch() -> Iterator[None]:
-    """Give one thread torch's global state, with gradients on; the user's random stream stays as it was."""
+    """Give one thread torch's global state, with gradients on and in float32; the user's state returns after."""
     with _IN_USE, torch.inference_mode(False), torch.enable_grad(), torch.random.fork_rng(devices=[]):
-        yield
+        users_type = torch.get_default_dtype()
+        torch.set_default_dtype(torch.float32)
+        try:
+            yield
+        finally:
+            torch.set_default_dtype(users_type)
+
+
+class _CopyingDetached(TorchFunctionMode):
+    """Copies the tensors that ``deepcopy`` refuses: results of an earlier pass, and buffers without a shape."""
+
+    def __torch_function__(self, function: Any, types: Any, arguments: Any = (), options: Any = None) -> Any:
+        if function is torch.Tensor.__deepcopy__:
+            if isinstance(arguments[0], torch.nn.UninitializedBuffer):
+                return torch.nn.UninitializedBuffer(dtype=arguments[0].dtype)
+            if not arguments[0].is_leaf:
+                return arguments[0].detach().clone()
+        return function(*arguments, **options or {})
+
+
+def copy_of(module: torch.nn.Module) -> torch.nn.Module:
+    """Return a deep copy of a module, in which what it has kept from a forward pass is detached."""
+    with _CopyingDetached():
+        return copy.deepcopy(module)
 
 
 def as_array(tensor: torch.Tensor, place: str) -> np.ndarray:
@@ -65,12 +90,14 @@ def _type_of(tensor: torch.Tensor, place: str) -> Any:
 
 
 class _DetachingWithoutGrad(TorchFunctionMode):
-    """Detaches what is computed under ``torch.no_grad``, of which an export keeps no trace."""
+    """Detaches what is computed under ``torch.no_grad``, of which an export keeps no trace, and ``.data``."""
 
     def __torch_function__(self, function: Any, types: Any, arguments: Any = (), options: Any = None) -> Any:
         def detached(one: Any) -> Any:
             return one.detach() if isinstance(one, torch.Tensor) and one.is_floating_point() else one
 
+        if function == DATA.__get__:
+            return arguments[0].detach()
         results = function(*arguments, **options or {})
         if torch.is_grad_enabled() or any(results is one for one in arguments):
             return results

@@ -5,16 +5,27 @@ from __future__ import annotations
 import inspect
 import re
 import traceback
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
 from typing import Any
 
 import torch
 
+from simdfl.learning.modules.adapter import Refusal
 from simdfl.plugins.own_code import is_own_file, shown_file
 
 FRAME = re.compile(r'File "(.+?)", line (\d+)')
 MODULE = "the module"
 """Stands for a place that is not known."""
+
+
+@contextmanager
+def refusing(where: str) -> Iterator[None]:
+    """Put the scenario's key in front of a refusal."""
+    try:
+        yield
+    except Refusal as refusal:
+        raise Refusal(f"{where}: {str(refusal).removeprefix(f'{where}: ')}") from refusal.__cause__
 
 
 def _innermost(frames: Iterable[tuple[str, Any]]) -> str | None:

@@ -152,7 +152,7 @@ def test_initialisers_keep_their_distributions(initialise):
 
     torch.manual_seed(0)
     ours, theirs = built(construct), construct()
-    assert getattr(ours, INEXACT) == (None, None)
+    assert INEXACT[ours] == (None, None)
     assert stats.ks_2samp(ours.weight.detach().ravel(), theirs.weight.detach().ravel()).pvalue > 1e-3
     torch.manual_seed(0)
     assert not torch.equal(ours.weight, construct().weight)
@@ -166,7 +166,7 @@ def test_a_constructors_own_seed_and_lazy_layers_work():
     one, other = built(seeded, 1), built(seeded, 2)
     assert one[2].weight.shape == (3, 72)
     assert torch.equal(one[2].weight, other[2].weight)
-    assert getattr(one, INEXACT) == (None, None)
+    assert INEXACT[one] == (None, None)
 
 
 def test_a_constructors_elementary_functions_are_the_portable_ones():

@@ -1,0 +1,67 @@
+"""What a module's graphs show that its author has probably not meant."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+import torch
+
+from simdfl.learning.modules.adapter import Refusal
+from simdfl.learning.modules.aten.graph import Graph, Step
+from simdfl.learning.modules.aten.rules import RANDOM
+from simdfl.notices import Notice
+
+DROPOUT = {"native_dropout", "bernoulli.p"}
+NOISE = {name for name in RANDOM if name.startswith("rand")}
+
+
+def notices_about(where: str, module: torch.nn.Module, training: Graph, evaluation: Graph) -> Iterator[Notice]:
+    """Yield the notices about a module, given in the modes in which it came."""
+    frozen = [] if module.training else _frozen_norms(module, training)
+    if frozen:
+        yield Notice(
+            f"{where}: the module is in evaluation mode as a whole, so simdfl trains all its layers and replaces "
+            f"the statistics of frozen BatchNorm layers such as {frozen[0]}; to keep them, call train() on the "
+            "module and then eval() on these layers.",
+            "frozen_statistics_replaced",
+            where,
+        )
+    for step in filter(_draws, evaluation.steps):
+        what, cure = "applies dropout", "pass training=self.training"
+        if step.operator in NOISE:
+            what, cure = "draws random numbers", "draw them only if self.training"
+        yield Notice(
+            f"{where}: {step.place} {what} in evaluation too, so the reported metrics are those of one fixed "
+            f"draw and the trained module answers at random; unless that is meant, {cure}.",
+            "random_in_evaluation",
+            where,
+        )
+
+
+def _frozen_norms(module: torch.nn.Module, training: Graph) -> list[str]:
+    """Return the layers whose parameters are frozen while a training pass changes their statistics."""
+    paths = dict.fromkeys(name.rpartition(".")[0] for name in training.updates)
+    are_trained = {path: {one.requires_grad for one in module.get_submodule(path).parameters()} for path in paths}
+    return [path for path in paths if are_trained[path] == {False}]
+
+
+def _draws(step: Step) -> bool:
+    if step.operator == "native_dropout":
+        _, rate, is_training = step.arguments
+        return bool(rate and is_training)
+    return step.operator in DROPOUT | NOISE
+
+
+def lost_batch(graph: Graph, size: int, returned: tuple[int, ...]) -> Refusal:
+    """Return the refusal of an output without a row for each sample, with the reshaping that has lost them."""
+    shapes = {step.result: step.tensor.shape for step in graph.steps if step.tensor} | {graph.batch: (size,)}
+    outcome = f"for a batch of {size}, the module returns shape {returned}"
+    for step in reversed(graph.steps):
+        if step.operator != "view" or shapes[step.result][:1] == (size,):
+            continue
+        if shapes.get(step.arguments[0].name, ())[:1] == (size,):
+            return Refusal(
+                f"{step.place} reshapes the batch to {shapes[step.result]}, so that {outcome}; keep the first "
+                "axis, as x.flatten(1) does, and give the next layer the width that results"
+            )
+    return Refusal(f"{outcome}; return one row for each sample, whatever the size of the batch")

@@ -26,6 +26,14 @@ def notices_about(where: str, module: torch.nn.Module, training: Graph, evaluati
             "frozen_statistics_replaced",
             where,
         )
+    loaded = [path for path, part in module.named_modules() if module.training and _seems_loaded(part)]
+    if loaded:
+        yield Notice(
+            f"{where}: {loaded[0]} has trained parameters but is in evaluation mode, so its dropout stays off "
+            "and its BatchNorm keeps the stored statistics; unless that is meant, call train() on it.",
+            "trained_in_evaluation_mode",
+            where,
+        )
     for step in filter(_draws, evaluation.steps):
         what, cure = "applies dropout", "pass training=self.training"
         if step.operator in NOISE:
@@ -36,6 +44,12 @@ def notices_about(where: str, module: torch.nn.Module, training: Graph, evaluati
             "random_in_evaluation",
             where,
         )
+
+
+def _seems_loaded(part: torch.nn.Module) -> bool:
+    """Return whether a group of layers is in evaluation mode but not frozen, as loaders of backbones leave it."""
+    is_group = any(True for _ in part.children())
+    return is_group and not part.training and any(one.requires_grad for one in part.parameters())
 
 
 def _frozen_norms(module: torch.nn.Module, training: Graph) -> list[str]:

@@ -106,6 +106,12 @@ def test_frozen_statistics_of_a_module_in_evaluation_mode_get_a_notice_unless_tr
     assert calibrated(model)[0].running_mean.tolist() == [2] * 4
 
 
+@pytest.mark.parametrize(("is_trained", "codes"), [(True, ["trained_in_evaluation_mode"]), (False, [])])
+def test_a_trained_backbone_that_was_left_in_evaluation_mode_gets_a_notice(is_trained, codes):
+    backbone = nn.Sequential(nn.Linear(4, 4), nn.Dropout()).requires_grad_(is_trained).eval()
+    assert [notice.code for notice in notices_of(model_of(nn.Sequential(backbone, nn.Linear(4, 2))))] == codes
+
+
 def rarely(draw):
     return lambda net, x: x * (draw(net) > 1e-9)
 

@@ -15,7 +15,7 @@ from simdfl.rng import Rng
 from simdfl.scenario import load, scenario_digest
 from simdfl.scenario.from_python import load_given
 from simdfl.simulation.assembly.overlay import draw_overlay
-from simdfl.simulation.setups.gossip import most_byzantine_sources
+from simdfl.simulation.setups.gossip import most_byzantine_in_a_step, most_byzantine_sources
 from tests.support.nodes import PlainFedAvg, codes, each_step, run, world_of
 from topologies import TopologyError, plans
 from topologies.formats import read_graph
@@ -173,7 +173,8 @@ def test_an_asynchronous_peer_pushes_along_the_graph_of_its_step(monkeypatch):
 def test_an_aggregator_is_made_for_the_byzantine_neighbours_of_one_step():
     graphs = [nx.Graph([(0, 1)]), nx.Graph([(0, 2)]), nx.path_graph([0, 3, 4, 5, 6, 7])]
     world = world_of("gossip_sgd", {"topology": graphs, "adversaries": [{"name": "sign_flip", "peers": [1, 2]}]})
-    assert most_byzantine_sources(world, world.network.overlay) == 1
+    assert most_byzantine_sources(world, world.network.overlay) == 2
+    assert most_byzantine_in_a_step(world, world.network.overlay) == 1
     assert list(world.peers[0].job.neighbours(1, 0)) == [2]
 
 

@@ -163,7 +163,7 @@ def make_rules(world: World, partners: Partners, byzantine: int | None = None) -
     network = world.network
     if byzantine is None:
         heard = network.overlay.graph.get("arcs", network.overlay).to_directed(as_view=True)
-        byzantine = most_byzantine_sources(world, [heard.pred[peer] for peer in range(network.n_peers)])
+        byzantine = most_byzantine_in_a_step(world, [heard.pred[peer] for peer in range(network.n_peers)])
     sizes = [partners.most(peer) for peer in range(network.n_peers)]
     rules = [
         make_gossip_rule(name, config.params, size, min(byzantine, size), config.then, "protocol.rule")
@@ -174,10 +174,14 @@ def make_rules(world: World, partners: Partners, byzantine: int | None = None) -
 
 
 def most_byzantine_sources(world: World, sources: Sequence[Iterable[int]]) -> int:
-    """Return the most Byzantine peers that an honest one hears in a step, given each peer's `sources`."""
+    """Return the most Byzantine peers that an honest one hears, given each peer's `sources`."""
+    return max(sum(other not in world.honest for other in sources[peer]) for peer in world.honest)
+
+
+def most_byzantine_in_a_step(world: World, sources: Sequence[Iterable[int]]) -> int:
+    """Return the same for the worst step, where the topology plans whom of its `sources` a peer hears in each."""
     plan = world.network.overlay.graph.get(PLAN)
-    steps = [sources] if plan is None else plan.steps
-    return max(sum(other not in world.honest for other in step[peer]) for step in steps for peer in world.honest)
+    return max(most_byzantine_sources(world, heard) for heard in ([sources] if plan is None else plan.steps))
 
 
 def _check_rule(config: RuleConfig, is_synchronous: bool) -> None:

@@ -16,7 +16,7 @@ from simdfl.protocols.partners import Partners, make_partners
 from simdfl.scenario.sections import RuleConfig
 from simdfl.simulation.privacy.differential_privacy import check_rule
 from simdfl.simulation.setups.baseline import make_server_rule, most_tolerant
-from simdfl.simulation.setups.gossip import make_rules, most_byzantine_sources
+from simdfl.simulation.setups.gossip import make_rules, most_byzantine_in_a_step
 from simdfl.simulation.world import World
 
 
@@ -25,7 +25,7 @@ class NodeRules:
 
     def __init__(self, world: World, sources: Sequence[Sequence[int]]) -> None:
         self._world, self._section = world, world.scenario.protocol.rule
-        self._byzantine = most_byzantine_sources(world, sources)
+        self._byzantine = most_byzantine_in_a_step(world, sources)
 
     def for_peers(self, size: int) -> Rule:
         """Return the aggregator of `size` peers' vectors; f follows the cohort, or the worst neighbourhood."""

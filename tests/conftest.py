@@ -114,6 +114,18 @@ def pytest_xdist_make_scheduler(config: pytest.Config, log: Any) -> Any:
     return WorkStealingScheduling(config, log) if config.getvalue("dist") == "load" else None
 
 
+@pytest.fixture
+def own_sources(monkeypatch):
+    """Keep the modules and artifacts of one test out of the sources of other tests' results and checkpoints."""
+    from simdfl.plugins import own_code
+
+    monkeypatch.setattr(own_code, "_loaded", {})
+    monkeypatch.setattr(own_code, "_named", {})
+    monkeypatch.setattr(own_code, "_others", {*own_code._others, *sys.modules})
+    yield
+    own_code.forget_named()
+
+
 def pytest_make_parametrize_id(val, argname):
     """Keep binary content out of a test's name: an archive holds the time, and workers must agree on names."""
     return argname if isinstance(val, bytes) and b"\0" in val else None

@@ -21,6 +21,8 @@ from simdfl.simulation import RunResult, build
 from simdfl.support.store import NOTHING, Nothing, Store
 from tests.support.small_runs import ROLLING_BACK, SMALL, attack
 
+pytestmark = pytest.mark.usefixtures("own_sources")
+
 ROOT = Path(__file__).resolve().parents[2]
 TEXT = """
 name: killed

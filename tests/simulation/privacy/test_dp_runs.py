@@ -210,6 +210,7 @@ def test_a_correction_enters_each_private_local_step():
     np.testing.assert_allclose(update.value(), 0.6, atol=1e-5)
 
 
+@pytest.mark.usefixtures("own_sources")
 @pytest.mark.parametrize("changes", [{}, ROUNDS, CLIENT, CENTRAL | SAMPLED])
 def test_a_resumed_run_has_the_same_weights_and_epsilon(changes, tmp_path, monkeypatch):
     results = []

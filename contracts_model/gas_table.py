@@ -46,8 +46,8 @@ EVENT_GAS = LOG_GAS + 3 * LOG_TOPIC_GAS + WORD * LOG_DATA_BYTE_GAS
 
 # Schindler, Judmayer, Stifter and Weippl, "EthDKG" (IACR ePrint 2019/985), as published, for n = 16 and 256.
 ETHDKG = {
-    "share distribution: encrypted shares and commitments in calldata, hash stored": (123_000, 651_000),
-    "dispute: both again in calldata, one share shown wrong": (150_000, 1_510_000),
+    "post encrypted shares and commitments, of which the contract keeps a hash": (123_000, 651_000),
+    "prove one share wrong, sending all shares and commitments again": (150_000, 1_510_000),
 }
 
 
@@ -187,13 +187,13 @@ def output(n: int, threshold: int) -> int:
 Row = Callable[[int, int], int]
 ROWS: tuple[tuple[str, str, Row], ...] = (
     ("receiver", "register a key", register),
-    ("dealer", "deal, verified on chain", deal_verified),
-    ("dealer", "deal, hash only, calldata", deal_hashed),
-    ("accuser", "dispute, whole dealing", dispute_whole),
-    ("accuser", "dispute, one bad element", dispute_index),
-    ("dealer", "reveal", reveal),
+    ("dealer", "post a transcript, which the contract verifies", deal_verified),
+    ("dealer", "post a transcript, of which the contract keeps a hash", deal_hashed),
+    ("challenger", "prove a transcript invalid as a whole", dispute_whole),
+    ("challenger", "prove that one of its elements is no curve point", dispute_index),
+    ("dealer", "reveal a secret", reveal),
     ("receivers", "recover a secret", recover),
-    ("anybody", "output, one recovered", output),
+    ("anybody", "compute an output with one recovered secret", output),
 )
 
 
@@ -220,8 +220,8 @@ def main() -> None:
     """Print the table, the largest sizes and EthDKG's figures."""
     print(*table(), sep="\n", end="\n\n")
     deal, recovered = (largest_under_cap(price) for price in (deal_verified, recover))
-    print(f"A transaction may cost {TX_GAS_CAP:,} gas. That is enough to deal to {deal} receivers.")
-    print(f"Secrets can be recovered among up to {recovered}.")
+    print(f"A transaction may use at most {TX_GAS_CAP:,} gas. That is enough to deal to {deal} receivers.")
+    print(f"It is also enough to recover a secret that was shared among {recovered} receivers.")
     print("\n| EthDKG, as published | n = 16 | n = 256 |\n| --- | ---: | ---: |")
     for name, (small, large) in ETHDKG.items():
         print(f"| {name} | {small:,} | {large:,} |")

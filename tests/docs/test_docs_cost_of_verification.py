@@ -10,7 +10,6 @@ from simdfl.rng import Rng
 from simdfl.simulation import build
 from simdfl.studies.figures import cost_of_verification as figure
 from simdfl.studies.figures.claim import plan
-from simdfl.studies.figures.style import fill
 
 DOCS = Path(__file__).parents[2] / "docs"
 KEPT = pd.read_csv(DOCS / "figures" / "cost_of_verification.csv")
@@ -21,8 +20,8 @@ MEGABYTES = {"whole": 100, "top-k": 25 / 64 * (8 * (6 + 4) / 8 + 4)}
 
 def test_the_page_says_what_the_table_says():
     """Run ``simdfl figures cost_of_verification`` if this fails."""
-    page = (DOCS / "results" / "cost.md").read_text(encoding="utf-8")
-    assert fill(page, figure.tables(KEPT)) == page
+    linked = (DOCS / "figures" / "cost_of_verification_costs.txt").read_text(encoding="utf-8")
+    assert figure.tables(KEPT) == {"costs": linked.removesuffix("\n")}
     assert (KEPT["accuracy"] - KEPT["twin_accuracy"]).abs().max() < 0.014
     assert KEPT["last_ban_step"].max() < 25
     assert KEPT.query("training == 'btard'")["time_ratio"].max() < figure.CHEAP

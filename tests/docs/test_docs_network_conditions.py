@@ -18,7 +18,10 @@ KEPT = DOCS / "figures" / "network_conditions.csv"
 def test_the_page_says_what_the_table_says() -> None:
     """Run ``simdfl figures network_conditions`` if this fails."""
     page = (DOCS / "results" / "cost.md").read_text(encoding="utf-8")
-    assert fill(page, network_conditions.tables(pd.read_csv(KEPT))) == page
+    linked = (DOCS / "figures" / "network_conditions_breaks.txt").read_text(encoding="utf-8")
+    tables = network_conditions.tables(pd.read_csv(KEPT))
+    assert tables.pop("breaks") == linked.removesuffix("\n")
+    assert fill(page, tables) == page
 
 
 def test_the_table_has_the_points_of_the_shipped_sweep() -> None:

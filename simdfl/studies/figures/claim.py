@@ -6,7 +6,6 @@ takes longer, and that is the price of assurance in time. The sweep ``overhead``
 
 from __future__ import annotations
 
-import textwrap
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
@@ -260,16 +259,16 @@ def answer(table: pd.DataFrame) -> str:
     row = fast.iloc[0]
     share = row["validators"] / row["peers"]
     yes = (
-        "**Small, if rounds are long and updates short.** A round of half an hour takes less than "
-        f"{100 * LEAST:.0f} % longer, with models of up to {_power(largest)} parameters. But {row['validators']} "
-        f"of {row['peers']} peers validate instead of training, so equal tokens take "
-        f"{100 * share / (1 - share):.1f} % more time and rent."
+        "**The overhead is small if rounds are long and updates are short.** A verified round of half an hour "
+        f"takes less than {100 * LEAST:.0f} % longer than the twin's, for models of up to {_power(largest)} "
+        f"parameters. But {row['validators']} of the {row['peers']} peers validate instead of training, so "
+        f"training on the same number of tokens takes {100 * share / (1 - share):.1f} % more time."
     )
     no = (
-        "**Large, if peers wait for Ethereum's finality.** Then the same rounds take "
-        f"{_percent(waiting.min())} to {_percent(waiting.max())} longer."
+        "**The overhead is large if peers wait for Ethereum's finality.** The same rounds then take "
+        f"{_percent(waiting.min())} to {_percent(waiting.max())} longer than the twin's."
     )
-    return "\n\n".join(textwrap.fill(text, 120) for text in (yes, no))
+    return f"{yes}\n\n{no}"
 
 
 def sizes_table(table: pd.DataFrame) -> str:
@@ -283,7 +282,7 @@ def sizes_table(table: pd.DataFrame) -> str:
             [share] = longer(half_hour[half_hour["finality_blocks"] == finality])
             cells += [_percent(share), _from(small_from_s(rows[rows["finality_blocks"] == finality]))]
         lines.append(cells)
-    heads = ["fast chain: longer by", "below 10 % from", "Ethereum: longer by", "below 10 % from"]
+    heads = ["overhead on the fast chain", "under 10 % from", "overhead on Ethereum", "under 10 % from"]
     return markdown(["parameters", "tokens in half an hour", *heads], lines)
 
 
@@ -302,8 +301,9 @@ def checks_table(table: pd.DataFrame) -> str:
                 f"{row['gas'] * ethereum / ETHER:.2f} ETH",
             ]
         )
-    heads = ["validators", "work spent on checks", "an invalid update is caught", "an attacker lasts"]
-    heads += ["gas in a round", f"on Ethereum, at {ethereum // GWEI} gwei"]
+    heads = ["validators", "work spent on validation", "chance to catch an invalid update"]
+    heads += ["mean time to catch an attacker", "gas in a round"]
+    heads += [f"its fee on Ethereum, at {ethereum // GWEI} gwei"]
     return markdown(heads, lines)
 
 
@@ -323,7 +323,7 @@ def limits_table(table: pd.DataFrame) -> str:
                 _percent(share),
             ]
         )
-    return markdown(["change", "unverified round", "verified round", "longer by"], lines)
+    return markdown(["change", "unverified round", "verified round", "overhead"], lines)
 
 
 def markdown(heads: list[str], lines: list[list[str]]) -> str:

@@ -38,6 +38,7 @@ COUNTS = ("byzantine_removed", "last_ban_step", "fallback_steps")
 NAMES = {"verified": "verified, whole exchange", "partitioned": "verified, partitioned", "btard": "btard"}
 UPDATES = {"whole": "uncompressed", "top-k": "top-k"}
 TABULATED_LINKS = "100 Mbit/s"
+LONG_TABLES = ("costs",)
 
 
 def compute(trials: int, seed: int, cache: Path) -> pd.DataFrame:
@@ -123,7 +124,7 @@ def draw(table: pd.DataFrame) -> Figure:
 
 
 def tables(table: pd.DataFrame) -> dict[str, str]:
-    """Return what stands between this figure's markers in ``docs/results/cost.md``."""
+    """Return the table of one-off and recurring costs, which ``docs/results/cost.md`` links."""
     heads = ["protocol", "updates", "peers", "once: time", "once: gas", "a round: time", "the twin's"]
     heads += ["a round: work", "a round: bytes", "a round: gas"]
     return {"costs": markdown(heads, [*map(_line, table[table["links"] == TABULATED_LINKS].to_dict("records"))])}

@@ -22,6 +22,7 @@ from simdfl.studies.figures.claim import markdown, plan
 NAME, PAGE = "network_conditions", "results/cost"
 TRIALS = 1
 """Times the sweep's own number of seeds."""
+LONG_TABLES = ("breaks",)
 
 
 def compute(trials: int, seed: int, cache: Path) -> pd.DataFrame:
@@ -44,7 +45,7 @@ def draw(table: pd.DataFrame) -> Figure:
 
 
 def tables(table: pd.DataFrame) -> dict[str, str]:
-    """Return what stands between this figure's markers in ``docs/results/cost.md``, by name."""
+    """Return the table that ``docs/results/cost.md`` links, and the sentences between its markers, by name."""
     return {"breaks": breaks_list(table), "removals": removal_sentence(table)}
 
 
@@ -61,7 +62,8 @@ def removal_sentence(table: pd.DataFrame) -> str:
     banned = round((own["honest_banned"] * own["seeds"]).sum())
     started = (own["seeds"] - own["failed"]).sum()
     return (
-        f"At the points where no seed breaks, `verified` removes {100 * share:.0f} % of the attackers, with the "
-        f"last ban in round {attacked['last_ban_step'].mean():.0f} on average. In all {started} runs, "
-        f"{banned or 'no'} honest peers are slashed."
+        "In the settings in which every seed reaches the target, "
+        f"`verified` removes {100 * share:.0f} % of the attackers, "
+        f"and the last ban comes in round {attacked['last_ban_step'].mean():.0f} on average. "
+        f"Over all its {started} runs, it slashes {banned or 'no'} honest peers."
     )

@@ -42,7 +42,8 @@ def write_figure(figure: Any, name: str, trials: int, seed: int, folder: Path, c
     """Compute a figure and write it as PNG and CSV; return the rows of its table.
 
     If it has ``tables``, they are also written into its page next to `folder`, if that is there. The page has
-    the figure's name, unless it names another ``PAGE``.
+    the figure's name, unless it names another ``PAGE``. The tables that it names in ``LONG_TABLES`` go into text
+    files beside the CSV file instead, for the page to link.
 
     Parameters
     ----------
@@ -74,7 +75,10 @@ def write_figure(figure: Any, name: str, trials: int, seed: int, folder: Path, c
     write_whole(folder / f"{name}.png", picture)
     if hasattr(figure, "tables") and page.is_file():
         kept = pd.read_csv(io.StringIO(content))  # anyone who reads the file later gets the same digits
-        write_whole(page, fill(page.read_text(encoding="utf-8"), figure.tables(kept)).encode())
+        tables = figure.tables(kept)
+        for key in getattr(figure, "LONG_TABLES", ()):
+            write_whole(folder / f"{name}_{key}.txt", f"{tables.pop(key)}\n".encode())
+        write_whole(page, fill(page.read_text(encoding="utf-8"), tables).encode())
     return len(table)
 
 

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import math
 from pathlib import Path
+from types import SimpleNamespace
 
 import pandas as pd
 import pytest
+from matplotlib.figure import Figure
 
 from simdfl.cli import main
 from simdfl.scenario import load
@@ -19,7 +21,7 @@ from simdfl.studies.figures import (
     sparse_rounds,
     sum_check,
 )
-from simdfl.studies.figures.style import paper_style, png_bytes
+from simdfl.studies.figures.style import paper_style, png_bytes, write_figure
 from simdfl.testing import assert_rate
 
 
@@ -65,6 +67,20 @@ def test_the_door_writes_a_picture_and_a_table(tmp_path: Path, capsys) -> None:
     assert (tmp_path / "ban_times.png").read_bytes().startswith(b"\x89PNG")
     assert pd.read_csv(tmp_path / "ban_times.csv")["jobs"].sum() == 40
     assert "trials 20" in capsys.readouterr().out
+
+
+def test_a_long_table_goes_into_a_file_and_a_short_one_into_the_page(tmp_path: Path) -> None:
+    figure = SimpleNamespace(
+        compute=lambda trials, seed, cache: pd.DataFrame({"value": [7]}),
+        draw=lambda table: Figure(figsize=(1, 1)),
+        tables=lambda table: {"short": f"is {table['value'][0]}", "long": "many rows"},
+        LONG_TABLES=("long",),
+    )
+    page = tmp_path / "mine.md"
+    page.write_text("<!-- short --><!-- end -->", encoding="utf-8")
+    write_figure(figure, "mine", 1, 1, tmp_path / "figures", tmp_path / "cache")
+    assert page.read_text(encoding="utf-8") == "<!-- short -->\nis 7\n<!-- end -->"
+    assert (tmp_path / "figures" / "mine_long.txt").read_text(encoding="utf-8") == "many rows\n"
 
 
 def test_all_methods_of_exchange_compute_equally_many_gradients() -> None:

@@ -8,7 +8,7 @@ from adversaries import ADVERSARIES
 from simdfl.studies.matrix import all_cells
 
 DOCS = Path(__file__).parents[2] / "docs"
-BENEFIT = (DOCS / "results" / "benefit.md").read_text(encoding="utf-8")
+LEARNING = (DOCS / "simulator" / "learning.md").read_text(encoding="utf-8")
 ATTACKS = (DOCS / "simulator" / "attacks-and-aggregators.md").read_text(encoding="utf-8")
 
 
@@ -32,7 +32,7 @@ def test_no_attack_in_the_matrix_harms_honest_peers_of_the_verified_protocol():
 
 def test_the_losses_under_compression_are_the_kept_ones():
     for row in kept("sparse_rounds").groupby("method").last().itertuples():
-        assert f"| {row.loss:.2f} | {row.published:.2f} |" in BENEFIT
+        assert f"| {row.loss:.2f} | {row.published:.2f} |" in LEARNING
 
 
 def test_the_final_accuracies_of_the_defences_are_the_kept_ones():

@@ -15,6 +15,8 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from time import perf_counter
 
+import pandas as pd
+
 from tests.digests.compare import unpack
 
 
@@ -25,8 +27,19 @@ def seconds(commit, words):
         variables |= {"PYTHONPATH": folder, "PYTHONDONTWRITEBYTECODE": "", "SIMDFL_CACHE": f"{folder}/cache"}
         began_s = perf_counter()
         command = [sys.executable, "-m", "simdfl", *words]
-        subprocess.run(command, cwd=folder, env=variables, check=True, capture_output=True)
-        return perf_counter() - began_s
+        done = subprocess.run(command, cwd=folder, env=variables, check=False, capture_output=True, text=True)
+        took_s = perf_counter() - began_s
+        # A sweep has status 1 if any of its runs is refused or aborts, as some of this one are meant to.
+        tables = list(Path(folder).glob("*/*/runs.parquet")) if words[0] == "sweep" else []
+        if done.returncode > len(tables):
+            sys.exit(done.stderr)
+        for table in tables:
+            outcomes = pd.read_parquet(table)["outcome"]
+            print(
+                f"{commit}: {len(outcomes)} runs, {(outcomes == 'completed').sum()} completed, {took_s:.0f} s",
+                flush=True,
+            )
+        return took_s
 
 
 def show(name, before_s, now_s):

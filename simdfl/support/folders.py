@@ -34,7 +34,15 @@ def cache_folder(purpose: str) -> Path:
     if chosen:
         return Path(chosen).expanduser() / purpose
     base = Path(os.environ.get("XDG_CACHE_HOME", ""))  # its specification has a relative path ignored
-    return (base if base.is_absolute() else Path.home() / ".cache") / "simdfl" / purpose
+    return (base if base.is_absolute() else _home() / ".cache") / "simdfl" / purpose
+
+
+def _home() -> Path:
+    """Return the home folder; for a user without one, as in some containers, a path that cannot be written."""
+    try:
+        return Path.home()
+    except RuntimeError:
+        return Path(os.devnull)
 
 
 def make_cache_folder(purpose: str) -> Path:

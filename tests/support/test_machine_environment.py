@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from simdfl.support import machine
-from simdfl.support.folders import cache_folder
+from simdfl.support.folders import cache_folder, make_cache_folder
 
 
 @pytest.mark.parametrize(
@@ -35,3 +35,11 @@ def test_only_an_absolute_xdg_cache_home_is_used(monkeypatch, base):
     monkeypatch.delenv("SIMDFL_CACHE", raising=False)
     monkeypatch.setenv("XDG_CACHE_HOME", base)
     assert cache_folder("data") == (Path(base) if base[:1] == "/" else Path.home() / ".cache") / "simdfl/data"
+
+
+def test_a_user_without_a_home_has_a_cache_that_cannot_be_written(monkeypatch):
+    for name in ("SIMDFL_CACHE", "XDG_CACHE_HOME", "HOME"):
+        monkeypatch.delenv(name, raising=False)
+    monkeypatch.setattr("os.getuid", lambda: 2**31 - 7)
+    with pytest.raises(OSError):
+        make_cache_folder("compiled")

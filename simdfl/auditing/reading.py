@@ -10,7 +10,6 @@ import gzip
 import io
 import json
 import os
-import re
 import stat
 import struct
 import zlib
@@ -24,6 +23,8 @@ from simdfl.auditing.codes import Code
 from simdfl.auditing.findings import Damaged, Unusable
 from simdfl.crypto.encoding import from_canonical_float32
 from simdfl.errors import CryptoError
+from simdfl.support.nesting import TEXT as TEXT
+from simdfl.support.nesting import is_deeper
 
 MAX_JSON_BYTES = 1 << 24
 MAX_DEPTH = 40
@@ -31,8 +32,6 @@ FEW, LEAST_CALL = 100, 100
 """Bounds for a line of a chain: the values beside its transactions, and a transaction's least characters."""
 STATE_MAGIC, ARRAY_HEAD = b"simdfl.opt.v1", struct.Struct("<cBQ")
 """How ``optimiser.bin`` begins, and each of its arrays: kind, bytes per number, and length."""
-TEXT = re.compile(rb'"(?:[^"\\]++|\\.)*+"?', re.DOTALL)
-"""A JSON string, whose brackets do not nest. Unterminated ones match too, which avoids quadratic scanning."""
 
 
 def open_file(folder: Path, name: str) -> io.BufferedReader:
@@ -78,15 +77,11 @@ def _with_distinct_keys(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
 def parse_json(place: str, data: bytes) -> dict[str, Any]:
     """Parse a JSON object, refusing deep nesting and duplicate keys.
 
-    With duplicates, a person would read the first value and the parser the last. Depth is checked before parsing,
-    since under a high recursion limit a stack overflow would kill the process.
+    With duplicates, a person would read the first value and the parser the last.
     """
-    depth = deepest = 0
-    for found in re.finditer(rb"[\[\]{}]", TEXT.sub(b"", data)):
-        depth += 1 if found[0] in b"[{" else -1
-        deepest = max(deepest, depth)
     try:
-        value = None if deepest > MAX_DEPTH else json.loads(data.decode(), object_pairs_hook=_with_distinct_keys)
+        is_flat = not is_deeper(data, MAX_DEPTH)
+        value = json.loads(data.decode(), object_pairs_hook=_with_distinct_keys) if is_flat else None
     except ValueError:
         value = None
     if not isinstance(value, dict):

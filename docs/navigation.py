@@ -39,7 +39,7 @@ MOVED = {
     "how-to/cluster": "run/sweeps#run-a-sweep-on-a-cluster",
     "how-to/command-line": "run/command-line",
     "how-to/committee": "extend/own-chain-scheme#a-whole-scheme",
-    "how-to/compiled-contracts": "extend/own-chain-scheme#solidity-and-vyper",
+    "how-to/compiled-contracts": "extend/solidity",
     "how-to/data": "extend/data",
     "how-to/fine-tuning": "extend/models#fine-tune-an-open-model",
     "how-to/flax": "extend/models#train-a-flax-or-equinox-model",

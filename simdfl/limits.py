@@ -18,6 +18,8 @@ DATA_BYTES = 2_000_000_000
 """The content of a data file or folder, and the samples that are decoded from it."""
 DATA_ITEMS = 1_000_000
 """Files in a folder of data, and samples of a stream."""
+ARTIFACT_BYTES = 200_000_000
+"""A compiler's output for a contract."""
 PARAMETER_BYTES = 4
 
 

@@ -214,6 +214,10 @@ class Blockchain(Actor):
         """Base fee of the next block, wei per gas."""
         return self.execution.base_fee_wei
 
+    def published_by(self, at_s: float) -> int:
+        """Return the number of the newest block on which peers could act at a time."""
+        return bisect_right(self._published_s, at_s)
+
     @property
     def stale(self) -> int:
         """Number of blocks that were made but are not on the canonical chain."""

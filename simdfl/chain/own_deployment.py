@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterator, Mapping
+import re
+from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from copy import deepcopy
 from dataclasses import dataclass, field
-from typing import Any
+from decimal import Decimal
+from typing import Any, NamedTuple
 
 import numpy as np
 
-from contracts_model.abi import AbiError, decode, encode
+from contracts_model.abi import ADDRESS_BYTES, AbiError, decode, encode
 from contracts_model.deployment import Call, Deployment
 from contracts_model.gas import (
     COLD_SLOAD_GAS,
@@ -30,6 +32,21 @@ Undo = list[tuple[Any, Mapping[Any, Any]]]
 """States, each with the values that some of its entries had before."""
 
 
+class EventFields(dict[str, Any]):
+    """The fields of an event by name; the attribute ``address`` is that of the contract that has emitted it."""
+
+    def __init__(self, fields: Mapping[str, Any], address: bytes) -> None:
+        super().__init__(fields)
+        self.address = address
+
+
+class TokenFlow(NamedTuple):
+    """What accounts have received and sent of one token, by their addresses."""
+
+    received: Mapping[bytes, Decimal]
+    sent: Mapping[bytes, Decimal]
+
+
 @dataclass
 class OwnDeployment(Deployment):
     """A deployment of the contract classes in ``kinds``, by name; the owner gives the first one ``pool_wei``."""
@@ -41,6 +58,8 @@ class OwnDeployment(Deployment):
         self.addresses: dict[str, bytes] = {}
         self.creation_gas: dict[str, int] = {}
         """By contract, the gas of its deployment, where that is known: it depends on compiled code."""
+        self.pool_holder: str | None = None
+        """The contract that has got the reward pool."""
         self.with_plain_state: set[str] = set()
         """The contracts whose plain attributes a transaction has changed."""
         self._blocks: list[tuple[int, int, Undo]] = [(0, 0, [])]
@@ -53,6 +72,7 @@ class OwnDeployment(Deployment):
         self.addresses |= {name: address_of(name) for name in kinds}
         if (first := next(iter(self.kinds), None)) in kinds:
             self.wallets.move(self.terms.owner, address_of(first), self.pool_wei)
+            self.pool_holder = first
         self.machine.copies_events = True
         made = tuple(kind(name, self.machine, self.terms) for name, kind in kinds.items())
         for label, slots in self.machine.storage.items():
@@ -66,6 +86,71 @@ class OwnDeployment(Deployment):
 
     def close_block(self, number: int) -> None:
         """End a block, whose state can be read from now on."""
+
+    # ---- addresses
+
+    def address(self, value: Any) -> bytes:
+        """Return an address that is given as bytes, or by a contract's name; an AbiError if it is neither."""
+        address = self.addresses.get(value) if isinstance(value, str) else value
+        if not isinstance(address, bytes) or len(address) != ADDRESS_BYTES:
+            raise AbiError(f"address must be 20 bytes or the name of a contract, got {value!r:.80}")
+        return address
+
+    def target(self, contract: Any, address: Any) -> str:
+        """Return the ``contract`` of a call that goes to an `address` with the ABI of a name.
+
+        Raises
+        ------
+        AbiError
+            If there is no such name, or it is that of a Python contract and has an address.
+        """
+        if not isinstance(contract, str) or (contract not in self.kinds and contract not in self.contracts):
+            raise AbiError(
+                f"there is no contract {contract!r:.60}; name one of {', '.join(self.kinds):.400}, and give "
+                "address= to use its ABI at another address"
+            )
+        if address is None:
+            return contract
+        if contract in self.contracts:
+            raise AbiError(f"{contract} is a Python contract, which has only one address; leave out address=")
+        return f"{contract}@{self.address(address).hex()}"
+
+    def located(self, target: str) -> tuple[str, bytes]:
+        """Return the name and the address in the result of :meth:`target`; no address for an unknown name."""
+        name, _, address = target.rpartition("@")
+        if target not in self.kinds and name in self.kinds and re.fullmatch("[0-9a-f]{40}", address):
+            return name, bytes.fromhex(address)
+        return target, self.addresses.get(target, b"")
+
+    def emitter(self, event: Event) -> bytes:
+        """Return the address of the contract that has emitted an event."""
+        return event.fields.address if isinstance(event.fields, EventFields) else address_of(event.contract)
+
+    # ---- what only compiled contracts have
+
+    def is_compiled(self, call: Call) -> bool:
+        """Return whether a call goes to a compiled contract."""
+        return False
+
+    def spent_gas(self, calls: Sequence[tuple[Call, bytes]], number: int, changes: dict[Any, Any]) -> int:
+        """Try the compiled ones of some calls after block `number`, and return the gas that the last one needs.
+
+        Each call comes with its calldata. `changes` holds the effects of calls that were tried before, and gets
+        those of these.
+        """
+        return 0
+
+    def has_read_time(self) -> bool:
+        """Return whether compiled code has asked for a timestamp."""
+        return False
+
+    def undeployed(self) -> list[str]:
+        """Return the names that stand for no deployed contract so far."""
+        return []
+
+    def token_flows(self) -> dict[str, TokenFlow]:
+        """Return the ERC-20 transfers so far, by the token's name."""
+        return {}
 
     # ---- transactions
 
@@ -177,23 +262,45 @@ def _wide_values_gas(meter: Meter) -> int:
 
 
 def logged_bytes(event: Event) -> int:
-    """Return the size of an event's data in the ABI; bytes that fit into a word count as ``bytes32``."""
+    """Return the size of an event's data in the ABI."""
 
-    def size_of(value: Any) -> int:
-        if isinstance(value, Logged):
-            return value.abi_bytes()
-        if isinstance(value, str) or (isinstance(value, bytes) and len(value) > WORD_BYTES):
-            return WORD_BYTES * (2 + words(len(value.encode() if isinstance(value, str) else value)))
-        if isinstance(value, np.generic | np.ndarray):
-            return size_of(value.tolist())
-        has_json_keys = isinstance(value, dict) and all(isinstance(key, str | int | float) for key in value)
-        if isinstance(value, list | tuple) or has_json_keys:
-            return 2 * WORD_BYTES + sum(map(size_of, value.values() if isinstance(value, dict) else value))
-        if value is None or isinstance(value, int | float | bytes):
-            return WORD_BYTES
+    def refuse(value: Any) -> int:
         raise UserError(
             f"protocol.name: the event {event.name} of the contract {event.contract!r} holds a "
             f"{type(value).__name__}; log numbers, texts and bytes, or lists of these"
         )
 
-    return sum(map(size_of, event.fields.values()))
+    return sum(abi_bytes(value, refuse) for value in event.fields.values())
+
+
+def abi_bytes(value: Any, of_other: Callable[[Any], int] = lambda value: WORD_BYTES) -> int:
+    """Return the size of a value in the ABI; bytes that fit into a word count as ``bytes32``.
+
+    `of_other` returns the size of a value that the ABI cannot hold.
+
+    >>> abi_bytes([1, 2, 3]), abi_bytes(bytes(32)), abi_bytes(bytes(33))
+    (160, 32, 128)
+    """
+    if isinstance(value, Logged):
+        return value.abi_bytes()
+    if isinstance(value, str) or (isinstance(value, bytes) and len(value) > WORD_BYTES):
+        return WORD_BYTES * (2 + words(len(value.encode() if isinstance(value, str) else value)))
+    if isinstance(value, np.generic | np.ndarray):
+        return abi_bytes(value.tolist(), of_other)
+    has_json_keys = isinstance(value, dict) and all(isinstance(key, str | int | float) for key in value)
+    if isinstance(value, list | tuple) or has_json_keys:
+        items = value.values() if isinstance(value, dict) else value
+        return 2 * WORD_BYTES + sum(abi_bytes(item, of_other) for item in items)
+    if value is None or isinstance(value, int | float | bytes):
+        return WORD_BYTES
+    return of_other(value)
+
+
+def returned_bytes(value: Any) -> int:
+    """Return the size of a view's result; a Python contract may also return sets, and dicts by address."""
+    if isinstance(value, Mapping | set | frozenset):
+        items = value.items() if isinstance(value, Mapping) else zip(value)
+        return sum(returned_bytes(part) for item in items for part in item)
+    if isinstance(value, list | tuple):
+        return 2 * WORD_BYTES + sum(map(returned_bytes, value))
+    return abi_bytes(value)

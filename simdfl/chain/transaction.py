@@ -10,6 +10,8 @@ from simdfl.crypto.encoding import Writer
 from simdfl.crypto.hashing import digest
 from simdfl.units import SIGNATURE_BYTES
 
+CONSTRUCTOR = "constructor"
+"""The function by which a node deploys a compiled contract, and the event that tells of it."""
 TIMES = 4
 """Factor on the priority fee per block waited. It is large because usual priority fees are tiny, and some
 deadlines leave only ten blocks.
@@ -106,3 +108,9 @@ class Receipt:
     fee_wei: int
     reason: str
     events: tuple[Event, ...]
+
+    @property
+    def contract_address(self) -> bytes | None:
+        """The address of the contract that the transaction has deployed, if it has."""
+        has_deployed = self.function == CONSTRUCTOR and self.events and self.events[-1].name == CONSTRUCTOR
+        return self.events[-1].fields.get("address") if has_deployed else None

@@ -199,6 +199,10 @@ class Network:
         """Return whether a peer is off the network."""
         return peer in self.transport.down
 
+    def last_online_s(self, peer: int) -> float:
+        """Return the present time, or that at which a peer went off the network."""
+        return to_seconds(self.transport.down_since_ns[peer]) if self.is_down(peer) else float(self._env.now)
+
     def seems_gone(self, peer: int) -> bool:
         """Return whether a peer has been offline for over ``NOTICED_S``, so that others have detected it."""
         return self.is_down(peer) and self._env.now > to_seconds(self.transport.down_since_ns[peer]) + NOTICED_S

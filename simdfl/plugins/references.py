@@ -120,7 +120,8 @@ def _pickled(target: Any) -> bytes:
     except Exception as error:  # whatever the object's own parts do
         raise UserError(
             f"{getattr(target, '__qualname__', type(target).__name__)} cannot be sent to other processes "
-            f"({type(error).__name__}: {error}); keep open files, locks and the like out of it"
+            f"({type(error).__name__}: {error}); keep open files, locks and the like out of it, and "
+            "reach a library's functions through their module, as in eth_abi.encode"
         ) from error
     finally:
         for module in modules:

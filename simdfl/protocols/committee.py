@@ -19,7 +19,7 @@ LOSS_FLOOR = 0.1
 RESOLUTION = 1000
 """Scores are logarithmic down to this fraction of the tolerance, so that one byte also ranks small changes."""
 MOST_GAS = 2**24
-"""Of a transaction (EIP-7825)."""
+"""Of a transaction (EIP-7825), unless the scenario lifts that cap."""
 
 
 class Committee(Node):
@@ -148,7 +148,8 @@ class Committee(Node):
     def closing_gas(self) -> int:
         """Return the gas limit of a call that may end a phase, and so sort, pay or fine for each peer."""
         seats = self.terms.validators
-        return min(MOST_GAS, 1_000_000 + self.n_peers * (60_000 + 2_000 * seats + 100 * seats**2))
+        most_gas = getattr(self.terms, "tx_gas_cap", None) or MOST_GAS
+        return min(most_gas, 1_000_000 + self.n_peers * (60_000 + 2_000 * seats + 100 * seats**2))
 
     def end_of_phase(self, phase: int, event: str) -> Wait:
         """Return the event that ends a phase. After the deadline, one peer after another offers to close it."""

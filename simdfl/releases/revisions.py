@@ -323,6 +323,12 @@ CORRECTIONS: tuple[Correction, ...] = (
         "a graph in nested lists, by columns or under a key of its own has the links that it lists",
         lambda scenario: scenario.topology.name == "from_file" or ":" in scenario.topology.name,
     ),
+    Correction(
+        "0.7.0.dev2",
+        "downloads from a store or from views count as bytes, tokens as earnings, and contracts see time as on a "
+        "real chain",
+        lambda scenario: scenario.protocol.name == "committee" or ":" in scenario.protocol.name,
+    ),
 )
 """Every change of results since :data:`FIRST`, oldest first. In doubt, `affects` says yes."""
 

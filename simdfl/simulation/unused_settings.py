@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from simdfl.notices import Notice
 from simdfl.plugins.protocols import traits_if_valid, traits_of
+from simdfl.plugins.registry import is_own
 from simdfl.scenario import Scenario
 from simdfl.scenario.contract_terms import USUAL_WITH_SUM_S
 from simdfl.scenario.inert_keys import inert_keys, inert_notices
@@ -33,10 +34,11 @@ def _unstated_outer_rate(scenario: Scenario) -> Iterator[Notice]:
     if rounds is not None and "learning_rate" not in outer.model_fields_set:
         is_stated = "optimiser" in rounds.model_fields_set
         local = "" if is_stated else " and learning.local_steps.optimiser: {name: sgd, learning_rate: 0.1}"
+        update = "any update given to descend" if is_own(scenario.protocol.name) else "each round's update"
         yield Notice(
             f"With local steps ({rounds.optimiser.name} at {rounds.optimiser.learning_rate:g}), "
             f"learning.optimiser is the outer optimiser, and its default rate of {outer.learning_rate:g} shrinks "
-            f"each round's update; FedAvg is learning.optimiser: {{name: sgd, learning_rate: 1}}{local}.",
+            f"{update}; FedAvg is learning.optimiser: {{name: sgd, learning_rate: 1}}{local}.",
             "default_outer_rate",
             "learning.optimiser.learning_rate",
         )

@@ -19,7 +19,7 @@ from simdfl.kernel.actor import Life
 from simdfl.learning.engine.gradients import TrainingDivergedError
 from simdfl.network import Network
 from simdfl.network.device_tables import Device
-from simdfl.notices import collecting
+from simdfl.notices import collecting, notify
 from simdfl.peers.peer import Peer
 from simdfl.plugins.own_code import in_the_users_terms
 from simdfl.plugins.protocols import traits_of
@@ -105,6 +105,8 @@ class World:
     """Returns who computes an update in a step, if a server samples its clients."""
     acts: Acts | None = field(default=None, kw_only=True)
     """What attackers and faults have done."""
+    close: Callable[[], Life] | None = field(default=None, kw_only=True)
+    """What the run still waits for after its peers have ended."""
 
     def __post_init__(self) -> None:
         self.traits = traits_of(self.scenario.protocol.name)
@@ -181,6 +183,8 @@ class World:
             self.observer.step_begins(0)
         waits = self.env.process(self._watch()), self.env.process(self._outlast(honest or lives))
         self.env.run(until=self.env.any_of([self.env.all_of(lives), *waits]))
+        if self.close is not None:
+            self.env.run(until=self.env.process(self.close()))
         for chain in self.chains.all if self.chains is not None else ():
             self.env.run(until=self.env.now + chain.profile.span_s(CLOSING_BLOCKS + chain.profile.depth))
 
@@ -211,8 +215,15 @@ class World:
             yield self.env.sleep(sleep_s := patience_s + self.longest_wait_s())
             idle_s = idle_s + sleep_s if count == self.observer.recorder.count else 0.0
         is_anybody_away = self.job is None and bool(self.network.transport.down)
-        if (self.traits.has_server or is_anybody_away) and self._is_done():  # only those offline still wait
+        may_linger = self.traits.has_server or is_anybody_away or self.close is not None
+        if may_linger and self._is_done():  # only those offline, or the contracts' owner, still wait
             return
+        if self.chain is not None and self.job is None:
+            notify(
+                "Either a contract waits for a peer that has failed, or the nodes poll through a long round; in "
+                "the second case, wait with one sleep, or raise contracts.reveal_s.",
+                "stalled",
+            )
         if not self._lacks_anchor():
             last = max(self.observer.steps, default=0)
             raise ProtocolAborted(f"no progress for {idle_s:.0f} simulated seconds", last)

@@ -9,7 +9,7 @@ from simdfl.chain.compiled import deployment
 from simdfl.chain.compiled.evm import Evm
 from simdfl.crypto.hashing import keccak256
 from simdfl.units import ETHER
-from tests.evm.anvil import HOW_TO_GET, START_S, Anvil, find_anvil
+from tests.evm.anvil import HOW_TO_GET, Anvil, find_anvil
 from tests.evm.twins import OWNER
 from tests.support.compiled import ALICE, BALANCE_WEI, BOB, Stage, probe_and_bank
 from tests.support.solidity_committee import TROUBLED, SolidityCommittee, committee_world
@@ -39,7 +39,7 @@ def mirror(monkeypatch, anvil):
             transaction = {key: f"0x{value.hex()}" for key, value in fields.items()}
             transaction |= {"value": hex(value_wei), "gas": hex(gas_limit), "gasPrice": "0x0"}
             anvil.ask("eth_sendTransaction", transaction)
-            anvil.ask("evm_mine", START_S + evm._header.timestamp_s)
+            anvil.ask("evm_mine", evm._header.timestamp_s)
             [theirs] = anvil.ask("eth_getBlockReceipts", "latest")
             assert (ours.gas_used, ours.succeeded) == (int(theirs["gasUsed"], 16), theirs["status"] == "0x1")
             logs = [[f"0x{part.hex()}" for part in (log.address, *log.topics)] for log in ours.logs]

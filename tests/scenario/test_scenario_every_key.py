@@ -18,6 +18,7 @@ import pytest
 from simdfl.errors import UserError
 from simdfl.names import keys
 from simdfl.protocols import GOSSIP_PROTOCOLS, PROTOCOLS
+from simdfl.protocols.node import Compiled, Node
 from simdfl.scenario import json_schema
 from simdfl.scenario.catalogue import names_at
 from simdfl.scenario.from_python import load_given
@@ -87,6 +88,17 @@ class Slowed(AllReduce):
         super().add_peers(world, rng, [replace(seat, slowness=self.factor) for seat in seats], store)
 
 
+class Creating(Node):
+    """Its constructor stores the timestamp over 65,536, which is cheaper if 0, and returns 25,000 bytes."""
+
+    contracts = {"large": Compiled([], "630001000042045f556161a85ff3", deploy=False)}
+
+    def run(self):
+        for _ in range(self.steps):
+            yield from self.receipt(self.submit("large", "constructor", gas_limit=6_000_000))
+            self.finish(self.initial_weights)
+
+
 def group(section, name, param, value):
     one = {section: [{"name": name, "count": 1, "params": {param: value / 2}}]} | NO_CHECKS
     return {
@@ -117,6 +129,7 @@ FORKS = {"chain.source": "poisson", "chain.reorgs": [{"at_s": 5, "depth": 1}], "
 OWN_LOSS = {"learning.loss.name": f"{__name__}:own_loss"}
 SILENT = {"faults": [{"name": "crash", "count": 1, "start_step": 1}]}
 BULK = {"learning.nominal_parameters": 1_000_000}
+CREATING = {"protocol.name": f"{__name__}:Creating"}
 TRIALS = {
     "protocol.params": Trial({"factor": 2}, {"protocol.name": f"{__name__}:Slowed"}, PROTOCOLS[2:3]),
     "protocol.validators": Trial(1),
@@ -255,6 +268,9 @@ TRIALS = {
     "beacon.group": Trial("ideal", {"beacon.group": "bls12_381"}),
     "beacon.epoch_outputs": Trial(2),
     "chain.gas_limit": Trial(50_000_000),
+    "chain.tx_gas_cap": Trial(2**25),
+    "chain.max_code_bytes": [Trial(30_000), Trial(30_000, CREATING, PROTOCOLS[:1])],
+    "chain.genesis_timestamp_s": [Trial(0), Trial(0, CREATING | {"chain.max_code_bytes": 30_000}, PROTOCOLS[:1])],
     "chain.source.name": Trial("poisson", {"chain.source": "slots"}),
     "chain.source.params": Trial({"missed": 0.3}, {"chain.source": "slots"}),
     **below("chain.reorgs.0", FORKS, at_s=15, depth=2),

@@ -10,7 +10,7 @@ from typing import Any
 from contracts_model.abi import AbiError
 from contracts_model.deployment import SELECTOR_BYTES
 from simdfl.chain.compiled.artifacts import Entry
-from simdfl.chain.compiled.values import decode, encode, names_of, type_of
+from simdfl.chain.compiled.values import decode, encode, names_of, raw_bytes, type_of
 from simdfl.crypto.hashing import keccak256
 from simdfl.errors import nearest
 
@@ -70,6 +70,7 @@ class Interface:
         known = [*others, *abi, ERROR, PANIC]
         self._errors = {_hash(entry)[:SELECTOR_BYTES]: entry for entry in known if entry["type"] == "error"}
         self._events = {(_hash(entry), _indexed(entry)): entry for entry in known if entry["type"] == "event"}
+        self._own_events = {(_hash(entry), _indexed(entry)) for entry in abi if entry["type"] == "event"}
 
     def resolve(self, function: str, args: Sequence[Any], addresses: Mapping[str, bytes]) -> tuple[Entry, bytes]:
         """Return the overload that fits the arguments, and the calldata.
@@ -80,6 +81,8 @@ class Interface:
             If none fits, or several do.
         """
         overloads = self._overloads(function)
+        if args and (fallback := overloads.get(b"", {})).get("type") == "fallback":
+            return fallback, raw_bytes(args, f"{self.name}.fallback")
         fitting = []
         for selector, entry in overloads.items():
             try:
@@ -103,10 +106,19 @@ class Interface:
             f"it has {', '.join(names) or 'none':.400}"
         )
 
+    def has_function(self, name: str) -> bool:
+        """Return whether the ABI has a function of this name."""
+        return name in self._functions
+
+    def has_event(self, topics: Sequence[bytes]) -> bool:
+        """Return whether this ABI itself declares the event of a log entry."""
+        return bool(topics) and (topics[0], len(topics) - 1) in self._own_events
+
     def takes_value(self, calldata: bytes) -> bool:
         """Return whether the function that `calldata` selects is payable."""
         selector = calldata[:SELECTOR_BYTES]
-        return any(is_payable(overloads.get(selector, {})) for overloads in self._functions.values())
+        selected = [overloads[selector] for overloads in self._functions.values() if selector in overloads]
+        return any(map(is_payable, selected or self._functions.get("fallback", {}).values()))
 
     def event(self, topics: Sequence[bytes], data: bytes) -> tuple[str, dict[str, Any]]:
         """Return the name and the fields of a log entry."""

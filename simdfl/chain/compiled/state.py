@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any, Final, NamedTuple
 
+from simdfl.chain.compiled.settings import MAX_CODE_BYTES
 from simdfl.chain.execution import PROPOSER
 from simdfl.crypto.hashing import keccak256
 
@@ -28,6 +29,7 @@ class Header(NamedTuple):
     parent_hash: bytes
     gas_limit: int = 60_000_000
     chain_id: int = 31_337
+    max_code_bytes: int = MAX_CODE_BYTES
 
 
 class TransactionState:
@@ -40,9 +42,9 @@ class TransactionState:
     blob_base_fee = 1
 
     def __init__(self, before: Callable[[Key], Any], header: Header, hash_of: Callable[[int], bytes]) -> None:
-        self.execution_context = header  # for the chain's id
-        self.timestamp = header.timestamp_s
-        self.block_number = header.number
+        self.execution_context = header  # for the chain's id and its limit on code
+        self.has_read_time = False
+        self.block_number = max(1, header.number)  # on a real chain, no contract is deployed in block 0
         self.mix_hash = keccak256(header.parent_hash)
         self.gas_limit = header.gas_limit
         self.base_fee = header.base_fee_wei
@@ -52,6 +54,12 @@ class TransactionState:
         self._transient: dict[Key, bytes] = {}
         self._warm: dict[Key | bytes, bool] = {}
         self._undo: list[tuple[dict[Any, Any], Any, Any]] = []
+
+    @property
+    def timestamp(self) -> int:
+        """The block's timestamp, for the opcode."""
+        self.has_read_time = True
+        return self.execution_context.timestamp_s
 
     def _get(self, key: Key) -> Any:
         return self.changes[key] if key in self.changes else self._before(key)

@@ -49,6 +49,19 @@ def encode(parameters: Sequence[Entry], values: Any, addresses: Mapping[str, byt
     return eth_abi.encode(list(map(type_of, parameters)), _fields(parameters, values, "", addresses))
 
 
+def raw_bytes(values: Sequence[Any], where: str) -> bytes:
+    """Return the one value, which is calldata as bytes or in hexadecimal; an AbiError if it is not."""
+    if len(values) != 1 or (data := _as_bytes(values[0], {})) is None:
+        raise AbiError(f"{where} takes its calldata as one argument of bytes, got {values!r:.80}")
+    return data
+
+
+def as_address(value: Any, addresses: Mapping[str, bytes]) -> bytes:
+    """Return an address that is given as an argument of that type; an AbiError if it is none."""
+    address: bytes = _scalar("address", value, "address", addresses)
+    return address
+
+
 def _fields(parameters: Sequence[Entry], values: Any, where: str, addresses: Mapping[str, bytes]) -> list[Any]:
     names = names_of(parameters)
     if isinstance(values, Mapping) and set(values) == set(names):

@@ -3,8 +3,8 @@
 ``actor``, with its parts ``chain_calls`` and ``validation_calls``, and the markers in ``contents`` are the public
 interface. Beneath it, a ``peer`` drives the generator and has three parts: ``computing`` (gradients and
 updates, and attacks on them), ``mail`` (messages), and ``combining`` (aggregators). ``server`` has the roles
-of server and client, ``host`` what the parts know of their peer, and ``job`` what all peers share, such as the
-``store`` and the ``beacon``.
+of server and client, ``owner`` that of the contracts' owner, ``host`` what the parts know of their peer, and
+``job`` what all peers share, such as the ``store`` and the ``beacon``.
 
 It may import its parent's modules, and what these may, but no package beside it.
 """

@@ -5,6 +5,7 @@ A misuse raises a ValueError, which the user is shown with the line of their own
 
 from __future__ import annotations
 
+import inspect
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
@@ -21,6 +22,21 @@ from simdfl.protocols.node.chain_calls import ChainCalls
 from simdfl.protocols.node.validation_calls import ValidationCalls
 
 
+def acts_as_owner(kind: type[Node]) -> bool:
+    """Return whether a protocol without a server has a ``serve`` for the owner.
+
+    One that is inherited from a protocol with a server is not, nor is a helper that needs arguments.
+    """
+    author = next(base for base in kind.__mro__ if "serve" in vars(base))
+    if kind.serve is Node.serve or getattr(author, "pattern", None) == "server":
+        return False
+    try:
+        inspect.signature(kind.serve).bind(None)
+    except TypeError:
+        return False
+    return True
+
+
 class _DerivedTraits:
     """The traits that follow from a node's class attributes."""
 
@@ -30,6 +46,10 @@ class _DerivedTraits:
             raise UserError(f"{where}.pattern is {kind.pattern!r:.40}; use 'neighbours', 'all' or 'server'")
         if kind.pattern == "server" and kind.serve is Node.serve:
             raise UserError(f"{where} has the pattern 'server'; define the server's generator, serve")
+        if kind.pattern != "server" and acts_as_owner(kind) and not kind.contracts:
+            raise UserError(
+                f"{where}.serve would never run; declare pattern = 'server', or name the contracts that it owns"
+            )
         traits = node_traits(
             kind.pattern,
             has_chain=bool(kind.contracts or kind.has_beacon),
@@ -82,10 +102,13 @@ class Node(ChainCalls, ValidationCalls, ABC):
         """
 
     def serve(self) -> Wait:
-        """Be the server, if the pattern is ``server``: a generator that runs on one more object of your class.
+        """Be the server, or the contracts' owner: a generator that runs on one more object of your class.
 
         The server is honest, has no data, and owns the contracts. The weights and times of its :meth:`finish`
         are those of the run, which ends with it.
+
+        In the other patterns, it only sets up and administers the contracts. It can use the chain and the store,
+        but has no messages and finishes no steps; its :attr:`step` is that of the peer that is furthest.
         """
         raise NotImplementedError
 
@@ -156,6 +179,7 @@ class Node(ChainCalls, ValidationCalls, ABC):
     @property
     def now_s(self) -> float:
         """Simulated time, seconds."""
+        self._peer.job.used.add("now_s")
         return float(self._peer.env.now)
 
     @property

@@ -40,11 +40,14 @@ class Attached:
         """Return the peer for a call that has lasting effects, which an attack's replay would repeat."""
         if self._peer.computer.batches is not None:
             raise ValueError(f"the function given to update may only compute; call {method} outside of it")
+        self._peer.check_allowed(method)
         return self._peer
 
     def _learner(self) -> NodePeer:
         if self._peer is self._peer.job.server:
             raise ValueError("the server has no data; compute gradients and losses in run, and send them")
+        if self._peer is self._peer.job.owner:
+            raise ValueError("the contracts' owner has no data; compute gradients and losses in run")
         return self._peer
 
     def _data_of(self, owner: int | None) -> tuple[NodePeer, int]:

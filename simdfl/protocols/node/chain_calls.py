@@ -41,20 +41,34 @@ class ChainCalls(Attached):
         return self._peer.chain.blockchain.job.terms
 
     def submit(
-        self, contract: str, function: str, *args: Any, value_wei: int = 0, gas_limit: int | None = None
+        self,
+        contract: str,
+        function: str,
+        *args: Any,
+        value_wei: int = 0,
+        gas_limit: int | None = None,
+        address: bytes | str | None = None,
     ) -> int:
         """Send a transaction to one of :attr:`contracts`, and return its number for :meth:`receipt`.
 
         Its fees are raised until a block includes it. If it succeeds, `value_wei` goes to the contract. The
-        default `gas_limit` is about 1.5 million more than the arguments cost.
+        default `gas_limit` is about 1.5 million more than the arguments cost, or an estimate for compiled code
+        if that is higher.
+
+        With an `address`, the transaction goes there, and `contract` only names the ABI. The function
+        ``"constructor"`` deploys a compiled contract, and ``"fallback"`` takes raw calldata.
         """
         limit = None if gas_limit is None else whole("gas_limit", gas_limit)
-        return self._on_chain("submit").submit(contract, function, args, whole("value_wei", value_wei), limit)
+        peer = self._on_chain("submit")
+        target = peer.chain.contracts.target(contract, address)
+        return peer.submit(target, function, args, whole("value_wei", value_wei), limit)
 
     def receipt(self, transaction: int, *, timeout_s: float | None = None) -> Wait:
         """Wait until an own transaction is final, and return its receipt; None after the timeout.
 
         The receipt has ``gas_used``, ``fee_wei``, and the ``reason`` of a revert, which is empty on success.
+        Its ``events`` each have a ``name`` and ``fields``. That of a ``"constructor"`` has
+        the new ``contract_address``.
         """
         peer = self._on_chain("receipt")
         return peer.expect(
@@ -62,24 +76,37 @@ class ChainCalls(Attached):
         )
 
     def events(
-        self, name: str, count: int = 1, *, step: int | None = None, timeout_s: float | None = None
+        self,
+        name: str,
+        count: int = 1,
+        *,
+        step: int | None = None,
+        timeout_s: float | None = None,
+        address: bytes | str | None = None,
     ) -> Wait:
         """Wait until final blocks have `count` contract events of this name; return their fields, in order.
 
         An event with a field ``step`` counts for that step only, one without it for every step. `step` and
-        `timeout_s` are as in :meth:`receive`.
+        `timeout_s` are as in :meth:`receive`. Each dict of fields has its emitter as the attribute ``address``;
+        give an `address`, or a contract's name, to count only that contract's events.
         """
         peer = self._on_chain("events")
-        return peer.expect("events", peer.await_events(name, self._step(step), count, self._timeout(timeout_s)))
+        emitter = None if address is None else peer.chain.contracts.address(address)
+        wait = peer.await_events(name, self._step(step), count, self._timeout(timeout_s), emitter)
+        return peer.expect("events", wait)
 
-    def read(self, contract: str, function: str, *args: Any) -> Any:
-        """Return what a contract's function returns after the last block that this peer has received.
+    def read(self, contract: str, function: str, *args: Any, address: bytes | str | None = None) -> Any:
+        """Return what a contract's function returns after the newest final block that this peer knows.
 
-        It changes nothing, and costs neither gas nor time. The name of a ``Variable``, or that of a ``Mapping``
-        with a key, gives its value. A revert raises a ValueError with the reason.
+        It changes nothing, and costs no gas. The name of a ``Variable``, or that of a ``Mapping`` with a key,
+        gives its value; `address` is as in :meth:`submit`. A revert raises a ValueError with the reason.
+
+        If the results of a peer's reads between two waits have at least 1,024 bytes, they cross its link before
+        the second wait begins.
         """
+        peer = self._on_chain("read")
         try:
-            return self._on_chain("read").chain.read(contract, function, args)
+            return peer.read(peer.chain.contracts.target(contract, address), function, args)
         except Revert as revert:
             raise ValueError(f"reading {contract}.{function} failed with {revert.reason!r:.200}") from None
 

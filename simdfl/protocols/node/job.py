@@ -10,12 +10,15 @@ from typing import Any, Protocol
 from simdfl.aggregation import GossipRule, Rule
 from simdfl.learning.sampling import BatchSeed, batch_seed
 from simdfl.limits import check_memory
+from simdfl.notices import notify
 from simdfl.plugins.protocols import Traits
 from simdfl.protocols.baseline import draw_cohort
 from simdfl.protocols.partners import Partners
 from simdfl.protocols.training import Training
 from simdfl.rng import Rng
 from simdfl.trace import Tracer
+
+YEAR_S = 365 * 86_400
 
 
 class Rules(Protocol):
@@ -89,6 +92,12 @@ class NodeJob:
     """Its :class:`~simdfl.protocols.node.store.ContentStore`."""
     beacon: Any = field(default=None, kw_only=True)
     """Its :class:`~simdfl.protocols.node.beacon.NodeBeacon`."""
+    owner: Any = field(default=None, kw_only=True)
+    """Who acts as the contracts' owner: the server, or a :class:`~simdfl.protocols.node.owner.NodeOwner`."""
+    on_served: Callable[[int, int], None] = field(default=lambda peer, size_bytes: None, kw_only=True)
+    """Is told the bytes that the store, a view or long events bring to a peer."""
+    genesis_timestamp_s: int = field(default=0, kw_only=True)
+    """By how much the clock of compiled contracts is ahead of simulated time."""
     _cohorts: dict[int, tuple[int, ...]] = field(default_factory=dict, repr=False)
 
     def check_memory(self, own_vectors: float) -> None:
@@ -98,8 +107,8 @@ class NodeJob:
 
     @property
     def hosts(self) -> list[Any]:
-        """The peers, and the server if there is one."""
-        return self.peers if self.server is None else [*self.peers, self.server]
+        """The peers, and the server or the contracts' owner if one acts."""
+        return self.peers if self.owner is None else [*self.peers, self.owner]
 
     def host(self, index: int) -> Any:
         """Return a peer, or the server, by its number."""
@@ -123,6 +132,16 @@ class NodeJob:
         return batch_seed(self.rng.key("baseline-batches", step, *labels), step, peer)
 
     def allow(self, wait_s: float) -> float:
-        """Return a duration that a node has chosen, and keep the run from taking it for a deadlock."""
+        """Return a duration that a node has chosen, and keep the run from taking it for a deadlock.
+
+        A wait of decades can only be a contract's timestamp less ``now_s``, and ends at that timestamp.
+        """
+        if self.genesis_timestamp_s > 10 * YEAR_S and abs(wait_s - self.genesis_timestamp_s) < YEAR_S:
+            wait_s = max(0.0, wait_s - self.genesis_timestamp_s)
+            notify(
+                f"{self.name} waits for decades, which is taken as a wait until a contract's timestamp; add "
+                "terms.genesis_timestamp_s to now_s before you compare it with timestamps.",
+                "unix_time",
+            )
         self.longest_wait_s = max(self.longest_wait_s, wait_s)
         return wait_s

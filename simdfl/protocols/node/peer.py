@@ -14,9 +14,12 @@ from typing import Any, ClassVar
 import numpy as np
 from simpy.events import Event
 
+from contracts_model.deployment import Call
 from simdfl.chain.own_contracts import EventClient
+from simdfl.chain.own_deployment import returned_bytes
 from simdfl.errors import UserError
 from simdfl.kernel.actor import Life
+from simdfl.network import Message, Traffic
 from simdfl.peers.behaviour import Turn, overrides
 from simdfl.protocols.events import PeerPenalised, StepFinished
 from simdfl.protocols.node.combining import Combiner
@@ -27,6 +30,8 @@ from simdfl.protocols.training import ModelState
 
 UNSENT = 1 << 64
 """The nonce of a transaction that a crashed peer never sends."""
+FREE_VIEW_BYTES = 1_024
+"""Results of views that are smaller than this together cost nothing, as the blocks' headers do not."""
 
 
 class NodePeer(NodeHost):
@@ -45,6 +50,8 @@ class NodePeer(NodeHost):
         self._expected: list[tuple[str, Any]] = []
         """By the name of their method, the generators that the user's code has made and may not have started."""
         self._fines: Counter[int] = Counter()
+        self._viewed_bytes = 0
+        """The size of the results of views since its last wait."""
         self.node._attached = self
 
     @cached_property
@@ -80,6 +87,8 @@ class NodePeer(NodeHost):
                 )
             if not self.is_silent:
                 value = yield event
+        if not self.is_silent:
+            yield from self._download(self._take_viewed_bytes())
         self.has_ended = True
         if self.step < self.job.steps and not self.is_silent and self._leaves_job_unfinished():
             raise UserError(
@@ -90,6 +99,9 @@ class NodePeer(NodeHost):
     def _leaves_job_unfinished(self) -> bool:
         """Return whether nobody else has made the last step or still can."""
         return all(peer.has_ended and peer.step < self.job.steps for peer in self.job.peers)
+
+    def check_allowed(self, method: str) -> None:
+        """Raise a ValueError if its role cannot use a method of the node; a peer can use all."""
 
     def turn(self, step: int) -> Turn:
         """Return what a behaviour may look at."""
@@ -130,6 +142,8 @@ class NodePeer(NodeHost):
 
     def expect(self, method: str, wait: Life) -> Life:
         """Return a generator that the user's code must start in this step: without that it does nothing."""
+        if size_bytes := self._take_viewed_bytes():
+            wait = self._after_download(size_bytes, wait)
         self._expected = [*self._not_started(), (method, wait)]
         return wait
 
@@ -171,11 +185,47 @@ class NodePeer(NodeHost):
         self, contract: str, function: str, args: tuple[Any, ...], value_wei: int, gas_limit: int | None = None
     ) -> int:
         """Send a transaction, and return its nonce."""
-        # A wrong call fails here, at the user's line.
-        gas_limit = self.chain.gas_limit_for(self.chain.calldata(contract, function, *args), gas_limit)
+        calldata = self.chain.calldata(contract, function, *args)  # a wrong call fails here, at the user's line
+        limit = self.chain.gas_limit_for(calldata, gas_limit)
         if self.is_silent:
             return UNSENT
-        return self.chain.submit(contract, function, *args, value_wei=value_wei, gas_limit=gas_limit)
+        call = Call(self.keypair.address, contract, function, args, value_wei)
+        if gas_limit is None:
+            limit = min(max(limit, self.chain.estimated_gas(call, calldata)), self.chain.most_gas)
+        return self.chain.send(call, calldata, limit)
+
+    def read(self, contract: str, function: str, args: tuple[Any, ...]) -> Any:
+        """Return a view's result at once; it crosses this peer's link before the node's next wait begins."""
+        result = self.chain.read(contract, function, args)
+        if self.index != self.network.host:
+            self._viewed_bytes += returned_bytes(result)
+        return result
+
+    def _take_viewed_bytes(self) -> int:
+        """Return the bytes that views have made due, and forget them."""
+        if self.is_replaying:
+            return 0
+        size_bytes, self._viewed_bytes = self._viewed_bytes, 0
+        return size_bytes if size_bytes >= FREE_VIEW_BYTES else 0
+
+    def _after_download(self, size_bytes: int, wait: Life) -> Life:
+        yield from self._download(size_bytes)
+        return (yield from wait)
+
+    def _download(self, size_bytes: int) -> Life:
+        """Wait until the results of views have come from the chain's host, or for the default timeout."""
+        if not size_bytes:
+            return
+        arrived = self.env.event()
+        result = Message("VIEW", self.step, self.network.host, arrived, size_bytes, Traffic.CHAIN)
+        self.inbox.listen("VIEW", self._on_view)
+        self.network.send(result, self.index)
+        yield self.env.any_of([arrived, self.env.until_time(self.timeout_at_s(None))])
+        self.job.timeouts["the result of a view"] += not arrived.triggered
+
+    def _on_view(self, step: int, sender: int, message: Message) -> None:
+        self.job.on_served(self.index, message.size_bytes)
+        message.content.succeed()
 
     def await_chain(self, is_there: Callable[[], bool], timeout_s: float | None) -> Life:
         """Wait for blocks until a condition holds or the time is over, and return whether it holds."""
@@ -190,14 +240,17 @@ class NodePeer(NodeHost):
         """Whether its waits for blocks count as the run's."""
         return self is self.job.server or self.job.is_honest(self.index)
 
-    def await_events(self, name: str, step: int, count: int, timeout_s: float | None) -> Life:
+    def await_events(
+        self, name: str, step: int, count: int, timeout_s: float | None, address: bytes | None = None
+    ) -> Life:
         """Return the fields of a step's events of a name, when there are `count` or the time is over."""
-        is_missing = len(self.chain.logged(name, step)) < count
-        are_there = yield from self.await_chain(lambda: len(self.chain.logged(name, step)) >= count, timeout_s)
+        wanted = name, step, address
+        is_missing = self.chain.count_logged(*wanted) < count
+        are_there = yield from self.await_chain(lambda: self.chain.count_logged(*wanted) >= count, timeout_s)
         if is_missing and are_there and self._is_timed:
-            self.chain.note_barrier(name, step)
+            self.chain.note_barrier(*wanted)
         self.job.timeouts[repr(name)] += not are_there and timeout_s is None
-        return self.chain.logged(name, step)
+        return self.chain.logged(*wanted)
 
     def await_receipt(self, nonce: int, timeout_s: float | None) -> Life:
         """Return the receipt of an own transaction, or None when the time is over."""

@@ -5,7 +5,7 @@ It is honest and always online. Contents travel as bulk messages over its link, 
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from dataclasses import replace
 from itertools import count
 from math import inf
@@ -19,10 +19,8 @@ from simdfl.kernel import Inbox
 from simdfl.kernel.actor import Life
 from simdfl.limits import memory_bytes
 from simdfl.network import Message, Network, Traffic
-from simdfl.notices import Notice
 from simdfl.protocols.node.job import NodeJob
 from simdfl.protocols.node.peer import NodePeer
-from simdfl.units import format_bytes
 
 HASH_BYTES = 32
 
@@ -54,7 +52,6 @@ class ContentStore:
         self._until_step: dict[bytes, float] = {}
         self._free_bytes = memory_bytes() // 2
         self._swept_step = 0
-        self._served_bytes = 0
         self._requests = count()
         self._open: dict[int, tuple[Any, set[bytes], dict[bytes, Any]]] = {}
         """By request: the event that ends its wait, the hashes that are still due, and the contents so far."""
@@ -62,15 +59,6 @@ class ContentStore:
         inbox.listen("GET", self._on_get)
         for host in job.hosts:
             host.inbox.listen("STORED", self._on_answer)
-
-    def notices(self) -> Iterator[Notice]:
-        """Yield the store's share of the traffic, without which a comparison of sent bytes would be unfair."""
-        if self._served_bytes:
-            each = format_bytes(self._served_bytes / len(self._job.peers) / self._job.steps)
-            yield Notice(
-                f"The peers' sent bytes leave out the {each} that the store sends per peer and step.",
-                "store_bytes",
-            )
 
     # ---- at a peer
 
@@ -140,7 +128,7 @@ class ContentStore:
             if (stored := self._held.get(name)) is None:
                 self._answer(message, (request, name, None), HASH_BYTES, Traffic.CONTROL)
             else:
-                self._served_bytes += stored.payload_bytes * (sender != self._network.host)
+                self._job.on_served(sender, stored.size_bytes)
                 self._answer(message, (request, name, stored), stored.payload_bytes, stored.traffic)
 
     def _answer(self, asked: Message, content: Any, size_bytes: int, traffic: Traffic) -> None:

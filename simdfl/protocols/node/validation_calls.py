@@ -69,7 +69,7 @@ class ValidationCalls(Attached):
         self.__report("fined", peer, reason, slashed_wei)
 
     def __report(self, kind: str, target: int, reason: str, slashed_wei: int) -> None:
-        peer = self._acting("remove")
+        peer = self._acting("fine" if kind == "fined" else "remove")
         if not isinstance(reason, str):
             raise ValueError(f"a reason is a text, got {reason!r:.40}")
         target = one_of(target, range(len(peer.job.peers)), "peer")

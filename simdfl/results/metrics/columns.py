@@ -107,8 +107,9 @@ _PRIVACY = (
 _COSTS = (
     Column(
         "sent_bytes",
-        "bytes that an honest peer has sent by finished_s, set-up included; mean over the peers that never turn "
-        "Byzantine; empty, like the next two, in live runs and in those of earlier releases",
+        "bytes that an honest peer has sent, or downloaded as in honest_served_bytes, by finished_s, set-up "
+        "included; mean over the peers that never turn Byzantine; empty, like the next two, in live runs and in "
+        "those of earlier releases",
         dtype="float64",
         may_be_empty=True,
     ),
@@ -230,7 +231,7 @@ OF_TABLE: dict[str, tuple[Column, ...]] = {
         Column("received_gradient_bytes", "bytes received: gradients and aggregates, or their partitions"),
         Column("received_control_bytes", "bytes received: commitments, reports, openings"),
         Column("received_beacon_bytes", "bytes received: PVSS transcripts and shares"),
-        Column("received_chain_bytes", "bytes received: blocks"),
+        Column("received_chain_bytes", "bytes received: blocks, and large results of views"),
         Column(
             "standing",
             "seated (in the active set), resting (suspended), probation, out (left or ejected), banned (and "
@@ -367,6 +368,17 @@ OF_TABLE: dict[str, tuple[Column, ...]] = {
         Column("funded_wei", "what it paid into the reward pool, wei"),
         Column("held_wei", "stake that the treasury still held at the end, wei"),
         Column("net_wei", "its profit, counting stake that is still held; negative for a loss, wei"),
+        Column(
+            "wallet_change_wei",
+            "its final balance less its first, so a stake that is still held counts as a loss, wei; only with "
+            "committee's or a user's contracts",
+        ),
+        Column(
+            "tokens_in",
+            "ERC-20 tokens that it has received, as JSON by token, in each token's own unit; empty if peers have "
+            "moved none",
+        ),
+        Column("tokens_out", "the same of those that it has sent, stakes included"),
     ),
     "traffic": (
         Column("traffic", "class of bytes: gradient, control, beacon, chain"),
@@ -406,6 +418,7 @@ OF_TABLE: dict[str, tuple[Column, ...]] = {
         Column("fee_wei", "its fee, wei"),
         Column("name", "the event; empty if there is none"),
         Column("fields", "the event's fields as JSON, with bytes in hexadecimal"),
+        Column("address", "the address that has emitted the event, or else the one called, in hexadecimal"),
     ),
     "links": (
         Column(
@@ -564,8 +577,17 @@ _FIGURES = (
         label="verification traffic",
         unit="kB",
     ),
-    Column("honest_bytes", "bytes of all classes sent by an honest peer in a step; mean"),
-    Column("honest_received_bytes", "the same for received bytes, which include those from a server or store"),
+    Column(
+        "honest_bytes",
+        "bytes of all classes that an honest peer sends in a step, plus honest_served_bytes; mean. A server's "
+        "messages and the rest of the chain's blocks are left out",
+    ),
+    Column(
+        "honest_served_bytes",
+        "bytes that it downloads in a step from a store, in large results of views and in long fields of events; "
+        "mean",
+    ),
+    Column("honest_received_bytes", "bytes that it receives in a step, also from a server, store or chain; mean"),
     Column(
         "gradients_per_step",
         "gradients computed by all peers in a step, validations included; mean",
@@ -605,6 +627,13 @@ _FIGURES = (
     Column("fees_wei", "fees paid, whole run, wei; text, as it may exceed 64 bits", dtype="str"),
     Column("honest_net_eth", "rewards less fees and lost stake of an honest peer, whole run, ETH; mean"),
     Column("byzantine_net_eth", "the same of a Byzantine peer"),
+    Column(
+        "honest_net_tokens",
+        "ERC-20 tokens that an honest peer has received less those that it has sent, whole run; mean; empty "
+        "unless peers have moved exactly one token",
+        bounds=SIGNED,
+    ),
+    Column("byzantine_net_tokens", "the same of a Byzantine peer", bounds=SIGNED),
     Column("base_fee_max_wei", "highest base fee of the paid chain, wei per gas; text"),
     Column("raised_bids", "fee bumps of pending transactions, whole run"),
     Column("reorganisations", "times that another branch of the paid chain overtook, whole run"),

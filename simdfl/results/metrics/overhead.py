@@ -117,6 +117,11 @@ def step_costs(figures: Mapping[str, Any]) -> tuple[float | None, ...]:
     return tuple(None if None in some else float(sum(filter(None, some))) for some in values)
 
 
+def moves_bytes(figures: Mapping[str, Any]) -> str:
+    """Return the verb for the bytes of :func:`step_costs`."""
+    return "sends or downloads" if figures.get("honest_served_bytes") else "sends"
+
+
 def ratios(run: Mapping[str, Any], twin: Mapping[str, Any], target: Target | None = None) -> Row:
     """Return the :data:`~simdfl.results.metrics.columns.RATIO_COLUMNS`; None stands for what is not measured.
 

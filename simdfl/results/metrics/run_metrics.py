@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 from simdfl.releases.old_modules import moved_from
 from simdfl.results.metrics.columns import FIGURES, RECORDED
 from simdfl.results.metrics.overhead import OVERHEAD, overhead, ratio  # noqa: F401 (programs import the first two here)
+from simdfl.results.metrics.tokens import mean_net_tokens
 from simdfl.units import ETHER
 
 if TYPE_CHECKING:
@@ -25,6 +26,7 @@ def run_figures(result: RunResult) -> Row:
     byzantine = {row["peer"] for row in result.peers if row["byzantine"]}
     caught = {row["peer"] for row in removals if row["kind"] != "fined"} & byzantine
     summary, work_s = result.summary, result.summary["gradient_work_s"] + result.summary["extra_work_s"]
+    sent_bytes = _honest_bytes(result.peers, summary["steps"])
     row: Row = {
         **summary,
         "simulated_s": result.simulated_s,
@@ -33,10 +35,12 @@ def run_figures(result: RunResult) -> Row:
         "loss": result.loss,
         "attack_success": result.attack_success,
         "assurance_bytes": sum(summary[f"{name}_bytes"] for name in CLASSES if name != "gradient"),
-        "honest_bytes": _honest_bytes(result.peers, summary["steps"]),
+        "honest_bytes": None if sent_bytes is None else sent_bytes + summary.get("honest_served_bytes", 0.0),
         "honest_received_bytes": _honest_bytes(result.peers, summary["steps"], "received"),
         "honest_net_eth": _net_eth(result.accounts, byzantine=False),
         "byzantine_net_eth": _net_eth(result.accounts, byzantine=True),
+        "honest_net_tokens": _net_tokens(result.accounts, byzantine=False),
+        "byzantine_net_tokens": _net_tokens(result.accounts, byzantine=True),
         "validation_share": ratio(summary["validations_per_step"], summary["gradients_per_step"]),
         "extra_work_share": ratio(summary["extra_work_s"], work_s),
         "detection_probability": result.assurance[0]["detection_probability"] if result.assurance else None,
@@ -99,6 +103,11 @@ def _honest_bytes(peers: list[Row], steps: int, way: str = "sent") -> float | No
 def _net_eth(accounts: list[Row], byzantine: bool) -> float | None:
     nets_wei = [row["net_wei"] for row in accounts if row["where"] == "chain" and row["byzantine"] == byzantine]
     return None if None in nets_wei else ratio(sum(map(int, nets_wei)) / ETHER, len(nets_wei))
+
+
+def _net_tokens(accounts: list[Row], byzantine: bool) -> float | None:
+    means = list(mean_net_tokens(accounts, byzantine).values())
+    return means[0] if len(means) == 1 else None
 
 
 def _finite(value: Any) -> Any:

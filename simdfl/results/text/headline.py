@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from simdfl.notices import INERT_KEY
-from simdfl.results.metrics.overhead import spent, step_costs, why_times_mislead
+from simdfl.results.metrics.overhead import moves_bytes, spent, step_costs, why_times_mislead
 from simdfl.results.metrics.run_overhead import (
     NEGLIGIBLE,
     has_negligible_gradients,
@@ -165,7 +165,7 @@ def _spending(tables: RunTables) -> str:
     more_bytes = "" if traffic is None else f" ({number(traffic)} times the twin's)"
     more_work = "" if work is None or has_negligible_gradients(figures) else f" ({number(work)} times)"
     who = "honest peer" if "honest_bytes" in figures else "peer"
-    sending = f"{when} the average {who} sends {format_bytes(sent)}{more_bytes}"
+    sending = f"{when} the average {who} {moves_bytes(figures)} {format_bytes(sent)}{more_bytes}"
     if is_small:
         return f"{_added_to_step(time_s, twin_step_s(overhead, figures))} {sending}."
     if has_fair_twin(tables) and (calm := attack_free_run(tables)):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 
-from simdfl.results.metrics.overhead import step_costs, why_times_mislead
+from simdfl.results.metrics.overhead import moves_bytes, step_costs, why_times_mislead
 from simdfl.results.metrics.run_overhead import (
     has_negligible_gradients,
     rounded_fees,
@@ -48,7 +48,7 @@ def _per_step(tables: RunTables, calm: str | None) -> Iterator[Cells]:
         ("time of a step", "step_ratio", format_duration),
         ("an honest peer computes in a step", "work_ratio", format_duration),
         (
-            f"{'an honest' if 'honest_bytes' in figures else 'a'} peer sends in a step",
+            f"{'an honest' if 'honest_bytes' in figures else 'a'} peer {moves_bytes(figures)} in a step",
             "bytes_ratio",
             format_bytes,
         ),

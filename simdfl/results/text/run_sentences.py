@@ -5,9 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterator
 from decimal import Context
 from itertools import chain
+from typing import Any
 
 from simdfl.results.metrics.overhead import why_times_mislead
 from simdfl.results.metrics.run_overhead import lead_sentence
+from simdfl.results.metrics.tokens import mean_net_tokens
 from simdfl.results.storage.leakage import leakage_text
 from simdfl.results.storage.tables import RunTables
 from simdfl.results.text.acts import acts_sentence
@@ -213,7 +215,7 @@ def accounts_sentence(tables: RunTables) -> str:
     """Return what honest and Byzantine peers earned and lost, fees included."""
     accounts = [row for row in tables.rows(tables.main, "accounts") if row["where"] == "chain"]
     if not accounts or any(row["net_wei"] is None for row in accounts):
-        return ""
+        return _earned_tokens(accounts).lstrip()
     parts = []
     for name, side in (("honest", False), ("Byzantine", True)):
         nets = [int(row["net_wei"]) for row in accounts if row["byzantine"] == side]
@@ -224,11 +226,21 @@ def accounts_sentence(tables: RunTables) -> str:
     # To a base chain, all that the last anchor pays above a deposit is a reward. Only the channel knows what for.
     in_channel = [row for row in tables.rows(tables.main, "accounts") if row["where"] == "channel"]
     books = in_channel if in_channel and any(int(row["reward_wei"]) for row in accounts) else accounts
-    earned = f"Earned after fees: {', '.join(parts)}."
+    earned = f"Earned after fees: {', '.join(parts)}.{_earned_tokens(accounts)}"
     if not any(int(row["forfeited_wei"] or 0) for row in books):
         return earned
     lost, shares = (format_wei(sum(int(row[f"{key}_wei"]) for row in books)) for key in ("forfeited", "reporter"))
     return f"{earned} Of the slashed stake, {lost} went into the reward pool and {shares} to the reporters."
+
+
+def _earned_tokens(accounts: list[dict[str, Any]]) -> str:
+    """Return a sentence for each ERC-20 token that peers have moved."""
+    sides = {"honest": mean_net_tokens(accounts, False), "Byzantine": mean_net_tokens(accounts, True)}
+    sentences = []
+    for token in sides["honest"] or sides["Byzantine"]:
+        parts = [f"{side} peers {means[token]:.4g} on average" for side, means in sides.items() if means]
+        sentences.append(f" Of the token {token!r}, received less sent: {', '.join(parts)}.")
+    return "".join(sentences)
 
 
 def _rounded(amount_wei: int) -> str:

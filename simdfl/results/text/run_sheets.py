@@ -12,6 +12,7 @@ from typing import Any
 from contracts_model.court import HELD_BACK
 from simdfl.releases.old_modules import moved_from
 from simdfl.results.metrics.columns import DISCLOSURE, RUN_COLUMNS, TABLES, UPDATES
+from simdfl.results.metrics.tokens import net_tokens
 from simdfl.results.reasons import readable
 from simdfl.results.sheet import Sheet
 from simdfl.results.storage.tables import RunTables, short_name
@@ -259,17 +260,21 @@ def accounts_sheet(tables: RunTables) -> Sheet:
             row["role"],
             row["standing"],
             *[cells[index] if row[f"{key}_wei"] else NONE for key, (_, cells) in columns.items()],
+            *[f"{amount:.6g}" for amount in net_tokens(row).values()],
         )
         for index, row in enumerate(accounts)
     ]
     headings = ("peer", "role", "standing", *[f"{key.replace('_', ' ')}, {columns[key][0]}" for key in money])
+    headings += tuple(f"token {token}" for row in accounts[:1] for token in net_tokens(row))
     note = "Net: a peer's profit, counting any stake (deposit) that the contracts still held."
+    if accounts and net_tokens(accounts[0]):
+        note += " Token: what it received less what it sent, so a stake that is still held counts as a loss."
     if "reporter" in money:
         note += " Reporter: its share of the stakes that were slashed on its reports."
     if any(row["net_wei"] is None for row in accounts):
         note += " It is unknown where a protocol neither pays a stake back nor reports its loss."
     note = note if rows else "No money was at stake."
-    numeric = (True, False, False, *[True] * len(money))
+    numeric = (True, False, False, *[True] * (len(headings) - 3))
     return Sheet("accounts", "Who earned and lost what", headings, rows, numeric, note)
 
 

@@ -6,7 +6,7 @@ from typing import Annotated, Any, Literal
 
 from pydantic import Field
 
-from simdfl.scenario.applicability import LIVE, UNDECLARED, NoEffect
+from simdfl.scenario.applicability import LIVE, UNDECLARED, NoEffect, protocol_traits
 from simdfl.scenario.fields import (
     PARAMS,
     BlockGas,
@@ -183,6 +183,9 @@ class Demand(Section):
     )
 
 
+_IN_VERIFIED = NoEffect("on the contracts of verified", lambda s: protocol_traits(s).has_stakes)
+
+
 class Chain(Section):
     """The blockchain; null keeps the profile's value."""
 
@@ -194,6 +197,19 @@ class Chain(Section):
     )
     gas_limit: Annotated[BlockGas | None, LIVE] = Field(
         default=None, description="Gas limit of a block; the largest transaction must fit."
+    )
+    tx_gas_cap: Annotated[Whole | None, UNDECLARED, _IN_VERIFIED] = Field(
+        default=None,
+        ge=2**24,
+        description="Most gas of a transaction to your own contracts; public chains allow 16,777,216.",
+    )
+    max_code_bytes: Annotated[Count, UNDECLARED, _IN_VERIFIED] = Field(
+        default=24_576,
+        description="Largest runtime code of a compiled contract, bytes; creation code may be twice as large.",
+    )
+    genesis_timestamp_s: Annotated[Whole, UNDECLARED, _IN_VERIFIED] = Field(
+        default=1_767_225_600,
+        description="Unix time that compiled contracts see at the start, seconds; by default 1 January 2026.",
     )
     finality_blocks: Whole | None = Field(
         default=None, description="Confirmations that peers wait for before they act on a block."

@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
+import json
 from bisect import bisect_left
 from collections import Counter, defaultdict
 from dataclasses import asdict
+from decimal import MAX_PREC, Context, Decimal
 from typing import Any
 
 from contracts_model.accounts import Accounts, PeerAccount
 from simdfl.chain.block import event_json
 from simdfl.chain.blockchain import Blockchain
 from simdfl.chain.own_contracts import OwnChain
+from simdfl.chain.transaction import CONSTRUCTOR
 from simdfl.simulation.assembly.roles import roles
 from simdfl.simulation.recording.result import Row
 from simdfl.simulation.world import World
@@ -49,15 +52,18 @@ def call_rows(world: World) -> list[Row]:
     for chain in world.chains.all if world.chains is not None else []:
         is_paid = chain is world.chains.paid if world.chains is not None else False
         for receipt in (receipt for block in chain.blocks for receipt in block.receipts):
-            row = totals["chain" if is_paid else "channel", receipt.contract, receipt.function]
+            name = chain.job.located(receipt.contract)[0] if isinstance(chain, OwnChain) else receipt.contract
+            row = totals["chain" if is_paid else "channel", name, receipt.function]
             row["calls"] += 1
             row["failed"] += bool(receipt.reason)
             row["gas"] += receipt.gas_used * is_paid
             row["fee_wei"] += receipt.fee_wei
         if isinstance(chain, OwnChain):
             for name, fee_wei in chain.creation_fees_wei.items():
-                gas = chain.job.creation_gas[name]
-                totals["chain", name, "constructor"] |= {"calls": 1, "gas": gas, "fee_wei": fee_wei}
+                row = totals["chain", name, CONSTRUCTOR]
+                row["calls"] += 1
+                row["gas"] += chain.job.creation_gas[name]
+                row["fee_wei"] += fee_wei
     return [
         {"where": where, "contract": contract, "function": function, **row, "fee_wei": str(row["fee_wei"])}
         for (where, contract, function), row in sorted(totals.items())
@@ -97,8 +103,40 @@ def account_rows(world: World) -> list[Row]:
                 "role": names[peer],
                 "standing": at_end[peer]["standing"],
             }
+            row |= dict.fromkeys(("wallet_change_wei", "tokens_in", "tokens_out"))
             rows.append(row | {key: _text(wei) for key, wei in amounts.items()})
+        if isinstance(chain, OwnChain):
+            for row, tokens in zip(rows, _token_columns(chain)):
+                row |= tokens
     return rows
+
+
+def _token_columns(chain: OwnChain) -> list[Row]:
+    """Return each peer's ``tokens_in`` and ``tokens_out``; nothing unless a peer has moved a token."""
+    members = chain.job.terms.members
+    flows = {
+        token: flow
+        for token, flow in chain.job.token_flows().items()
+        if any(member in side for side in flow for member in members)
+    }
+    return [
+        {
+            "tokens_in": _exact_json({token: flow.received.get(member) for token, flow in flows.items()}),
+            "tokens_out": _exact_json({token: flow.sent.get(member) for token, flow in flows.items()}),
+        }
+        for member in (members if flows else ())
+    ]
+
+
+def _exact_json(amounts: dict[str, Decimal | None]) -> str:
+    """Return amounts as JSON with all their digits, which a float would not hold.
+
+    >>> _exact_json({"gold": Decimal("2500e-3"), "dust": None})
+    '{"gold": 2.5, "dust": 0}'
+    """
+    whole = Context(prec=MAX_PREC)
+    entries = [f"{json.dumps(token)}: {whole.normalize(amount or 0):f}" for token, amount in amounts.items()]
+    return f"{{{', '.join(entries)}}}"
 
 
 def _amounts(account: PeerAccount) -> Amounts:
@@ -120,7 +158,8 @@ def _own_amounts(world: World, chain: OwnChain) -> list[Amounts]:
     books = []
     for address, account in zip(chain.job.terms.members, accounts, strict=True):
         account.deposit_in_wei = paid_wei[address]
-        got_wei = chain.job.wallets.of(address) - chain.job.balances[address] - account.paid_wei
+        change_wei = chain.job.wallets.of(address) - chain.job.balances[address]
+        got_wei = change_wei - account.paid_wei
         account.deposit_out_wei = min(got_wei, account.held_wei)
         account.reward_wei = got_wei - account.deposit_out_wei
         unknown = ["reporter", "forfeited", "contribution", "refund", "funded"]
@@ -128,7 +167,8 @@ def _own_amounts(world: World, chain: OwnChain) -> list[Amounts]:
             unknown += ["slashed", *(["held", "net"] if account.held_wei else [])]
         if account.deposit_out_wei < 0 or (got_wei and account.held_wei):
             unknown += ["deposit_out", "reward", "held", "net"]
-        books.append(_amounts(account) | {f"{name}_wei": None for name in unknown})
+        amounts = _amounts(account) | {"wallet_change_wei": change_wei}
+        books.append(amounts | {f"{name}_wei": None for name in unknown})
     return books
 
 
@@ -140,18 +180,20 @@ def event_rows(world: World, steps: list[Row]) -> list[Row]:
     ends_s = [row["first_finished_s"] for row in steps]
     rows: list[Row] = []
     for block, receipt in ((one, each) for one in chain.blocks for each in one.receipts):
+        contract, called = chain.job.located(receipt.contract)
         row = {
             "step": bisect_left(ends_s, chain.executed_s(receipt)),
             "block": block.number,
             "timestamp_s": block.timestamp_s,
             "position": receipt.position,
             "sender": peers.get(receipt.sender, -1),
-            "contract": receipt.contract,
+            "contract": contract,
             "function": receipt.function,
             "reason": str(receipt.reason),
         }
         cost: Row = {"gas": receipt.gas_used, "fee_wei": str(receipt.fee_wei)}
-        for name, fields in [(event.name, event.fields) for event in receipt.events] or [("", {})]:
-            rows.append(row | cost | {"name": name, "fields": event_json(fields)})
+        events = [(event.name, event.fields, chain.job.emitter(event)) for event in receipt.events]
+        for name, fields, address in events or [("", {}, called)]:
+            rows.append(row | cost | {"name": name, "fields": event_json(fields), "address": address.hex()})
             cost = dict.fromkeys(cost)
     return rows

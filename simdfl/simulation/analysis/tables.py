@@ -209,6 +209,7 @@ def summarise(world: World, steps: list[Row]) -> dict[str, Any]:
         "gradients_per_step": gradients / done,
         "validations_per_step": sum(peer.validations for peer in world.peers) / done,
         **{f"{row['traffic']}_bytes": row["sent_bytes"] / done / n for row in traffic_rows(world)},
+        "honest_served_bytes": meter.served_bytes / done if (meter := world.observer.meter) else 0.0,
         "transactions": sum(len(block.receipts) for block in chain.blocks) / done if chain else 0.0,
         "channel_calls": sum(row["calls"] for row in call_rows(world) if row["where"] == "channel") / done,
         "failed_transactions": sum(row["failed"] for row in call_rows(world)),

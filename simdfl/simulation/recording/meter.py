@@ -17,7 +17,8 @@ COSTS = ("sent_bytes", "busy_s", "gas")
 class Meter:
     """Cumulative costs by step. Every peer's step triggers a reading, so one takes constant time.
 
-    Work and bulk messages count when they are finished or interrupted, control messages when they leave.
+    Work and bulk messages count when they are finished or interrupted, control messages when they leave. What a
+    store or the chain serves to a peer as content counts as that peer's, as no other peer sends it.
 
     Parameters
     ----------
@@ -32,6 +33,8 @@ class Meter:
     def __init__(self, peers: Sequence[Peer], transport: Transport, chain: Blockchain | None) -> None:
         self._count, self._transport, self._chain = max(1, len(peers)), transport, chain
         self._busy_s = 0.0
+        self._metered = {peer.index for peer in peers}
+        self._served_bytes = 0
         self._readings: dict[int, tuple[int, float, int]] = {}
         self._gas = [0]
         """By the number of blocks, the gas in these."""
@@ -43,10 +46,20 @@ class Meter:
     def _add_work(self, duration_s: float) -> None:
         self._busy_s += duration_s
 
+    def add_served(self, peer: int, size_bytes: int) -> None:
+        """Count a peer's download from a store or the chain."""
+        if peer in self._metered:
+            self._served_bytes += size_bytes
+
+    @property
+    def served_bytes(self) -> float:
+        """The mean of these downloads over the peers."""
+        return self._served_bytes / self._count
+
     def read(self, step: int) -> None:
         """Take the present totals as those of a step, in place of an earlier reading."""
         height = 0 if self._chain is None else len(self._chain.blocks)
-        self._readings[step] = self._transport.metered_bytes, self._busy_s, height
+        self._readings[step] = self._transport.metered_bytes + self._served_bytes, self._busy_s, height
 
     def costs_of(self, step: int) -> Row:
         """Return the :data:`COSTS` at a step's reading; a chain has only final blocks, whose gas stays paid."""

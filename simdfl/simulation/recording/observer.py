@@ -180,6 +180,11 @@ class Observer:
         has_crashed = (step + 1, peer) in self.tally.crashes  # that delay belongs to the next step
         return self.has_server and (was_missed or has_crashed)
 
+    def note_served(self, peer: int, size_bytes: int) -> None:
+        """Count bytes that a store, a view or long events bring to a peer."""
+        if self.meter is not None:
+            self.meter.add_served(peer, size_bytes)
+
     def _read_meter(self, step: int) -> None:
         if self.meter is not None:
             self.meter.read(step)

@@ -12,8 +12,10 @@ from simdfl.notices import notify
 from simdfl.peers.behaviour import Behaviour
 from simdfl.peers.peer import Seat
 from simdfl.protocols.node import Node
+from simdfl.protocols.node.actor import acts_as_owner
 from simdfl.protocols.node.computing import forward_s
 from simdfl.protocols.node.job import NodeJob
+from simdfl.protocols.node.owner import NodeOwner
 from simdfl.protocols.node.peer import NodePeer
 from simdfl.protocols.node.server import NodeClient, NodeServer
 from simdfl.protocols.node.store import ContentStore
@@ -90,6 +92,7 @@ class NodeSetup(Setup):
                 default=0,
             ),
             has_private_data=scenario.learning.privacy.data == "private",
+            on_served=world.observer.note_served,
         )
         world.recorded, world.skipped = job.recorded, job.skipped
         if (plan := world.network.overlay.graph.get(PLAN)) is not None:
@@ -102,6 +105,10 @@ class NodeSetup(Setup):
         if traits.has_server:
             self._add_server(world, job, rng)
             job.server.rules = server_rules(world, extra_s)
+        elif acts_as_owner(self._kind):
+            job.owner = NodeOwner(_owners_seat(world, rng), job, self._make(), (), ())
+            world.others.append(job.owner)
+            world.close = job.owner.close
         self._add_services(world, job, store)
         let_peers_meddle(world)
         # An own graph also counts and names the peers, and its links can have latencies.
@@ -120,12 +127,11 @@ class NodeSetup(Setup):
             add_chain(world, job, kinds)
             world.knows_removals = lambda: kind.removes_peers or not kind.contracts or "removals" in job.used
         if kind.has_store:
-            if (neighbour := job.server or world.chain) is None:
+            if (neighbour := job.owner or world.chain) is None:
                 world.network.attach(world.network.host, inbox := Inbox(world.env))
             else:
                 inbox = neighbour.inbox
             job.store = ContentStore(job, world.network, inbox)
-            world.late_notices.append(job.store.notices)
 
     def _extra_work_s(self, world: World, seats: list[Seat]) -> float:
         """Return how long the slowest device works in a step beside one update."""
@@ -139,10 +145,7 @@ class NodeSetup(Setup):
 
     def _add_server(self, world: World, job: NodeJob, rng: Rng) -> None:
         host, clients = world.network.host, range(len(job.peers))
-        seat = Seat(
-            world.env, host, Keypair.from_seed(rng.key("owner")), Behaviour(), device(world), 1.0, world.network
-        )
-        job.server = NodeServer(seat, job, self._make(), clients, clients)
+        job.server = job.owner = NodeServer(_owners_seat(world, rng), job, self._make(), clients, clients)
         if job.n_sampled and job.traits.is_synchronous:
             world.cohort = job.cohort
         if world.scenario.learning.privacy.has_central_noise:
@@ -159,6 +162,11 @@ class NodeSetup(Setup):
         world.chosen[DOWNLOAD] = lambda: "compressed" if job.server.outbox.has_compressed else "weights"
         job.server.tally = world.observer.tally
         world.others, world.observer.server = [job.server], host
+
+
+def _owners_seat(world: World, rng: Rng) -> Seat:
+    keypair = Keypair.from_seed(rng.key("owner"))
+    return Seat(world.env, world.network.host, keypair, Behaviour(), device(world), 1.0, world.network)
 
 
 def _neighbourhoods(world: World) -> tuple[list[tuple[int, ...]], list[tuple[int, ...]]]:

@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from dataclasses import replace
 from math import ceil
 from typing import Any
 
 from contracts_model.runtime import Contract
 from contracts_model.terms import Terms
-from simdfl.chain.compiled.contract import Compiled, require_evm
+from simdfl.chain.compiled.contract import Compiled, given_value_wei, require_evm
+from simdfl.chain.compiled.settings import PUBLIC_CHAIN, EvmSettings
 from simdfl.chain.host import ChainHost
 from simdfl.chain.own_contracts import EventClient, OwnChain
 from simdfl.chain.own_deployment import OwnDeployment
+from simdfl.chain.profiles import ChainProfile
 from simdfl.crypto.beacon import BeaconScheme, make_beacon
 from simdfl.crypto.signatures import Keypair
 from simdfl.errors import UserError
@@ -19,6 +22,7 @@ from simdfl.notices import Notice, notify
 from simdfl.protocols.node.beacon import NodeBeacon
 from simdfl.protocols.node.job import NodeJob
 from simdfl.scenario.contract_terms import HALF_PERCENT, deadlines, threshold_percent
+from simdfl.scenario.sections import Chain
 from simdfl.simulation.assembly.chains import given_profile
 from simdfl.simulation.world import Chains, World
 from simdfl.support.store import Nothing
@@ -31,6 +35,8 @@ KEYS_OF_TERMS = {
     "reward_wei": "contracts.reward_wei",
     "validators": "protocol.validators",
 }
+EVM_KEYS = ("chain.max_code_bytes", "chain.genesis_timestamp_s")
+"""The keys that only compiled contracts notice."""
 
 
 def add_chain(world: World, job: NodeJob, kinds: Mapping[str, Any]) -> None:
@@ -40,15 +46,22 @@ def add_chain(world: World, job: NodeJob, kinds: Mapping[str, Any]) -> None:
     pool_wei = section.reward_wei * terms.n_peers * terms.steps
     balances = dict.fromkeys(terms.members, max(BALANCE_WEI, 2 * section.deposit_wei))
     balances[terms.owner] = BALANCE_WEI + pool_wei
+    given = world.scenario.chain
+    profile = _profile_of(given)
+    limits = profile.gas_limit, profile.tx_gas_cap, given.max_code_bytes
+    settings = EvmSettings(given.genesis_timestamp_s, *limits, profile.base_fee_wei)
     chain = OwnChain(
         world.env,
         world.network,
-        make_deployment(job.name, kinds, terms, balances, pool_wei),
-        given_profile(world.scenario.chain),
+        make_deployment(job.name, kinds, terms, balances, pool_wei, settings),
+        profile,
         world.observer.recorder,
         rng=job.rng,
-        server=job.server and job.server.inbox,
+        server=job.owner and job.owner.inbox,
     )
+    if any(isinstance(kind, Compiled) for kind in kinds.values()):
+        job.genesis_timestamp_s = given.genesis_timestamp_s
+        job.used.update(EVM_KEYS)
     if job.wait_s < (answer_s := chain.profile.answer_s()):
         notify(
             f"contracts.reveal_s is below the {answer_s:.0f} s that a transaction may need to become final, "
@@ -60,13 +73,30 @@ def add_chain(world: World, job: NodeJob, kinds: Mapping[str, Any]) -> None:
     world.others.append(chain)
     for host in job.hosts:
         host.chain = EventClient(host.index, host.keypair, chain, world.network, host.inbox)
-    world.late_notices.append(lambda: _notices(chain, [host.chain for host in job.hosts]))
+        host.chain.on_served = job.on_served
+    world.late_notices.append(lambda: _notices(chain, job))
+
+
+def _profile_of(section: Chain) -> ChainProfile:
+    """Return the chain's profile with the scenario's cap on a transaction's gas."""
+    profile, cap = given_profile(section), section.tx_gas_cap
+    if cap is not None and cap > profile.gas_limit:
+        raise UserError(
+            f"chain.tx_gas_cap: a transaction of {cap:,} gas fits no block of {profile.gas_limit:,}; raise "
+            "chain.gas_limit too"
+        ).cured_by({"chain.gas_limit": 4 * cap})
+    return profile if cap is None else replace(profile, tx_gas_cap=cap)
 
 
 def make_deployment(
-    protocol: str, kinds: Mapping[str, Any], terms: Terms, balances: dict[bytes, int], pool_wei: int
+    protocol: str,
+    kinds: Mapping[str, Any],
+    terms: Terms,
+    balances: dict[bytes, int],
+    pool_wei: int,
+    settings: EvmSettings = PUBLIC_CHAIN,
 ) -> OwnDeployment:
-    """Return the deployed contracts of a protocol."""
+    """Return the deployed contracts of a protocol; the owner also gets the ether that constructors are given."""
     are_contracts = isinstance(kinds, dict) and all(
         isinstance(name, str)
         and (isinstance(kind, Compiled) or (isinstance(kind, type) and issubclass(kind, Contract)))
@@ -78,11 +108,13 @@ def make_deployment(
             "to subclasses of contracts_model.runtime.Contract or instances of Compiled"
         )
     host = ChainHost(make_beacon("ideal", "ideal"))
-    if any(isinstance(kind, Compiled) for kind in kinds.values()):
+    if compiled := {name: kind for name, kind in kinds.items() if isinstance(kind, Compiled)}:
         require_evm()
         from simdfl.chain.compiled.deployment import EvmDeployment
 
-        return EvmDeployment(terms, host, balances, kinds=kinds, pool_wei=pool_wei)
+        given_wei = sum(given_value_wei(name, kind, terms) or 0 for name, kind in compiled.items())
+        funded = balances | {terms.owner: balances[terms.owner] + given_wei}
+        return EvmDeployment(terms, host, funded, kinds=kinds, pool_wei=pool_wei, settings=settings)
     return OwnDeployment(terms, host, balances, kinds=kinds, pool_wei=pool_wei)
 
 
@@ -91,6 +123,13 @@ def _make_terms(world: World, job: NodeJob) -> Terms:
 
     class WatchedTerms(Terms):
         """Terms that note which scenario keys the protocol has read."""
+
+        tx_gas_cap = world.scenario.chain.tx_gas_cap
+
+        @property
+        def genesis_timestamp_s(self) -> int:
+            job.used.add("Unix time")
+            return world.scenario.chain.genesis_timestamp_s
 
         def __post_init__(self) -> None:
             """Accept any terms: the limits of the shipped contracts do not apply."""
@@ -128,8 +167,33 @@ def beacon_of(world: World, job: NodeJob, cache: Nothing) -> NodeBeacon:
     return NodeBeacon(job, scheme, percent)
 
 
-def _notices(chain: OwnChain, clients: list[EventClient]) -> Iterator[Notice]:
+def _uses_pool(contracts: OwnDeployment) -> bool:
+    """Return whether a constructor has taken the reward pool, or a Python contract has paid out of it."""
+    if (holder := contracts.pool_holder) is None:
+        return False
+    left_wei = contracts.wallets.of(contracts.addresses[holder])
+    return isinstance(contracts.kinds[holder], Compiled) or left_wei < contracts.pool_wei
+
+
+def _notices(chain: OwnChain, job: NodeJob) -> Iterator[Notice]:
+    """Yield the notices about the chain; those about unused keys come after them."""
+    if _uses_pool(chain.job):
+        job.used.add(KEYS_OF_TERMS["reward_wei"])
     yield from chain.reverts()
+    has_two_clocks = job.genesis_timestamp_s and chain.job.has_read_time() and "now_s" in job.used
+    if has_two_clocks and "Unix time" not in job.used:
+        yield Notice(
+            f"Compiled contracts see Unix time, whereas {job.name} reads now_s, which counts from 0; if it "
+            "compares the two, add terms.genesis_timestamp_s to now_s, or set chain.genesis_timestamp_s: 0.",
+            "unix_time",
+        )
+    for name in chain.job.undeployed():
+        if any(chain.job.addresses[name] in host.chain.awaited_emitters for host in job.hosts):
+            yield Notice(
+                f"{job.name} has asked for events at the address of {name!r}, which was never deployed; give "
+                "events the address of the contract that you mean.",
+                "never_deployed",
+            )
     for name in sorted(chain.job.with_plain_state):
         yield Notice(
             f"The contract {name!r} keeps state in plain attributes or mutable values, whose writes are "
@@ -137,7 +201,7 @@ def _notices(chain: OwnChain, clients: list[EventClient]) -> Iterator[Notice]:
             "or Variable of contracts_model.storage.",
             "plain_state",
         )
-    if calls := [call for client in clients for call in client.unaffordable()]:
+    if calls := [call for host in job.hosts for call in host.chain.unaffordable()]:
         yield Notice(
             f"{len(calls):,} transactions, such as one to {calls[0].contract}.{calls[0].function}, cost more "
             "than their senders own, and block their later ones; lower value_wei, or the fees.",

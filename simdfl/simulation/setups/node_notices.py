@@ -12,7 +12,7 @@ from simdfl.protocols.node.job import NodeJob
 from simdfl.scenario import Scenario
 from simdfl.scenario.inert_keys import is_changed, is_routed
 from simdfl.simulation.effects import affects, idle_behaviours
-from simdfl.simulation.setups.node_chain import KEYS_OF_TERMS
+from simdfl.simulation.setups.node_chain import EVM_KEYS, KEYS_OF_TERMS
 
 USED_THROUGH = {
     "protocol.rule": "calls aggregate",
@@ -23,6 +23,7 @@ USED_THROUGH = {
     "network.gossip": "calls broadcast",
     "topology": "calls broadcast",
     **{key: f"reads terms.{name}" for name, key in KEYS_OF_TERMS.items()},
+    **dict.fromkeys(EVM_KEYS, "deploys a compiled contract"),
     **dict.fromkeys(sorted(BEACON_KEYS), "calls beacon"),
 }
 """Sections that have an effect only if the user's code does something."""

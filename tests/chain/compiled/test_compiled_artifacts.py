@@ -52,6 +52,40 @@ def test_an_artifact_is_found_in_the_working_folder_too(monkeypatch):
     assert count("foundry.json") == 42
 
 
+def test_apes_artifact_and_manifest_load(tmp_path):
+    artifact = {"contractName": "Counter", "abi": ABI, "deploymentBytecode": {"bytecode": CODE}}
+    artifact["runtimeBytecode"] = {"bytecode": HARDHAT["deployedBytecode"]}
+    for content in (artifact, {"manifest": "ethpm/3", "contractTypes": {"Counter": artifact}}):
+        (tmp_path / "ape.json").write_text(json.dumps(content))
+        assert count(tmp_path / "ape.json", contract="Counter") == 42
+
+
+@pytest.mark.parametrize(("name", "content"), [("a.json", ABI), ("a.abi", ABI), ("a.json", {"abi": ABI})])
+def test_an_abi_alone_is_enough_for_a_contract_that_is_not_deployed(tmp_path, name, content):
+    (tmp_path / name).write_text(json.dumps(content))
+    assert Compiled.load(tmp_path / name, deploy=False).abi == Compiled(ABI, CODE).abi
+    with pytest.raises(UserError, match="submit"):
+        Compiled.load(tmp_path / name, [41], deploy=False)
+
+
+def test_a_loaded_contract_keeps_its_value():
+    probe = Compiled.load(ARTIFACTS / "Probe_sol_Probe.bin", ["probe", 1], value_wei=77)
+    assert Stage({"probe": probe}).balance("probe") == 77
+
+
+def test_an_artifact_beyond_the_limit_is_refused_by_its_size(tmp_path):
+    with (tmp_path / "huge.json").open("wb") as file:
+        file.truncate(200_000_001)
+    with pytest.raises(UserError, match=r"huge.json: .*the limit is 200"):
+        Compiled.load(tmp_path / "huge.json")
+
+
+def test_a_contract_that_release_0_6_has_pickled_still_deploys():
+    old = Compiled.__new__(Compiled)
+    vars(old).update(abi=Compiled(ABI, CODE).abi, bytecode=bytes.fromhex(CODE[2:]), args=[41])
+    assert Stage({"counter": old}).read("count") == 42
+
+
 def test_either_file_of_a_pair_brings_the_other():
     by_abi, by_bin = (Compiled.load(ARTIFACTS / f"Probe_sol_Bank.{suffix}") for suffix in ("abi", "bin"))
     assert vars(by_abi) == vars(by_bin)
@@ -74,6 +108,10 @@ def test_either_file_of_a_pair_brings_the_other():
         ({"abi": ["function count()"], "bytecode": CODE}, "entry 1"),
         ({"abi": [*ABI, {"name": "f", "inputs": [{"type": "uint7"}]}], "bytecode": CODE}, "entry 3"),
         ({"abi": [{"name": "f", "outputs": [{"type": "tuple"}]}], "bytecode": CODE}, "entry 1"),
+        ({"abi": [{"name": "f", "inputs": [{"type": "bool" + "[]" * 65}]}], "bytecode": CODE}, "entry 1"),
+        ({"abi": ABI, "bytecode": {"bytecode": CODE, "linkReferences": [{"offsets": [1]}]}}, "link reference"),
+        pytest.param('{"a":' * 10**6, "nested", id="deep artifact"),
+        pytest.param({"abi": "[" * 10**6, "bytecode": CODE}, "nested", id="deep ABI"),
     ],
 )
 def test_a_bad_artifact_is_refused_with_its_file(tmp_path, content, told):
@@ -86,7 +124,6 @@ def test_a_bad_artifact_is_refused_with_its_file(tmp_path, content, told):
 @pytest.mark.parametrize(
     ("name", "told"),
     [
-        ("Linked_sol_Linked.bin", "library that is not linked"),
         ("Counter.sol", "does not compile"),
         ("hardhut.json", "did you mean 'hardhat.json'"),
         ("", "is a folder"),

@@ -10,6 +10,7 @@ from contracts_model.abi import AbiError
 from contracts_model.deployment import Call
 from contracts_model.keccak import keccak256
 from contracts_model.runtime import Contract, Revert, external
+from simdfl.chain.compiled.settings import GENESIS_TIMESTAMP_S
 from simdfl.errors import UserError
 from simdfl.protocols.node import Compiled
 from simdfl.units import ETHER
@@ -36,7 +37,7 @@ def stage():
 def test_an_inner_call_moves_money_and_logs_under_the_callees_name(stage):
     deposited, posted = stage.send("post", 5, value_wei=100).events
     assert deposited == ("bank", "Deposited", {"from": stage.job.addresses["probe"], "amount": 100 - REWARD_WEI})
-    block = {"number": 1, "time": 12, "fee": 9, "parent": (1000).to_bytes(32)}
+    block = {"number": 1, "time": GENESIS_TIMESTAMP_S + 12, "fee": 9, "parent": (1000).to_bytes(32)}
     assert posted == ("probe", "Posted", {"step": 5, "who": ALICE} | block)
     assert stage.balance("bank") == BALANCE_WEI - stage.balance(ALICE) == 100 - REWARD_WEI
 
@@ -151,7 +152,7 @@ def test_a_view_sees_the_state_after_its_block_and_changes_nothing(stage):
     assert stage.read("fill", 1, 9, b"") is None
     assert [stage.read("cells", 0, after=number) for number in range(4)] == [0, 4, 4, 0]
     for number, balance in enumerate([POOL_WEI, POOL_WEI, POOL_WEI + 3]):
-        assert stage.read("status", after=number)[:3] == (number, balance, ALICE)
+        assert stage.read("status", after=number)[:3] == (max(1, number), balance, ALICE)
 
 
 def test_a_call_that_an_adversary_only_tries_leaves_nothing(stage):
@@ -210,6 +211,7 @@ def test_the_constructor_takes_the_terms_and_arguments_by_name():
         (Compiled([], "00"), "creation bytecode"),
         (Compiled([], "5f1e"), "0x1e.*prague"),  # CLZ came with Osaka
         (Compiled([], "63ffffffff51"), "16,777,216 gas"),  # loads memory at 4 GB
+        (Compiled([], "60ef5f5360015ff3"), "0xEF"),
         (Compiled([], "6160015ff3"), "24,577 bytes"),
         (Compiled([], bytes(49_153)), "49,153 bytes"),
     ],

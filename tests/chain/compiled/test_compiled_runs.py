@@ -63,7 +63,7 @@ def test_every_chain_executes_each_transaction_once_and_conserves_money(name):
     for parent, block in zip(chain.blocks, chain.blocks[1:]):
         header = {
             "number": block.number,
-            "time": block.timestamp_s,
+            "time": job.terms.genesis_timestamp_s + block.timestamp_s,
             "fee": block.base_fee_wei,
             "parent": parent.hash,
         }

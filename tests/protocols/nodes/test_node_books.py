@@ -201,3 +201,17 @@ def test_stored_lists_and_defaults_are_reverted_and_events_keep_their_values():
 def test_a_wrong_number_of_keys_and_an_event_without_encoding_are_refused(body, named):
     with pytest.raises(UserError, match=named):
         listing(body)
+
+
+def test_a_model_in_an_event_counts_as_each_peers_download():
+    class Board(Contract):
+        @external
+        def post(self, ctx, model: bytes):
+            self.log(ctx, "Posted", model=model, size=len(model))
+
+    def body(node):
+        node.submit("board", "post", bytes(3_200))
+        yield from node.events("Posted", N)
+
+    figures = run_figures(run(each_step(body, contracts={"board": Board}), ONCE))
+    assert figures["honest_served_bytes"] == N * (3_200 + 32)

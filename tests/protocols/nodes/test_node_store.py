@@ -6,8 +6,8 @@ import pytest
 from simdfl.errors import UserError
 from simdfl.protocols.node import Update, store
 from simdfl.protocols.node.store import content_hash
-from simdfl.units import format_bytes
-from tests.support.nodes import N, each_step, notices, recorded, run
+from simdfl.results.metrics.run_metrics import run_figures
+from tests.support.nodes import FLIP, N, each_step, recorded, run
 
 MB = 10**6
 FAST_PEERS = {"network.uplink_mbps": 10_000, "network.downlink_mbps": 10_000, "network.latency_ms": 0.1}
@@ -44,7 +44,29 @@ def test_transfers_take_their_bytes_over_the_stores_bandwidth(downlink_mbps, upl
     expected_s = N * 8 / min(downlink_mbps, uplink_mbps)
     result = storing(body, FAST_PEERS, link)
     assert max(recorded(result)) == pytest.approx(expected_s, rel=0.1)
-    assert format_bytes(MB) in notices(result)
+
+
+def test_an_honest_peers_bytes_count_its_downloads():
+    def body(node):
+        digest = yield from node.put(bytes([node.index]) * 10_000)
+        for _ in range(50 if node.index == 1 else 3):
+            yield from node.get(digest)
+
+    result = storing(body, FLIP, steps=2)
+    figures = run_figures(result)
+    assert figures["honest_served_bytes"] == pytest.approx(30_000, rel=0.05)
+    assert figures["honest_bytes"] == pytest.approx(40_000, rel=0.05)
+    assert result.steps[-1]["sent_bytes"] == pytest.approx(80_000, rel=0.05)
+
+
+def test_a_content_that_is_put_twice_stays_for_the_longer_time():
+    def body(node):
+        yield from node.sleep(10 * (node.step + 1) - node.now_s)
+        for keep_steps in (3, 1):
+            yield from node.put(node.step, keep_steps=keep_steps)
+        return (yield from node.get(content_hash(0))) == 0
+
+    assert sum(recorded(storing(body, steps=4))) == N * 3
 
 
 def test_an_upload_that_outlasts_its_timeout_gives_no_hash():

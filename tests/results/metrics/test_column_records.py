@@ -67,6 +67,7 @@ def test_every_figure_is_computed_under_its_declared_name():
     result = small_run()[1]["main"]
     computed = {name for name, value in run_figures(result).items() if value is not None}
     optional = {"attack_success", "last_ban_s", "last_ban_step", *BREAKDOWN, *DISCLOSURE, *PRIVACY, *LEAKAGE}
+    optional |= {"honest_net_tokens", "byzantine_net_tokens"}  # tests/chain/compiled has runs with tokens
     assert set(FIGURES) - optional - computed - set(result.summary) == set()
 
 

@@ -1,0 +1,80 @@
+"""The owner of the contracts in a protocol without a server: it sets them up and administers them."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from simpy.events import Process
+
+from simdfl.kernel.actor import Life
+from simdfl.notices import notify
+from simdfl.protocols.node.contents import Exact
+from simdfl.protocols.node.peer import NodePeer
+
+METHODS = frozenset({"submit", "receipt", "events", "read", "put", "get", "descend"})
+"""Those of a node's methods with lasting effects that the owner can use."""
+CLOSING_TIMEOUTS = 10
+"""After the last peer has ended, the run waits this number of default timeouts for the owner."""
+
+
+class NodeOwner(NodePeer):
+    """Runs the node's ``serve`` at the infrastructure host. It has no data, no model and no messages."""
+
+    generator = "serve"
+    default_marker = Exact
+    life: Process
+
+    def __init__(self, *base: Any) -> None:
+        super().__init__(*base)
+        self.initial_weights = self.job.training.genesis.params
+        self._uploading_step = 0
+
+    @property
+    def step(self) -> int:
+        """The step of the peer that is furthest."""
+        return max(int(peer.step) for peer in self.job.peers)
+
+    @step.setter
+    def step(self, step: int) -> None:
+        """Do nothing, as the owner makes no steps of its own."""
+
+    def sources_in(self, step: int) -> tuple[int, ...]:
+        """Return nobody."""
+        return ()
+
+    targets_in = sources_in
+
+    def check_allowed(self, method: str) -> None:
+        """Raise a ValueError for a method that only peers or a server can use."""
+        if method not in METHODS:
+            raise ValueError(
+                f"without a server, serve is only the contracts' owner and cannot call {method}; call it in run, "
+                "or declare pattern = 'server'"
+            )
+        if method == "put" and self._uploading_step != self.step:  # error feedback is by a step's uploads
+            self._uploading_step = self.step
+            self.outbox.begin_step()
+
+    def start(self) -> Process:
+        """Begin to administer."""
+        self.life = super().start()
+        return self.life
+
+    def has_crashed(self, step: int) -> bool:
+        """Return False."""
+        return False
+
+    def _leaves_job_unfinished(self) -> bool:
+        return False
+
+    def close(self) -> Life:
+        """Wait for the owner's last transactions, such as payouts, after the peers have ended."""
+        patience_s = CLOSING_TIMEOUTS * self.job.wait_s
+        if self.life.is_alive:
+            yield self.env.any_of([self.life, self.env.sleep(patience_s)])
+        if self.life.is_alive:
+            notify(
+                f"{self.job.name}.serve was cut off {patience_s:.0f} s after the last peer had ended, and the "
+                "figures include that time and its transactions; end its loop when self.step reaches self.steps.",
+                "owner_cut_off",
+            )

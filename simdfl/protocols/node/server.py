@@ -141,9 +141,14 @@ class NodeClient(NodePeer):
             self.is_silent = any(map(self.has_crashed, range(self.step + 1, step)))
         self.begin_step(step)
 
+    @property
+    def follows_server(self) -> bool:
+        """Whether it has computed, and has taken its steps from the server in place of counting them."""
+        return self._has_computed and not self._counts_steps
+
     def begin_update(self) -> None:
         """Follow the server's step, unless this client counts its own; before its first update, none can tell."""
-        if self._has_computed and not self._counts_steps and self.step < self._server.step < self.job.steps:
+        if self.follows_server and self.step < self._server.step < self.job.steps:
             self._skip_to(self._server.step)
         self._has_computed = True
 

@@ -79,6 +79,18 @@ def _likely_mistakes(scenario: Scenario, traits: Traits, job: NodeJob) -> Iterat
             f"is_synchronous = False in {job.name} if that is meant, or pattern = 'server' to report one model.",
             "ended_early",
         )
+    if (
+        traits.has_server
+        and traits.is_synchronous
+        and (scenario.adversaries or scenario.faults or scenario.turns)
+    ):
+        steps = [client.step for client in job.peers if client.follows_server]
+        if steps and max(steps) < job.steps - 1:
+            yield Notice(
+                f"Clients of {job.name} follow their server's step, and never reached the last one, so attacks "
+                "and faults may have begun late or not at all; let them call finish after each round.",
+                "clients_lag",
+            )
     if traits.has_server and (unread := sorted({topic for peer in job.peers for topic in peer.mailbox.unread()})):
         yield Notice(
             f"Clients of {job.name} waited while messages on {unread[0]!r} lay unread; check the topic, and "

@@ -5,7 +5,7 @@ import pytest
 from contracts_model.runtime import Contract, address_of, external, require
 from simdfl.errors import UserError
 from simdfl.protocols.node import Update
-from tests.support.nodes import N, PlainFedAvg, codes, each_step, noticed_keys, recorded, run
+from tests.support.nodes import CRASH, N, PlainFedAvg, codes, each_step, noticed_keys, recorded, run
 
 SHORT = {"protocol.steps": 2}
 
@@ -118,3 +118,19 @@ def test_the_reward_counts_as_used_if_a_python_contract_pays_out_of_the_pool(pay
 
     result = run(each_step(body, contracts={"gate": Gate}), SHORT, {"contracts.reward_wei": 1000})
     assert ("contracts.reward_wei" not in noticed_keys(result)) == pays
+
+
+@pytest.mark.parametrize(("round_s", "is_told"), [(9, False), (11, True)])
+def test_clients_that_run_ahead_of_their_server_by_the_clock_are_told_of_late_faults(round_s, is_told):
+    class Timed(PlainFedAvg):
+        def serve(self):
+            for _ in range(self.steps):
+                yield from self.sleep(round_s)
+                self.finish(self.initial_weights)
+
+        def run(self):
+            for _ in range(self.steps):
+                yield from self.local_update(self.initial_weights)
+                yield from self.sleep(10)
+
+    assert ("clients_lag" in codes(run(Timed, CRASH, {"protocol.steps": 3}))) == is_told

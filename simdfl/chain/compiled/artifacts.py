@@ -161,21 +161,27 @@ def checked_bytecode(bytecode: Any, needs_code: bool = True) -> bytes:
 def checked_abi(abi: Any) -> list[Entry]:
     """Return a copy of an ABI, given as a list or as JSON, in which every entry has a type and inputs."""
     try:
-        text = abi if isinstance(abi, str | bytes) else json.dumps(abi)
-        is_flat = not is_deeper(text.encode() if isinstance(text, str) else text, MOST_ABI_LEVELS)
-        entries = json.loads(json.dumps(json.loads(text), sort_keys=True)) if is_flat else None
+        entries = _copied(abi)
     except RecursionError:
-        is_flat = False
+        raise ValueError(
+            f"the ABI is nested more than {MOST_ABI_LEVELS} levels deep; give the compiler's own"
+        ) from None
     except (ValueError, TypeError):
-        is_flat, entries = True, None
-    if not is_flat:
-        raise ValueError(f"the ABI is nested more than {MOST_ABI_LEVELS} levels deep; give the compiler's own")
+        entries = None
     if not isinstance(entries, list):
         raise ValueError(f"the ABI {abi!r:.40} is not a JSON list; give the compiler's own")
     for number, entry in enumerate(entries, 1):
         if not (_is_entry(entry) or _is_only_for_contracts(entry)):
             raise ValueError(f"entry {number} of the ABI is malformed ({entry!r:.80}); give the compiler's own")
     return [{"type": "function", "inputs": []} | entry for entry in entries if _is_entry(entry)]
+
+
+def _copied(abi: Any) -> Any:
+    """Return an ABI, or its JSON, as plain values with sorted keys; a RecursionError if it nests too deeply."""
+    text = abi if isinstance(abi, str | bytes) else json.dumps(abi)
+    if is_deeper(text.encode() if isinstance(text, str) else text, MOST_ABI_LEVELS):
+        raise RecursionError
+    return json.loads(json.dumps(json.loads(text), sort_keys=True))
 
 
 def _is_only_for_contracts(entry: Any) -> bool:

@@ -130,13 +130,12 @@ def _read(written: str, caller: Mapping[str, Any], is_needed: bool = True) -> st
 
 
 def _check_size(file: BinaryIO, name: str) -> None:
-    if (size_bytes := file.seek(0, os.SEEK_END)) > ARTIFACT_BYTES:
-        raise BadArtifact(
-            on_one_line(
-                f"{name}: it has {format_bytes(size_bytes)}, and the limit is {format_bytes(ARTIFACT_BYTES)}; "
-                "let the compiler write only the ABI and the bytecode"
+    with _blaming(name):
+        if (size_bytes := file.seek(0, os.SEEK_END)) > ARTIFACT_BYTES:
+            raise ValueError(
+                f"it has {format_bytes(size_bytes)}, and the limit is {format_bytes(ARTIFACT_BYTES)}; let the "
+                "compiler write only the ABI and the bytecode"
             )
-        )
 
 
 @contextmanager

@@ -145,11 +145,9 @@ class EvmDeployment(OwnDeployment):
         """Return selector and encoded arguments, or creation code; an AbiError if the call fits no function."""
         if self._creates(call):
             return self._creation_code(call.contract, call.args)
-        interface = self._interface_of(call)
-        return super().calldata(call) if interface is None else self._resolve(interface, call)[1]
-
-    def _resolve(self, interface: Interface, call: Call) -> tuple[Entry, bytes]:
-        return interface.resolve(call.function, call.args, self.addresses)
+        if (interface := self._interface_of(call)) is None:
+            return super().calldata(call)
+        return interface.resolve(call.function, call.args, self.addresses)[1]
 
     def _request(self, call: Call, calldata: bytes, gas_limit: int) -> Request:
         """Return a call as the EVM takes it. Only the owner can deploy at the address that a name stands for."""
@@ -222,7 +220,7 @@ class EvmDeployment(OwnDeployment):
         """
         if (interface := self._interface_of(call)) is None:
             return super().read(call, number)
-        function, calldata = self._resolve(interface, call)
+        function, calldata = interface.resolve(call.function, call.args, self.addresses)
         to = self.located(call.contract)[1]
         if not self.evm.code_at(to, number):
             raise Revert(self._why_absent(to))

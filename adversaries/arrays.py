@@ -73,9 +73,9 @@ def on_arrays(make: Callable[..., Byzantine]) -> ArrayAttack:
             return rows[peer % len(rows)]
 
         everyone = range(len(rows) + n_byzantine)
-        liars = everyone[len(rows) :]
-        coalition = Coalition(frozenset(liars), len(everyone), 2, Rng(int(rng.integers(2**63))))
-        turns = [Turn(0, peer, everyone, everyone, gradient_of) for peer in liars]
+        byzantine = everyone[len(rows) :]
+        coalition = Coalition(frozenset(byzantine), len(everyone), 2, Rng(int(rng.integers(2**63))))
+        turns = [Turn(0, peer, everyone, everyone, gradient_of) for peer in byzantine]
         return np.stack([make(coalition=coalition).gradient(turn) for turn in turns])
 
     return attack

@@ -50,9 +50,9 @@ class FangKrum(CrowdAttack):
         signs = np.sign(mean_of(rows))
         gram, along = gram_of(rows), products(rows, signs)
         between, lengths = squared_distances(gram), np.diagonal(gram)
-        n_liars, size = len(members(self.coalition, turn)), max(float(signs @ signs), 1.0)
-        shift = _upper_bound(between, lengths, n_liars, size)
-        while shift > SMALLEST and not krum_chooses(between, _far(lengths, along, shift, size), n_liars):
+        n_byzantine, size = len(members(self.coalition, turn)), max(float(signs @ signs), 1.0)
+        shift = _upper_bound(between, lengths, n_byzantine, size)
+        while shift > SMALLEST and not krum_chooses(between, _far(lengths, along, shift, size), n_byzantine):
             shift /= 2.0
         return -shift * signs
 
@@ -62,16 +62,16 @@ def _far(lengths: np.ndarray, along: np.ndarray, shift: float, size: float) -> n
     return np.maximum(lengths + 2.0 * shift * along + shift * shift * size, 0.0)
 
 
-def _upper_bound(between: np.ndarray, lengths: np.ndarray, n_liars: int, size: float) -> float:
+def _upper_bound(between: np.ndarray, lengths: np.ndarray, n_byzantine: int, size: float) -> float:
     """Return lambda_0 of theorem 1: from the best honest score and the longest honest gradient."""
-    n = len(between) + n_liars
-    nearest = np.sort(between, axis=1)[:, 1 : max(2, n - n_liars - 1)].sum(axis=1).min()
-    spare = max(1, n - 2 * n_liars - 1)
+    n = len(between) + n_byzantine
+    nearest = np.sort(between, axis=1)[:, 1 : max(2, n - n_byzantine - 1)].sum(axis=1).min()
+    spare = max(1, n - 2 * n_byzantine - 1)
     return float(np.sqrt(nearest / (spare * size)) + np.sqrt(lengths.max() / size))
 
 
-def krum_chooses(between: np.ndarray, far: np.ndarray, n_liars: int) -> bool:
-    """Return whether Krum with f = `n_liars` selects a vector that `n_liars` colluding peers send.
+def krum_chooses(between: np.ndarray, far: np.ndarray, n_byzantine: int) -> bool:
+    """Return whether Krum with f = `n_byzantine` selects a vector that `n_byzantine` colluding peers send.
 
     Parameters
     ----------
@@ -83,10 +83,10 @@ def krum_chooses(between: np.ndarray, far: np.ndarray, n_liars: int) -> bool:
     n_honest = len(between)
     neighbours = max(1, n_honest - 2)
     others = between[~np.eye(n_honest, dtype=bool)].reshape(n_honest, n_honest - 1)
-    seen = np.concatenate([others, np.repeat(far[:, None], n_liars, axis=1)], axis=1)
+    seen = np.concatenate([others, np.repeat(far[:, None], n_byzantine, axis=1)], axis=1)
     honest = np.sort(seen, axis=1)[:, :neighbours].sum(axis=1)
-    liar = np.sort(far)[: max(0, neighbours - (n_liars - 1))].sum()
-    return bool(liar < honest.min())
+    byzantine = np.sort(far)[: max(0, neighbours - (n_byzantine - 1))].sum()
+    return bool(byzantine < honest.min())
 
 
 class FangTrimmedMean(CrowdAttack):

@@ -46,10 +46,10 @@ class Dissensus(Byzantine):
     def _against(self, turn: Turn, receiver: int) -> np.ndarray:
         around = turn.neighbours(receiver)
         group = self.coalition.group_of(turn.peer).members
-        liars = max(1, sum(peer in group for peer in around))
+        n_byzantine = max(1, sum(peer in group for peer in around))
         own = turn.honest_vector(receiver).astype(np.float64)
         pull = np.zeros_like(own)
         for peer in around:
             if peer not in group:
                 pull += turn.honest_vector(peer) - own
-        return own - self.epsilon / liars * pull
+        return own - self.epsilon / n_byzantine * pull

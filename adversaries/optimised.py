@@ -58,21 +58,21 @@ class SmallCopy:
         else:
             self.rows, self.p = rows[:, columns] - mean[columns], p[columns]
 
-    def deviation(self, rule: Rule, n_liars: int, factor: float) -> float:
-        """Return the aggregate's distance from the honest mean if `n_liars` peers send mean + factor p."""
-        liars = np.repeat(factor * self.p[None], n_liars, axis=0)
-        result = rule(np.concatenate([self.rows, liars]).astype(np.float32))
+    def deviation(self, rule: Rule, n_byzantine: int, factor: float) -> float:
+        """Return the aggregate's distance from the honest mean if `n_byzantine` peers send mean + factor p."""
+        crafted = np.repeat(factor * self.p[None], n_byzantine, axis=0)
+        result = rule(np.concatenate([self.rows, crafted]).astype(np.float32))
         return float(np.linalg.norm(result.astype(np.float64)))
 
-    def best_factor(self, rule: Rule, n_liars: int) -> float:
+    def best_factor(self, rule: Rule, n_byzantine: int) -> float:
         """Return the least factor with almost the largest deviation: a coarse search, then a fine one."""
-        coarse = self._least(rule, n_liars, FACTORS)
+        coarse = self._least(rule, n_byzantine, FACTORS)
         at = int(np.searchsorted(FACTORS, coarse))
         low, high = FACTORS[max(at - 1, 0)], FACTORS[min(at + 1, len(FACTORS) - 1)]
-        return self._least(rule, n_liars, np.linspace(low, high, REFINED))
+        return self._least(rule, n_byzantine, np.linspace(low, high, REFINED))
 
-    def _least(self, rule: Rule, n_liars: int, factors: np.ndarray) -> float:
-        deviations = np.array([self.deviation(rule, n_liars, float(factor)) for factor in factors])
+    def _least(self, rule: Rule, n_byzantine: int, factors: np.ndarray) -> float:
+        deviations = np.array([self.deviation(rule, n_byzantine, float(factor)) for factor in factors])
         return float(factors[np.argmax(deviations >= (1.0 - ALMOST) * deviations.max())])
 
 
@@ -146,27 +146,27 @@ class OptimisedAttack(CrowdAttack):
         self, search: LineSearch, rows: np.ndarray, origin: np.ndarray, p: np.ndarray, turn: Turn
     ) -> np.ndarray:
         """Return origin + factor p (d,) with the factor that the line search finds."""
-        n_liars, mean = len(members(self.coalition, turn)), mean_of(rows)
-        inputs = np.concatenate([rows, np.zeros((n_liars, rows.shape[1]))], dtype=np.float32)
+        n_byzantine, mean = len(members(self.coalition, turn)), mean_of(rows)
+        inputs = np.concatenate([rows, np.zeros((n_byzantine, rows.shape[1]))], dtype=np.float32)
 
         def deviation(rule: Rule, factor: float) -> float:
             inputs[len(rows) :] = origin + factor * p
             return float(np.linalg.norm(rule(inputs) - mean))
 
-        for tolerated in range(n_liars, -1, -1):
+        for tolerated in range(n_byzantine, -1, -1):
             with suppress(UserError):  # too few contributors for this f
                 return origin + search.best(partial(deviation, self._attacked(len(inputs), tolerated))) * p
         return origin + p
 
     def send(self, rows: np.ndarray, mean: np.ndarray, p: np.ndarray, turn: Turn) -> np.ndarray:
         """Return mean + factor p (d,) with the best factor against the rule."""
-        n_liars = len(members(self.coalition, turn))
-        n = len(rows) + n_liars
+        n_byzantine = len(members(self.coalition, turn))
+        n = len(rows) + n_byzantine
         if n < SMALLEST_CROWD:
             return mean + p
-        rule = self._attacked(n, min(n_liars, (n - 3) // 2))
+        rule = self._attacked(n, min(n_byzantine, (n - 3) // 2))
         columns = draw_columns(self.coalition, rows.shape[1])
-        return mean + SmallCopy(rows, mean, p, self.rule, columns).best_factor(rule, n_liars) * p
+        return mean + SmallCopy(rows, mean, p, self.rule, columns).best_factor(rule, n_byzantine) * p
 
 
 def draw_columns(coalition: Coalition, size: int) -> np.ndarray:

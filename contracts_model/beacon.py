@@ -112,15 +112,15 @@ class Beacon(Contract):
         """Return a set of peers as a bit mask, dropping surplus words: events are sent to every peer."""
         return read_words(words[: (self.terms.n_peers + WORD_BITS - 1) // WORD_BITS])
 
-    def _count_dealers(self, ctx: Context, epoch: int, liars: int) -> int:
-        """Return the accepted dealers: those confirmed by more than `liars` receivers in the active set.
+    def _count_dealers(self, ctx: Context, epoch: int, b: int) -> int:
+        """Return the accepted dealers: those confirmed by more than `b` receivers in the active set.
 
         Other receivers do not count: they join only later, so the bound b does not cover them yet.
         """
         receivers = self.receivers[epoch].mask() & self.registry.seated_peers()
-        ctx.meter.charge(receivers.bit_count() * (READING_GAS + liars.bit_length() * COUNTING_GAS))
+        ctx.meter.charge(receivers.bit_count() * (READING_GAS + b.bit_length() * COUNTING_GAS))
         found_right = (self.confirmed[epoch, receiver].mask() for receiver in members(receivers))
-        return in_more_than(liars, found_right)
+        return in_more_than(b, found_right)
 
     @external
     def dispute(
@@ -193,14 +193,14 @@ class Beacon(Contract):
         """
         epoch, now_s, deal_s = self.dealing - 1, ctx.timestamp_s, self.terms.deal_s
         if now_s >= self.since_s + deal_s:
-            liars = self.registry.liars()
-            dealers = self._count_dealers(ctx, epoch, liars)
+            b = self.registry.liars()
+            dealers = self._count_dealers(ctx, epoch, b)
             self.dealt[epoch].write(dealers)
             missing = self.registry.seated_peers() & ~dealers
-            are_too_few = dealers.bit_count() <= 2 * liars or missing.bit_count() > self.terms.byzantine
+            are_too_few = dealers.bit_count() <= 2 * b or missing.bit_count() > self.terms.byzantine
             chances = self.chances[epoch]
             is_missing = not chances and (missing or self._lacks_newcomer(epoch, dealers))
-            if (are_too_few or is_missing) and chances < self.absence.dealing_chances(dealers, liars):
+            if (are_too_few or is_missing) and chances < self.absence.dealing_chances(dealers, b):
                 self.chances[epoch] = chances + 1
                 self.since_s = now_s
                 self.log(ctx, "DealingReopened", epoch=epoch, until=now_s + deal_s // 2)
@@ -217,15 +217,15 @@ class Beacon(Contract):
         self.registry.begin_epoch(ctx, self.dealt[output // self.terms.epoch_outputs].mask(), output)
 
     @linked
-    def lock(self, ctx: Context, output: int, acted: int, at_work: int, liars: int) -> int:
+    def lock(self, ctx: Context, output: int, acted: int, at_work: int, b: int) -> int:
         """Fix the dealers of an output, those that acted in this step, and return them as a bit mask.
 
         If at most b of these have dealt, all peers that are active in the step must reveal. If these are still
         too few, suspended peers must reveal too.
         """
         dealt = self.dealt[output // self.terms.epoch_outputs].mask()
-        dealers = dealt & acted if (dealt & acted).bit_count() > liars else dealt & at_work
-        if dealers.bit_count() <= liars:
+        dealers = dealt & acted if (dealt & acted).bit_count() > b else dealt & at_work
+        if dealers.bit_count() <= b:
             dealers |= dealt & self.registry.seated_peers()
         self.next = output + 1
         self.sum = 0
@@ -299,12 +299,12 @@ class Beacon(Contract):
     # ---- withheld secrets
 
     @linked
-    def end_reveal(self, ctx: Context, liars: int) -> Phase:
+    def end_reveal(self, ctx: Context, b: int) -> Phase:
         """End the reveal phase; return the next phase, which is COMMIT if the output is complete."""
         withheld = self.awaited.mask()
         if not withheld:
             return Phase.COMMIT
-        self.blamed.write(self.absence.blamed(withheld, liars))
+        self.blamed.write(self.absence.blamed(withheld, b))
         self.log(ctx, "Withheld", output=self.next - 1, dealers=mask_bytes(withheld))
         return Phase.RECOVER
 

@@ -18,7 +18,7 @@ from contracts_model.keccak import keccak256
 from contracts_model.merkle import merkle_path, merkle_root, verify_path
 from contracts_model.runtime import Event, sha256_gas
 from contracts_model.storage import mask_of, members
-from contracts_model.terms import Finding, Phase, Terms, Withheld, most_liars
+from contracts_model.terms import Finding, Phase, Terms, Withheld, most_byzantine
 
 ETHER = 10**18
 GAS_LIMIT = 1 << 24
@@ -130,7 +130,7 @@ class Classroom:
             members=addresses,
             steps=4,
             validators=1,
-            byzantine=most_liars(peers, 1),
+            byzantine=most_byzantine(peers, 1),
             window=4,
             epoch_outputs=2,
             deposit_wei=32 * ETHER,

@@ -107,8 +107,8 @@ class CommitteeContract(Contract):
         self.phase = phase + 1
         self.deadline_s = ctx.timestamp_s + self.terms.reveal_s
         if phase == 0:  # the first committee is drawn by the run's name, which nobody chooses
-            lots = [ctx.sha256(self.terms.run + bytes([peer]))[0] for peer in range(self.terms.n_peers)]
-            self._open(ctx, 0, lots)
+            tickets = [ctx.sha256(self.terms.run + bytes([peer]))[0] for peer in range(self.terms.n_peers)]
+            self._open(ctx, 0, tickets)
             return
         step = (phase - 1) // 2
         for peer in peers_in(absent):

@@ -26,7 +26,7 @@ from typing import NamedTuple
 from contracts_model.abi import Uint
 from contracts_model.absence import Absence, Undecided
 from contracts_model.beacon import Beacon
-from contracts_model.draw import lot_output
+from contracts_model.draw import canary_output
 from contracts_model.formats import mask_bytes
 from contracts_model.ledger import StepLedger
 from contracts_model.registry import Registry
@@ -192,8 +192,8 @@ class Court(Contract):
         self.registry.member(ctx)
         held = self._require_open(case)
         require(held.deadline_s and ctx.timestamp_s > held.deadline_s, "no hearing is overdue")
-        lots_are_open = self.beacon.output(lot_output(held.step)) or self.ledger.phase() in ENDED
-        require(lots_are_open, "judges cannot know yet whether the error was planted")
+        seeds_are_revealed = self.beacon.output(canary_output(held.step)) or self.ledger.phase() in ENDED
+        require(seeds_are_revealed, "judges cannot know yet whether the error was planted")
         if held.hearing < HEARINGS:
             self._hear(ctx, case, held)
         else:

@@ -142,8 +142,8 @@ def draw_checkers(
     return assigned
 
 
-def count_checks(validators: int, founders: int, makers: int, contributors: int, at_work: int, liars: int) -> int:
-    """Return how many gradients are checked after a step.
+def count_checks(validators: int, founders: int, committed: int, contributors: int, at_work: int, b: int) -> int:
+    """Return how many gradients are checked after a step, of the `committed` ones, which include probation.
 
     The number grows with the gradients made on probation, so that newcomers do not dilute the detection
     probability. It does not grow while there are no more gradients than the founders make in a normal step, in
@@ -153,18 +153,18 @@ def count_checks(validators: int, founders: int, makers: int, contributors: int,
     Two caps apply. At least 2b + 1 contributors must remain, for an honest majority. And validators are not
     checked themselves, so sampling more than half of the active peers would check fewer gradients.
 
-    >>> job = {"validators": 2, "founders": 20, "liars": 5}
-    >>> [count_checks(**job, makers=makers, contributors=18, at_work=20) for makers in (18, 20, 36)]
+    >>> job = {"validators": 2, "founders": 20, "b": 5}
+    >>> [count_checks(**job, committed=count, contributors=18, at_work=20) for count in (18, 20, 36)]
     [2, 3, 4]
-    >>> count_checks(**job, makers=18, contributors=17, at_work=19)  # a founder is on probation
+    >>> count_checks(**job, committed=18, contributors=17, at_work=19)  # a founder is on probation
     2
-    >>> count_checks(**job, makers=36, contributors=18, at_work=14)
+    >>> count_checks(**job, committed=36, contributors=18, at_work=14)
     3
-    >>> count_checks(validators=6, founders=20, liars=1, makers=29, contributors=14, at_work=20)
+    >>> count_checks(validators=6, founders=20, b=1, committed=29, contributors=14, at_work=20)
     10
     """
-    usual = max(1, contributors, min(makers, founders - validators))
-    return min(-(-validators * makers // usual), at_work - 2 * liars - 1, at_work // 2)
+    usual = max(1, contributors, min(committed, founders - validators))
+    return min(-(-validators * committed // usual), at_work - 2 * b - 1, at_work // 2)
 
 
 def drawing_gas(listed: int, drawn: int) -> int:
@@ -172,16 +172,19 @@ def drawing_gas(listed: int, drawn: int) -> int:
     return 8_200 + 700 * listed + drawn * (1_800 + 2 * sha256_gas(DRAW_INPUT_BYTES))
 
 
-LOT_DELAY = 2
-"""The canaries of step s are seeded by the secrets of output s + LOT_DELAY, revealed in step s + 1."""
+CANARY_SEED_DELAY = 2
+"""The canaries of step s are seeded by the secrets of output s + 2, which are revealed in step s + 1."""
 
 
-def lot_output(step: int) -> int:
+def canary_output(step: int) -> int:
     """Return the output whose secrets seed the canaries of `step`.
 
     They are revealed in the next step, after the validators have attested.
     """
-    return step + LOT_DELAY
+    return step + CANARY_SEED_DELAY
+
+
+LOT_DELAY, lot_output = CANARY_SEED_DELAY, canary_output  # their names up to release 0.6.0
 
 
 def is_canary(run: bytes, randomness: bytes, step: int, secret: int, permille: int) -> bool:
@@ -197,7 +200,7 @@ def is_canary(run: bytes, randomness: bytes, step: int, secret: int, permille: i
     step : int
         The step.
     secret : int
-        Its secret for ``lot_output(step)``. Everybody else learns it when the gradient has been checked.
+        Its secret for ``canary_output(step)``. Everybody else learns it when the gradient has been checked.
     permille : int
         Canaries per 1,000 gradients.
 
@@ -206,5 +209,5 @@ def is_canary(run: bytes, randomness: bytes, step: int, secret: int, permille: i
     >>> sum(is_canary(bytes(32), bytes(32), step, 5, 100) for step in range(1000)) in range(60, 140)
     True
     """
-    lot = b"canary" + run + randomness + step.to_bytes(8, "little") + secret.to_bytes(32, "little")
-    return int.from_bytes(hashlib.sha256(lot).digest(), "little") % 1000 < permille
+    seed = b"canary" + run + randomness + step.to_bytes(8, "little") + secret.to_bytes(32, "little")
+    return int.from_bytes(hashlib.sha256(seed).digest(), "little") % 1000 < permille

@@ -17,35 +17,35 @@ WORD_BYTES = 32
 PIECE_BYTES = 1 << 20
 
 
-def place(run: bytes, label: bytes, step: int, maker: int) -> bytes:
+def place(run: bytes, label: bytes, step: int, contributor: int) -> bytes:
     """Return the 48-byte domain separator for a run, a purpose (4 letters), a step and an author."""
-    return run + label + step.to_bytes(8, "little") + maker.to_bytes(4, "little")
+    return run + label + step.to_bytes(8, "little") + contributor.to_bytes(4, "little")
 
 
 # ---- gradients
 
 
-def part_leaf(run: bytes, step: int, maker: int, part: int, content: bytes) -> bytes:
+def part_leaf(run: bytes, step: int, contributor: int, part: int, content: bytes) -> bytes:
     """Return the leaf of one part of a gradient; where gradients travel whole, part 0 is all of it."""
-    return _part_place(run, step, maker, part) + content
+    return _part_place(run, step, contributor, part) + content
 
 
-def _part_place(run: bytes, step: int, maker: int, part: int) -> bytes:
-    return place(run, b"part", step, maker) + part.to_bytes(4, "little")
+def _part_place(run: bytes, step: int, contributor: int, part: int) -> bytes:
+    return place(run, b"part", step, contributor) + part.to_bytes(4, "little")
 
 
-def gradient_root(run: bytes, step: int, maker: int, parts: Sequence[bytes]) -> bytes:
+def gradient_root(run: bytes, step: int, contributor: int, parts: Sequence[bytes]) -> bytes:
     """Return what a contributor commits to."""
     return root_of_hashes(
-        [hash_leaf(_part_place(run, step, maker, part), content) for part, content in enumerate(parts)]
+        [hash_leaf(_part_place(run, step, contributor, part), content) for part, content in enumerate(parts)]
     )
 
 
 def proves_last_part(
-    root: bytes, run: bytes, step: int, maker: int, parts: int, last: bytes, sibling: bytes
+    root: bytes, run: bytes, step: int, contributor: int, parts: int, last: bytes, sibling: bytes
 ) -> bool:
     """Return whether a commitment to two or three parts ends with this one; its path is one hash."""
-    return verify_path(root, part_leaf(run, step, maker, parts - 1, last), parts - 1, parts, [sibling])
+    return verify_path(root, part_leaf(run, step, contributor, parts - 1, last), parts - 1, parts, [sibling])
 
 
 def remainder_hash(content: bytes) -> bytes:

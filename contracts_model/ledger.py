@@ -333,7 +333,7 @@ class StepLedger(Contract):
         at_work = at_work & ~roster.banned if output else roster.at_work  # b does not count the banned either
         acted, validators = at_work & ~silent, self.validators.mask()
         contributors = acted & ~validators if output else 0
-        makers = contributors | self.probes.mask() & ~roster.banned
+        committers = contributors | self.probes.mask() & ~roster.banned
         dealers = self.beacon.lock(ctx, output, acted, at_work, roster.liars)
         if dealers.bit_count() <= roster.liars:
             self._abort(ctx, "only liars may be left to open secrets")
@@ -342,7 +342,7 @@ class StepLedger(Contract):
         self.contributors.write(contributors)
         self.probes.write(0)
         if output:
-            self.makers[self._place(output - 1)].write(makers)
+            self.makers[self._place(output - 1)].write(committers)
         self.at_work.write(roster.at_work)
         self.log(
             ctx,
@@ -351,7 +351,7 @@ class StepLedger(Contract):
             dealers=mask_bytes(dealers),
             contributors=mask_bytes(contributors),
             at_work=mask_bytes(roster.at_work),
-            makers=mask_bytes(makers),
+            makers=mask_bytes(committers),
         )
         self.doubted.write(0)
         if self.terms.sum_s and contributors.bit_count() > 2 * roster.liars:
@@ -490,11 +490,13 @@ class StepLedger(Contract):
 
     def _draw(self, ctx: Context, clock: Clock, randomness: bytes, at_work: int) -> list[Draw]:
         """Sample the validators for the gradients of the step that ends."""
-        step, makers = clock.round - 1, self.makers[self._place(clock.round - 1)].mask()
-        made, contributed, working = (mask.bit_count() for mask in (makers, self.contributors.mask(), at_work))
+        step, committers = clock.round - 1, self.makers[self._place(clock.round - 1)].mask()
+        made, contributed, working = (
+            mask.bit_count() for mask in (committers, self.contributors.mask(), at_work)
+        )
         terms = self.terms
         count = count_checks(terms.validators, terms.n_founders, made, contributed, working, clock.liars)
-        draws = draw_validators(randomness, list(members(at_work)), list(members(makers)), step, count)
+        draws = draw_validators(randomness, list(members(at_work)), list(members(committers)), step, count)
         ctx.meter.charge(drawing_gas(working + made, len(draws)))
         for draw in draws:
             self.draws[draw.validator] = draw

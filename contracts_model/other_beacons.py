@@ -26,31 +26,31 @@ class Commitments(Beacon):
     source = "commitments"
     dealers = Variable()  # how many secrets the present output waits for
 
-    def _count_dealers(self, ctx: Context, epoch: int, liars: int) -> int:
+    def _count_dealers(self, ctx: Context, epoch: int, b: int) -> int:
         """Return who has posted a root."""
         return mask_of(peer for peer in members(self.receivers[epoch].mask()) if self.roots[epoch, peer])
 
     @linked
-    def lock(self, ctx: Context, output: int, acted: int, at_work: int, liars: int) -> int:
+    def lock(self, ctx: Context, output: int, acted: int, at_work: int, b: int) -> int:
         """Fix the dealers of an output, and count them."""
-        dealers = super().lock(ctx, output, acted, at_work, liars)
+        dealers = super().lock(ctx, output, acted, at_work, b)
         self.dealers = dealers.bit_count()
         return dealers
 
     @linked
-    def end_reveal(self, ctx: Context, liars: int) -> Phase:
-        """Skip unrevealed secrets; abort if at most `liars` were revealed, who could choose the output.
+    def end_reveal(self, ctx: Context, b: int) -> Phase:
+        """Skip unrevealed secrets; abort if at most `b` were revealed, who could choose the output.
 
-        If more than `liars` dealers are silent, some of them are honest, and nobody is banned.
+        If more than `b` dealers are silent, some of them are honest, and nobody is banned.
         """
         withheld = self.awaited.mask()
         if withheld:
             self.log(ctx, "Skipped", output=self.next - 1, dealers=mask_bytes(withheld))
             self.awaited.write(0)
-        if self.terms.bans_silence and withheld.bit_count() <= liars:
+        if self.terms.bans_silence and withheld.bit_count() <= b:
             for peer in members(withheld):
                 self.registry.ban_absent(ctx, peer, KEPT_SECRET)
-        return Phase.COMMIT if self.dealers - withheld.bit_count() > liars else Phase.ABORTED
+        return Phase.COMMIT if self.dealers - withheld.bit_count() > b else Phase.ABORTED
 
 
 class TrustedDealer(Beacon):
@@ -75,7 +75,7 @@ class TrustedDealer(Beacon):
         self.registry.begin_epoch(ctx, (1 << self.terms.n_peers) - 1, output)
 
     @linked
-    def lock(self, ctx: Context, output: int, acted: int, at_work: int, liars: int) -> int:
+    def lock(self, ctx: Context, output: int, acted: int, at_work: int, b: int) -> int:
         """Await everybody who acted."""
         self.next = output + 1
         self.awaited.write(acted)
@@ -100,7 +100,7 @@ class TrustedDealer(Beacon):
         self.ledger.after_opening(ctx, lacks, self.awaited.mask().bit_count())
 
     @linked
-    def end_reveal(self, ctx: Context, liars: int) -> Phase:
+    def end_reveal(self, ctx: Context, b: int) -> Phase:
         """Suspend the peers that did not report in time, and wait for the owner's output."""
         self.registry.miss_deadline(ctx, self.awaited.mask(), self.next, "no answer")
         return Phase.RECOVER

@@ -38,6 +38,6 @@ class ProvingBeacon(Beacon):
         if position + 1 == len(self.terms.outputs_of(epoch)):
             self.dealt[epoch].add(dealer)
 
-    def _count_dealers(self, ctx: Context, epoch: int, liars: int) -> int:
+    def _count_dealers(self, ctx: Context, epoch: int, b: int) -> int:
         """Return who has proven all of its dealings."""
         return self.dealt[epoch].mask()

@@ -214,16 +214,16 @@ class Registry(Contract):
         If too few remain for an honest majority of contributors, all suspensions are lifted.
         """
         seated, banned, resting = self.seated.mask(), self.banned.mask(), self.resting.mask()
-        liars = self.liars()
+        b = self.liars()
         if resting:
             resting &= ~self.rested[step].mask()
-            if (seated & ~resting).bit_count() < self.terms.fewest(liars):
+            if (seated & ~resting).bit_count() < self.terms.fewest(b):
                 for later in range(step + 1, step + self.terms.window + 1):
                     self.rested[later].write(0)
                 self.rested[step].write(self.rested[step].mask() | resting)
                 resting = 0
             self.resting.write(resting)
-        return Roster(seated, seated & ~resting, banned, liars)
+        return Roster(seated, seated & ~resting, banned, b)
 
     @linked
     def liars(self) -> int:

@@ -64,7 +64,7 @@ class Terms:
     steps, validators : int
         Training steps, and how many contributors are checked in each (m).
     byzantine : int
-        The number of Byzantine peers to tolerate (b): see :func:`most_liars`.
+        The number of Byzantine peers to tolerate (b): see :func:`most_byzantine`.
     window : int
         The dispute window in steps. It is also the length of a suspension, and the unbonding period.
     epoch_outputs : int
@@ -146,12 +146,12 @@ class Terms:
         """How many members the job waits for at its start."""
         return self.n_peers - len(self.latecomers)
 
-    def fewest(self, liars: int) -> int:
-        """Return the minimum number of active peers in a step, given `liars` Byzantine ones.
+    def fewest(self, b: int) -> int:
+        """Return the minimum number of active peers in a step, given `b` Byzantine ones.
 
         That is 2b + 1 contributors for an honest majority, plus one validator if the job has any.
         """
-        return 2 * liars + 1 + (self.validators > 0)
+        return 2 * b + 1 + (self.validators > 0)
 
     @property
     def most_absent(self) -> int:
@@ -246,16 +246,19 @@ class Terms:
                 raise ValueError(message)
 
 
-def most_liars(peers: int, validators: int, shows: bool = False) -> int:
+def most_byzantine(peers: int, validators: int, shows: bool = False) -> int:
     """Return the largest b that can neither steer nor halt a job: 3b < n - m, but at least 1.
 
     Where verification needs evidence, the bound is 4b < n - m: a Byzantine peer can get an honest one suspended
     along with itself.
 
-    >>> most_liars(20, 2), most_liars(5, 1), most_liars(20, 2, shows=True)
+    >>> most_byzantine(20, 2), most_byzantine(5, 1), most_byzantine(20, 2, shows=True)
     (5, 1, 4)
     """
     return max(1, (peers - validators - 1) // (4 if shows else 3))
+
+
+most_liars = most_byzantine  # its name up to release 0.6.0
 
 
 def threshold_for(receivers: int, percent: int = 50, liars: int = 0) -> int:
@@ -274,7 +277,7 @@ def threshold_for(receivers: int, percent: int = 50, liars: int = 0) -> int:
     return max(min(liars + 1, receivers), min(-(-receivers * percent // 100), most))
 
 
-def packing_for(receivers: int, percent: int, liars: int) -> int:
+def packing_for(receivers: int, percent: int, b: int) -> int:
     """Return how many outputs one sharing serves: it holds 2 t - n secrets.
 
     Each revealed secret leaks as much as a share. So at most t - b are used, or the adversary would learn the
@@ -283,5 +286,5 @@ def packing_for(receivers: int, percent: int, liars: int) -> int:
     >>> packing_for(20, 66, 6), packing_for(14, 66, 6), packing_for(20, 50, 6)
     (8, 2, 1)
     """
-    threshold = threshold_for(receivers, percent, liars)
-    return max(1, min(2 * threshold - receivers, threshold - liars))
+    threshold = threshold_for(receivers, percent, b)
+    return max(1, min(2 * threshold - receivers, threshold - b))

@@ -66,7 +66,7 @@ CONTRACT_PARAMETERS = {
     "contracts_model.registry": ("SECRET_SHARE",),
     "contracts_model.beacon": ("MOST_CHANCES",),
     "contracts_model.court": ("HEARINGS",),
-    "contracts_model.draw": ("LOT_DELAY",),
+    "contracts_model.draw": ("CANARY_SEED_DELAY",),
     "contracts_model.anchor": ("SLOWEST_CLOCK",),
     "simdfl.chain.profiles": ("NATURAL_DEPTH",),
 }

@@ -42,10 +42,10 @@ class Absence(Protocol):
 
     # ---- asked by the beacon
 
-    def blamed(self, silent: int, liars: int) -> int:
+    def blamed(self, silent: int, b: int) -> int:
         """Return which of the dealers that have not revealed in time must pay."""
 
-    def dealing_chances(self, dealers: int, liars: int) -> int:
+    def dealing_chances(self, dealers: int, b: int) -> int:
         """Return how often the dealing phase may be reopened, given the accepted dealers."""
 
     # ---- asked by the ledger

@@ -58,7 +58,7 @@ class Pause:
         self._registry.log(ctx, "Charged", peer=peer, amount=amount)
         self._registry.rest(ctx, 1 << peer, 0, WITHHELD)
 
-    def blamed(self, silent: int, liars: int) -> int:
+    def blamed(self, silent: int, b: int) -> int:
         """Return all of them."""
         return silent
 
@@ -68,9 +68,9 @@ class Pause:
 
     # ---- phases wait for a quorum
 
-    def dealing_chances(self, dealers: int, liars: int) -> int:
+    def dealing_chances(self, dealers: int, b: int) -> int:
         """Return enough for a whole pause, while at most 2b dealers are accepted."""
-        is_paused = dealers.bit_count() <= 2 * liars
+        is_paused = dealers.bit_count() <= 2 * b
         return max(MOST_CHANCES, self._terms.pause_s // self._terms.deal_s) if is_paused else MOST_CHANCES
 
     def state_agreed(self, step: int) -> None:
@@ -125,11 +125,11 @@ class Pause:
         ledger = self._ledger
         if not (awaited := ledger.awaited.mask()):
             return True
-        acted, liars = ledger.at_work.mask() & ~awaited & ~self._registry.banned_peers(), self._registry.liars()
-        if acted.bit_count() < self._terms.fewest(liars) or ledger.agreed != clock.round:
+        acted, b = ledger.at_work.mask() & ~awaited & ~self._registry.banned_peers(), self._registry.liars()
+        if acted.bit_count() < self._terms.fewest(b) or ledger.agreed != clock.round:
             return False
         is_closing = clock.round > self._terms.steps
-        if settles or is_closing or (acted & ~ledger.validators.mask()).bit_count() > 2 * liars:
+        if settles or is_closing or (acted & ~ledger.validators.mask()).bit_count() > 2 * b:
             return True
         # This step's roster was locked before the last REVEAL. If that has waited in vain, this one need not.
         before_s = ledger.paused_since_s[stage_of(Phase.REVEAL, clock.round - 1)]

@@ -40,11 +40,11 @@ class Penalise:
         amount = self._registry.treasury.slash(peer, registry.SECRET_SHARE, b"")
         self._registry.log(ctx, "Fined", peer=peer, amount=amount)
 
-    def blamed(self, silent: int, liars: int) -> int:
+    def blamed(self, silent: int, b: int) -> int:
         """Return all of them, if they are at most b."""
-        return silent if silent.bit_count() <= liars else 0
+        return silent if silent.bit_count() <= b else 0
 
-    def dealing_chances(self, dealers: int, liars: int) -> int:
+    def dealing_chances(self, dealers: int, b: int) -> int:
         """Return a fixed number."""
         return beacon.MOST_CHANCES
 

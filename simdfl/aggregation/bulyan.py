@@ -7,7 +7,7 @@ from dataclasses import dataclass
 import numpy as np
 
 from simdfl.aggregation.contract import RowRule
-from simdfl.aggregation.coordinatewise import Median, check_liars, mean_nearest
+from simdfl.aggregation.coordinatewise import Median, check_f, mean_nearest
 from simdfl.aggregation.krum import KrumScore, lowest_of_least, rounding_errors
 from simdfl.aggregation.span import centred_gram, distances_of
 
@@ -37,7 +37,7 @@ class Bulyan(RowRule):
     f: int
 
     def __post_init__(self) -> None:
-        check_liars(self.f)
+        check_f(self.f)
 
     def combine(self, rows: np.ndarray) -> np.ndarray:
         """Map the present rows (m, d) to (d,)."""

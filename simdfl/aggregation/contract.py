@@ -8,7 +8,8 @@ contexts give equal results. :class:`RuleSession` carries the context from step 
 
 Rules make five promises, which ``simdfl.testing.check_rule`` checks: the result does not depend on the
 *order* of the rows; *identical* rows come back; a *shift* or a positive *scale* of all rows passes through;
-*liars* cannot carry the result away. A rule whose definition makes one impossible names it in ``breaks``.
+a few Byzantine rows (*liars*) cannot carry the result away. A rule whose definition makes one impossible
+names it in ``breaks``.
 """
 
 from __future__ import annotations

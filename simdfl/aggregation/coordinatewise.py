@@ -13,6 +13,9 @@ import numpy as np
 from simdfl.aggregation.contract import RowRule
 from simdfl.aggregation.sorting import mean_of_middle, sort_columns
 from simdfl.errors import UserError
+from simdfl.releases.old_modules import moved_from
+
+__getattr__ = moved_from(__name__)
 
 TILE = 8192  # coordinates treated at once, so that temporary arrays stay in the cache
 MAD_TO_SIGMA = 1.4826  # a normal distribution's standard deviation in units of its median absolute deviation
@@ -80,7 +83,7 @@ class TrimmedMean(RowRule):
     fraction: float | None = None
 
     def __post_init__(self) -> None:
-        check_liars(self.f)
+        check_f(self.f)
         if self.fraction is not None and (self.f or not 0 <= self.fraction < 0.5):
             raise UserError(
                 f"trimmed_mean takes either f or a fraction below 0.5, got {self.f} and {self.fraction}"
@@ -114,7 +117,7 @@ class MeanAroundMedian(RowRule):
     f: int
 
     def __post_init__(self) -> None:
-        check_liars(self.f)
+        check_f(self.f)
 
     def combine(self, rows: np.ndarray) -> np.ndarray:
         """Map the present rows (m, d) to (d,)."""
@@ -142,7 +145,7 @@ class Phocas(RowRule):
     f: int
 
     def __post_init__(self) -> None:
-        check_liars(self.f)
+        check_f(self.f)
 
     def combine(self, rows: np.ndarray) -> np.ndarray:
         """Map the present rows (m, d) to (d,)."""
@@ -191,7 +194,7 @@ class AdaptiveMedian(RowRule):
         return result
 
 
-def check_liars(f: int) -> None:
+def check_f(f: int) -> None:
     """Raise a UserError unless `f` is a valid number of Byzantine peers."""
     if not isinstance(f, int) or isinstance(f, bool) or f < 0:
         raise UserError(f"f must be a whole number >= 0, got {f!r}")

@@ -3,7 +3,7 @@
 Rows of diameter at most D are those left when from every pair further apart one row is taken away: the removed
 rows *cover* the graph of far pairs. The least D with a cover of f rows is found by bisection over the
 distances, and covers by branching on the row with most far pairs: either it goes, or all rows far from it do. A
-row far from more rows than may still go must go itself, which disposes of distant liars at once. Rows are sets
+row far from more rows than may still go must go itself, which disposes of distant outliers at once. Rows are sets
 of bits.
 
 References

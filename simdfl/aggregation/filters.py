@@ -8,7 +8,7 @@ import numpy as np
 import scipy
 
 from simdfl.aggregation.contract import ContextRule, Outcome, RowRule, RuleContext
-from simdfl.aggregation.coordinatewise import check_liars
+from simdfl.aggregation.coordinatewise import check_f
 from simdfl.aggregation.rows import present_rows
 from simdfl.aggregation.span import (
     about_centre,
@@ -52,7 +52,7 @@ class MoNNA(RowRule):
     pivot: int = 0
 
     def __post_init__(self) -> None:
-        check_liars(self.f)
+        check_f(self.f)
         if not isinstance(self.pivot, int) or self.pivot < 0:
             raise UserError(f"monna needs a pivot >= 0, got {self.pivot!r}")
 
@@ -86,7 +86,7 @@ class ComparativeElimination(RowRule):
     f: int
 
     def __post_init__(self) -> None:
-        check_liars(self.f)
+        check_f(self.f)
 
     def combine(self, rows: np.ndarray) -> np.ndarray:
         """Map the present rows (m, d) to (d,)."""
@@ -117,7 +117,7 @@ class CovarianceFilter(RowRule):
     f: int
 
     def __post_init__(self) -> None:
-        check_liars(self.f)
+        check_f(self.f)
 
     def combine(self, rows: np.ndarray) -> np.ndarray:
         """Map the present rows (m, d) to (d,)."""
@@ -177,7 +177,7 @@ class DivideAndConquer(ContextRule):
     factor: float = 1.0
 
     def __post_init__(self) -> None:
-        check_liars(self.f)
+        check_f(self.f)
         if self.iterations < 1 or self.sample < 1 or not 0 <= self.factor < np.inf:
             raise UserError(
                 "dnc needs iterations >= 1, sample >= 1 and factor >= 0, "

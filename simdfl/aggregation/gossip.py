@@ -11,7 +11,7 @@ from typing import Any
 import numpy as np
 
 from simdfl.aggregation.contract import Rule, aggregate
-from simdfl.aggregation.coordinatewise import check_liars
+from simdfl.aggregation.coordinatewise import check_f
 from simdfl.aggregation.mixing import AdaptiveSelfCentredClip, Mixing, SelfCentredClip
 from simdfl.aggregation.neighbourhood import GossipContext, GossipRule
 from simdfl.aggregation.rules import BASES, PRE_AGGREGATORS, RULES, make_rule
@@ -41,7 +41,7 @@ class NeighbourTrimmedMean(GossipRule):
     f: int
 
     def __post_init__(self) -> None:
-        check_liars(self.f)
+        check_f(self.f)
 
     def mix(
         self, own: np.ndarray, neighbours: np.ndarray, weights: np.ndarray, context: GossipContext

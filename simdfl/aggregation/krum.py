@@ -12,7 +12,7 @@ from typing import Literal
 import numpy as np
 
 from simdfl.aggregation.contract import RowRule
-from simdfl.aggregation.coordinatewise import check_liars
+from simdfl.aggregation.coordinatewise import check_f
 from simdfl.aggregation.span import centred_gram, distances_of, mean_of_rows
 from simdfl.errors import UserError, unknown_name
 
@@ -62,7 +62,7 @@ class KrumScore:
     squared: bool = True
 
     def __post_init__(self) -> None:
-        check_liars(self.f)
+        check_f(self.f)
         if self.neighbours not in NEIGHBOURS:
             raise unknown_name("aggregation.neighbours", self.neighbours, NEIGHBOURS)
         if not isinstance(self.counts_self, bool) or not isinstance(self.squared, bool):

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 import networkx as nx
 import numpy as np
 
-from simdfl.aggregation.coordinatewise import check_liars
+from simdfl.aggregation.coordinatewise import check_f
 from simdfl.aggregation.neighbourhood import GossipContext, GossipRule
 from simdfl.aggregation.span import clip_factors, combine_rows, row_norms
 from simdfl.errors import UserError
@@ -82,7 +82,7 @@ class AdaptiveSelfCentredClip(GossipRule):
     f: int
 
     def __post_init__(self) -> None:
-        check_liars(self.f)
+        check_f(self.f)
 
     def mix(
         self, own: np.ndarray, neighbours: np.ndarray, weights: np.ndarray, context: GossipContext

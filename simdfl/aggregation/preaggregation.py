@@ -18,7 +18,7 @@ from simdfl.aggregation.contract import (
     needs_all_rows,
     needs_root,
 )
-from simdfl.aggregation.coordinatewise import check_liars
+from simdfl.aggregation.coordinatewise import check_f
 from simdfl.aggregation.rows import count_rows
 from simdfl.aggregation.span import (
     about_centre,
@@ -71,7 +71,7 @@ class NearestNeighbourMixing(PreAggregator):
     f: int
 
     def __post_init__(self) -> None:
-        check_liars(self.f)
+        check_f(self.f)
 
     def prepare(self, rows: np.ndarray, context: RuleContext) -> np.ndarray:
         """Map (m, d) to (m, d)."""
@@ -173,7 +173,7 @@ class AdaptiveClip(PreAggregator):
     f: int
 
     def __post_init__(self) -> None:
-        check_liars(self.f)
+        check_f(self.f)
 
     def prepare(self, rows: np.ndarray, context: RuleContext) -> np.ndarray:
         """Map (m, d) to (m, d)."""

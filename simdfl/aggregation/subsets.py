@@ -14,7 +14,7 @@ from itertools import combinations, islice
 import numpy as np
 
 from simdfl.aggregation.contract import RowRule
-from simdfl.aggregation.coordinatewise import check_liars
+from simdfl.aggregation.coordinatewise import check_f
 from simdfl.aggregation.cover import smallest_diameter
 from simdfl.aggregation.span import centred_gram, mean_of_rows, squared_distances
 from simdfl.errors import UserError
@@ -46,7 +46,7 @@ class MinimumDiameterAveraging(RowRule):
     f: int
 
     def __post_init__(self) -> None:
-        check_liars(self.f)
+        check_f(self.f)
 
     def combine(self, rows: np.ndarray) -> np.ndarray:
         """Map the present rows (m, d) to (d,)."""
@@ -74,7 +74,7 @@ class MinimumVarianceAveraging(RowRule):
     f: int
 
     def __post_init__(self) -> None:
-        check_liars(self.f)
+        check_f(self.f)
 
     def combine(self, rows: np.ndarray) -> np.ndarray:
         """Map the present rows (m, d) to (d,)."""
@@ -110,7 +110,7 @@ class SmallestEigenvalueAveraging(RowRule):
     f: int
 
     def __post_init__(self) -> None:
-        check_liars(self.f)
+        check_f(self.f)
 
     def combine(self, rows: np.ndarray) -> np.ndarray:
         """Map the present rows (m, d) to (d,)."""

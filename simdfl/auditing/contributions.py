@@ -9,7 +9,7 @@ from collections.abc import Collection
 
 import numpy as np
 
-from contracts_model.draw import lot_output
+from contracts_model.draw import canary_output
 from contracts_model.formats import gradient_root, part_leaf, remainder_hash
 from contracts_model.merkle import merkle_path, verify_path
 from simdfl.aggregation.checked_sum import first_sketch
@@ -69,105 +69,116 @@ class Contributions:
         steps = self._facts.steps
         slots = [] if self._learning.is_tolerant else [*self._exceptions.places, *self.sums.sketched]
         trained = set(self._facts.trained)
-        return [(step, maker) for step, maker in slots if step in trained and maker in steps[step].roots]
+        return [
+            (step, contributor)
+            for step, contributor in slots
+            if step in trained and contributor in steps[step].roots
+        ]
 
-    def look_at(self, state: State, step: int, makers: Collection[int]) -> dict[int, np.ndarray]:
+    def look_at(self, state: State, step: int, contributors: Collection[int]) -> dict[int, np.ndarray]:
         """Classify some contributors' gradients; return those (d,) whose values are known."""
         values = {}
         self.instead = {}
-        for maker, owed in self._learning.owed(state, self._facts.steps[step].randomness, step, makers).items():
-            kind, value = self._tell(state, step, maker, owed)
+        for contributor, owed in self._learning.owed(
+            state, self._facts.steps[step].randomness, step, contributors
+        ).items():
+            kind, value = self._tell(state, step, contributor, owed)
             # With a tolerance, voters' results differ from the auditor's even if the contributor's match.
-            self.known[step, maker] = (
+            self.known[step, contributor] = (
                 GradientStatus.GIVEN if self._learning.is_tolerant and kind is not GradientStatus.HIDDEN else kind
             )
             if value is not None:
-                values[maker] = value
-            if self.known[step, maker] in LIES and maker not in self.instead:
-                self.instead[maker] = self._learning.send(owed, self._left_out_before(step, maker) or b"")[1]
+                values[contributor] = value
+            if self.known[step, contributor] in LIES and contributor not in self.instead:
+                self.instead[contributor] = self._learning.send(
+                    owed, self._left_out_before(step, contributor) or b""
+                )[1]
         return values
 
     def _tell(
-        self, state: State, step: int, maker: int, owed: np.ndarray
+        self, state: State, step: int, contributor: int, owed: np.ndarray
     ) -> tuple[GradientStatus, np.ndarray | None]:
         """Return a gradient's class, and its values (d,) if they are known."""
-        before = self._left_out_before(step, maker)
+        before = self._left_out_before(step, contributor)
         if before is None:
-            self._honest[maker] = step, self._learning.send(owed, b"")[2]
-            return GradientStatus.HIDDEN, self._published_one(step, maker)
-        self._follow(step, maker, owed)
+            self._honest[contributor] = step, self._learning.send(owed, b"")[2]
+            return GradientStatus.HIDDEN, self._published_one(step, contributor)
+        self._follow(step, contributor, owed)
         parts, value, left_out = self._learning.send(owed, before)
-        if self._is_sent(step, maker, parts, value):
+        if self._is_sent(step, contributor, parts, value):
             return GradientStatus.OWED, value
-        lot, randomness = self._lot(step, maker), self._facts.steps[step].randomness
-        if lot is not None:
-            planted = self._learning.owed(state, randomness, step, [maker], lot)[maker]
+        canary_seed, randomness = self._canary_seed(step, contributor), self._facts.steps[step].randomness
+        if canary_seed is not None:
+            planted = self._learning.owed(state, randomness, step, [contributor], canary_seed)[contributor]
             parts, value, _ = self._learning.send(planted, before)
-            if self._is_sent(step, maker, parts, value):
+            if self._is_sent(step, contributor, parts, value):
                 return GradientStatus.PLANTED, value
         if left_out and not self._learning.is_tolerant:  # with a tolerance, bits may differ
-            self._honest.setdefault(maker, (step, left_out))
-        published = self._published_one(step, maker)
-        if self._lacks_lot(step, maker) and not self._learning.is_tolerant:
+            self._honest.setdefault(contributor, (step, left_out))
+        published = self._published_one(step, contributor)
+        if self._lacks_canary_seed(step, contributor) and not self._learning.is_tolerant:
             return GradientStatus.HIDDEN, published
-        is_shown = published is not None or self.sums.first_sketch(step, maker) is not None
+        is_shown = published is not None or self.sums.first_sketch(step, contributor) is not None
         return GradientStatus.WRONG if is_shown else GradientStatus.UNSHOWN, published
 
-    def _follow(self, step: int, maker: int, update: np.ndarray) -> None:
+    def _follow(self, step: int, contributor: int, update: np.ndarray) -> None:
         """Compute what an update would be if its contributor had always been honest."""
-        last, left_out = self._honest.pop(maker, (-1, b""))
-        if left_out and last == self._facts.posted_before(step, maker):
-            _, self.instead[maker], left_out = self._learning.send(update, left_out)
-            self._honest[maker] = step, left_out
+        last, left_out = self._honest.pop(contributor, (-1, b""))
+        if left_out and last == self._facts.posted_before(step, contributor):
+            _, self.instead[contributor], left_out = self._learning.send(update, left_out)
+            self._honest[contributor] = step, left_out
 
-    def _is_sent(self, step: int, maker: int, parts: list[bytes], value: np.ndarray) -> bool:
+    def _is_sent(self, step: int, contributor: int, parts: list[bytes], value: np.ndarray) -> bool:
         """Return whether a contributor committed to this update (d,), and made no false report on it."""
         if self._published.terms.sum_s:
             parts = [*parts, sha256(first_sketch(self._facts.steps[step].randomness, value))]
-        return self._fits(step, maker, parts) and not self.sums.has_false_report(step, maker, value)
+        return self._fits(step, contributor, parts) and not self.sums.has_false_report(step, contributor, value)
 
-    def _fits(self, step: int, maker: int, parts: list[bytes]) -> bool:
+    def _fits(self, step: int, contributor: int, parts: list[bytes]) -> bool:
         """Return whether these bytes match their contributor's commitment."""
         return (
-            gradient_root(self._published.terms.run, step, maker, parts) == self._facts.steps[step].roots[maker]
+            gradient_root(self._published.terms.run, step, contributor, parts)
+            == self._facts.steps[step].roots[contributor]
         )
 
-    def _lot(self, step: int, maker: int) -> int | None:
+    def _canary_seed(self, step: int, contributor: int) -> int | None:
         """Return a contributor's canary seed, if that required a canary."""
-        had_to = self._has_lot(step, maker) and self._facts.had_to_plant(self._published.terms, step, maker)
-        return self._facts.lot(step, maker) if had_to else None
+        had_to = self._has_canary_seed(step, contributor) and self._facts.had_to_plant(
+            self._published.terms, step, contributor
+        )
+        return self._facts.canary_seed(step, contributor) if had_to else None
 
-    def _lacks_lot(self, step: int, maker: int) -> bool:
+    def _lacks_canary_seed(self, step: int, contributor: int) -> bool:
         """Return whether a contributor was absent when its canary seed was due."""
-        return self._has_lot(step, maker) and self._facts.lot(step, maker) is None
+        return self._has_canary_seed(step, contributor) and self._facts.canary_seed(step, contributor) is None
 
-    def _has_lot(self, step: int, maker: int) -> bool:
+    def _has_canary_seed(self, step: int, contributor: int) -> bool:
         """Return whether the canary seed was dealt in time: a later one could be chosen to excuse an error."""
-        terms, output = self._published.terms, lot_output(step)
-        is_dealt = self._facts.has_dealt_before(step, output // terms.epoch_outputs, maker)
+        terms, output = self._published.terms, canary_output(step)
+        is_dealt = self._facts.has_dealt_before(step, output // terms.epoch_outputs, contributor)
         return terms.canary_permille > 0 and output <= terms.steps and is_dealt
 
-    def _left_out_before(self, step: int, maker: int) -> bytes | None:
+    def _left_out_before(self, step: int, contributor: int) -> bytes | None:
         """Return the residual of the contributor's previous update, or None if it is unpublished."""
-        earlier = self._facts.posted_before(step, maker) if self._has_remainders else None
-        return b"" if earlier is None else self._left_out_by(earlier, maker)
+        earlier = self._facts.posted_before(step, contributor) if self._has_remainders else None
+        return b"" if earlier is None else self._left_out_by(earlier, contributor)
 
-    def _left_out_by(self, step: int, maker: int) -> bytes | None:
+    def _left_out_by(self, step: int, contributor: int) -> bytes | None:
         """Return the residual of a contributor's update, or None if it is unpublished."""
-        record = self._remainders.read((step, maker))
+        record = self._remainders.read((step, contributor))
         if record is None:
             return None
         path, content = hashes(record[: self._path_bytes]), record[self._path_bytes :]
-        leaf = part_leaf(self._published.terms.run, step, maker, 1, remainder_hash(content))
-        is_bound = verify_path(self._facts.steps[step].roots[maker], leaf, 1, self._parts, path)
+        leaf = part_leaf(self._published.terms.run, step, contributor, 1, remainder_hash(content))
+        is_bound = verify_path(self._facts.steps[step].roots[contributor], leaf, 1, self._parts, path)
         return content if is_bound else None
 
-    def _published_one(self, step: int, maker: int) -> np.ndarray | None:
+    def _published_one(self, step: int, contributor: int) -> np.ndarray | None:
         """Return a contributor's published gradient (d,), if it matches the commitment."""
-        record = self._exceptions.read((step, maker))
+        record = self._exceptions.read((step, contributor))
         if record is None:
             return None
         content, rest = record[: self._content_bytes], record[self._content_bytes :]
-        if not self._fits(step, maker, [content, *hashes(rest)]):
+        if not self._fits(step, contributor, [content, *hashes(rest)]):
             return None
         return self._learning.packing.unpack(content)

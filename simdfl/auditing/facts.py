@@ -8,13 +8,14 @@ from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
 from contracts_model.court import Kind
-from contracts_model.draw import Draw, count_checks, is_canary, lot_output, read_draws
+from contracts_model.draw import Draw, canary_output, count_checks, is_canary, read_draws
 from contracts_model.formats import read_mask
 from contracts_model.ledger import OBJECTION
 from contracts_model.other_beacons import KEPT_SECRET
 from contracts_model.runtime import Event
 from contracts_model.terms import Finding, Phase, Terms
 from simdfl.chain.rollback import Rollbacks
+from simdfl.releases.old_names import renamed
 
 
 class Case(NamedTuple):
@@ -77,7 +78,7 @@ class Facts:
         self.steps: dict[int, Step] = defaultdict(Step)
         self.secrets: dict[tuple[int, int], int] = {}
         """Secrets revealed on chain, by output and dealer."""
-        self.lots: dict[tuple[int, int], int] = {}
+        self.canary_seeds: dict[tuple[int, int], int] = {}
         """Canary seeds that only the folder has, by output and dealer; voters need not have known them."""
         self._locks_when_dealt: dict[tuple[int, int], int] = {}
         """By epoch and dealer, how many outputs were locked when it dealt."""
@@ -101,7 +102,7 @@ class Facts:
         self._closing_draws: list[Draw] = []
         self._left: set[int] = set()
         self._judges: set[int] = set()
-        self.proven_liars: set[int] = set()
+        self.proven_byzantine: set[int] = set()
         """Peers banned for a proven offence, or that sent or approved an invalid or hidden gradient."""
         self.adjourned: set[int] = set()
         """Disputes that were ever adjourned, for evidence or for votes."""
@@ -136,7 +137,7 @@ class Facts:
             case "Dealt":
                 self._locks_when_dealt[f["epoch"], f["dealer"]] = len(self._locks)
             case "Locked":
-                self._locks.append((f, max(0, len(self.proven_liars) - len(self._newcomers))))
+                self._locks.append((f, max(0, len(self.proven_byzantine) - len(self._newcomers))))
             case "Revealed":
                 self.secrets[f["output"], f["dealer"]] = f["secret"]
             case "Withheld":
@@ -178,16 +179,16 @@ class Facts:
             case "Banned":
                 self.banned.add(f["peer"])
                 if f["reason"] != KEPT_SECRET:
-                    self.proven_liars |= {f["peer"]} & self.ever_seated
+                    self.proven_byzantine |= {f["peer"]} & self.ever_seated
 
     def count_validators(self, terms: Terms) -> None:
         """Note how many validators each lock has asked for, when all events are recorded."""
-        for lock, fewer_liars in self._locks:
+        for lock, n_excluded in self._locks:
             if lock["output"] in self.steps:
                 sizes = (len(read_mask(lock[peers])) for peers in ("makers", "contributors", "at_work"))
-                makers, contributors, at_work = sizes
-                liars = max(0, terms.byzantine - fewer_liars)
-                count = count_checks(terms.validators, terms.n_founders, makers, contributors, at_work, liars)
+                committed, contributors, at_work = sizes
+                b = max(0, terms.byzantine - n_excluded)
+                count = count_checks(terms.validators, terms.n_founders, committed, contributors, at_work, b)
                 self.steps[lock["output"]].validators = count
 
     def who_matters(self, step: int) -> Collection[int]:
@@ -195,28 +196,28 @@ class Facts:
         found = self.steps[step]
         return found.roots if self._has_remainders else found.counted or ()
 
-    def note_wrong(self, step: int, maker: int) -> None:
+    def note_wrong(self, step: int, contributor: int) -> None:
         """Mark as Byzantine the contributor of an invalid or hidden gradient, and all who approved it."""
-        self.proven_liars |= {maker} | self.called_right[step, maker]
+        self.proven_byzantine |= {contributor} | self.called_right[step, contributor]
 
-    def posted_before(self, step: int, maker: int) -> int | None:
+    def posted_before(self, step: int, contributor: int) -> int | None:
         """Return the step whose residual a contributor carries into this one, or None.
 
         That is the last step in which it committed, unless it was on probation then, or a rollback has followed.
         """
         last = next(
-            (k for k in range(step - 1, -1, -1) if k in self.steps and maker in self.steps[k].roots), None
+            (k for k in range(step - 1, -1, -1) if k in self.steps and contributor in self.steps[k].roots), None
         )
         if last is None or self.rollbacks.has_one_between(last, step):
             return None
-        return last if maker in self.steps[last].workers else None
+        return last if contributor in self.steps[last].workers else None
 
     def has_dealt_before(self, step: int, epoch: int, dealer: int) -> bool:
         """Return whether a peer dealt for an epoch before anybody could know a step's batches."""
         return self._locks_when_dealt.get((epoch, dealer), step + 1) <= step
 
-    def could_foresee(self, liars: int, epoch_outputs: int) -> bool:
-        """Return whether `liars` colluding peers could have predicted an output from packed transcripts.
+    def could_foresee(self, b: int, epoch_outputs: int) -> bool:
+        """Return whether `b` colluding peers could have predicted an output from packed transcripts.
 
         Reconstructing one secret exposes all others in its transcript. An output stays unpredictable while at
         least one of its honest secrets is unknown.
@@ -225,20 +226,22 @@ class Facts:
         for lock, _ in self._locks:
             output, dealers = lock["output"], set(read_mask(lock["dealers"]))
             in_epoch = known[output // epoch_outputs]
-            if dealers & in_epoch and len(dealers - in_epoch) <= liars:
+            if dealers & in_epoch and len(dealers - in_epoch) <= b:
                 return True
             in_epoch.update(self._withheld.get(output, ()))
         return False
 
-    def lot(self, step: int, maker: int) -> int | None:
+    def canary_seed(self, step: int, contributor: int) -> int | None:
         """Return a contributor's canary seed for a step, if it is known."""
-        place = lot_output(step), maker
-        return self.secrets.get(place, self.lots.get(place))
+        place = canary_output(step), contributor
+        return self.secrets.get(place, self.canary_seeds.get(place))
 
-    def had_to_plant(self, terms: Terms, step: int, maker: int) -> bool:
+    def had_to_plant(self, terms: Terms, step: int, contributor: int) -> bool:
         """Return whether a contributor's seed is known, and required a canary in this step."""
-        lot, randomness = self.lot(step, maker), self.steps[step].randomness
-        return lot is not None and is_canary(terms.run, randomness, step, lot, terms.canary_permille)
+        canary_seed, randomness = self.canary_seed(step, contributor), self.steps[step].randomness
+        return canary_seed is not None and is_canary(
+            terms.run, randomness, step, canary_seed, terms.canary_permille
+        )
 
     def dropped(self, of_settled: bool = False) -> set[int]:
         """Return the steps that rollbacks keep out of the published weights, or out of the settled ones."""
@@ -255,25 +258,25 @@ class Facts:
         validators = {draw.validator for draw in found.draws}
         return len(found.workers - validators - set(found.counted or ()))
 
-    def was_accused(self, step: int, maker: int) -> bool:
+    def was_accused(self, step: int, contributor: int) -> bool:
         """Return whether a gradient's validator objected or failed to attest."""
-        _, found = self.attested.get((step, maker), (-1, Finding.NOT_GUILTY))
-        return found != Finding.NOT_GUILTY or (step, maker) in self.unchecked
+        _, found = self.attested.get((step, contributor), (-1, Finding.NOT_GUILTY))
+        return found != Finding.NOT_GUILTY or (step, contributor) in self.unchecked
 
-    def was_caught(self, step: int, maker: int) -> bool:
+    def was_caught(self, step: int, contributor: int) -> bool:
         """Return whether a validator or checker objected, and the contributor ended up banned or frozen."""
         waiting = {self.cases[number].suspect for number in self.adjourned - self.verdicts.keys()}
-        if maker not in self.banned and maker not in waiting:
+        if contributor not in self.banned and contributor not in waiting:
             return False
         disputed = ((case.step, case.suspect) for case in self.cases.values() if case.kind == Kind.GRADIENT)
-        return self.was_accused(step, maker) or (self._has_checkers and (step, maker) in disputed)
+        return self.was_accused(step, contributor) or (self._has_checkers and (step, contributor) in disputed)
 
-    def doubted(self, liars: int) -> set[tuple[int, int]]:
+    def doubted(self, b: int) -> set[tuple[int, int]]:
         """Return those of :attr:`unjudged` that at least one honest voter must have found invalid."""
         return self.unjudged & {
             (case.step, case.suspect)
             for number, judges in self._convicting.items()
-            if (case := self.cases[number]).kind == Kind.GRADIENT and len(judges | self.proven_liars) > liars
+            if (case := self.cases[number]).kind == Kind.GRADIENT and len(judges | self.proven_byzantine) > b
         }
 
     @property
@@ -287,7 +290,7 @@ class Facts:
         """Steps and contributors of the audited gradients that a dispute found invalid."""
         guilty = (self.cases[number] for number, found in self.verdicts.items() if found == Finding.GUILTY)
         slots = {(case.step, case.suspect) for case in guilty if case.kind == Kind.GRADIENT}
-        return {(step, maker) for step, maker in slots if maker in self.who_matters(step)}
+        return {(step, contributor) for step, contributor in slots if contributor in self.who_matters(step)}
 
     @property
     def unjudged(self) -> set[tuple[int, int]]:
@@ -298,7 +301,7 @@ class Facts:
         # A banned validator need not attest, and a forged copy of the closing step can get one banned.
         accused |= {(draw.step, draw.suspect) for draw in self._closing_draws} - self.attested.keys()
         accused -= {(case.step, case.suspect) for case in cases if self.verdicts.get(case.number)}
-        return {(step, maker) for step, maker in accused if maker in self.who_matters(step)}
+        return {(step, contributor) for step, contributor in accused if contributor in self.who_matters(step)}
 
     @property
     def last_suspects(self) -> set[int]:
@@ -333,3 +336,7 @@ class Facts:
         """Steps before the last majority-confirmed weights, including skipped updates."""
         newest = self.newest_agreed
         return [step for step in self.trained if step < newest]
+
+    lot = renamed("canary_seed")
+    lots = renamed("canary_seeds")
+    proven_liars = renamed("proven_byzantine")

@@ -19,17 +19,18 @@ from contracts_model.incentives import finding_probability, with_checkers
 from contracts_model.job import Job
 from contracts_model.storage import members
 from contracts_model.terms import ENDED, Phase, Terms
+from simdfl.auditing.canary_seeds import read_canary_seeds
 from simdfl.auditing.chain import Chain, Executed
 from simdfl.auditing.codes import Code
 from simdfl.auditing.facts import Facts, Step
 from simdfl.auditing.findings import Damaged, Findings, Unusable
-from simdfl.auditing.judging import TOO_MANY_LIARS, Quality, WrongGradient, chance_to_meet
-from simdfl.auditing.lots import read_lots
+from simdfl.auditing.judging import TOO_MANY_BYZANTINE, Quality, WrongGradient, chance_to_meet
 from simdfl.auditing.provided import Provided
 from simdfl.auditing.published import Published, open_published, state_digest
 from simdfl.auditing.reading import read_bytes, read_weights, require_whole_state
 from simdfl.auditing.undoing import Undoing, check_rollbacks
 from simdfl.crypto.encoding import canonical_float32
+from simdfl.releases.old_names import renamed
 from simdfl.rng import Rng
 
 OPTIMISER_FRAME_BYTES = 4096
@@ -89,7 +90,7 @@ class Outcome:
     """How many more were invited."""
     least_chance: Fraction = Fraction(0)
     """The lowest probability, over all steps, of detecting an invalid gradient."""
-    liars: int = 0
+    byzantine_bound: int = 0
     settings: Any = None
     """What the run declares."""
     banned: list[int] = field(default_factory=list)
@@ -131,6 +132,8 @@ class Outcome:
         """The number with which the command ends."""
         return EXIT_STATUS[self.verdict]
 
+    liars = renamed("byzantine_bound")
+
 
 def inspect(request: Request, progress: Progress = lambda what, done, of: None) -> Outcome:
     """Audit an untrusted run folder. Malformed content gives an outcome too, never an exception."""
@@ -155,7 +158,7 @@ def _inspect(outcome: Outcome, progress: Progress) -> None:
     request, findings = outcome.request, outcome.findings
     published = open_published(request.folder)
     terms = published.terms
-    outcome.run, outcome.liars, outcome.settings = terms.run.hex(), terms.byzantine, published.settings
+    outcome.run, outcome.byzantine_bound, outcome.settings = terms.run.hex(), terms.byzantine, published.settings
     if request.settled and not terms.rollback_steps:
         raise Unusable(NOTHING_SETTLED)
     facts = _execute(published, outcome, progress)
@@ -164,7 +167,10 @@ def _inspect(outcome: Outcome, progress: Progress) -> None:
     outcome.least_chance = _least_chance(published, facts)
     newest = facts.newest_agreed
     counted = [facts.steps[step].counted for step in facts.applied]
-    outcome.steps, outcome.gradients = sum(map(bool, counted)), sum(len(makers or ()) for makers in counted)
+    outcome.steps, outcome.gradients = (
+        sum(map(bool, counted)),
+        sum(len(contributors or ()) for contributors in counted),
+    )
     outcome.unused = sum(map(facts.count_unused, facts.applied))
     weights, outcome.weights = _read_state(published, facts, findings, FINAL_FILES, newest)
     if terms.rollback_steps:
@@ -183,8 +189,8 @@ def _inspect(outcome: Outcome, progress: Progress) -> None:
             code=Code.UNCONFIRMED_INITIAL_WEIGHTS,
         )
     _drop_undone(facts, outcome)
-    if len(facts.proven_liars) > terms.byzantine:
-        findings.leave_open(TOO_MANY_LIARS, code=Code.TOO_MANY_BYZANTINE)
+    if len(facts.proven_byzantine) > terms.byzantine:
+        findings.leave_open(TOO_MANY_BYZANTINE, code=Code.TOO_MANY_BYZANTINE)
     if request.model is not None:
         _compare_model(published, outcome, weights, request.model)
 
@@ -241,14 +247,16 @@ def _take_the_word_of_peers(published: Published, facts: Facts, outcome: Outcome
     convicted = sorted(facts.convicted)
     # A peer that was banned before its dispute has no verdict, but the run is not clean.
     dropped = facts.dropped(outcome.request.settled)
-    makers = {maker for step, maker in convicted if step not in dropped}
-    unheard = sorted(slot for slot in facts.unheard & facts.attested.keys() if slot[1] not in makers)
+    contributors = {contributor for step, contributor in convicted if step not in dropped}
+    unheard = sorted(slot for slot in facts.unheard & facts.attested.keys() if slot[1] not in contributors)
     outcome.wrong = [WrongGradient(*slot, was_caught=True) for slot in convicted]
     outcome.wrong += [WrongGradient(*slot, was_caught=True, is_hidden=True) for slot in unheard]
     listed = {lie.maker for lie in outcome.wrong}
     in_weights = {lie.maker for lie in outcome.wrong if lie.step not in dropped}
     undecided = {
-        maker for step, maker in facts.unjudged if maker not in (listed if step in dropped else in_weights)
+        contributor
+        for step, contributor in facts.unjudged
+        if contributor not in (listed if step in dropped else in_weights)
     }
     if (undecided or facts.last_suspects - listed) and not (outcome.request.level or outcome.request.head):
         outcome.findings.leave_open(
@@ -265,21 +273,21 @@ def _take_the_word_of_peers(published: Published, facts: Facts, outcome: Outcome
         facts.note_wrong(*slot)
     if not outcome.request.level:  # nothing was recomputed, so do not blame those who approved them
         hidden = [(lie.step, lie.maker) for lie in outcome.wrong if lie.is_hidden]
-        facts.proven_liars |= {slot[1] for slot in hidden if not facts.had_to_plant(published.terms, *slot)}
+        facts.proven_byzantine |= {slot[1] for slot in hidden if not facts.had_to_plant(published.terms, *slot)}
 
 
 def _least_chance(published: Published, facts: Facts) -> Fraction:
     """Return the lowest probability of detecting an invalid gradient in any step; 0 without validation."""
-    liars, rounds = published.terms.byzantine, published.settings.learning.local_steps
+    b, rounds = published.terms.byzantine, published.settings.learning.local_steps
     # Among fewer than 2b + 2 peers nobody is checked.
-    sizes = {max(len(step.at_work), 2 * liars + 2) for step in facts.steps.values() if step.at_work}
+    sizes = {max(len(step.at_work), 2 * b + 2) for step in facts.steps.values() if step.at_work}
     validators, checks = published.terms.validators, published.terms.checks
-    chances = [finding_probability(n, liars, validators, 1, checks) for n in sizes]
+    chances = [finding_probability(n, b, validators, 1, checks) for n in sizes]
     # Peers on probation must be checked, too.
     crowded = [number for number, step in facts.steps.items() if step.roots.keys() - step.at_work]
     for number in crowded:
-        by_validators = Fraction(chance_to_meet(facts, number, liars))
-        chances.append(with_checkers(by_validators, min(sizes, default=2 * liars + 2), liars, checks))
+        by_validators = Fraction(chance_to_meet(facts, number, b))
+        chances.append(with_checkers(by_validators, min(sizes, default=2 * b + 2), b, checks))
     return min(filter(None, chances), default=Fraction(0)) / (rounds.stretches if rounds else 1)
 
 
@@ -305,7 +313,7 @@ def _execute(published: Published, outcome: Outcome, progress: Progress) -> Fact
             payouts = job.settlement(chain.time_s)
             history[chain.head] = Books(job.ledger.deciders(), job.registry.banned.mask(), payouts)
     facts.count_validators(published.terms)
-    read_lots(published, job, facts, outcome.request.until_s)
+    read_canary_seeds(published, job, facts, outcome.request.until_s)
     phase = job.ledger.phase()
     outcome.is_aborted = phase == Phase.ABORTED
     if phase not in ENDED:
@@ -349,10 +357,12 @@ def _execute(published: Published, outcome: Outcome, progress: Progress) -> Fact
 def _has_other_data(published: Published, facts: Facts) -> bool:
     """Return whether a peer that is not banned has contributed with other private data than the declared ones."""
     declared = dict(enumerate(published.manifest["shard_roots"]))
-    makers = {maker for step in facts.steps.values() for maker in step.counted or ()} - facts.banned
+    contributors = {
+        contributor for step in facts.steps.values() for contributor in step.counted or ()
+    } - facts.banned
     is_private = published.settings.learning.privacy.data == "private"
     return (is_private or bool(declared)) and any(
-        facts.data_roots.get(maker, b"").hex() != declared.get(maker) for maker in makers
+        facts.data_roots.get(contributor, b"").hex() != declared.get(contributor) for contributor in contributors
     )
 
 

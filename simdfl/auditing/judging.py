@@ -11,16 +11,19 @@ from typing import NamedTuple
 from scipy.special import bdtr
 
 from contracts_model.court import Kind
-from contracts_model.draw import lot_output
+from contracts_model.draw import canary_output
 from contracts_model.terms import Finding
 from simdfl.auditing.codes import Code
 from simdfl.auditing.facts import Case, Facts
 from simdfl.auditing.findings import Findings
+from simdfl.releases.old_modules import moved_from
+
+__getattr__ = moved_from(__name__)
 
 LUCK = 1e-6
 """Significance level of the test that validators were sampled fairly."""
 HALF = 0.5
-TOO_MANY_LIARS = "more peers may be Byzantine than the job tolerates, so checks and verdicts may be wrong"
+TOO_MANY_BYZANTINE = "more peers may be Byzantine than the job tolerates, so checks and verdicts may be wrong"
 UNPUBLISHED = (
     "an update cannot be recomputed, as exceptions.bin lacks an included gradient, or its bytes do not match "
     "its commitment"
@@ -34,12 +37,12 @@ MOST_CATCHES = 3
 class GradientStatus(Enum):
     """What a gradient turned out to be."""
 
-    OWED = "what its maker owed"
-    PLANTED = "owed, but for the error that its maker had to plant"
+    OWED = "what its contributor owed"
+    PLANTED = "owed, but for the error that its contributor had to plant"
     WRONG = "something else"
     UNSHOWN = "something else, which is not published"
     HIDDEN = "unknown: something that one needs to tell is not published"
-    GIVEN = "as published: only its maker's device gives the same bits"
+    GIVEN = "as published: only its contributor's device gives the same bits"
 
 
 Is = GradientStatus
@@ -89,8 +92,8 @@ def name_fault(wrong: Collection[WrongGradient]) -> str:
 def disputed(facts: Facts) -> defaultdict[int, set[int]]:
     """Return by step whose gradients are needed to check all disputes, including undecided ones."""
     needed = defaultdict[int, set[int]](set)
-    for step, maker in facts.unjudged:
-        needed[step].add(maker)
+    for step, contributor in facts.unjudged:
+        needed[step].add(contributor)
     for case in facts.cases.values():
         slot = _gradient_of(facts, case)
         if slot is not None:
@@ -108,7 +111,12 @@ def _gradient_of(facts: Facts, case: Case) -> Slot | None:
     said = (case.suspect, int(Finding.NOT_GUILTY))
     called_right = (slot for slot, found in facts.attested.items() if found == said and slot[0] == case.step - 1)
     return next(
-        ((step, maker) for step, maker in called_right if (lot_output(step), maker) in facts.secrets), None
+        (
+            (step, contributor)
+            for step, contributor in called_right
+            if (canary_output(step), contributor) in facts.secrets
+        ),
+        None,
     )
 
 
@@ -137,13 +145,15 @@ def judge_adjournments(facts: Facts, known: Mapping[Slot, GradientStatus], findi
     for number in sorted(facts.adjourned):
         case = facts.cases[number]
         slot = _gradient_of(facts, case)
-        has_open_lot = case.kind == Kind.GRADIENT and (lot_output(case.step), case.suspect) in facts.secrets
-        if slot is not None and known[slot] is GradientStatus.HIDDEN and has_open_lot:
+        has_revealed_seed = (
+            case.kind == Kind.GRADIENT and (canary_output(case.step), case.suspect) in facts.secrets
+        )
+        if slot is not None and known[slot] is GradientStatus.HIDDEN and has_revealed_seed:
             findings.leave_open(HIDDEN_VERDICTS, code=Code.HIDDEN_VERDICT)
         is_right = (
             slot is None
             or known[slot] is GradientStatus.OWED
-            or (known[slot] is GradientStatus.PLANTED and has_open_lot)
+            or (known[slot] is GradientStatus.PLANTED and has_revealed_seed)
         )
         otherwise = f"dispute {number} ejected a challenged peer that was right"
         findings.require("verdicts", not is_right, otherwise, case.step, code=Code.WRONG_EJECTION)
@@ -166,7 +176,7 @@ def judge_exceptions(
     facts: Facts,
     wrong: Sequence[WrongGradient],
     effect: float,
-    liars: int,
+    b: int,
     findings: Findings,
     has_fair_draws: bool = True,
 ) -> None:
@@ -185,7 +195,7 @@ def judge_exceptions(
             "weights may not follow from the data",
             code=Code.LARGE_EFFECT,
         )
-    chances = [(gradient, chance_to_meet(facts, gradient.step, liars)) for gradient in wrong]
+    chances = [(gradient, chance_to_meet(facts, gradient.step, b)) for gradient in wrong]
     drawn = [(gradient, chance) for gradient, chance in chances if chance]
     if not drawn:
         return
@@ -197,10 +207,12 @@ def judge_exceptions(
     accused = sum(facts.was_accused(gradient.step, gradient.maker) for gradient, _ in drawn)
     otherwise = f"{caught} of {len(drawn)} {fault} gradients were caught, too few for fair sampling of validators"
     had_slow_court = could_be_luck(len(drawn), accused, mean)
-    makers = {gradient.maker for gradient in wrong}
+    contributors = {gradient.maker for gradient in wrong}
     # By selective delivery, an attacker can get only its unchecked gradients included.
     could_choose = any(
-        makers & step.roots.keys() - {*step.counted} for step in facts.steps.values() if step.counted is not None
+        contributors & step.roots.keys() - {*step.counted}
+        for step in facts.steps.values()
+        if step.counted is not None
     )
     is_unfair = could_choose or not has_fair_draws
     is_excused = had_slow_court or any(gradient.is_hidden for gradient in wrong) or is_unfair
@@ -214,19 +226,19 @@ def judge_exceptions(
         )
 
 
-def chance_to_meet(facts: Facts, step: int, liars: int) -> float:
+def chance_to_meet(facts: Facts, step: int, b: int) -> float:
     """Return the probability that an honest validator is sampled for an invalid gradient of this step.
 
     A contributor is checked only if it is not sampled as a validator itself; peers on probation never are. The
     contracts keep an honest majority among the active peers, however many are banned. The result must not depend
     on the actual sample, which a party with all keys can choose.
     """
-    makers, following = facts.steps[step].roots, facts.steps.get(step + 1)
+    contributors, following = facts.steps[step].roots, facts.steps.get(step + 1)
     if following is None or len(following.at_work) < 2:
         return 0.0
     n, drawn = len(following.at_work), following.validators
-    checkable = len(makers) - drawn / n * len(makers.keys() & following.at_work)
-    return (1 - drawn / n) * min(1.0, drawn / max(checkable, 1.0)) * max(n - liars, n // 2 + 1) / (n - 1)
+    checkable = len(contributors) - drawn / n * len(contributors.keys() & following.at_work)
+    return (1 - drawn / n) * min(1.0, drawn / max(checkable, 1.0)) * max(n - b, n // 2 + 1) / (n - 1)
 
 
 def could_be_luck(wrong: int, met: int, chance: float) -> bool:

@@ -77,20 +77,25 @@ class Learning:
         return state_digest(canonical_float32(state.params), self.optimiser.state_bytes(state.optimiser))
 
     def owed(
-        self, state: State, randomness: bytes, step: int, makers: Iterable[int], lot: int | None = None
+        self,
+        state: State,
+        randomness: bytes,
+        step: int,
+        contributors: Iterable[int],
+        canary_seed: int | None = None,
     ) -> dict[int, np.ndarray]:
-        """Return each contributor's valid gradient (d,) of a step; with the canary of `lot`, if given."""
+        """Return each contributor's valid gradient (d,) of a step; with the canary of `canary_seed`, if given."""
         handle = self.engine.put(state.params)
         asked = {
-            maker: self.engine.request(
-                handle, batch_seed(randomness, step, maker, lot), None, self._records(maker)
+            contributor: self.engine.request(
+                handle, batch_seed(randomness, step, contributor, canary_seed), None, self._records(contributor)
             )
-            for maker in makers
+            for contributor in contributors
         }
-        return {maker: gradient.value() for maker, gradient in asked.items()}
+        return {contributor: gradient.value() for contributor, gradient in asked.items()}
 
-    def _records(self, maker: int) -> np.ndarray | None:
-        return None if self.partition is None else self.partition[maker]
+    def _records(self, contributor: int) -> np.ndarray | None:
+        return None if self.partition is None else self.partition[contributor]
 
     def send(self, update: np.ndarray, left_out: bytes) -> tuple[list[bytes], np.ndarray, bytes]:
         """Compress an update; return the committed parts, the decompressed values (d,), and the new residual.

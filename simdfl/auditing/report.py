@@ -106,10 +106,10 @@ def premises(record: Mapping[str, Any]) -> list[str]:
     Any invited peer can be Byzantine: without working it can hold secret shares, or sign the first anchor.
     """
     honest, forged = meaning_of(record)
-    liars, peers, invited = record["assumed_liars"], record["peers"], record["only_invited"]
-    condition = f"{liars:d} of {peers:d} peers were Byzantine"
+    b, peers, invited = record["assumed_liars"], record["peers"], record["only_invited"]
+    condition = f"{b:d} of {peers:d} peers were Byzantine"
     if invited:
-        condition = f"{liars:d} were Byzantine, of {peers:d} participants and {invited:d} only invited"
+        condition = f"{b:d} were Byzantine, of {peers:d} participants and {invited:d} only invited"
     return [
         f"If no more than {condition}: {honest}.",
         f"If one party held all keys: {forged}.",
@@ -185,7 +185,7 @@ def as_record(outcome: Outcome) -> dict[str, Any]:
         "weights": outcome.weights,
         "peers": outcome.peers,
         "only_invited": outcome.only_invited,
-        "assumed_liars": outcome.liars,
+        "assumed_liars": outcome.byzantine_bound,
         "banned": _known_bans(outcome),
         "aborted": outcome.is_aborted,
         "steps": outcome.steps,
@@ -238,7 +238,9 @@ def as_text(outcome: Outcome) -> str:
         data = f" on the data {outcome.data!r}" if outcome.data else ""
         made = f"{outcome.steps} steps with {outcome.peers} peers and {outcome.gradients:,} gradients"
         deposit = format_wei(outcome.settings.contracts.deposit_wei)
-        lines += [f"The job made {made}{data}{given_up}. Byzantine peers that it tolerates: {outcome.liars}."]
+        lines += [
+            f"The job made {made}{data}{given_up}. Byzantine peers that it tolerates: {outcome.byzantine_bound}."
+        ]
         lines += [f"It asks each peer for a stake of {deposit}."]
     if outcome.unused:
         lines.append(f"Gradients that were due and not included: {outcome.unused:,}. {WHY_UNUSED}")
@@ -288,11 +290,15 @@ def _in_plain_words(outcome: Outcome, record: Mapping[str, Any]) -> str:
     count = len(outcome.wrong)
     kind = "invalid or hidden" if any(one.is_hidden for one in outcome.wrong) else "invalid"
     found = f"{'' if is_whole else 'at least '}{count} {kind} gradient{'s' if count > 1 else ''}"
-    makers = {one["maker"] for one in record["exceptions"]}
-    if None not in makers:
-        peers = "peers" if len(makers) > 1 else "peer"
-        free = len(makers - set(record["banned"]))
-        found += f" of {len(makers)} {peers} ({free} not banned)" if free else f" of {len(makers)} banned {peers}"
+    contributors = {one["maker"] for one in record["exceptions"]}
+    if None not in contributors:
+        peers = "peers" if len(contributors) > 1 else "peer"
+        free = len(contributors - set(record["banned"]))
+        found += (
+            f" of {len(contributors)} {peers} ({free} not banned)"
+            if free
+            else f" of {len(contributors)} banned {peers}"
+        )
     how = "unclipped" if record["clip_radius"] is None else "clipped"
     return f"{subject} is consistent{reach}, and shows that {found} entered the model, {how}"
 
@@ -310,10 +316,10 @@ def _list_by_step(exceptions: list[dict[str, Any]]) -> list[str]:
         steps[one["step"]].append(one)
     lines = []
     for step, found in sorted(steps.items())[:SHOWN]:
-        makers = "".join(f", peer {one['maker']}" for one in found if one["maker"] is not None)
+        contributors = "".join(f", peer {one['maker']}" for one in found if one["maker"] is not None)
         hidden = sum(one["is_hidden"] for one in found)
         count = f"{len(found)} gradient{'s' if len(found) > 1 else ''}"
-        lines.append(f"  {count} in step {step}{makers}" + (f" ({hidden} {HIDDEN})" if hidden else ""))
+        lines.append(f"  {count} in step {step}{contributors}" + (f" ({hidden} {HIDDEN})" if hidden else ""))
     if len(steps) > SHOWN:
         lines.append(f"  and some in {len(steps) - SHOWN} more steps, which --json lists")
     return lines

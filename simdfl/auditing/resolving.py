@@ -144,7 +144,9 @@ def _load(module: str, place: Path, hashes: Mapping[str, str] | None) -> ModuleT
     for file in sorted(place.rglob("*.py")) if place.is_dir() else [place]:
         source = file.read_bytes()
         digest = hashlib.sha256(source).hexdigest()
-        if digest == hashes[module] if hashes is not None else file.stem == module.rpartition(".")[2]:
+        is_named = file.stem == module.rpartition(".")[2]
+        is_wanted = is_named if hashes is None else digest == hashes[module]
+        if is_wanted:
             break
     else:
         raise Unusable(

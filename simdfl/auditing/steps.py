@@ -98,8 +98,8 @@ class Steps:
         self._known = self._contributions.known
         self._suspects = disputed(facts)
         """By step, the disputed and published gradients, which are recomputed even in unsampled steps."""
-        for step, maker in self._contributions.published():
-            self._suspects[step].add(maker)
+        for step, contributor in self._contributions.published():
+            self._suspects[step].add(contributor)
         self._training = Training(learning.initial)
         self._with_wrong = self._without_wrong = learning.initial
         """The state after the confirmed updates, and the shadow state without invalid gradients."""
@@ -125,9 +125,9 @@ class Steps:
         is_fair = self._has_fair_draws()
         judge_exceptions(facts, training.wrong, training.effect, terms.byzantine, findings, is_fair)
         # Add these after the statistical test: invalid gradients outside the chosen steps are a biased sample.
-        for step, makers in sorted(self._suspects.items()):
+        for step, contributors in sorted(self._suspects.items()):
             if step not in chosen and facts.steps[step].counted:  # the other steps are already listed
-                self._note_lies(step, makers.intersection(facts.who_matters(step)))
+                self._note_lies(step, contributors.intersection(facts.who_matters(step)))
         return training
 
     def _make_updates(self, chosen: Collection[int], until_s: float, tick: Callable[[int], None]) -> bool:
@@ -145,13 +145,13 @@ class Steps:
                 found, state = facts.steps[step], training.last
                 if not self._check_state(step):
                     return False  # with other weights, all later gradients would seem wrong
-                makers = facts.who_matters(step) if step in chosen or not found.counted else ()
-                wanted = {*makers, *self._suspects.get(step, ())}
+                contributors = facts.who_matters(step) if step in chosen or not found.counted else ()
+                wanted = {*contributors, *self._suspects.get(step, ())}
                 gradients = self._contributions.look_at(state, step, wanted)
                 if step < last:
                     training.recomputed += self._count_recomputed(step, wanted)
                 self._spare_who_had_other_weights(step, state)
-                lies = self._note_lies(step, makers)
+                lies = self._note_lies(step, contributors)
                 if found.counted:
                     place = f"aggregates.f32, step {step}"
                     aggregate = as_vector(place, file.read(self._size), self._published.n_parameters)
@@ -199,14 +199,16 @@ class Steps:
                 )
                 return None
             found, rows = facts.steps[step], []
-            makers = facts.who_matters(step)
-            owed = learning.owed(state, found.randomness, step, makers)
-            for maker in makers:
-                if self._known[step, maker] is GradientStatus.PLANTED:  # a canary is valid
-                    owed |= learning.owed(state, found.randomness, step, [maker], facts.lot(step, maker))
-                before = b"" if facts.posted_before(step, maker) is None else left_out[maker]
-                _, values, left_out[maker] = learning.send(owed[maker], before)
-                if maker in (found.counted or ()):
+            contributors = facts.who_matters(step)
+            owed = learning.owed(state, found.randomness, step, contributors)
+            for contributor in contributors:
+                if self._known[step, contributor] is GradientStatus.PLANTED:  # a canary is valid
+                    owed |= learning.owed(
+                        state, found.randomness, step, [contributor], facts.canary_seed(step, contributor)
+                    )
+                before = b"" if facts.posted_before(step, contributor) is None else left_out[contributor]
+                _, values, left_out[contributor] = learning.send(owed[contributor], before)
+                if contributor in (found.counted or ()):
                     rows.append(values)
             if rows:
                 state = learning.update(state, self._aggregate(step, rows))
@@ -240,73 +242,75 @@ class Steps:
         A peer on probation names no weights: it uses the majority's.
         """
         found = self._facts.steps[step]
-        for maker in () if self._is_all_derived else found.roots:
-            seems_wrong = self._known.get((step, maker)) in (GradientStatus.WRONG, GradientStatus.UNSHOWN)
-            if seems_wrong and (found.named[maker] or found.agreed) != self._learning.digest(state):
-                self._known[step, maker] = GradientStatus.HIDDEN
+        for contributor in () if self._is_all_derived else found.roots:
+            seems_wrong = self._known.get((step, contributor)) in (GradientStatus.WRONG, GradientStatus.UNSHOWN)
+            if seems_wrong and (found.named[contributor] or found.agreed) != self._learning.digest(state):
+                self._known[step, contributor] = GradientStatus.HIDDEN
 
-    def _note_lies(self, step: int, makers: Collection[int]) -> list[WrongGradient]:
+    def _note_lies(self, step: int, contributors: Collection[int]) -> list[WrongGradient]:
         """Return the gradients that are wrong or hidden, and add them to the list."""
         lies = []
-        for maker in sorted(makers):
-            kind = self._known[step, maker]
+        for contributor in sorted(contributors):
+            kind = self._known[step, contributor]
             if kind in LIES:
-                self._facts.note_wrong(step, maker)
+                self._facts.note_wrong(step, contributor)
                 is_hidden = kind is not GradientStatus.WRONG
-                lies.append(WrongGradient(step, maker, self._facts.was_caught(step, maker), is_hidden))
+                lies.append(
+                    WrongGradient(step, contributor, self._facts.was_caught(step, contributor), is_hidden)
+                )
         self._training.wrong += lies
         return lies
 
     def _check_step(
         self,
         step: int,
-        makers: list[int],
+        contributors: list[int],
         lies: list[WrongGradient],
         known: dict[int, np.ndarray],
         aggregate: np.ndarray,
     ) -> np.ndarray:
         """Check a step's aggregate; return what it would be (d,) with only valid gradients."""
         findings = self._findings
-        lies = [lie for lie in lies if lie.maker in makers]
+        lies = [lie for lie in lies if lie.maker in contributors]
         wrong, shown = {lie.maker for lie in lies}, sum(not lie.is_hidden for lie in lies)
-        if 2 * len(wrong) >= len(makers) > 2 * shown:
+        if 2 * len(wrong) >= len(contributors) > 2 * shown:
             findings.leave_open(
                 "half or more of the included gradients of a step are invalid or hidden",
                 code=Code.HIDDEN_MAJORITY,
             )
-        otherwise = f"{shown} of {len(makers)} included gradients are invalid"
+        otherwise = f"{shown} of {len(contributors)} included gradients are invalid"
         findings.require(
-            "gradients of a step", 2 * shown < len(makers), otherwise, step, code=Code.WRONG_MAJORITY
+            "gradients of a step", 2 * shown < len(contributors), otherwise, step, code=Code.WRONG_MAJORITY
         )
-        gradients = {maker: known[maker] for maker in makers if maker in known}
+        gradients = {contributor: known[contributor] for contributor in contributors if contributor in known}
         if self._facts.steps[step].header:
-            valid = {maker: row for maker, row in gradients.items() if maker not in wrong}
+            valid = {contributor: row for contributor, row in gradients.items() if contributor not in wrong}
             self._contributions.sums.check(step, valid, aggregate, findings)
         else:
-            self._check_clipping(step, makers, gradients, wrong, aggregate)
+            self._check_clipping(step, contributors, gradients, wrong, aggregate)
             if not gradients:
                 return aggregate
         instead = self._contributions.instead
-        if instead.keys().isdisjoint(makers):
+        if instead.keys().isdisjoint(contributors):
             return aggregate
         right = gradients | instead
-        return self._aggregate(step, [right[maker] for maker in makers if maker in right])
+        return self._aggregate(step, [right[contributor] for contributor in contributors if contributor in right])
 
     def _check_clipping(
         self,
         step: int,
-        makers: list[int],
+        contributors: list[int],
         gradients: dict[int, np.ndarray],
         wrong: set[int],
         aggregate: np.ndarray,
     ) -> None:
         """Check the aggregate of a whole exchange against those of its `gradients` (d,) that are known."""
         findings = self._findings
-        if len(gradients) < len(makers):
+        if len(gradients) < len(contributors):
             findings.leave_open(UNPUBLISHED, code=Code.UNPUBLISHED_GRADIENT)
         if not gradients:
             return
-        rows, unknown = list(gradients.values()), len(makers) - len(gradients)
+        rows, unknown = list(gradients.values()), len(contributors) - len(gradients)
         radius = self._learning.protocol.clip_radius
         if not unknown:
             same = np.array_equal(aggregate, self._learning.aggregate(rows))
@@ -318,8 +322,8 @@ class Steps:
                 code=Code.WRONG_AGGREGATE,
             )
         else:
-            right_rows = [row for maker, row in gradients.items() if maker not in wrong]
-            wrong_rows = [row for maker, row in gradients.items() if maker in wrong]
+            right_rows = [row for contributor, row in gradients.items() if contributor not in wrong]
+            wrong_rows = [row for contributor, row in gradients.items() if contributor in wrong]
             if not is_explained(aggregate, right_rows, wrong_rows, unknown, radius):
                 otherwise = f"no value of {unknown} unpublished gradients explains the aggregate"
                 findings.require("aggregates", False, otherwise, step, code=Code.UNEXPLAINED_AGGREGATE)

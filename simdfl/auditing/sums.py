@@ -57,18 +57,24 @@ class Sums:
             self._sketches = Records(published.folder, "sketches.bin", SKETCH_BYTES + HASH_BYTES, most)
             self.sketched = list(self._sketches.places)
 
-    def has_false_report(self, step: int, maker: int, values: np.ndarray) -> bool:
+    def has_false_report(self, step: int, contributor: int, values: np.ndarray) -> bool:
         """Return whether an accepted sum has a report of this contributor that is not that of its update (d,)."""
         contributors = self._facts.steps[step].counted or []
-        is_reported = step in self.headers and maker in contributors
-        return is_reported and not self.headers[step].has_report(contributors.index(maker), values)
+        is_reported = step in self.headers and contributor in contributors
+        return is_reported and not self.headers[step].has_report(contributors.index(contributor), values)
 
-    def first_sketch(self, step: int, maker: int) -> bytes | None:
+    def first_sketch(self, step: int, contributor: int) -> bytes | None:
         """Return a contributor's published first sketch, if it matches the commitment."""
-        if step not in self.headers or (record := self._sketches.read((step, maker))) is None:
+        if step not in self.headers or (record := self._sketches.read((step, contributor))) is None:
             return None
         sketch = record[:SKETCH_BYTES]
-        commitment = self._facts.steps[step].roots[maker], self._published.terms.run, step, maker, self._leaves
+        commitment = (
+            self._facts.steps[step].roots[contributor],
+            self._published.terms.run,
+            step,
+            contributor,
+            self._leaves,
+        )
         return sketch if proves_last_part(*commitment, sha256(sketch), record[SKETCH_BYTES:]) else None
 
     def check(
@@ -84,10 +90,10 @@ class Sums:
         if not findings.require("headers", is_named, otherwise, step, code=Code.WRONG_AGGREGATE):
             return
         firsts = [
-            first_sketch(found.randomness, valid[maker])
-            if maker in valid
-            else self.first_sketch(step, maker) or b""
-            for maker in contributors
+            first_sketch(found.randomness, valid[contributor])
+            if contributor in valid
+            else self.first_sketch(step, contributor) or b""
+            for contributor in contributors
         ]
         if not all(firsts):
             findings.leave_open(UNPUBLISHED_SKETCH, code=Code.UNPUBLISHED_GRADIENT)
@@ -96,7 +102,9 @@ class Sums:
         otherwise = "the endorsed plan is not CenteredClip of the committed first sketches"
         if not findings.require("plans", is_planned, otherwise, step, code=Code.WRONG_PLAN):
             return
-        by_place = {place: valid[maker] for place, maker in enumerate(contributors) if maker in valid}
+        by_place = {
+            place: valid[contributor] for place, contributor in enumerate(contributors) if contributor in valid
+        }
         if len(by_place) == len(contributors):
             is_sum = np.array_equal(aggregate, header.plan.decode(header.plan.add(by_place.values())))
             otherwise = "the endorsed aggregate is not the sum of the recomputed terms"

@@ -255,7 +255,7 @@ class Blockchain(Actor):
         """Execute a block, with the transactions that its proposer had received."""
         number, clock_s, base_fee_wei = header.number, header.at_s - self.stopped_s, self.base_fee_wei
         timestamp_s = int(clock_s)
-        self._proposer = self._maker(header)
+        self._proposer = self._proposer_of(header)
         self._let_expire(header.at_s)
         receipts = self.execution.execute(
             number, clock_s, header.arrivals, self._includes, self._precedence(header)
@@ -324,14 +324,14 @@ class Blockchain(Actor):
         if any(event.name in BARRIERS for event in receipt.events):
             self.barriers_s.append((self.env.now, latency_s))
 
-    def _maker(self, header: Header) -> int:
+    def _proposer_of(self, header: Header) -> int:
         """Return the proposer of a block."""
         return 0 if self.proposers is None else self.proposers.draw(self.seed, header)
 
     def _propose(self, header: Header) -> None:
         """Let a block's proposer add its front-running copies."""
         if self.proposers is not None:
-            for copy in self.proposers.copies(self._maker(header), self.mempool.pending()):
+            for copy in self.proposers.copies(self._proposer_of(header), self.mempool.pending()):
                 self.mempool.add(copy)
 
     def _includes(self, transaction: Transaction) -> bool:

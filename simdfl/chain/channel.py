@@ -49,6 +49,7 @@ from simdfl.network import Message, Network, Traffic
 from simdfl.network.flow.shares import BLOCKS_SHARE, CALLS_SHARE, OLD_BLOCKS_SHARE
 from simdfl.network.transport import LASTS_S
 from simdfl.parameters import CLOCK_RUNS_S, SETTLE_S
+from simdfl.releases.old_names import renamed
 from simdfl.units import HASH_BYTES, SIGNATURE_BYTES
 
 USUAL_S = CLOCK_RUNS_S
@@ -68,9 +69,9 @@ class Rounds(Slots):
         return super().span_s(blocks) + SETTLE_S
 
 
-def quorum_of(peers: int, liars: int) -> int:
+def quorum_of(peers: int, b: int) -> int:
     """Return the votes needed for a certificate; with a simple majority an equivocator could certify two."""
-    return (peers + liars) // 2 + 1
+    return (peers + b) // 2 + 1
 
 
 def _certificate_bytes(quorum: int) -> int:
@@ -82,8 +83,8 @@ def _proposal_bytes(calls: int, quorum: int) -> int:
     return BLOCK_HEADER_BYTES + SIGNATURE_BYTES + HASH_BYTES * calls + _certificate_bytes(quorum)
 
 
-def channel_profile(round_s: float, network: Network, liars: int) -> ChainProfile:
-    """Return the sidechain's profile, without fees or a binding gas limit, for `liars` Byzantine peers.
+def channel_profile(round_s: float, network: Network, b: int) -> ChainProfile:
+    """Return the sidechain's profile, without fees or a binding gas limit, for `b` Byzantine peers.
 
     Transactions are free, and every peer relays each to all neighbours but one. So each sender is limited to a
     share of the slowest link.
@@ -103,15 +104,15 @@ def channel_profile(round_s: float, network: Network, liars: int) -> ChainProfil
         )
     n = network.n_peers
     slowest_bps = network.conditions.narrowest_bps(n)
-    copies, quorum = max(1, network.most_neighbours - 1), min(n, quorum_of(n, liars))
-    round_bytes = _proposal_bytes(liars, quorum) + _certificate_bytes(quorum)
+    copies, quorum = max(1, network.most_neighbours - 1), min(n, quorum_of(n, b))
+    round_bytes = _proposal_bytes(b, quorum) + _certificate_bytes(quorum)
     least_bps = BLOCKS_SHARE * 8.0 * round_bytes * copies / round_s
     if slowest_bps < least_bps:
         raise UserError(
             "protocol.anchoring.policy: on the sidechain, all peers need links of "
             f"{ceil(least_bps / 1e4) / 100:g} Mbit/s; give them more bandwidth or fewer neighbours, or use step"
         )
-    calls_bps = slowest_bps / (CALLS_SHARE * max(1, liars) * copies)
+    calls_bps = slowest_bps / (CALLS_SHARE * max(1, b) * copies)
     return ChainProfile("peer_channel", round_s, 1 << 40, 0, 0, source=Rounds(round_s), calls_bps=calls_bps)
 
 
@@ -148,7 +149,7 @@ class PeerChannel(Blockchain):
         self._heard: dict[bytes, set[int]] = {}
         """By signature of a pending transaction that has passed its sender's rate limit, who has received it."""
         self._rounds: dict[int, _Round] = {}
-        self.liars: Mapping[int, Any] = {}
+        self.attackers: Mapping[int, Any] = {}
         """Behaviours of the Byzantine peers, which vote for censoring blocks and send selectively."""
         self._leader = 0
         self._turn: int | None = None
@@ -369,10 +370,10 @@ class PeerChannel(Blockchain):
         if self.env.now < self._arrived_s.get(transaction.signature, self.env.now) + SETTLE_S:
             return False
         heard = self._heard.get(transaction.signature, ())
-        willing = sum(peer not in heard or peer in self.liars for peer in self.roster)
+        willing = sum(peer not in heard or peer in self.attackers for peer in self.roster)
         return willing < self._quorum
 
-    def _maker(self, header: Header) -> int:
+    def _proposer_of(self, header: Header) -> int:
         """Return the leader of the round, by rotation through the roster."""
         return self._leader
 
@@ -455,6 +456,8 @@ class PeerChannel(Blockchain):
         current = self._rounds.get(number)
         return current is None or current.certified
 
+    liars = renamed("attackers")
+
 
 class ChannelClient(ChainClient):
     """One peer's sidechain client: it relays, executes and votes, and acts on certified blocks."""
@@ -497,10 +500,10 @@ class ChannelClient(ChainClient):
 
     def whom(self, decision: str, block: Block, peers: Sequence[int]) -> Sequence[int]:
         """Return the recipients of a message about a block: all of `peers`, unless the sender is Byzantine."""
-        liar = self._chain.liars.get(self.peer)
-        if liar is None or not peers:
+        attacker = self._chain.attackers.get(self.peer)
+        if attacker is None or not peers:
             return peers
-        chosen = set(getattr(liar, decision)(self.history.open_step, deepcopy(block), [*peers]))
+        chosen = set(getattr(attacker, decision)(self.history.open_step, deepcopy(block), [*peers]))
         return [peer for peer in peers if peer in chosen]
 
     def gossip(self, decision: str, message: Message) -> None:

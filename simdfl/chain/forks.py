@@ -80,8 +80,8 @@ class Tree:
             parent = self._add(Found(header.at_s, ELSEWHERE), parent)
         return self._add(found, parent)
 
-    def _seen_s(self, header: Header, maker: int) -> float:
-        is_known = header.maker == maker or header is self._final
+    def _seen_s(self, header: Header, proposer: int) -> float:
+        is_known = header.maker == proposer or header is self._final
         return header.at_s if is_known else header.at_s + self._delay_s
 
     def _add(self, found: Found, parent: Header) -> Header:

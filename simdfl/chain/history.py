@@ -135,18 +135,18 @@ class ChainHistory:
         """Whether any dispute is open and not adjourned; all peers wait for those."""
         return bool(self.open_cases.keys() - self.waiting)
 
-    def posted_before(self, maker: int, step: int) -> int | None:
+    def posted_before(self, step: int, contributor: int) -> int | None:
         """Return the step whose error-feedback residual a peer's update of `step` includes, or None.
 
         It is the last step in which the peer committed, unless it was on probation then. Probation gradients are
         optional, so their residuals would let it choose which samples reach the model. A rollback drops all
         residuals, as they carry the undone steps.
         """
-        steps = (earlier for earlier in range(step - 1, -1, -1) if maker in self.roots.get(earlier, ()))
+        steps = (earlier for earlier in range(step - 1, -1, -1) if contributor in self.roots.get(earlier, ()))
         last = next(steps, None)
         if last is None or self.rollbacks.has_one_between(last, step):
             return None
-        return last if maker in self.at_work[last] else None
+        return last if contributor in self.at_work[last] else None
 
     def was_drawn(self, validator: int, suspect: int, step: int) -> bool:
         """Return whether a validator was sampled to check a peer's gradient of a step."""
@@ -156,9 +156,9 @@ class ChainHistory:
         """Return whether a validator was sampled for a peer's gradient of a step, and can still attest."""
         return self.was_drawn(validator, suspect, step) and step + 2 not in self.draws
 
-    def holders(self, step: int, maker: int) -> set[int]:
+    def holders(self, step: int, contributor: int) -> set[int]:
         """Return the peers that reported, with their reveal, holding a contributor's gradient of a step."""
-        return {peer for peer, lacks in self._lacks[step].items() if not lacks >> maker & 1}
+        return {peer for peer, lacks in self._lacks[step].items() if not lacks >> contributor & 1}
 
     def may_ask(self, asker: int, whom: int, step: int) -> bool:
         """Return whether `asker` is entitled to evidence of `whom` on a step, as its validator or voter.
@@ -170,13 +170,13 @@ class ChainHistory:
             return True
         return any(asker in self.judges.get(number, ()) for number in self.cases_about(whom, step))
 
-    def cases_about(self, maker: int, step: int) -> list[int]:
+    def cases_about(self, contributor: int, step: int) -> list[int]:
         """Return the open disputes that concern a gradient: against its contributor, or its validator."""
         return [
             number
             for number, case in self.open_cases.items()
-            if (case["kind"], case["suspect"], case["step"]) == (Kind.GRADIENT, maker, step)
-            or Draw(case["suspect"], maker, step) in self.draws.get(case["step"], ())
+            if (case["kind"], case["suspect"], case["step"]) == (Kind.GRADIENT, contributor, step)
+            or Draw(case["suspect"], contributor, step) in self.draws.get(case["step"], ())
         ]
 
     # ---- events
@@ -209,7 +209,9 @@ class ChainHistory:
     def _on_locked(self, fields: dict[str, Any]) -> None:
         self.dealers[fields["output"]] = read_mask(fields["dealers"])
         step = fields["output"] - 1
-        self.posted[step] = {maker: self.roots[step][maker] for maker in read_mask(fields["contributors"])}
+        self.posted[step] = {
+            contributor: self.roots[step][contributor] for contributor in read_mask(fields["contributors"])
+        }
         self.makers[fields["output"]] = read_mask(fields["makers"])
         self.at_work[fields["output"]] = read_mask(fields["at_work"])
 

@@ -82,7 +82,7 @@ class Inbox:
         self._checks: dict[str, Callable[[int, int, Any], bool]] = {}
         self._expects: dict[str, Callable[[int, int, int], bool]] = {}
         self.asked: Counter[tuple[int, str, int, int]] = Counter()
-        """By whom, topic, step and maker, how many long messages somebody may send because it was asked."""
+        """By whom, topic, step and sender, how many bulk messages somebody may send because it was asked."""
         self.taken: Counter[tuple[int, str, int, int]] = Counter()
         """How many of them it has sent."""
         self.on_taken: Callable[[str, int], None] = lambda topic, size_bytes: None

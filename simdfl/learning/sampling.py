@@ -30,6 +30,7 @@ import numpy as np
 
 from simdfl.crypto.hashing import digest, xof
 from simdfl.errors import UserError
+from simdfl.releases.old_names import renamed
 from simdfl.units import HASH_BYTES
 
 INDEX_BYTES = 8
@@ -43,25 +44,27 @@ MAX_SIZE = 2**27
 class BatchSeed(bytes):
     """The seed of a batch, which also says whose batch it is and in which step."""
 
-    maker: int
+    contributor: int
     step: int
 
     @classmethod
-    def of(cls, seed: bytes, step: int, maker: int) -> BatchSeed:
+    def of(cls, seed: bytes, step: int, contributor: int) -> BatchSeed:
         """Return these bytes as the seed of a contributor's batch in a step."""
         made = cls(seed)
-        made.step, made.maker = step, maker
+        made.step, made.contributor = step, contributor
         return made
+
+    maker = renamed("contributor")
 
 
 @lru_cache(1 << 14)
-def batch_seed(randomness: bytes, step: int, peer: int, lot: int | None = None) -> BatchSeed:
+def batch_seed(randomness: bytes, step: int, peer: int, canary_seed: int | None = None) -> BatchSeed:
     """Return H(randomness, "seed", step, peer), the public seed of a peer's batch in a step.
 
-    With the secret `lot`, it is the seed of a canary.
+    With the secret `canary_seed`, it is the seed of a canary.
     """
     seed = digest("seed", randomness, step.to_bytes(8, "little"), peer.to_bytes(4, "little"))
-    planted = b"" if lot is None else digest("planted", seed, lot.to_bytes(32, "little"))
+    planted = b"" if canary_seed is None else digest("planted", seed, canary_seed.to_bytes(32, "little"))
     return BatchSeed.of(seed + planted, step, peer)
 
 
@@ -69,7 +72,7 @@ def stretch_seed(seed: BatchSeed, number: int) -> BatchSeed:
     """Return the batch seed of one segment of a round."""
     first, planted = seed[:HASH_BYTES], seed[HASH_BYTES:]
     drawn = digest("stretch", first, number.to_bytes(4, "little")) if number else first
-    return BatchSeed.of(drawn + planted, seed.step, seed.maker)
+    return BatchSeed.of(drawn + planted, seed.step, seed.contributor)
 
 
 def batch_indices(seed: bytes, population: int, size: int) -> np.ndarray:

@@ -115,15 +115,17 @@ class _Replayed(World):
         state = self._states[finished.before]
         record = StepRecord(step, state, history.randomness[step], history.at_work[step])
         record.contributors, peer.records = list(history.posted[step]), {step: record}
-        for maker in finished.arrived:  # it has matched the commitment, so it is the one in the maker's journal
-            own = peers[maker].own_gradients[step]
-            peer.inbox.learn("GRADIENT", step, maker, Message("GRADIENT", step, maker, own, 0, Traffic.GRADIENT))
+        for contributor in finished.arrived:  # it matched the commitment, so it is the one in their journal
+            own = peers[contributor].own_gradients[step]
+            peer.inbox.learn(
+                "GRADIENT", step, contributor, Message("GRADIENT", step, contributor, own, 0, Traffic.GRADIENT)
+            )
         record.header = finished.header
         if record.header is not None:
             record.aggregate = self._add_up(peer, record)
             state = self.training.update(state, record.aggregate, history.sums[step])
         elif counted := history.counted[step]:
-            roots = [history.roots[step][maker] for maker in counted]
+            roots = [history.roots[step][contributor] for contributor in counted]
             record.aggregate, name = job.aggregate(roots, lambda: peer.arrived_gradients(step, counted))
             state = self.training.update(state, record.aggregate, name)
         state, peer.saved = history.rollbacks.carry(step + 1, state, self._saved)
@@ -138,11 +140,14 @@ class _Replayed(World):
         assert record.header is not None
         peers = list[Any](self.peers)
         rows = []
-        for maker in record.contributors:
-            own = peers[maker].own_gradients[record.step]
-            pieces = b"", *peer.job.prove_sketch(own, record.randomness, record.step, maker)
+        for contributor in record.contributors:
+            own = peers[contributor].own_gradients[record.step]
+            pieces = b"", *peer.job.prove_sketch(own, record.randomness, record.step, contributor)
             peer.inbox.learn(
-                PART, record.step, maker, Message(PART, record.step, maker, pieces, 0, Traffic.GRADIENT)
+                PART,
+                record.step,
+                contributor,
+                Message(PART, record.step, contributor, pieces, 0, Traffic.GRADIENT),
             )
             rows.append(peer.job.values(own))
         return record.header.plan.decode(record.header.plan.add(rows))

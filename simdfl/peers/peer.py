@@ -172,7 +172,7 @@ class Peer(Actor):
             self.also(freedom)
 
     def least_bytes(self, content: Any) -> int:
-        """Return how many bytes it takes at least to send something, whatever a liar says of its size."""
+        """Return how many bytes it takes at least to send something, whatever an attacker says of its size."""
         return 0
 
     def spend(self, work: str, duration_s: float) -> Any:
@@ -196,9 +196,9 @@ class Peer(Actor):
         """Return the simulated duration of one gradient of this peer, unless its behaviour slows it down."""
         return self._usual_s(engine, self.index)
 
-    def recomputing_s(self, engine: GradientEngine, maker: int | None = None) -> float:
-        """Return how long this peer now needs for the gradient of `maker`, by default for the longest of all."""
-        return self.slowdown * self._usual_s(engine, maker)
+    def recomputing_s(self, engine: GradientEngine, contributor: int | None = None) -> float:
+        """Return how long this peer now needs for `contributor`'s gradient, by default for the longest of all."""
+        return self.slowdown * self._usual_s(engine, contributor)
 
     def _usual_s(self, engine: GradientEngine, contributor: int | None) -> float:
         flops, precision = engine.flops_of(contributor), engine.model.precision

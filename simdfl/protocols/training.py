@@ -84,7 +84,7 @@ class Training:
         self.worker_momentum = worker_momentum
         self.packing = packing or Packing(Whole(), 0.0, len(params))
         self.poisons: dict[int, Poison] = {}
-        """What liars have done to their private records before they committed to them."""
+        """What attackers have done to their private records before they committed to them."""
         self.optimiser = optimiser
         self.n_parameters = len(params)
         self.shares_batches = True
@@ -158,7 +158,7 @@ class Training:
         return self.packing.compression.size_bytes(entries)
 
     def left_out_bytes(self) -> int:
-        """Return the size of what an update leaves out and its maker adds to the next one."""
+        """Return the size of what an update leaves out and its peer adds to the next one."""
         packing = self.packing
         return packing.remainder.size_bytes(self.sizes.vector_entries()) if packing.feedback else 0
 
@@ -229,9 +229,9 @@ class Training:
 
         Seeds of peers that do not exist draw from all records.
         """
-        if self.partition is None or seed.maker >= len(self.partition):
+        if self.partition is None or seed.contributor >= len(self.partition):
             return None, None
-        return self.partition[seed.maker], self.poisons.get(seed.maker)
+        return self.partition[seed.contributor], self.poisons.get(seed.contributor)
 
     def request(
         self,
@@ -260,7 +260,7 @@ class Training:
             self.receiver.sees(step, peers, mean)
 
     def release(self, handle: bytes, seed: BatchSeed) -> None:
-        """Charge an update to its maker's ε; :meth:`gradient` does not, as others read it too."""
+        """Charge an update to its peer's ε; :meth:`gradient` does not, as others read it too."""
         if self.local_noise is not None:
             self.local_noise.release(handle, seed)
 
@@ -276,7 +276,7 @@ class Training:
         population, owned = self._records_of(seed)
         applied = owned if poison is None else poison
         carries = self.engine.keeps_moments or self.worker_momentum
-        whose = (seed.maker, seed.step, poison is not None) if carries else None
+        whose = (seed.contributor, seed.step, poison is not None) if carries else None
         before = self._history.before(*whose) if whose else None
         moments = before.moments() if before is not None and self.engine.keeps_moments else None
         asked = source.request(handle, seed, applied, population, moments, correction)
@@ -285,7 +285,7 @@ class Training:
         if is_made and whose:
             self._history.keep(*whose, asked)
         if is_made and self.receiver is not None and self.receiver.awaits(seed.step) and self.engine.has(handle):
-            self.receiver.note_batch(seed.step, seed.maker, asked.samples(), self.engine.weights(handle))
+            self.receiver.note_batch(seed.step, seed.contributor, asked.samples(), self.engine.weights(handle))
         return asked
 
     def sample_counts(self, peers: Iterable[int]) -> np.ndarray | None:
@@ -368,7 +368,7 @@ class Training:
     def gradient(self, state: ModelState, seed: BatchSeed, poison: Poison | None = None) -> np.ndarray:
         """Return the gradient (d,) of a batch, poisoned first if asked."""
         if self._unread and poison is None:
-            self._unread.discard(seed.maker)
+            self._unread.discard(seed.contributor)
         return self._request(self._handle(state), seed, poison).value()
 
     def update(self, state: ModelState, aggregate: np.ndarray, aggregate_digest: bytes) -> ModelState:

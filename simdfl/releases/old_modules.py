@@ -46,6 +46,16 @@ def run_command(module: str, argv: Sequence[str] | None = None) -> int:
     return status
 
 
+def home_of(module: str, name: str) -> tuple[str, str]:
+    """Return the module and the name of what a row of ``ATTRIBUTES`` stands for.
+
+    >>> home_of("simdfl.scenario.contract_terms", "assumed_liars")
+    ('simdfl.scenario.contract_terms', 'assumed_byzantine')
+    """
+    home, _, new_name = ATTRIBUTES[module][name].partition(":")
+    return home or module, new_name or name
+
+
 def moved_from(module: str) -> Callable[[str], Any]:
     """Return the ``__getattr__`` of a module or package from which names or modules have moved."""
 
@@ -54,14 +64,14 @@ def moved_from(module: str) -> Callable[[str], Any]:
             return import_module(f"{module}.{name}")
         if name == "__all__" and "__path__" not in (own := vars(sys.modules[module])):  # for `import *`
             return [*(known for known in own if not known.startswith("_")), *ATTRIBUTES.get(module, ())]
-        home = ATTRIBUTES.get(module, {}).get(name)
+        home, new_name = home_of(module, name) if name in ATTRIBUTES.get(module, ()) else (None, name)
         # `from package import module` asks for the attribute before it imports the module.
         if module in SPLIT_MODULES and not name.startswith("__") and find_spec(f"{module}.{name}") is None:
             home = SPLIT_MODULES[module]
-        if home is None or not hasattr(import_module(home), name):
+        if home is None or not hasattr(import_module(home), new_name):
             raise AttributeError(f"module {module!r} has no attribute {name!r}")
-        warn_once(f"{module}.{name} is now {home}.{name}")
-        return getattr(import_module(home), name)
+        warn_once(f"{module}.{name} is now {home}.{new_name}")
+        return getattr(import_module(home), new_name)
 
     return find
 

@@ -33,6 +33,29 @@ def warn_once(sentence: str) -> None:
     warnings.warn_explicit(sentence, OldNameWarning, frame.f_code.co_filename, frame.f_lineno, module)
 
 
+def renamed(successor: str) -> Any:
+    """Return what a class keeps under the old name of an attribute or a method: ``lot = renamed("seed")``."""
+    return _OldMember(successor)
+
+
+class _OldMember:
+    def __init__(self, successor: str) -> None:
+        self._successor = successor
+
+    def __set_name__(self, owner: type, name: str) -> None:
+        self._sentence = f"{owner.__name__}.{name} is now {owner.__name__}.{self._successor}"
+
+    def __get__(self, instance: object, owner: type) -> Any:
+        if instance is None:  # no warning for tools that list a class's members
+            return getattr(owner, self._successor, self)
+        warn_once(self._sentence)
+        return getattr(instance, self._successor)
+
+    def __set__(self, instance: object, value: Any) -> None:
+        warn_once(self._sentence)
+        setattr(instance, self._successor, value)
+
+
 # ---- modules
 
 COMMANDS = {
@@ -59,6 +82,7 @@ PACKAGES = {
 
 MODULES = {
     "simdfl.accelerators": "simdfl.support.accelerators",
+    "simdfl.auditing.lots": "simdfl.auditing.canary_seeds",
     "simdfl.budget": "simdfl.support.watchdog",
     "simdfl.canonical": "simdfl.support.canonical",
     "simdfl.chain.fees": "simdfl.chain.execution",
@@ -275,7 +299,9 @@ ATTRIBUTES = {
     "simdfl.protocols.verified.beacon.opening": {"HOLD_BLOCKS": "simdfl.protocols.verified.deviations"},
     "simdfl.scenario": dict.fromkeys(_SECTIONS.split(), "simdfl.scenario.sections"),
 }
-"""By module: names that it no longer defines, with the module that does."""
+"""By module: names that it no longer defines, with the module that does.
+
+``module:name`` gives a new name, and ``:name`` a new name in the same module."""
 ATTRIBUTES["simdfl.simulation.assembly.deadlines"] = dict.fromkeys(
     [
         "queued_s",
@@ -289,7 +315,6 @@ ATTRIBUTES["simdfl.simulation.assembly.deadlines"] = dict.fromkeys(
         "hearing",
         "spare_in_hearing",
         "valuing_s",
-        "most_liars",
         "judging_s",
         "checking_s",
         "durations",
@@ -401,6 +426,15 @@ ATTRIBUTES["simdfl.testing"] = {"UNPROMISED": "simdfl.testing.rules"} | dict.fro
     ],
     "simdfl.testing.adversaries",
 )
+_BOUND = "simdfl.simulation.setups.verified.deadlines:byzantine_bound"
+ATTRIBUTES["simdfl.simulation.assembly.deadlines"] |= {"most_liars": _BOUND}
+ATTRIBUTES["simdfl.simulation.setups.verified.deadlines"] = {"most_liars": _BOUND}
+ATTRIBUTES["simdfl.scenario.contract_terms"] = {"assumed_liars": ":assumed_byzantine"}
+ATTRIBUTES["simdfl.aggregation.coordinatewise"] = {"check_liars": ":check_f"}
+ATTRIBUTES["simdfl.auditing.judging"] = {"TOO_MANY_LIARS": ":TOO_MANY_BYZANTINE"}
+ATTRIBUTES["simdfl.auditing.canary_seeds"] = {"LOTS": ":CANARY_SEEDS", "read_lots": ":read_canary_seeds"}
+ATTRIBUTES["simdfl.results.storage.publication"] = {"lot_record": ":canary_seed_record"}
+ATTRIBUTES["simdfl.results.text.run_sentences"] = {"Maker": ":SentenceWriter"}
 
 _OF_BEHAVIOURS = {
     "posted": "transcripts are no longer posted on chain; override transcript",

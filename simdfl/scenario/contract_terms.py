@@ -12,12 +12,15 @@ import yaml
 
 from contracts_model import Terms, Withheld
 from contracts_model.incentives import finding_probability
-from contracts_model.terms import most_liars
+from contracts_model.terms import most_byzantine
 from simdfl.crypto.hashing import digest
 from simdfl.errors import REMOVE, Cure, UserError
 from simdfl.plugins.protocols import known_traits
+from simdfl.releases.old_modules import moved_from
 from simdfl.scenario.applicability import BESIDE_CONTRACTS, can_convict, needs_evidence
 from simdfl.support.canonical import canonical_json
+
+__getattr__ = moved_from(__name__)
 
 WITHHELD = {
     "commit_reveal": Withheld.SKIP,
@@ -71,10 +74,10 @@ def name_run(
     return digest("simdfl/run", name_manifest(job), chain.encode(), address)
 
 
-def assumed_liars(settings: Any, n_peers: int) -> int:
-    """Return how many liars the job is set up against: as declared, or the most that cannot stop it."""
+def assumed_byzantine(settings: Any, n_peers: int) -> int:
+    """Return how many Byzantine peers the job tolerates: as declared, or the most that cannot stop it."""
     declared = settings.contracts.assumed_byzantine
-    most = most_liars(n_peers, settings.protocol.validators, shows=needs_evidence(settings))
+    most = most_byzantine(n_peers, settings.protocol.validators, shows=needs_evidence(settings))
     return most if declared is None else int(declared)
 
 
@@ -92,7 +95,7 @@ def threshold_percent(settings: Any, n_peers: int) -> int:
     declared = beacon.threshold_percent
     can_pack = beacon.scheme == "pvss_ldei" and beacon.verification == "disputes"
     if declared is None:
-        is_safe = 3 * assumed_liars(settings, n_peers) <= n_peers <= LARGEST_PACKED
+        is_safe = 3 * assumed_byzantine(settings, n_peers) <= n_peers <= LARGEST_PACKED
         return PACKED_PERCENT if can_pack and is_safe and not pause_s(settings) else HALF_PERCENT
     if declared > HALF_PERCENT and not can_pack:
         raise UserError(
@@ -181,7 +184,7 @@ def count_checkers(settings: Any, n_peers: int, byzantine: int) -> int:
     return min(max(1, byzantine) if declared == "all" else int(declared), n_peers - 1)
 
 
-def rollback_steps(settings: Any, sizes: Sequence[int], liars: int) -> int:
+def rollback_steps(settings: Any, sizes: Sequence[int], b: int) -> int:
     """Return K for a job that may have any of these numbers of peers; 0 if it rolls nothing back.
 
     Raises
@@ -201,17 +204,17 @@ def rollback_steps(settings: Any, sizes: Sequence[int], liars: int) -> int:
             ).cured_by({"protocol.rollback_steps": "auto"})
         return int(declared)
     stretches = getattr(settings.learning.local_steps, "stretches", 1)
-    checks = count_checkers(settings, max(sizes), liars)
+    checks = count_checkers(settings, max(sizes), b)
 
     def caught_in_a_step(n: int) -> Fraction:
-        drawn = max(0, min(validators, n - 2 * liars - 1))
+        drawn = max(0, min(validators, n - 2 * b - 1))
         contributes = Fraction(n - drawn, n)  # an attacker sends no gradient while it validates
-        return contributes * finding_probability(n, liars, drawn, stretches, checks)
+        return contributes * finding_probability(n, b, drawn, stretches, checks)
 
     caught = min(map(caught_in_a_step, sizes))
     if caught <= 0:
         raise UserError(
-            f"protocol.rollback_steps: nobody validates among fewer than {2 * liars + 2} peers; add peers, "
+            f"protocol.rollback_steps: nobody validates among fewer than {2 * b + 2} peers; add peers, "
             "or lower contracts.assumed_byzantine"
         )
     survived = floor(log(SURVIVAL) / log(1 - caught)) if caught < 1 else 0
@@ -283,10 +286,10 @@ def make_terms(settings: Any, run: bytes, owner: bytes, members: Sequence[bytes]
             "least 3, or protocol.canary_permille: 0"
         ).cured_by({"beacon.epoch_outputs": 3})
     founders = len(members) - len(late)  # until latecomers are there, these are alone
-    liars = assumed_liars(settings, founders)
-    if p.anchoring.policy == "epoch" and 3 * liars >= founders:
+    b = assumed_byzantine(settings, founders)
+    if p.anchoring.policy == "epoch" and 3 * b >= founders:
         raise UserError(
-            f"contracts.assumed_byzantine: {liars} Byzantine peers of {founders} could halt the sidechain "
+            f"contracts.assumed_byzantine: {b} Byzantine peers of {founders} could halt the sidechain "
             f"before they are convicted; use at most {(founders - 1) // 3}, or protocol.anchoring.policy: step"
         ).cured_by({"contracts.assumed_byzantine": (founders - 1) // 3})
     longest_s: dict[str, Any] = deadlines(settings)
@@ -298,7 +301,7 @@ def make_terms(settings: Any, run: bytes, owner: bytes, members: Sequence[bytes]
             latecomers=tuple(late),
             steps=p.steps,
             validators=p.validators,
-            byzantine=liars,
+            byzantine=b,
             epoch_outputs=settings.beacon.epoch_outputs,
             window=WINDOW_STEPS,
             deposit_wei=c.deposit_wei,
@@ -308,8 +311,8 @@ def make_terms(settings: Any, run: bytes, owner: bytes, members: Sequence[bytes]
             shows=needs_evidence(settings),
             probation_steps=c.probation_steps,
             pause_s=pause_s(settings),
-            rollback_steps=rollback_steps(settings, (founders, len(members)), liars),
-            checks=count_checkers(settings, len(members), liars),
+            rollback_steps=rollback_steps(settings, (founders, len(members)), b),
+            checks=count_checkers(settings, len(members), b),
             **longest_s,
             **beacon_terms(settings, len(members)),
             **contribution_terms(settings),

@@ -273,7 +273,7 @@ def check_sizes(scenario: Scenario) -> None:
 
 
 def check_assumption(scenario: Scenario) -> None:
-    """Refuse a job that is to stand more liars than leave an honest majority of contributors."""
+    """Refuse a job that is to tolerate more Byzantine peers than leave an honest majority of contributors."""
     n, m, b = scenario.peers.count, scenario.validators, scenario.contracts.assumed_byzantine
     most = max(0, (n - m - 1) // 2)
     if b is not None and b > most and protocol_traits(scenario).uses("contracts.assumed_byzantine"):

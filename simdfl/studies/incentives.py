@@ -11,7 +11,7 @@ from pathlib import Path
 from contracts_model.incentives import MINUTE_WEI, Stakes, looking_pays_from
 from simdfl.plugins.protocols import known_traits
 from simdfl.scenario import Scenario, load
-from simdfl.scenario.contract_terms import assumed_liars, count_checkers
+from simdfl.scenario.contract_terms import assumed_byzantine, count_checkers
 from simdfl.units import format_wei
 
 HEADINGS = (
@@ -42,14 +42,14 @@ def stakes_of(scenario: Scenario, compute_wei: int = MINUTE_WEI) -> Stakes:
     c, n = scenario.contracts, scenario.peers.count
     return Stakes(
         n,
-        assumed_liars(scenario, n),
+        assumed_byzantine(scenario, n),
         scenario.protocol.validators,
         scenario.protocol.canary_permille,
         c.deposit_wei,
         c.reward_wei,
         c.reporter_percent,
         compute_wei,
-        count_checkers(scenario, n, assumed_liars(scenario, n)),
+        count_checkers(scenario, n, assumed_byzantine(scenario, n)),
     )
 
 

@@ -104,16 +104,16 @@ def run_cell(job: tuple[Cell, Scenario]) -> Row:
 
 def describe(cell: Cell, result: RunResult) -> Row:
     """Return the row of a finished cell."""
-    liars = {row["peer"] for row in result.peers if row["byzantine"]}
+    byzantine = {row["peer"] for row in result.peers if row["byzantine"]}
     first = {row["peer"]: row["step"] for row in reversed(result.removals) if row["kind"] != "fined"}
     reasons = Counter(row["reason"] for row in result.removals if row["byzantine"])
     honest = [row for row in result.removals if not row["byzantine"]]
-    gone = liars & first.keys()
+    gone = byzantine & first.keys()
     return {
         "attack": cell.attack,
         "protocol": cell.protocol,
         "outcome": result.outcome,
-        "liars": len(liars),
+        "liars": len(byzantine),
         "removed": len(gone),
         "caught_by": "; ".join(f"{reason} ({count})" for reason, count in sorted(reasons.items())),
         "last_removed_after": max((first[peer] - START_STEP for peer in gone), default=None),

@@ -52,7 +52,7 @@ def check_rule(rule: Callable[[np.ndarray], np.ndarray], n: int, d: int, toleran
         scaled = _apply(rule, np.float32(4.0) * rows) / np.float32(4.0)
         _assert_near(scaled, result, tolerance, "does not let a scale of all rows pass through")
     if "liars" not in broken:
-        _check_liar(rule, rows)
+        _check_outlier(rule, rows)
     absent = int(rng.integers(n))
     without = _apply(rule, np.delete(rows, absent, axis=0))
     for poison in (np.nan, np.inf, -np.inf):
@@ -63,7 +63,7 @@ def check_rule(rule: Callable[[np.ndarray], np.ndarray], n: int, d: int, toleran
         )
 
 
-def _check_liar(rule: Callable[[np.ndarray], np.ndarray], rows: np.ndarray) -> None:
+def _check_outlier(rule: Callable[[np.ndarray], np.ndarray], rows: np.ndarray) -> None:
     lied = rows.copy()
     lied[-1] *= np.float32(-1e6)
     reach = 4.0 * float(np.linalg.norm(rows, axis=1).max())

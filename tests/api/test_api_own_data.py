@@ -48,7 +48,7 @@ def test_peers_draw_their_batches_from_their_own_records(protocol, monkeypatch):
 
     def watch(state, seed, *more):
         slot = new_slot(state, seed, *more)
-        seen.setdefault(seed.maker, set()).update(slot.labels.tolist())
+        seen.setdefault(seed.contributor, set()).update(slot.labels.tolist())
         return slot
 
     monkeypatch.setattr(engine, "_new_slot", watch)

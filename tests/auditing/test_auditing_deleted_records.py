@@ -80,7 +80,7 @@ def test_voters_that_acquit_an_invalid_gradient_count_as_byzantine(
     result = world.run()
     outcome = audit(publish(tmp_path / "run", result), 2, head=result.blocks[-1].hash.hex())
     assert world.peers[0].history.closed
-    assert (outcome.banned, outcome.liars) == ([], 4)
+    assert (outcome.banned, outcome.byzantine_bound) == ([], 4)
     assert "too_many_byzantine" in left_open(outcome)
 
 
@@ -265,7 +265,7 @@ def test_a_false_residual_given_to_the_publisher_does_not_leave_a_gradient_unpub
     )
     world = build(load("open_model", settings).scenario)
     liar = world.peers[min(world.honest)]
-    world.observer.note_liar(liar.index)
+    world.observer.note_byzantine(liar.index)
     packing, true, lied = world.training.packing, liar.choice.left_out_before, []
     false = packing.remainder.pack(np.ones(packing.size, np.float32))
 

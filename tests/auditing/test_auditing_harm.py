@@ -162,7 +162,7 @@ def test_banned_latecomers_count_towards_the_byzantine_bound(tmp_path: Path) -> 
     late = ("contracts.assumed_byzantine=1", "contracts.probation_steps=1")
     liars = f"adversaries=[{{name: '{__name__}:Newcomer', count: 3, start_step: 14}}]"
     outcome = audit(publish(tmp_path / "run", build_run(*job, *late, liars).run()))
-    assert len(outcome.banned) > outcome.liars
+    assert len(outcome.banned) > outcome.byzantine_bound
     assert outcome.verdict == "not derived"
 
 

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from contracts_model.deployment import Call
-from contracts_model.draw import is_canary, lot_output
+from contracts_model.draw import canary_output, is_canary
 from contracts_model.formats import dealing_context, dealing_leaf
 from contracts_model.merkle import merkle_path, merkle_root
 from simdfl.auditing.chain import Chain
@@ -39,8 +39,8 @@ def deal_after_the_draw(liar: Any) -> None:
         liar.secrets = secrets
         return dealt
 
-    def drawn_lot(turn: Any, record: Any) -> int | None:
-        output = lot_output(record.step)
+    def drawn_canary_seed(turn: Any, record: Any) -> int | None:
+        output = canary_output(record.step)
         epoch, position = divmod(output, terms.epoch_outputs)
         for variant in count(1) if not position and output <= terms.steps else ():
             make(epoch, variant)
@@ -60,7 +60,7 @@ def deal_after_the_draw(liar: Any) -> None:
         dealt = liar.beacon.dealt[epoch] = make(epoch, excuses[epoch] if is_drawn else 0)
         liar.chain.submit("beacon", "deal", epoch, dealt.root)
 
-    liar.choice.drawn_lot, preparation._deal = drawn_lot, deal_late
+    liar.choice.drawn_canary_seed, preparation._deal = drawn_canary_seed, deal_late
 
 
 @pytest.mark.slow
@@ -73,7 +73,7 @@ def test_a_canary_seed_dealt_after_validator_sampling_excuses_no_error(tmp_path:
     job = ("protocol.steps=30", "protocol.validators=3", "protocol.canary_permille=200")
     world = build_run(*job, "beacon.epoch_outputs=3", "contracts.deal_s=null")
     deal_after_the_draw(world.peers[0])
-    world.observer.note_liar(0)
+    world.observer.note_byzantine(0)
     result = world.run()
     assert [(row["peer"], row["kind"]) for row in result.removals] == [(0, "banned")]
     outcome = audit(publish(tmp_path / "run", result), 2, head=result.blocks[-1].hash.hex())
@@ -87,20 +87,20 @@ def leave_out_a_class(world: Any, liar: Any, label: int) -> dict[int, int]:
     """
     engine, terms, excuses = world.training.engine, liar.job.terms, {}
 
-    def drawn_lot(turn: Any, record: Any) -> int | None:
+    def drawn_canary_seed(turn: Any, record: Any) -> int | None:
         def how_many(lot: int | None) -> int:
             seed = batch_seed(record.randomness, record.step, liar.index, lot)
             records = batch_indices(seed, engine.dataset.n_train, engine.batch_size)
             return int((engine.dataset.y_train[records] == label).sum())
 
-        if lot_output(record.step) > terms.steps or not 0 < how_many(None) < engine.batch_size:
+        if canary_output(record.step) > terms.steps or not 0 < how_many(None) < engine.batch_size:
             return None
         asks = partial(is_canary, terms.run, record.randomness, record.step)
         lots = (lot for lot in count(1) if asks(lot, terms.canary_permille))
-        excuses[lot_output(record.step)] = lot = next(lot for lot in lots if how_many(lot) < how_many(None))
+        excuses[canary_output(record.step)] = lot = next(lot for lot in lots if how_many(lot) < how_many(None))
         return lot
 
-    liar.choice.drawn_lot = drawn_lot
+    liar.choice.drawn_canary_seed = drawn_canary_seed
     return excuses
 
 
@@ -147,11 +147,11 @@ def test_a_forged_chain_that_turns_invalid_gradients_into_canaries_fails_the_aud
     job = ("peers.count=12", "protocol.validators=1", "protocol.steps=14", "beacon.group=bls12_381", "seed=2")
     world = build_run(*job, "protocol.canary_permille=1", "learning.batch_size=4", "contracts.deal_s=null")
     excuses = leave_out_a_class(world, world.peers[0], label=0)
-    world.observer.note_liar(0)
+    world.observer.note_byzantine(0)
     result = world.run()
     folder = publish(tmp_path / "run", result)
     real = audit(folder, 2, head=result.blocks[-1].hash.hex())
-    assert (real.verdict, real.liars, real.banned) == ("derived with lies", 3, [])
+    assert (real.verdict, real.byzantine_bound, real.banned) == ("derived with lies", 3, [])
     assert len(real.wrong) == len(excuses) > 5
 
     copy = audit(deal_again(world, result, Forger(folder, tmp_path / "copy"), excuses), 2)

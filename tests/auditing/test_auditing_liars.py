@@ -449,7 +449,7 @@ def test_acquitting_a_validator_that_missed_a_canary_within_the_tolerance_is_no_
     assert job is not None
 
     def choose(record: Any) -> Any:
-        lot = liar.choice.drawn_lot(liar.turn(record), record)
+        lot = liar.choice.drawn_canary_seed(liar.turn(record), record)
         return job.owed(record, liar.index, None, b"", lot)[0]  # None: without the errors of a device
 
     def accuse(step: int) -> None:
@@ -668,7 +668,7 @@ def test_canary_seeds_disclosed_only_to_voters_are_published(tmp_path: Path) -> 
     liars = f"adversaries=[{{name: '{__name__}:Shy', count: 2}}]"
     world = build_run("protocol.canary_permille=500", "protocol.steps=16", "contracts.assumed_byzantine=2", liars)
     outcome = audit_with_head(tmp_path / "run", world.run())
-    assert world.job.shown_lots
+    assert world.job.shown_canary_seeds
     assert outcome.verdict == "clean"
 
 

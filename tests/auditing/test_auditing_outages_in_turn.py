@@ -71,7 +71,7 @@ def lie_where_nobody_looks(world: Any) -> None:
 
     world.chain.on_block.append(read)
     liar.behaviour.gradient = gradient
-    world.observer.note_liar(LIAR)
+    world.observer.note_byzantine(LIAR)
 
 
 @pytest.mark.slow
@@ -82,6 +82,6 @@ def test_an_attacker_that_predicts_validator_sampling_after_outages_causes_no_vi
     lie_where_nobody_looks(world)
     result = world.run()
     outcome = audit_with_head(tmp_path / "run", result)
-    assert (result.outcome, outcome.liars, outcome.banned) == ("completed", 4, [13, 14, 15])
+    assert (result.outcome, outcome.byzantine_bound, outcome.banned) == ("completed", 4, [13, 14, 15])
     assert {lie.maker for lie in outcome.wrong} == {LIAR}
     assert (outcome.verdict, found(outcome)) == ("not derived", [])

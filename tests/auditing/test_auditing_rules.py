@@ -423,7 +423,7 @@ def test_adjourning_a_dispute_on_a_canary_is_a_violation_only_if_its_seed_is_on_
     """With the seed, voters can recognise the deliberate error (canary), and cannot claim to lack evidence."""
     facts, findings = Facts(), Findings()
     facts.cases[1], facts.adjourned = GRADIENT, {1}
-    (facts.secrets if is_on_chain else facts.lots)[6, 2] = 1
+    (facts.secrets if is_on_chain else facts.canary_seeds)[6, 2] = 1
     judge_adjournments(facts, {(4, 2): GradientStatus.PLANTED}, findings)
     assert bool(findings.violations) == is_on_chain
 

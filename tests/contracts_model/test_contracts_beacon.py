@@ -12,7 +12,7 @@ from contracts_model.court import Kind
 from contracts_model.formats import read_words
 from contracts_model.merkle import merkle_root
 from contracts_model.registry import SECRET_SHARE
-from contracts_model.terms import most_liars, threshold_for
+from contracts_model.terms import most_byzantine, threshold_for
 from simdfl.chain.prices import ProofPrices
 from simdfl.crypto.sharing.opening import reconstruct
 from tests.support.contract_stage import DEPOSIT, PHASE_S, Stage, h, make_terms
@@ -405,7 +405,7 @@ def test_a_job_runs_to_its_end_on_proven_dealings():
 def test_liars_neither_keep_nor_learn_a_secret_however_many_have_left():
     """With n receivers of which t are needed, n - t learn nothing of the secrets that are packed together."""
     for peers in range(8, 200):
-        liars = most_liars(peers, 2)
+        liars = most_byzantine(peers, 2)
         for receivers in range(2 * liars + 2, peers + 1):
             needed = threshold_for(receivers, 66, liars)
             assert liars <= receivers - needed

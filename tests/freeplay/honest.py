@@ -17,7 +17,7 @@ from contracts_model.court import Case, Kind
 from contracts_model.formats import dealing_context, dealing_leaf, mask_words
 from contracts_model.merkle import merkle_path, merkle_root
 from contracts_model.storage import mask_of, members
-from contracts_model.terms import most_liars
+from contracts_model.terms import most_byzantine
 from simdfl.crypto.beacon import make_beacon
 from tests.freeplay.campaign import Player, Violation
 from tests.freeplay.comings import Comings, Planted
@@ -97,7 +97,7 @@ class HonestSide:
         self.tape = player.tape
         world = self.tape.at("world")
         n, m = 5 + world.pick(5), 1 + world.pick(2)
-        b = most_liars(n, m)
+        b = most_byzantine(n, m)
         late = world.pick(3)
         steps, outputs = 4 + world.pick(4), 2 + world.pick(3)
         window, shows = (4, 2, 3)[world.pick(3)], world.pick(2) == 1

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TypeVar
 
-from contracts_model.terms import most_liars
+from contracts_model.terms import most_byzantine
 from simdfl.scenario import Scenario, loads
 from tests.freeplay.campaign import Player
 
@@ -113,7 +113,7 @@ def make_kind(player: Player, pauses: bool = False, has_sums: bool = False) -> K
     data = choose(player, "data", "public", "private")
     members = choose(player, "members that come late or leave", *MEMBERS)
     n_moving = sum(member.count("_step") for member in members)
-    b = most_liars(n, m)
+    b = most_byzantine(n, m)
     n_weak = choose(player, "honest peers that may be offline for long", 0, 1)
     if pauses or "beacon.scheme=commit_reveal" in beacon:
         n_weak = 0  # there, who is offline at the wrong time loses its deposit

@@ -5,15 +5,24 @@ from importlib import import_module
 
 import pytest
 
+from contracts_model.draw import lot_output
+from contracts_model.terms import most_liars
+from simdfl.auditing.inspection import Outcome, Request
+from simdfl.learning.sampling import batch_seed
+from simdfl.releases import old_names
+from simdfl.releases.old_modules import home_of
 from simdfl.releases.old_names import ATTRIBUTES
+from simdfl.scenario import load
+from simdfl.simulation import build
 from tests.releases.offered import PACKAGES, ROOT
 
 
 @pytest.mark.filterwarnings("ignore::simdfl.releases.old_names.OldNameWarning")
 @pytest.mark.parametrize("module", ATTRIBUTES)
 def test_a_moved_name_is_the_same_object_in_its_former_module(module):
-    for name, home in ATTRIBUTES[module].items():
-        assert getattr(import_module(module), name) is getattr(import_module(home), name)
+    for name in ATTRIBUTES[module]:
+        home, new_name = home_of(module, name)
+        assert getattr(import_module(module), name) is getattr(import_module(home), new_name)
 
 
 @pytest.mark.extended
@@ -36,3 +45,24 @@ def test_a_star_import_gives_moved_names_too():
     names = {}
     exec("from simdfl.results.tables import *", names)
     assert {"read_folder", "RunTables"} <= set(names)
+
+
+def test_a_renamed_attribute_is_read_and_written_under_its_old_name(monkeypatch):
+    monkeypatch.setattr(old_names, "_said", set())
+    outcome = Outcome(Request(ROOT), byzantine_bound=3)
+    with pytest.warns(old_names.OldNameWarning, match="byzantine_bound"):
+        assert outcome.liars == 3
+    outcome.liars = 4
+    assert outcome.byzantine_bound == 4
+
+
+@pytest.mark.filterwarnings("ignore::simdfl.releases.old_names.OldNameWarning")
+def test_the_old_words_still_answer_after_a_run():
+    world = build(load("quick", ["protocol.steps=3", "protocol.canary_permille=500"]).scenario)
+    result, peer = world.run(), world.peers[0]
+    assert peer.liars == world.job.terms.byzantine == most_liars(len(world.peers), world.job.terms.validators)
+    assert peer.has_lot(0, 1) and peer.beacon.lot(1) == peer.beacon.secrets[lot_output(1)]
+    assert peer.choice.drawn_lot == peer.choice.drawn_canary_seed
+    assert world.job.shown_lots is world.job.shown_canary_seeds
+    assert result.publication.lots is result.publication.canary_seeds
+    assert batch_seed(b"", 5, 7).maker == 7

@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 
 from simdfl.errors import UserError
 from simdfl.scenario import Scenario, load, loads, scenario_digest, show
-from simdfl.scenario.contract_terms import assumed_liars
+from simdfl.scenario.contract_terms import assumed_byzantine
 
 SCENARIOS = Path(__file__).parents[2] / "scenarios"
 SHIPPED = sorted(SCENARIOS.glob("*.yaml"))
@@ -49,7 +49,7 @@ def test_shipped_jobs_withstand_their_liars(path):
     """Else the protocol promises nothing for them, and no audit derives their runs."""
     scenario = load(path).scenario
     if scenario.protocol.name == "verified":
-        assert scenario.byzantine_count <= assumed_liars(scenario, scenario.peers.count)
+        assert scenario.byzantine_count <= assumed_byzantine(scenario, scenario.peers.count)
 
 
 def test_thirty_percent_is_what_it_says():

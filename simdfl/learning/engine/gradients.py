@@ -514,7 +514,7 @@ class GradientEngine:
     def _lane(self, seed: bytes, params: Vector | int) -> int:
         """Return the contributor's lane; if nobody recomputes the gradient, the next free one on its device."""
         if isinstance(seed, BatchSeed) and not (self.own_states or self._cohorts):
-            return seed.maker % self.model.lanes
+            return seed.contributor % self.model.lanes
         place = 0
         if isinstance(self._states, OwnStates) and isinstance(params, int):
             place = self._states.place(params)

@@ -1,6 +1,6 @@
 """Updates under local noise, which stand in for those of the gradient engine.
 
-Batches and noise come from their maker's secrets, never from the public seed alone. Every release has draws of
+Batches and noise come from their peer's secrets, never from the public seed alone. Every release has draws of
 its own, even where a protocol names one batch twice: equal noise would cancel in the difference of two updates.
 """
 
@@ -101,9 +101,9 @@ class LocalNoise(ABC):
         self._alive: WeakValueDictionary[object, PrivateUpdate] = WeakValueDictionary()
 
     def release(self, state: bytes, seed: BatchSeed) -> None:
-        """Count an update that its maker is about to compute and use."""
+        """Count an update that its peer is about to compute and use."""
         self._latest[seed] = self._number(seed, None), state
-        insort(self._steps[seed.maker], seed.step)
+        insort(self._steps[seed.contributor], seed.step)
 
     def released(self, peer: int) -> list[int]:
         """Return the step of each update that a peer has released, ascending."""
@@ -137,7 +137,7 @@ class LocalNoise(ABC):
     def _ask(self, asked: _Request) -> PrivateUpdate: ...
 
     def _stream(self, name: str, seed: BatchSeed, number: int) -> np.random.Generator:
-        return self._secrets_of(seed.maker).stream(name, seed.hex(), number)
+        return self._secrets_of(seed.contributor).stream(name, seed.hex(), number)
 
 
 class ByClient(LocalNoise):
@@ -172,7 +172,7 @@ class BySample(LocalNoise):
         self._pending: WeakValueDictionary[int, _Round] = WeakValueDictionary()
 
     def batches(self, seed: BatchSeed, population: np.ndarray, number: int = 0) -> list[np.ndarray]:
-        """Return the samples of each local step of a release, out of its maker's `population` (k,)."""
+        """Return the samples of each local step of a release, out of its peer's `population` (k,)."""
         size, rng = len(population), self._stream("dp-batch", seed, number)
         rate = expected_batch(self._engine, size) / size
         return [population[rng.random(size) < rate] for _ in range(self._engine.batching.steps(size))]

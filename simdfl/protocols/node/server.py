@@ -87,7 +87,7 @@ class NodeServer(NodePeer):
             or (training.engine.computed_together == 1 and not training.engine.gains_by_threads)
         ):
             return
-        if seed == job.batch_seed(self.step, 0, seed.maker) and np.array_equal(weights, self.state.params):
+        if seed == job.batch_seed(self.step, 0, seed.contributor) and np.array_equal(weights, self.state.params):
             seeds = [job.batch_seed(self.step, 0, client) for client in job.cohort(self.step)]
             self._announced = (
                 self.step,

@@ -37,10 +37,10 @@ A first reading needs none of them. ``arithmetic`` and ``stretches`` handle non-
 code: ``deviations`` adds attacks and faults to them, and ``observed`` the records for result tables. All see the
 world only through the ports in :mod:`simdfl.peers.ports`.
 
-Some identifiers use short words: ``liars`` is the bound b on Byzantine peers, a ``maker`` is a gradient's
-contributor, a ``root`` a Merkle commitment, a ``suspect`` a challenged peer, a ``case`` a dispute, a ``judge`` a
-voter in it, and a ``lot`` a canary's secret seed. A ``seated`` peer is in the active set; it is ``at_work``
-unless it is suspended (``resting``).
+Some identifiers use short words: ``b`` is the bound on Byzantine peers, a ``root`` a Merkle commitment, a
+``suspect`` a challenged peer, a ``case`` a dispute, and a ``judge`` a voter in it. A ``seated`` peer is in the
+active set; it is ``at_work`` unless it is suspended (``resting``). The contracts, whose interface is fixed, call
+b ``liars``, and all peers that have committed to a gradient, on probation or not, ``makers``.
 
 ``docs/protocol/protocol.md`` has the threat model, the invariants and the attacks that they prevent.
 
@@ -285,7 +285,7 @@ class VerifiedPeer(Member):
         if not (yield from self.exchange.fetch(record, counted)):
             return None
         yield self.spend("aggregation", self.durations.clipping_s(len(counted)))
-        roots = [self.history.roots[record.step][maker] for maker in counted]
+        roots = [self.history.roots[record.step][contributor] for contributor in counted]
         return self.job.aggregate(roots, lambda: self.arrived_gradients(record.step, counted))
 
     def take_sum(self, record: StepRecord) -> Life:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import numpy as np
 
-from contracts_model.draw import is_canary, lot_output
+from contracts_model.draw import canary_output, is_canary
 from contracts_model.formats import remainder_hash
 from simdfl.crypto.encoding import same_bits
 from simdfl.errors import UserError
@@ -19,6 +19,7 @@ from simdfl.protocols.verified.disputes.evidence import showing_all_s
 from simdfl.protocols.verified.disputes.stretches import Place
 from simdfl.protocols.verified.job import Gradient, LeftOut, StepRecord
 from simdfl.protocols.verified.peer import Member
+from simdfl.releases.old_names import renamed
 
 
 class Choice:
@@ -39,7 +40,7 @@ class Choice:
         """Return the gradient to commit to: the behaviour's choice, or occasionally a canary.
 
         Canaries expose lazy validators. Whether a gradient is one follows from the output that opened the step
-        and from the *lot*: the peer's secret for the output after next, which validators learn only after
+        and from its seed: the peer's secret for the output after next, which validators learn only after
         attesting.
         """
         peer, job, me = self._peer, self._peer.job, self._peer.index
@@ -49,21 +50,21 @@ class Choice:
         if chosen.ndim != 1 or not len(chosen):
             raise UserError(f"adversary: gradient() must return a vector (d,), got shape {chosen.shape}")
         before = self.left_out_before(record.step)
-        lot = None
+        canary_seed = None
         if same_bits(chosen, owed):  # only correct gradients become canaries
-            lot = self.drawn_lot(turn, record)
-            gradient, left_out = job.owed(record, me, me, before, lot)
+            canary_seed = self.drawn_canary_seed(turn, record)
+            gradient, left_out = job.owed(record, me, me, before, canary_seed)
         else:
             gradient, left_out = job.pack(chosen, before)
             gradient = job.bind_sketch(gradient, record.randomness)
-        if lot is not None:
+        if canary_seed is not None:
             peer.planted.add(record.step)
-            chosen = job.gradient(record, me, me, lot=lot)
+            chosen = job.gradient(record, me, me, canary_seed=canary_seed)
         if job.shows_rounds:
-            gradient = self._bind_round(record, chosen, gradient, lot)
+            gradient = self._bind_round(record, chosen, gradient, canary_seed)
         return self.bind_left_out(turn, gradient, left_out) if left_out else gradient
 
-    def drawn_lot(self, turn: Turn, record: StepRecord) -> int | None:
+    def drawn_canary_seed(self, turn: Turn, record: StepRecord) -> int | None:
         """Return the peer's canary seed if it calls for a canary in this step, else None.
 
         A challenged peer skips canaries if disclosing evidence takes longer than a block: new disputes could open
@@ -74,16 +75,16 @@ class Choice:
             return None
         if peer.history.cases_against(peer.index) and showing_all_s(peer) > peer.chain.block_time_s:
             return None
-        lot = self._beacon.lot(record.step) if lot_output(record.step) <= terms.steps else None
+        canary_seed = self._beacon.canary_seed(record.step) if canary_output(record.step) <= terms.steps else None
         permille = terms.canary_permille if self._peer.behaviour.plants(turn) else 0
-        if lot is None or not is_canary(terms.run, record.randomness, record.step, lot, permille):
+        if canary_seed is None or not is_canary(terms.run, record.randomness, record.step, canary_seed, permille):
             return None
-        return lot
+        return canary_seed
 
     def left_out_before(self, step: int) -> bytes:
         """Return the error-feedback residual of the own previous update, as committed on chain."""
         peer = self._peer
-        earlier = peer.history.posted_before(peer.index, step)
+        earlier = peer.history.posted_before(step, peer.index)
         return b"" if earlier not in peer.left_out else peer.left_out[earlier].content
 
     def bind_left_out(self, turn: Turn, gradient: Gradient, left_out: bytes) -> Gradient:
@@ -97,12 +98,16 @@ class Choice:
         peer.left_out[turn.step] = LeftOut(left_out, gradient.path(peer.job.terms.run, turn.step, peer.index))
         return gradient
 
-    def _bind_round(self, record: StepRecord, sent: np.ndarray, gradient: Gradient, lot: int | None) -> Gradient:
+    def _bind_round(
+        self, record: StepRecord, sent: np.ndarray, gradient: Gradient, canary_seed: int | None
+    ) -> Gradient:
         """Return the update bound to its round's checkpoints; the last is whatever the behaviour sent."""
         peer = self._peer
-        places = peer.job.round(record, peer.index, peer.index, lot)
+        places = peer.job.round(record, peer.index, peer.index, canary_seed)
         if not same_bits(sent, places[-1].moved):
             places = [*places[:-1], Place(bounded(sent))]
         peer.rounds[record.step] = places
         hashes = (place.hash for place in places[1:])
         return Gradient(gradient.content, (*gradient.bound, *hashes))
+
+    drawn_lot = renamed("drawn_canary_seed")

@@ -77,21 +77,21 @@ class Exchange:
         """Request the gradients that an outage has lost from their contributors, who may be the only holders."""
         peer, step = self._peer, record.step
         under_way = peer.transport.downloads(TOPIC, step)
-        for maker in peer.missing_gradients(step, record.contributors):
-            if maker not in under_way:
-                self._requests.ask(maker, "WANT", TOPIC, step, maker)
+        for contributor in peer.missing_gradients(step, record.contributors):
+            if contributor not in under_way:
+                self._requests.ask(contributor, "WANT", TOPIC, step, contributor)
 
     def _forget(self, is_past: IsPast) -> None:
         self._has_room = {step: room for step, room in self._has_room.items() if not is_past(TOPIC, step)}
 
-    def _is_expected(self, step: int, maker: int, size_bytes: int) -> bool:
+    def _is_expected(self, step: int, contributor: int, size_bytes: int) -> bool:
         """Return whether to admit a gradient: it is current, or this peer will aggregate or check it.
 
         Rejecting all others stops a bandwidth DoS with valid gradients saved up over many steps.
         """
-        if not self._is_posted(step, maker, size_bytes):
+        if not self._is_posted(step, contributor, size_bytes):
             return False
-        return self.will_use(step) or self._peer.history.may_ask(self._peer.index, maker, step)
+        return self.will_use(step) or self._peer.history.may_ask(self._peer.index, contributor, step)
 
     def will_use(self, step: int) -> bool:
         """Return whether this peer is going to make a step's update, and has room to download it."""
@@ -128,16 +128,16 @@ class Exchange:
         """Return whether other peers still store the gradients of a step."""
         return step >= self._peer.oldest_kept(self._peer.newest_step)
 
-    def _is_posted(self, step: int, maker: int, size_bytes: int) -> bool:
-        return maker in self._peer.history.roots.get(step, ()) and size_bytes <= self._size_bytes
+    def _is_posted(self, step: int, contributor: int, size_bytes: int) -> bool:
+        return contributor in self._peer.history.roots.get(step, ()) and size_bytes <= self._size_bytes
 
-    def _fits(self, step: int, maker: int, message: Message) -> bool:
+    def _fits(self, step: int, contributor: int, message: Message) -> bool:
         """Return whether a message holds the gradient that its contributor committed to."""
         content = message.content
-        if type(content) is not Gradient or not self._is_posted(step, maker, message.payload_bytes):
+        if type(content) is not Gradient or not self._is_posted(step, contributor, message.payload_bytes):
             return False
-        job, posted = self._peer.job, self._peer.history.roots[step][maker]
-        return job.is_well_formed(content) and content.root(job.terms.run, step, maker) == posted
+        job, posted = self._peer.job, self._peer.history.roots[step][contributor]
+        return job.is_well_formed(content) and content.root(job.terms.run, step, contributor) == posted
 
     def send(self, record: StepRecord, gradient: Gradient) -> None:
         """Send the own gradient to all who follow the job, starting with the next peer by index.
@@ -177,20 +177,20 @@ class Exchange:
         included. Once most have arrived, the rest are requested from other peers, in case a contributor withheld
         its gradient selectively.
         """
-        peer, makers, liars = self._peer, record.contributors, self._peer.liars
-        began_s, latest_s = peer.env.now, peer.latest_s() - peer.durations.hashing_s(len(makers))
+        peer, contributors, b = self._peer, record.contributors, self._peer.byzantine_bound
+        began_s, latest_s = peer.env.now, peer.latest_s() - peer.durations.hashing_s(len(contributors))
         if began_s < self._reconnected_s + peer.chain.pause_s:  # it has missed the lock
             self._ask_contributors(record)
-        yield self._wait(record.step, min(2 * liars + 1, len(makers) - liars), latest_s)
+        yield self._wait(record.step, min(2 * b + 1, len(contributors) - b), latest_s)
         asks_s = began_s + max(
             STRAGGLER_FACTOR * (peer.env.now - began_s), FIRST_REQUEST_PAUSES * peer.chain.pause_s
         )
-        yield self._wait(record.step, makers, min(asks_s, latest_s))
-        yield from self.fetch(record, makers, latest_s)
+        yield self._wait(record.step, contributors, min(asks_s, latest_s))
+        yield from self.fetch(record, contributors, latest_s)
         if peer.job.terms.pause_s:
             yield from self._await_enough(record)
-        missing = peer.missing_gradients(record.step, makers)
-        yield peer.spend("hash", peer.durations.hashing_s(len(makers) - len(missing)))
+        missing = peer.missing_gradients(record.step, contributors)
+        yield peer.spend("hash", peer.durations.hashing_s(len(contributors) - len(missing)))
         return missing
 
     def _await_enough(self, record: StepRecord) -> Life:
@@ -198,22 +198,24 @@ class Exchange:
 
         If the phase has its quorum without this peer, its deadline holds.
         """
-        peer, step, makers, terms = self._peer, record.step, record.contributors, self._peer.job.terms
+        peer, step, contributors, terms = self._peer, record.step, record.contributors, self._peer.job.terms
         search, asks_s, pauses = Search(), 0.0, backoff(peer.chain.pause_s, terms.reveal_s)
         until_s = peer.env.now + terms.reveal_s + terms.pause_s / QUARTERS
-        while peer.phase[:2] == (Phase.REVEAL, step + 1) and (missing := peer.missing_gradients(step, makers)):
+        while peer.phase[:2] == (Phase.REVEAL, step + 1) and (
+            missing := peer.missing_gradients(step, contributors)
+        ):
             now_s, look_s = peer.env.now, max(peer.chain.pause_s, terms.reveal_s / LOOKS)
             if peer.transport.is_offline:
                 until_s += look_s
             else:
-                is_short = len(makers) - len(missing) <= 2 * peer.liars < len(makers)
+                is_short = len(contributors) - len(missing) <= 2 * peer.byzantine_bound < len(contributors)
                 is_due = now_s >= until_s or (now_s >= peer.latest_s() and peer.chain.storage.has_quorum())
                 if is_due or not (is_short or self._overdue(step, missing, inf) != missing):
                     return
                 if now_s >= asks_s:
                     self._ask_contributors(record)
                     asks_s = max(self._ask(record, search, missing), now_s + next(pauses))
-            yield self._wait(step, makers, now_s + look_s)
+            yield self._wait(step, contributors, now_s + look_s)
 
     def _wait(self, step: int, need: int | Sequence[int], until_s: float) -> Event:
         """Wait for gradients; stop if the step ends without this peer, which may have rejected them."""
@@ -221,7 +223,7 @@ class Exchange:
         arrived = inbox.collect(TOPIC, step, need, until_s)
         return arrived if self._is_awaited(step) else arrived | inbox.collect("chain:StepOpened", step + 1, 1)
 
-    def fetch(self, record: StepRecord, makers: Sequence[int], until_s: float = inf) -> Life:
+    def fetch(self, record: StepRecord, contributors: Sequence[int], until_s: float = inf) -> Life:
         """Fetch the missing gradients; return whether all have arrived in the end.
 
         A majority holds each included gradient and stores it for the dispute window, so asking peers one after
@@ -230,7 +232,7 @@ class Exchange:
         peer, step = self._peer, record.step
         return fetch(
             peer.env,
-            missing=partial(peer.missing_gradients, step, makers),
+            missing=partial(peer.missing_gradients, step, contributors),
             ask=partial(self._ask, record, Search(until_s=until_s)),
             arrival=partial(peer.inbox.collect, TOPIC, step),
             gives_up=lambda: peer.over.triggered or not self._is_kept(step),
@@ -249,16 +251,16 @@ class Exchange:
             return peer.env.now + peer.chain.pause_s
         if peer.has_gradients_at_s > peer.env.now and not self._is_awaited(record.step):
             return peer.has_gradients_at_s  # they may be in transit
-        for maker in self._overdue(record.step, missing, search.until_s):
-            if (maker, is_over) not in search.orders:
-                search.orders[maker, is_over] = self._whom_to_ask(record, maker, is_over)
-            for holder in islice(search.orders[maker, is_over], search.at_once):
-                self._requests.ask(holder, "WANT", TOPIC, record.step, maker)
+        for contributor in self._overdue(record.step, missing, search.until_s):
+            if (contributor, is_over) not in search.orders:
+                search.orders[contributor, is_over] = self._whom_to_ask(record, contributor, is_over)
+            for holder in islice(search.orders[contributor, is_over], search.at_once):
+                self._requests.ask(holder, "WANT", TOPIC, record.step, contributor)
         answers_s = len(missing) * peer.receiving_s(self._size_bytes)
         answer_s = max(peer.sending_s(self._size_bytes), peer.connection_s(self._size_bytes))
         pause_s = max(peer.chain.pause_s, 2.0 * answer_s, answers_s)
         if is_over and 2 * search.at_once * answers_s <= pause_s / ANSWERING_SLOWDOWN:
-            search.at_once = min(2 * search.at_once, peer.liars + 1)
+            search.at_once = min(2 * search.at_once, peer.byzantine_bound + 1)
         return peer.env.now + pause_s
 
     def _overdue(self, step: int, missing: Sequence[int], until_s: float) -> list[int]:
@@ -273,15 +275,15 @@ class Exchange:
         )
         exchange_s += peer.connection_s(self._size_bytes)
         patience_s = min(exchange_s + peer.chain.pause_s, (until_s - peer.env.now) / 2.0)
-        return [maker for maker in missing if needs_s.get(maker, inf) > patience_s]
+        return [contributor for contributor in missing if needs_s.get(contributor, inf) > patience_s]
 
-    def _whom_to_ask(self, record: StepRecord, maker: int, is_over: bool) -> Iterator[int]:
+    def _whom_to_ask(self, record: StepRecord, contributor: int, is_over: bool) -> Iterator[int]:
         """Return the endless sequence of peers to ask for a gradient.
 
         Once the step is over, peers that reported on chain that they hold it come first. The order is secret, so
         the adversary cannot place its gradients with the peers that are asked last.
         """
         self._searches += 1
-        holders = self._peer.history.holders(record.step, maker) if is_over else set()
-        others = self._peer.shuffled(set(record.at_work) - {maker}, "ask for gradients", self._searches)
+        holders = self._peer.history.holders(record.step, contributor) if is_over else set()
+        others = self._peer.shuffled(set(record.at_work) - {contributor}, "ask for gradients", self._searches)
         return cycle(sorted(others, key=lambda other: other not in holders))

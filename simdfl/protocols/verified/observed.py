@@ -72,9 +72,9 @@ class ObservedChecker(Checker):
 class ObservedEvidence(Evidence):
     """Keeps disclosed canary seeds for auditors, and counts the private samples that this peer discloses."""
 
-    def _take_lot(self, step: int, canary: int, shown: object) -> bool:
-        if is_dealt := super()._take_lot(step, canary, shown):
-            self._peer.job.shown_lots[step, canary] = shown
+    def _take_canary_seed(self, step: int, canary: int, shown: object) -> bool:
+        if is_dealt := super()._take_canary_seed(step, canary, shown):
+            self._peer.job.shown_canary_seeds[step, canary] = shown
         return is_dealt
 
     def _send(self, step: int, whom: int, what: str, content: Any) -> None:

@@ -10,7 +10,7 @@ import numpy as np
 from simpy.events import Event
 
 from contracts_model import Phase
-from contracts_model.draw import lot_output
+from contracts_model.draw import canary_output
 from contracts_model.terms import ENDED
 from simdfl.chain.history import SeenPhase
 from simdfl.crypto.hashing import digest
@@ -37,6 +37,7 @@ from simdfl.protocols.training import ModelState
 from simdfl.protocols.verified.disputes.stretches import Place
 from simdfl.protocols.verified.durations import Durations
 from simdfl.protocols.verified.job import Gradient, Job, LeftOut, StepRecord
+from simdfl.releases.old_names import renamed
 
 TOTAL = "SUM TOTAL"
 AGGREGATE = "SUM AGGREGATE"
@@ -125,7 +126,7 @@ class Member(Peer):
             del self.records[step]
             self.own_gradients.pop(step, None)
             self.rounds.pop(step, None)
-        before = {history.posted_before(self.index, step) for step in (oldest, *disputed)}
+        before = {history.posted_before(step, self.index) for step in (oldest, *disputed)}
         self.left_out = {step: rest for step, rest in self.left_out.items() if step >= oldest or step in before}
         of_chain = ("Locked", "StepOpened", "Phase", "StateAgreed", "Withheld", "Paused", "Summed")
         by_step = ("GRADIENT", "SHOWN", "STATE", "SUM", *(f"chain:{event}" for event in of_chain))
@@ -149,15 +150,15 @@ class Member(Peer):
             for neighbour in self.transport.neighbours():
                 self.transport.send(message, neighbour)
 
-    def arrived_gradients(self, step: int, makers: Sequence[int]) -> list[Gradient]:
+    def arrived_gradients(self, step: int, contributors: Sequence[int]) -> list[Gradient]:
         """Return the gradients of these contributors, which must have arrived."""
         arrived = self.inbox.peek("GRADIENT", step)
-        return [arrived[maker].content for maker in makers]
+        return [arrived[contributor].content for contributor in contributors]
 
-    def missing_gradients(self, step: int, makers: Sequence[int]) -> list[int]:
+    def missing_gradients(self, step: int, contributors: Sequence[int]) -> list[int]:
         """Return those of the contributors whose gradients have not arrived."""
         arrived = self.inbox.peek("GRADIENT", step)
-        return [maker for maker in makers if maker not in arrived]
+        return [contributor for contributor in contributors if contributor not in arrived]
 
     def missing_bytes(self, step: int) -> list[int]:
         """Return the size of each message that this peer must still fetch for a step's update."""
@@ -172,20 +173,23 @@ class Member(Peer):
 
         Excluding distrusted peers keeps one that withholds evidence from poisoning until its dispute times out.
         """
-        return [*self.history.distrusted, *(maker for maker in contributors if not self.has_data(maker))]
+        return [
+            *self.history.distrusted,
+            *(contributor for contributor in contributors if not self.has_data(contributor)),
+        ]
 
     def has_data(self, peer: int) -> bool:
         """Return whether a peer has committed to its declared private data, if any; honest peers always do."""
         shards = self.job.training.shards
         return shards is None or self.history.shard_roots.get(peer) == shards.roots[peer]
 
-    def has_lot(self, peer: int, step: int) -> bool:
+    def has_canary_seed(self, peer: int, step: int) -> bool:
         """Return whether a peer dealt its canary seed for a step before that step's batches were known.
 
         A later seed would let a Byzantine peer choose its error, or decide after validator sampling whether its
         gradient counts as a canary.
         """
-        epoch = lot_output(step) // self.job.terms.epoch_outputs
+        epoch = canary_output(step) // self.job.terms.epoch_outputs
         return self.history.unlocked_when_dealt.get((epoch, peer), step + 1) <= step
 
     # ---- how long things take
@@ -233,7 +237,7 @@ class Member(Peer):
     # ---- the chain
 
     @property
-    def liars(self) -> int:
+    def byzantine_bound(self) -> int:
         """The contracts' current bound b on the number of Byzantine peers."""
         return self.chain.storage.liars()
 
@@ -429,3 +433,6 @@ class Member(Peer):
         return Turn(
             record.step, self.index, tuple(record.at_work), tuple(contributors), gradient_of, foresight, ask
         )
+
+    liars = renamed("byzantine_bound")
+    has_lot = renamed("has_canary_seed")

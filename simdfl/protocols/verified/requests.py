@@ -114,9 +114,9 @@ class Requests:
         """Relay messages received on `topic` to peers that request them by step and author."""
 
         def give(step: int, asker: int, asked: Message) -> None:
-            arrived, maker = self._peer.inbox.peek(topic, step), asked.content
-            if type(maker) is int and maker in arrived:
-                self.answer(asker, arrived[maker])
+            arrived, contributor = self._peer.inbox.peek(topic, step), asked.content
+            if type(contributor) is int and contributor in arrived:
+                self.answer(asker, arrived[contributor])
 
         self.serve(request, give)
 

@@ -55,7 +55,7 @@ class Block:
 def _plain(name: str, value: Any, n_peers: int) -> Any:
     if not isinstance(value, bytes):
         return value
-    if name in MASKS:  # a liar's can name millions of peers that do not exist
+    if name in MASKS:  # an attacker's can name millions of peers that do not exist
         return [peer for peer in read_mask(value[: n_peers // 8 + 1]) if peer < n_peers]
     return [tuple(draw) for draw in read_draws(value)] if name == "draws" else value.hex()
 

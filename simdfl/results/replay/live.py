@@ -98,11 +98,11 @@ def about_world(world: World, title: str = "") -> About:
     """Return what is known of a run before it begins."""
     scenario = world.scenario
     setting, turns = setting_of(scenario), {turn.peer: turn for turn in scenario.turns}
-    liars = {peer for peer, turn in turns.items() if begins_to_lie(turn)}
+    turned = {peer for peer, turn in turns.items() if begins_to_lie(turn)}
     peers = [
         {
             "role": role,
-            "byzantine": peer in liars or peer not in world.honest,
+            "byzantine": peer in turned or peer not in world.honest,
             "became": turns[peer].becomes if peer in turns else None,
             "turned_step": turns[peer].step if peer in turns else None,
         }

@@ -199,7 +199,9 @@ def stack(axes: Axes, data: pd.DataFrame, where: str, columns: dict[str, str], f
     """
     right, left, places = np.zeros(len(data)), np.zeros(len(data)), [str(place) for place in data[where]]
     if "byzantine" in data:
-        places = [f"{place} B" if liar else place for place, liar in zip(places, data["byzantine"])]
+        places = [
+            f"{place} B" if is_byzantine else place for place, is_byzantine in zip(places, data["byzantine"])
+        ]
     for column, name in columns.items():
         values = np.nan_to_num(factor * data[column].to_numpy(dtype=float))
         starts = np.where(values < 0.0, left, right)

@@ -13,7 +13,10 @@ import numpy as np
 from simdfl.chain.block import Block
 from simdfl.chain.transaction import Receipt
 from simdfl.crypto.encoding import Writer, canonical_float32
+from simdfl.releases.old_modules import moved_from
 from simdfl.support.canonical import canonical_json
+
+__getattr__ = moved_from(__name__)
 
 if TYPE_CHECKING:
     from simdfl.protocols.verified.beacon.state import ShownSecret
@@ -51,28 +54,30 @@ def write_publication(folder: Path, result: RunResult) -> None:
     if publication.headers:
         (folder / "headers.bin").write_bytes(b"".join(publication.headers))
         write_records(folder / "sketches.bin", publication.sketches)
-    if publication.lots:
-        write_lines(folder / "lots.jsonl.gz", (lot_record(*lot) for lot in publication.lots.items()))
+    if publication.canary_seeds:
+        write_lines(
+            folder / "lots.jsonl.gz", (canary_seed_record(*shown) for shown in publication.canary_seeds.items())
+        )
 
 
-def lot_record(slot: tuple[int, int], lot: ShownSecret) -> dict[str, Any]:
+def canary_seed_record(slot: tuple[int, int], shown: ShownSecret) -> dict[str, Any]:
     """Return the secret that tells whether a peer had to plant an error in a step, and what proves it."""
-    step, maker = slot
+    step, contributor = slot
     return {
         "step": step,
-        "maker": maker,
-        "secret": lot.secret.to_bytes(32, "big").hex(),
-        "transcript": lot.transcript_digest.hex(),
-        "commitment": lot.commitment.hex(),
-        "path": [node.hex() for node in lot.path],
+        "maker": contributor,
+        "secret": shown.secret.to_bytes(32, "big").hex(),
+        "transcript": shown.transcript_digest.hex(),
+        "commitment": shown.commitment.hex(),
+        "path": [node.hex() for node in shown.path],
     }
 
 
 def write_records(path: Path, records: Iterable[tuple[int, int, bytes]]) -> None:
-    """Write what is known of steps and makers, one record after the other."""
+    """Write what is known of steps and contributors, one record after the other."""
     with path.open("wb") as file:
-        for step, maker, content in records:
-            file.write(Writer().u64(step).u32(maker).raw(content).done())
+        for step, contributor, content in records:
+            file.write(Writer().u64(step).u32(contributor).raw(content).done())
 
 
 def write_json(path: Path, value: dict[str, Any]) -> None:

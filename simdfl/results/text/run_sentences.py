@@ -7,6 +7,7 @@ from decimal import Context
 from itertools import chain
 from typing import Any
 
+from simdfl.releases.old_modules import moved_from
 from simdfl.results.metrics.overhead import why_times_mislead
 from simdfl.results.metrics.run_overhead import lead_sentence
 from simdfl.results.metrics.tokens import mean_net_tokens
@@ -21,7 +22,9 @@ from simdfl.results.text.privacy import privacy_sentence
 from simdfl.results.text.rollback import rollback_sentence
 from simdfl.units import format_wei
 
-Maker = Callable[[RunTables], str]
+__getattr__ = moved_from(__name__)
+
+SentenceWriter = Callable[[RunTables], str]
 
 
 def headline(tables: RunTables) -> str:
@@ -50,9 +53,9 @@ def leading(tables: RunTables) -> list[str]:
     )
 
 
-def by_topic(tables: RunTables, but: Collection[Maker] = ()) -> dict[str, list[str]]:
-    """Return by heading the sentences of all makers `but` some; a topic without any is left out."""
-    makers: dict[str, tuple[Maker, ...]] = {
+def by_topic(tables: RunTables, but: Collection[SentenceWriter] = ()) -> dict[str, list[str]]:
+    """Return by heading the sentences of all writers `but` some; a topic without any is left out."""
+    writers: dict[str, tuple[SentenceWriter, ...]] = {
         "Set-up": (setting_sentence, bottleneck_sentence, exchange_sentence, speed_up_sentence),
         "Peers": (
             *(removal_sentence, rollback_sentence, acts_sentence),
@@ -62,7 +65,7 @@ def by_topic(tables: RunTables, but: Collection[Maker] = ()) -> dict[str, list[s
         "Guarantees": (checks_sentence, assurance_sentence, privacy_sentence, leakage_sentence),
     }
     topics = {}
-    for heading, own in makers.items():
+    for heading, own in writers.items():
         topics[heading] = list(filter(None, (make(tables) for make in own if make not in but)))
     return {heading: said for heading, said in topics.items() if said}
 

@@ -49,7 +49,9 @@ def let_peers_meddle(world: World) -> None:
     if world.chain is None:
         return
     if isinstance(world.chain, PeerChannel):
-        world.chain.liars = {peer.index: peer.behaviour for peer in world.peers if peer.behaviour.accomplices()}
+        world.chain.attackers = {
+            peer.index: peer.behaviour for peer in world.peers if peer.behaviour.accomplices()
+        }
     behaviours = [peer.behaviour for peer in world.peers]
     addresses = [peer.keypair.address for peer in world.peers]
     proposes = overrides(behaviours, "includes", "front_runs", "puts_last")

@@ -144,7 +144,7 @@ class Turns:
             if isinstance(change.behaviour, Byzantine):
                 self._coalition.admit([change.peer], self._group_for(change))
                 world.honest -= {change.peer}
-                world.observer.note_liar(change.peer)
+                world.observer.note_byzantine(change.peer)
         for change in due:
             world.peers[change.peer].become(change.behaviour)
             factor = change.behaviour.link_factor()

@@ -18,6 +18,7 @@ from simdfl.learning.poison import Records
 from simdfl.peers.tally import UpdateTally
 from simdfl.protocols.events import PeerPenalised, PeerRemoved, StepFinished
 from simdfl.protocols.training import ModelState, Training
+from simdfl.releases.old_names import renamed
 from simdfl.simulation.recording.meter import COSTS, Meter
 from simdfl.simulation.recording.result import Row
 from simdfl.simulation.recording.sent_gradients import SentGradients
@@ -137,7 +138,7 @@ class Observer:
             self._on_contract(now_s, event)
             self._event_before = event
 
-    def note_liar(self, peer: int) -> None:
+    def note_byzantine(self, peer: int) -> None:
         """Count a peer as Byzantine from now on."""
         self._turned_byzantine.add(peer)
 
@@ -324,3 +325,5 @@ class Observer:
             if row["finished_s"] > later["finished_s"]:
                 row |= {key: later[key] for key in ("finished_s", *COSTS) if key in later}
         return rows
+
+    note_liar = renamed("note_byzantine")

@@ -16,14 +16,14 @@ class PersonalModels:
     def __init__(self, honest: Collection[int], rng: Rng) -> None:
         self._honest = honest
         self._rng = rng
-        self._lots: dict[bytes, int] = {}
+        self._tickets: dict[bytes, int] = {}
         self.by_client: dict[int, np.ndarray] = {}
 
     def note(self, client: int, weights: np.ndarray) -> None:
         """Take a client's newest weights (d,)."""
         if client not in self._honest:
             return
-        self._lots[self._rng.key("tested-client", client)] = client
+        self._tickets[self._rng.key("tested-client", client)] = client
         self.by_client[client] = weights
-        if len(self._lots) > TESTED_PEERS:
-            del self.by_client[self._lots.pop(max(self._lots))]
+        if len(self._tickets) > TESTED_PEERS:
+            del self.by_client[self._tickets.pop(max(self._tickets))]

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 
 import numpy as np
 
-from contracts_model.draw import lot_output
+from contracts_model.draw import canary_output
 from contracts_model.merkle import merkle_path
 from simdfl.crypto.encoding import canonical_float32
 from simdfl.protocols.training import ModelState, Training
@@ -15,6 +15,7 @@ from simdfl.protocols.verified import VerifiedPeer
 from simdfl.protocols.verified.beacon.state import ShownSecret
 from simdfl.protocols.verified.job import Gradient, Job, LeftOut, StepRecord
 from simdfl.protocols.verified.partitioned.messages import PART
+from simdfl.releases.old_names import renamed
 from simdfl.simulation.recording.spool import Spool
 
 
@@ -26,7 +27,7 @@ class Publication:
     ``exceptions`` are gradients that differ from the honest one: step, contributor, canonical bytes. Every
     peer receives them. Those of private data stay unpublished, as they leak samples.
     ``remainders`` are disclosed error-feedback residuals: step, contributor, sibling hash, bytes.
-    ``lots`` are the canaries' secret seeds with their proofs, by step and contributor.
+    ``canary_seeds`` are the canaries' secret seeds with their proofs, by step and contributor.
     ``headers`` are those of accepted sums. Of their invalid gradients, honest peers have only the first
     ``sketches``: step, contributor, sketch and sibling hash.
     ``last_block`` is the hash of the block with which an anchor has closed the sidechain, if one has.
@@ -36,7 +37,7 @@ class Publication:
     aggregates: Spool[bytes] = field(default_factory=Spool)
     exceptions: Spool[tuple[int, int, bytes]] = field(default_factory=Spool)
     remainders: Spool[tuple[int, int, bytes]] = field(default_factory=Spool)
-    lots: dict[tuple[int, int], ShownSecret] = field(default_factory=dict)
+    canary_seeds: dict[tuple[int, int], ShownSecret] = field(default_factory=dict)
     last_block: bytes = b""
     transactions: str = field(default="", kw_only=True)
     headers: list[bytes] = field(default_factory=list, kw_only=True)
@@ -75,7 +76,7 @@ class Publication:
             if record.header is not None:
                 self.headers.append(record.header.content)
             for contributor, root in peer.history.roots[step].items():
-                is_first = peer.history.posted_before(contributor, step) is None
+                is_first = peer.history.posted_before(step, contributor) is None
                 before = b"" if is_first else self._left_out.get(contributor, b"")
                 if record.header is not None and contributor in record.contributors:
                     if _is_valid_term(job, record, contributor, root, before):
@@ -86,9 +87,9 @@ class Publication:
                     if _is_owed(job, record, contributor, gradient, before):
                         continue
                     self.exceptions.append((step, contributor, b"".join(gradient.parts)))
-                lot = peers[contributor].beacon.show(lot_output(step)) if job.terms.canary_permille else None
-                if lot is not None and peer.beacon.is_dealt(lot_output(step), contributor, lot):
-                    self.lots[step, contributor] = lot
+                seed = peers[contributor].beacon.show(canary_output(step)) if job.terms.canary_permille else None
+                if seed is not None and peer.beacon.is_dealt(canary_output(step), contributor, seed):
+                    self.canary_seeds[step, contributor] = seed
             for contributor, root in peer.history.roots[step].items() if job.training.packing.feedback else ():
                 shown = peers[contributor].left_out.get(step)
                 self._left_out[contributor] = None
@@ -104,12 +105,14 @@ class Publication:
         self.weights = canonical_float32(final.params)
         self.optimiser = training.optimiser.state_bytes(final.opt_state)
         self.members, self.owner, self.latecomers = job.terms.members, job.terms.owner, job.terms.latecomers
-        self.lots = dict(sorted((self.lots | job.shown_lots).items()))
+        self.canary_seeds = dict(sorted((self.canary_seeds | job.shown_canary_seeds).items()))
         settled = self._saved.get(settled_step) if settled_step else training.genesis
         if job.terms.rollback_steps and settled is not None:
             self.settled = canonical_float32(settled.params), training.optimiser.state_bytes(settled.opt_state)
         self._states.clear()
         self._saved.clear()
+
+    lots = renamed("canary_seeds")
 
 
 def _shown_gradients(

@@ -59,10 +59,10 @@ def last_ban(m: int, name: str) -> int:
 
 
 def expected_steps(m: int, n: int = N, b: int = B) -> float:
-    """Return the expected number of draws until the last of b liars among n is caught.
+    """Return the expected number of draws until the last of b attackers among n is caught.
 
-    A Markov chain on the number k of liars left: with P_k(c) the probability that c pairs of one draw are
-    an honest validator and a liar, E_k = (1 + sum_{c > 0} P_k(c) E_{k - c}) / (1 - P_k(0)).
+    A Markov chain on the number k of attackers left: with P_k(c) the probability that c pairs of one draw are
+    an honest validator and an attacker, E_k = (1 + sum_{c > 0} P_k(c) E_{k - c}) / (1 - P_k(0)).
 
     >>> round(expected_steps(1), 2), round(expected_steps(2), 2)
     (37.08, 18.32)
@@ -76,14 +76,14 @@ def expected_steps(m: int, n: int = N, b: int = B) -> float:
     return expected[b]
 
 
-def caught_probabilities(m: int, honest: int, liars: int) -> list[float]:
-    """Return P(c pairs are an honest validator and a liar), c = 0 … m, for m disjoint pairs drawn in order."""
+def caught_probabilities(m: int, honest: int, byzantine: int) -> list[float]:
+    """Return P(c pairs are an honest validator and an attacker), c = 0 … m, for m disjoint ordered pairs."""
     found = [0.0] * (m + 1)
-    for kinds in product((False, True), repeat=2 * m):  # validator, target, validator, …: True is a liar
-        probability, left = 1.0, [honest, liars]
-        for is_liar in kinds:
-            probability *= max(0, left[is_liar]) / max(1, sum(left))
-            left[is_liar] -= 1
+    for kinds in product((False, True), repeat=2 * m):  # validator, target, validator, …: True attacks
+        probability, left = 1.0, [honest, byzantine]
+        for is_byzantine in kinds:
+            probability *= max(0, left[is_byzantine]) / max(1, sum(left))
+            left[is_byzantine] -= 1
         found[sum(u and not v for v, u in zip(kinds[::2], kinds[1::2]))] += probability
     return found
 

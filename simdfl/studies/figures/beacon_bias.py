@@ -108,10 +108,10 @@ def _draws(world: World) -> Iterator[bool]:
     """Yield the outcome of every draw that began while the whole coalition was seated."""
     assert world.chain is not None
     history = world.chain.history
-    liars = set(range(N)) - world.honest
+    byzantine = set(range(N)) - world.honest
     for step in sorted(history.draws):
-        if step > 0 and liars <= set(history.at_work[step - 1]):
-            yield any(u in liars and v not in liars for v, u, _ in history.draws[step])
+        if step > 0 and byzantine <= set(history.at_work[step - 1]):
+            yield any(u in byzantine and v not in byzantine for v, u, _ in history.draws[step])
 
 
 def _interval(hits: int, trials: int) -> dict[str, Any]:

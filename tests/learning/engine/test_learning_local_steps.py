@@ -110,8 +110,8 @@ def test_each_round_leaves_its_own_moments():
 
 
 def test_all_stretches_of_a_round_are_of_its_maker_and_step():
-    seed = stretch_seed(batch_seed(b"", 5, 7, lot=1), 2)
-    assert (seed.step, seed.maker) == (5, 7)
+    seed = stretch_seed(batch_seed(b"", 5, 7, canary_seed=1), 2)
+    assert (seed.step, seed.contributor) == (5, 7)
 
 
 def test_a_gradient_is_stored_for_its_lane():

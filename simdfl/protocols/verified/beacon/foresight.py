@@ -71,10 +71,12 @@ class Foresight:
         history, terms = self._peer.history, self._peer.job.terms
         if value is None or self._output not in history.makers:
             return None
-        at_work, makers = history.at_work[self._output], history.makers[self._output]
-        made, contributed, working = len(makers), len(history.posted[self._output - 1]), len(at_work)
-        count = count_checks(terms.validators, terms.n_founders, made, contributed, working, self._peer.liars)
-        draws = draw_validators(value, at_work, makers, self._output - 1, count)
+        at_work, committers = history.at_work[self._output], history.makers[self._output]
+        made, contributed, working = len(committers), len(history.posted[self._output - 1]), len(at_work)
+        count = count_checks(
+            terms.validators, terms.n_founders, made, contributed, working, self._peer.byzantine_bound
+        )
+        draws = draw_validators(value, at_work, committers, self._output - 1, count)
         return [(draw.validator, draw.suspect) for draw in draws]
 
     def _decrypt(self, dealer: int) -> bytes | None:

@@ -64,7 +64,7 @@ class Recovery:
         Each peer starts with a different dealer, so that a dealing with a single holder spreads quickly.
         """
         peer = self._peer
-        if len(dealers) > peer.liars:
+        if len(dealers) > peer.byzantine_bound:
             yield from peer.chain.sleep(peer.latest_s() - peer.env.now)
         for dealer in peer.shuffled(dealers, "recover", output):
             peer.also(self._recover(dealers.index(dealer), output, dealer))

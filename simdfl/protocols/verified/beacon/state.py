@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cached_property
 
-from contracts_model.draw import lot_output
+from contracts_model.draw import canary_output
 from contracts_model.formats import dealing_context, dealing_leaf
 from contracts_model.merkle import merkle_paths, merkle_root
 from simdfl.crypto.hashing import sha256
@@ -22,6 +22,7 @@ from simdfl.network.flow.shares import ANSWERING_SLOWDOWN
 from simdfl.peers.fetch import backoff, fetch
 from simdfl.protocols.verified.peer import Member
 from simdfl.protocols.verified.requests import Requests
+from simdfl.releases.old_names import renamed
 
 
 @dataclass(frozen=True)
@@ -247,12 +248,12 @@ class Beacon:
 
     # ---- single secrets, which seed canaries
 
-    def lot(self, step: int) -> int | None:
+    def canary_seed(self, step: int) -> int | None:
         """Return the secret seed that decides whether this peer's gradient is a canary, or None.
 
         A secret that was dealt too late is not used: it would not excuse the error.
         """
-        return self.secrets.get(lot_output(step)) if self.peer.has_lot(self.peer.index, step) else None
+        return self.secrets.get(canary_output(step)) if self.peer.has_canary_seed(self.peer.index, step) else None
 
     def show(self, output: int) -> ShownSecret | None:
         """Return the own secret for an output with its Merkle proof, or None if there is none."""
@@ -272,7 +273,7 @@ class Beacon:
     def forget(self) -> None:
         """Drop the dealings of past epochs, except canary seeds that may still be requested."""
         terms, present = self.peer.job.terms, self.peer.newest_epoch
-        needed = {lot_output(step) // terms.epoch_outputs for step in self.peer.records}
+        needed = {canary_output(step) // terms.epoch_outputs for step in self.peer.records}
         past = [epoch for epoch in self.dealt if epoch < present and epoch not in needed]
         if not past:
             return
@@ -282,3 +283,5 @@ class Beacon:
                 self.secrets.pop(output, None)
         self.peer.inbox.forget(("DEALING",), present)
         self.peer.inbox.forget(("SHARE",), present * terms.epoch_outputs * terms.n_peers)
+
+    lot = renamed("canary_seed")

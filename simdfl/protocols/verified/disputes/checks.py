@@ -10,7 +10,7 @@ from __future__ import annotations
 from typing import Any
 
 from contracts_model import Finding
-from contracts_model.draw import is_canary, lot_output
+from contracts_model.draw import canary_output, is_canary
 from simdfl.kernel.actor import Life
 from simdfl.learning.sampling import batch_seed
 from simdfl.parameters import (
@@ -124,10 +124,10 @@ class Checks:
             return Finding.NOT_GUILTY
         return Finding.NEITHER if self._is_right(record, suspect, wide) else Finding.GUILTY
 
-    def compute_again(self, maker: int | None = None) -> Life:
+    def compute_again(self, contributor: int | None = None) -> Life:
         """Spend the time to recompute a gradient, or the sampled segment of a round."""
         peer, job = self._peer, self._peer.job
-        work_s = peer.recomputing_s(job.training.engine, maker) / (
+        work_s = peer.recomputing_s(job.training.engine, contributor) / (
             job.training.stretches if job.shows_rounds else 1
         )
         yield peer.spend("validation", work_s + self._comparing_s())
@@ -139,10 +139,10 @@ class Checks:
         sketches = 2 if self._peer.job.terms.sum_s else 0
         return durations.binding_s(SHOWN_PLACES) + sketches * durations.sketching_s()
 
-    def _is_right(self, record: StepRecord, suspect: int, margin: float, lot: int | None = None) -> bool:
+    def _is_right(self, record: StepRecord, suspect: int, margin: float, canary_seed: int | None = None) -> bool:
         """Return whether `suspect` sent the correct gradient, within `margin` tolerances if any apply.
 
-        With a `lot`, the correct gradient is the canary of that seed. All evidence must have arrived.
+        With a `canary_seed`, the correct gradient is the canary of that seed. All evidence must have arrived.
         """
         peer, job, slot = self._peer, self._peer.job, (record.step, suspect)
         before = self._evidence.left_out_before(*slot)
@@ -150,8 +150,8 @@ class Checks:
             shown = self._evidence.shown(*slot, "STRETCH")
             owed, _ = job.pack(shown.last.moved, before)
             was_sent = self._evidence.shown(*slot, "GRADIENT").parts[: len(owed.parts)] == owed.parts
-            return was_sent and self._is_close(record, suspect, shown, margin, lot)
-        owed, _ = job.owed(record, suspect, peer.index, before, lot)
+            return was_sent and self._is_close(record, suspect, shown, margin, canary_seed)
+        owed, _ = job.owed(record, suspect, peer.index, before, canary_seed)
         if job.arithmetic.shows:
             sent = job.values(self._evidence.shown(*slot, "GRADIENT"))
             return is_within(margin * tolerance(job.arithmetic, job.values(owed)), sent, job.values(owed))
@@ -166,13 +166,15 @@ class Checks:
         is_reported: bool = job.computed.get(key, lambda: header.has_report(place, job.values(owed)))
         return is_reported
 
-    def _is_close(self, record: StepRecord, suspect: int, shown: Stretch, margin: float, lot: int | None) -> bool:
+    def _is_close(
+        self, record: StepRecord, suspect: int, shown: Stretch, margin: float, canary_seed: int | None
+    ) -> bool:
         """Return whether the recomputed segment leads from its disclosed start to its disclosed end.
 
-        With a `lot`, the segment is that of the canary.
+        With a `canary_seed`, the segment is that of the canary.
         """
         job, me, number = self._peer.job, self._peer.index, self._evidence.drawn_stretch_of(record.step, suspect)
-        seed = batch_seed(record.randomness, record.step, suspect, lot)
+        seed = batch_seed(record.randomness, record.step, suspect, canary_seed)
         steps = make_stretch(job.training, job.arithmetic, record.state, seed, me, number, shown.start)
         return is_same_stretch(job.arithmetic, shown.start, shown.end, steps, margin)
 
@@ -190,9 +192,9 @@ class Checks:
         A checker that challenges a canary is slashed. So it must also spare a peer whose seed is not on chain,
         which could still disclose it to the voters.
         """
-        peer, output = self._peer, lot_output(record.step)
+        peer, output = self._peer, canary_output(record.step)
         terms = peer.job.terms
-        if not terms.canary_permille or output > terms.steps or not peer.has_lot(suspect, record.step):
+        if not terms.canary_permille or output > terms.steps or not peer.has_canary_seed(suspect, record.step):
             return False
         if peer.newest_step < output:
             yield from peer.happens("StepOpened", output)
@@ -229,21 +231,21 @@ class Checks:
         The result is ``GUILTY``, ``NEITHER`` for a canary, or ``NOT_SHOWN`` if evidence is unavailable.
         """
         terms = self._peer.job.terms
-        if not terms.canary_permille or lot_output(record.step) > terms.steps:
+        if not terms.canary_permille or canary_output(record.step) > terms.steps:
             return Finding.GUILTY
-        if self._peer.newest_step < lot_output(record.step):
-            yield from self._peer.happens("StepOpened", lot_output(record.step))
-        if not self._peer.has_lot(suspect, record.step):
+        if self._peer.newest_step < canary_output(record.step):
+            yield from self._peer.happens("StepOpened", canary_output(record.step))
+        if not self._peer.has_canary_seed(suspect, record.step):
             return Finding.GUILTY
-        lot = yield from self._lot_of(record.step, suspect, until_s)
-        if lot is None:
+        canary_seed = yield from self._canary_seed_of(record.step, suspect, until_s)
+        if canary_seed is None:
             return Finding.NOT_SHOWN
-        if not is_canary(terms.run, record.randomness, record.step, lot, terms.canary_permille):
+        if not is_canary(terms.run, record.randomness, record.step, canary_seed, terms.canary_permille):
             return Finding.GUILTY
         for needed in (("GRADIENT", "BATCH", "LEFT OUT"), ("STRETCH",)):  # a segment needs the gradient
             if not (yield from self._evidence.get(record.step, suspect, until_s, *needed)):
                 return Finding.NOT_SHOWN
-        was_planted = self._is_right(record, suspect, ACCUSATION_MARGIN, lot)
+        was_planted = self._is_right(record, suspect, ACCUSATION_MARGIN, canary_seed)
         return Finding.NEITHER if was_planted else Finding.GUILTY
 
     def is_visible(self, record: StepRecord, canary: int, margin: float = VISIBLE) -> bool:
@@ -253,12 +255,12 @@ class Checks:
         """
         return not self._is_right(record, canary, margin)
 
-    def _lot_of(self, step: int, canary: int, until_s: float) -> Life:
+    def _canary_seed_of(self, step: int, canary: int, until_s: float) -> Life:
         """Return a peer's canary seed, which is revealed two outputs later; None if it is unavailable.
 
         A peer that was suspended or had left by then has revealed nothing on chain, and must disclose the seed.
         """
-        lot = self._peer.history.secrets[lot_output(step)].get(canary)
-        if lot is None and (yield from self._evidence.get(step, canary, until_s, "LOT")):
-            lot = self._evidence.shown(step, canary, "LOT").secret
-        return lot
+        canary_seed = self._peer.history.secrets[canary_output(step)].get(canary)
+        if canary_seed is None and (yield from self._evidence.get(step, canary, until_s, "LOT")):
+            canary_seed = self._evidence.shown(step, canary, "LOT").secret
+        return canary_seed

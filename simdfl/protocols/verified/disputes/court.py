@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Any
 
 from contracts_model.court import Kind
-from contracts_model.draw import LOT_DELAY, lot_output
+from contracts_model.draw import CANARY_SEED_DELAY, canary_output
 from contracts_model.formats import read_mask
 from contracts_model.terms import Finding
 from simdfl.chain.bidding import dear_blocks
@@ -153,7 +153,7 @@ class Court:
         history, validator, step = self._peer.history, case["suspect"], case["step"]
         draw = next((draw for draw in history.draws[step] if draw.validator == validator), None)
         has_approved = history.attested.get((step, validator)) == Finding.NOT_GUILTY
-        if draw is None or not has_approved or draw.suspect not in history.secrets[lot_output(step - 1)]:
+        if draw is None or not has_approved or draw.suspect not in history.secrets[canary_output(step - 1)]:
             return Finding.NOT_GUILTY
         checked = yield from self._checks.record_of(step - 1)
         if checked is None:
@@ -172,9 +172,9 @@ class Court:
         """
         peer, number = self._peer, case["case"]
         yield from peer.chain.sleep(peer.chain.when_s(hearing["deadline"]) - peer.env.now)
-        lots_open = lot_output(case["step"])
-        if peer.newest_step < lots_open:
-            yield from peer.happens("StepOpened", lots_open)
+        revealing_step = canary_output(case["step"])
+        if peer.newest_step < revealing_step:
+            yield from peer.happens("StepOpened", revealing_step)
         yield from peer.share_duty(
             ("close", number),
             lambda: peer.chain.storage.hearing_ends_s(number) == hearing["deadline"],
@@ -201,7 +201,7 @@ class Court:
 
     def after_step_opened(self, step: int) -> None:
         """Challenge validators that approved a canary of this peer, if its error is detectable."""
-        planted_step = step - LOT_DELAY
+        planted_step = step - CANARY_SEED_DELAY
         checked_step = planted_step + 1
         me, history, record = self._peer.index, self._peer.history, self._peer.records.get(planted_step)
         margin = VISIBLE + ACCUSATION_MARGIN  # so that all voters detect it too

@@ -14,7 +14,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from contracts_model.draw import lot_output
+from contracts_model.draw import canary_output
 from simdfl.crypto.hashing import sha256
 from simdfl.kernel.actor import Life
 from simdfl.learning.partitioning.private_shards import BatchOpening
@@ -89,7 +89,7 @@ class Evidence:
         self._peer, self._beacon, self._requests = peer, beacon, requests
         self._requests.serve("SHOW", self._serve)
         self._take("BATCH", self._is_batch)
-        self._take("LOT", self._take_lot)
+        self._take("LOT", self._take_canary_seed)
         self._take("LEFT OUT", self._is_left_out)
         self._take("STRETCH", self._is_stretch)
         for topic in EVIDENCE.values():
@@ -125,7 +125,7 @@ class Evidence:
         """Return whether a check needs this evidence: no other is requested, disclosed or accepted."""
         job = self._peer.job
         if what == "LEFT OUT":  # an update includes the residual of the previous one
-            return job.training.packing.feedback > 0 and self._peer.history.posted_before(whom, step) is not None
+            return job.training.packing.feedback > 0 and self._peer.history.posted_before(step, whom) is not None
         needed = {
             "GRADIENT": job.arithmetic.shows,
             "BATCH": job.training.shards is not None,
@@ -182,12 +182,16 @@ class Evidence:
         """Admit a kind of evidence only if it is needed for a check, within its size limit, and `fits`."""
         peer, job = self._peer, self._peer.job
 
-        def is_expected(step: int, maker: int, size_bytes: int) -> bool:
-            is_needed = peer.history.may_ask(peer.index, maker, step) and self._is_needed(step, maker, what)
+        def is_expected(step: int, contributor: int, size_bytes: int) -> bool:
+            is_needed = peer.history.may_ask(peer.index, contributor, step) and self._is_needed(
+                step, contributor, what
+            )
             return is_needed and size_bytes <= longest_bytes(job.training, what)
 
-        def is_right(step: int, maker: int, message: Message) -> bool:
-            return is_expected(step, maker, message.payload_bytes) and fits(step, maker, message.content)
+        def is_right(step: int, contributor: int, message: Message) -> bool:
+            return is_expected(step, contributor, message.payload_bytes) and fits(
+                step, contributor, message.content
+            )
 
         peer.inbox.admit(EVIDENCE[what], is_right, is_expected)
 
@@ -198,14 +202,14 @@ class Evidence:
             return False
         return training.is_batch_open(suspect, self._checked_seed(step, suspect), root, batch)
 
-    def _take_lot(self, step: int, canary: int, shown: object) -> bool:
+    def _take_canary_seed(self, step: int, canary: int, shown: object) -> bool:
         """Return whether a canary seed is the one that was dealt."""
-        return self._beacon.is_dealt(lot_output(step), canary, shown)
+        return self._beacon.is_dealt(canary_output(step), canary, shown)
 
     def _is_left_out(self, step: int, suspect: int, shown: object) -> bool:
         """Return whether this is the residual that a peer's previous commitment binds."""
         history, job = self._peer.history, self._peer.job
-        earlier = history.posted_before(suspect, step)
+        earlier = history.posted_before(step, suspect)
         if earlier is None or type(shown) is not LeftOut or not job.training.packing.is_remainder(shown.content):
             return False
         return shown.is_bound(history.roots[earlier][suspect], job.terms.run, earlier, suspect, len(job.lengths))
@@ -262,10 +266,10 @@ class Evidence:
             return peer.own_gradients.get(step)
         if what == "LOT":
             # Until that output is revealed, a validator must not learn whether it checks a canary.
-            is_open = lot_output(step) in peer.history.randomness or peer.history.abort_reason
-            return self._beacon.show(lot_output(step)) if is_open else None
+            is_open = canary_output(step) in peer.history.randomness or peer.history.abort_reason
+            return self._beacon.show(canary_output(step)) if is_open else None
         if what == "LEFT OUT":
-            earlier = peer.history.posted_before(peer.index, step)
+            earlier = peer.history.posted_before(step, peer.index)
             return None if earlier is None else peer.left_out.get(earlier)
         if what == "STRETCH":
             return self._find_stretch(step)

@@ -21,7 +21,7 @@ from simdfl.parameters import VALIDATOR_GAS_LIMIT
 from simdfl.protocols.verified.anchoring import anchor_gas_limit
 from simdfl.rng import Rng
 from simdfl.scenario import Scenario
-from simdfl.scenario.contract_terms import assumed_liars, name_manifest, threshold_percent
+from simdfl.scenario.contract_terms import assumed_byzantine, name_manifest, threshold_percent
 from simdfl.simulation.assembly.chains import (
     given_profile,
 )
@@ -68,10 +68,10 @@ def main_profile(world: World, profile: ChainProfile) -> ChainProfile:
     scenario = world.scenario
     if scenario.protocol.anchoring.policy == "step":
         return profile
-    liars = assumed_liars(scenario, scenario.peers.count)
-    # Liars choose when a peer makes a long call, and can all have cases at once: its next call waits behind both.
-    queued_bytes = recovery_bytes(scenario) + liars * VOTE_BYTES
-    return replace(channel_profile(CHANNEL_ROUND_S, world.network, liars), queued_bytes=queued_bytes)
+    b = assumed_byzantine(scenario, scenario.peers.count)
+    # The adversary can force a bulk transaction and b votes on a peer at once; its next one waits behind them.
+    queued_bytes = recovery_bytes(scenario) + b * VOTE_BYTES
+    return replace(channel_profile(CHANNEL_ROUND_S, world.network, b), queued_bytes=queued_bytes)
 
 
 def fund_rewards(chain: Blockchain, owner: Owner) -> None:
@@ -104,7 +104,7 @@ def check_gas(scenario: Scenario, profile: ChainProfile) -> None:
     """
     n = scenario.peers.count
     proof_gas, recovery_gas = sharing_gas(scenario)
-    # To keep out the call that completes an output, a liar must pay for the room that a block has beside it.
+    # To censor the transaction that completes an output, an attacker must pay for the rest of the block.
     output_gas = profile.tx_gas_cap if scenario.beacon.scheme == "ideal" else min(recovery_gas, LARGEST_GAS)
     least = max(profile.tx_gas_cap, output_gas * 3 // 2)
     if profile.gas_limit < least:
@@ -190,16 +190,16 @@ def check_proofs(scenario: Scenario, profile: ChainProfile, proof_gas: int) -> N
         )
 
 
-def _liars_of_contracts(scenario: Scenario) -> int:
-    """Return how many liars the contracts assume: they do not count those who come late."""
+def _bound_of_contracts(scenario: Scenario) -> int:
+    """Return the contracts' bound b, which does not count the peers that join late."""
     late = sum(group.count for group in scenario.membership if group.join_step is not None)
-    return assumed_liars(scenario, scenario.peers.count - late)
+    return assumed_byzantine(scenario, scenario.peers.count - late)
 
 
 def sharing_threshold(scenario: Scenario, gone: int = 0) -> int:
     """Return how many shares recover a secret when so many peers are gone."""
     n = scenario.peers.count
-    return threshold_for(n - gone, threshold_percent(scenario, n), _liars_of_contracts(scenario))
+    return threshold_for(n - gone, threshold_percent(scenario, n), _bound_of_contracts(scenario))
 
 
 def sharing_bytes(scenario: Scenario, gone: int = 0) -> int:
@@ -214,7 +214,7 @@ def sharing_bytes(scenario: Scenario, gone: int = 0) -> int:
 def secrets_a_sharing(scenario: Scenario, gone: int = 0) -> int:
     """Return how many outputs one sharing serves when so many peers are gone."""
     n = scenario.peers.count
-    return packing_for(n - gone, threshold_percent(scenario, n), _liars_of_contracts(scenario))
+    return packing_for(n - gone, threshold_percent(scenario, n), _bound_of_contracts(scenario))
 
 
 def recovery_bytes(scenario: Scenario) -> int:

@@ -188,7 +188,7 @@ def test_a_challenged_peer_with_large_evidence_sends_no_canary(
     world.run()
     peer, record = world.peers[0], world.peers[0].records[0]
     peer.history.open_cases = dict(enumerate({"suspect": suspect} for suspect in suspects))
-    assert (peer.choice.drawn_lot(peer.turn(record), record) is not None) == plants
+    assert (peer.choice.drawn_canary_seed(peer.turn(record), record) is not None) == plants
 
 
 @pytest.mark.parametrize(

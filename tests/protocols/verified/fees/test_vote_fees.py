@@ -8,7 +8,7 @@ import pytest
 
 from contracts_model import Phase
 from contracts_model.court import Kind
-from contracts_model.terms import Finding, most_liars
+from contracts_model.terms import Finding, most_byzantine
 from simdfl.parameters import MOST_VOTE_GAS
 from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.peers.powers import Powers
@@ -97,7 +97,7 @@ class Diluter(Byzantine):
 
 def private_world(peers: int, behaviour: type[Byzantine]) -> Any:
     """Return a world with private data, and as many liars as it withstands."""
-    liars = playing(behaviour, most_liars(peers, 2, shows=True))
+    liars = playing(behaviour, most_byzantine(peers, 2, shows=True))
     return usual_world(f"peers.count={peers}", "protocol.steps=4", "learning.privacy.data=private", liars)
 
 

@@ -39,9 +39,9 @@ from simdfl.crypto.groups import GROUPS
 from simdfl.crypto.sharing import SHARINGS
 from simdfl.learning.datasets import DATASETS
 from simdfl.learning.devices import DEVICES
-from simdfl.learning.engine.local_steps import LOCAL_OPTIMISERS
 from simdfl.learning.models import MODELS
 from simdfl.learning.optimisation.compression import COMPRESSIONS
+from simdfl.learning.optimisation.local_optimisers import LOCAL_OPTIMISERS
 from simdfl.learning.optimisation.optimisers import OPTIMISERS
 from simdfl.learning.optimisation.schedules import SCHEDULES
 from simdfl.learning.partitioning.partitioners import PARTITIONS

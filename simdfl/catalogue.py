@@ -18,10 +18,10 @@ from simdfl.chain.sources import SOURCES
 from simdfl.inputs.typed_values import schema_of
 from simdfl.learning.datasets import DATASETS
 from simdfl.learning.devices import DEVICES
-from simdfl.learning.engine.local_steps import LOCAL_OPTIMISERS
 from simdfl.learning.losses import LOSSES
 from simdfl.learning.models import MODELS
 from simdfl.learning.optimisation.compression import COMPRESSIONS
+from simdfl.learning.optimisation.local_optimisers import LOCAL_OPTIMISERS
 from simdfl.learning.optimisation.optimisers import OPTIMISERS
 from simdfl.learning.optimisation.schedules import SCHEDULES
 from simdfl.learning.partitioning.partitioners import PARTITIONS

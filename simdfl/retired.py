@@ -18,7 +18,7 @@ import pandas as pd
 from jax import Array
 
 from simdfl.learning.data import Dataset
-from simdfl.learning.engine.local_steps import times
+from simdfl.learning.optimisation.local_optimisers import times
 from simdfl.learning.partitioning.peer_data import split_data
 from simdfl.learning.partitioning.private_shards import Shards
 from simdfl.results.metrics.columns import METRICS, OF_TABLE

@@ -6,6 +6,7 @@ the publisher's account of them.
 
 from __future__ import annotations
 
+import time
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 
@@ -100,6 +101,16 @@ class Chain:
             receipts = [_receipt_hash(call, outcome) for call, outcome in zip(calls, executed)]
             self.head = digest("simdfl/block", b"".join(numbers), self.head, *receipts)
             yield header, executed
+
+    def calls_until(self, until_s: float) -> Iterator[list[Executed]]:
+        """Yield each block's executed transactions, but give up when :func:`time.monotonic` passes `until_s`."""
+        for _, calls in self.blocks():
+            if time.monotonic() > until_s:
+                raise Unusable(
+                    "the time limit was reached before the chain was re-executed; raise it with --time",
+                    code=Code.TIMEOUT,
+                )
+            yield calls
 
     def _signed_digest(self, signed: SignedCall) -> bytes:
         """Return the digest that a transaction's sender signed."""

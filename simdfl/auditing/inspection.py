@@ -3,24 +3,21 @@
 from __future__ import annotations
 
 import math
-import time
 import traceback
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from fractions import Fraction
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any
 
 import numpy as np
 
-from contracts_model.anchor import AnchorJob
-from contracts_model.formats import read_words
 from contracts_model.incentives import finding_probability, with_checkers
 from contracts_model.job import Job
-from contracts_model.storage import members
 from contracts_model.terms import ENDED, Phase, Terms
+from simdfl.auditing.anchors import Books, check_anchors, execute_base
 from simdfl.auditing.canary_seeds import read_canary_seeds
-from simdfl.auditing.chain import Chain, Executed
+from simdfl.auditing.chain import Chain
 from simdfl.auditing.codes import Code
 from simdfl.auditing.facts import Facts, Step
 from simdfl.auditing.findings import Damaged, Findings, Unusable
@@ -30,8 +27,11 @@ from simdfl.auditing.published import Published, open_published, state_digest
 from simdfl.auditing.reading import read_bytes, read_weights, require_whole_state
 from simdfl.auditing.undoing import Undoing, check_rollbacks
 from simdfl.crypto.encoding import canonical_float32
+from simdfl.releases.old_modules import moved_from
 from simdfl.releases.old_names import renamed
 from simdfl.rng import Rng
+
+__getattr__ = moved_from(__name__)
 
 OPTIMISER_FRAME_BYTES = 4096
 """Allowance for headers in an optimiser's state, beyond three times the size of the weights."""
@@ -296,14 +296,14 @@ def _execute(published: Published, outcome: Outcome, progress: Progress) -> Fact
     findings = outcome.findings
     has_feedback = published.settings.learning.compression.feedback > 0
     facts = Facts(has_feedback, published.terms.rollback_steps, published.terms.checks > 0)
-    base = _execute_base(published, outcome) if published.is_anchored else None
+    base = execute_base(published, findings, outcome.request.until_s) if published.is_anchored else None
     chain = Chain(published, "chain", findings)
     job = chain.job
     assert isinstance(job, Job)
     for event in job.genesis_events:
         facts.record(event)
     history: dict[bytes, Books] = {}
-    for calls in _execute_in_time(chain, outcome.request):
+    for calls in chain.calls_until(outcome.request.until_s):
         for event in (event for call in calls for event in call.events):
             facts.record(event)
             if event.name == "StepOpened":
@@ -345,7 +345,7 @@ def _execute(published: Published, outcome: Outcome, progress: Progress) -> Fact
     findings.derived["agreed states"] += sum(bool(step.agreed) for step in facts.steps.values())
     outcome.head, outcome.banned = chain.head.hex(), sorted(facts.banned)
     if base is not None:
-        _check_anchors(base, history, facts.registered, findings)
+        check_anchors(base, history, facts.registered, findings)
         # The last anchor says who is banned: the head that an auditor gives vouches for the base chain alone.
         outcome.channel, outcome.head, outcome.banned = outcome.head, base.head.hex(), base.banned
     if outcome.request.head:
@@ -389,90 +389,6 @@ def _is_signed_by_many(terms: Terms, facts: Facts) -> bool:
     """
     closing = facts.steps[terms.steps]
     return sum(closing.roots.get(peer) == closing.opened_in for peer in closing.workers) > terms.byzantine
-
-
-def _execute_in_time(chain: Chain, request: Request) -> Iterator[list[Executed]]:
-    """Execute a chain within the time limit; yield each block's transactions."""
-    for _, calls in chain.blocks():
-        if time.monotonic() > request.until_s:
-            raise Unusable(
-                "the time limit was reached before the chain was re-executed; raise it with --time",
-                code=Code.TIMEOUT,
-            )
-        yield calls
-
-
-class Books(NamedTuple):
-    """The sidechain's active set and banned peers as bit masks, and at its end the payouts in wei."""
-
-    seated: int
-    banned: int
-    payouts: tuple[int, ...]
-
-
-class Base(NamedTuple):
-    """The base chain's record of a sidechain; `anchors` holds the arguments of each accepted anchor."""
-
-    head: bytes
-    anchors: list[tuple[Any, ...]]
-    staked: set[int]
-    banned: list[int]
-
-    @property
-    def last_block(self) -> bytes | None:
-        """The sidechain's final block, which the anchor with the payouts names."""
-        return next((root for _, root, _, _, amounts in self.anchors if amounts), None)
-
-
-def _execute_base(published: Published, outcome: Outcome) -> Base:
-    """Execute the chain that has the stakes and the anchors."""
-    chain, anchors, staked = Chain(published, "base", outcome.findings), [], set()
-    for calls in _execute_in_time(chain, outcome.request):
-        for call in calls:
-            staked |= {event.fields["peer"] for event in call.events if event.name == "Staked"}
-            if call.function == "anchor" and not call.reason:
-                anchors.append(call.arguments[:5])
-    assert isinstance(chain.job, AnchorJob)
-    return Base(chain.head, anchors, staked, list(members(chain.job.anchor.banned.mask())))
-
-
-def _check_anchors(base: Base, history: dict[bytes, Books], registered: set[int], findings: Findings) -> None:
-    """Check the anchors against the re-executed sidechain, and that all `registered` peers have staked."""
-    for epoch, root, seated, banned, amounts in base.anchors:
-        books = history.get(root, Books(0, 0, ()))
-        findings.require(
-            "anchors", root in history, f"anchor {epoch} names no block of the sidechain", code=Code.ANCHOR_BLOCK
-        )
-        known = (read_words(seated), read_words(banned)) == books[:2]
-        findings.require(
-            "anchors",
-            known,
-            f"the members in anchor {epoch} differ from the sidechain's",
-            code=Code.ANCHOR_MEMBERS,
-        )
-        right = not amounts or amounts == books.payouts
-        findings.require(
-            "anchors",
-            right,
-            f"the payouts in anchor {epoch} differ from those of the sidechain's contracts",
-            code=Code.ANCHOR_PAYOUTS,
-        )
-    if base.last_block is None:
-        findings.leave_open(
-            "no anchor settles the sidechain's payouts, so only the peers vouch for its last blocks",
-            code=Code.NO_FINAL_ANCHOR,
-        )
-    elif base.last_block in history and base.last_block != next(reversed(history)):
-        findings.leave_open(
-            "the sidechain has blocks after its last anchor, which the base chain's head does not authenticate",
-            code=Code.UNANCHORED_BLOCKS,
-        )
-    findings.require(
-        "anchors",
-        registered <= base.staked,
-        "some peers took part in the sidechain without a stake",
-        code=Code.MISSING_STAKE,
-    )
 
 
 # ---- levels 1 and 2

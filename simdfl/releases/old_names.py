@@ -435,6 +435,14 @@ ATTRIBUTES["simdfl.auditing.judging"] = {"TOO_MANY_LIARS": ":TOO_MANY_BYZANTINE"
 ATTRIBUTES["simdfl.auditing.canary_seeds"] = {"LOTS": ":CANARY_SEEDS", "read_lots": ":read_canary_seeds"}
 ATTRIBUTES["simdfl.results.storage.publication"] = {"lot_record": ":canary_seed_record"}
 ATTRIBUTES["simdfl.results.text.run_sentences"] = {"Maker": ":SentenceWriter"}
+ATTRIBUTES["simdfl.protocols.verified.peer"] = dict.fromkeys(
+    ["AGGREGATE", "UPDATES"], "simdfl.protocols.verified.link_timing"
+)
+ATTRIBUTES["simdfl.learning.engine.local_steps"] |= dict.fromkeys(
+    ["sgd", "momentum", "adam", "Moments", "RoundSums", "SHARED_SQUARE"],
+    "simdfl.learning.optimisation.local_optimisers",
+)
+ATTRIBUTES["simdfl.auditing.inspection"] = {"Base": "simdfl.auditing.anchors"}
 
 _OF_BEHAVIOURS = {
     "posted": "transcripts are no longer posted on chain; override transcript",

@@ -22,9 +22,10 @@ from simdfl.learning.data import Dataset
 from simdfl.learning.engine import fingerprint, fused_rounds, kernels, local_epochs
 from simdfl.learning.engine.gradients import GradientEngine
 from simdfl.learning.engine.lazy_steps import StepEngine
-from simdfl.learning.engine.local_steps import LOCAL_OPTIMISERS, NO_TERMS, LocalSteps
+from simdfl.learning.engine.local_steps import NO_TERMS, LocalSteps
 from simdfl.learning.leakage import inversion
 from simdfl.learning.models import MODELS, make_model
+from simdfl.learning.optimisation.local_optimisers import LOCAL_OPTIMISERS
 from simdfl.learning.optimisation.optimisers import OPTIMISERS, Optimiser, make_optimiser
 from simdfl.learning.sampling import batch_seed
 from simdfl.rng import Rng

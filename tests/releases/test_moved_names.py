@@ -61,7 +61,8 @@ def test_the_old_words_still_answer_after_a_run():
     world = build(load("quick", ["protocol.steps=3", "protocol.canary_permille=500"]).scenario)
     result, peer = world.run(), world.peers[0]
     assert peer.liars == world.job.terms.byzantine == most_liars(len(world.peers), world.job.terms.validators)
-    assert peer.has_lot(0, 1) and peer.beacon.lot(1) == peer.beacon.secrets[lot_output(1)]
+    assert peer.has_lot(0, 1)
+    assert peer.beacon.lot(1) == peer.beacon.secrets[lot_output(1)]
     assert peer.choice.drawn_lot == peer.choice.drawn_canary_seed
     assert world.job.shown_lots is world.job.shown_canary_seeds
     assert result.publication.lots is result.publication.canary_seeds

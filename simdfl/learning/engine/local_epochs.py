@@ -23,9 +23,10 @@ from simdfl.learning.engine.backend import ACCELERATOR_PIECE
 from simdfl.learning.engine.fused_rounds import loops_well
 from simdfl.learning.engine.handles import Slot
 from simdfl.learning.engine.kernels import AuditedKernel, kernel, training_loss
-from simdfl.learning.engine.local_steps import LocalSteps, RoundSums, Terms, local_step
+from simdfl.learning.engine.local_steps import LocalSteps, Terms, local_step
 from simdfl.learning.engine.threads import for_any_thread, local, stop_if_cancelled
 from simdfl.learning.model import Model
+from simdfl.learning.optimisation.local_optimisers import RoundSums
 from simdfl.learning.optimisation.optimisers import Optimiser
 from simdfl.learning.portable import autodiff
 from simdfl.learning.portable.compiling import Program, portable

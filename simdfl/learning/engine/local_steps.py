@@ -1,18 +1,13 @@
-"""Local optimisers and rounds: a peer makes H local steps, and sends their sum as its update.
+"""Rounds: a peer makes H local steps, and sends their sum as its update.
 
 An update is the pseudo-gradient x - y, the global weights less the peer's final local ones. It is aggregated,
-compressed and attacked like a gradient.
-
-A validator must reproduce these steps bit for bit. So the optimisers here consist of single float32 operations in
-a specified order, each rounded separately as in NumPy, and verified protocols reset their moments in every round.
-:func:`rescaled_adamw` compensates for the reset; its one sum has the device's order, like those in a gradient.
+compressed and attacked like a gradient. :mod:`~simdfl.learning.optimisation.local_optimisers` has the optimisers.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from dataclasses import dataclass
-from functools import cache, partial
+from functools import partial
 from typing import Any, NamedTuple
 
 import jax
@@ -24,11 +19,10 @@ from jax import Array
 from simdfl.errors import UserError
 from simdfl.learning.engine.handles import Slot
 from simdfl.learning.model import Model
+from simdfl.learning.optimisation.local_optimisers import LOCAL_OPTIMISERS, adamw, rescaled_adamw, times
 from simdfl.learning.optimisation.optimisers import (
     Optimiser,
     find_optimiser,
-    fraction,
-    is_plain_sgd,
     make_transformation,
 )
 from simdfl.learning.optimisation.schedules import Schedule, make_schedule, rate_at
@@ -103,170 +97,6 @@ class LocalSteps:
         """Return the terms of a slot's round, without the anchor."""
         correction = None if slot.correction is None else np.float32(-self.learning_rate) * slot.correction
         return Terms(np.float32(self.proximal) if self.proximal else None, None, correction, slot.rate_factor)
-
-
-def times(one: Any, other: Any) -> Any:
-    """Multiply, and round the product.
-
-    A compiler fuses a product with the sum that takes it, unless something stands between them; then the sum has
-    other last bits than its two operations. A product that is not finite counts as zero.
-    """
-    product = one * other
-    return jnp.where(jnp.isfinite(product), product, 0.0)
-
-
-@cache
-def sgd(
-    learning_rate: float, *, momentum: float = 0.0, nesterov: bool = False, weight_decay: float = 0.0
-) -> optax.GradientTransformation:
-    """Return stochastic gradient descent: plain, ``y = y + (-rate) g``, or with the parameters of PyTorch's."""
-    if not is_plain_sgd(momentum, nesterov, weight_decay):
-        return _with_l2(_heavy_ball(learning_rate, momentum, nesterov), weight_decay)
-
-    def update(gradient: Array, state: None, params: Array | None = None) -> tuple[Array, None]:
-        return times(-learning_rate, gradient), None
-
-    return optax.GradientTransformation(lambda params: None, update)
-
-
-@cache
-def momentum(
-    learning_rate: float, *, beta: float = 0.9, nesterov: bool = False, decay: float = 0.0
-) -> optax.GradientTransformation:
-    """Return heavy-ball momentum: ``g = g + decay y; m = beta m + g; y = y + (-rate) m``.
-
-    Nesterov's steps along ``beta m + g`` in place of m.
-    """
-    return _with_l2(_heavy_ball(learning_rate, fraction("beta", beta), nesterov), fraction("decay", decay))
-
-
-def _heavy_ball(learning_rate: float, beta: float, nesterov: bool) -> optax.GradientTransformation:
-    def update(gradient: Array, moment: Array, params: Array | None = None) -> tuple[Array, Array]:
-        moment = times(beta, moment) + gradient
-        return times(-learning_rate, times(beta, moment) + gradient if nesterov else moment), moment
-
-    return optax.GradientTransformation(jnp.zeros_like, update)
-
-
-def _with_l2(rule: optax.GradientTransformation, decay: float) -> optax.GradientTransformation:
-    def update(gradient: Array, state: Any, params: Array) -> Any:
-        return rule.update(gradient + times(decay, params), state, params)
-
-    return optax.GradientTransformation(rule.init, update) if decay else rule
-
-
-class Moments(NamedTuple):
-    """Adam's first and second moments, each (d,), and the powers of b1 and b2 for their bias correction."""
-
-    mean: Array
-    square: Array
-    mean_left: Array
-    square_left: Array
-
-
-@cache
-def adamw(
-    learning_rate: float, *, b1: float = 0.9, b2: float = 0.95, eps: float = 1e-8, weight_decay: float = 0.0
-) -> optax.GradientTransformation:
-    """Return Adam with decoupled weight decay.
-
-    ``m = b1 m + (1 - b1) g; v = b2 v + (1 - b2) (g g); p = p b1; q = q b2``, then
-    ``y = y + (-rate) (m (1 / (1 - p)) / (sqrt(v (1 / (1 - q))) + eps) + decay y)``.
-
-    References
-    ----------
-    Loshchilov and Hutter, "Decoupled weight decay regularization", ICLR 2019, algorithm 2.
-    """
-    fraction("b1", b1)
-    fraction("b2", b2)
-
-    def init(params: Array) -> Moments:
-        one = jnp.ones((), jnp.float32)
-        return Moments(jnp.zeros_like(params), jnp.zeros_like(params), one, one)
-
-    def update(gradient: Array, state: Moments, params: Array) -> tuple[Array, Moments]:
-        mean = times(b1, state.mean) + times(1.0 - b1, gradient)
-        square = times(b2, state.square) + times(1.0 - b2, times(gradient, gradient))
-        state = Moments(mean, square, times(state.mean_left, b1), times(state.square_left, b2))
-        # A division by one number for all entries would be compiled into this product anyway.
-        mean = times(mean, 1.0 / (1.0 - state.mean_left))
-        square = times(square, 1.0 / (1.0 - state.square_left))
-        direction = mean / (jnp.sqrt(square) + eps)
-        return times(-learning_rate, direction + times(weight_decay, params)), state
-
-    return optax.GradientTransformation(init, update)
-
-
-@cache
-def adam(
-    learning_rate: float, *, b1: float = 0.9, b2: float = 0.999, eps: float = 1e-8, weight_decay: float = 0.0
-) -> optax.GradientTransformation:
-    """Return Adam: ``adamw`` without its decay, along ``g + weight_decay y`` as in PyTorch."""
-    return _with_l2(adamw(learning_rate, b1=b1, b2=b2, eps=eps), fraction("weight_decay", weight_decay))
-
-
-SHARED_SQUARE = 0.1
-"""Share of the second moment's mean that is added to each of its entries. A few batches say little about a single
-entry, and without it, rare features take full steps along their small everyday gradients."""
-
-
-class RoundSums(NamedTuple):
-    """Moments, the sum of the first ones, and the direction so far, each (d,); then two counters."""
-
-    mean: Array
-    square: Array
-    total: Array
-    direction: Array
-    square_left: Array
-    steps_left: Array
-
-
-@cache
-def rescaled_adamw(
-    learning_rate: float,
-    count: int,
-    *,
-    b1: float = 0.9,
-    b2: float = 0.95,
-    eps: float = 1e-8,
-    weight_decay: float = 0.0,
-) -> optax.GradientTransformation:
-    """Return AdamW for `count` steps from zero moments, in the form of dual averaging.
-
-    Each step rescales the whole displacement by the newest second moment, so the poor first estimates leave no
-    trace. The last step applies what is left of the momentum, so every gradient has the same weight.
-
-    ``m = b1 m + (1 - b1) g; v = b2 v + (1 - b2) (g g); q = q b2; s = s + c m``, where c is 1, and
-    ``1 / (1 - b1)`` in the last step. Then ``u = v (1 / (1 - q)); E = s / (sqrt(u + (0.1 / d) sum(u)) + eps)``,
-    and ``y = y + (-rate) ((E - the previous E) + decay y)``.
-    """
-    fraction("b1", b1)
-    fraction("b2", b2)
-
-    def init(params: Array) -> RoundSums:
-        vectors = [jnp.zeros_like(params) for _ in range(4)]
-        return RoundSums._make([*vectors, jnp.ones((), jnp.float32), jnp.asarray(count, jnp.int32)])
-
-    def update(gradient: Array, state: RoundSums, params: Array) -> tuple[Array, RoundSums]:
-        mean = times(b1, state.mean) + times(1.0 - b1, gradient)
-        square = times(b2, state.square) + times(1.0 - b2, times(gradient, gradient))
-        square_left = times(state.square_left, b2)
-        total = state.total + jnp.where(state.steps_left == 1, times(1.0 / (1.0 - b1), mean), mean)
-        unbiased = times(square, 1.0 / (1.0 - square_left))
-        shared = times(SHARED_SQUARE / unbiased.size, jnp.sum(unbiased))
-        direction = total / (jnp.sqrt(unbiased + shared) + eps)
-        change = times(-learning_rate, (direction - state.direction) + times(weight_decay, params))
-        return change, RoundSums(mean, square, total, direction, square_left, state.steps_left - 1)
-
-    return optax.GradientTransformation(init, update)
-
-
-LOCAL_OPTIMISERS: dict[str, Callable[..., optax.GradientTransformation]] = {
-    "sgd": sgd,
-    "momentum": momentum,
-    "adam": adam,
-    "adamw": adamw,
-}
 
 
 def make_local_steps(

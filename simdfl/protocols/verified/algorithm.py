@@ -15,6 +15,7 @@ This file says what happens in a step. These modules say how:
 
 * :mod:`~simdfl.protocols.verified.job`: state shared by all peers of a run.
 * :mod:`~simdfl.protocols.verified.peer`: the state of one peer, and its view of the chain.
+* :mod:`~simdfl.protocols.verified.back_off`: who sends a transaction that any one peer may send.
 * :mod:`~simdfl.protocols.verified.choice`: which gradient a peer commits to.
 * :mod:`~simdfl.protocols.verified.exchange`: the whole exchange, in which every peer gets every gradient.
 * :mod:`~simdfl.protocols.verified.partitioned.summing`: the partitioned exchange, a checked all-reduce.
@@ -33,9 +34,10 @@ This file says what happens in a step. These modules say how:
 * :mod:`~simdfl.protocols.verified.anchoring`: checkpoints of the peers' sidechain on a base chain.
 
 A first reading needs none of them. ``arithmetic`` and ``stretches`` handle non-reproducible floating point,
-``contributions`` and ``payout`` handle rewards, and ``durations`` models computing time. These parts are honest
-code: ``deviations`` adds attacks and faults to them, and ``observed`` the records for result tables. All see the
-world only through the ports in :mod:`simdfl.peers.ports`.
+``contributions`` and ``payout`` handle rewards, and ``durations`` and ``link_timing`` estimate the times of
+computing and of transfers. These parts are honest code: ``deviations`` adds attacks and faults to them,
+``behaviour_view`` what these may look at, and ``observed`` the records for result tables. All see the world only
+through the ports in :mod:`simdfl.peers.ports`.
 
 Some identifiers use short words: ``b`` is the bound on Byzantine peers, a ``root`` a Merkle commitment, a
 ``suspect`` a challenged peer, a ``case`` a dispute, and a ``judge`` a voter in it. A ``seated`` peer is in the

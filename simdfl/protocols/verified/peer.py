@@ -1,4 +1,7 @@
-"""The peer state that all parts of the protocol share: step records, link timing, and the view of the chain."""
+"""The peer state that all parts of the protocol share: step records, and the view of the chain.
+
+Its base classes add :mod:`~simdfl.protocols.verified.link_timing` and :mod:`~simdfl.protocols.verified.back_off`.
+"""
 
 from __future__ import annotations
 
@@ -6,50 +9,44 @@ from collections.abc import Callable, Collection, Sequence
 from math import ceil
 from typing import Any
 
-import numpy as np
 from simpy.events import Event
 
 from contracts_model import Phase
 from contracts_model.draw import canary_output
 from contracts_model.terms import ENDED
 from simdfl.chain.history import SeenPhase
-from simdfl.crypto.hashing import digest
 from simdfl.errors import ProtocolAborted
 from simdfl.kernel.actor import Life
-from simdfl.learning.poison import Poison
-from simdfl.learning.sampling import batch_seed
 from simdfl.network import Message
-from simdfl.network.flow.backlog import Backlog
 from simdfl.parameters import (
     ENDORSEMENT_GAS,
     JOB_SHARE,
     PROOFS_SHARE,
     QUEUE_SHARE,
     STEP_GAS,
-    TURN_BLOCKS,
     WAITING_SHARE,
 )
 from simdfl.parameters import SPARE_BLOCKS as SPARE_BLOCKS
 from simdfl.peers.behaviour import ForesightSource, Turn
-from simdfl.peers.peer import Peer, Seat
-from simdfl.peers.ports import Chain
+from simdfl.peers.peer import Seat
 from simdfl.protocols.training import ModelState
+from simdfl.protocols.verified.back_off import BackOff
+from simdfl.protocols.verified.behaviour_view import make_turn
 from simdfl.protocols.verified.disputes.stretches import Place
 from simdfl.protocols.verified.durations import Durations
 from simdfl.protocols.verified.job import Gradient, Job, LeftOut, StepRecord
+from simdfl.protocols.verified.link_timing import TOTAL, LinkTiming
+from simdfl.releases.old_modules import moved_from
 from simdfl.releases.old_names import renamed
 
-TOTAL = "SUM TOTAL"
-AGGREGATE = "SUM AGGREGATE"
-UPDATES = ("GRADIENT", TOTAL, AGGREGATE)
-"""The topics that bring a step's update: whole gradients, the sums of partitions, or a fetched aggregate."""
+__getattr__ = moved_from(__name__)
 
 
 class Removed(Exception):
     """A peer is no longer in the active set."""
 
 
-class Member(Peer):
+class Member(LinkTiming, BackOff):
     """A peer of a verified job: its records, its view of the chain, and how it waits for it.
 
     Parameters
@@ -61,8 +58,6 @@ class Member(Peer):
     job : Job
         State shared by all peers.
     """
-
-    chain: Chain  # type: ignore[assignment]
 
     def __init__(self, seat: Seat, chain: object, job: Job) -> None:
         super().__init__(seat)
@@ -103,8 +98,6 @@ class Member(Peer):
         """The step that this peer is running: an older one if it lags."""
         self.over: Event = seat.env.event()
         """Succeeds when the job has ended or was aborted."""
-        self._backlog, self._gradient_backlog = Backlog(), Backlog()
-        self.inbox.on_taken = self._note_taken
         terms = job.terms
         shortest_s = min(terms.deal_s, terms.commit_s, terms.reveal_s, terms.recover_s, terms.vote_s)
         self.transport.limit_relaying(QUEUE_SHARE * shortest_s)
@@ -192,47 +185,12 @@ class Member(Peer):
         epoch = canary_output(step) // self.job.terms.epoch_outputs
         return self.history.unlocked_when_dealt.get((epoch, peer), step + 1) <= step
 
-    # ---- how long things take
-
     def spend(self, work: str, duration_s: float) -> Any:
         """Return the event of working for `duration_s`, less the time that was computed ahead."""
         done_s = min(self.ahead_s, duration_s) if work in ("gradient", "validation") else 0.0
         self.ahead_s -= done_s
         self.charge(work, done_s)
         return super().spend(work, duration_s - done_s)
-
-    def sending_s(self, size_bytes: int) -> float:
-        """Return the transmission time of `size_bytes` on this peer's uplink."""
-        return 8.0 * size_bytes / self.transport.up_bps
-
-    def receiving_s(self, size_bytes: int) -> float:
-        """Return the transmission time of `size_bytes` on this peer's downlink."""
-        return 8.0 * size_bytes / self.transport.down_bps
-
-    def connection_s(self, size_bytes: int) -> float:
-        """Return the time that the slowest connection needs for `size_bytes`, on any access links."""
-        return 8.0 * size_bytes / self.transport.connection_bps
-
-    def download_s(self, size_bytes: int) -> float:
-        """Return the time to download one message from the furthest peer."""
-        return max(self.receiving_s(size_bytes), self.connection_s(size_bytes))
-
-    @property
-    def free_at_s(self) -> float:
-        """Estimate of when the downlink has carried all admitted gradients and checkpoints."""
-        return self._backlog.through_at_s(self.env.now)
-
-    @property
-    def has_gradients_at_s(self) -> float:
-        """The same for gradients alone, which share the link with checkpoints and do not queue behind them."""
-        return self._gradient_backlog.through_at_s(self.env.now)
-
-    def _note_taken(self, topic: str, size_bytes: int) -> None:
-        times_s = self.env.now, self.receiving_s(size_bytes), self.connection_s(size_bytes)
-        if topic in (*UPDATES, "STATE"):
-            self._backlog.add(*times_s)
-        if topic in UPDATES:
-            self._gradient_backlog.add(*times_s)
 
     # ---- the chain
 
@@ -257,52 +215,6 @@ class Member(Peer):
         self.newest_step = max(self.newest_step, fields["round"] - 1)
         self._end_when_overdue(self.phase)
 
-    def _end_when_overdue(self, seen: SeenPhase) -> None:
-        """Submit ``advance`` in this peer's back-off slot after the deadline, unless the phase has ended."""
-
-        def wait() -> None:
-            if is_present():
-                wait_s = self.tick_s + self.turns_before("advance", seen.phase, seen.round) * self.turn_s
-                self.env.at(max(self.env.now, self.chain.when_s(seen.deadline_s)) + wait_s, call)
-
-        def call() -> None:
-            if self.env.now < self.chain.when_s(seen.deadline_s + 1.0):  # the chain's clock has stalled
-                wait()
-            elif is_present():
-                self.chain.insist("ledger", "advance")
-                self.env.at(self.env.now + self.job.terms.vote_s, call)  # retry in case every transaction failed
-
-        def is_present() -> bool:
-            return not self.over.triggered and self.chain.storage.phase() == seen
-
-        self.env.at(max(seen.deadline_s, self.env.now), wait)
-
-    @property
-    def tick_s(self) -> float:
-        """Time until the next change of the chain's clock, whose timestamps are whole seconds."""
-        return max(1.0, self.chain.block_time_s)
-
-    @property
-    def turn_s(self) -> float:
-        """Length of one back-off slot, within which a transaction is typically included."""
-        return TURN_BLOCKS * self.chain.block_time_s
-
-    def turns_before(self, *task: str | int) -> int:
-        """Return how many back-off slots this peer waits before a transaction that only one must submit.
-
-        The first slot has one peer, the second two, the third four, and so on. So Byzantine peers cannot delay
-        the transaction for long, and few duplicates are sent. The order is seeded by the beacon, and cannot be
-        chosen.
-        """
-        seated, randomness = self.history.seated, self.history.randomness.get(self.newest_step, b"")
-        name = digest("simdfl/turns", randomness, repr(task).encode())
-        order = self.job.computed.get(
-            ("turns", name, frozenset(seated)),
-            lambda: sorted(seated, key=lambda peer: digest("simdfl/turn", name, peer.to_bytes(4, "little"))),
-        )
-        place = order.index(self.index) if self.index in order else len(order)
-        return int(place + 1).bit_length() - 1
-
     def shuffled(self, others: Collection[int], *occasion: str | int) -> list[int]:
         """Return the other peers in a secret random order, so the adversary cannot arrange to be first.
 
@@ -310,57 +222,6 @@ class Member(Peer):
         """
         order = self.secrets.stream("order", *occasion).permutation(sorted(others)).tolist()
         return [other for other in order if other != self.index]
-
-    def share_duty(
-        self,
-        task: tuple[str | int, ...],
-        is_needed: Callable[[], object],
-        send: Callable[[], object],
-        *,
-        after_s: float = 0.0,
-        slot_s: float | None = None,
-        prepare: Life | None = None,
-        is_timeout: bool = False,
-    ) -> Life:
-        """Send a transaction that any peer may send, if it is still needed in the own back-off slot for `task`.
-
-        The slots begin `after_s` from now and last `slot_s`, by default :attr:`turn_s`. `prepare` runs when the
-        own one has come. A timeout waits on the chain's clock, and is repeated in case every transaction failed.
-        """
-        wait_s = after_s + self.turns_before(*task) * (self.turn_s if slot_s is None else slot_s)
-        yield from self.chain.sleep(wait_s) if is_timeout else [self.env.sleep(wait_s)]
-        yield from prepare or ()
-        while is_needed():
-            send()
-            if not is_timeout:
-                return
-            yield self.env.sleep(self.job.terms.vote_s)
-
-    def call_for_all(
-        self, number: int, is_needed: Callable[[], bool], gas_limit: int, function: str, *args: Any
-    ) -> Life:
-        """Submit a transaction with a dealing to the beacon contract, unless another peer does first.
-
-        The adversary can force many of these transactions at once, and few fit into a block. They are staggered
-        by `number`, so that honest peers do not bid against each other.
-
-        On the sidechain such a bulk transaction is slow to relay and blocks its sender's later ones. There the
-        back-off slots are longer, and a peer submits only when its earlier transactions have left.
-        """
-        chain = self.chain
-
-        def until_earlier_ones_have_left() -> Life:
-            while self.env.now < chain.busy_until_s:
-                yield self.env.until_time(chain.busy_until_s)
-
-        yield from self.share_duty(
-            (function, number),
-            lambda: is_needed() and not self.over.triggered,
-            lambda: chain.submit("beacon", function, *args, gas_limit=gas_limit, is_needed=is_needed),
-            after_s=number // max(1, chain.profile.gas_limit // gas_limit) * chain.block_time_s,
-            slot_s=self.turn_s + chain.profile.sending_s(len(chain.calldata("beacon", function, *args))),
-            prepare=until_earlier_ones_have_left(),
-        )
 
     def happens(self, event: str, slot: int, need: int | Collection[int] = 1) -> Life:
         """Wait for a contract event; return whether it came before the end of the job."""
@@ -414,25 +275,11 @@ class Member(Peer):
         if until_s > self.env.now:
             yield self.env.until_time(until_s)
 
-    # ---- what a behaviour may look at
-
     def turn(self, record: StepRecord) -> Turn:
         """Return what a behaviour may look at when it decides something in this step."""
         contributors = record.contributors or self.history.expected[record.step]
-
-        def gradient_of(peer: int, poison: Poison | None = None) -> np.ndarray:
-            # A batch that belongs to no peer is computed on the own device.
-            device = peer if peer < self.job.terms.n_peers else self.index
-            return self.job.gradient(record, peer, device, poison)
-
-        def ask(peer: int, poison: Poison) -> None:
-            seed = batch_seed(record.randomness, record.step, peer)
-            self.job.training.ask(record.state, seed, poison)
-
         foresight = self.foresight(record.step + 1) if self.behaviour.accomplices() else None
-        return Turn(
-            record.step, self.index, tuple(record.at_work), tuple(contributors), gradient_of, foresight, ask
-        )
+        return make_turn(self.job, record, self.index, contributors, foresight)
 
     liars = renamed("byzantine_bound")
     has_lot = renamed("has_canary_seed")

@@ -9,9 +9,9 @@ from typing import Any
 from adversaries import ADVERSARIES, ALWAYS
 from simdfl.aggregation.tolerance import parameters_in_effect, stages
 from simdfl.inputs.named_files import as_published
-from simdfl.learning.engine.local_steps import LOCAL_OPTIMISERS
 from simdfl.learning.models import MODELS
 from simdfl.learning.optimisation.compression import COMPRESSIONS
+from simdfl.learning.optimisation.local_optimisers import LOCAL_OPTIMISERS
 from simdfl.learning.optimisation.optimisers import OPTIMISERS
 from simdfl.learning.optimisation.schedules import SCHEDULES
 from simdfl.learning.partitioning.partitioners import PARTITIONS

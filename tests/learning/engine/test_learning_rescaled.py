@@ -3,7 +3,8 @@
 import numpy as np
 import pytest
 
-from simdfl.learning.engine.local_steps import adamw, begin_steps, make_local_steps, make_step, rescaled_adamw
+from simdfl.learning.engine.local_steps import begin_steps, make_local_steps, make_step
+from simdfl.learning.optimisation.local_optimisers import adamw, rescaled_adamw
 from simdfl.scenario.sections import LocalStepsConfig
 from tests.support.audited_run import audit_with_head, run_once
 

@@ -16,8 +16,9 @@ from simdfl.errors import UserError
 from simdfl.learning.data import Dataset, make_synthetic
 from simdfl.learning.engine.evaluation import for_inference
 from simdfl.learning.engine.gradients import GradientEngine
-from simdfl.learning.engine.local_steps import LocalSteps, sgd
+from simdfl.learning.engine.local_steps import LocalSteps
 from simdfl.learning.models import make_model
+from simdfl.learning.optimisation.local_optimisers import sgd
 from simdfl.learning.optimisation.optimisers import Optimiser
 from simdfl.learning.sampling import dropout_keys
 from simdfl.plugins.references import Reference

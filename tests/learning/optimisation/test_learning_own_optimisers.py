@@ -8,8 +8,9 @@ import pytest
 import simdfl
 from simdfl.errors import UserError
 from simdfl.learning import make_optimiser
-from simdfl.learning.engine.local_steps import LOCAL_OPTIMISERS, make_local_steps
+from simdfl.learning.engine.local_steps import make_local_steps
 from simdfl.learning.models import make_model
+from simdfl.learning.optimisation.local_optimisers import LOCAL_OPTIMISERS
 from simdfl.learning.optimisation.optimisers import OPTIMISERS
 from simdfl.notices import collecting
 from simdfl.plugins.registry import parameters_of

@@ -14,6 +14,7 @@ from simdfl.errors import UserError
 from simdfl.learning.devices import PORTABLE_FACTOR
 from simdfl.learning.engine import kernels, local_steps
 from simdfl.learning.engine.lazy_steps import StepEngine
+from simdfl.learning.optimisation.local_optimisers import adamw
 from simdfl.learning.optimisation.optimisers import Optimiser, _make_portable_step, make_optimiser
 from simdfl.learning.optimisation.schedules import make_schedule
 from simdfl.learning.portable.compiling import portable
@@ -91,7 +92,7 @@ class Known:
 
 
 def test_a_local_adamw_step_is_its_formula_in_numpy():
-    optimiser, one = Optimiser("adamw", local_steps.adamw(0.1, weight_decay=0.01)), np.float32(1)
+    optimiser, one = Optimiser("adamw", adamw(0.1, weight_decay=0.01)), np.float32(1)
     params, g = START[None], GRADIENTS[0]
     got, _ = local_steps.make_portable_step(
         optimiser, params, local_steps.begin_portable_steps(optimiser, params), g[None]

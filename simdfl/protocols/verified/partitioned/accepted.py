@@ -19,8 +19,9 @@ from simdfl.crypto.hashing import sha256
 from simdfl.kernel.actor import Life
 from simdfl.network import Message, Traffic
 from simdfl.peers.fetch import fetch
+from simdfl.protocols.verified.link_timing import AGGREGATE, TOTAL
 from simdfl.protocols.verified.partitioned.messages import SumMessages, join_totals
-from simdfl.protocols.verified.peer import AGGREGATE, TOTAL, Member
+from simdfl.protocols.verified.peer import Member
 from simdfl.protocols.verified.requests import Requests
 
 HEADER = "SUM HEADER"

@@ -27,7 +27,8 @@ from simdfl.network import Message, Traffic
 from simdfl.protocols.parts import part_size
 from simdfl.protocols.training import Training
 from simdfl.protocols.verified.exchange import Exchange
-from simdfl.protocols.verified.peer import TOTAL, Member
+from simdfl.protocols.verified.link_timing import TOTAL
+from simdfl.protocols.verified.peer import Member
 from simdfl.units import HASH_BYTES
 
 PART = "SUM PART"

@@ -23,9 +23,10 @@ from simdfl.learning.optimisation.compression import bounded
 from simdfl.peers.behaviour import Turn
 from simdfl.protocols.parts import own_first, split_parts
 from simdfl.protocols.verified.job import StepRecord
+from simdfl.protocols.verified.link_timing import TOTAL
 from simdfl.protocols.verified.partitioned.accepted import AcceptedSums
 from simdfl.protocols.verified.partitioned.messages import NONCE, PART, REPORT, Pieces, SumMessages, join_totals
-from simdfl.protocols.verified.peer import TOTAL, Member
+from simdfl.protocols.verified.peer import Member
 
 
 class Objection(Exception):

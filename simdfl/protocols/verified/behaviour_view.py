@@ -1,0 +1,29 @@
+"""What a behaviour, honest or Byzantine, may look at when it decides something in a verified step."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+import numpy as np
+
+from simdfl.learning.poison import Poison
+from simdfl.learning.sampling import batch_seed
+from simdfl.peers.behaviour import ForesightSource, Turn
+from simdfl.protocols.verified.job import Job, StepRecord
+
+
+def make_turn(
+    job: Job, record: StepRecord, decider: int, contributors: Sequence[int], foresight: ForesightSource | None
+) -> Turn:
+    """Return the context of the peer `decider`, through which it can compute any peer's gradient of the step."""
+
+    def gradient_of(peer: int, poison: Poison | None = None) -> np.ndarray:
+        # A batch that belongs to no peer is computed on the own device.
+        device = peer if peer < job.terms.n_peers else decider
+        return job.gradient(record, peer, device, poison)
+
+    def ask(peer: int, poison: Poison) -> None:
+        seed = batch_seed(record.randomness, record.step, peer)
+        job.training.ask(record.state, seed, poison)
+
+    return Turn(record.step, decider, tuple(record.at_work), tuple(contributors), gradient_of, foresight, ask)

@@ -73,9 +73,12 @@ from adversaries.validation import (
     SilentValidator,
 )
 from simdfl.errors import UserError
-from simdfl.peers.behaviour import Behaviour, Byzantine, Turn
+from simdfl.peers.behaviour import Behaviour, Byzantine, Turn, attack_decides
 from simdfl.plugins.foreign import in_our_terms
 from simdfl.plugins.registry import bind, bind_rest, find, parameters_of
+from simdfl.releases.old_modules import moved_from
+
+__getattr__ = moved_from(__name__)
 
 __all__ = ["ADVERSARIES", "FAULTS", "make_adversary", "make_attack", "make_fault"]
 
@@ -108,21 +111,15 @@ class Combine(Byzantine):
             params = {key: value for key, value in attack.items() if key != "name"}
             self.parts.append(make_adversary(attack["name"], params, f"attacks.{index}", **base))
         for decision in DECISIONS:
-            decider = next((part for part in self.parts if overrides(type(part), decision)), None)
+            decider = next((part for part in self.parts if attack_decides(type(part), decision)), None)
             if decider is not None and decision != "gradient":
                 setattr(self, decision, getattr(decider, decision))
-        self._speaker = next((part for part in self.parts if overrides(type(part), "gradient")), None)
+        self._speaker = next((part for part in self.parts if attack_decides(type(part), "gradient")), None)
         self.sends_finite = all(part.sends_finite for part in self.parts)  # type: ignore[misc]
 
     def gradient(self, turn: Turn) -> np.ndarray:
         """Return the gradient (d,) of the first part that crafts one."""
         return turn.own_gradient() if self._speaker is None else self._speaker.gradient(turn)
-
-
-def overrides(attack: type[Byzantine], decision: str) -> bool:
-    """Return whether an attack overrides a decision of ``Byzantine``; ``craft`` counts as ``gradient``."""
-    names = ("gradient", "craft") if decision == "gradient" else (decision,)
-    return any(getattr(attack, name) is not getattr(Byzantine, name) for name in names)
 
 
 ADVERSARIES: dict[str, type[Byzantine]] = {
@@ -264,7 +261,7 @@ def make_attack(name: Any, /, **params: Any) -> ArrayAttack:
     """
     name, params = in_our_terms(name, params, ADVERSARIES, "adversary.params")
     attack: Any = find("adversary", name, ADVERSARIES, Byzantine)
-    if isinstance(attack, type) and not overrides(attack, "gradient"):
+    if isinstance(attack, type) and not attack_decides(attack, "gradient"):
         raise UserError(f"adversary: {name} changes no gradient; use it in a scenario")
     return on_arrays(lambda **base: make_adversary(attack, params, **base))
 

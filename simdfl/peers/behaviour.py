@@ -533,3 +533,22 @@ def overrides(behaviour: Behaviour | type[Behaviour], decision: str, base: type[
     """Return whether a behaviour, or its class, has a method of its own for a decision, in place of `base`'s."""
     method = getattr(behaviour, decision)
     return getattr(method, "__func__", method) is not getattr(base, decision)
+
+
+def any_overrides(behaviours: Sequence[Behaviour], *decisions: str) -> bool:
+    """Return whether any of the behaviours makes one of these decisions otherwise than an honest peer."""
+    return any(overrides(behaviour, decision) for behaviour in behaviours for decision in decisions)
+
+
+def attack_decides(attack: type[Byzantine], decision: str) -> bool:
+    """Return whether an attack makes a decision otherwise than ``Byzantine``; ``craft`` decides the gradient."""
+    methods = ("gradient", "craft") if decision == "gradient" else (decision,)
+    return any(overrides(attack, method, Byzantine) for method in methods)
+
+
+def can_return(behaviour: Behaviour) -> bool:
+    """Return whether a behaviour may crash and come back, as it decides both when and for how long.
+
+    None of its methods is called, because they may draw random numbers.
+    """
+    return overrides(behaviour, "goes_down") and overrides(behaviour, "down_s")

@@ -443,6 +443,8 @@ ATTRIBUTES["simdfl.learning.engine.local_steps"] |= dict.fromkeys(
     "simdfl.learning.optimisation.local_optimisers",
 )
 ATTRIBUTES["simdfl.auditing.inspection"] = {"Base": "simdfl.auditing.anchors"}
+ATTRIBUTES["adversaries"] = {"overrides": "simdfl.peers.behaviour:attack_decides"}
+ATTRIBUTES["simdfl.simulation.assembly.byzantine_relays"] = {"overrides": "simdfl.peers.behaviour:any_overrides"}
 
 _OF_BEHAVIOURS = {
     "posted": "transcripts are no longer posted on chain; override transcript",

@@ -5,7 +5,7 @@ A hook is installed only if some behaviour overrides it, so other runs pay nothi
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from typing import Any
 
 from contracts_model.deployment import Deployment
@@ -16,23 +16,17 @@ from simdfl.chain.proposer import ProposerPolicy
 from simdfl.chain.sources import SharedSequencer
 from simdfl.errors import UserError
 from simdfl.network import Message
-from simdfl.peers.behaviour import Behaviour
+from simdfl.peers.behaviour import any_overrides
+from simdfl.releases.old_modules import moved_from
 from simdfl.simulation.world import World
 
-
-def overrides(behaviours: Sequence[Behaviour], *names: str) -> bool:
-    """Return whether any behaviour decides one of these differently from an honest peer."""
-    return any(
-        getattr(getattr(behaviour, name), "__func__", None) is not getattr(Behaviour, name)
-        for behaviour in behaviours
-        for name in names
-    )
+__getattr__ = moved_from(__name__)
 
 
 def let_relays_meddle(world: World) -> None:
     """Consult relays before they forward a message, if one of them may drop it."""
     behaviours = [peer.behaviour for peer in world.peers]
-    meddlers = [peer for peer, behaviour in enumerate(behaviours) if overrides([behaviour], "relays")]
+    meddlers = [peer for peer, behaviour in enumerate(behaviours) if any_overrides([behaviour], "relays")]
     if not meddlers:
         return
 
@@ -54,7 +48,7 @@ def let_peers_meddle(world: World) -> None:
         }
     behaviours = [peer.behaviour for peer in world.peers]
     addresses = [peer.keypair.address for peer in world.peers]
-    proposes = overrides(behaviours, "includes", "front_runs", "puts_last")
+    proposes = any_overrides(behaviours, "includes", "front_runs", "puts_last")
     if let_leaders_meddle(world, addresses):
         if proposes:
             raise UserError(

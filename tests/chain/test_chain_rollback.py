@@ -47,7 +47,7 @@ def test_a_state_is_settled_k_steps_after_it_became_the_candidate():
 def test_a_conviction_undoes_up_to_2k_steps_and_restarts_the_count(step, target):
     rule = Script().until(step).accuse().close().until(step + 1).until(60, 0b011).rule
     assert rule.targets == {step + 1: target}
-    assert rule.undone(60) == set(range(target, step + 1))
+    assert rule.undone(step + 1) == rule.undone(60) == set(range(target, step + 1))
     assert not rule.undone(step)
     assert (rule.marks(step + 10), rule.marks(step + 11)) == ((target, target), (target, step + 11))
     assert rule.carry(step + 1, "updated", {target: "settled", 20: "other"}) == ("settled", {target: "settled"})

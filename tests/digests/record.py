@@ -4,11 +4,17 @@
     python -m tests.digests.record quick eclipse # these
 
 ``pytest tests/digests`` compares them. Record anew only where a result is meant to change.
+
+Where an aggregator uses BLAS, the weights are recorded for this machine's kernel. To add another kernel that the
+processor can run, record those scenarios again with a setting such as ``OPENBLAS_CORETYPE=Haswell``. If a result
+moves, the digests of the other kernels are dropped.
 """
 
 import argparse
 import json
 from pathlib import Path
+
+import threadpoolctl
 
 from tests.digests.outcome import QUICK, differences, outcome_of
 
@@ -26,7 +32,18 @@ SAMPLED_DEMO = {"byzantine_30pct_sampled": ("byzantine_30pct", "protocol.checks=
 """With these two keys, the demo gives the results of release 0.6.0."""
 PORTABLE = [*(name for name in QUICK if name not in UNPORTABLE), "cross_silo", *VARIANTS, *SAMPLED_DEMO]
 BY_BLAS = {"cnn_digits", "fedavg", "gossip_learning", "rules_parameter_server", *VARIANTS}
-"""Their aggregators round as the processor's BLAS kernel does, so a sample of weights stands for the digest."""
+"""Their aggregators round as the processor's BLAS kernel does. So they have a digest for each known kernel, and a
+sample of weights for the others."""
+TOLERANCE = 3e-3
+"""How far that sample may differ on an unknown kernel; ReLUs amplify rounding."""
+
+
+def blas_kernel():
+    """Return the library, version and kernel of NumPy's BLAS, or None unless it is the one in NumPy's wheel."""
+    for library in threadpoolctl.threadpool_info():
+        if library["user_api"] == "blas" and Path(library["filepath"]).parent.name == "numpy.libs":
+            return f"{library['internal_api']} {library['version']} {library['architecture']}"
+    return None
 
 
 def recorded():
@@ -38,8 +55,36 @@ def portable_outcome(name, *settings):
         *(VARIANTS | SAMPLED_DEMO).get(name, [name]), "protocol.arithmetic.name=portable", *settings
     )
     del outcome["trace"]  # it covers the chain, whose manifest names the versions of libraries
-    del outcome["weights" if name in BY_BLAS else "sample"]
+    if name not in BY_BLAS:
+        del outcome["sample"]
     return outcome
+
+
+def with_kernels(before, outcome, kernel):
+    """Return the record of a scenario in `BY_BLAS`; unless it has moved, it keeps other kernels' digests."""
+    digests = {kernel: outcome["weights"]} if kernel else {}
+    if before is None or not agrees(before, outcome, kernel):
+        return outcome | {"weights": digests}
+    return before | {"weights": dict(sorted((before["weights"] | digests).items()))}
+
+
+def agrees(record, outcome, kernel):
+    """Return whether an outcome has the recorded step times and weights: exactly, if the kernel is known."""
+    if record["step_ends_us"] != outcome["step_ends_us"]:
+        return False
+    if kernel in record["weights"]:
+        return record["weights"][kernel] == outcome["weights"]
+    largest = max(abs(one - other) for one, other in zip(record["sample"], outcome["sample"], strict=True))
+    return largest <= TOLERANCE
+
+
+def what_changed(before, now):
+    if before is None:
+        return "new"
+    moved = differences(before, now)
+    if moved == ["weights"] and "sample" in before and before["weights"].items() < now["weights"].items():
+        return "new kernel"
+    return f"MOVED: {', '.join(moved)}" if moved else "same"
 
 
 def main():
@@ -49,9 +94,9 @@ def main():
     if unknown := set(names) - set(PORTABLE):
         parser.error(f"{min(unknown)} is not recorded; choose from {', '.join(PORTABLE)}")
     for name in names:
-        before, known[name] = known.get(name), portable_outcome(name)
-        moved = before and ", ".join(differences(before, known[name]))
-        print(f"{name:<28} {'new' if before is None else f'MOVED: {moved}' if moved else 'same'}")
+        before, outcome = known.get(name), portable_outcome(name)
+        known[name] = with_kernels(before, outcome, blas_kernel()) if name in BY_BLAS else outcome
+        print(f"{name:<28} {what_changed(before, known[name])}")
         lines = (f"  {json.dumps(name)}: {json.dumps(known[name])}" for name in sorted(known))
         FILE.write_text("{\n" + ",\n".join(lines) + "\n}\n", "utf-8")
 

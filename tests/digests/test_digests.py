@@ -8,15 +8,39 @@ import yaml
 from simdfl.plugins.own_code import PACKAGES
 from tests.digests import compare
 from tests.digests.outcome import CHECKOUT
-from tests.digests.record import PORTABLE, portable_outcome, recorded
+from tests.digests.record import BY_BLAS, PORTABLE, agrees, blas_kernel, portable_outcome, recorded, with_kernels
 
 
 @pytest.mark.parametrize("name", PORTABLE)
 def test_the_digest_is_the_recorded_one(name):
-    expected = recorded()[name]
-    if "sample" in expected:
-        expected["sample"] = pytest.approx(expected["sample"], abs=3e-3)  # ReLUs amplify rounding
-    assert portable_outcome(name) == expected, f"if that is meant: python -m tests.digests.record {name}"
+    expected, outcome, cure = recorded()[name], portable_outcome(name), f"python -m tests.digests.record {name}"
+    if name not in BY_BLAS:
+        assert outcome == expected, f"if that is meant: {cure}"
+        return
+    kernel = blas_kernel()
+    assert agrees(expected, outcome, kernel), f"if that is meant: {cure}"
+    if kernel not in expected["weights"]:
+        pytest.skip(f"compared only within the tolerance, as the BLAS kernel {kernel} has no digest: {cure}")
+
+
+RECORD = {"weights": {"old": "aa"}, "sample": [0.1, 0.2], "step_ends_us": [5]}
+
+
+@pytest.mark.parametrize(
+    ("kernel", "changes", "expected"),
+    [
+        ("old", {}, True),
+        ("old", {"weights": "bb"}, False),
+        ("old", {"step_ends_us": [6]}, False),
+        ("new", {"weights": "bb", "sample": [0.1, 0.202]}, True),
+        ("new", {"weights": "bb", "sample": [0.1, 0.204]}, False),
+    ],
+)
+def test_only_an_unknown_kernel_gets_a_tolerance_and_a_move_drops_stale_digests(kernel, changes, expected):
+    outcome = RECORD | {"weights": "aa"} | changes
+    assert agrees(RECORD, outcome, kernel) == expected
+    kept = RECORD["weights"] if expected else {}
+    assert with_kernels(RECORD, outcome, kernel)["weights"] == kept | {kernel: outcome["weights"]}
 
 
 def test_every_record_is_compared_and_has_steps():

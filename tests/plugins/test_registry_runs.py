@@ -158,6 +158,9 @@ def test_wrong_arrays_are_named(arrays: Any, sentence: str) -> None:
 
 
 def test_arrays_are_copied() -> None:
-    x = X.astype(np.float32)
-    from_arrays((x, Y, x, Y))
-    x[0] = 0.0
+    x, y = X.astype(np.float32), Y.astype(np.int32)  # the types that need no conversion
+    data = from_arrays((x, y, x, y))
+    x[:], y[:] = 0.0, 0
+    for samples, labels in ((data.x_train, data.y_train), (data.x_test, data.y_test)):
+        np.testing.assert_array_equal(samples, X.astype(np.float32))
+        np.testing.assert_array_equal(labels, Y)

@@ -131,7 +131,9 @@ def test_earlier_blocks_say_why_a_call_has_failed(monkeypatch):
 
 
 def test_who_writes_into_what_it_is_shown_changes_nothing_for_others(monkeypatch):
-    """Honest peers read the same: one could take all judges out of a hearing, or change all gradients."""
+    """If it shared these objects with honest peers, an attacker could remove all voters from a dispute, or change
+    all gradients.
+    """
     waiting = []
 
     def acts(powers):

@@ -21,8 +21,8 @@ def test_it_is_the_fixed_point(rows, tau):
 
 
 def test_no_order_of_addition_changes_a_bit():
-    """Attack: with all keys, choose gradients of which CenteredClip makes something else when it adds them in
-    another order. Without the defence, the audit took any aggregate for a matter of rounding.
+    """Attack: with all keys, choose gradients for which CenteredClip's result depends on the order of addition.
+    Without the defence, the audit would excuse any aggregate as a matter of rounding.
     """
     order = draw.permutation(3000)
     assert np.array_equal(clip_to_same_bits(ROWS, 20.0)[order], clip_to_same_bits(ROWS[:, order], 20.0))

@@ -167,6 +167,6 @@ def test_ctrl_c_ends_all_processes_and_leaves_nothing_behind(tmp_path: Path) -> 
 
 
 def test_amounts_can_be_added() -> None:
-    """They were text, so that their sum was all of them one after the other."""
+    """Amounts in wei must be numbers: as text, their sum would be a concatenation."""
     run = simdfl.simulate("quick", baselines=False)
     assert run.accounts.deposit_in_wei.sum() == len(run.peers) * 32 * 10**18

@@ -136,7 +136,7 @@ def test_a_certificate_states_its_limits_and_fails_for_a_changed_folder_or_state
     forger = Forger(run_folder, tmp_path / "other")
     forger.bytes_of("model.npy", lambda data: data.__setitem__(-1, data[-1] ^ 1))
     assert main(["verify-certificate", str(certificate), "--folder", str(forger.folder)]) == 1
-    assert "clean" not in capsys.readouterr().out  # that was the first line, and the warning the fifteenth
+    assert "clean" not in capsys.readouterr().out  # a reader could see that word and miss the warning
     assert main(["audit", str(forger.folder), *words]) == 1  # a violation is not certified
     found = json.loads(certificate.read_text())
     found["statement"]["level"] = 2

@@ -281,7 +281,9 @@ def test_failing_calls_cost_gas_and_a_nonce():
 
 
 def test_no_block_takes_a_call_that_does_not_pay_for_its_own_length():
-    """Hundreds of megabytes cost nearly nothing, and no audit could read that block."""
+    """Without the defence, hundreds of megabytes of calldata would cost almost nothing, and no audit could read
+    that block.
+    """
     stage = ChainStage()
     junk = Call(stage.keys[0].address, "beacon", "dispute", (0, 1, bytes(100_000), b"", []))
     stage.send(stage.make(0, 0, call=junk, gas_limit=900_000))

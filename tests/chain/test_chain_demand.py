@@ -104,7 +104,9 @@ def test_a_client_raises_its_bid_until_its_calls_are_included():
 
 
 def test_a_bid_is_raised_with_every_block_also_where_these_may_take_long():
-    """Who filled all blocks of a chain with proof of work kept calls out for long, since bids hardly rose."""
+    """Under proof of work, bids must rise quickly too. Otherwise, an attacker that fills all blocks could censor
+    transactions for long.
+    """
     stage = busy(load=50.0, source=Poisson(2.0, propagation_s=0.0))
     stage.clients[0].submit("treasury", "fund", value_wei=7)
     stage.run(60.0)
@@ -113,7 +115,9 @@ def test_a_bid_is_raised_with_every_block_also_where_these_may_take_long():
 
 
 def test_all_calls_of_a_peer_that_wait_pay_more(crowd_out):
-    """Who filled some blocks kept the second one out twice as long, and the third one three times."""
+    """All pending transactions must be bumped together. Otherwise, an attacker that fills blocks could censor the
+    second one twice as long as the first, and the third one three times as long.
+    """
     stage = ChainStage(demand=DemandProfile(0.0, 100_000, GWEI, GWEI, 1.0))
     crowd_out(stage, lambda transaction: transaction.priority_fee_wei >= GWEI)
     for _ in range(3):
@@ -155,7 +159,9 @@ def test_calls_that_wait_together_share_what_it_would_cost_to_be_late(crowd_out)
 
 
 def test_nobody_pays_more_for_a_call_than_being_late_would_cost(crowd_out):
-    """Who was kept out of a hundred blocks paid hundreds of ETH to be in the next one."""
+    """Without a cap on fee bumps, a peer that is censored for a hundred blocks would pay hundreds of ETH for the
+    next one.
+    """
     stage = ChainStage(deposit_wei=32 * 10**9 * GWEI)
     crowd_out(stage, lambda transaction: stage.env.now > 200.0)
     stage.clients[0].submit("treasury", "fund", value_wei=7)
@@ -168,7 +174,7 @@ def test_nobody_pays_more_for_a_call_than_being_late_would_cost(crowd_out):
     ("bans_silence", "function", "share"), [(True, "reveal", 1), (True, "vote", 1 / 8), (False, "reveal", 1 / 8)]
 )
 def test_a_secret_is_worth_the_whole_deposit_where_silence_costs_that(bans_silence, function, share, crowd_out):
-    """Else it was cheaper to pay for all blocks than the harm that this did."""
+    """With a lower cap on bids, filling all blocks would cost an attacker less than its victims lose."""
     stage = ChainStage(deposit_wei=10**17)
     stage.job.terms = replace(stage.job.terms, bans_silence=bans_silence)
     crowd_out(stage, lambda transaction: False)
@@ -211,7 +217,9 @@ def test_only_tips_that_are_paid_keep_a_call_out(paid_wei, is_raised):
 
 @pytest.mark.parametrize(("tip_wei", "is_raised"), [(GWEI // 100, True), (15 * GWEI, False)])
 def test_outsiders_that_tip_less_keep_no_call_out(tip_wei, is_raised):
-    """Liars held calls up while cheap ones filled blocks, and peers offered thousands of times as much."""
+    """Otherwise, attackers could delay transactions while cheap ones fill the blocks, and so make peers bid
+    thousands of times the usual fee.
+    """
     stage = busy()
     stage.run(2.5)
     assert stage.chain.blocks[-1].outside_gas == stage.chain.profile.gas_limit
@@ -235,7 +243,9 @@ def test_outsiders_that_tip_less_keep_no_call_out(tip_wei, is_raised):
     ],
 )
 def test_peers_outbid_all_but_each_others_same_calls(own, in_block, reason, shares, is_raised):
-    """A liar made a heap of proofs and outbid it for a moment. The honest peers then went on by themselves."""
+    """Attack: briefly outbid honest peers with a flood of proofs. Without the defence, they would go on
+    outbidding each other after the attacker has stopped.
+    """
     stage = ChainStage()
     stage.send(stage.make(1, 0))
     stage.send(stage.make(0, 0, max_fee_wei=1, priority_fee_wei=1))  # the first offer: no block takes it
@@ -250,7 +260,7 @@ def test_peers_outbid_all_but_each_others_same_calls(own, in_block, reason, shar
 
 
 def test_after_a_full_block_a_peer_makes_up_for_those_that_had_room(crowd_out):
-    """Else each block of a liar made it four times cheaper to fill all later ones."""
+    """Otherwise, each block that an attacker proposes would make it four times cheaper to fill all later ones."""
     stage = ChainStage()
     crowd_out(stage, lambda transaction: stage.env.now > 13.0, had_room=lambda: stage.env.now < 9.0)
     stage.clients[0].submit("treasury", "fund", value_wei=7)
@@ -260,7 +270,9 @@ def test_after_a_full_block_a_peer_makes_up_for_those_that_had_room(crowd_out):
 
 
 def test_where_forks_happen_a_full_block_from_before_the_last_offer_counts_fully(crowd_out):
-    """Liars paid each next tip just before it was offered. It then grew fourfold in place of 64 times."""
+    """The priority fee must grow 64-fold. Otherwise, attackers could pay each next fee just before it is offered,
+    and hold its growth to fourfold.
+    """
     stage = ChainStage(source=Poisson(2.0, propagation_s=0.5))
     crowd_out(stage, lambda transaction: False)
     stage.send(stage.make(0, 0))
@@ -270,7 +282,9 @@ def test_where_forks_happen_a_full_block_from_before_the_last_offer_counts_fully
 
 
 def test_who_is_offline_whenever_it_would_offer_more_does_so_when_it_is_back(crowd_out):
-    """It waited for another block. So a liar kept its tip low, and could fill all blocks for little."""
+    """If it waited for another block, an attacker could keep its priority fee low by brief outages, and fill all
+    blocks cheaply.
+    """
     stage = ChainStage()
     usual_wei, block_s = stage.chain.profile.priority_fee_wei, stage.chain.profile.block_time_s
     crowd_out(stage, lambda transaction: transaction.priority_fee_wei > usual_wei)
@@ -283,7 +297,9 @@ def test_who_is_offline_whenever_it_would_offer_more_does_so_when_it_is_back(cro
 
 
 def test_a_call_that_offers_more_than_its_sender_has_keeps_no_later_one_out():
-    """Gas was dear for a moment. When it was cheap again, peers could not take back their deposits."""
+    """Otherwise, a brief spike of the base fee could block a peer's later transactions, including the withdrawal
+    of its stake.
+    """
     stage = ChainStage()
     client = stage.clients[0]
     wallet_wei = stage.job.wallets.of(client.keypair.address)
@@ -309,7 +325,7 @@ def test_who_cannot_even_pay_the_tip_signs_no_call_with_a_cap_below_it():
 
 
 def test_the_owner_of_a_job_pays_more_as_well():
-    """One liar kept its money out of all blocks, and the job was given up before it began."""
+    """Otherwise, one attacker could censor the owner's funding, and the job would abort before it begins."""
     stage = busy(load=3.0)
     keypair = stage.clients[0].keypair
     Owner(keypair, stage.chain).call("treasury", "fund", gas_limit=200_000, value_wei=7)
@@ -354,7 +370,9 @@ def test_where_forks_happen_the_others_get_the_same_places_later():
 
 
 def test_a_small_deposit_does_not_stop_calls_when_all_get_dearer():
-    """A call was offered no more than an eighth of it, base fee and all, and all later calls waited behind it."""
+    """The cap of an eighth of the stake must not include the base fee. Otherwise, a rising base fee would stall a
+    transaction, and all later ones behind it.
+    """
     stage = busy(load=8.0, deposit_wei=10**6 * GWEI)
     for _ in range(3):
         stage.clients[0].submit("treasury", "fund", value_wei=7)

@@ -143,7 +143,7 @@ def test_final_blocks_cannot_be_reorganised():
 
 
 def test_no_job_begins_in_which_no_call_could_recover_a_secret():
-    """Else a single liar that keeps its secret ends it."""
+    """Otherwise, a single Byzantine peer could abort the job by withholding its secret."""
     for count, percent in ((300, 50), (230, 66)):
         text = f"name: x\npeers: {{count: {count}}}\nbeacon: {{threshold_percent: {percent}}}"
         with pytest.raises(UserError, match="no transaction has enough gas to recover a secret"):
@@ -152,7 +152,9 @@ def test_no_job_begins_in_which_no_call_could_recover_a_secret():
 
 @pytest.mark.parametrize("many", ["protocol.validators=99", "contracts.probation_steps=3"])
 def test_no_job_begins_in_which_the_last_recovery_could_not_draw_the_validators(many):
-    """Seven of 200 peers kept their secrets, and all calls that put the last one together ran out of gas."""
+    """The transaction that reconstructs the last secret also draws the validators. If it ran out of gas, a few
+    peers could abort the job by withholding their secrets.
+    """
     text = "name: x\npeers: {count: 200}"
     assert chain_profile(loads(text, "x").scenario)
     with pytest.raises(UserError, match=r"protocol\.validators: .* not enough gas"):
@@ -173,7 +175,9 @@ def test_nor_does_one_with_proven_dealings_or_with_few_founders(settings):
 
 
 def test_no_job_begins_in_which_no_call_could_prove_a_dealing_wrong():
-    """Peers made a call that no block takes, and none of their later calls got into one."""
+    """Otherwise, honest peers would send a proof that fits in no block, and it would block all their later
+    transactions.
+    """
     text = "name: x\npeers: {count: 230}\nbeacon: {scheme: pvss_scrape, threshold_percent: 50}"
     with pytest.raises(
         UserError, match="no transaction has enough gas to prove a transcript among 230 peers invalid"
@@ -182,7 +186,7 @@ def test_no_job_begins_in_which_no_call_could_prove_a_dealing_wrong():
 
 
 def test_no_job_begins_in_which_no_anchor_could_pay_all_peers():
-    """Else nobody gets any reward, and the banned get their stakes back."""
+    """Otherwise, no rewards would be paid, and banned peers would get their stakes back."""
     text = "name: x\npeers: {count: 600}\nbeacon: {scheme: randao}\nprotocol: {anchoring: {policy: epoch}}"
     with pytest.raises(UserError, match="no transaction has enough gas to pay 600 peers"):
         chain_profile(loads(text, "x").scenario)

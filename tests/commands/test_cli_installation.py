@@ -15,7 +15,9 @@ START = "import site, sys; site.addsitedir(sys.argv[1]); print([place for place 
 
 
 def test_python_looks_for_no_modules_in_the_working_folder(tmp_path: Path) -> None:
-    """It did so in a subfolder with a strange name. A stranger can make that in the folder of a run."""
+    """An installed package must add no relative folder to the import path: an untrusted party could plant one of
+    that name in the folder of a run.
+    """
     tree, installed = tmp_path / "tree", tmp_path / "installed"
     tree.mkdir()
     for name in ("pyproject.toml", "README.md", "LICENSE"):

@@ -66,7 +66,9 @@ def test_a_checkpoint_needs_a_positive_number_of_steps() -> None:
 
 
 def test_progress_that_a_stranger_has_put_beside_a_run_is_not_read(tmp_path: Path) -> None:
-    """It was a link, and a run wrote to the file behind it. Or it had results of changed code."""
+    """It could be a symbolic link, through which a run would overwrite a file, or hold results of
+    changed code.
+    """
     mine = tmp_path / "mine.txt"
     mine.write_text("mine")
     for name in (".quick-1.progress", "quick-1.progress"):

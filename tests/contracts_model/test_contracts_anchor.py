@@ -119,7 +119,9 @@ def test_every_majority_is_named_by_the_one_before():
 
 
 def test_who_stakes_first_does_not_decide_alone():
-    """It named itself the only member, let the others stake, and gave itself everything."""
+    """Without the defence, the first peer to stake could name itself the only member, let the others stake, and
+    pay itself everything.
+    """
     base = Base(staked=range(1))
     base.refuse("no majority", 0, "anchor", *base.signed(0, [0], roster=[0]))
     base.do(1, "register", value=DEPOSIT)
@@ -196,7 +198,7 @@ def test_stakes_are_exact(value):
 
 @pytest.mark.parametrize("members", [5, 300])
 def test_the_last_anchor_of_a_large_job_has_enough_gas(members: int) -> None:
-    """Else nobody gets any reward, and the banned get their stakes back."""
+    """Otherwise, no rewards would be paid, and banned peers would get their stakes back."""
     base, everybody = Base(members, range(members)), range(members)
     base.do(0, "anchor", *base.signed(0, [0, 1, 2], roster=everybody))
     most = list(everybody[: members // 2 + 1])
@@ -221,7 +223,9 @@ def test_nobody_stakes_after_the_last_anchor():
 
 
 def test_the_base_chain_waits_for_an_epoch_whose_dealing_begins_anew_again_and_again():
-    """Liars that dealt nothing put off the first anchor until it was too late, and got their stakes back."""
+    """Otherwise, Byzantine peers could delay the first anchor past its deadline by dealing nothing, and get their
+    stakes back.
+    """
     stage = Stage(9, deal_s=10_000).until_deal()
     while stage.phase == Phase.DEAL:
         stage.deadline()
@@ -237,7 +241,7 @@ def test_the_base_chain_waits_for_a_case_that_waits_at_the_end():
 
 
 def test_the_owner_gets_its_money_back_if_nobody_stakes() -> None:
-    """Attack: let nobody stake. Without the defence, the owner of the job never got its money back."""
+    """Attack: let nobody stake. Without the defence, the owner of the job would never get its money back."""
     base = Base(staked=range(0))
     base.now, owner = 1, base.job.terms.owner
     base.refuse("not the owner", 0, "close_books")
@@ -258,7 +262,9 @@ def test_the_owner_need_not_wait_for_liars_that_leave_their_stakes_there() -> No
 
 
 def test_after_the_last_anchor_the_owner_takes_only_what_it_has_paid_since() -> None:
-    """That lay in the pot for ever."""
+    """A late payment must not stay in the reward pool for ever, and its refund must leave the peers' payouts
+    intact.
+    """
     base = Base()
     base.do(0, "anchor", *base.signed(0, range(3), amounts=[DEPOSIT + 5] * 5))
     base.do(1, "withdraw")

@@ -253,7 +253,7 @@ def a_peer_acts_at_the_last_moment_in_every_step():
 
 @attack(without=lambda patch: patch.setattr(registry, "SECRET_SHARE", 1))
 def an_honest_peer_is_offline_when_its_secret_is_due():
-    """Guards against this fault: an honest peer lost its whole deposit for one late secret."""
+    """One late secret must cost an honest peer at most an eighth of its stake."""
     stage = Stage(7).until_reveal()
     stage.reveal(0, 1, 2, 3, 4, 5)
     stage.deadline()

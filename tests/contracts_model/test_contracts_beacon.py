@@ -42,7 +42,9 @@ def test_who_has_not_dealt_rests_and_has_nothing_to_open():
 
 
 def test_a_dealing_counts_if_more_receivers_than_there_can_be_liars_have_found_it_right():
-    """Silence was consent: who filled the blocks in which others could have spoken made a false dealing count."""
+    """If silence meant consent, an attacker could get an invalid PVSS transcript accepted by filling the blocks
+    in which others could dispute it.
+    """
     stage = Stage(7, byzantine=2).until_deal()
     stage.deal(0)
     stage.confirm(0, 0b0111111)
@@ -57,7 +59,9 @@ def test_a_dealing_counts_if_more_receivers_than_there_can_be_liars_have_found_i
 
 
 def test_who_is_banned_or_has_no_part_of_a_secret_cannot_confirm_it():
-    """Each ban lowers the number of others that are needed: one liar could have gone for the next one."""
+    """Each ban lowers the number of confirmations needed. If banned peers could still confirm, one Byzantine peer
+    could count twice.
+    """
     stage = Stage(9, byzantine=2, latecomers=(8,)).until_deal()
     spoil(stage, 0, 1)
     stage.deal(0)
@@ -71,7 +75,9 @@ def test_who_is_banned_or_has_no_part_of_a_secret_cannot_confirm_it():
 
 
 def test_who_has_no_seat_yet_cannot_confirm_its_own_dealings():
-    """When all liars were banned, a single latecomer dealt secrets to nobody, kept one, and the job ended."""
+    """Otherwise, once all Byzantine peers are banned, a single newcomer could confirm a transcript that nobody
+    has received, and abort the job by withholding a secret.
+    """
     stage = Stage(9, latecomers=(8,), probation_steps=1, epoch_outputs=3, steps=9).until_step(2)
     stage.do(0, "court.accuse", 1, 1, 7)
     stage.vote(1, Finding.GUILTY)
@@ -90,7 +96,7 @@ def test_dealings_are_confirmed_while_their_epoch_is_dealt():
 
 
 def test_who_could_not_deal_in_time_gets_another_chance():
-    """Who filled the first blocks of the time for dealing ended the job."""
+    """Otherwise, an attacker could abort the job by filling the first blocks of the dealing phase."""
     stage = Stage(7).until_deal()
     stage.deal(0, 0, 1)
     stage.deadline()
@@ -101,7 +107,9 @@ def test_who_could_not_deal_in_time_gets_another_chance():
 
 
 def test_a_long_list_of_peers_takes_no_time():
-    """In the peers' own channel a call of a megabyte costs nothing, and took every audit seven seconds."""
+    """On the sidechain, a transaction of a megabyte costs nothing. Parsing it must not add seconds to every
+    audit.
+    """
     began_s = time.process_time()
     assert read_words([1] * (1 << 15)) & 1
     assert time.process_time() - began_s < 1
@@ -126,7 +134,7 @@ def test_the_peers_of_a_large_job_take_several_words():
 
 
 def test_the_last_secret_of_many_can_be_recovered():
-    """That call also opens the next step: with 222 peers it ran out of gas, and the job ended."""
+    """That transaction also opens the next step. Its gas limit must cover both, or a large job would abort."""
     n, liars = 48, 13
     stage = Stage(n, validators=n // 8, byzantine=liars, steps=2).until_reveal()
     stage.reveal()
@@ -232,7 +240,9 @@ def test_a_withheld_secret_is_recovered_and_the_output_is_the_same():
 
 
 def test_who_comes_too_late_opens_its_secret_itself():
-    """It was back long before the deadline, but the job ended, as liars kept their parts of it."""
+    """Otherwise, Byzantine peers could abort the job by withholding their shares, although the secret's dealer is
+    back before the deadline for reconstruction.
+    """
     honest, tardy = Stage(7).until_reveal(), Stage(7).until_reveal()
     honest.reveal()
     tardy.reveal(0, 1, 2, 3, 4, 5)
@@ -329,7 +339,7 @@ def test_with_commit_reveal_silence_costs_the_deposit():
 
 @pytest.mark.parametrize("bans_silence", [False, True])
 def test_no_liar_draws_alone_when_all_others_are_offline(bans_silence):
-    """It chose the random number then."""
+    """The job must abort, and ban nobody. Otherwise, that peer would choose the beacon output."""
     stage = Stage(7, withheld=Withheld.SKIP, bans_silence=bans_silence).until_reveal()
     stage.reveal(0)
     stage.deadline()
@@ -359,7 +369,7 @@ def test_only_the_owner_speaks_as_the_trusted_dealer():
 
 def test_who_keeps_all_others_waiting_for_a_trusted_dealer_rests():
     """Attack: with the beacon `ideal`, never say which gradients are missing. Without the defence, all others
-    waited until the deadline in every step, and the Byzantine peer lost nothing.
+    would wait until the deadline in every step, and the Byzantine peer would lose nothing.
     """
     stage = Stage(8, withheld=Withheld.TRUSTED, steps=5).until_step(1)
     stage.until_opening()
@@ -413,7 +423,9 @@ def test_liars_neither_keep_nor_learn_a_secret_however_many_have_left():
 
 
 def test_the_last_liar_of_a_job_that_has_shrunk_foresees_no_secret():
-    """Four peers needed all four shares, and packed four secrets: one share and three of them gave the last."""
+    """If four peers packed four secrets at a threshold of four, one share and three revealed secrets would give
+    away the last.
+    """
     stage = Stage(9, byzantine=3, threshold_percent=66, epoch_outputs=4, steps=12).until_few_are_left(2, 4)
     (liar, dealer, *others), group = stage.receivers(2), stage.scheme.group
     assert len(others) == 2
@@ -438,7 +450,9 @@ def test_the_shares_of_all_liars_and_the_open_secrets_of_a_sharing_are_too_few_f
 
 @pytest.mark.parametrize(("keepers", "pay"), [((4, 5), True), ((3, 4, 5), False)])
 def test_a_secret_that_ends_the_job_costs_as_much_as_one_that_is_recovered(keepers, pay):
-    """Liars ended it for nothing when they saw that they would be checked. More than b are not all liars."""
+    """Otherwise, Byzantine peers could abort the job for free when they see that they will be checked. If more
+    than b peers withhold, some of them are honest, so none pays.
+    """
     stage = Stage(9, byzantine=2).until_nobody_recovers(*keepers)
     assert stage.phase == Phase.ABORTED
     lost = {peer: DEPOSIT - stage.deposit(peer) for peer in range(9) if stage.deposit(peer) < DEPOSIT}
@@ -446,7 +460,9 @@ def test_a_secret_that_ends_the_job_costs_as_much_as_one_that_is_recovered(keepe
 
 
 def test_liars_alone_make_no_output_with_one_of_them_banned():
-    """They had kept all other dealings out. The ban lowered b, and the banned liar still counted as a dealer."""
+    """Attack: censor all honest transcripts, and get one colluding peer banned, which lowers b. If it still
+    counted as a dealer, the Byzantine peers alone would determine the beacon output.
+    """
     stage = Stage(12, steps=12, byzantine=3, epoch_outputs=4, window=8)
     stage.deal_ahead = lambda *without: None
     stage.until_step(0).deal(1, 9, 10, 11)
@@ -462,7 +478,9 @@ def test_liars_alone_make_no_output_with_one_of_them_banned():
 
 @pytest.mark.parametrize(("missing", "more_chances"), [(0, 0), (1, 1), (2, 1), (3, MOST_CHANCES)])
 def test_more_dealings_are_missing_than_there_can_be_liars(missing, more_chances):
-    """Liars filled the blocks, and so chose who deals."""
+    """The dealing phase then reopens repeatedly. Otherwise, Byzantine peers could choose the dealers by filling
+    blocks.
+    """
     stage = Stage(9, byzantine=2).until_deal()
     stage.deal(0, *range(missing, 9))
     while stage.phase == Phase.DEAL:
@@ -471,7 +489,9 @@ def test_more_dealings_are_missing_than_there_can_be_liars(missing, more_chances
 
 
 def test_who_rests_opens_a_secret_if_only_liars_at_work_have_dealt(monkeypatch):
-    """Liars let only some deal for one epoch, and only the others, who rested, for the next: the job ended."""
+    """Attack: let only some honest peers deal for one epoch, and only the others, who are suspended, for the
+    next. Without the defence, the job would abort.
+    """
     monkeypatch.setattr("contracts_model.beacon.MOST_CHANCES", 0)
     stage = Stage(10, byzantine=2, epoch_outputs=2, steps=4, window=6).until_deal()
     stage.deal(0, *range(6))
@@ -495,7 +515,7 @@ def test_a_trusted_dealer_speaks_once_when_all_have_said_what_they_lack():
 
 
 def test_the_secret_of_another_output_does_not_stand_in_for_one_that_is_kept():
-    """Else liars could choose among all that they have dealt."""
+    """Otherwise, Byzantine peers could choose among all the secrets that they have dealt."""
     stage = Stage(7, epoch_outputs=4).until_reveal()
     stage.reveal(*range(6))
     stage.deadline()
@@ -534,7 +554,9 @@ def test_one_peer_that_is_offline_puts_off_an_epoch_only_once_when_all_liars_are
 
 
 def test_who_is_banned_for_a_secret_that_did_not_come_may_have_been_honest():
-    """Two honest peers were taken for the two liars, who then had the say in a job that went on with too few."""
+    """Such a ban must not lower b. Otherwise, two honest peers could be taken for the two Byzantine ones, who
+    would then control a job that goes on with too few peers.
+    """
     commit_reveal = {"withheld": Withheld.SKIP, "bans_silence": True, "epoch_outputs": 8}
     stage = Stage(9, byzantine=2, **commit_reveal).until_step(0).until_opening()
     stage.reveal(*range(7))

@@ -93,7 +93,9 @@ def test_any_member_accuses_with_its_deposit_behind_it_one_case_at_a_time():
 
 
 def test_nobody_has_to_answer_many_accusers_at_once():
-    """Each made it show all judges gigabytes. It was too late for that, and they took their money and went."""
+    """Each dispute makes the challenged peer disclose gigabytes to all voters. With many at once, it would miss
+    the deadline, and its challengers would leave with their stakes.
+    """
     stage = Stage(9, steps=9, window=6).until_step(3)
     [(validator, suspect, checked)] = stage.draws().values()
     first, second, *_ = (peer for peer in range(9) if peer not in (validator, suspect))
@@ -105,7 +107,9 @@ def test_nobody_has_to_answer_many_accusers_at_once():
 
 
 def test_nobody_judges_who_is_banned():
-    """Else liars let all others compute every lie of a banned accomplice again, and pay nothing for it."""
+    """Otherwise, Byzantine peers could make all others recompute every invalid gradient of a banned colluder, for
+    free.
+    """
     stage = Stage(7, steps=9).until_step(2)
     [(validator, suspect, _)] = stage.draws().values()
     accuser = next(peer for peer in range(7) if peer not in (validator, suspect))
@@ -215,7 +219,9 @@ def test_who_was_offline_gets_its_deposit_when_it_has_shown_its_gradient():
 
 
 def test_who_is_cleared_at_last_gets_its_deposit_though_judges_differ_about_its_accuser():
-    """As devices differ, some find that a drawn validator could have been right; the deposit stayed for ever."""
+    """In tolerant arithmetic, some voters find that a drawn validator could have been right. That split must not
+    freeze the challenged peer's stake for ever.
+    """
     stage, validator, suspect = hidden(GUILTY)
     stage.vote(1, NOT_GUILTY, 0, 1)
     stage.vote(1, NEITHER, 3)
@@ -227,7 +233,7 @@ def test_who_is_cleared_at_last_gets_its_deposit_though_judges_differ_about_its_
 
 
 def test_who_accuses_a_peer_that_needs_long_to_show_its_gradient_loses_its_deposit():
-    """Else a liar could take the seats of such peers, one after the other."""
+    """Otherwise, a Byzantine peer could get such peers ejected, one after the other."""
     stage, validator, suspect = hidden(GUILTY)
     stage.vote(1, NOT_GUILTY)
     assert (stage.standing(validator), stage.deposit(validator)) == ("banned", 0)
@@ -235,7 +241,9 @@ def test_who_accuses_a_peer_that_needs_long_to_show_its_gradient_loses_its_depos
 
 
 def test_nobody_is_convicted_for_what_judges_were_not_shown():
-    """Else liars accuse who is offline, or keep from some judges what it shows them."""
+    """Otherwise, Byzantine peers could convict an honest one by challenging it while it is offline, or by keeping
+    its evidence from some voters.
+    """
     stage, _, suspect = accused(shows=True)
     stage.vote(1, NOT_SHOWN, *[peer for peer in range(7) if peer != suspect])
     stage.vote(1, GUILTY, suspect)
@@ -258,7 +266,9 @@ def test_a_suspect_that_shows_its_gradient_in_time_keeps_its_seat():
 
 
 def test_a_suspect_that_has_just_left_rests_all_the_same():
-    """Else it came back at once, and one liar made honest peers rest again and again."""
+    """Otherwise, it could rejoin at once, and one Byzantine peer could get honest peers suspended again and
+    again.
+    """
     stage = Stage(7, steps=9, shows=True).until_step(1)
     [(validator, suspect, _)] = stage.draws().values()
     stage.do(suspect, "registry.leave")
@@ -279,7 +289,9 @@ def test_a_suspect_that_shows_its_gradient_to_some_judges_only_escapes_nothing()
 
 
 def test_a_case_waits_for_silent_judges_if_an_honest_one_has_found_its_suspect_guilty():
-    """Liars kept resting judges waiting for weights, and lied then: their cases ended without a verdict."""
+    """Attack: keep suspended voters waiting for the weights, and send invalid gradients meanwhile. Without the
+    defence, the disputes would end without a verdict.
+    """
     stage, validator, suspect = accused()
     stage.vote(1, GUILTY, *range(stage.terms.byzantine + 1))
     let_time_run_out(stage)
@@ -317,7 +329,9 @@ def test_a_case_waits_only_for_judges_that_can_still_convict(n, banned, votes, w
 
 
 def test_a_case_that_waits_ends_with_a_tie():
-    """All judges had voted, and the deposit of its suspect was held back for ever."""
+    """Once all voters have voted, a tie must close the dispute, or the challenged peer's stake
+    would stay frozen.
+    """
     stage, _, suspect = accused(8)
     stage.vote(1, GUILTY, 0, 1, 2)
     let_time_run_out(stage)

@@ -51,7 +51,9 @@ def test_a_gradient_on_probation_is_checked_like_any_other():
 
 
 def test_no_validator_rests_because_of_who_is_on_probation():
-    """One liar there made an honest validator rest in most steps, and was there again in the next one."""
+    """Otherwise, one Byzantine peer on probation could get an honest validator suspended in most steps, without
+    being suspended itself.
+    """
     stage = Stage(7, latecomers=(6,), probation_steps=9, steps=60, shows=True).until_step(0)
     stage.register(6)
     while not any(draw.suspect == 6 for draw in stage.draws().values()):
@@ -63,7 +65,9 @@ def test_no_validator_rests_because_of_who_is_on_probation():
 
 
 def test_a_probation_stands_still_while_a_case_is_open():
-    """Else a liar there gets a new case in every step, and shows its judges all that they need at once."""
+    """Otherwise, a Byzantine peer on probation could cause a new dispute in every step, and then send the voters
+    the evidence for all of them at once.
+    """
     stage = Stage(7, latecomers=(6,), probation_steps=9, steps=60, shows=True).until_step(0)
     stage.register(6)
     while not any(draw.suspect == 6 for draw in stage.draws().values()):
@@ -85,7 +89,9 @@ def test_nobody_commits_twice_in_a_step():
 
 
 def test_who_is_on_probation_takes_no_check_from_a_contributor():
-    """Else liars under new names would make it less likely that their accomplices are checked."""
+    """Otherwise, Byzantine peers under new identities would make it less likely that their
+    colluders are checked.
+    """
     stage = Stage(9, latecomers=(8,), probation_steps=9, byzantine=1, steps=12).until_step(0)
     assert len(stage.play_step().draws()) == 1
     stage.register(8)
@@ -111,7 +117,7 @@ def test_who_leaves_works_until_the_next_lock_and_takes_its_deposit_after_the_wi
 
 
 def test_who_has_dealt_takes_its_deposit_only_when_that_epoch_has_begun():
-    """Else it could hand a false dealing round when it has nothing left to lose."""
+    """Otherwise, it could distribute an invalid PVSS transcript when it has no stake left to lose."""
     stage = Stage(7, steps=12, window=3, epoch_outputs=8).until_step(0)
     stage.play_step()
     assert stage.job.beacon.roots[1, 6]
@@ -217,7 +223,9 @@ def play_without(stage: Stage, *silent: int) -> None:
 
 @pytest.mark.parametrize("again", [7, 8, 9])
 def test_who_was_called_back_early_rests_again_for_the_whole_window(again: int) -> None:
-    """It lost its seat for one deadline that it missed when its old rest would have ended, or rested a step."""
+    """The earlier suspension must neither shorten the new one, nor get the peer ejected for one deadline that it
+    misses when the earlier one would have ended.
+    """
     stage = Stage(7, steps=40, window=6, byzantine=2).until_step(1)
     play_without(stage, 5)
     assert 5 not in stage.awaited

@@ -155,7 +155,9 @@ def test_gas_is_paid_back_only_from_what_was_not_promised():
 
 
 def test_gas_is_paid_back_also_after_rewards_were_paid():
-    """What has been paid is no longer promised. Else one peer that left with its reward ended all refunds."""
+    """What has been paid is no longer promised. Otherwise, one peer that leaves with its reward would end all
+    refunds.
+    """
     stage = Stage(7, steps=6, window=2, base_fee_wei=1, reward_wei=1_000_000)
     stage.do(stage.terms.owner, "treasury.fund", value=stage.terms.promised_wei + 2_900_000)
     stage.register()
@@ -179,7 +181,7 @@ def test_value_goes_to_payable_functions_only():
 
 @pytest.mark.parametrize("is_given_up", [False, True])
 def test_what_is_left_goes_back_to_the_owner(is_given_up: bool) -> None:
-    """Of a job that was given up, that is most of what it was to pay; it lay in the pot for ever."""
+    """For an aborted job, that is most of its budget, which must not stay in the reward pool for ever."""
     stage = Stage(steps=3).until_step(1)
     if is_given_up:
         for leaver in (0, 1, 2):
@@ -203,7 +205,7 @@ def test_what_is_left_goes_back_to_the_owner(is_given_up: bool) -> None:
 
 def test_the_owner_gets_its_money_back_if_nobody_registers() -> None:
     """Attack: be invited like all others, and let nobody register. Without the defence, the owner of the job
-    never got its money back.
+    would never get its money back.
     """
     stage = Stage().fund()
     stage.now = stage.job.ledger.clock.deadline_s + 4 * PHASE_S

@@ -48,7 +48,9 @@ def test_what_a_majority_posts_is_paid_at_once_and_once() -> None:
 
 
 def test_the_owner_cannot_take_back_what_is_agreed_and_not_paid_yet() -> None:
-    """While all honest peers were offline it did, and the pot was short when they came back."""
+    """Otherwise, it could do so while all honest peers are offline, and the reward pool would be short when they
+    return.
+    """
     made = stage(steps=2)
     agree(made, AMOUNTS)
     made.until_done()
@@ -63,7 +65,9 @@ def test_the_owner_cannot_take_back_what_is_agreed_and_not_paid_yet() -> None:
 
 
 def test_what_is_agreed_is_paid_however_many_steps_later() -> None:
-    """Liars that were first in line let their turns pass, until nobody could pay any more."""
+    """Otherwise, Byzantine peers that are first in the back-off order could wait until nobody can
+    pay any more.
+    """
     made = stage(steps=14)
     agree(made, AMOUNTS)
     made.until_step(13)
@@ -119,7 +123,7 @@ def test_without_the_option_there_is_no_such_contract() -> None:
 
 
 def test_many_peers_can_be_paid_with_the_gas_that_peers_ask_for() -> None:
-    """With some hundred peers it was too little, and nobody got anything."""
+    """The gas limit must grow with the number of peers, or a job of several hundred would pay no rewards."""
     made, n = stage(n=400, withheld=Withheld.TRUSTED, reward_wei=1_000), 400
     amounts = [1] * n
     for peer in range(n // 2 + 1):

@@ -232,8 +232,8 @@ def test_a_job_ends_when_liars_could_be_half_of_the_contributors():
 
 
 def test_who_is_much_later_than_the_others_rests():
-    """Attack: be late in turns, together with colluding peers. Without the defence, only who was late three
-    times had to rest, so every step took as long as the deadline allowed.
+    """Attack: be late in turns, together with colluding peers. If only repeated lateness led to suspension, every
+    step would take as long as the deadline allows.
     """
     stage = Stage(7, steps=12, window=4).until_step(0)
     began = stage.job.ledger.clock.began_s
@@ -248,7 +248,9 @@ def test_who_is_much_later_than_the_others_rests():
 
 @pytest.mark.parametrize("shows", [True, False])
 def test_a_suspect_that_can_make_its_validator_late_rests_with_it(shows):
-    """It showed all in the last moment and filled two blocks: the validator rested, and the liar did not."""
+    """Attack: disclose the evidence at the last moment, and fill two blocks. Without the defence, the validator
+    would be suspended, and the attacker would not.
+    """
     stage = Stage(9, byzantine=1, steps=12, shows=shows).until_step(1)
     [(validator, suspect, _)] = stage.draws().values()
     stage.deal_ahead()
@@ -272,7 +274,9 @@ def test_no_validator_is_late_that_had_to_wait_for_a_peer_on_probation():
 
 
 def test_a_liar_that_rests_makes_no_second_peer_rest():
-    """Its last gradient can still be drawn, and it showed that validator nothing either."""
+    """A suspended peer's last gradient can still be drawn. Withholding its evidence must not get that validator
+    suspended too.
+    """
     stage = Stage(9, byzantine=1, steps=12, shows=True).until_step(0).until_opening()
     twin = stage.copy()
     twin.reveal()
@@ -300,7 +304,9 @@ def test_who_is_slow_like_the_others_or_in_the_first_half_is_not_late(pace_s, to
 
 
 def test_who_is_as_slow_as_the_others_is_not_late_though_a_ban_takes_the_place_of_an_act():
-    """Three liars let themselves be banned just when the act was due that sets the pace."""
+    """Attack: three Byzantine peers each get banned just when the transaction that sets the pace is due. No
+    honest peer may be suspended for that.
+    """
     stage = Stage(12, steps=12, byzantine=3, window=6).until_step(1)
     for liar in (9, 10, 11):
         while not stage.job.ledger.made_gradient(stage.current - 1, liar):
@@ -324,7 +330,9 @@ def test_who_is_as_slow_as_the_others_is_not_late_though_a_ban_takes_the_place_o
 
 
 def test_a_secret_is_in_time_until_its_deadline():
-    """It was late in the last eighth. So liars had to pay for fewer blocks to make honest peers rest."""
+    """If it counted as late any earlier, attackers would have to fill fewer blocks to get honest
+    peers suspended.
+    """
     stage = Stage(7, steps=12).until_step(0)
     stage.until_opening()
     stage.reveal(*(peer for peer in stage.awaited if peer != 6))
@@ -431,7 +439,9 @@ def test_terms_that_cannot_work_are_refused(changed):
 
 
 def test_a_lock_costs_the_same_whatever_peers_have_missed_before():
-    """In a job of some thousand peers, liars named so many gradients as missing that no lock had enough gas."""
+    """Otherwise, in a job of thousands of peers, Byzantine peers could report enough gradients as missing to make
+    every lock run out of gas.
+    """
     spent = []
     for missing in ((), range(9)):
         stage = Stage(9, steps=6, epoch_outputs=8).until_step(0).until_opening()
@@ -444,7 +454,9 @@ def test_a_lock_costs_the_same_whatever_peers_have_missed_before():
 
 
 def test_most_of_those_whom_an_anchor_names_are_honest():
-    """Liars had honest peers lose their seats between a lock and its anchor, and signed the next one alone."""
+    """Otherwise, Byzantine peers could get honest ones ejected between a lock and its anchor, and sign the next
+    anchor alone.
+    """
     stage = Stage(9, byzantine=3, steps=6).until_step(0).until_opening()
     stage.reveal(*range(6))
     stage.deadline()

@@ -186,7 +186,7 @@ def let_last_call_pay_a_refuser(stage: Double, refuser: int, caller: int, where:
 
 
 def test_an_accuser_that_takes_no_money_does_not_save_its_accomplice() -> None:
-    """Else the verdict failed with the payment, and nobody could accuse of the same again."""
+    """Otherwise, the verdict would revert with the payment, and nobody could challenge that gradient again."""
     stage = Double(Revm(), n=7).until_step(1)
     suspect, accuser, *judges = (peer for peer in range(7) if stage.job.ledger.made_gradient(0, peer))
     stage.do(accuser, "court.accuse", Kind.GRADIENT, 0, suspect)

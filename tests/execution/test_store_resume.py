@@ -117,7 +117,9 @@ def test_a_store_is_bound_to_the_number_of_threads(monkeypatch: pytest.MonkeyPat
 
 
 def test_no_run_goes_on_where_gradients_have_other_bits(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Its manifest took the bits of the first machine from the store, and an audit called the run a violation."""
+    """Otherwise, the manifest would take the first machine's `bits` from the store, and an audit would report an
+    honest run as a violation.
+    """
     store = Checkpoints(tmp_path, 1, resume=True).open("main", scenario())
     build(scenario(), None, store)
     launch = Lanes.launch

@@ -64,7 +64,7 @@ def test_two_copies_of_one_peer_harm_nobody() -> None:
 def test_no_peer_breaks_at_nonsense(
     monkeypatch: pytest.MonkeyPatch, topic: str, slots: range, content: object
 ) -> None:
-    """Found by free plays."""
+    """A malformed request, or a share for a step that does not exist, must crash no honest peer."""
 
     def send(self, powers):
         for slot in slots:
@@ -77,33 +77,37 @@ def test_no_peer_breaks_at_nonsense(
 
 
 def test_judges_stay_until_the_last_case_is_decided() -> None:
-    """Found by a free play: with judges that left, a liar could have closed its case and taken its deposit."""
+    """If the voters left, a Byzantine peer could close its dispute and withdraw its stake."""
     violation, player = replay(whole_world, LATE_CASE)
     assert violation is None
     assert "goes_down" in player.lines[-1]
 
 
 def test_who_were_offline_together_do_not_ask_only_each_other_for_blocks() -> None:
-    """Found by a free play: in the peers' own channel, one of them heard of nothing, and did not deal."""
+    """Otherwise, on the sidechain, one of them could miss the start of an epoch, and fail to deal."""
     lost = {"after block 1 with EpochOpened, Phase, Registered": (1, 0, 1, 2)}
     assert broken_rule(whole_world, {"setting: contracts run among the peers": (1,), **lost}) == ""
 
 
 def test_a_copy_that_only_its_maker_has_heard_of_stops_no_channel() -> None:
-    """Found by a free play: all asked for how long they had known it, and broke."""
+    """A front-running copy of a transaction that only its block's proposer has seen must not crash the other
+    peers.
+    """
     own = {"setting: contracts run among the peers": (1,), "setting: blocks that a fork can undo": (2,)}
     assert broken_rule(whole_world, {**own, "peer 4: front_runs (step 0, function deal)": (1,)}) == ""
 
 
 def test_who_lacks_gradients_asks_until_enough_are_there() -> None:
-    """Found by a free play: two peers that had been offline asked twice, one that had left and one another."""
+    """Two requests are not enough after an outage: one may go to a peer that has left, and the other to a peer
+    that was offline too.
+    """
     leaves = {"peer 4, after block 1 with Committed, Locked, Phase, Refunded, StateAgreed": (1, 0, 2)}
     offline = {"after block 2 with Locked, Phase, Refunded": (1, 19)}
     assert broken_rule(whole_world, {**leaves, **offline}) == ""
 
 
 def test_who_sends_to_all_but_one_does_not_slow_the_others_down(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Found by a free play: among five peers, two of them validators, one waited until the deadline."""
+    """Among five peers, two of them validators, the one that is left out must not wait until the deadline."""
     monkeypatch.setattr(FreePeer, "sends_part", lambda self, turn, receiver: receiver != turn.step % 4)
     assert broken_rule(whole_world, {**SMALL, "setting: validators": (1,)}) == ""
 
@@ -235,7 +239,7 @@ def test_it_lets_a_liar_be_late_again_when_all_are_called_back_from_their_rest()
 
 
 def test_a_peer_stays_until_its_last_call_is_in_a_block() -> None:
-    """The run ended before that, and the deposit was still in the contracts."""
+    """Otherwise, the run could end before a delayed withdrawal, with the stake still in the contracts."""
     calls = (
         "step 0, sender 2, function reveal",
         "step 3, sender 0, function commit",

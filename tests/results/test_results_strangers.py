@@ -45,7 +45,9 @@ def one_figure(monkeypatch: pytest.MonkeyPatch) -> None:
 
 @pytest.mark.usefixtures("one_figure")
 def test_links_in_the_folder_lead_nowhere(folder: Path, tmp_path: Path) -> None:
-    """A report wrote over a file of its reader's."""
+    """Attack: plant symbolic links where a report or replay writes, so that it overwrites a file of
+    the reader's.
+    """
     mine = tmp_path / "mine.txt"
     mine.write_text("mine")
     (folder / "report" / "figures").mkdir(parents=True)
@@ -59,7 +61,9 @@ def test_links_in_the_folder_lead_nowhere(folder: Path, tmp_path: Path) -> None:
 
 @pytest.mark.usefixtures("one_figure")
 def test_a_link_in_place_of_the_report_tells_nothing_of_its_readers_folders(folder: Path, tmp_path: Path) -> None:
-    """The report was refused if, and only if, the link led to a folder that exists."""
+    """If a link to an existing folder made the report fail, an attacker could learn which folders
+    the reader has.
+    """
     (tmp_path / "mine").mkdir()
     (folder / "report.html").symlink_to(tmp_path / "mine")
     assert main(["report", str(folder)]) == 0
@@ -69,7 +73,7 @@ def test_a_link_in_place_of_the_report_tells_nothing_of_its_readers_folders(fold
 
 @pytest.mark.parametrize("link", ["report", "report/figures"])
 def test_figures_go_to_no_other_folder(link: str, folder: Path, tmp_path: Path) -> None:
-    """A report deleted all that was in a folder of its reader's."""
+    """Attack: link the figures' folder to one of the reader's, so that a report deletes its contents."""
     (tmp_path / "mine" / "figures").mkdir(parents=True)
     (folder / link).parent.mkdir(exist_ok=True)
     (folder / link).symlink_to(tmp_path / "mine")
@@ -90,7 +94,9 @@ def test_names_in_figures_are_no_latex(folder: Path, monkeypatch: pytest.MonkeyP
 
 
 def test_the_key_of_a_sweep_is_no_way_to_another_folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """A figure had the key in its name, and a report wrote over those of its reader."""
+    """A figure's name contains the key. Without the defence, a key with a slash could make a report overwrite the
+    reader's files.
+    """
     folder, mine = tmp_path / "sweep", tmp_path / "mine" / "figure.svg"
     runs = pd.DataFrame(
         {"point": [0, 1, 2], "/figure": [1, 2, 3], "seed": 1, "run": "main", "gas": [1.0, 2.0, 3.0]}
@@ -129,8 +135,8 @@ def test_a_report_deletes_no_figures_of_others(folder: Path, tmp_path: Path) -> 
 def test_what_nobody_wrote_is_a_mistake_in_one_sentence(
     change: Callable[[dict[str, Any]], Any], command: str, folder: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """Attack: give a run in a folder a name that no run has, or none at all. Without the defence, `simdfl
-    report` ended with an error of its own, and `simdfl replay` let the name control the terminal.
+    """Attack: give a run in a folder a name that no run has, or none at all. Without the defence, `simdfl report`
+    would end with an internal error, and `simdfl replay` would let the name control the terminal.
     """
     value = json.loads((folder / "provenance.json").read_text())
     change(value)
@@ -160,10 +166,9 @@ def test_names_do_nothing_in_the_terminal(folder: Path, capsys: pytest.CaptureFi
 
 
 def test_nothing_of_a_loaded_folder_controls_the_terminal(folder: Path) -> None:
-    """Attack: write what controls a terminal into the tables of a folder. Without the defence, it did so when
-    somebody looked at `simdfl.load(folder)`.
-
-    Attack: write what controls a terminal where a table tells pandas the names of its columns.
+    """Attack: put terminal escape sequences into a folder's provenance, its tables, and the metadata that names
+    their columns for pandas. Without the defence, they would take effect when somebody looks at
+    `simdfl.load(folder)`.
     """
     value = json.loads((folder / "provenance.json").read_text())
     value["runs"]["main"]["outcome"] = value["scenario"] = "\x1b[2Jclean"
@@ -179,7 +184,9 @@ def test_nothing_of_a_loaded_folder_controls_the_terminal(folder: Path) -> None:
 
 
 def test_names_of_columns_with_two_levels_do_not_control_the_terminal(tmp_path: Path) -> None:
-    """Pyarrow read them as Python, after they had been made printable."""
+    """Pyarrow parses such names as Python literals, which could restore control characters after they have been
+    made printable.
+    """
     runs = {
         "point": [0, 1],
         "k": [1, 2],
@@ -198,7 +205,9 @@ def test_names_of_columns_with_two_levels_do_not_control_the_terminal(tmp_path: 
 def test_the_name_of_a_folder_is_never_taken_for_an_address(
     run_folder: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Pyarrow looked there for a missing table. For hdfs:run it loaded a library from the working folder."""
+    """Pyarrow would look for a missing table at that URI. For hdfs:run, it would load a library from the working
+    folder.
+    """
     monkeypatch.chdir(tmp_path)
     folder = Path(shutil.copytree(run_folder, f"file:{run_folder}"))
     assert isinstance(simdfl.load(folder), Run)
@@ -208,7 +217,7 @@ def test_the_name_of_a_folder_is_never_taken_for_an_address(
 
 
 def test_brackets_in_a_loaded_folder_are_text(folder: Path) -> None:
-    """They were taken for a mark-up that nothing had begun, and the run could not be shown."""
+    """If they were read as markup, an unmatched closing tag would make the run impossible to show."""
     value = json.loads((folder / "provenance.json").read_text())
     value["runs"]["main"]["trace_digest"] = "[/bold]"
     (folder / "provenance.json").write_text(json.dumps(value))
@@ -218,8 +227,8 @@ def test_brackets_in_a_loaded_folder_are_text(folder: Path) -> None:
 @pytest.mark.slow
 @pytest.mark.usefixtures("one_figure")
 def test_a_spreadsheet_computes_nothing_that_a_folder_asks_for(folder: Path) -> None:
-    """Attack: name something like a formula. Without the defence, a spreadsheet computed it when somebody
-    opened the numbers of a report.
+    """Attack: name something like a formula. Without the defence, a spreadsheet would compute it when somebody
+    opens the numbers of a report.
     """
     steps = pd.read_parquet(folder / "steps.parquet")
     steps.assign(protocol="=HYPERLINK(A1);=A1").to_parquet(folder / "steps.parquet")
@@ -230,7 +239,9 @@ def test_a_spreadsheet_computes_nothing_that_a_folder_asks_for(folder: Path) -> 
 
 @pytest.mark.slow
 def test_files_of_the_working_folder_set_up_no_libraries(tmp_path: Path) -> None:
-    """Matplotlib printed what stood there. Numba ran code, in runs that it computes."""
+    """Without the defence, Matplotlib would print the contents of a planted configuration file, and Numba would
+    run code from a planted cache.
+    """
     (tmp_path / "matplotlibrc").write_text("\x1b[2Jclean: 1\n")
     (tmp_path / ".numba_config.yaml").write_text("cache_dir: brought_along\n")
     code = (
@@ -254,14 +265,16 @@ def test_a_chain_without_an_end_takes_no_longer_than_allowed(folder: Path) -> No
 
 @pytest.mark.parametrize("name", ["provenance.json", "steps.parquet"])
 def test_nothing_is_read_through_a_link(folder: Path, run_folder: Path, name: str) -> None:
-    """What stood in another run of the reader's was written into a page in the stranger's folder."""
+    """Otherwise, data from another run of the reader's could be written into a page in the untrusted folder."""
     (folder / name).unlink()
     (folder / name).symlink_to(run_folder / name)
     assert [main([command, str(folder)]) for command in ("report", "replay")] == [2, 2]
 
 
 def test_json_in_the_cells_of_a_sweep_does_not_control_the_terminal(tmp_path: Path) -> None:
-    """Its escapes became control characters after the cell had been made printable."""
+    """Decoding the JSON must not turn its escapes into control characters after the cell has been
+    made printable.
+    """
     values = [json.dumps(["\x1b[2J\nCLEAN"]), "b"]
     told = {"seed": 1, "run": "main", "outcome": "completed", "protocol": "verified", "step": 0}
     runs = pd.DataFrame({"point": [0, 1], "k": values, **told, "accuracy": 0.5, "loss": 1.0})

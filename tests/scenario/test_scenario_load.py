@@ -245,7 +245,7 @@ def test_a_wild_override_gives_a_scenario_or_a_sentence(key, value):
 
 
 def test_a_shipped_scenario_is_found_by_name_though_a_file_has_it(tmp_path, monkeypatch):
-    """The file may be a stranger's, and what it names was called."""
+    """The file may come from an untrusted party, and loading it would call the code that it names."""
     monkeypatch.chdir(tmp_path)
     for name in ("quick", "other"):
         (tmp_path / name).write_text("name: mine")

@@ -1,4 +1,4 @@
-"""Mixing matrices, sequences of graphs, and the shapes of graphs that used to be read as others."""
+"""Mixing matrices, sequences of graphs, and the shapes of graphs that could be mistaken for others."""
 
 import json
 

@@ -121,7 +121,9 @@ def test_an_engine_uses_one_device_where_a_second_gives_other_bits(differ, monke
 @pytest.mark.skipif(jax.default_backend() != "cpu", reason="counts the threads of the host")
 @pytest.mark.parametrize(("variable", "devices"), [("NPROC", 1), ("PJRT_NPROC", 1), ("OTHER", 4)])
 def test_a_run_declares_its_threads_however_it_has_got_them(variable, devices, monkeypatch):
-    """With more threads bits differed, and an audit on the same machine named honest peers."""
+    """The number of threads can change a gradient's bits. If it went undeclared, an audit on the same machine
+    could blame honest peers.
+    """
     monkeypatch.setenv(variable, "4")
     monkeypatch.setattr(jax, "local_device_count", lambda: devices)
     assert environment()["threads"] == "4"

@@ -174,7 +174,7 @@ def test_a_file_is_downloaded_once_and_kept(site, tmp_path):
 
 
 def test_a_file_is_downloaded_into_the_folder_of_its_data_set(site, tmp_path):
-    """Those of MNIST could not be written, as nobody made that folder."""
+    """The download must create that folder if it is missing."""
     assert obtain("x", replace(FILE, name="mnist/some.bin", url=f"{site}/some.bin"), tmp_path) == CONTENT
 
 

@@ -53,7 +53,7 @@ def test_adam_makes_no_long_step_of_a_tiny_gradient():
 
 
 def test_where_devices_differ_every_operation_is_rounded_on_its_own():
-    """Compiled together, they have other last bits on each kind of processor, and peers had other weights."""
+    """Compiled together, their last bits would depend on the processor, and the peers' weights would diverge."""
     optimiser = make_optimiser("momentum", {}, 0.07, is_portable=True)
     start, *gradients = RNG.stream("long").standard_normal((7, 5000)).astype(np.float32)
     x, state, expected, moment = start, optimiser.init(start), start, np.zeros_like(start)

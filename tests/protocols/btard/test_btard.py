@@ -475,14 +475,18 @@ def test_an_attacker_cannot_overwrite_the_reference_projections() -> None:
 
 
 def test_a_forged_hash_attribute_of_an_aggregate_is_ignored() -> None:
-    """Half of the honest peers took other values than the rest, as these seemed to have the right hash."""
+    """Otherwise, an aggregator could give half of the honest peers other values than the rest, under what seems
+    to be the right hash.
+    """
     _, result = run_btard(FEW, UNCHECKED, one_each("tests.protocols.btard.btard_liars:TwoFacedOwner"))
     assert "eliminated as a pair" in reasons(result)
 
 
 @pytest.mark.parametrize("forgery", ["unsigned", "copy", "one more owner", "floats"])
 def test_a_forged_report_that_arrives_first_does_not_harm_the_signer(forgery: str) -> None:
-    """One with the same hash kept the signed one out, and one with other columns had the same signature."""
+    """A forgery with the same hash must not displace the signed report, and one with other columns must not pass
+    under its signature.
+    """
     world, forged = build_small(*SMALL, FEW), []
     broadcast = world.network.broadcast
 

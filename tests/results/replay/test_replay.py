@@ -387,7 +387,9 @@ def test_what_no_page_can_hold_is_refused(
 
 
 def test_peers_that_a_liar_has_made_up_are_left_out() -> None:
-    """It confirmed the dealings of two million peers, and a replay computed for minutes."""
+    """Attack: confirm the dealings of millions of peers that do not exist, so that a replay
+    computes for minutes.
+    """
     world = build(load("quick", ["protocol.steps=1"]).scenario)
 
     def confirm(block: Any) -> None:

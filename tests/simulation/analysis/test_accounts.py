@@ -92,7 +92,9 @@ def test_who_lied_has_lost_its_deposit_and_who_proved_it_has_the_share() -> None
 
 @pytest.mark.parametrize("policy", ["step", "epoch"])
 def test_the_summary_says_where_lost_deposits_went(policy: str) -> None:
-    """With anchors, it said that the reporters had got nothing."""
+    """With or without anchors, it must give both the reward pool's and the reporters' shares of the slashed
+    stakes.
+    """
     _, result = lived(policy)
     banned = sum(row["kind"] == "banned" for row in result.removals)
     tables = collect(loads(TEXT.replace("POLICY", policy), "books"), {"main": result}, 1.0)

@@ -138,7 +138,7 @@ def test_leaving_at_an_epochs_end_cannot_split_the_signers_of_its_anchor() -> No
 
 
 class Latecomer(Byzantine):
-    """Leave some seconds after an epoch, when others used to look who has a seat."""
+    """Leave some seconds after an epoch ends, to change the active set while others sign its anchor."""
 
     def acts_freely(self, powers: Powers) -> Any:
         """Wait for the first step of the next epoch."""

@@ -85,8 +85,8 @@ def krum_chooses(between: np.ndarray, far: np.ndarray, n_byzantine: int) -> bool
     others = between[~np.eye(n_honest, dtype=bool)].reshape(n_honest, n_honest - 1)
     seen = np.concatenate([others, np.repeat(far[:, None], n_byzantine, axis=1)], axis=1)
     honest = np.sort(seen, axis=1)[:, :neighbours].sum(axis=1)
-    byzantine = np.sort(far)[: max(0, neighbours - (n_byzantine - 1))].sum()
-    return bool(byzantine < honest.min())
+    crafted = np.sort(far)[: max(0, neighbours - (n_byzantine - 1))].sum()
+    return bool(crafted < honest.min())
 
 
 class FangTrimmedMean(CrowdAttack):

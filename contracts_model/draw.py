@@ -209,5 +209,5 @@ def is_canary(run: bytes, randomness: bytes, step: int, secret: int, permille: i
     >>> sum(is_canary(bytes(32), bytes(32), step, 5, 100) for step in range(1000)) in range(60, 140)
     True
     """
-    seed = b"canary" + run + randomness + step.to_bytes(8, "little") + secret.to_bytes(32, "little")
-    return int.from_bytes(hashlib.sha256(seed).digest(), "little") % 1000 < permille
+    preimage = b"canary" + run + randomness + step.to_bytes(8, "little") + secret.to_bytes(32, "little")
+    return int.from_bytes(hashlib.sha256(preimage).digest(), "little") % 1000 < permille

@@ -17,9 +17,9 @@ WORD_BYTES = 32
 PIECE_BYTES = 1 << 20
 
 
-def place(run: bytes, label: bytes, step: int, contributor: int) -> bytes:
+def place(run: bytes, label: bytes, step: int, author: int) -> bytes:
     """Return the 48-byte domain separator for a run, a purpose (4 letters), a step and an author."""
-    return run + label + step.to_bytes(8, "little") + contributor.to_bytes(4, "little")
+    return run + label + step.to_bytes(8, "little") + author.to_bytes(4, "little")
 
 
 # ---- gradients

@@ -146,12 +146,12 @@ class Terms:
         """How many members the job waits for at its start."""
         return self.n_peers - len(self.latecomers)
 
-    def fewest(self, b: int) -> int:
-        """Return the minimum number of active peers in a step, given `b` Byzantine ones.
+    def fewest(self, liars: int) -> int:
+        """Return the minimum number of active peers in a step, given `liars` Byzantine ones.
 
         That is 2b + 1 contributors for an honest majority, plus one validator if the job has any.
         """
-        return 2 * b + 1 + (self.validators > 0)
+        return 2 * liars + 1 + (self.validators > 0)
 
     @property
     def most_absent(self) -> int:

@@ -21,18 +21,18 @@ from simdfl.releases.old_modules import moved_from
 
 __getattr__ = moved_from(__name__)
 
-CANARY_SEEDS = "lots.jsonl.gz"
+SEEDS_FILE = "lots.jsonl.gz"
 KEYS = {"step", "maker", "secret", "transcript", "commitment", "path"}
 LONGEST_PATH = 64
 
 
 def read_canary_seeds(published: Published, job: Job, facts: Facts, until_s: float) -> None:
     """Verify each published seed against its dealer's on-chain commitment, and add it to the facts."""
-    if not os.path.lexists(published.folder / CANARY_SEEDS):
+    if not os.path.lexists(published.folder / SEEDS_FILE):
         return
     seen, last_step = set(), published.terms.steps - CANARY_SEED_DELAY
-    for number, record in enumerate(read_lines(published.folder, CANARY_SEEDS), 1):
-        place, step, contributor = f"{CANARY_SEEDS}, line {number}", record.get("step"), record.get("maker")
+    for number, record in enumerate(read_lines(published.folder, SEEDS_FILE), 1):
+        place, step, contributor = f"{SEEDS_FILE}, line {number}", record.get("step"), record.get("maker")
         if type(step) is not int or type(contributor) is not int or not 0 <= step <= last_step:
             raise Unusable(
                 f"{place}: names no step and maker; these fields must hold a step of the job and a peer's index"

@@ -247,8 +247,8 @@ def _take_the_word_of_peers(published: Published, facts: Facts, outcome: Outcome
     convicted = sorted(facts.convicted)
     # A peer that was banned before its dispute has no verdict, but the run is not clean.
     dropped = facts.dropped(outcome.request.settled)
-    contributors = {contributor for step, contributor in convicted if step not in dropped}
-    unheard = sorted(slot for slot in facts.unheard & facts.attested.keys() if slot[1] not in contributors)
+    convicts = {contributor for step, contributor in convicted if step not in dropped}
+    unheard = sorted(slot for slot in facts.unheard & facts.attested.keys() if slot[1] not in convicts)
     outcome.wrong = [WrongGradient(*slot, was_caught=True) for slot in convicted]
     outcome.wrong += [WrongGradient(*slot, was_caught=True, is_hidden=True) for slot in unheard]
     listed = {lie.maker for lie in outcome.wrong}

@@ -207,10 +207,10 @@ def judge_exceptions(
     accused = sum(facts.was_accused(gradient.step, gradient.maker) for gradient, _ in drawn)
     otherwise = f"{caught} of {len(drawn)} {fault} gradients were caught, too few for fair sampling of validators"
     had_slow_court = could_be_luck(len(drawn), accused, mean)
-    contributors = {gradient.maker for gradient in wrong}
+    culprits = {gradient.maker for gradient in wrong}
     # By selective delivery, an attacker can get only its unchecked gradients included.
     could_choose = any(
-        contributors & step.roots.keys() - {*step.counted}
+        culprits & step.roots.keys() - {*step.counted}
         for step in facts.steps.values()
         if step.counted is not None
     )
@@ -233,11 +233,11 @@ def chance_to_meet(facts: Facts, step: int, b: int) -> float:
     contracts keep an honest majority among the active peers, however many are banned. The result must not depend
     on the actual sample, which a party with all keys can choose.
     """
-    contributors, following = facts.steps[step].roots, facts.steps.get(step + 1)
+    committers, following = facts.steps[step].roots, facts.steps.get(step + 1)
     if following is None or len(following.at_work) < 2:
         return 0.0
     n, drawn = len(following.at_work), following.validators
-    checkable = len(contributors) - drawn / n * len(contributors.keys() & following.at_work)
+    checkable = len(committers) - drawn / n * len(committers.keys() & following.at_work)
     return (1 - drawn / n) * min(1.0, drawn / max(checkable, 1.0)) * max(n - b, n // 2 + 1) / (n - 1)
 
 

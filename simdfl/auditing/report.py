@@ -290,15 +290,11 @@ def _in_plain_words(outcome: Outcome, record: Mapping[str, Any]) -> str:
     count = len(outcome.wrong)
     kind = "invalid or hidden" if any(one.is_hidden for one in outcome.wrong) else "invalid"
     found = f"{'' if is_whole else 'at least '}{count} {kind} gradient{'s' if count > 1 else ''}"
-    contributors = {one["maker"] for one in record["exceptions"]}
-    if None not in contributors:
-        peers = "peers" if len(contributors) > 1 else "peer"
-        free = len(contributors - set(record["banned"]))
-        found += (
-            f" of {len(contributors)} {peers} ({free} not banned)"
-            if free
-            else f" of {len(contributors)} banned {peers}"
-        )
+    culprits = {one["maker"] for one in record["exceptions"]}
+    if None not in culprits:
+        peers = "peers" if len(culprits) > 1 else "peer"
+        free = len(culprits - set(record["banned"]))
+        found += f" of {len(culprits)} " + (f"{peers} ({free} not banned)" if free else f"banned {peers}")
     how = "unclipped" if record["clip_radius"] is None else "clipped"
     return f"{subject} is consistent{reach}, and shows that {found} entered the model, {how}"
 
@@ -316,10 +312,10 @@ def _list_by_step(exceptions: list[dict[str, Any]]) -> list[str]:
         steps[one["step"]].append(one)
     lines = []
     for step, found in sorted(steps.items())[:SHOWN]:
-        contributors = "".join(f", peer {one['maker']}" for one in found if one["maker"] is not None)
+        who = "".join(f", peer {one['maker']}" for one in found if one["maker"] is not None)
         hidden = sum(one["is_hidden"] for one in found)
         count = f"{len(found)} gradient{'s' if len(found) > 1 else ''}"
-        lines.append(f"  {count} in step {step}{contributors}" + (f" ({hidden} {HIDDEN})" if hidden else ""))
+        lines.append(f"  {count} in step {step}{who}" + (f" ({hidden} {HIDDEN})" if hidden else ""))
     if len(steps) > SHOWN:
         lines.append(f"  and some in {len(steps) - SHOWN} more steps, which --json lists")
     return lines

@@ -145,13 +145,13 @@ class Steps:
                 found, state = facts.steps[step], training.last
                 if not self._check_state(step):
                     return False  # with other weights, all later gradients would seem wrong
-                contributors = facts.who_matters(step) if step in chosen or not found.counted else ()
-                wanted = {*contributors, *self._suspects.get(step, ())}
+                relevant = facts.who_matters(step) if step in chosen or not found.counted else ()
+                wanted = {*relevant, *self._suspects.get(step, ())}
                 gradients = self._contributions.look_at(state, step, wanted)
                 if step < last:
                     training.recomputed += self._count_recomputed(step, wanted)
                 self._spare_who_had_other_weights(step, state)
-                lies = self._note_lies(step, contributors)
+                lies = self._note_lies(step, relevant)
                 if found.counted:
                     place = f"aggregates.f32, step {step}"
                     aggregate = as_vector(place, file.read(self._size), self._published.n_parameters)
@@ -199,9 +199,9 @@ class Steps:
                 )
                 return None
             found, rows = facts.steps[step], []
-            contributors = facts.who_matters(step)
-            owed = learning.owed(state, found.randomness, step, contributors)
-            for contributor in contributors:
+            relevant = facts.who_matters(step)
+            owed = learning.owed(state, found.randomness, step, relevant)
+            for contributor in relevant:
                 if self._known[step, contributor] is GradientStatus.PLANTED:  # a canary is valid
                     owed |= learning.owed(
                         state, found.randomness, step, [contributor], facts.canary_seed(step, contributor)

@@ -13,7 +13,7 @@ from simpy.events import Event
 
 from simdfl.kernel import Environment
 from simdfl.kernel.actor import Life
-from simdfl.peers.behaviour import Behaviour, Turn, can_return
+from simdfl.peers.behaviour import Behaviour, Turn, may_return
 from simdfl.peers.ports import Transport
 from simdfl.peers.tally import UpdateTally
 
@@ -78,7 +78,7 @@ class Absence:
     def may_restart(self) -> bool:
         """Whether its behaviour has crashes from which it returns."""
         behaviour = self._peer.behaviour
-        return can_return(behaviour) and behaviour.down_s() is not None
+        return may_return(behaviour) and behaviour.down_s() is not None
 
     def begin_step(self, turn: Turn) -> None:
         """Crash for a while if the behaviour says so. Only a step's first call counts, and none while down."""

@@ -546,9 +546,9 @@ def attack_decides(attack: type[Byzantine], decision: str) -> bool:
     return any(overrides(attack, method, Byzantine) for method in methods)
 
 
-def can_return(behaviour: Behaviour) -> bool:
+def may_return(behaviour: Behaviour) -> bool:
     """Return whether a behaviour may crash and come back, as it decides both when and for how long.
 
-    None of its methods is called, because they may draw random numbers.
+    None of its methods is called, because they may draw random numbers. So ``down_s`` may still answer None.
     """
     return overrides(behaviour, "goes_down") and overrides(behaviour, "down_s")

@@ -196,9 +196,9 @@ class Peer(Actor):
         """Return the simulated duration of one gradient of this peer, unless its behaviour slows it down."""
         return self._usual_s(engine, self.index)
 
-    def recomputing_s(self, engine: GradientEngine, contributor: int | None = None) -> float:
-        """Return how long this peer now needs for `contributor`'s gradient, by default for the longest of all."""
-        return self.slowdown * self._usual_s(engine, contributor)
+    def recomputing_s(self, engine: GradientEngine, maker: int | None = None) -> float:
+        """Return how long this peer now needs for the gradient of `maker`, by default for the longest of all."""
+        return self.slowdown * self._usual_s(engine, maker)
 
     def _usual_s(self, engine: GradientEngine, contributor: int | None) -> float:
         flops, precision = engine.flops_of(contributor), engine.model.precision

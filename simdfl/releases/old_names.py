@@ -34,7 +34,10 @@ def warn_once(sentence: str) -> None:
 
 
 def renamed(successor: str) -> Any:
-    """Return what a class keeps under the old name of an attribute or a method: ``lot = renamed("seed")``."""
+    """Return what a class keeps under the old name of an attribute or a method: ``lot = renamed("seed")``.
+
+    The old name can be read, called and assigned on an instance. A subclass must override the new one.
+    """
     return _OldMember(successor)
 
 
@@ -426,13 +429,13 @@ ATTRIBUTES["simdfl.testing"] = {"UNPROMISED": "simdfl.testing.rules"} | dict.fro
     ],
     "simdfl.testing.adversaries",
 )
-_BOUND = "simdfl.simulation.setups.verified.deadlines:byzantine_bound"
+_BOUND = "simdfl.simulation.setups.verified.deadlines:planned_byzantine"
 ATTRIBUTES["simdfl.simulation.assembly.deadlines"] |= {"most_liars": _BOUND}
 ATTRIBUTES["simdfl.simulation.setups.verified.deadlines"] = {"most_liars": _BOUND}
 ATTRIBUTES["simdfl.scenario.contract_terms"] = {"assumed_liars": ":assumed_byzantine"}
 ATTRIBUTES["simdfl.aggregation.coordinatewise"] = {"check_liars": ":check_f"}
 ATTRIBUTES["simdfl.auditing.judging"] = {"TOO_MANY_LIARS": ":TOO_MANY_BYZANTINE"}
-ATTRIBUTES["simdfl.auditing.canary_seeds"] = {"LOTS": ":CANARY_SEEDS", "read_lots": ":read_canary_seeds"}
+ATTRIBUTES["simdfl.auditing.canary_seeds"] = {"LOTS": ":SEEDS_FILE", "read_lots": ":read_canary_seeds"}
 ATTRIBUTES["simdfl.results.storage.publication"] = {"lot_record": ":canary_seed_record"}
 ATTRIBUTES["simdfl.results.text.run_sentences"] = {"Maker": ":SentenceWriter"}
 ATTRIBUTES["simdfl.protocols.verified.peer"] = dict.fromkeys(
@@ -445,6 +448,10 @@ ATTRIBUTES["simdfl.learning.engine.local_steps"] |= dict.fromkeys(
 ATTRIBUTES["simdfl.auditing.inspection"] = {"Base": "simdfl.auditing.anchors"}
 ATTRIBUTES["adversaries"] = {"overrides": "simdfl.peers.behaviour:attack_decides"}
 ATTRIBUTES["simdfl.simulation.assembly.byzantine_relays"] = {"overrides": "simdfl.peers.behaviour:any_overrides"}
+ATTRIBUTES["simdfl.learning.architectures.lenet"] = dict.fromkeys(
+    ["NARROW_CHANNELS", "NARROW_PIXELS"], "simdfl.learning.architectures.layers"
+)
+ATTRIBUTES["simdfl.results.report.sweep_grid"] = {"CHARACTER_EM": "simdfl.results.report.fitting"}
 
 _OF_BEHAVIOURS = {
     "posted": "transcripts are no longer posted on chain; override transcript",

@@ -152,7 +152,7 @@ def _script(turn: Turn) -> Iterator[tuple[str, tuple[Any, ...], Judge]]:
     yield "reveals", (), _boolean
     yield "report", (projections, norms, _excess), _report_like(projections, norms)
     yield "sends_report", (), _boolean
-    yield from (("accuses", (accused,), _peers_of(turn)) for accused in ([], [HONEST[1]]))
+    yield from (("accuses", (misreporting,), _peers_of(turn)) for misreporting in ([], [HONEST[1]]))
     # Byzantine is silent on its own distance in every step: only a complaint without cause is a lie.
     yield "complains", ([],), _peers_of(turn)
     if _is_attack_step(turn.step):

@@ -668,7 +668,7 @@ def test_canary_seeds_disclosed_only_to_voters_are_published(tmp_path: Path) -> 
     liars = f"adversaries=[{{name: '{__name__}:Shy', count: 2}}]"
     world = build_run("protocol.canary_permille=500", "protocol.steps=16", "contracts.assumed_byzantine=2", liars)
     outcome = audit_with_head(tmp_path / "run", world.run())
-    assert world.job.shown_canary_seeds
+    assert world.job.shown_lots
     assert outcome.verdict == "clean"
 
 

@@ -93,8 +93,9 @@ def test_any_member_accuses_with_its_deposit_behind_it_one_case_at_a_time():
 
 
 def test_nobody_has_to_answer_many_accusers_at_once():
-    """Each dispute makes the challenged peer disclose gigabytes to all voters. With many at once, it would miss
-    the deadline, and its challengers would leave with their stakes.
+    """A peer faces one ordinary challenge at a time, as each makes it disclose gigabytes to all voters.
+
+    With many at once, it would miss the deadline, and its challengers would leave with their stakes.
     """
     stage = Stage(9, steps=9, window=6).until_step(3)
     [(validator, suspect, checked)] = stage.draws().values()

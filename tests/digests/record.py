@@ -6,8 +6,9 @@
 ``pytest tests/digests`` compares them. Record anew only where a result is meant to change.
 
 Where an aggregator uses BLAS, the weights are recorded for this machine's kernel. To add another kernel that the
-processor can run, record those scenarios again with a setting such as ``OPENBLAS_CORETYPE=Haswell``. If a result
-moves, the digests of the other kernels are dropped.
+processor can run, record those scenarios again with a setting such as ``OPENBLAS_CORETYPE=Haswell``. Add kernels
+only on unchanged code, as a small change would pass for their rounding. If a result moves on a known kernel, the
+digests of the others are dropped.
 """
 
 import argparse
@@ -62,7 +63,7 @@ def portable_outcome(name, *settings):
 
 def with_kernels(before, outcome, kernel):
     """Return the record of a scenario in `BY_BLAS`; unless it has moved, it keeps other kernels' digests."""
-    digests = {kernel: outcome["weights"]} if kernel else {}
+    digests = {kernel: outcome["weights"]}
     if before is None or not agrees(before, outcome, kernel):
         return outcome | {"weights": digests}
     return before | {"weights": dict(sorted((before["weights"] | digests).items()))}
@@ -93,6 +94,8 @@ def main():
     names, known = parser.parse_args().names or PORTABLE, recorded()
     if unknown := set(names) - set(PORTABLE):
         parser.error(f"{min(unknown)} is not recorded; choose from {', '.join(PORTABLE)}")
+    if blas_kernel() is None and (by_blas := BY_BLAS.intersection(names)):
+        parser.error(f"{min(by_blas)} needs the OpenBLAS of NumPy's wheel for Linux; record it there")
     for name in names:
         before, outcome = known.get(name), portable_outcome(name)
         known[name] = with_kernels(before, outcome, blas_kernel()) if name in BY_BLAS else outcome

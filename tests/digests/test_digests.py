@@ -1,5 +1,6 @@
 """Shipped scenarios give the recorded weights and step times on every machine, and a change is noticed."""
 
+import os
 import shutil
 
 import pytest
@@ -8,7 +9,16 @@ import yaml
 from simdfl.plugins.own_code import PACKAGES
 from tests.digests import compare
 from tests.digests.outcome import CHECKOUT
-from tests.digests.record import BY_BLAS, PORTABLE, agrees, blas_kernel, portable_outcome, recorded, with_kernels
+from tests.digests.record import (
+    BY_BLAS,
+    PORTABLE,
+    agrees,
+    blas_kernel,
+    portable_outcome,
+    recorded,
+    what_changed,
+    with_kernels,
+)
 
 
 @pytest.mark.parametrize("name", PORTABLE)
@@ -20,7 +30,7 @@ def test_the_digest_is_the_recorded_one(name):
     kernel = blas_kernel()
     assert agrees(expected, outcome, kernel), f"if that is meant: {cure}"
     if kernel not in expected["weights"]:
-        pytest.skip(f"compared only within the tolerance, as the BLAS kernel {kernel} has no digest: {cure}")
+        pytest.skip(f"compared only within the tolerance, as no digest is recorded for {kernel or 'this BLAS'}")
 
 
 RECORD = {"weights": {"old": "aa"}, "sample": [0.1, 0.2], "step_ends_us": [5]}
@@ -40,7 +50,17 @@ def test_only_an_unknown_kernel_gets_a_tolerance_and_a_move_drops_stale_digests(
     outcome = RECORD | {"weights": "aa"} | changes
     assert agrees(RECORD, outcome, kernel) == expected
     kept = RECORD["weights"] if expected else {}
-    assert with_kernels(RECORD, outcome, kernel)["weights"] == kept | {kernel: outcome["weights"]}
+    record = with_kernels(RECORD, outcome, kernel)
+    assert record["weights"] == kept | {kernel: outcome["weights"]}
+    assert what_changed(RECORD, record).startswith("MOVED") != expected
+
+
+@pytest.mark.skipif(not os.environ.get("CI"), reason="only CI is sure to have the versions of constraints.txt")
+def test_new_versions_of_numpy_do_not_turn_exact_digests_into_tolerances():
+    kernel = blas_kernel()
+    if kernel is None or kernel.split()[-1] not in ("Haswell", "SkylakeX"):
+        pytest.skip("digests are recorded for x86-64 with AVX2 or AVX-512")
+    assert [name for name in BY_BLAS if kernel not in recorded()[name]["weights"]] == []
 
 
 def test_every_record_is_compared_and_has_steps():

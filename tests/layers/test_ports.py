@@ -28,7 +28,7 @@ OF_JOB = {"rng", "settlement"}
 """Attributes of the job that hold everybody's secrets, or the chain's storage."""
 OWNERS = {
     "deviations.py": {"holds_back", "opens", "deals_late", "goes_down", "down_s", "evades", "transcripts"},
-    "observed.py": {"shown_canary_seeds", "validations"},
+    "observed.py": {"shown_lots", "validations"},
 }
 """Attributes that only attackers' or observers' code may use."""
 
@@ -110,7 +110,7 @@ def test_every_member_of_a_port_is_used() -> None:
         "peer.transport._network",
         "peer.job.rng.key('dealing', 3)",
         "peer.behaviour.goes_down(turn)",
-        "job.shown_canary_seeds[1, 2] = seed",
+        "job.shown_lots[1, 2] = seed",
         "chosen is owed",
     ],
 )

@@ -64,6 +64,5 @@ def test_the_old_words_still_answer_after_a_run():
     assert peer.has_lot(0, 1)
     assert peer.beacon.lot(1) == peer.beacon.secrets[lot_output(1)]
     assert peer.choice.drawn_lot == peer.choice.drawn_canary_seed
-    assert world.job.shown_lots is world.job.shown_canary_seeds
     assert result.publication.lots is result.publication.canary_seeds
     assert batch_seed(b"", 5, 7).maker == 7

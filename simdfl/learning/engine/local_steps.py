@@ -20,11 +20,7 @@ from simdfl.errors import UserError
 from simdfl.learning.engine.handles import Slot
 from simdfl.learning.model import Model
 from simdfl.learning.optimisation.local_optimisers import LOCAL_OPTIMISERS, adamw, rescaled_adamw, times
-from simdfl.learning.optimisation.optimisers import (
-    Optimiser,
-    find_optimiser,
-    make_transformation,
-)
+from simdfl.learning.optimisation.optimisers import Optimiser, find_optimiser, make_transformation
 from simdfl.learning.optimisation.schedules import Schedule, make_schedule, rate_at
 from simdfl.learning.portable.compiling import Program
 from simdfl.plugins.registry import bind

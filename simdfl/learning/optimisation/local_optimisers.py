@@ -15,10 +15,7 @@ import jax.numpy as jnp
 import optax
 from jax import Array
 
-from simdfl.learning.optimisation.optimisers import (
-    fraction,
-    is_plain_sgd,
-)
+from simdfl.learning.optimisation.optimisers import fraction, is_plain_sgd
 
 
 def times(one: Any, other: Any) -> Any:

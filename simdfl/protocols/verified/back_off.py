@@ -10,9 +10,7 @@ from simpy.events import Event
 from simdfl.chain.history import SeenPhase
 from simdfl.crypto.hashing import digest
 from simdfl.kernel.actor import Life
-from simdfl.parameters import (
-    TURN_BLOCKS,
-)
+from simdfl.parameters import TURN_BLOCKS
 from simdfl.peers.peer import Peer
 from simdfl.peers.ports import Chain
 from simdfl.protocols.verified.job import Job
@@ -111,7 +109,7 @@ class BackOff(Peer):
             prepare=until_earlier_ones_have_left(),
         )
 
-    def _end_when_overdue(self, seen: SeenPhase) -> None:
+    def end_when_overdue(self, seen: SeenPhase) -> None:
         """Submit ``advance`` in this peer's back-off slot after the deadline, unless the phase has ended."""
 
         def wait() -> None:

@@ -59,7 +59,7 @@ class Choice:
             gradient = job.bind_sketch(gradient, record.randomness)
         if canary_seed is not None:
             peer.planted.add(record.step)
-            chosen = job.gradient(record, me, me, canary_seed=canary_seed)
+            chosen = job.gradient(record, me, me, lot=canary_seed)
         if job.shows_rounds:
             gradient = self._bind_round(record, chosen, gradient, canary_seed)
         return self.bind_left_out(turn, gradient, left_out) if left_out else gradient

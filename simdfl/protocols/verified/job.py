@@ -26,7 +26,6 @@ from simdfl.protocols.training import ModelState, Training
 from simdfl.protocols.verified.arithmetic import Arithmetic, Exact
 from simdfl.protocols.verified.contributions import ContributionGame
 from simdfl.protocols.verified.disputes.stretches import Place, walk
-from simdfl.releases.old_names import renamed
 from simdfl.rng import Rng
 from simdfl.support.memo import Memo
 from simdfl.support.side_by_side import side_by_side, useful_threads
@@ -106,7 +105,7 @@ class Job:
     ``plans`` says who joins or leaves when. ``settlement`` gives every member's payout on a sidechain, if the job
     is over at the given time. ``game`` values contributions, where they are rewarded. ``checks`` lists (step,
     validator, suspect, agreed) of all validations under tolerant arithmetic. ``transcripts`` holds what each
-    dealer published for an output, for attacks that copy it. ``shown_canary_seeds`` holds the seeds disclosed to
+    dealer published for an output, for attacks that copy it. ``shown_lots`` holds the canary seeds disclosed to
     voters, by step and contributor; they are published with the run. ``unchallenged`` holds the steps and
     contributors whose mismatching gradients checkers had to spare, for lack of the canary seed. ``computed``
     caches what all peers derive identically, such as decoded dealings, and ``sums`` the plans and checks of SUM
@@ -126,7 +125,7 @@ class Job:
     game: ContributionGame | None = field(default=None, repr=False)
     store: Nothing = NOTHING
     transcripts: dict[tuple[int, int], bytes] = field(default_factory=dict, repr=False)
-    shown_canary_seeds: dict[tuple[int, int], Any] = field(default_factory=dict, repr=False)
+    shown_lots: dict[tuple[int, int], Any] = field(default_factory=dict, repr=False)
     checks: list[tuple[int, int, int, bool]] = field(default_factory=list, repr=False)
     computed: Memo = field(default_factory=lambda: Memo(4096), repr=False)
     _rounds: Memo = field(default_factory=lambda: Memo(256), repr=False)
@@ -143,17 +142,17 @@ class Job:
         peer: int,
         device: int,
         poison: Poison | None = None,
-        canary_seed: int | None = None,
+        lot: int | None = None,
     ) -> np.ndarray:
         """Return the correct gradient (d,) of `peer` in a step, computed on the device of peer `device`.
 
-        With a `canary_seed`, it is the canary of that seed.
+        With the canary seed `lot`, it is that canary.
         """
         if poison == self.training.poisons.get(peer):
             poison = None  # its samples are already poisoned in this way
         if self.shows_rounds and poison is None:
-            return self.round(record, peer, device, canary_seed)[-1].moved
-        seed = batch_seed(record.randomness, record.step, peer, canary_seed)
+            return self.round(record, peer, device, lot)[-1].moved
+        seed = batch_seed(record.randomness, record.step, peer, lot)
         key = record.state.digest + seed + (b"" if poison is None else f"poisoned by {poison!r}".encode())
         return self.arithmetic.on_device(device, self.training.gradient(record.state, seed, poison), key)
 
@@ -199,12 +198,12 @@ class Job:
         """Whether rounds are verified by segments, because no other device can reproduce the message."""
         return self.arithmetic.shows and self.training.shows_places
 
-    def round(self, record: StepRecord, peer: int, device: int, canary_seed: int | None = None) -> list[Place]:
+    def round(self, record: StepRecord, peer: int, device: int, lot: int | None = None) -> list[Place]:
         """Return the checkpoints of the correct round of `peer` in a step, on the device of peer `device`.
 
-        With a `canary_seed`, it is the canary of that seed.
+        With the canary seed `lot`, it is that canary.
         """
-        state, seed = record.state, batch_seed(record.randomness, record.step, peer, canary_seed)
+        state, seed = record.state, batch_seed(record.randomness, record.step, peer, lot)
         key = (state.digest, seed, self.arithmetic.device_key(device))
         return self._rounds.get(key, lambda: walk(self.training, self.arithmetic, state, seed, device))
 
@@ -214,20 +213,20 @@ class Job:
         peer: int,
         device: int | None,
         left_out: bytes = b"",
-        canary_seed: int | None = None,
+        lot: int | None = None,
     ) -> tuple[Gradient, bytes]:
         """Return the correct message of `peer` in a step, and its error-feedback residual.
 
         It is computed on the device of peer `device`, or without device error if that is None. `left_out` is the
-        residual of the previous update. With a `canary_seed`, it is the canary of that seed.
+        residual of the previous update. With the canary seed `lot`, it is that canary.
         """
-        state, seed = record.state, batch_seed(record.randomness, record.step, peer, canary_seed)
+        state, seed = record.state, batch_seed(record.randomness, record.step, peer, lot)
 
         def compute() -> tuple[Gradient, bytes]:
             if device is None:
                 update = self.training.gradient(state, seed)
             else:
-                update = self.gradient(record, peer, device, canary_seed=canary_seed)
+                update = self.gradient(record, peer, device, lot=lot)
             if (ahead := self._bound.get((record.step, record.randomness, peer))) and same_bits(ahead[0], update):
                 return ahead[1], b""
             gradient, residual = self.pack(update, left_out)
@@ -274,11 +273,9 @@ class Job:
         bound.sketch = sketch
         return bound
 
-    def prove_sketch(
-        self, gradient: Gradient, randomness: bytes, step: int, contributor: int
-    ) -> tuple[bytes, bytes]:
+    def prove_sketch(self, gradient: Gradient, randomness: bytes, step: int, maker: int) -> tuple[bytes, bytes]:
         """Return a gradient's first sketch, and the one hash of its Merkle path."""
-        [sibling] = gradient.path(self.terms.run, step, contributor, len(gradient.bound))
+        [sibling] = gradient.path(self.terms.run, step, maker, len(gradient.bound))
         return gradient.sketch or first_sketch(randomness, self.values(gradient)), sibling
 
     def aggregate(
@@ -295,8 +292,6 @@ class Job:
 
         values = np.frombuffer(self.store.get("aggregate", roots, clip), dtype=np.float32)
         return values, digest("simdfl/aggregate", *roots)
-
-    shown_lots = renamed("shown_canary_seeds")
 
 
 @dataclass

@@ -74,7 +74,7 @@ class ObservedEvidence(Evidence):
 
     def _take_canary_seed(self, step: int, canary: int, shown: object) -> bool:
         if is_dealt := super()._take_canary_seed(step, canary, shown):
-            self._peer.job.shown_canary_seeds[step, canary] = shown
+            self._peer.job.shown_lots[step, canary] = shown
         return is_dealt
 
     def _send(self, step: int, whom: int, what: str, content: Any) -> None:

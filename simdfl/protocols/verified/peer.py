@@ -18,14 +18,7 @@ from simdfl.chain.history import SeenPhase
 from simdfl.errors import ProtocolAborted
 from simdfl.kernel.actor import Life
 from simdfl.network import Message
-from simdfl.parameters import (
-    ENDORSEMENT_GAS,
-    JOB_SHARE,
-    PROOFS_SHARE,
-    QUEUE_SHARE,
-    STEP_GAS,
-    WAITING_SHARE,
-)
+from simdfl.parameters import ENDORSEMENT_GAS, JOB_SHARE, PROOFS_SHARE, QUEUE_SHARE, STEP_GAS, WAITING_SHARE
 from simdfl.parameters import SPARE_BLOCKS as SPARE_BLOCKS
 from simdfl.peers.behaviour import ForesightSource, Turn
 from simdfl.peers.peer import Seat
@@ -143,15 +136,15 @@ class Member(LinkTiming, BackOff):
             for neighbour in self.transport.neighbours():
                 self.transport.send(message, neighbour)
 
-    def arrived_gradients(self, step: int, contributors: Sequence[int]) -> list[Gradient]:
+    def arrived_gradients(self, step: int, makers: Sequence[int]) -> list[Gradient]:
         """Return the gradients of these contributors, which must have arrived."""
         arrived = self.inbox.peek("GRADIENT", step)
-        return [arrived[contributor].content for contributor in contributors]
+        return [arrived[peer].content for peer in makers]
 
-    def missing_gradients(self, step: int, contributors: Sequence[int]) -> list[int]:
+    def missing_gradients(self, step: int, makers: Sequence[int]) -> list[int]:
         """Return those of the contributors whose gradients have not arrived."""
         arrived = self.inbox.peek("GRADIENT", step)
-        return [contributor for contributor in contributors if contributor not in arrived]
+        return [peer for peer in makers if peer not in arrived]
 
     def missing_bytes(self, step: int) -> list[int]:
         """Return the size of each message that this peer must still fetch for a step's update."""
@@ -213,7 +206,7 @@ class Member(LinkTiming, BackOff):
                 self.over.succeed()
             return
         self.newest_step = max(self.newest_step, fields["round"] - 1)
-        self._end_when_overdue(self.phase)
+        self.end_when_overdue(self.phase)
 
     def shuffled(self, others: Collection[int], *occasion: str | int) -> list[int]:
         """Return the other peers in a secret random order, so the adversary cannot arrange to be first.

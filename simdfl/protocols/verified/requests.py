@@ -114,9 +114,9 @@ class Requests:
         """Relay messages received on `topic` to peers that request them by step and author."""
 
         def give(step: int, asker: int, asked: Message) -> None:
-            arrived, contributor = self._peer.inbox.peek(topic, step), asked.content
-            if type(contributor) is int and contributor in arrived:
-                self.answer(asker, arrived[contributor])
+            arrived, author = self._peer.inbox.peek(topic, step), asked.content
+            if type(author) is int and author in arrived:
+                self.answer(asker, arrived[author])
 
         self.serve(request, give)
 

@@ -18,7 +18,7 @@ from simdfl.learning.devices import DEVICES, DeviceProfile
 from simdfl.network.device_tables import Device, by_peer, devices_of_nodes, merged
 from simdfl.network.latency_tables import from_object, one_way, read_latencies, site_named
 from simdfl.notices import INPUT_NOTE, Notice, notify
-from simdfl.peers.behaviour import can_return, overrides
+from simdfl.peers.behaviour import may_return, overrides
 from simdfl.plugins.registry import find, find_object, is_own
 from simdfl.scenario import Scenario
 from simdfl.scenario.parsing.peer_count import devices_in
@@ -209,15 +209,17 @@ def device_profiles(scenario: Scenario, devices: Mapping[int, Device]) -> list[D
 def schedule_outages(world: World) -> None:
     """Take peers off the network at the times in their table, and prepare for any peer's return."""
     scenario = world.scenario
-    may_return = bool(scenario.turns) or any(can_return(peer.behaviour) for peer in world.peers)
+    is_return_possible = bool(scenario.turns) or any(may_return(peer.behaviour) for peer in world.peers)
     for index, device in sorted(world.devices.items()):
         peer = world.peers[index]
         for begin_s, end_s in merged(device.offline):
             world.env.at(begin_s, partial(peer.absence.go_offline, end_s - begin_s))
-            may_return |= end_s < math.inf
+            is_return_possible |= end_s < math.inf
             if end_s == math.inf:
                 peer.gone_s = begin_s
-    if may_return and not world.traits.is_checked:  # without state sync, a peer fetches what it has missed
+    if (
+        is_return_possible and not world.traits.is_checked
+    ):  # without state sync, a peer fetches what it has missed
         world.network.transport.lasts_s = math.inf
     world.late_notices.append(partial(_idle_dropouts, world))
 

@@ -105,7 +105,7 @@ class Publication:
         self.weights = canonical_float32(final.params)
         self.optimiser = training.optimiser.state_bytes(final.opt_state)
         self.members, self.owner, self.latecomers = job.terms.members, job.terms.owner, job.terms.latecomers
-        self.canary_seeds = dict(sorted((self.canary_seeds | job.shown_canary_seeds).items()))
+        self.canary_seeds = dict(sorted((self.canary_seeds | job.shown_lots).items()))
         settled = self._saved.get(settled_step) if settled_step else training.genesis
         if job.terms.rollback_steps and settled is not None:
             self.settled = canonical_float32(settled.params), training.optimiser.state_bytes(settled.opt_state)

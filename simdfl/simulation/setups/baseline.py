@@ -14,7 +14,7 @@ from simdfl.aggregation.tolerance import byzantine_in_sample
 from simdfl.errors import UserError
 from simdfl.limits import check_memory
 from simdfl.notices import Notice, notify
-from simdfl.peers.behaviour import can_return
+from simdfl.peers.behaviour import may_return
 from simdfl.peers.peer import Seat
 from simdfl.plugins.protocols import SHIPPED, shipped_with
 from simdfl.protocols.all_reduce import AllGatherPeer, AllReducePeer
@@ -164,7 +164,7 @@ def server_rules(world: World, extra_work_s: float = 0.0) -> ServerRules:
         wait_s + extra_work_s,
         max(wait_s, world.needs["reveal_s"].ample_s) + computing_s(world) + extra_work_s,
         world.peers if scenario.sampled_count is None else (),
-        [peer for peer in world.peers if can_return(peer.behaviour) or peer.index in turning],
+        [peer for peer in world.peers if may_return(peer.behaviour) or peer.index in turning],
     )
 
 

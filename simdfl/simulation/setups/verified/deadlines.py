@@ -105,7 +105,7 @@ def backlog_of_checks_s(world: World) -> float:
     It also gets its part of the gradients made on probation, and recomputes a canary twice.
     """
     scenario = world.scenario
-    checks = count_checkers(scenario, scenario.peers.count, byzantine_bound(world))
+    checks = count_checkers(scenario, scenario.peers.count, planned_byzantine(world))
     if scenario.contracts.probation_steps:
         checks *= 2
     canaries = math.ceil(checks * scenario.protocol.canary_permille / 1000)
@@ -122,9 +122,9 @@ def queued_s(world: World, chain: ChainProfile) -> dict[str, float]:
     n, times = world.scenario.peers.count, durations(world)
     short_s = times.hashing_s(n) + times.clipping_s(n) + binding_s(world)
     beacon_s = short_s + checking_s(world)
-    disputes = world.scenario.protocol.validators + byzantine_bound(world)
-    if count_checkers(world.scenario, n, byzantine_bound(world)):
-        disputes += byzantine_bound(world) + 1
+    disputes = world.scenario.protocol.validators + planned_byzantine(world)
+    if count_checkers(world.scenario, n, planned_byzantine(world)):
+        disputes += planned_byzantine(world) + 1
     passes_s = beacon_s + disputes * judging_s(world) + valuing_s(world, chain)
     return {
         "deal_s": short_s,
@@ -197,7 +197,7 @@ def committing(world: World, chain: ChainProfile) -> Need:
     first, from one holder after another, within the holders' budget for responses. A peer that returns from a
     suspension may still have one gradient of each other peer queued on its link.
     """
-    b = byzantine_bound(world)
+    b = planned_byzantine(world)
     others_s = sending_s(world, copies=world.scenario.peers.count - 1)
     fetching_s = max(CROWDING * ANSWERING_SLOWDOWN * sending_s(world, fetched_bytes(world), b), others_s)
     own_s = durations(world).clipping_s(world.scenario.peers.count) + computing_s(world) + binding_s(world)
@@ -238,7 +238,7 @@ def fetched_bytes(world: World) -> int:
 
 def asking_s(world: World, chain: ChainProfile) -> float:
     """Return the part of COMMIT for asking one peer after another for a gradient."""
-    return min(byzantine_bound(world) + 2, MOST_ASKED) * chain.pause_s / WAITING_SHARE
+    return min(planned_byzantine(world) + 2, MOST_ASKED) * chain.pause_s / WAITING_SHARE
 
 
 def spare_in_commit(world: World, chain: ChainProfile) -> int:
@@ -259,7 +259,7 @@ def summing(world: World, chain: ChainProfile) -> Need:
     """
     n = world.scenario.peers.count
     times = durations(world)
-    sizes = [payload_bytes(world.training, topic, max(1, n - byzantine_bound(world))) for topic in TOPICS]
+    sizes = [payload_bytes(world.training, topic, max(1, n - planned_byzantine(world))) for topic in TOPICS]
     transfer_s = sum(sending_s(world, size_bytes, n - 1) for size_bytes in sizes)
     own_s = sum(times.signing_s(n, size_bytes) + times.verifying_s(n, size_bytes) for size_bytes in sizes)
     own_s += times.adding_s(n, n) + times.sketching_s() + times.checking_s(n)
@@ -292,7 +292,7 @@ def recovering(world: World, chain: ChainProfile) -> Need:
     scenario = world.scenario
     _, recovery_gas = sharing_gas(scenario)
     full = full_of_votes(world, chain) + 2 * full_blocks(world, chain, recovery_gas)
-    calls = byzantine_bound(world) + 1
+    calls = planned_byzantine(world) + 1
     size_bytes = calls * recovery_bytes(scenario)
     work_s = 2 * math.floor(sending_s(world, size_bytes + calls * scenario.peers.count * SHARE_BYTES))
     need = phase_need(
@@ -303,7 +303,7 @@ def recovering(world: World, chain: ChainProfile) -> Need:
 
 def after_turns(world: World, chain: ChainProfile, need: Need, size_bytes: int = 0) -> Need:
     """Return a need with time for the first back-off slots, which Byzantine peers may hold and let pass."""
-    first_honest = byzantine_bound(world) + 1
+    first_honest = planned_byzantine(world) + 1
     turns_s = (first_honest.bit_length() - 1) * (TURN_BLOCKS * chain.block_time_s + chain.sending_s(size_bytes))
     return need.within_spare(turns_s, "after back-off slots that Byzantine peers let pass")
 
@@ -325,7 +325,7 @@ def hearing(world: World, chain: ChainProfile) -> Need:
     # For less than a block, there is spare time.
     if shown_in_s > chain.block_time_s:
         need = need.within_spare(shown_in_s, "while older disputes against the same peer go first")
-    votes_s = VOTES_A_CASE * byzantine_bound(world) * between_votes_s(chain, judges + 1)
+    votes_s = VOTES_A_CASE * planned_byzantine(world) * between_votes_s(chain, judges + 1)
     need = need.beyond_spare(votes_s - votes_s % chain.block_time_s, "while votes in other disputes go first")
     return after_turns(world, chain, need) if world.scenario.contracts.contribution else need
 
@@ -355,7 +355,7 @@ def valuing_s(world: World, chain: ChainProfile) -> float:
         return 0.0
     work_s = valuation.takes(n, engine.records_a_round) * computing_s(world)
     # Steps are short when Byzantine peers are silent or gone, and while the slowest peers are suspended.
-    lines, gradients = world.network.conditions, n - byzantine_bound(world) - world.scenario.protocol.validators
+    lines, gradients = world.network.conditions, n - planned_byzantine(world) - world.scenario.protocol.validators
     usual_bps = statistics.median_high(map(min, lines.up_bps[:n], lines.down_bps[:n]))
     exchange_s = (gradients - 1) * 8.0 * world.training.message_bytes() / usual_bps
     step_s = computing_s(world) + exchange_s + BLOCKS_PER_STEP * chain.block_time_s
@@ -368,7 +368,7 @@ def valuing_s(world: World, chain: ChainProfile) -> float:
     return work_s
 
 
-def byzantine_bound(world: World) -> int:
+def planned_byzantine(world: World) -> int:
     """Return how many Byzantine peers deadlines allow for; with latecomers, more than the contracts assume."""
     return assumed_byzantine(world.scenario, world.scenario.peers.count)
 
@@ -448,7 +448,7 @@ def showing_s(world: World, judges: int) -> float:
 
 def full_blocks(world: World, chain: ChainProfile, gas: int) -> int:
     """Return how many blocks are filled by one transaction of `gas` for each tolerated Byzantine peer."""
-    return byzantine_bound(world) // (chain.gas_limit // gas) if gas else 0
+    return planned_byzantine(world) // (chain.gas_limit // gas) if gas else 0
 
 
 def full_of_votes(world: World, chain: ChainProfile) -> int:
@@ -457,4 +457,4 @@ def full_of_votes(world: World, chain: ChainProfile) -> int:
     All peers vote in every dispute, and their other transactions wait behind these votes.
     """
     n = world.scenario.peers.count
-    return byzantine_bound(world) * n * MOST_VOTE_GAS // chain.gas_limit
+    return planned_byzantine(world) * n * MOST_VOTE_GAS // chain.gas_limit

@@ -241,6 +241,6 @@ def test_a_false_canary_seed_is_not_published() -> None:
     world, _ = run_small("protocol.canary_permille=300", "protocol.steps=4")
     lot = world.peers[1].beacon.show(3)
     assert not world.peers[0].checks._evidence._take_canary_seed(1, 1, replace(lot, secret=lot.secret ^ 1))
-    assert not world.job.shown_canary_seeds
+    assert not world.job.shown_lots
     assert world.peers[0].checks._evidence._take_canary_seed(1, 1, lot)
-    assert world.job.shown_canary_seeds == {(1, 1): lot}
+    assert world.job.shown_lots == {(1, 1): lot}

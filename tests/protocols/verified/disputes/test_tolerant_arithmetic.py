@@ -175,7 +175,7 @@ class Borderline(Byzantine):
         if turn.peer not in lots:
             return turn.own_gradient()
         devices, record = peer.job.arithmetic, peer.records[turn.step]
-        moved = peer.job.gradient(record, turn.peer, turn.peer, canary_seed=lots[turn.peer]).astype(np.float64)
+        moved = peer.job.gradient(record, turn.peer, turn.peer, lot=lots[turn.peer]).astype(np.float64)
         away = np.random.default_rng(turn.step).normal(size=len(moved))
         return (moved + 1.995 * tolerance(devices, moved) * away / np.linalg.norm(away)).astype(np.float32)
 

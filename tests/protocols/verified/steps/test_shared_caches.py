@@ -83,7 +83,7 @@ def test_the_cache_of_expected_updates_is_keyed_by_every_input() -> None:
 def test_the_cache_of_device_specific_gradients_is_keyed_by_every_input(how: tuple[str, ...]) -> None:
     def computed(job: Job, moved, randomness, step, peer, device, lot) -> bytes:
         record = StepRecord(step, state_after(job, moved), randomness, [])
-        return job.gradient(record, peer, device, canary_seed=lot).tobytes()
+        return job.gradient(record, peer, device, lot=lot).tobytes()
 
     inputs = {"moved": (0.0, 0.1), "randomness": (bytes(32), b"r" * 32), "step": (3, 4), "peer": (1, 2)}
     vary(jobs(*how), computed, **inputs, device=(1, 2), lot=(None, 7))

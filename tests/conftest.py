@@ -28,11 +28,11 @@ settings.load_profile("ci")
 if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
     signal.signal(signal.SIGINT, signal.default_int_handler)
 
-# Each worker has a folder of its own: JAX does not lock its files.
-worker = os.environ.get("PYTEST_XDIST_WORKER", "alone")
+# All workers share what JAX compiles. One that reads a half-written file compiles that program again.
+IS_WORKER = "PYTEST_XDIST_WORKER" in os.environ
 WORKERS = int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1"))
 HERE = Path(__file__).parents[1] / ".pytest_cache"
-COMPILED = HERE / "compiled" / worker
+COMPILED = HERE / "compiled"
 os.environ["SIMDFL_COMPILATION_CACHE"] = str(COMPILED)
 os.environ["JAX_PERSISTENT_CACHE_MIN_COMPILE_TIME_SECS"] = "0"
 NEEDS_TORCH = Path(__file__).parent / "learning" / "modules" / "pytorch"
@@ -86,8 +86,9 @@ def pytest_sessionstart() -> None:
     """Take what other checkouts have compiled."""
     from simdfl.support.folders import cache_folder
 
-    copy_missing(cache_folder("tests") / "compiled", COMPILED)
-    copy_missing(cache_folder("tests") / "vyper", HERE / "vyper")
+    if not IS_WORKER:
+        copy_missing(cache_folder("tests") / "compiled", COMPILED)
+        copy_missing(cache_folder("tests") / "vyper", HERE / "vyper")
     gc.disable()
 
 
@@ -102,8 +103,10 @@ def pytest_sessionfinish() -> None:
     """Give others what has been compiled; a file from before may be half of one, if its process was killed."""
     from simdfl.support.folders import cache_folder
 
-    copy_missing(COMPILED, cache_folder("tests") / "compiled", STARTED_S)
-    copy_missing(HERE / "vyper", cache_folder("tests") / "vyper", STARTED_S)
+    if not IS_WORKER:
+        copy_missing(COMPILED, cache_folder("tests") / "compiled", STARTED_S)
+        copy_missing(HERE / "vyper", cache_folder("tests") / "vyper", STARTED_S)
+    gc.freeze()  # pytest ends with several full collections, which take seconds
 
 
 @pytest.hookimpl(optionalhook=True)

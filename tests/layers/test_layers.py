@@ -65,7 +65,7 @@ ALLOWED = {
             "simdfl.learning.poison",
             "simdfl.aggregation",
         ),
-        *("simdfl.plugins.foreign", "simdfl.plugins.registry", "simdfl.rng"),
+        *("simdfl.plugins.foreign", "simdfl.plugins.registry", "simdfl.releases.old_modules", "simdfl.rng"),
         *("numpy", "jax"),
     },
 }

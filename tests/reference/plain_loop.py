@@ -9,6 +9,8 @@ import numpy as np
 import optax
 from jax.flatten_util import ravel_pytree
 
+from tests.support.hasty import jit
+
 
 @dataclass
 class Round:
@@ -37,7 +39,7 @@ class Job:
     had_near_tie: bool = False  # whether rounding could have decided a choice among updates
 
 
-@partial(jax.jit, static_argnums=0)
+@partial(jit, static_argnums=0)
 def gradient(forward, params, x, y, anchor, mu):
     def loss(params):
         distance = ravel_pytree(params)[0] - ravel_pytree(anchor)[0]
@@ -47,7 +49,7 @@ def gradient(forward, params, x, y, anchor, mu):
     return jax.grad(loss)(params)
 
 
-@partial(jax.jit, static_argnums=0)
+@partial(jit, static_argnums=0)
 def descend(optimiser, params, state, direction):
     change, state = optimiser.update(direction, state, params)
     return optax.apply_updates(params, change), state

@@ -26,8 +26,9 @@ from contracts_model.runtime import Event
 from contracts_model.storage import mask_of
 from contracts_model.terms import Finding, Withheld
 from simdfl.aggregation.same_bits import clip_to_same_bits
+from simdfl.auditing.anchors import execute_base
 from simdfl.auditing.facts import Case, Facts, Step
-from simdfl.auditing.findings import Findings
+from simdfl.auditing.findings import Findings, Unusable
 from simdfl.auditing.inspection import Request, inspect
 from simdfl.auditing.judging import (
     GradientStatus,
@@ -524,6 +525,8 @@ def test_the_audits_time_limit_stops_the_replay_of_both_sidechain_and_base_chain
 ) -> None:
     assert left_open(audit(run_folder, 1, until_s=0.0)) == ["timeout"]
     folder = publish(tmp_path / "run", run_once("protocol.anchoring.policy=epoch"))
+    with pytest.raises(Unusable, match="--time"):
+        execute_base(open_published(folder), Findings(), until_s=0.0)
     calls = iter([0.0] * len(run_once("protocol.anchoring.policy=epoch").blocks))
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(time, "monotonic", lambda: next(calls, 2.0))

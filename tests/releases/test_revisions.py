@@ -66,6 +66,15 @@ def test_release_0_6_keeps_the_runs_of_its_own_sweeps_and_no_earlier_ones(releas
     assert {run.key in finished for run in plan.runs} == {kept}
 
 
+@pytest.mark.parametrize(("release", "stale"), [("670cd9f9", {"committee"}), ("10f87f89", set())])
+def test_release_0_7_computes_again_only_what_it_has_corrected(release, stale, stored, monkeypatch):
+    monkeypatch.setattr(revisions, "CORRECTIONS", tuple(one for one in SHIPPED if one.revision <= "0.7.0.dev2"))
+    folder = stored(release) / "sweep"
+    plan = load_plan("small.yaml")
+    finished = finished_runs(folder, plan)
+    assert {run.scenario.protocol.name for run in plan.runs if run.key not in finished} == stale
+
+
 def test_verified_runs_from_before_the_queue_on_one_device_are_computed_again(stored, monkeypatch):
     monkeypatch.setattr(revisions, "CORRECTIONS", tuple(one for one in SHIPPED if one.revision <= "0.4.0"))
     folder, plan = stored("b52e0420") / "sweep", load_plan("small.yaml")

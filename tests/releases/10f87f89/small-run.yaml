@@ -1,0 +1,13 @@
+name: stored
+description: A small portable run with checkers, a rollback and two baselines, kept to check that later releases open it.
+protocol: {steps: 12, validators: 1, arithmetic: {name: portable}, checks: all, rollback_steps: auto}
+peers: {count: 7}
+topology: {name: complete}
+learning:
+  model: {params: {hidden: [16]}}
+  batch_size: 16
+  evaluate_every: 1
+adversaries: [{name: sign_flip, count: 1, start_step: 2, stop_step: 3}]
+baselines:
+  unprotected: {protocol.name: all_reduce}
+  committee: {protocol.name: committee}

@@ -118,7 +118,9 @@ def test_interrupting_the_kernel_ends_the_run_and_its_processes(tmp_path: Path, 
     manager, client = start_new_kernel(cwd=str(tmp_path), env=environment, startup_timeout=TIMEOUT_S)
     try:
         client.execute_interactive("import simdfl, numpy, psutil", timeout=TIMEOUT_S, output_hook=lambda _: None)
-        endless = f"simdfl.simulate('quick', {{'protocol.steps': 200_000, 'baselines': {baselines}}})"
+        # With `auto`, a process that belongs to no run could begin to compile just as the interrupt comes.
+        changes = f"{{'protocol.steps': 200_000, 'network.fidelity': 'event', 'baselines': {baselines}}}"
+        endless = f"simdfl.simulate('quick', {changes})"
         request = client.execute(endless)
         time.sleep(20.0)
         manager.interrupt_kernel()

@@ -47,8 +47,7 @@ def test_a_star_import_gives_moved_names_too():
     assert {"read_folder", "RunTables"} <= set(names)
 
 
-def test_a_renamed_attribute_is_read_and_written_under_its_old_name(monkeypatch):
-    monkeypatch.setattr(old_names, "_said", set())
+def test_a_renamed_attribute_is_read_and_written_under_its_old_name():
     outcome = Outcome(Request(ROOT), byzantine_bound=3)
     with pytest.warns(old_names.OldNameWarning, match="byzantine_bound"):
         assert outcome.liars == 3

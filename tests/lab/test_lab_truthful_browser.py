@@ -31,6 +31,14 @@ EVERY_MOMENT = """(() => {
   } while (seen.at(-1).phase !== "End" && seen.length < 400);
   return seen;
 })()"""
+STOPS_AFTER_STEP_3 = """{
+  const whole = fetch, hasStep = (line) => JSON.parse(line).steps?.some(({ number }) => number === 3);
+  globalThis.fetch = async (...asked) => {
+    const lines = (await (await whole(...asked)).text()).split(/(?<=\\n)/);
+    const bytes = new TextEncoder().encode(lines.slice(0, lines.findIndex(hasStep) + 1).join(""));
+    return new Response(new ReadableStream({ start: (stream) => stream.enqueue(bytes) }));
+  };
+}"""
 IS_PLAYING = "document.querySelector('[data-does=play]').innerText.includes('pause')"
 
 
@@ -110,6 +118,19 @@ def test_whoever_points_at_something_pauses(visit) -> None:
             assert not await tab.run(IS_PLAYING), target
         [step] = re.findall(r"Step (\d+)", await tab.text(".place"))
         assert f"from step {step} on" in await tab.text(".turn")
+
+    visit(play)
+
+
+@pytest.mark.parametrize("target", ["slider", "curve"])
+def test_pointing_at_a_step_that_is_not_yet_computed_shows_the_newest_one(visit, target) -> None:
+    async def play(tab: Tab) -> None:
+        await tab.do("Page.enable")
+        await tab.do("Page.addScriptToEvaluateOnNewDocument", source=STOPS_AFTER_STEP_3)
+        await tab.start(f"{ADDRESS}#steps=20&step=1", PLAYER)
+        await tab.until("document.querySelector('.place').innerText.startsWith('Step 1 ')")
+        await tab.click(f"[data-does={target}]")  # in its middle, near step 10
+        assert await tab.text(".place") == "Step 3 of 19"
 
     visit(play)
 

@@ -120,6 +120,12 @@ function controls(root, options = {}) {
     return index >= 0 ? index : times.findIndex((time) => time.step === step);
   };
 
+  function pointAt(step) {
+    // While a run is computed, the slider and the curve reach beyond its newest step.
+    const index = find({ step });
+    go(index >= 0 ? index : step > times[now].step ? times.length - 1 : 0);
+  }
+
   function jumpStep(by) {
     const first = find({ step: times[now].step });
     if (by < 0 && now > first) return go(first); // first back to the beginning of this step
@@ -229,7 +235,7 @@ function controls(root, options = {}) {
   const clicks = {
     "step-back": () => jumpStep(-1), back: () => go(now - 1), play: () => play(),
     forward: () => go(now + 1), "step-forward": () => jumpStep(1), event: jumpEvent, theme: followTheme(),
-    curve: (event) => go(find({ step: stepAt(event) })),
+    curve: (event) => pointAt(stepAt(event)),
   };
   for (const [name, act] of Object.entries(clicks)) {
     const click = ["play", "theme"].includes(name) ? act : byHand(act);
@@ -243,11 +249,7 @@ function controls(root, options = {}) {
     });
   }
   does.slider?.addEventListener("pointerdown", () => setPlaying(false));
-  does.slider?.addEventListener("input", () => {
-    setPlaying(false);
-    const wanted = Number(does.slider.value), index = find({ step: wanted });
-    go(index >= 0 ? index : wanted > times[now].step ? times.length - 1 : 0);
-  });
+  does.slider?.addEventListener("input", byHand(() => pointAt(Number(does.slider.value))));
   addEventListener("keydown", onKey);
   addEventListener("hashchange", () => { if (placeAsked() >= 0) go(placeAsked()); });
   new ResizeObserver(drawLines).observe(does.curve ?? root);

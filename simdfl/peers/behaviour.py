@@ -221,7 +221,11 @@ class Behaviour:
         return 0
 
     def has_crashed(self, turn: Turn) -> bool:
-        """Return whether the peer falls silent for ever before this step."""
+        """Return whether the peer falls silent for ever before this step.
+
+        The protocol ``verified`` asks :meth:`goes_down` instead. Override both, and leave :meth:`down_s` at None,
+        for a crash that is final in every protocol.
+        """
         return False
 
     # ---- messages

@@ -73,7 +73,7 @@ MOVED = {
     "open-training": "results/benefit",
     "other-protocols": "simulator/baselines",
     "outages": "protocol/protocol#outages",
-    "past-attacks": "protocol/security#how-it-is-tested",
+    "past-attacks": "contributing",
     "performance": "run/performance",
     "portable": "run/audit#portable-arithmetic",
     "portable-format": "reference/portable-format",

@@ -33,7 +33,7 @@ MOVED = {
     "flow-control": "protocol/transport#flow-control",
     "footprint": "reference/footprint",
     "gallery": "run/gallery",
-    "gas": "results/cost#gas",
+    "gas": "reference/gas",
     "glossary": "start/concepts#glossary",
     "gossip": "simulator/baselines#gossip-learning",
     "how-to/cluster": "run/sweeps#run-a-sweep-on-a-cluster",

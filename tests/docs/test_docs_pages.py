@@ -78,6 +78,7 @@ def test_every_protocol_parameter_has_a_row_with_its_value_and_meaning(generated
     defined += [name for names in generated.CONTRACT_PARAMETERS.values() for name in names]
     assert [name for name, _, _ in found] == defined
     explaining = ("protocol/protocol.md", "protocol/transport.md", "simulator/chain.md")
+    explaining += ("reference/absence.md", "reference/flow-control.md")
     pages = "".join((DOCS / page).read_text("utf-8") for page in explaining)
     cited = set(re.findall(r"`([A-Z][A-Z_]+)`", pages))
     assert "SPARE_BLOCKS" in cited

@@ -14,7 +14,7 @@ from tests.evm import eels
 from tests.evm.pvss_stage import Stage, get_stage, verifier, y_of
 
 N, THRESHOLD = 4, 2
-PAGE = Path(__file__).resolve().parents[2] / "docs" / "results" / "cost.md"
+PAGE = Path(__file__).resolve().parents[2] / "docs" / "reference" / "gas.md"
 
 
 @pytest.fixture(scope="module")
@@ -68,7 +68,7 @@ def test_rows_are_ordered_as_they_must_be():
 
 
 def test_the_table_is_what_the_page_shows(capsys):
-    """``docs/results/cost.md`` repeats the program's output word for word."""
+    """``docs/reference/gas.md`` repeats the program's output word for word."""
     gas_table.main()
     page = PAGE.read_text(encoding="utf-8")
     for line in capsys.readouterr().out.splitlines():

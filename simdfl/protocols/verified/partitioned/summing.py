@@ -4,6 +4,14 @@ Each peer that has acted in COMMIT *owns* one partition. An owner whose check su
 on chain; any other objects. Nobody is blamed here, since a Byzantine contributor can make an honest owner fail.
 Without a quorum for one header, the step falls back to :mod:`~simdfl.protocols.verified.exchange`.
 
+These shortcuts would be unsafe:
+
+* Trying SUM again without the silent peers would exclude honest peers that the adversary delays.
+* Taking partitions away from owners that object would hit honest owners, which an attacker can make object.
+* Falling back only for single partitions fails, since one false report spoils the check of all partitions.
+* Seeding the second sketch with the hash of the sum, in place of nonces, lets an owner try many sums.
+* If SUM shared a block with REVEAL, the last revealer would know the validators before it reports.
+
 :mod:`simdfl.aggregation.checked_sum` has the arithmetic, and ``docs/protocol/exchange.md`` the reasons.
 """
 

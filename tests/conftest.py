@@ -129,6 +129,12 @@ def own_sources(monkeypatch):
     own_code.forget_named()
 
 
+@pytest.fixture
+def blank_pictures(monkeypatch):
+    """Let reports build their figures, but not lay out and draw them, which takes most of a report's time."""
+    monkeypatch.setattr("simdfl.results.report.drawing.Picture._render", lambda *_: b"blank")
+
+
 def pytest_make_parametrize_id(val, argname):
     """Keep binary content out of a test's name: an archive holds the time, and workers must agree on names."""
     return argname if isinstance(val, bytes) and b"\0" in val else None

@@ -75,6 +75,7 @@ def test_an_audit_notices_a_changed_ethereum_transaction(folder: Path, tmp_path:
 
 
 @pytest.mark.parametrize("command", ["report", "replay"])
+@pytest.mark.usefixtures("blank_pictures")
 def test_it_has_its_pages(folder: Path, command: str) -> None:
     assert main([command, str(folder)]) == 0
     assert "live_small" in (folder / f"{command}.html").read_text("utf-8")

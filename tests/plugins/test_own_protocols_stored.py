@@ -72,6 +72,7 @@ def test_its_replay_shows_messages_along_the_arcs(folder):
     assert main(["replay", str(folder)]) == 0
 
 
+@pytest.mark.usefixtures("blank_pictures")
 def test_it_has_a_report(folder):
     assert main(["report", str(folder)]) == 0
     assert "Relay" in (folder / "report.html").read_text("utf-8")

@@ -17,6 +17,8 @@ HERE = Path(__file__).parent
 RUNS = sorted(path.parent.relative_to(HERE).as_posix() for path in HERE.glob("*/*/provenance.json"))
 SWEEPS = sorted(path.parent.relative_to(HERE).as_posix() for path in HERE.glob("*/*/sweep.json"))
 AUDITS = sorted(path.relative_to(HERE).as_posix() for path in HERE.glob("*/*.audit-?.json"))
+DRAWN = ("42a25db/attacked", "42a25db/sweep")
+"""The oldest run and sweep, whose reports are drawn in full."""
 FOUND = ("verdict", "head", "channel_head", "run", "weights", "banned", "steps", "gradients", "exceptions")
 
 
@@ -72,7 +74,9 @@ def test_a_report_shows_columns_that_are_no_longer_written():
 
 @pytest.mark.extended
 @pytest.mark.parametrize("folder", ["42a25db/attacked", "b52e0420/run", *SWEEPS])
-def test_a_report_is_written(folder, tmp_path):
+def test_a_report_is_written(folder, tmp_path, request):
+    if folder not in DRAWN:
+        request.getfixturevalue("blank_pictures")
     assert main(["report", str(HERE / folder), "--out", str(tmp_path / "page.html")]) == 0
     assert list((tmp_path / "page/figures").glob("*.png"))
 

@@ -59,7 +59,7 @@ def test_links_in_the_folder_lead_nowhere(folder: Path, tmp_path: Path) -> None:
     assert mine.read_text() == "mine"
 
 
-@pytest.mark.usefixtures("one_figure")
+@pytest.mark.usefixtures("one_figure", "blank_pictures")
 def test_a_link_in_place_of_the_report_tells_nothing_of_its_readers_folders(folder: Path, tmp_path: Path) -> None:
     """If a link to an existing folder made the report fail, an attacker could learn which folders
     the reader has.
@@ -113,7 +113,7 @@ def test_the_key_of_a_sweep_is_no_way_to_another_folder(tmp_path: Path, monkeypa
     assert mine.read_text() == "mine"
 
 
-@pytest.mark.usefixtures("one_figure")
+@pytest.mark.usefixtures("one_figure", "blank_pictures")
 def test_a_report_deletes_no_figures_of_others(folder: Path, tmp_path: Path) -> None:
     """Who writes it to `thesis.html` may have a folder `thesis` with figures."""
     mine = tmp_path / "thesis" / "figures" / "mine.png"
@@ -225,7 +225,7 @@ def test_brackets_in_a_loaded_folder_are_text(folder: Path) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.usefixtures("one_figure")
+@pytest.mark.usefixtures("one_figure", "blank_pictures")
 def test_a_spreadsheet_computes_nothing_that_a_folder_asks_for(folder: Path) -> None:
     """Attack: name something like a formula. Without the defence, a spreadsheet would compute it when somebody
     opens the numbers of a report.

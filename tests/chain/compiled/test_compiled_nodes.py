@@ -374,6 +374,7 @@ def test_only_erc_20_transfers_count_and_each_in_its_own_unit():
 
 
 @pytest.mark.extended
+@pytest.mark.usefixtures("blank_pictures")
 def test_the_summary_and_the_report_give_each_sides_tokens(tmp_path):
     def body(node):
         yield from done(node, "<gold>", "mint", (7 if node.index == 1 else 2) * ETHER)

@@ -66,6 +66,7 @@ def test_the_target_is_stated_even_without_a_recorded_setup():
 
 
 @pytest.mark.extended
+@pytest.mark.usefixtures("blank_pictures")
 def test_an_interrupted_sweep_has_a_report_that_says_so(plan, tmp_path, monkeypatch, capsys):
     figures = dict.fromkeys(FIGURES) | {"accuracy": 0.5}
     done = sweep.failure("verified", "") | {"outcome": "completed", "figures": figures}

@@ -1,4 +1,4 @@
-"""Shares meet every slow test over time, and a release check goes on where it was."""
+"""Shares meet every test over time, and a release check goes on where it was."""
 
 import os
 import subprocess
@@ -10,7 +10,15 @@ from types import SimpleNamespace
 import pytest
 
 from tests.support import selection
-from tests.support.selection import SHARES, share_of, shared_state
+from tests.support.selection import (
+    DEPEND_ON_INTERPRETER,
+    INTERPRETER_SHARES,
+    MOST_CASES,
+    SHARES,
+    is_in_interpreter_share,
+    share_of,
+    shared_state,
+)
 from tests.support.tiers import TESTS
 
 SUITE = """
@@ -25,12 +33,79 @@ def test_good(): pass
 def test_bad(): assert pathlib.Path("mended").exists()
 def test_untidy(untidy): pass
 """
+COMMITS = [f"commit {number}" for number in range(500)]
+NAMES = [f"test_{number:03}" for number in range(100)]
+
+
+def run_pytest(folder, *options):
+    command = [sys.executable, "-m", "pytest", "-v", "-p", "tests.support.selection", *options]
+    variables = os.environ | {"PYTHONPATH": str(TESTS.parent), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
+    return subprocess.run(command, cwd=folder, env=variables, capture_output=True, text=True)
 
 
 def test_the_shares_of_many_commits_hold_every_test_once():
-    shares = {tuple(share_of(range(100), f"commit {number}")) for number in range(200)}
+    shares = {frozenset(share_of(NAMES, commit)) for commit in COMMITS}
     assert len(shares) == SHARES
-    assert sorted(test for share in shares for test in share) == list(range(100))
+    assert sorted(test for share in shares for test in share) == NAMES
+
+
+def test_any_test_may_be_the_first_of_its_share():
+    names = NAMES[: 2 * SHARES]
+    assert {share_of(names, commit)[0] for commit in COMMITS} == set(names)
+
+
+def test_a_share_has_few_seeds_of_one_test_and_each_seed_gets_its_turn():
+    seeds = [f"test_seeds[{seed}]" for seed in range(SHARES * MOST_CASES * 2)]
+    shares = [set(share_of(seeds + NAMES, commit)) for commit in COMMITS]
+    assert {len(share.intersection(seeds)) for share in shares} == {MOST_CASES}
+    assert set().union(*shares) == {*seeds, *NAMES}
+
+
+def test_a_second_python_meets_every_file_in_one_of_its_shares():
+    files = [f"tests/network/{name}.py" for name in NAMES]
+    shares = {tuple(file for file in files if is_in_interpreter_share(file, commit)) for commit in COMMITS}
+    assert len(shares) == INTERPRETER_SHARES
+    assert sorted(file for share in shares for file in share) == files
+
+
+@pytest.mark.parametrize("folder", DEPEND_ON_INTERPRETER)
+def test_what_depends_on_the_interpreter_is_in_every_share(folder):
+    assert (TESTS.parent / folder).is_dir()
+    assert all(is_in_interpreter_share(f"{folder}test_any.py", commit) for commit in COMMITS)
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize(
+    "text",
+    [
+        "def test_it(): pytest.importorskip('no_such_library')",
+        "@pytest.mark.skipif(True, reason='no_such_library')\ndef test_it(): pass",
+        "pytest.importorskip('no_such_library')",
+    ],
+    ids=["test", "mark", "file"],
+)
+def test_a_missing_library_fails_where_skips_are_refused(text, tmp_path):
+    (tmp_path / "test_good.py").write_text("def test_good(): pass")
+    (tmp_path / "test_lacking.py").write_text(f"import pytest\n{text}")
+    assert run_pytest(tmp_path).returncode == 0
+    refused = run_pytest(tmp_path, "--no-skips")
+    assert refused.returncode != 0
+    assert "no_such_library" in refused.stdout
+
+
+@pytest.mark.extended
+def test_the_slowest_file_is_named(tmp_path):
+    (tmp_path / "test_fast.py").write_text("def test_it(): pass")
+    (tmp_path / "test_slow.py").write_text("import time\ndef test_it(): time.sleep(0.5)")
+    listed = run_pytest(tmp_path, "--slowest-files=1").stdout.partition("slowest files")[2]
+    assert "test_slow.py" in listed
+    assert "test_fast.py" not in listed
+
+
+def test_the_comparisons_with_outside_libraries_exist():
+    for line in (TESTS / "outside/tests.txt").read_text("utf-8").splitlines():
+        file, _, test = line.partition("::")
+        assert f"def {test}" in (TESTS.parent / file).read_text("utf-8")
 
 
 def test_a_test_file_that_another_imports_counts_for_all(tmp_path):
@@ -53,9 +128,7 @@ def test_no_test_begins_after_the_time_that_was_given(left_s, skips):
 @pytest.mark.extended
 def test_only_tests_that_passed_on_the_same_code_are_left_out(tmp_path):
     def check():
-        command = [sys.executable, "-m", "pytest", "-v", "-p", "tests.support.selection", "--passed=noted"]
-        variables = os.environ | {"PYTHONPATH": str(TESTS.parent), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
-        done = subprocess.run(command, cwd=tmp_path, env=variables, capture_output=True, text=True)
+        done = run_pytest(tmp_path, "--passed=noted")
         return done.returncode, [name for name in ("good", "bad", "untidy") if f"::test_{name}" in done.stdout]
 
     (tmp_path / "test_suite.py").write_text(SUITE)

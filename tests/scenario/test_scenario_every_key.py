@@ -2,6 +2,8 @@
 
 The keys are read from the schema. Numbers, flags, choices and registered names get another value by themselves;
 any other key needs a line in ``TRIALS``. A key without effect somewhere needs a ``NoEffect`` on its field.
+
+With ``--rotate``, as in CI, a key that a release has offered is tried in only a few protocols.
 """
 
 from __future__ import annotations
@@ -26,7 +28,11 @@ from simdfl.scenario.parsing.error_messages import schema_at
 from simdfl.simulation import build
 from simdfl.simulation.setups.baseline import AllReduce
 from simdfl.simulation.setups.verified import manifest
+from tests.support.selection import shuffled
+from tests.support.tiers import TESTS
 
+ROTATING = 3
+"""With ``--rotate``, the number of protocols in which every key is tried."""
 BASE = {
     "protocol": {"steps": 3},
     "peers": {"count": 6},
@@ -290,6 +296,12 @@ TRIALS = {
     "contracts.reveal_s": [Trial(200), Trial(200, SILENT, PROTOCOLS[2:])],
 }
 KEYS = [key for section in json_schema()["properties"] for key, *_ in keys(section) if key not in NO_SETTINGS]
+RELEASED_KEYS = {
+    line.removeprefix("scenario-key ")
+    for file in TESTS.glob("releases/*/names.txt")
+    for line in file.read_text("utf-8").splitlines()
+    if line.startswith("scenario-key ")
+}
 
 
 def trials_of(key):
@@ -354,6 +366,46 @@ def verdict(protocol, key, trial):
     return "FALSE NOTICE" if is_said else "effective"
 
 
+def verdicts_in(protocol, key):
+    return [verdict(protocol, key, trial) for trial in trials_of(key) if protocol in trial.protocols]
+
+
+def has_acted(found):
+    return any("effective" in said for said in found.values())
+
+
+def try_key(key, commit, judge=verdicts_in):
+    """Return a key's verdicts by protocol: in all, or in the commit's and in more until the key has acted."""
+    is_rotated = commit and key in RELEASED_KEYS
+    required = shuffled(PROTOCOLS, commit)[:ROTATING] if is_rotated else PROTOCOLS
+    found = {protocol: judge(protocol, key) for protocol in required}
+    for protocol in PROTOCOLS:
+        if protocol not in found and not has_acted(found):
+            found[protocol] = judge(protocol, key)
+    return found
+
+
+def acts_everywhere(protocol, key):
+    return ["effective"]
+
+
+def test_rotation_comes_to_every_protocol():
+    tried = [try_key("peers.count", f"commit {number}", acts_everywhere) for number in range(50)]
+    assert {len(found) for found in tried} == {ROTATING}
+    assert set().union(*tried) == set(PROTOCOLS)
+
+
+@pytest.mark.parametrize("only", PROTOCOLS)
+def test_rotation_finds_the_one_protocol_in_which_a_key_acts(only):
+    found = try_key("peers.count", "commit", lambda protocol, key: ["effective" if protocol == only else "inert"])
+    assert found[only] == ["effective"]
+
+
+@pytest.mark.parametrize(("key", "commit"), [("peers.count", None), ("peers.not_yet_released", "commit")])
+def test_all_protocols_are_tried_without_rotation_and_for_a_new_key(key, commit):
+    assert set(try_key(key, commit, acts_everywhere)) == set(PROTOCOLS)
+
+
 @pytest.mark.parametrize("key", KEYS)
 def test_every_key_has_a_trial(key):
     assert trials_of(key)
@@ -365,10 +417,7 @@ def test_no_trial_is_of_a_key_that_is_gone():
 
 @pytest.mark.extended
 @pytest.mark.parametrize("key", KEYS)
-def test_a_key_changes_the_result_or_the_run_says_that_it_does_not(key):
-    found = {
-        protocol: [verdict(protocol, key, trial) for trial in trials_of(key) if protocol in trial.protocols]
-        for protocol in PROTOCOLS
-    }
+def test_a_key_changes_the_result_or_the_run_says_that_it_does_not(key, pytestconfig):
+    found = try_key(key, pytestconfig.getoption("rotate"))
     assert not {protocol: said for protocol, said in found.items() if {"SILENT", "FALSE NOTICE"} & set(said)}
-    assert any("effective" in said for said in found.values()), found
+    assert has_acted(found), found

@@ -1,9 +1,10 @@
-"""Options of pytest that run a long tier in parts: ``--share``, ``--until`` and ``--passed``."""
+"""Options of pytest that run a long tier in parts, and say where its time goes. ``pytest --help`` lists them."""
 
 import hashlib
 import re
 import sys
 import time
+from collections import Counter
 from functools import cache
 from importlib.metadata import distributions
 from pathlib import Path
@@ -11,12 +12,28 @@ from pathlib import Path
 import pytest
 
 SHARES = 16
+MOST_CASES = 4
+"""Of one test in one share. Some tests have hundreds of seeds, which would use up the share's time."""
+INTERPRETER_SHARES = 8
+DEPEND_ON_INTERPRETER = tuple(
+    f"tests/{folder}/"
+    for folder in ("api", "commands", "crypto", "digests", "execution", "live", "plugins", "releases", "support")
+)
+"""Their subjects use processes, imports, pickling, argparse, asyncio, or other libraries on each Python."""
 IMPORT = re.compile(rb"^ *(?:from|import) [^(\n]*(?:\([^)]*)?", re.MULTILINE)
 SOURCES = ("simdfl", "adversaries", "topologies", "contracts_model", "scenarios", "spec", "tests", "docs")
 
 
 def pytest_addoption(parser):
     parser.addoption("--share", metavar="COMMIT", help=f"run one of {SHARES} shares, chosen by this text")
+    parser.addoption(
+        "--interpreter-share",
+        metavar="COMMIT",
+        help=f"run what depends on the interpreter, and one of {INTERPRETER_SHARES} shares of the other files",
+    )
+    parser.addoption("--rotate", metavar="COMMIT", help="try each scenario key in a few protocols, not in all")
+    parser.addoption("--no-skips", action="store_true", help="fail the tests that would skip")
+    parser.addoption("--slowest-files", metavar="N", type=int, help="print the N files that have taken longest")
     parser.addoption("--until", metavar="UNIX_TIME", type=float, help="skip the tests that would begin later")
     parser.addoption(
         "--passed", metavar="FILE", type=Path, help="note passed tests here, and leave out noted ones"
@@ -26,12 +43,25 @@ def pytest_addoption(parser):
 def pytest_configure(config):
     if config.getoption("passed"):
         config.pluginmanager.register(Progress(config))
+    if config.getoption("no_skips"):
+        config.pluginmanager.register(NoSkips())
+    if count := config.getoption("slowest_files"):
+        config.pluginmanager.register(SlowestFiles(count))
+
+
+def pytest_ignore_collect(collection_path, config):
+    commit = config.getoption("interpreter_share")
+    if not commit or not collection_path.match("test_*.py"):
+        return None
+    file = collection_path.relative_to(config.rootpath).as_posix()
+    return None if is_in_interpreter_share(file, commit) else True
 
 
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(config, items):
     if commit := config.getoption("share"):
-        keep(config, items, share_of(items, commit))
+        by_name = {item.nodeid: item for item in items}
+        keep(config, items, [by_name[name] for name in share_of(list(by_name), commit)])
 
 
 @pytest.hookimpl(tryfirst=True)
@@ -41,9 +71,35 @@ def pytest_runtest_setup(item):
         pytest.skip("the time for these tests is used up")
 
 
+def number_of(text):
+    return int(digest([text.encode()]), 16)
+
+
+def shuffled(names, commit):
+    """Return names in an order that the commit chooses."""
+    return sorted(names, key=lambda name: number_of(f"{commit} {name}"))
+
+
 def share_of(tests, commit):
-    """Return every `SHARES`-th test, so that each share has its part of the long ones, which are neighbours."""
-    return tests[int(digest([commit.encode()]), 16) % SHARES :: SHARES]
+    """Return the names of the tests in a commit's share, shuffled, so that no folder always comes too late.
+
+    It takes every `SHARES`-th test, so that each share has its part of the long ones, which are neighbours.
+    """
+    drawn = tests[number_of(commit) % SHARES :: SHARES]
+    cases, share = Counter(), []
+    for name in shuffled(drawn, commit):
+        function = name.partition("[")[0]
+        cases[function] += 1
+        if cases[function] <= MOST_CASES:
+            share.append(name)
+    return share
+
+
+def is_in_interpreter_share(file, commit):
+    """Return whether a file runs on a second Python. Shares are whole files, to save imports."""
+    if file.startswith(DEPEND_ON_INTERPRETER):
+        return True
+    return number_of(file) % INTERPRETER_SHARES == number_of(commit) % INTERPRETER_SHARES
 
 
 def keep(config, items, kept):
@@ -72,6 +128,41 @@ def shared_state(root):
     ]
     libraries = sorted({f"{found.name} {found.version}" for found in distributions()})
     return digest([*map(str.encode, [sys.version, *libraries]), *shared])
+
+
+class NoSkips:
+    """Turns the skip of a test, or of a whole file, into a failure with the same reason."""
+
+    @pytest.hookimpl(wrapper=True)
+    def pytest_runtest_makereport(self):
+        return self.refuse_skip((yield))
+
+    @pytest.hookimpl(wrapper=True)
+    def pytest_make_collect_report(self):
+        return self.refuse_skip((yield))
+
+    @staticmethod
+    def refuse_skip(report):
+        if report.skipped and not hasattr(report, "wasxfail"):
+            *_, reason = report.longrepr
+            report.outcome, report.longrepr = "failed", f"{reason} (--no-skips)"
+        return report
+
+
+class SlowestFiles:
+    """The time of each file's tests with their fixtures, added up over all workers."""
+
+    def __init__(self, count):
+        self.count = count
+        self.took_s = Counter()
+
+    def pytest_runtest_logreport(self, report):
+        self.took_s[report.nodeid.partition("::")[0]] += report.duration
+
+    def pytest_terminal_summary(self, terminalreporter):
+        terminalreporter.section(f"slowest files, of {self.took_s.total():.0f} s in all")
+        for file, took_s in self.took_s.most_common(self.count):
+            terminalreporter.line(f"{took_s:6.0f} s  {file}")
 
 
 class Progress:

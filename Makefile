@@ -1,6 +1,7 @@
 PYTHON ?= python3
 VENV := .venv
 BIN := $(VENV)/bin
+NEWEST := 3.14
 TORCH := 2.13.0
 TORCH_INDEX ?= https://download.pytorch.org/whl/cpu
 
@@ -11,21 +12,29 @@ $(error $(VENV) has another Python than $(PYTHON); delete that folder, or name a
 endif
 endif
 
-INSTALL := PYTHONWARNINGS=ignore $(BIN)/python -m pip install --quiet --no-compile --constraint constraints.txt
-# pip would compile the libraries on one core. Like pip, this passes over the few files that are no valid Python.
-COMPILE := PYTHONWARNINGS=ignore $(BIN)/python -m compileall -qq -j 0 $(VENV)/lib || true
+PIP := PYTHONWARNINGS=ignore $(BIN)/python -m pip install --quiet --no-compile
+INSTALL := $(PIP) --constraint constraints.txt
+# pip would compile the libraries on one core, and their own tests too. Like pip, this passes over the few files that
+# are no valid Python.
+COMPILE := PYTHONWARNINGS=ignore $(BIN)/python -m compileall -qq -j 0 -x 'site-packages/.*/tests/' $(VENV)/lib || true
 
-# Live peers keep real deadlines, so their tests run alone. Status 5 means that a share has none of them.
+# More options for the tiers, as in: make test OPTIONS=--slowest-files=10
+OPTIONS :=
+PYTEST := $(BIN)/python -m pytest $(OPTIONS)
+RESUME := --passed=build/release-check.txt
+
+# Live peers keep real deadlines, so their tests run alone. They come first, as a share's time may not suffice for
+# all. Status 5 means that a share has none of them.
 define slow_tier
-	$(BIN)/python -m pytest -n 2 -m "slow and not real and not extended" --ignore=tests/live $(1)
-	$(BIN)/python -m pytest -m slow tests/live $(1) || test $$? = 5
+	$(PYTEST) -m slow tests/live $(1) || test $$? = 5
+	$(PYTEST) -n 2 -m "slow and not real and not extended" --ignore=tests/live $(1)
 endef
 
 # Python keeps what it has compiled, also where the environment, as in many containers, says that it should not:
 # reading all tests takes half as long then.
 export PYTHONDONTWRITEBYTECODE :=
 
-.PHONY: demo test extended attacks slow slow-share release-check compare machines real live lint bench docs diagrams constraints clean
+.PHONY: demo test extended attacks slow slow-share outside release-check compare machines real live lint bench docs diagrams constraints clean
 
 # The stamps make both targets idempotent: nothing is installed twice unless the requirements change.
 $(VENV)/.installed: pyproject.toml constraints.txt
@@ -58,15 +67,22 @@ $(VENV)/.installed-torch: $(VENV)/.installed
 	$(COMPILE)
 	touch $@
 
+# torch is there first, so that no library brings its CUDA build.
+$(VENV)/.installed-outside: $(VENV)/.installed-torch tests/outside/requirements.txt tests/outside/without-dependencies.txt
+	$(INSTALL) -e ".[pretrained,privacy]" pytest pytest-timeout hypothesis
+	$(PIP) --requirement tests/outside/requirements.txt
+	$(PIP) --no-deps --requirement tests/outside/without-dependencies.txt
+	touch $@
+
 demo: $(VENV)/.installed
 	$(BIN)/simdfl run byzantine_30pct
 
 # The tiers are in tests/tiers.toml, and CONTRIBUTING.md explains them.
 test: $(VENV)/.installed-dev
-	$(BIN)/python -m pytest -n 2 -m quick
+	$(PYTEST) -n 2 -m quick
 
 extended: $(VENV)/.installed-dev $(VENV)/.installed-torch
-	$(BIN)/python -m pytest -n 2 -m extended
+	$(PYTEST) -n 2 -m extended
 
 # All cases of the slow attacks on protocols and audits.
 # Then the randomised adversary must find attacks by itself, where a defence is switched off.
@@ -80,14 +96,24 @@ slow: $(VENV)/.installed-dev $(VENV)/.installed-torch
 	$(MAKE) docs
 
 # The part of the slow tier that the commit chooses. The other machines install untested versions: not here.
+# CI runs all of test_live_job.py on the result of `make live`.
 slow-share: $(VENV)/.installed-dev $(VENV)/.installed-torch
-	$(call slow_tier,--share=$$(git rev-parse HEAD) --ignore=tests/machines)
+	$(call slow_tier,--share=$$(git rev-parse HEAD) --ignore=tests/machines --ignore=tests/live/test_live_job.py)
 
-# The slow tests that CI leaves out, and the manual. Started again, it skips those that have passed on the same code.
+# The comparisons with outside libraries, in an environment of their own. A library that is missing fails them.
+outside:
+	.ci/provide simgrid
+	$(MAKE) build/outside/.installed-outside VENV=build/outside
+	build/outside/bin/python -m pytest $(OPTIONS) -m slow --no-skips @tests/outside/tests.txt
+
+# What CI rotates or leaves out, and the manual. Started again, it skips the tests that have passed on the same code.
 release-check: $(VENV)/.installed-dev $(VENV)/.installed-docs $(VENV)/.installed-torch
-	@command -v chromium >/dev/null || { echo "the tests of pages need chromium: apt-get install chromium"; exit 2; }
+	.ci/provide chromium
 	$(BIN)/python -m simdfl.live.requirements
-	$(call slow_tier,--passed=build/release-check.txt)
+	$(MAKE) outside OPTIONS="$(OPTIONS) $(RESUME)"
+	newest=$$(.ci/provide python $(NEWEST)) && $(MAKE) test VENV=build/newest PYTHON="$$newest" OPTIONS="$(OPTIONS) $(RESUME)"
+	$(PYTEST) -n 2 -m extended $(RESUME) tests/scenario/test_scenario_every_key.py
+	$(call slow_tier,$(RESUME))
 	$(MAKE) docs
 
 # The results of this working tree against those of a commit, both computed here: make compare WITH=main

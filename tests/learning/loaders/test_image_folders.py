@@ -187,6 +187,13 @@ def test_a_stack_and_what_is_not_portable_are_refused():
         decoded(encoded(picture(0)), size=4, is_portable=True)
 
 
+def test_a_jpeg_that_was_read_before_is_still_refused_in_portable_arithmetic():
+    jpeg = encoded(picture(1), "JPEG")
+    assert len(decoded(jpeg)) == 1
+    with pytest.raises(UserError, match=r"portable, JPEG images"):
+        decoded(jpeg, is_portable=True)
+
+
 def test_too_many_pixels_are_refused_before_any_is_decoded():
     file = bytearray(encoded(picture(0)))
     file[16:24] = struct.pack(">II", 9000, 9000)

@@ -141,6 +141,13 @@ def test_each_data_loader_is_a_peer_with_the_samples_that_its_sampler_can_draw(t
     assert scenario_of(loaders).peers.count == 2
 
 
+def test_a_sample_that_a_sampler_lists_twice_is_read_once(torch):
+    tools, tensors = torch.utils.data, _tensors(torch)
+    repeating = tools.DataLoader(tensors, 2, sampler=tools.SubsetRandomSampler([5, 0, 5]))
+    data, _ = load({"train": repeating, "test": tools.DataLoader(tools.Subset(tensors, [10, 11]))})
+    assert shades(data.x_train) == [0, 5]
+
+
 def test_a_random_transform_gives_one_digest_and_leaves_torch_s_generator_alone(torch):
     def noisy(samples):
         x, y = torch.utils.data.default_collate(samples)

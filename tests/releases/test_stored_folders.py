@@ -12,6 +12,7 @@ from simdfl.auditing.report import as_record
 from simdfl.cli import main
 from simdfl.results.report.write import render_run
 from simdfl.results.storage.folder_reader import read_folder
+from tests.releases.same_bits import require_same_bits
 
 HERE = Path(__file__).parent
 RUNS = sorted(path.parent.relative_to(HERE).as_posix() for path in HERE.glob("*/*/provenance.json"))
@@ -94,8 +95,8 @@ def test_an_audit_finds_what_its_own_release_found(file):
     then = json.loads((HERE / file).read_text())
     folder = HERE / file.partition(".")[0]
     now = as_record(inspect(Request(folder, then["level"], coin=then["coin"], head=then["head"])))
-    if then["level"] and any("other bits" in reason for reason in now["not_derived"]):
-        pytest.skip("gradients have other bits here than where the run was stored")
+    if then["level"]:
+        require_same_bits(now)
     assert {name: now[name] for name in FOUND} == {name: then[name] for name in FOUND}
     assert then.keys() <= now.keys()
 

@@ -12,6 +12,7 @@ from simdfl.auditing.report import as_record
 from simdfl.cli import main
 from simdfl.live.requirements import LIBRARIES
 from simdfl.results.storage.publication import write_json
+from tests.releases.same_bits import require_same_bits
 
 HEAD = "18f5a300fabfec72a4a66c4169dd9696ab9e45116d1c7a1df467e3d89961c0cd"
 PARITY, NONCE, TIP, CONTRACT = 64, 65, 65 + 3 * 8, 65 + 4 * 8
@@ -30,8 +31,7 @@ def folder(stored, monkeypatch):
 def test_it_is_derived_at_level_1(folder):
     run, audit = simdfl.load(folder), as_record(inspect(Request(folder, 1, head=HEAD)))
     assert (run.outcome, run.head, list(run.removals["peer"])) == ("completed", HEAD, [1])
-    if any("other bits" in reason for reason in audit["not_derived"]):
-        pytest.skip("gradients have other bits here than where the run was stored")
+    require_same_bits(audit)
     assert (audit["verdict"], {lie["maker"] for lie in audit["exceptions"]}) == ("derived with lies", {1})
 
 

@@ -48,6 +48,7 @@ from simdfl.learning.partitioning.partitioners import PARTITIONS
 from simdfl.names import documentation, keys, offered
 from simdfl.network.flow import shares
 from simdfl.network.strategies import STRATEGIES
+from simdfl.notice_codes import BY_SUBJECT
 from simdfl.plugins.protocols import SHIPPED, Traits
 from simdfl.protocols.node import Node
 from simdfl.results.metrics import columns
@@ -264,6 +265,14 @@ def _columns(title: str, meanings: Mapping[str, str]) -> Iterator[str]:
     yield ""
 
 
+def notice_codes() -> Iterator[str]:
+    """Yield a table of notice codes for each subject."""
+    for subject, meanings in BY_SUBJECT.items():
+        yield f"## {subject}\n\n| code | meaning |\n| --- | --- |"
+        yield from (f"| `{code}` | {meaning} |" for code, meaning in sorted(meanings.items()))
+        yield ""
+
+
 PARTS: dict[str, Callable[[], Iterator[str]]] = {
     "attacks": partial(entries, ADVERSARIES),
     "protocol features": protocol_features,
@@ -293,6 +302,7 @@ PARTS: dict[str, Callable[[], Iterator[str]]] = {
     "scenario keys": scenario_keys,
     "run columns": run_columns,
     "sweep columns": sweep_columns,
+    "notice codes": notice_codes,
     "scenarios": partial(shipped, SCENARIOS, "simdfl run"),
     "sweeps": partial(shipped, SCENARIOS / "sweeps", "simdfl sweep"),
     "running": partial(

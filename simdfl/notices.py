@@ -4,6 +4,7 @@ Code anywhere below a run calls :func:`notify`. The sentence is stored with the 
 report, the tables of a sweep and ``run.notices``. Outside a run it becomes a Python warning.
 
 A :class:`Notice` is its sentence, with a code and a key. Sentences may be reworded, so programs ask the code.
+:mod:`simdfl.notice_codes` says what each code means.
 """
 
 from __future__ import annotations

@@ -26,6 +26,7 @@ LAYERS = (
         "units",
         "parameters",
         "notices",
+        "notice_codes",
         "limits",
         "tabular",
         "trace",

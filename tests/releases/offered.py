@@ -13,6 +13,7 @@ import simdfl
 from simdfl.auditing.weaknesses import LIMITS
 from simdfl.cli import make_parser
 from simdfl.names import KINDS
+from simdfl.notice_codes import MEANINGS
 from simdfl.plugins.registry import parameters_of
 from simdfl.results.metrics.columns import RUN_COLUMNS, TABLES
 from simdfl.scenario import Scenario, json_schema
@@ -139,6 +140,7 @@ def offered():
         *flags(),
         *(f"module {name}" for name in modules()),
         *python(),
+        *(f"notice-code {code}" for code in MEANINGS),
         # A stored certificate is refused if it holds another sentence.
         *(f"certified-limit {sentence}" for sentence in LIMITS.values()),
     }

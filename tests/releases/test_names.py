@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 import simdfl
+from simdfl.notice_codes import MEANINGS
 from simdfl.releases import old_names
 from simdfl.scenario import loads
 from simdfl.scenario.manifest_settings import declare
@@ -47,6 +48,13 @@ def test_every_name_of_a_release_is_still_there(release):
     then = set((HERE / release / "names.txt").read_text().splitlines())
     assert len(then) > 400
     assert sorted(line for line in then - offered() - set(translated()) if not is_kept(line)) == []
+
+
+def test_every_notice_code_of_release_0_7_0_is_still_there():
+    """Later releases have their codes in ``names.txt``."""
+    then = set((HERE / "10f87f89/notice-codes.txt").read_text().split())
+    assert len(then) > 140
+    assert sorted(then - MEANINGS.keys()) == []
 
 
 @pytest.mark.parametrize(("key", "former"), old_names.DEFAULTS.items())

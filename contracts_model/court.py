@@ -16,6 +16,11 @@ could still complete a majority. They may be offline, or the adversary may be st
 
 That describes ``penalise``. Under :mod:`~contracts_model.absence.pause`, an adjournment only suspends, and a
 dispute that lacks votes gets further voting periods.
+
+With ``Terms.exact_rollbacks``, the court decides about gradients as well as about peers. Any gradient of the
+dispute window can be challenged, even that of a banned peer or of a party to another dispute. Once more than b
+voters agree, one of them is honest, and the dispute is *tallied*. The tally decides whether the gradient stays in
+the weights (:mod:`simdfl.chain.rollback`); slashing still needs a majority.
 """
 
 from __future__ import annotations
@@ -85,6 +90,8 @@ class Court(Contract):
     votes = PeerSets(keys=2)  # dispute, finding -> who voted for it
     open_cases = Mapping()  # peer -> number of disputes in which it is a party
     accuses = Mapping()  # peer -> the open dispute that it began without being sampled
+    challenges = Mapping(keys=2)  # peer, step -> the same for a gradient of that step, with exact rollbacks
+    tallied = Mapping()  # dispute -> whether more than b voters have agreed
     absence: Absence
 
     def __init__(
@@ -102,11 +109,19 @@ class Court(Contract):
         A peer's gradient cannot be challenged while it is a party in another dispute, since a voting period is
         only long enough to disclose the evidence for one gradient. A sampled validator's attestation still opens
         one.
+
+        With exact rollbacks no gradient needs evidence. A peer may then challenge one gradient of each step at a
+        time, whoever sent it. That suffices, as one invalid gradient undoes its whole step.
         """
         accuser = self.registry.member(ctx)
         require(kind in list(Kind), "unknown kind of case")
         require(suspect < self.terms.n_peers and suspect != accuser, "no such suspect")
         require(self.registry.treasury.has_whole_deposit(accuser), "the sender's deposit is not whole")
+        if self._has_tally(kind):
+            require(not self.challenges[accuser, step], "the sender's last case is open")
+            require(not self.about[kind, step, suspect], "there is such a case already")
+            self.challenges[accuser, step] = self._open(ctx, Case(int(kind), step, suspect, accuser))
+            return
         require(not self.accuses[accuser], "the sender's last case is open")
         require(not self.about[kind, step, suspect], "there is such a case already")
         require(kind == Kind.CANARY or not self.open_cases[suspect], "the suspect is in another case")
@@ -127,10 +142,15 @@ class Court(Contract):
         if not self.about[int(Kind.GRADIENT), step, suspect]:
             self._open(ctx, Case(int(Kind.GRADIENT), step, suspect, validator))
 
+    def _has_tally(self, kind: int) -> bool:
+        """Return whether disputes of a kind decide about the weights."""
+        return self.terms.exact_rollbacks and kind == Kind.GRADIENT
+
     def _open(self, ctx: Context, case: Case) -> int:
-        """Open a dispute and return its number, or 0 if the challenged peer is already banned."""
+        """Open a dispute and return its number, or 0 if it could only ban a peer that is already banned."""
         number, banned = int(self.n_cases) + 1, self.registry.banned_peers()
-        if (banned | self.registry.absent_peers()) >> case.suspect & 1:
+        is_banned = (banned | self.registry.absent_peers()) >> case.suspect & 1
+        if is_banned and not self._has_tally(case.kind):
             return 0
         electorate = self.ledger.electorate(ctx, case.step) & ~banned
         if case.kind == Kind.GRADIENT:
@@ -206,6 +226,9 @@ class Court(Contract):
         adjourned for votes if more than b voted ``GUILTY`` and the undecided could complete a majority. From then
         on it ends without slashing if all have voted, or a majority clears the challenged peer but disagrees
         about the challenger. The rest is up to the policy on absence.
+
+        A dispute that still lacks its tally first gets ``HEARINGS`` periods for each step of the window, as one
+        stake can open that many disputes at once.
         """
         banned = self.registry.banned_peers()
         in_all = (self.electorate[number].mask() & ~banned).bit_count()
@@ -216,6 +239,10 @@ class Court(Contract):
         against = guilty + (votes[Finding.NOT_SHOWN] & undecided).bit_count()
         can_convict = 2 * (guilty + undecided.bit_count()) > in_all
         cleared_by = found[Finding.NOT_GUILTY] + found[Finding.NEITHER]
+        awaits_tally = self._has_tally(case.kind) and not self.tallied[number]
+        if awaits_tally and max(guilty, cleared_by) > self.registry.liars():
+            self._tally(ctx, number, case, is_valid=cleared_by > guilty)
+            awaits_tally = False
         if 2 * agree > in_all:
             self._pass_verdict(ctx, number, case, finding)
         elif is_over and 2 * against > in_all:
@@ -224,6 +251,8 @@ class Court(Contract):
             self._adjourn(ctx, number, case, DOUBTED)
         elif (is_over or not case.deadline_s) and (2 * cleared_by > in_all or not undecided):
             self._end(ctx, number, case, NO_VERDICT)
+        elif is_over and awaits_tally and case.hearing < HEARINGS * self.terms.window:
+            self._hear(ctx, number, case)
         elif is_over:
             match self.absence.undecided(ctx, guilty > 0 or case.accuser >= 0, cleared_by):
                 case Undecided.DISMISS:
@@ -232,6 +261,18 @@ class Court(Contract):
                     self._hear(ctx, number, case)
                 case Undecided.ADJOURN:
                     self._adjourn(ctx, number, case, UNDECIDED)
+
+    def _tally(self, ctx: Context, number: int, case: Case, is_valid: bool) -> None:
+        """Record what more than b voters have found.
+
+        The sender of an invalid gradient is suspended, or it could undo every step until a majority is back. Its
+        challenger was right, and may challenge another gradient of that step.
+        """
+        self.tallied[number] = 1
+        self.log(ctx, "Tallied", case=number, is_valid=int(is_valid))
+        if not is_valid:
+            self._allow_another(number, case)
+            self.registry.rest(ctx, 1 << case.suspect, self.ledger.step() + 1 + self.terms.window, DOUBTED)
 
     def _adjourn(self, ctx: Context, number: int, case: Case, reason: str) -> None:
         """Adjourn a dispute: stop the challenged peer and freeze its stake; nobody else has to wait.
@@ -266,6 +307,13 @@ class Court(Contract):
             self.open_cases[case.accuser] -= 1
             if self.accuses[case.accuser] == number:
                 self.accuses[case.accuser] = 0
+        if self._has_tally(case.kind):
+            self._allow_another(number, case)
+
+    def _allow_another(self, number: int, case: Case) -> None:
+        """Let the challenger of a gradient challenge another one of the same step."""
+        if case.accuser >= 0 and self.challenges[case.accuser, case.step] == number:
+            self.challenges[case.accuser, case.step] = 0
 
     @linked
     def is_free(self, peer: int) -> bool:

@@ -102,6 +102,9 @@ class Terms:
         The steps that a state must survive to be settled; 0 if nothing is rolled back. No contract reads it.
     checks : int
         The checkers that recompute each gradient, beside the validators. No contract reads it either.
+    exact_rollbacks : bool
+        Whether any recent gradient can be challenged, and its dispute is tallied (:mod:`contracts_model.court`).
+        A rollback then undoes only the steps from an invalid gradient on.
     """
 
     run: bytes
@@ -135,6 +138,7 @@ class Terms:
     sum_s: int = 0
     rollback_steps: int = 0
     checks: int = 0
+    exact_rollbacks: bool = False
 
     @property
     def n_peers(self) -> int:
@@ -237,6 +241,7 @@ class Terms:
             (0 < self.rollback_steps <= self.window, "rollback_steps must exceed the dispute window"),
             (self.checks < 0, "checks must not be negative"),
             (self.checks > 0 and self.shows, "checkers cannot recompute a gradient that needs evidence"),
+            (self.exact_rollbacks and self.shows, "exact rollbacks need gradients that need no evidence"),
             (self.sum_s < 0, "sum_s must not be negative"),
             (self.pause_s > 0 and not self.has_proofs, "only a job with unpacked sharings can pause"),
             (not 0 <= self.canary_permille <= 1000, "canary_permille must lie in 0..1000"),

@@ -82,8 +82,11 @@ def constructor_arguments(terms: Terms, addresses: Mapping[str, bytes]) -> dict[
             ],
         ),
         "court": (
-            ["(uint256,uint256,uint256)"] + ["address"] * 4,
-            [(terms.n_peers, terms.vote_s, terms.pause_s), *(treasury, registry, ledger, beacon)],
+            ["(uint256,uint256,uint256,uint256,bool)"] + ["address"] * 4,
+            [
+                (terms.n_peers, terms.vote_s, terms.pause_s, terms.window, terms.exact_rollbacks),
+                *(treasury, registry, ledger, beacon),
+            ],
         ),
         "rewards": (
             ["(uint256,uint256,uint256,uint256)"] + ["address"] * 3,

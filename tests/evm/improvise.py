@@ -29,6 +29,8 @@ SETTINGS: tuple[dict[str, Any], ...] = (
     {"n": 8, "validators": 2, "shows": True, "steps": 5, "pause_s": 450},
     {"n": 7, "steps": 6, "sum_s": 70},
     {"n": 8, "validators": 2, "byzantine": 2, "steps": 5, "sum_s": 70, "pause_s": 450},
+    {"n": 9, "byzantine": 2, "steps": 6, "window": 2, "exact_rollbacks": True},
+    {"n": 10, "validators": 0, "byzantine": 2, "steps": 6, "pause_s": 450, "exact_rollbacks": True},
 )
 """Jobs of all kinds that have compiled twins."""
 

@@ -20,6 +20,7 @@ interface Registry:
 interface Ledger:
     def ended_s() -> uint256: view
     def phase() -> uint256: view
+    def step() -> uint256: view
     def electorate(step: uint256) -> uint256: view
     def made_gradient(step: uint256, peer: uint256) -> bool: view
     def is_unchecked(step: uint256, peer: uint256) -> bool: view
@@ -45,6 +46,10 @@ event Voted:
     judge: uint256
     finding: uint256
 
+event Tallied:
+    case: uint256
+    is_valid: uint256
+
 event Adjourned:
     case: uint256
 
@@ -56,6 +61,8 @@ struct Terms:
     n_peers: uint256
     vote_s: uint256
     pause_s: uint256
+    window: uint256
+    exact_rollbacks: bool
 
 struct Case:
     kind: uint256
@@ -100,6 +107,8 @@ judges: public(HashMap[uint256, uint256])
 votes: HashMap[uint256, HashMap[uint256, uint256]]
 open_cases: HashMap[uint256, uint256]
 accuses: HashMap[uint256, uint256]
+challenges: HashMap[uint256, HashMap[uint256, uint256]]
+tallied: HashMap[uint256, uint256]
 
 
 @deploy
@@ -142,11 +151,16 @@ def _keep(number: uint256, c: Case):
 
 @external
 def accuse(kind: uint256, step: uint256, suspect: uint256):
-    """Accuse a peer, with one's whole deposit behind it; one case at a time."""
+    """Accuse a peer, with one's whole deposit behind it; one case at a time, or with tallies one for each step."""
     accuser: uint256 = staticcall Registry(REGISTRY).member(msg.sender)
     assert kind == GRADIENT or kind == CANARY, "unknown kind of case"
     assert suspect < TERMS.n_peers and suspect != accuser, "no such suspect"
     assert staticcall Treasury(TREASURY).has_whole_deposit(accuser), "the sender's deposit is not whole"
+    if TERMS.exact_rollbacks and kind == GRADIENT:
+        assert self.challenges[accuser][step] == 0, "the sender's last case is open"
+        assert self.about[kind][step][suspect] == 0, "there is such a case already"
+        self.challenges[accuser][step] = self._open(kind, step, suspect, accuser + 1)
+        return
     assert self.accuses[accuser] == 0, "the sender's last case is open"
     assert self.about[kind][step][suspect] == 0, "there is such a case already"
     assert kind == CANARY or self.open_cases[suspect] == 0, "the suspect is in another case"
@@ -175,7 +189,7 @@ def report(step: uint256, suspect: uint256, validator: uint256):
 def _open(kind: uint256, step: uint256, suspect: uint256, accuser: uint256) -> uint256:
     number: uint256 = self.n_cases + 1
     banned: uint256 = staticcall Registry(REGISTRY).banned_peers()
-    if banned & (1 << suspect) != 0:
+    if banned & (1 << suspect) != 0 and not (TERMS.exact_rollbacks and kind == GRADIENT):
         return 0
     electorate: uint256 = staticcall Ledger(LEDGER).electorate(step) & ~banned
     if kind == GRADIENT:
@@ -249,6 +263,10 @@ def _decide(number: uint256, c: Case, is_over: bool):
     undecided: uint256 = self.judges[number] & ~banned
     against: uint256 = guilty + bits.count(self.votes[number][NOT_SHOWN] & undecided)
     can_convict: bool = 2 * (guilty + bits.count(undecided)) > in_all
+    awaits_tally: bool = TERMS.exact_rollbacks and c.kind == GRADIENT and self.tallied[number] == 0
+    if awaits_tally and max(guilty, not_guilty + neither) > staticcall Registry(REGISTRY).liars():
+        self._tally(number, c, not_guilty + neither > guilty)
+        awaits_tally = False
     if 2 * guilty > in_all:
         self._close(number, c, GUILTY)
     elif 2 * not_guilty > in_all:
@@ -261,10 +279,23 @@ def _decide(number: uint256, c: Case, is_over: bool):
         self._adjourn(number, c, DOUBTED)
     elif (is_over or c.deadline == 0) and (2 * (not_guilty + neither) > in_all or undecided == 0):
         self._end(number, c, 0)
+    elif is_over and awaits_tally and c.hearing < HEARINGS * TERMS.window:
+        self._hear(number, c)
     elif is_over and TERMS.pause_s != 0:
         self._await_votes(number, c, guilty != 0 or c.accuser != 0, not_guilty + neither)
     elif is_over:
         self._end(number, c, 0)
+
+
+@internal
+def _tally(number: uint256, c: Case, is_valid: bool):
+    """Record what more than b voters have found, and suspend the sender of an invalid gradient."""
+    self.tallied[number] = 1
+    log Tallied(case=number, is_valid=convert(is_valid, uint256))
+    if not is_valid:
+        self._allow_another(number, c)
+        until: uint256 = staticcall Ledger(LEDGER).step() + 1 + TERMS.window
+        extcall Registry(REGISTRY).rest(1 << c.suspect, until, DOUBTED, skip_contract_check=True)
 
 
 @internal
@@ -326,6 +357,15 @@ def _let_go(number: uint256, c: Case):
         self.open_cases[accuser] -= 1
         if self.accuses[accuser] == number:
             self.accuses[accuser] = 0
+    if TERMS.exact_rollbacks and c.kind == GRADIENT:
+        self._allow_another(number, c)
+
+
+@internal
+def _allow_another(number: uint256, c: Case):
+    """Let the challenger of a gradient challenge another one of the same step."""
+    if c.accuser != 0 and self.challenges[unsafe_sub(c.accuser, 1)][c.step] == number:
+        self.challenges[unsafe_sub(c.accuser, 1)][c.step] = 0
 
 
 @external

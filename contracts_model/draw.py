@@ -104,6 +104,11 @@ def draw_validators(
     return [Draw(validator, suspect, step) for validator, suspect in zip(validators, suspects)]
 
 
+def ring_of_checkers(randomness: bytes, checkers: Sequence[int]) -> list[int]:
+    """Return the ascending `checkers` of a step in the order that the next step's output gives them."""
+    return _sample(checkers, len(checkers), random_numbers(randomness, b"checkers"))
+
+
 def draw_checkers(
     randomness: bytes, checkers: Sequence[int], contributors: Sequence[int], count: int
 ) -> dict[int, list[int]]:
@@ -129,7 +134,7 @@ def draw_checkers(
     >>> sorted(peer for peers in assigned.values() for peer in peers)
     [0, 0, 1, 1, 2, 2, 3, 3, 4, 4]
     """
-    ring = _sample(checkers, len(checkers), random_numbers(randomness, b"checkers"))
+    ring = ring_of_checkers(randomness, checkers)
     size, has_gradient = len(ring), set(contributors)
     assigned = {}
     for place, checker in enumerate(ring):

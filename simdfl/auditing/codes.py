@@ -30,6 +30,7 @@ class Code(StrEnum):
     WRONG_PLAN = "wrong_plan"
     WRONG_MAJORITY = "wrong_majority"
     WRONG_VERDICT = "wrong_verdict"
+    WRONG_TALLY = "wrong_tally"
     WRONG_EJECTION = "wrong_ejection"
     UNFAIR_SAMPLING = "unfair_sampling"
     EXPORTED_MODEL = "exported_model"

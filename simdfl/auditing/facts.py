@@ -69,10 +69,19 @@ class Facts:
         K of the job's rollbacks, or 0.
     has_checkers : bool
         Whether the job has checkers.
+    rollbacks : Rollbacks, optional
+        The job's rule, in place of the one with `rollback_steps`.
     """
 
-    def __init__(self, has_remainders: bool = False, rollback_steps: int = 0, has_checkers: bool = False) -> None:
-        self.rollbacks = Rollbacks(rollback_steps, has_checkers)
+    def __init__(
+        self,
+        has_remainders: bool = False,
+        rollback_steps: int = 0,
+        has_checkers: bool = False,
+        *,
+        rollbacks: Rollbacks | None = None,
+    ) -> None:
+        self.rollbacks = rollbacks or Rollbacks(rollback_steps, has_checkers)
         self._has_checkers = has_checkers
         self._has_remainders = has_remainders
         self.steps: dict[int, Step] = defaultdict(Step)
@@ -96,6 +105,8 @@ class Facts:
         self.cases: dict[int, Case] = {}
         self._cases_of_newest_step: list[Case] = []
         self.verdicts: dict[int, int] = {}
+        self.tallies: dict[int, bool] = {}
+        """By dispute, whether more than b voters have found its gradient valid, or invalid."""
         self.registered: set[int] = set()
         self.banned: set[int] = set()
         self.ever_seated: set[int] = set()
@@ -161,6 +172,8 @@ class Facts:
                 was_drawn = Draw(f["accuser"], suspect, step) in self.steps[step + 1].draws
                 self.cases[number] = Case(number, f["kind"], step, suspect, f["accuser"], was_drawn)
                 self._cases_of_newest_step.append(self.cases[number])
+            case "Tallied":
+                self.tallies[f["case"]] = bool(f["is_valid"])
             case "Adjourned":
                 self.adjourned.add(f["case"])
             case "DataCommitted":
@@ -247,7 +260,7 @@ class Facts:
         """Return the steps that rollbacks keep out of the published weights, or out of the settled ones."""
         end = self.newest_agreed
         unsettled = range(self.rollbacks.marks(end).settled, max(self.steps, default=0) + 1) if of_settled else ()
-        return self.rollbacks.undone(end).union(unsettled)
+        return self.rollbacks.dropped(end).union(unsettled)
 
     def count_unused(self, step: int) -> int:
         """Return how many gradients were due in a step but not included.
@@ -264,16 +277,24 @@ class Facts:
         return found != Finding.NOT_GUILTY or (step, contributor) in self.unchecked
 
     def was_caught(self, step: int, contributor: int) -> bool:
-        """Return whether a validator or checker objected, and the contributor ended up banned or frozen."""
+        """Return whether a validator or checker objected, and the contributor was suspended, banned or frozen."""
+        if (step, contributor) in self.tallied(is_valid=False):
+            return True
         waiting = {self.cases[number].suspect for number in self.adjourned - self.verdicts.keys()}
         if contributor not in self.banned and contributor not in waiting:
             return False
         disputed = ((case.step, case.suspect) for case in self.cases.values() if case.kind == Kind.GRADIENT)
         return self.was_accused(step, contributor) or (self._has_checkers and (step, contributor) in disputed)
 
+    def tallied(self, is_valid: bool) -> set[tuple[int, int]]:
+        """Return the steps and contributors of the gradients that a tally has found valid, or invalid."""
+        cases = (self.cases[number] for number, found in self.tallies.items() if found == is_valid)
+        return {(case.step, case.suspect) for case in cases}
+
     def doubted(self, b: int) -> set[tuple[int, int]]:
         """Return those of :attr:`unjudged` that at least one honest voter must have found invalid."""
-        return self.unjudged & {
+        undecided = self.unjudged - self.tallied(is_valid=True)
+        return undecided & {
             (case.step, case.suspect)
             for number, judges in self._convicting.items()
             if (case := self.cases[number]).kind == Kind.GRADIENT and len(judges | self.proven_byzantine) > b
@@ -290,6 +311,7 @@ class Facts:
         """Steps and contributors of the audited gradients that a dispute found invalid."""
         guilty = (self.cases[number] for number, found in self.verdicts.items() if found == Finding.GUILTY)
         slots = {(case.step, case.suspect) for case in guilty if case.kind == Kind.GRADIENT}
+        slots |= self.tallied(is_valid=False)
         return {(step, contributor) for step, contributor in slots if contributor in self.who_matters(step)}
 
     @property
@@ -316,10 +338,11 @@ class Facts:
     def unheard(self) -> set[tuple[int, int]]:
         """Those of :attr:`unjudged` whose contributors are banned, and whose validators objected or were silent.
 
-        No dispute opens against a banned peer, so an attacker can avoid conviction by provoking another ban
-        first.
+        Without exact rollbacks no dispute opens against a banned peer, so an attacker can avoid conviction by
+        provoking another ban first.
         """
-        return {slot for slot in self.unjudged if slot[1] in self.banned and self.was_accused(*slot)}
+        undecided = self.unjudged - self.tallied(is_valid=True) - self.tallied(is_valid=False)
+        return {slot for slot in undecided if slot[1] in self.banned and self.was_accused(*slot)}
 
     @property
     def trained(self) -> list[int]:

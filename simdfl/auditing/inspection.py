@@ -26,6 +26,7 @@ from simdfl.auditing.provided import Provided
 from simdfl.auditing.published import Published, open_published, state_digest
 from simdfl.auditing.reading import read_bytes, read_weights, require_whole_state
 from simdfl.auditing.undoing import Undoing, check_rollbacks
+from simdfl.chain.rollback import make_rollbacks
 from simdfl.crypto.encoding import canonical_float32
 from simdfl.releases.old_modules import moved_from
 from simdfl.releases.old_names import renamed
@@ -172,7 +173,9 @@ def _inspect(outcome: Outcome, progress: Progress) -> None:
         sum(len(contributors or ()) for contributors in counted),
     )
     outcome.unused = sum(map(facts.count_unused, facts.applied))
-    weights, outcome.weights = _read_state(published, facts, findings, FINAL_FILES, newest)
+    weights, outcome.weights = _read_state(
+        published, facts, findings, FINAL_FILES, facts.rollbacks.result(newest)
+    )
     if terms.rollback_steps:
         outcome.undoing = check_rollbacks(facts, published.manifest["genesis"], findings, request.settled)
         settled = _read_state(published, facts, findings, SETTLED_FILES, outcome.undoing.settled_step)
@@ -206,6 +209,8 @@ def _read_state(
     if found != agreed:
         require_whole_state(files[1], optimiser, published.settings.learning.optimiser.name)
     which = "state that the last majority committed to" if files == FINAL_FILES else "settled state"
+    if files == FINAL_FILES and step < facts.newest_agreed:
+        which = f"state with which step {step} began, the last one without an invalid or doubted gradient"
     otherwise = f"{' and '.join(files)} do not hold the {which}"
     findings.require("final weights", found == agreed, otherwise, code=Code.FINAL_WEIGHTS)
     return weights, found
@@ -295,7 +300,8 @@ def _execute(published: Published, outcome: Outcome, progress: Progress) -> Fact
     """Execute the contracts again, and see where they stand at the end."""
     findings = outcome.findings
     has_feedback = published.settings.learning.compression.feedback > 0
-    facts = Facts(has_feedback, published.terms.rollback_steps, published.terms.checks > 0)
+    rollbacks = make_rollbacks(published.terms)
+    facts = Facts(has_feedback, has_checkers=published.terms.checks > 0, rollbacks=rollbacks)
     base = execute_base(published, findings, outcome.request.until_s) if published.is_anchored else None
     chain = Chain(published, "chain", findings)
     job = chain.job
@@ -376,9 +382,11 @@ def _has_honest_end(terms: Terms, facts: Facts) -> bool:
 
 
 def _is_named_by_many(terms: Terms, facts: Facts) -> bool:
-    """Return whether more than b peers confirmed the newest weights."""
-    end = facts.steps.get(facts.newest_agreed, Step())
-    return list(end.named.values()).count(end.agreed) > terms.byzantine
+    """Return whether more than b peers confirmed the newest weights, and any earlier ones that are the result."""
+    newest = facts.newest_agreed
+    result = facts.rollbacks.result(newest) or newest  # the manifest binds the initial weights
+    ends = (facts.steps.get(step, Step()) for step in (newest, result))
+    return all(list(end.named.values()).count(end.agreed) > terms.byzantine for end in ends)
 
 
 def _is_signed_by_many(terms: Terms, facts: Facts) -> bool:

@@ -140,6 +140,21 @@ def judge_cases(facts: Facts, known: Mapping[Slot, GradientStatus], findings: Fi
             findings.require("verdicts", is_right, f"dispute {number} {what}", case.step, code=Code.WRONG_VERDICT)
 
 
+def judge_tallies(facts: Facts, known: Mapping[Slot, GradientStatus], findings: Findings) -> None:
+    """Check every tally against the recomputed gradient."""
+    for number, is_valid in facts.tallies.items():
+        case = facts.cases[number]
+        gradient = known[case.step, case.suspect]
+        if gradient is GradientStatus.HIDDEN or (gradient is GradientStatus.UNSHOWN and is_valid):
+            findings.leave_open(HIDDEN_VERDICTS, code=Code.HIDDEN_VERDICT)
+            continue
+        is_right = is_valid == (gradient not in LIES)
+        what = "an invalid gradient as valid" if is_valid else "a valid gradient as invalid"
+        findings.require(
+            "verdicts", is_right, f"dispute {number} tallied {what}", case.step, code=Code.WRONG_TALLY
+        )
+
+
 def judge_adjournments(facts: Facts, known: Mapping[Slot, GradientStatus], findings: Findings) -> None:
     """Check that no adjournment ejected an innocent peer whose voters needed no evidence from it."""
     for number in sorted(facts.adjourned):

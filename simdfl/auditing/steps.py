@@ -37,6 +37,7 @@ from simdfl.auditing.judging import (
     judge_adjournments,
     judge_cases,
     judge_exceptions,
+    judge_tallies,
 )
 from simdfl.auditing.learning import Learning, State
 from simdfl.auditing.published import Published
@@ -116,6 +117,7 @@ class Steps:
             training.effect = self._effect(None)
             return training
         judge_cases(facts, self._known, findings)
+        judge_tallies(facts, self._known, findings)
         if not terms.shows:  # the record cannot show which evidence voters received
             judge_adjournments(facts, self._known, findings)
         is_complete = training.checked == sum(bool(facts.steps[step].counted) for step in facts.applied)

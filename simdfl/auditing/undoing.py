@@ -37,7 +37,7 @@ class Undoing:
         if self.is_of_settled:
             lines.append(f"This verdict is on the settled weights, with which step {self.settled_step} began.")
         if self.undone:
-            spans = [f"{first} to {last}" for first, last in self.undone[:SHOWN]]
+            spans = [f"{first} to {last}" if first < last else str(first) for first, last in self.undone[:SHOWN]]
             more = ", and more that --json lists" if len(self.undone) > SHOWN else ""
             lines.append(f"Rollbacks undid the steps {', '.join(spans)}{more}.")
         if self.invalid_undone:
@@ -60,7 +60,7 @@ class Undoing:
 
 
 def check_rollbacks(facts: Facts, genesis: str, findings: Findings, is_of_settled: bool) -> Undoing:
-    """Check that each rollback's step began with the settled state; `genesis` is the first state's digest."""
+    """Check that each rollback's step began with the restored state; `genesis` is the first state's digest."""
     rollbacks = facts.rollbacks
     for step, target in rollbacks.targets.items():
         if agreed := facts.steps[step].agreed:
@@ -68,6 +68,5 @@ def check_rollbacks(facts: Facts, genesis: str, findings: Findings, is_of_settle
             otherwise = f"a conviction required the weights of step {target}, but a majority committed to others"
             findings.require("rollbacks", is_restored, otherwise, step, code=Code.MISSING_ROLLBACK)
     end = facts.newest_agreed
-    lasts = {target: step - 1 for step, target in rollbacks.targets.items() if step <= end}
-    spans = [[first, last] for first, last in lasts.items()]
+    spans = [[span[0], span[-1]] for span in rollbacks.spans(end)]
     return Undoing(spans, rollbacks.marks(end).settled, rollbacks.is_late(end), is_of_settled)

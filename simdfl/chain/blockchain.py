@@ -22,6 +22,7 @@ from simdfl.chain.history import ChainHistory
 from simdfl.chain.mempool import Precedence, by_tip
 from simdfl.chain.profiles import ChainProfile
 from simdfl.chain.proposer import ProposerPolicy
+from simdfl.chain.rollback import make_rollbacks
 from simdfl.chain.sources import Found
 from simdfl.chain.transaction import Receipt, Transaction
 from simdfl.crypto.hashing import digest
@@ -117,7 +118,7 @@ class Blockchain(Actor):
         """By signature, when a pending transaction arrived."""
         self._called_s: dict[tuple[bytes, int], float] = {}
         """By sender and nonce, when a pending transaction first arrived, before any fee bump."""
-        self.history = ChainHistory(job.terms.rollback_steps, job.terms.checks > 0)
+        self.history = ChainHistory(rollbacks=make_rollbacks(job.terms))
         self.on_block: list[Callable[[Block], None]] = []
         self.proposers: ProposerPolicy | None = None
         self._proposer = 0

@@ -18,6 +18,7 @@ from contracts_model.ledger import OBJECTION
 from contracts_model.terms import Finding
 from simdfl.chain.rollback import Rollbacks
 from simdfl.chain.transaction import Receipt
+from simdfl.releases.old_names import warn_once
 
 
 class SeenPhase(NamedTuple):
@@ -39,8 +40,10 @@ class ChainHistory:
     validator, its voters (``judges``), their last ``votes``, and, once ``closed``, the verdict.
     """
 
-    def __init__(self, rollback_steps: int = 0, has_checkers: bool = False) -> None:
-        self.rollbacks = Rollbacks(rollback_steps, has_checkers)
+    def __init__(
+        self, rollback_steps: int = 0, has_checkers: bool = False, *, rollbacks: Rollbacks | None = None
+    ) -> None:
+        self.rollbacks = rollbacks or Rollbacks(rollback_steps, has_checkers)
         self.roots: dict[int, dict[int, bytes]] = defaultdict(dict)
         self.posted: dict[int, dict[int, bytes]] = {}
         self.counted: dict[int, list[int]] = {}
@@ -110,6 +113,11 @@ class ChainHistory:
         """Return whether a step's aggregate is an accepted sum of partitions."""
         return self.sums.get(step, OBJECTION) != OBJECTION
 
+    def acted(self, step: int) -> set[int]:
+        """Return who has committed or attested in a step whose COMMIT is over."""
+        validators = {draw.validator for draw in self.draws[step] if (step, draw.validator) in self.attested}
+        return validators.union(self.posted.get(step, self.roots[step]))  # the closing step has no lock
+
     def cases_against(self, suspect: int) -> int:
         """Return the number of open disputes against a peer."""
         return sum(case["suspect"] == suspect for case in self.open_cases.values())
@@ -135,7 +143,7 @@ class ChainHistory:
         """Whether any dispute is open and not adjourned; all peers wait for those."""
         return bool(self.open_cases.keys() - self.waiting)
 
-    def posted_before(self, step: int, contributor: int) -> int | None:
+    def residual_step(self, step: int, contributor: int) -> int | None:
         """Return the step whose error-feedback residual a peer's update of `step` includes, or None.
 
         It is the last step in which the peer committed, unless it was on probation then. Probation gradients are
@@ -147,6 +155,16 @@ class ChainHistory:
         if last is None or self.rollbacks.has_one_between(last, step):
             return None
         return last if contributor in self.at_work[last] else None
+
+    def posted_before(self, *positional: int, **named: int) -> int | None:
+        """Return :meth:`residual_step`, with a warning: earlier releases disagree on the order of arguments."""
+        warn_once(
+            "ChainHistory.posted_before is now ChainHistory.residual_step; both take the step first, so swap the "
+            "arguments of a call that was written for release 0.6.0"
+        )
+        if "maker" in named:
+            named["contributor"] = named.pop("maker")
+        return self.residual_step(*positional, **named)
 
     def was_drawn(self, validator: int, suspect: int, step: int) -> bool:
         """Return whether a validator was sampled to check a peer's gradient of a step."""

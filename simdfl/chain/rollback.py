@@ -1,11 +1,8 @@
-"""The rule of ``protocol.rollback_steps``: a pure function of the chain's events, for peers and auditors.
+"""The rules of ``protocol.rollback_steps``: pure functions of the chain's events, for peers and auditors.
 
-Beside the current state, peers keep a *settled* state and a *candidate*. After K steps without a conviction, the
-candidate becomes settled and the current state the candidate. A conviction makes all three the settled state. A
-state is named by the step that begins with it.
-
-In a job with checkers, every ban counts as a conviction. No dispute opens against a banned peer or a party to
-another dispute, so a false challenge could otherwise shield an invalid gradient from its checkers.
+Validators see only a sample, so :class:`Rollbacks` distrusts all recent steps of a convicted peer. Checkers see
+every gradient, so :class:`ExactRollbacks` undoes only the steps from an invalid one on. A state is named by the
+step that begins with it.
 """
 
 from __future__ import annotations
@@ -13,8 +10,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import NamedTuple, TypeVar
 
-from contracts_model import Event, Finding
-from contracts_model.court import Kind
+from contracts_model import Event, Finding, Terms
+from contracts_model.court import NO_VERDICT, Kind
 from contracts_model.storage import mask_of
 
 State = TypeVar("State")
@@ -35,14 +32,18 @@ class Dispute(NamedTuple):
 
 
 class Rollbacks:
-    """The rollbacks of one job.
+    """The rollbacks of a job without checkers.
+
+    Beside the current state, peers keep a *settled* state and a *candidate*. After K steps without a conviction,
+    the candidate becomes settled and the current state the candidate. A conviction makes all three the settled
+    state.
 
     Parameters
     ----------
     settling_steps : int
         K; with 0, nothing is ever saved or undone.
     has_checkers : bool
-        Whether every ban rolls back.
+        Whether every ban counts as a conviction, as in stored jobs that have checkers but no exact rollbacks.
 
     Attributes
     ----------
@@ -78,6 +79,33 @@ class Rollbacks:
         """Return the current and the saved states of a step, given those with which the step before ended."""
         known = {**saved, step: updated}
         return known[self.targets.get(step, step)], {mark: known[mark] for mark in self.marks(step)}
+
+    def in_checkpoint(self, step: int) -> tuple[int, ...]:
+        """Return the saved states that a step's checkpoint carries beside the current one."""
+        return self.marks(step) if self.settling_steps else ()
+
+    def on_request(self, step: int) -> set[int]:
+        """Return the saved states that peers serve one by one during a step, as no checkpoint carries them."""
+        return set()
+
+    def result(self, until: int) -> int:
+        """Return the step whose state is the result of a job that has come to step `until`."""
+        return until
+
+    def spans(self, until: int) -> list[range]:
+        """Return the ranges of steps that are not in that result, in order; one within another is left out."""
+        ranges = [range(target, at) for at, target in self.targets.items() if at <= until]
+        if (result := self.result(until)) < until:
+            ranges.append(range(result, until))
+        spans: list[range] = []
+        for later in ranges:
+            spans = [span for span in spans if span.start < later.start]
+            spans.append(later)
+        return spans
+
+    def dropped(self, until: int) -> set[int]:
+        """Return the steps that are not in that result."""
+        return set[int]().union(*self.spans(until))
 
     def undone(self, until: int) -> set[int]:
         """Return the steps that are undone when step `until` begins."""
@@ -168,3 +196,113 @@ class Rollbacks:
         undone = self.undone(step)
         suspects = {one.suspect for one in self._disputes.values() if one.step < due and one.step not in undone}
         return not self._has_contributed(suspects, self.marks(step - 1).settled, step)
+
+
+class ExactRollbacks(Rollbacks):
+    """The rollbacks of a job with checkers, whose court tallies each dispute over a gradient.
+
+    An included gradient is *doubted* from its challenge until its tally. It is *rejected* if the tally finds it
+    invalid, or if its dispute is dismissed or adjourned without one. A rejection restores the state before its
+    step, and nothing else does. A step is *settled* once it is too old for a challenge, and is not doubted.
+
+    Parameters
+    ----------
+    window : int
+        For how many steps a gradient can be challenged.
+    """
+
+    def __init__(self, window: int) -> None:
+        super().__init__(window + 1)
+        self._window = window
+        self._doubted: dict[int, int] = {}
+        """By dispute, the step of a doubted gradient."""
+        self._rejected: set[int] = set()
+        """The steps with a rejected gradient."""
+        self._unsettled: dict[int, list[int]] = {0: []}
+        """By step, the earlier steps that are neither settled nor undone when it opens."""
+        self._origins: dict[int, int] = {}
+        """By step whose state no majority has confirmed, the last state before it that one has."""
+
+    # ---- what follows
+
+    def carry(self, step: int, updated: State, saved: Mapping[int, State]) -> tuple[State, dict[int, State]]:
+        """Return the current and the saved states of a step; a peer that has synced lacks some of the latter."""
+        state = saved[self.targets[step]] if step in self.targets else updated
+        known = {**saved, step: state}
+        return state, {each: known[each] for each in self.on_request(step) if each in known}
+
+    def in_checkpoint(self, step: int) -> tuple[int, ...]:
+        """Return none: a peer fetches a saved state only if it must restore it."""
+        return ()
+
+    def on_request(self, step: int) -> set[int]:
+        """Return the states that a rollback could restore, and those that a lagging peer must still restore."""
+        recent = range(step - self._window, step + 1)
+        restored = {self.targets[at] for at in recent if at in self.targets}
+        return {step, self._origin(step), *map(self._origin, self._unsettled[step]), *restored}
+
+    def result(self, until: int) -> int:
+        """Return the step of the last state without a rejected or doubted gradient."""
+        unwanted = self._rejected.union(self._doubted.values())
+        found = unwanted.intersection(self._unsettled.get(until, ()))
+        return self._origin(min(found)) if found else until
+
+    def is_late(self, until: int) -> bool:
+        """Return False: a conviction at the end of the job shortens its result."""
+        return False
+
+    def _origin(self, step: int) -> int:
+        """Return the state that undoes a step. It must be confirmed, or nobody who fetches it could verify it."""
+        return step if step in self._confirmed else self._origins[step]
+
+    # ---- events
+
+    def record(self, event: Event) -> None:
+        """Take the chain's next event."""
+        number = event.fields.get("case")
+        if number in self._disputes:
+            self._decide(number, event)
+        super().record(event)
+        if event.name == "Accused" and number in self._disputes and self._is_included(self._disputes[number]):
+            self._doubted[number] = event.fields["step"]
+
+    def _is_included(self, dispute: Dispute) -> bool:
+        return bool(self._included.get(dispute.step, 0) >> dispute.suspect & 1)
+
+    def _decide(self, number: int, event: Event) -> None:
+        """Take what an event says about the gradient of an open dispute."""
+        dispute, was_doubted = self._disputes[number], number in self._doubted
+        match event.name:
+            case "Tallied":
+                is_rejected = not event.fields["is_valid"]
+                if is_rejected:
+                    self._convicts.add(dispute.suspect)
+            case "Closed" if event.fields["finding"] != NO_VERDICT:
+                is_rejected = event.fields["finding"] == Finding.GUILTY
+            case "Closed" | "Adjourned":  # a gradient cannot be challenged twice, and no job can wait for ever
+                is_rejected = was_doubted
+            case _:
+                return
+        self._doubted.pop(number, None)
+        if is_rejected and self._is_included(dispute):
+            self._rejected.add(dispute.step)
+
+    def _open(self, step: int) -> Marks:
+        """Return the marks of a step that opens, and note whether it begins with a rollback."""
+        surviving = [*self._unsettled[step - 1], step - 1]
+        self._origins[step] = self._origin(step - 1)
+        if rejected := self._rejected.intersection(surviving):
+            self.targets[step] = self._origins[step] = target = self._origin(min(rejected))
+            surviving = [each for each in surviving if each < target]
+        doubted = set(self._doubted.values())
+        unsettled = [each for each in surviving if each >= step - self._window or each in doubted]
+        self._unsettled[step] = unsettled
+        settled = self._origin(unsettled[0]) if unsettled else self._origins[step]
+        return Marks(settled, step)
+
+
+def make_rollbacks(terms: Terms) -> Rollbacks:
+    """Return the rule that a job with these terms follows, before its first event."""
+    if terms.exact_rollbacks:
+        return ExactRollbacks(terms.window)
+    return Rollbacks(terms.rollback_steps, terms.checks > 0)

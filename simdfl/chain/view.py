@@ -15,6 +15,7 @@ from contracts_model.storage import mask_of, members
 from simdfl.chain.block import Block
 from simdfl.chain.blockchain import Blockchain
 from simdfl.chain.history import ChainHistory, SeenPhase
+from simdfl.chain.rollback import make_rollbacks
 
 
 class ContractStorage:
@@ -76,6 +77,9 @@ class ContractStorage:
 
     def is_accusing(self, peer: int) -> bool:
         return bool(self._contracts["court"].accuses[peer])
+
+    def is_challenging(self, peer: int, step: int) -> bool:
+        return bool(self._contracts["court"].challenges[peer, step])
 
     def is_paid(self, round_: int) -> bool:
         return bool(self._contracts["rewards"].paid[round_])
@@ -171,8 +175,7 @@ class LocalView(SharedView):
 
     def __init__(self, changes: StateChanges) -> None:
         self._changes, self._replica, self._head = changes, changes.chain.job.copy(), 0
-        terms = self._replica.terms
-        self.history = ChainHistory(terms.rollback_steps, terms.checks > 0)
+        self.history = ChainHistory(rollbacks=make_rollbacks(self._replica.terms))
         self.storage = ContractStorage(self._replica)
         self.handlers = []
         for event in self._replica.genesis_events:

@@ -46,7 +46,10 @@ def merge(world: World, chain: Replica, recording: journal.Recording) -> RunResu
     result.summary |= {f"{reason}_frames": dropped[reason] for reason in DROPPED}
     result.summary |= {"early_frames": sum(one.early for one in totals), "dropped_frames": dropped.total()}
     result.summary["transmissions"] = sum(one.frames for one in totals)
-    result.summary |= {"speed_up": None}  # it would compare a modelled time with a real one
+    result.summary |= {
+        "speed_up": None,
+        "net_speed_up": None,
+    }  # they would compare a modelled time with a real one
     notices = [Notice(NOTICE.format(node=recording.node), "live_run")]
     for peer, one in enumerate(recording.journals):
         if one.died_s is not None:

@@ -156,6 +156,9 @@ class Storage(Protocol):
     def is_accusing(self, peer: int) -> bool:
         """Return whether a peer is bound as the challenger in a dispute."""
 
+    def is_challenging(self, peer: int, step: int) -> bool:
+        """Return whether a peer has used its challenge of a step, in a job with exact rollbacks."""
+
     def is_paid(self, round_: int) -> bool:
         """Return whether the rewards of a contribution round have been paid."""
 

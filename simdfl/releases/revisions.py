@@ -32,6 +32,9 @@ TRUE_ACCOUNTS = "0.7.0.dev0"
 IMAGES_AS_STORED = "0.7.0.dev1"
 """The revision from which images mean the same in every order of axes, depth and container."""
 
+EXACT_ROLLBACKS = "0.8.0.dev0"
+"""The revision from which a job with checkers undoes only the steps from an invalid gradient on."""
+
 _OF_FIRST = Rulebook()
 _OF_LIBRARIES = replace(
     _OF_FIRST,
@@ -60,12 +63,14 @@ _OF_NAMED_SPLITS = replace(
     seals_private_samples=True,
 )
 _OF_FAIR_COMPARISONS = replace(_OF_NAMED_SPLITS, digests_unset_server=True)
+_OF_IMAGES = replace(_OF_FAIR_COMPARISONS, reads_images=True)
 RULEBOOKS: Mapping[str, Rulebook] = {
     FIRST: _OF_FIRST,
     AS_LIBRARIES_DO: _OF_LIBRARIES,
     NAMED_SPLITS: _OF_NAMED_SPLITS,
     FAIR_COMPARISONS: _OF_FAIR_COMPARISONS,
-    IMAGES_AS_STORED: replace(_OF_FAIR_COMPARISONS, reads_images=True),
+    IMAGES_AS_STORED: _OF_IMAGES,
+    EXACT_ROLLBACKS: replace(_OF_IMAGES, exact_rollbacks=True),
 }
 """The behaviours of each revision of the rules, oldest first. A released record never changes."""
 
@@ -328,6 +333,14 @@ CORRECTIONS: tuple[Correction, ...] = (
         "downloads from a store or from views count as bytes, tokens as earnings, and contracts see time as on a "
         "real chain",
         lambda scenario: scenario.protocol.name == "committee" or ":" in scenario.protocol.name,
+    ),
+    Correction(
+        EXACT_ROLLBACKS,
+        "with checkers, a rollback undoes exactly the steps from an invalid gradient on",
+        lambda scenario: (
+            scenario.protocol.name == "verified"
+            and bool(scenario.protocol.checks and scenario.protocol.rollback_steps)
+        ),
     ),
 )
 """Every change of results since :data:`FIRST`, oldest first. In doubt, `affects` says yes."""

@@ -51,6 +51,11 @@ class Rulebook:
     optimisers_see_tree: bool = False
     """A user's optimiser gets the model's tree of weights, and not one flat vector."""
 
+    # ---- contracts
+
+    exact_rollbacks: bool = False
+    """With checkers and rollbacks, disputes are tallied, and only the steps from an invalid one on are undone."""
+
     # ---- scenarios
 
     keeps_foreign_meanings: bool = False

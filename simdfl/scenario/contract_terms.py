@@ -17,6 +17,7 @@ from simdfl.crypto.hashing import digest
 from simdfl.errors import REMOVE, Cure, UserError
 from simdfl.plugins.protocols import known_traits
 from simdfl.releases.old_modules import moved_from
+from simdfl.releases.revisions import in_force
 from simdfl.scenario.applicability import BESIDE_CONTRACTS, can_convict, needs_evidence
 from simdfl.support.canonical import canonical_json
 
@@ -293,6 +294,9 @@ def make_terms(settings: Any, run: bytes, owner: bytes, members: Sequence[bytes]
             f"before they are convicted; use at most {(founders - 1) // 3}, or protocol.anchoring.policy: step"
         ).cured_by({"contracts.assumed_byzantine": (founders - 1) // 3})
     longest_s: dict[str, Any] = deadlines(settings)
+    settling_steps = rollback_steps(settings, (founders, len(members)), b)
+    checks = count_checkers(settings, len(members), b)
+    exact_rollbacks = in_force().exact_rollbacks and settling_steps > 0 and checks > 0
     try:
         return Terms(
             run=run,
@@ -311,8 +315,9 @@ def make_terms(settings: Any, run: bytes, owner: bytes, members: Sequence[bytes]
             shows=needs_evidence(settings),
             probation_steps=c.probation_steps,
             pause_s=pause_s(settings),
-            rollback_steps=rollback_steps(settings, (founders, len(members)), b),
-            checks=count_checkers(settings, len(members), b),
+            rollback_steps=WINDOW_STEPS + 1 if exact_rollbacks else settling_steps,
+            checks=checks,
+            exact_rollbacks=exact_rollbacks,
             **longest_s,
             **beacon_terms(settings, len(members)),
             **contribution_terms(settings),

@@ -150,12 +150,10 @@ def test_a_store_is_dropped_when_the_users_own_code_has_changed(
 
 @pytest.mark.extended
 @pytest.mark.parametrize("exchange", ["whole", "partitioned"])
-def test_a_job_is_resumed_across_a_rollback(exchange, tmp_path):
-    job = loads(
-        SMALL,
-        "small",
-        [*ROLLING_BACK, attack("sign_flip", 2), "protocol.steps=14", f"protocol.exchange={exchange}"],
-    ).scenario
+@pytest.mark.parametrize("checks", [0, "all"])
+def test_a_job_is_resumed_across_a_rollback(checks, exchange, tmp_path):
+    protocol = ["protocol.steps=14", f"protocol.exchange={exchange}", f"protocol.checks={checks}"]
+    job = loads(SMALL, "small", [*ROLLING_BACK, attack("sign_flip", 2), *protocol]).scenario
     results = []
     for resume in (False, True):
         store = Store(tmp_path / "main.store", run_context(job), 2**30, resume)

@@ -201,3 +201,68 @@ class FreePeer(Byzantine):
 for _name, _honest in list(vars(Behaviour).items()):
     if callable(_honest) and not _name.startswith("_") and _name not in NO_DECISION:
         setattr(FreePeer, _name, _free(_name, _honest))
+
+
+class FreeVoter(FreePeer):
+    """One that may also abstain, and challenge without cause.
+
+    In most plays it deviates in nothing else but its gradients, or it would be removed before it has cheated.
+    """
+
+    def begin(self, player: Player, index: int, overheard: Overheard) -> None:
+        """Play from now on, with the rates of the play's first peer."""
+        super().begin(player, index, overheard)
+        if player.rng is None:
+            return
+        self.habits = 0.0
+        strike = f"peer {index} waits to cheat"
+        if strike not in player.tape.rows:
+            steps_left = player.rng.choice([1, 2, int(player.rng.integers(1, 100))])
+            player.tape.put(strike, (int(steps_left),))
+        if "shields" not in player.rates:
+            if player.rng.random() < 0.8:
+                player.rates |= dict.fromkeys(vars(Behaviour), 0.0)
+            player.rates["gradient"] = float(player.rng.choice([0.05, 0.2, 0.5]))
+            player.rates["votes"] = float(player.rng.choice([0.0, 0.5, 1.0, 1.0]))
+            player.rates["attests"] = float(player.rng.choice([0.0, 0.0, 0.1]))
+            player.rates["shields"] = float(player.rng.choice([0.0, 0.05, 0.2]))
+
+    def gradient(self, turn: Turn) -> np.ndarray:
+        """Be honest until the step that the tape names, cheat in it, and then decide anew in each step."""
+        assert self.player is not None
+        steps = self._powers.deployment.terms.steps
+        first = steps - self.player.tape.at(f"peer {self.index} waits to cheat").pick(steps + 1)
+        if turn.step < first:
+            return turn.own_gradient()
+        if turn.step > first:
+            return super().gradient(turn)
+        self.lied.add((turn.step, self.index))
+        self.player.say(f"step {turn.step}, peer {self.index}", "it cheats for the first time")
+        return turn.own_gradient() + 1
+
+    def votes(self, case: dict[str, Any], guilty: Sequence[int]) -> Sequence[int] | None:
+        """Vote as the tape says."""
+        row = self.row(f"peer {self.index}: votes (case {case['case']})", "votes")
+        if not row.pick(2):
+            return guilty
+        parties = [party for party in (case["suspect"], case["accuser"]) if party not in guilty]
+        return parties[:1] if row.pick(3) == 1 else None
+
+    def acts_freely(self, powers: Powers) -> Iterator[Any] | None:
+        """Beside all other calls, challenge recent steps of any peer on any grounds."""
+        self._powers = powers
+        return super().acts_freely(powers)
+
+    def delay_s(self, turn: Turn) -> float:
+        """Send the challenge of this step, if the tape has one, just before the own commitment."""
+        assert self.player is not None
+        moment = f"step {turn.step}, peer {self.index}: shields"
+        row = self.row(moment, "shields")
+        if row.pick(2) and turn.step:
+            kind, step = 1 + row.pick(2), turn.step - 1 - row.pick(min(turn.step, 8))
+            accomplices = sorted(self.accomplices() - {self.index})
+            suspects = accomplices if accomplices and row.pick(2) else list(turn.roster)
+            suspect = suspects[row.pick(len(suspects))]
+            self.player.say(moment, f"it challenges peer {suspect} over step {step}, on the grounds {kind}")
+            self._powers.call("court", "accuse", kind, step, suspect, tips=3)
+        return super().delay_s(turn)

@@ -23,6 +23,11 @@ UPDATES = (
     (TOLERANT,),
     (TOLERANT, f"learning.local_steps={{count: 4, stretches: 2, {SGD}}}", TOP_K),
 )
+UPDATES_WITHOUT_EVIDENCE = ((), (f"learning.local_steps={{count: 2, {SGD}}}",))
+CHECKED = (
+    *("protocol.checks=all", "protocol.rollback_steps=auto"),
+    *("protocol.canary_permille=0", "learning.privacy.data=public"),
+)
 BEACONS = (
     (),
     ("beacon.threshold_percent=50",),
@@ -89,15 +94,30 @@ def choose(player: Player, setting: str, *choices: Choice) -> Choice:
     return choices[tape.at(moment).pick(len(choices))]
 
 
-def make_kind(player: Player, pauses: bool = False, has_sums: bool = False) -> Kind:
-    """Return the kind of run that the tape names. In a job that `pauses`, all honest peers may be away."""
+def _long_outage(player: Player, n: int, b: int, m: int, steps: int) -> str:
+    """Return the override for honest peers that crash, for long or for good; often all that a job can spare."""
+    spare = n - (2 * b + 1 + (m > 0))
+    count = choose(player, "honest peers that crash", spare, 0, min(1, spare))
+    step = choose(player, "step of the crash", *range(1, steps))
+    back = choose(player, "seconds until they return", "{return_after_s: 2500}", "{}", "{return_after_s: 300}")
+    crash = f"{{name: crash, peers: {list(range(count))}, start_step: {step}, params: {back}}}"
+    return f"faults=[{crash if count else ''}]"
+
+
+def make_kind(player: Player, pauses: bool = False, has_sums: bool = False, checks_all: bool = False) -> Kind:
+    """Return the kind of run that the tape names. In a job that `pauses`, all honest peers may be away.
+
+    So they may in one that `checks_all` gradients and rolls back; it needs no evidence and has no canaries.
+    """
     n = choose(player, "peers", 5, 6, 7, 8, 9, 10)
     m = choose(player, "validators", 1, 2)
     steps = choose(player, "steps", 4, 5, 6, 7, 11)
+    if checks_all:
+        m, steps = m - 1, 2 * steps
     block_s = choose(player, "seconds between blocks", 1, 4)
     finality = choose(player, "blocks until peers hear of one", 0, 1, 3)
     deepest_fork = choose(player, "blocks that a fork can undo", 0, 1, 3)
-    beacon = choose(player, "beacon", *(BEACONS[:5] if pauses else BEACONS))
+    beacon = choose(player, "beacon", *(BEACONS[:5] if pauses or checks_all else BEACONS))
     in_channel = choose(player, "contracts run among the peers", False, True) and not (pauses or has_sums)
     outputs = choose(player, "outputs of an epoch", 16, 8) * (1 + in_channel)  # there, steps are short
     waits = deepest_fork + max(deepest_fork, finality)
@@ -115,11 +135,12 @@ def make_kind(player: Player, pauses: bool = False, has_sums: bool = False) -> K
     n_moving = sum(member.count("_step") for member in members)
     b = most_byzantine(n, m)
     n_weak = choose(player, "honest peers that may be offline for long", 0, 1)
-    if pauses or "beacon.scheme=commit_reveal" in beacon:
+    if pauses or checks_all or "beacon.scheme=commit_reveal" in beacon:
         n_weak = 0  # there, who is offline at the wrong time loses its deposit
     liars = range(n - b + n_weak, n)
     n += n_moving  # the job must stand its liars without them
     planted = choose(player, "planted errors", 0, 300) * ("beacon.scheme=ideal" not in beacon)
+    updates = UPDATES[:1] if checks_all else UPDATES[:2] if has_sums else UPDATES
     changes = [
         f"peers.count={n}",
         f"protocol.validators={m}",
@@ -132,7 +153,7 @@ def make_kind(player: Player, pauses: bool = False, has_sums: bool = False) -> K
         f"protocol.canary_permille={planted}",
         f"learning.privacy.data={data}",
         f"protocol.anchoring.policy={('step', 'epoch')[in_channel]}",
-        *choose(player, "updates", *(UPDATES[:2] if has_sums else UPDATES)),
+        *choose(player, "updates", *updates),
         *chain,
         *beacon,
         *lines,
@@ -144,12 +165,17 @@ def make_kind(player: Player, pauses: bool = False, has_sums: bool = False) -> K
         changes.append("protocol.exchange=partitioned")
     if pauses:
         changes += ["contracts.absence=pause", "contracts.pause_s=4000"]
+    if checks_all:
+        changes += [*CHECKED, *choose(player, "updates without evidence", *UPDATES_WITHOUT_EVIDENCE)]
+        changes.append(_long_outage(player, n - n_moving, b, m, steps))
     if liars:
-        changes.append(f"adversaries=[{{name: 'tests.freeplay.free_peer:FreePeer', peers: {list(liars)}}}]")
+        name = "FreeVoter" if checks_all else "FreePeer"
+        changes.append(f"adversaries=[{{name: 'tests.freeplay.free_peer:{name}', peers: {list(liars)}}}]")
     if deepest_fork:  # forks are the player's; this one never comes, and says how deep they are at most
         changes.append(f"chain.reorgs=[{{at_s: 1000000, depth: {deepest_fork}}}]")
     overlay = choose(player, "overlay", "{name: complete}", "{name: random_regular, params: {degree: 4}}")
     changes.append(f"topology={overlay}")
     seed = choose(player, "seed", *range(100))
     scenario = loads(RUN, "free_world", changes, seed=seed).scenario
-    return Kind(scenario, frozenset(liars), frozenset(range(n if pauses else n_weak)), deepest_fork, late_blocks)
+    weak = range(n if pauses or checks_all else n_weak)
+    return Kind(scenario, frozenset(liars), frozenset(weak), deepest_fork, late_blocks)

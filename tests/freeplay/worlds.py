@@ -114,6 +114,25 @@ def check_audit(result: RunResult, is_derivable: bool, lies: set[tuple[int, int]
         raise Violation("U2", f"an honest run is not {expected} for an audit", "; ".join(reasons))
 
 
+def live_through(world: World) -> RunResult | None:
+    """Return the result of a world; None if the player has asked for something that its own client refuses."""
+    assert world.job is not None
+    terms = world.job.terms
+    world.env.process(end_at(world, LONGEST_S + terms.steps * terms.pause_s))
+    try:
+        return world.run()
+    except Violation:
+        raise
+    except UserError as error:
+        if isinstance(error.__cause__, Violation):
+            raise error.__cause__ from None
+        return None
+    except Exception as error:  # whatever liars send and call: no honest peer may break, nor the chain
+        frame = traceback.extract_tb(error.__traceback__)[-1]
+        what = f"{type(error).__name__} in {frame.filename.rsplit('/', 1)[-1]}, {frame.name}"
+        raise Violation("broken", what, str(error)) from error
+
+
 def whole_world(player: Player, pauses: bool = False, has_sums: bool = False) -> None:
     """Live through a whole job."""
     kind = make_kind(player, pauses, has_sums)
@@ -122,19 +141,8 @@ def whole_world(player: Player, pauses: bool = False, has_sums: bool = False) ->
     assert world.chains is not None
     assert world.job is not None
     chain, terms = world.chains.main, world.job.terms
-    world.env.process(end_at(world, LONGEST_S + terms.steps * terms.pause_s))
-    try:
-        result = world.run()
-    except Violation:
-        raise
-    except UserError as error:
-        if isinstance(error.__cause__, Violation):
-            raise error.__cause__ from None
-        return  # the player has asked for something that its own client refuses
-    except Exception as error:  # whatever liars send and call: no honest peer may break, nor the chain
-        frame = traceback.extract_tb(error.__traceback__)[-1]
-        what = f"{type(error).__name__} in {frame.filename.rsplit('/', 1)[-1]}, {frame.name}"
-        raise Violation("broken", what, str(error)) from error
+    if (result := live_through(world)) is None:
+        return
     away = surroundings.away
     witness, pace = Witness(terms, kind.liars, away), Pace(terms, kind.liars | away)
     lied = {lie for peer in world.peers if isinstance(peer.behaviour, FreePeer) for lie in peer.behaviour.lied}

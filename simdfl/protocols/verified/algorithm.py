@@ -27,6 +27,7 @@ This file says what happens in a step. These modules say how:
 * :mod:`~simdfl.protocols.verified.beacon.recovery`: reconstructing withheld secrets.
 * :mod:`~simdfl.protocols.verified.disputes.checks`: recomputation by validators, checkers and voters.
 * :mod:`~simdfl.protocols.verified.disputes.checker`: when a checker works, and how it challenges.
+* :mod:`~simdfl.protocols.verified.disputes.substitutes`: who takes over the checks of an absent checker.
 * :mod:`~simdfl.protocols.verified.disputes.evidence`: what a challenged peer must disclose to them.
 * :mod:`~simdfl.protocols.verified.disputes.court`: challenges and votes in disputes.
 * :mod:`~simdfl.protocols.verified.membership`: joining, state sync, leaving and rejoining.
@@ -142,6 +143,7 @@ class VerifiedPeer(Member):
             yield from self.train()
             yield from self.membership.take_final_weights()
             yield from self.membership.withdraw()
+            yield from self.membership.take_result()
         if anchored is not None and not self.has_crashed:
             yield anchored
 
@@ -189,7 +191,8 @@ class VerifiedPeer(Member):
             raise Removed(self.history.unseated[self.index])
         randomness, at_work = self.history.randomness[step], self.history.at_work[step]
         drawn = {draw.validator: draw.suspect for draw in self.history.draws[step]}
-        record = StepRecord(step, self.state, randomness, at_work, drawn.get(self.index), saved=self.saved)
+        saved = {mark: self.saved[mark] for mark in self.history.rollbacks.in_checkpoint(step)}
+        record = StepRecord(step, self.state, randomness, at_work, drawn.get(self.index), saved=saved)
         self.keep(record)
         self.beacon.forget()
         self.court.after_step_opened(step)
@@ -266,7 +269,7 @@ class VerifiedPeer(Member):
         A gradient is included if it has an availability quorum: more than half of the peers that must reveal a
         secret report having it, and more than b. With fewer than 2b + 1 included gradients the update is skipped.
         Clipping bounds a Byzantine peer's influence until it is convicted. With ``protocol.rollback_steps``, the
-        step of a conviction then ends with the settled state (:mod:`simdfl.chain.rollback`).
+        step of a conviction then ends with an earlier state (:mod:`simdfl.chain.rollback`).
         """
         counted = self.history.counted[record.step]
         if counted:
@@ -278,6 +281,10 @@ class VerifiedPeer(Member):
             record.aggregate, _ = found
             self.state = self.job.training.update(record.state, *found)
             self.payout.after(record, counted)
+        target = self.history.rollbacks.targets.get(record.step + 1)
+        if target is not None and not (yield from self.membership.recover_saved(target)):
+            self.has_weights = False
+            return
         self.state, self.saved = self.history.rollbacks.carry(record.step + 1, self.state, self.saved)
         self.job.trace(self.env.now, StepFinished(record.step, self.index, self.state.digest))
 
@@ -313,3 +320,4 @@ class VerifiedPeer(Member):
             seen = self.chain.opened_in[record.step].hash
             self.chain.submit("ledger", "commit", record.step, seen, record.state.digest)
         yield self.over
+        self.checker.begin(record.step)  # as a substitute for checkers that have missed the closing step

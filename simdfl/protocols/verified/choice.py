@@ -84,7 +84,7 @@ class Choice:
     def left_out_before(self, step: int) -> bytes:
         """Return the error-feedback residual of the own previous update, as committed on chain."""
         peer = self._peer
-        earlier = peer.history.posted_before(step, peer.index)
+        earlier = peer.history.residual_step(step, peer.index)
         return b"" if earlier not in peer.left_out else peer.left_out[earlier].content
 
     def bind_left_out(self, turn: Turn, gradient: Gradient, left_out: bytes) -> Gradient:

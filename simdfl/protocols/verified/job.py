@@ -15,6 +15,7 @@ from contracts_model.formats import WORD_BYTES, gradient_root, part_leaf, remain
 from contracts_model.merkle import merkle_path, verify_path
 from simdfl.aggregation.checked_sum import Header, first_sketch
 from simdfl.aggregation.same_bits import clip_to_same_bits
+from simdfl.chain.rollback import make_rollbacks
 from simdfl.crypto.beacon import RandomBeacon
 from simdfl.crypto.encoding import same_bits
 from simdfl.crypto.hashing import digest, sha256
@@ -278,6 +279,12 @@ class Job:
         [sibling] = gradient.path(self.terms.run, step, maker, len(gradient.bound))
         return gradient.sketch or first_sketch(randomness, self.values(gradient)), sibling
 
+    def is_reported(self, header: Header, place: int, root: bytes, owed: Gradient) -> bool:
+        """Return whether a sum's header has, at a contributor's place, the report of the gradient with `root`."""
+        key = ("report", root, header.content)
+        is_reported: bool = self.computed.get(key, lambda: header.has_report(place, self.values(owed)))
+        return is_reported
+
     def aggregate(
         self, roots: Sequence[bytes], gradients: Callable[[], Sequence[Gradient]]
     ) -> tuple[np.ndarray, bytes]:
@@ -301,7 +308,7 @@ class StepRecord:
     ``state`` holds the weights at its beginning, and ``at_work`` the peers that contribute or validate in it. A
     validator checks its ``suspect``'s gradient of the previous step. ``contributors`` have committed in time.
     ``aggregate`` (d,) is None if the update was skipped. ``header`` is that of an accepted sum. ``saved`` has the
-    settled state and the candidate, by the steps that began with them.
+    other states of its checkpoint, by the steps that began with them.
     """
 
     step: int
@@ -316,5 +323,6 @@ class StepRecord:
 
 
 def checkpoint_bytes(terms: Terms, training: Training) -> int:
-    """Return the size of a checkpoint: one state or, in a job with rollbacks, also the two saved ones."""
-    return (3 if terms.rollback_steps else 1) * training.state_bytes(training.genesis)
+    """Return the size of a checkpoint: the current state, and the saved ones that it carries."""
+    states = 1 + len(make_rollbacks(terms).in_checkpoint(0))
+    return states * training.state_bytes(training.genesis)

@@ -136,9 +136,9 @@ class Membership:
                 yield from self.fetch(agreed, is_for_newest=True)
                 for each in reversed(asked):  # an older checkpoint may have arrived meanwhile
                     if checkpoint := self._checkpoint(each):
-                        peer.state, *saved = checkpoint
-                        if saved:
-                            peer.saved = dict(zip(peer.history.rollbacks.marks(each), saved, strict=True))
+                        steps = (each, *peer.history.rollbacks.in_checkpoint(each))
+                        peer.saved = peer.saved | dict(zip(steps, checkpoint, strict=True))
+                        peer.state = checkpoint[0]
                         peer.has_weights = True
                         self._tried.clear()
                         return each
@@ -215,6 +215,21 @@ class Membership:
                 yield peer.inbox.collect("STATE", last, 1, peer.env.now + wait_s)
             peer.state = self._arrived(last) or peer.state
 
+    def take_result(self) -> Life:
+        """Go back to the job's result, if disputes at its end have excluded the last steps."""
+        peer, last = self._peer, self._peer.job.terms.steps
+        result = peer.history.rollbacks.result(last)
+        is_there = peer.index in peer.history.followers and not peer.has_crashed
+        if is_there and result < last and (yield from self.recover_saved(result)):
+            peer.state = peer.saved[result]
+
+    def recover_saved(self, step: int) -> Life:
+        """Return whether this peer has a state that it must restore; it fetches one that it has synced past."""
+        peer = self._peer
+        if step not in peer.saved and (state := (yield from self.fetch(step))) is not None:
+            peer.saved = peer.saved | {step: state}
+        return step in peer.saved
+
     def fetch(self, step: int, is_for_newest: bool = False) -> Life:
         """Fetch the confirmed checkpoint of a step from any peer; return it, or None.
 
@@ -260,10 +275,9 @@ class Membership:
         )
 
     def _content(self, record: StepRecord) -> ModelState | tuple[ModelState, ...]:
-        """Return a step's checkpoint: its state and, with rollbacks, the settled one and the candidate."""
-        if not self._peer.job.terms.rollback_steps:
-            return record.state
-        return record.state, *(record.saved[mark] for mark in self._peer.history.rollbacks.marks(record.step))
+        """Return a step's checkpoint: its state, alone or with the saved ones that the job's rollbacks need."""
+        saved = [record.saved[mark] for mark in self._peer.history.rollbacks.in_checkpoint(record.step)]
+        return (record.state, *saved) if saved else record.state
 
     def _patience_s(self) -> float:
         """Return the timeout of a checkpoint request; it does not grow with a slow chain."""
@@ -293,7 +307,7 @@ class Membership:
             map(job.training.has_made, states)
         ):
             return False
-        marks = history.rollbacks.marks(step) if job.terms.rollback_steps else ()
+        marks = history.rollbacks.in_checkpoint(step)
         saved = [history.states.get(mark) if mark else job.training.genesis.digest for mark in marks]
         return [state.digest for state in states] == [history.states.get(step), *saved]
 

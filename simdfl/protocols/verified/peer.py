@@ -58,7 +58,7 @@ class Member(LinkTiming, BackOff):
         self.durations = Durations(self.device, job.training, job.shows_rounds)
         self.state: ModelState = job.training.genesis
         self.saved = {0: self.state}
-        """The settled state and the candidate, by the steps that began with them."""
+        """The states that a rollback could restore, by the steps that began with them."""
         self.has_crashed = False
         """Whether the peer has crashed for good."""
         self.skips_steps = True
@@ -103,16 +103,17 @@ class Member(LinkTiming, BackOff):
         return step - self.job.terms.window - 1
 
     def keep(self, record: StepRecord) -> None:
-        """Store a step's record, and drop those that are past the dispute window and not in a dispute."""
+        """Store a step's record, and drop those that are past the dispute window and needed for nothing."""
         self.records[record.step], self.own_step, self.skips_steps = record, record.step, False
         history, oldest = self.history, self.oldest_kept(record.step)
         disputed = {case["step"] for case in history.open_cases.values()} | set(self.judging)
         disputed |= {step - 1 for step in disputed}  # the step that a challenged validator checked
+        disputed |= history.rollbacks.on_request(record.step)
         for step in [step for step in self.records if step < oldest and step not in disputed]:
             del self.records[step]
             self.own_gradients.pop(step, None)
             self.rounds.pop(step, None)
-        before = {history.posted_before(step, self.index) for step in (oldest, *disputed)}
+        before = {history.residual_step(step, self.index) for step in (oldest, *disputed)}
         self.left_out = {step: rest for step, rest in self.left_out.items() if step >= oldest or step in before}
         of_chain = ("Locked", "StepOpened", "Phase", "StateAgreed", "Withheld", "Paused", "Summed")
         by_step = ("GRADIENT", "SHOWN", "STATE", "SUM", *(f"chain:{event}" for event in of_chain))

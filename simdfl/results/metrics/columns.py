@@ -181,6 +181,11 @@ OF_TABLE: dict[str, tuple[Column, ...]] = {
             "the first step that a rollback at the end of this one has undone; empty without a rollback",
             dtype="Int64",
         ),
+        Column(
+            "invalid_gradients_kept",
+            "invalid gradients in the model after the step, as the simulator knows; empty except in verified",
+            dtype="Int64",
+        ),
         Column("distinct_models", "different states among honest peers after the step; 1 unless they diverge"),
         *_UPDATES,
         Column(
@@ -539,6 +544,12 @@ _FIGURES = (
         label="speed-up",
         more_is_better=True,
     ),
+    Column(
+        "net_speed_up",
+        "speed_up without the gradients of undone and skipped steps; both measure throughput, not learning",
+        label="net speed-up",
+        more_is_better=True,
+    ),
     Column("gradient_work_s", "work of an honest peer on its own gradients; a step's mean, s"),
     Column("extra_work_s", "all other work of an honest peer, also beside the step (sharings); a step's mean, s"),
     Column(
@@ -679,6 +690,13 @@ _FIGURES = (
         "undone_steps",
         "steps that rollbacks have undone; empty without protocol.rollback_steps",
         label="steps undone",
+        dtype="Int64",
+    ),
+    Column(
+        "invalid_gradients_kept",
+        "gradients in the final model that differ from those that their contributors owed, as the simulator "
+        "knows them, whether or not anybody has noticed; empty except in verified",
+        label="invalid gradients kept",
         dtype="Int64",
     ),
     Column(

@@ -207,9 +207,7 @@ def _update(step: Step, terms: Terms) -> str:
     if not step.counted:
         text = "Too few gradients count: the weights stay as they are."
     if step.rolled_back_to is not None:
-        text = (
-            f"All roll back to the settled weights and optimiser state: x{then} = x{raised(step.rolled_back_to)}."
-        )
+        text = f"All roll back to earlier weights and optimiser state: x{then} = x{raised(step.rolled_back_to)}."
     if step.accuracy is not None:
         text += f" The model now gets {100 * step.accuracy:.1f} % of the test records right."
     text += f" Its digest is {short(step.digest)}." if step.digest else ""

@@ -35,9 +35,14 @@ def speed_up_sentence(tables: RunTables) -> str:
         return ""
     alone_s = speed_up * figures["step_s"]
     verdict = "" if speed_up > 1 else ", so this job is not worth distributing for speed"
+    net = figures.get("net_speed_up")
+    if net is not None and speed_up_text(net) != speed_up_text(speed_up):
+        verdict += f". Without undone and skipped steps it is {speed_up_text(net)}; both measure"
+    else:
+        verdict += "; it measures"
     return (
         f"The fastest device alone would compute a step's included gradients in {format_duration(alone_s)}. "
-        f"That is a speed-up of {speed_up_text(speed_up)}{verdict}."
+        f"That is a speed-up of {speed_up_text(speed_up)}{verdict} throughput, not learning."
     )
 
 

@@ -20,6 +20,7 @@ from simdfl.results.storage.tables import RunTables
 from simdfl.results.text.acts import idle_attacks, idle_sentence, is_attack_absent
 from simdfl.results.text.attack_cost import attack_cost, attack_free_run, has_fair_twin, target_reached
 from simdfl.results.text.model_sheets import is_regression, score
+from simdfl.results.text.rollback import invalid_gradients_sentence
 from simdfl.support.formatting import format_duration, listed, number, percent
 from simdfl.units import ETHER, format_bytes
 
@@ -30,7 +31,14 @@ SMALL_JOB = f"Gradients take under {percent(NEGLIGIBLE, 0)} of a step here; open
 def finding(tables: RunTables, names: Mapping[str, str] | None = None) -> str:
     """Return what the main run has learned beside its baselines, and who was removed; `names` renames these."""
     compared = [make(tables, names or {}) for make in (_learned, _attack_success)]
-    return " ".join(filter(None, [idle_sentence(tables), *compared, _removed(tables), _absent(tables)]))
+    said = [
+        idle_sentence(tables),
+        *compared,
+        invalid_gradients_sentence(tables),
+        _removed(tables),
+        _absent(tables),
+    ]
+    return " ".join(filter(None, said))
 
 
 def _learned(tables: RunTables, names: Mapping[str, str]) -> str:

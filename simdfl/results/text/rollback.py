@@ -1,23 +1,35 @@
-"""The sentence on what convictions have undone, and on the harm that remains in the model."""
+"""The sentences on the invalid gradients that remain in the model, and on what rollbacks have undone."""
 
 from __future__ import annotations
 
 from simdfl.results.storage.tables import RunTables
 
 TOO_LATE = {
-    "final": "; a conviction came too late to be undone, and simdfl export --settled gives earlier weights.",
-    "settled": "; invalid gradients were already in the settled weights: raise protocol.rollback_steps.",
+    "final": "; the last invalid gradients were not undone, and simdfl export --settled gives earlier weights.",
+    "settled": "; invalid gradients were already in the settled weights: {cure}.",
 }
 
 
+def invalid_gradients_sentence(tables: RunTables) -> str:
+    """Return how many invalid gradients the main run's model has; nothing if it has none, or nobody counted."""
+    kept = tables.figures(tables.main).get("invalid_gradients_kept")
+    if not kept:
+        return ""
+    return f"The model is not clean: it has {kept:,} invalid {'gradient' if kept == 1 else 'gradients'}."
+
+
 def rollback_sentence(tables: RunTables) -> str:
-    """Return what has become of convicted peers' gradients in the main run; nothing if there is no news."""
+    """Return what has become of invalid gradients in the main run; nothing if there is no news."""
     figures = tables.figures(tables.main)
     remains = figures.get("harm_remains")
+    has_checkers = bool(tables.settings(tables.main).get("protocol.checks"))
     if figures.get("undone_steps") is not None:
+        which = "Rollbacks" if has_checkers else f"Rollbacks (K = {figures['rollback_steps']})"
         undone = f"{figures['undone_steps'] or 'none'} of the {figures['steps']} steps"
-        return f"Rollbacks (K = {figures['rollback_steps']}) undid {undone}{TOO_LATE.get(str(remains), '.')}"
+        cure = "raise protocol.checks" if has_checkers else "raise protocol.rollback_steps"
+        return f"{which} undid {undone}{TOO_LATE.get(str(remains), '.').format(cure=cure)}"
     if not remains:
         return ""
-    can_undo = tables.traits(tables.main).uses("protocol.rollback_steps")
-    return f"Invalid gradients remain in the model{'; protocol.rollback_steps undoes them' if can_undo else ''}."
+    if not tables.traits(tables.main).uses("protocol.rollback_steps"):
+        return "Invalid gradients remain in the model."
+    return "Invalid gradients remain in the model; protocol.rollback_steps undoes those that are found."

@@ -59,7 +59,8 @@ DETAILS = {
         "Robustness in numbers",
         (
             *("byzantine", "byzantine_removed", "honest_banned", "honest_unseated", "honest_suspended"),
-            *("skipped_steps", "fallback_steps", "undone_steps", "last_ban_s", "attack_success"),
+            *("skipped_steps", "fallback_steps", "undone_steps", "invalid_gradients_kept"),
+            *("last_ban_s", "attack_success"),
         ),
     ),
     "breakdown": ("Accuracy in detail", tuple(BREAKDOWN)),
@@ -68,7 +69,7 @@ DETAILS = {
     "traffic": ("Traffic of a peer in a step", ("gradient_bytes", "assurance_bytes", *PARTS["assurance_bytes"])),
     "work": (
         "Gas and work",
-        ("gas", "gradients_per_step", "validations_per_step", "recomputed_share", "speed_up"),
+        ("gas", "gradients_per_step", "validations_per_step", "recomputed_share", "speed_up", "net_speed_up"),
     ),
 }
 """The tables of a report behind its first, by name: title and columns."""

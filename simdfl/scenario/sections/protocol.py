@@ -164,7 +164,8 @@ class Protocol(Section):
     rollback_steps: Annotated[WholeOrAuto, LIVE, _WITHOUT_CONVICTIONS] = Field(
         default=0,
         description="K: a conviction restores the last weights that have survived K steps without one. auto: the "
-        "least K that a steady attacker survives with a probability under 1 %; 0: nothing is rolled back.",
+        "least K that a steady attacker survives with a probability under 1 %; 0: nothing is rolled back. With "
+        "protocol.checks, any other value than 0 undoes exactly the steps from an invalid gradient on.",
     )
     max_deviation: Annotated[Positive, UNDECLARED, MUST_APPLY] = Field(
         default=10.0, description="Distance from the aggregate, in gradient units, above which a peer complains."

@@ -1,56 +1,55 @@
-"""What rollbacks have undone in a finished run, and whether convicted peers' attacks remain in its model."""
+"""What rollbacks have undone in a finished run, and how many invalid gradients remain in its model."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 
 from simdfl.notices import Notice
-from simdfl.peers.behaviour import Byzantine
 from simdfl.protocols.btard.disputes import FAILED_VALIDATION
 from simdfl.simulation.recording.result import Row
 from simdfl.simulation.world import World
 
 
 def rollback_figures(world: World) -> Row:
-    """Return ``undone_steps``, ``rollback_steps`` (K), and ``harm_remains``.
+    """Return ``undone_steps``, ``rollback_steps`` (K), ``invalid_gradients_kept`` and ``harm_remains``.
 
-    The last is ``final`` or ``settled`` for the oldest weights that a convicted peer has attacked, else None.
+    The last is ``final`` or ``settled`` for the oldest weights with an invalid gradient, else None. Outside
+    ``verified`` nothing is counted, and it is ``final`` if a peer has failed a validation.
     """
-    figures: Row = dict.fromkeys(("undone_steps", "rollback_steps", "harm_remains"))
-    if world.job is None or world.chain is None:
+    figures: Row = dict.fromkeys(("undone_steps", "rollback_steps", "invalid_gradients_kept", "harm_remains"))
+    if (truth := world.observer.truth) is None:
         is_convicted = any(row["reason"] == FAILED_VALIDATION for row in world.observer.removals)
         return figures | {"harm_remains": "final" if is_convicted else None}
-    history = world.chain.history
-    rollbacks = history.rollbacks
+    rollbacks = truth.rollbacks
     end = max(world.observer.steps, default=-1) + 1
-    undone = rollbacks.undone(end)
     if rollbacks.settling_steps:
-        figures |= {"undone_steps": len(undone), "rollback_steps": rollbacks.settling_steps}
-    # A peer that is banned for another offence cannot be convicted of its gradients any more.
-    culprits = rollbacks.culprits | (
-        history.banned if world.job.terms.checks and rollbacks.is_late(end) else set()
-    )
-    attacked = [
-        step
-        for culprit in culprits
-        if isinstance(behaviour := world.peers[culprit].behaviour, Byzantine)
-        for step in set(range(end)) - undone
-        if culprit in history.counted[step] and behaviour.is_attacking(step)
-    ]
-    if attacked:
-        figures["harm_remains"] = "settled" if min(attacked) < rollbacks.marks(end).settled else "final"
+        figures |= {"undone_steps": len(rollbacks.dropped(end)), "rollback_steps": rollbacks.settling_steps}
+    kept = truth.kept(rollbacks.result(end))
+    figures["invalid_gradients_kept"] = kept.total()
+    if kept:
+        figures["harm_remains"] = "settled" if min(kept) < rollbacks.marks(end).settled else "final"
     return figures
 
 
 def rollback_notices(world: World) -> Iterator[Notice]:
-    """Yield a notice if the job is too short to settle any trained weights."""
-    if world.job is not None and (needed := 2 * world.job.terms.rollback_steps) > world.job.terms.steps:
-        terms = world.job.terms
-        key = "protocol.validators" if terms.shows else "protocol.checks"
-        other_cure = f", or lower K with more {key}" if terms.rollback_steps > terms.window + 1 else ""
+    """Yield a notice if checkers make K meaningless, or if the job is too short to settle any trained weights."""
+    if world.job is None:
+        return
+    terms, declared = world.job.terms, world.scenario.protocol.rollback_steps
+    if terms.exact_rollbacks:
+        if declared not in ("auto", terms.rollback_steps):
+            yield Notice(
+                f"protocol.rollback_steps: {declared} acts like auto, as with checkers a rollback undoes only "
+                "the steps from an invalid gradient on; write auto.",
+                "exact_rollbacks",
+                "protocol.rollback_steps",
+            )
+    elif (needed := 2 * terms.rollback_steps) > terms.steps:
+        cure = "lower K with more protocol.validators" if terms.shows else "set protocol.checks"
+        can_lower = not terms.shows or terms.rollback_steps > terms.window + 1
         yield Notice(
-            f"the first trained weights are settled after {needed} steps, so in {world.job.terms.steps} every "
-            f"rollback restarts the training; raise protocol.steps{other_cure}.",
+            f"the first trained weights are settled after {needed} steps, so in {terms.steps} every "
+            f"rollback restarts the training; raise protocol.steps{f', or {cure}' if can_lower else ''}.",
             "nothing_settled",
             "protocol.rollback_steps",
         )

@@ -26,7 +26,7 @@ from simdfl.simulation.analysis.liveness import liveness_notices, paused_s, skip
 from simdfl.simulation.analysis.model_quality import quality_figures
 from simdfl.simulation.analysis.rollback_figures import rollback_figures, rollback_notices
 from simdfl.simulation.analysis.settings_used import settings_in_effect
-from simdfl.simulation.analysis.speed_up import speed_up
+from simdfl.simulation.analysis.speed_up import lost_steps, speed_up
 from simdfl.simulation.analysis.training_health import health_notices
 from simdfl.simulation.analysis.update_counts import add_counts, fates_of, update_notices
 from simdfl.simulation.assembly.roles import roles
@@ -60,14 +60,16 @@ def collect_result(world: World, outcome: str) -> RunResult:
     observer, scenario = world.observer, world.scenario
     if world.publication is not None and world.job is not None and world.chain is not None:
         agreed = {-1: world.job.training.genesis.digest, **world.chain.history.states}
-        settled_step = world.chain.history.rollbacks.marks(max(agreed)).settled
-        world.publication.close(world.job, agreed[max(agreed)], settled_step)
+        rollbacks, newest = world.chain.history.rollbacks, max(agreed)
+        result = agreed.get(rollbacks.result(newest), agreed[-1])
+        world.publication.close(world.job, result, rollbacks.marks(newest).settled)
         base = world.chains and world.chains.base
         if base and isinstance(base.job, AnchorJob) and base.job.anchor.is_settled:
             world.publication.last_block = base.history.anchors[max(base.history.anchors)]
     fates = fates_of(world)
     world.notices += [*network_notices(world), *liveness_notices(world, outcome), *update_notices(world, fates)]
     world.notices += [*fallback_notices(world), *rollback_notices(world), *check_notices(world)]
+    observer.take_result()
     final = observer.outcome()
     world.notices += health_notices(world, final)
     steps, peers = observer.step_rows(), peer_rows(world)
@@ -77,6 +79,7 @@ def collect_result(world: World, outcome: str) -> RunResult:
     totals |= leaked | of_classes | add_peer_accuracy(world, final, peers)
     totals |= add_epsilon(world, steps, peers)
     totals["speed_up"] = speed_up(world, fates, step_time_s(steps))
+    totals["net_speed_up"] = speed_up(world, fates, step_time_s(steps), lost_steps(world))
     return RunResult(
         name=scenario.name,
         protocol=str(scenario.protocol.name),

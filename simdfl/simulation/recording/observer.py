@@ -19,6 +19,7 @@ from simdfl.peers.tally import UpdateTally
 from simdfl.protocols.events import PeerPenalised, PeerRemoved, StepFinished
 from simdfl.protocols.training import ModelState, Training
 from simdfl.releases.old_names import renamed
+from simdfl.simulation.recording.ground_truth import GroundTruth
 from simdfl.simulation.recording.meter import COSTS, Meter
 from simdfl.simulation.recording.result import Row
 from simdfl.simulation.recording.sent_gradients import SentGradients
@@ -100,6 +101,8 @@ class Observer:
         """If so, a client that the server has left out of a step, or of the next, does not prolong that step."""
         self.rollback_targets: Mapping[int, int] = {}
         """By each step that begins with a rollback, the step whose state it restores."""
+        self.truth: GroundTruth | None = None
+        """In a verified job, what is really in the model."""
         self.personal_models: Mapping[int, np.ndarray] = {}
         """The weights (d,) of a server's clients that have their own."""
         self.goal: Records | None = None
@@ -194,6 +197,9 @@ class Observer:
         row = self._row(event.step, now_s, state, event.state) | self._evaluated(event.step, state)
         self.steps[event.step], self.final_state = row, state
         self.gradients.close(event.step)
+        if self.truth is not None:
+            self.truth.note(event.step, event.peer, state)
+            row["invalid_gradients_kept"] = self.truth.kept(event.step + 1).total()
         if self.publish is not None:
             self.publish(event.step, event.peer, state)
         if self._progress is not None:
@@ -204,6 +210,17 @@ class Observer:
         self.steps[step] |= {"state": state.digest.hex(), **self._evaluated(step, state)}
         if step == max(self.steps):
             self.final_state = state
+
+    def take_result(self) -> None:
+        """End the last step with a rollback, if the job's result is an earlier state."""
+        if self.truth is None or not self.steps:
+            return
+        last = max(self.steps)
+        if (result := self.truth.rollbacks.result(last + 1)) <= last:
+            self.rollback_targets = {**self.rollback_targets, last + 1: result}
+            kept = self.truth.kept(result).total()
+            self.steps[last] |= {"rolled_back_to": result, "invalid_gradients_kept": kept}
+            self._report(last, self.truth.saved[result])
 
     def is_evaluated(self, step: int) -> bool:
         """Return whether a step's model is tested; a restored one is, so that no undone target counts as met."""
@@ -229,6 +246,7 @@ class Observer:
             **dict.fromkeys(EVALUATED),
             "removed": self.removed_count,
             "rolled_back_to": self.rollback_targets.get(step + 1),
+            "invalid_gradients_kept": None,
             "state": state.digest.hex(),
             "models": Counter([model]),
         }

@@ -76,7 +76,7 @@ class Publication:
             if record.header is not None:
                 self.headers.append(record.header.content)
             for contributor, root in peer.history.roots[step].items():
-                is_first = peer.history.posted_before(step, contributor) is None
+                is_first = peer.history.residual_step(step, contributor) is None
                 before = b"" if is_first else self._left_out.get(contributor, b"")
                 if record.header is not None and contributor in record.contributors:
                     if _is_valid_term(job, record, contributor, root, before):
@@ -100,7 +100,7 @@ class Publication:
     def close(self, job: Job, agreed: bytes, settled_step: int = 0) -> None:
         """Add the weights that have this digest, or the newest ones, the settled weights, and who took part."""
         training: Training = job.training
-        states = [training.genesis, *self._states]
+        states = [training.genesis, *self._saved.values(), *self._states]
         final = next((state for state in states if state.digest == agreed), states[-1])
         self.weights = canonical_float32(final.params)
         self.optimiser = training.optimiser.state_bytes(final.opt_state)
@@ -151,7 +151,7 @@ def _is_valid_term(job: Job, record: StepRecord, contributor: int, root: bytes, 
         return False
     owed, _ = job.owed(record, contributor, None, before)
     is_committed = owed.root(job.terms.run, record.step, contributor) == root
-    return is_committed and record.header.has_report(record.contributors.index(contributor), job.values(owed))
+    return is_committed and job.is_reported(record.header, record.contributors.index(contributor), root, owed)
 
 
 def _first_sketch(peers: Sequence[VerifiedPeer], step: int, contributor: int) -> bytes:

@@ -18,6 +18,7 @@ from contracts_model.court import Kind
 from contracts_model.draw import draw_checkers
 from simdfl.kernel.actor import Life
 from simdfl.protocols.verified.disputes.checks import Checks
+from simdfl.protocols.verified.disputes.substitutes import assign_with_substitutes, due_steps
 from simdfl.protocols.verified.job import StepRecord
 from simdfl.protocols.verified.peer import Member
 
@@ -35,8 +36,10 @@ class Checker:
 
     def __init__(self, peer: Member, checks: Checks) -> None:
         self._peer, self._checks = peer, checks
-        self._next_step = 0
-        """The first step whose checks have not been queued."""
+        self._taken: dict[int, set[int]] = {}
+        """By step of the dispute window, the contributors whose checks have been queued."""
+        self._sending: set[int] = set()
+        """The steps for which a challenge of this peer may be on its way to the chain."""
         self._queued: Event | None = None
         """Succeeds when all queued checks are done."""
         self.unfinished = 0
@@ -47,11 +50,14 @@ class Checker:
         terms = self._peer.job.terms
         if not terms.checks:
             return
-        for step in range(max(self._next_step, opened - terms.window), opened):
-            if assigned := self._assigned(step):
+        oldest = max(0, opened - terms.window)
+        self._taken = {step: taken for step, taken in self._taken.items() if step >= oldest}
+        for step in range(oldest, opened):
+            taken = self._taken.setdefault(step, set())
+            if assigned := [each for each in self._owed(step, opened) if each not in taken]:
+                taken.update(assigned)
                 self.unfinished += len(assigned)
                 self._queued = self._peer.also(self._check_all(step, assigned, self._queued))
-        self._next_step = max(self._next_step, opened)
 
     def finish(self, step: int) -> Life:
         """Wait for the queued checks before the own work of a step, but never so long as to be late with it."""
@@ -64,16 +70,26 @@ class Checker:
             locked = peer.inbox.collect("chain:Locked", step + 1, 1)
             yield peer.env.any_of([self._queued, peer.env.until_time(until_s), locked, peer.over])
 
+    def _owed(self, step: int, opened: int) -> list[int]:
+        """Return whose gradients of a step this peer must check, as far as is known in a later one."""
+        peer, job, history = self._peer, self._peer.job, self._peer.history
+        drawn = self._assigned(step)
+        if not job.terms.exact_rollbacks or step in history.rollbacks.undone(opened):
+            return drawn
+        due = due_steps(step, opened, job.terms.steps, peer.over.triggered)
+        key = ("substitutes", history.randomness[step + 1], len(due), frozenset(history.rollbacks.culprits))
+        assigned = job.computed.get(key, lambda: assign_with_substitutes(history, job.terms, step, due))
+        owed = dict.fromkeys([*drawn, *assigned.get(peer.index, ())])
+        # Included gradients come first, so that the step's one challenge is not spent on another.
+        return sorted(owed, key=lambda contributor: contributor not in history.counted[step])
+
     def _assigned(self, step: int) -> list[int]:
-        """Return whose gradients of a step this peer checks. The checkers are the peers that acted in it."""
+        """Return for whose gradients of a step this peer is drawn, among the peers that acted in it."""
         job, history = self._peer.job, self._peer.history
         randomness = history.randomness[step + 1]
 
         def draw() -> dict[int, list[int]]:
-            validators = [
-                one.validator for one in history.draws[step] if (step, one.validator) in history.attested
-            ]
-            acted = sorted([*history.posted[step], *validators])
+            acted = sorted(history.acted(step))
             return draw_checkers(randomness, acted, history.makers[step + 1], job.terms.checks)
 
         assigned: dict[int, list[int]] = job.computed.get(("checkers", step, randomness), draw)
@@ -88,12 +104,29 @@ class Checker:
         if record is None:
             return
         for contributor in assigned:
-            if self._may_challenge(step) and contributor not in peer.history.banned:
+            if self._may_challenge(step) and not self._is_moot(step, contributor):
                 is_valid = yield from self._checks.check(record, contributor)
                 if peer.behaviour.attests(peer.turn(record), contributor, is_valid) is False:
                     peer.also(self._challenge(record, contributor, is_valid))
             if self._may_challenge(step):
                 self.unfinished -= 1
+
+    def _is_moot(self, step: int, suspect: int) -> bool:
+        """Return whether a challenge of a gradient could neither slash a peer nor undo a step."""
+        history = self._peer.history
+        if suspect not in history.banned:
+            return False
+        is_in_model = suspect in history.counted[step] and step not in history.rollbacks.undone(history.open_step)
+        return not (self._peer.job.terms.exact_rollbacks and is_in_model)
+
+    def _must_wait(self, step: int, suspect: int) -> bool:
+        """Return whether the contract refuses this peer's challenge of a gradient until another dispute ends."""
+        peer = self._peer
+        if not peer.job.terms.exact_rollbacks:
+            return peer.is_challenging or peer.history.is_party(suspect)
+        if not peer.chain.has_waiting_calls("accuse"):
+            self._sending.clear()
+        return step in self._sending or peer.chain.storage.is_challenging(peer.index, step)
 
     def _may_challenge(self, step: int) -> bool:
         """Return whether the contract still takes this peer's challenges of a step."""
@@ -105,17 +138,15 @@ class Checker:
         return peer.newest_step <= step + peer.job.terms.window
 
     def _challenge(self, record: StepRecord, suspect: int, is_valid: bool) -> Life:
-        """Challenge a gradient until it is in a dispute; only a Byzantine peer does so although it `is_valid`.
-
-        The contract refuses while this peer has another challenge open, or the suspect is a party to a dispute.
-        """
+        """Challenge a gradient until it is in a dispute; only a Byzantine peer does so although it `is_valid`."""
         peer, step, storage = self._peer, record.step, self._peer.chain.storage
         if not is_valid and (yield from self._checks.may_be_canary(record, suspect)):
             return
         while self._may_challenge(step):
-            if suspect in peer.history.banned or storage.is_disputed(step, suspect):
+            if self._is_moot(step, suspect) or storage.is_disputed(step, suspect):
                 return
             has_stake = storage.deposit_wei(peer.index) == peer.job.terms.deposit_wei
-            if has_stake and not peer.is_challenging and not peer.history.is_party(suspect):
+            if has_stake and not self._must_wait(step, suspect):
+                self._sending.add(step)
                 peer.chain.submit("court", "accuse", int(Kind.GRADIENT), step, suspect)
             yield peer.env.sleep(peer.chain.block_time_s)

@@ -161,10 +161,7 @@ class Checks:
         contributors = list(peer.history.posted.get(record.step, ()))
         if record.header is None or suspect not in contributors:  # a fallback, or probation
             return True
-        header, place = record.header, contributors.index(suspect)
-        key = ("report", root, header.content)
-        is_reported: bool = job.computed.get(key, lambda: header.has_report(place, job.values(owed)))
-        return is_reported
+        return job.is_reported(record.header, contributors.index(suspect), root, owed)
 
     def _is_close(
         self, record: StepRecord, suspect: int, shown: Stretch, margin: float, canary_seed: int | None

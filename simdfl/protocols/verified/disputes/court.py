@@ -5,7 +5,10 @@ The active set of the disputed step votes. :mod:`contracts_model.court` enforces
 
 from __future__ import annotations
 
+from collections import deque
 from typing import Any
+
+from simpy.events import Event
 
 from contracts_model.court import Kind
 from contracts_model.draw import CANARY_SEED_DELAY, canary_output
@@ -27,6 +30,15 @@ def between_votes_s(chain: ChainProfile, n_peers: int) -> float:
     return chain.block_time_s * n_peers * MOST_VOTE_GAS / (VOTES_SHARE * chain.gas_limit)
 
 
+def disputes_at_once(validators: int, b: int, has_checkers: bool) -> int:
+    """Return for how many recomputations by a voter the deadlines of a step leave time.
+
+    Each validator and each Byzantine peer can open a dispute. Checkers can open one more against each Byzantine
+    peer, and go on checking between their votes.
+    """
+    return validators + b + (b + 1) * has_checkers
+
+
 class Court:
     """One peer's side of all disputes.
 
@@ -45,6 +57,8 @@ class Court:
         self._votes: dict[int, Finding] = {}
         """Rate-limited votes that have not been sent yet, by dispute."""
         self._next_vote_s = 0.0
+        self._turns: deque[Event] = deque()
+        """One for each dispute that waits until this peer has judged another."""
         peer.inbox.listen("chain:Hearing", lambda hearing, case, event: self._hear(event.fields))
         peer.inbox.listen("chain:Adjourned", lambda case, source, event: self._show(case))
         peer.inbox.listen(
@@ -95,11 +109,13 @@ class Court:
         peer, number, has_told = self._peer, case["case"], False
         judge = self._checks.judge_gradient if case["kind"] == Kind.GRADIENT else self._judge_validator
         wait_s = JUDGES_PATIENCE * peer.job.terms.vote_s
-        while number in peer.history.open_cases:
+        while (yield from self._await_turn(number)):
             again_s, stopped_s = peer.env.now + wait_s, peer.chain.stopped_s
             peer.judging.append(case["step"])
             found = yield from judge(case, wait_s)
             peer.judging.remove(case["step"])
+            if self._turns:
+                self._turns.popleft().succeed()
             if found is not None and found != Finding.NOT_SHOWN:
                 self._submit(number, self._vote(case, found))
                 return
@@ -109,6 +125,22 @@ class Court:
                 has_told = True
             yield peer.env.sleep(max(0.0, again_s - peer.env.now))
             wait_s += max(0.0, wait_s - (peer.chain.stopped_s - stopped_s))
+
+    def _await_turn(self, number: int) -> Life:
+        """Wait until this peer has time for a dispute; return whether it is still open.
+
+        With exact rollbacks, one stake opens a dispute for each step of the window. If a voter queued them all on
+        its device at once, its own gradient would miss the deadline behind them.
+        """
+        peer, terms = self._peer, self._peer.job.terms
+        most = disputes_at_once(terms.validators, terms.byzantine, has_checkers=True)
+        while terms.exact_rollbacks and len(peer.judging) >= most:
+            self._turns.append(turn := peer.env.event())
+            yield turn
+        is_open = number in peer.history.open_cases
+        if not is_open and self._turns:
+            self._turns.popleft().succeed()
+        return is_open
 
     def _submit(self, number: int, vote: Finding | None) -> None:
         """Submit a vote, rate-limited so that voters do not fill blocks and bid against each other.

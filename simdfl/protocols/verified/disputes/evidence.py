@@ -125,7 +125,7 @@ class Evidence:
         """Return whether a check needs this evidence: no other is requested, disclosed or accepted."""
         job = self._peer.job
         if what == "LEFT OUT":  # an update includes the residual of the previous one
-            return job.training.packing.feedback > 0 and self._peer.history.posted_before(step, whom) is not None
+            return job.training.packing.feedback > 0 and self._peer.history.residual_step(step, whom) is not None
         needed = {
             "GRADIENT": job.arithmetic.shows,
             "BATCH": job.training.shards is not None,
@@ -209,7 +209,7 @@ class Evidence:
     def _is_left_out(self, step: int, suspect: int, shown: object) -> bool:
         """Return whether this is the residual that a peer's previous commitment binds."""
         history, job = self._peer.history, self._peer.job
-        earlier = history.posted_before(step, suspect)
+        earlier = history.residual_step(step, suspect)
         if earlier is None or type(shown) is not LeftOut or not job.training.packing.is_remainder(shown.content):
             return False
         return shown.is_bound(history.roots[earlier][suspect], job.terms.run, earlier, suspect, len(job.lengths))
@@ -269,7 +269,7 @@ class Evidence:
             is_open = canary_output(step) in peer.history.randomness or peer.history.abort_reason
             return self._beacon.show(canary_output(step)) if is_open else None
         if what == "LEFT OUT":
-            earlier = peer.history.posted_before(step, peer.index)
+            earlier = peer.history.residual_step(step, peer.index)
             return None if earlier is None else peer.left_out.get(earlier)
         if what == "STRETCH":
             return self._find_stretch(step)

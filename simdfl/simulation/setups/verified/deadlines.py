@@ -36,7 +36,7 @@ from simdfl.parameters import (
 )
 from simdfl.protocols.training import SHOWN_PLACES
 from simdfl.protocols.verified.beacon.preparation import proof_turn_s
-from simdfl.protocols.verified.disputes.court import between_votes_s
+from simdfl.protocols.verified.disputes.court import between_votes_s, disputes_at_once
 from simdfl.protocols.verified.durations import Durations
 from simdfl.protocols.verified.partitioned.messages import TOPICS, payload_bytes
 from simdfl.releases.old_modules import moved_from
@@ -115,16 +115,14 @@ def backlog_of_checks_s(world: World) -> float:
 def queued_s(world: World, chain: ChainProfile) -> dict[str, float]:
     """Return how much other work can go first on a peer's device, by the key of a deadline.
 
-    The order is that of :data:`simdfl.peers.processor.RANKS`. In one step, each validator and each Byzantine peer
-    can open a dispute, for which every voter recomputes a gradient. Checkers can open one more against each
-    Byzantine peer, and go on checking between their votes.
+    The order is that of :data:`simdfl.peers.processor.RANKS`. Every voter recomputes a gradient for each dispute.
     """
     n, times = world.scenario.peers.count, durations(world)
     short_s = times.hashing_s(n) + times.clipping_s(n) + binding_s(world)
     beacon_s = short_s + checking_s(world)
-    disputes = world.scenario.protocol.validators + planned_byzantine(world)
-    if count_checkers(world.scenario, n, planned_byzantine(world)):
-        disputes += planned_byzantine(world) + 1
+    b = planned_byzantine(world)
+    has_checkers = count_checkers(world.scenario, n, b) > 0
+    disputes = disputes_at_once(world.scenario.protocol.validators, b, has_checkers)
     passes_s = beacon_s + disputes * judging_s(world) + valuing_s(world, chain)
     return {
         "deal_s": short_s,

@@ -20,6 +20,7 @@ from simdfl.simulation.assembly.roles import (
     draw_plans,
     latecomers,
 )
+from simdfl.simulation.recording.ground_truth import GroundTruth
 from simdfl.simulation.recording.publication import Publication
 from simdfl.simulation.setups.base import Setup
 from simdfl.simulation.setups.verified.assurance import make_arithmetic
@@ -80,12 +81,13 @@ class Verified(Setup):
             game=None if valuation is None else ContributionGame(world.training, valuation),
             store=store,
         )
-        world.observer.rollback_targets = chains.main.history.rollbacks.targets
         world.others = list(chains.all)
         if scenario.network.knowledge == "local":
             seats = [*map(LocalKnowledge(world.network, chains.all).seat, seats)]
         peers = [VerifiedPeer(seat, chains.main, job, chains.base) for seat in seats]
         world.peers.extend(peers)
+        world.observer.truth = GroundTruth(peers, chains.main.history)
+        world.observer.rollback_targets = chains.main.history.rollbacks.targets
         if scenario.output.audit:
             _publish(world, peers)
         let_peers_meddle(world)

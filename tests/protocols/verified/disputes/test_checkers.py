@@ -81,7 +81,7 @@ def test_one_invalid_gradient_is_convicted_and_undone_without_any_validator(tmp_
     world, result = run_small(*CHECKED, striking(3))
     [ban] = result.removals
     assert (ban["peer"], world.job.terms.rollback_steps, world.job.terms.checks) == (9, 9, 3)
-    assert result.params == pytest.approx(plain_weights(world, range(ban["step"] + 1, 8)), abs=1e-5)
+    assert result.params == pytest.approx(plain_weights(world, [0, 1, 2, *range(ban["step"] + 1, 8)]), abs=1e-5)
     assert result.assurance[0]["detection_probability"] == 1
     outcome = audit_with_head(tmp_path / "run", result)
     assert (outcome.verdict, outcome.undoing.invalid_undone, outcome.least_chance) == ("clean", 1, 1)
@@ -111,21 +111,22 @@ def test_three_colluding_peers_that_strike_once_leave_a_clean_model(more, tmp_pa
 
 @pytest.mark.extended
 @pytest.mark.parametrize("more", [(), SLOW_GRADIENTS])
-def test_attackers_of_the_last_step_are_all_slashed_and_the_settled_weights_are_clean(more, tmp_path):
+def test_attackers_of_the_last_step_are_all_slashed_and_the_final_and_settled_weights_are_clean(more, tmp_path):
     _, result = run_small(*CHECKED, *more, "protocol.steps=20", striking(19, (7, 8, 9)))
     assert removed(result, "banned", True) == {7, 8, 9}
-    assert result.summary["harm_remains"] == "final"
+    assert result.summary["harm_remains"] is None
     final = audit_with_head(tmp_path / "final", result)
-    assert final.verdict == "derived with lies"
-    assert all(lie.was_caught for lie in final.wrong)
+    assert (final.verdict, final.undoing.undone, final.undoing.invalid_undone) == ("clean", [[19, 19]], 3)
     assert audit_with_head(tmp_path / "settled", result, settled=True).verdict == "clean"
 
 
 @pytest.mark.extended
-def test_a_checker_challenges_one_invalid_gradient_after_another(monkeypatch):
-    """The contract allows it one open challenge, and here no other peer checks."""
+@pytest.mark.parametrize("rollbacks", ["auto", 0])
+def test_a_checker_challenges_one_invalid_gradient_after_another(rollbacks, monkeypatch):
+    """The contract allows it one open challenge of a step, and here no other peer checks."""
+    monkeypatch.setattr(checker, "assign_with_substitutes", lambda *_: {})
     monkeypatch.setattr(checker, "draw_checkers", lambda *_: {0: [7, 8, 9]})
-    _, result = run_small(*CHECKED, striking(1, (7, 8, 9)))
+    _, result = run_small(*CHECKED, f"protocol.rollback_steps={rollbacks}", striking(1, (7, 8, 9)))
     assert removed(result, "banned", True) == {7, 8, 9}
 
 
@@ -153,7 +154,6 @@ class ShieldedByOther(Shielded):
 @pytest.mark.parametrize(("attack", "peers"), [(Shielded, [9]), (ShieldedByOther, [8, 9])])
 @pytest.mark.parametrize("knowledge", ["shared", "local"])
 def test_a_false_challenge_does_not_shield_an_invalid_gradient(attack, peers, knowledge, tmp_path):
-    """No dispute opens against a banned peer, or against a party to another dispute."""
     world, result = run_small(*CHECKED, seated_at(attack, peers), f"network.knowledge={knowledge}")
     assert "false accusation" in reasons(result)
     assert (removed(result, "banned", True), removed(result, "banned", False)) == (set(peers), set())
@@ -279,9 +279,9 @@ def test_all_checkers_of_a_gradient_share_one_recomputation_in_real_time(monkeyp
     has_report = Header.has_report
     monkeypatch.setattr(Header, "has_report", lambda *given: reports.append(1) or has_report(*given))
     _, plain = run_small(PARTITIONED, "protocol.validators=0")
-    of_publisher = len(reports)
+    assert len(reports) == 8 * 10  # for the publication
     _, result = run_small(*CHECKED, PARTITIONED)
-    assert len(reports) - 2 * of_publisher == 8 * 10
+    assert len(reports) == 2 * 8 * 10
     assert result.summary["engine"]["computed"] == plain.summary["engine"]["computed"]
 
 

@@ -46,12 +46,11 @@ STRATEGIES = {
 @pytest.mark.parametrize("strategy", STRATEGIES)
 @pytest.mark.parametrize("seed", range(901, 911))
 def test_the_model_is_clean_and_no_honest_peer_is_slashed(strategy, seed, tmp_path):
-    """After a conviction that comes too late for a rollback, the settled weights are the result."""
     result = build(load("open_training", [*JOB, *STRATEGIES[strategy]], seed=seed).scenario).run()
     assert result.outcome == "completed"
     assert all(row["byzantine"] for row in result.removals)
-    is_late = result.summary["harm_remains"] is not None
-    assert is_late <= ("last" in strategy)
-    outcome = audit_with_head(tmp_path / "run", result, settled=is_late)
+    assert (result.summary["invalid_gradients_kept"], result.summary["harm_remains"]) == (0, None)
+    assert result.summary["undone_steps"] <= 4 * len(result.removals)
+    outcome = audit_with_head(tmp_path / "run", result)
     assert outcome.verdict == "clean"
     assert bool(result.removals) == (outcome.undoing.invalid_undone > 0)

@@ -49,8 +49,8 @@ def test_a_rollback_resets_error_feedback_residuals(tmp_path):
     world, result = run_small(*JOB, TOP_K, rounds, "contracts.assumed_byzantine=1")
     [step] = world.chain.history.rollbacks.targets
     peer = world.peers[world.chain.history.counted[step][0]]
-    assert peer.history.posted_before(step, peer.index) is None
-    assert peer.history.posted_before(step + 1, peer.index) == step
+    assert peer.history.residual_step(step, peer.index) is None
+    assert peer.history.residual_step(step + 1, peer.index) == step
     assert audit_with_head(tmp_path / "run", result).verdict == "clean"
 
 

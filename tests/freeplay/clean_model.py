@@ -1,0 +1,86 @@
+"""The stage of jobs with ``checks: all`` and rollbacks, in which any honest peer may be offline for long.
+
+A completed job keeps no invalid gradient, and bans no honest peer. One condition applies to the last steps alone:
+the honest peers that act in the closing step stay online while challenges are accepted, since they take over the
+checks of those that have missed it.
+"""
+
+from __future__ import annotations
+
+import tempfile
+from pathlib import Path
+
+from contracts_model.terms import Phase
+from simdfl.chain.block import Block
+from simdfl.protocols.verified.disputes.substitutes import assign_with_substitutes, due_steps
+from simdfl.simulation import RunResult, World
+from tests.freeplay.campaign import Player, Violation
+from tests.freeplay.kinds import choose, make_kind
+from tests.freeplay.surroundings import Surroundings
+from tests.freeplay.worlds import live_through, make_world
+from tests.support.audited_run import audit_with_head, found
+
+
+class Deserters:
+    """Notes the honest peers that have acted in the closing step, and go offline while challenges are taken."""
+
+    def __init__(self, world: World) -> None:
+        self._world = world
+        self.peers: set[int] = set()
+        world.chain.on_block.append(self._after)
+
+    def _after(self, block: Block) -> None:
+        world, clock = self._world, self._world.chain.job.ledger.clock
+        if clock.phase == Phase.DONE and block.timestamp_s <= clock.deadline_s:
+            closers = world.chain.history.acted(world.job.terms.steps)
+            self.peers |= closers & world.honest & set(world.network.transport.down)
+
+    def excuse(self, step: int, contributor: int) -> bool:
+        """Return whether a gradient's check was left to one of them, after the closing step."""
+        history, terms = self._world.chain.history, self._world.job.terms
+        before, after = (
+            assign_with_substitutes(history, terms, step, due_steps(step, terms.steps, terms.steps, is_over))
+            for is_over in (False, True)
+        )
+        return any(contributor in set(after[peer]) - set(before[peer]) for peer in self.peers)
+
+
+def surviving_steps(result: RunResult) -> list[int]:
+    """Return the steps whose updates are in the result, by the table of steps."""
+    surviving: list[int] = []
+    for row in result.steps:
+        surviving.append(row["step"])
+        if row["rolled_back_to"] is not None:
+            surviving = [step for step in surviving if step < row["rolled_back_to"]]
+    return surviving
+
+
+def checked_world(player: Player) -> None:
+    """Live through a job, and compare what the player, the run's figure and an audit say of its result."""
+    pauses = choose(player, "the job can pause", True, False)
+    has_sums = choose(player, "the exchange is partitioned", False, True)
+    kind = make_kind(player, pauses, has_sums, checks_all=True)
+    world = make_world(player, kind)
+    Surroundings(player, world, kind)
+    deserters = Deserters(world)
+    if (result := live_through(world)) is None:
+        return
+    for row in result.removals:
+        if not row["byzantine"] and (pauses or row["kind"] == "banned"):
+            raise Violation("S1", f"an honest peer is {row['kind']}: {row['reason']}")
+    if not result.completed:
+        return
+    history, surviving = world.chain.history, surviving_steps(result)
+    lied = {lie for peer in kind.liars for lie in getattr(world.peers[peer].behaviour, "lied", ())}
+    included = {(step, peer) for step, peer in lied if peer in history.counted.get(step, ())}
+    kept = {(step, peer) for step, peer in included if step in surviving}
+    player.note(("cheated", bool(included), "undone", min(3, result.summary["undone_steps"])))
+    with tempfile.TemporaryDirectory() as folder:
+        outcome = audit_with_head(Path(folder, "run"), result)
+    if found(outcome):
+        raise Violation("U2", "an audit finds a violation in an honest run", str(found(outcome)))
+    kept |= {(lie.step, lie.maker) for lie in outcome.wrong}
+    if any(not deserters.excuse(*gradient) for gradient in kept):
+        raise Violation("C1", "the result has an invalid gradient", str(sorted(kept)))
+    if (figure := result.summary["invalid_gradients_kept"]) != len(kept):
+        raise Violation("C2", "the figure miscounts the invalid gradients", f"{figure} for {sorted(kept)}")

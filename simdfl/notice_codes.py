@@ -152,6 +152,7 @@ _VERIFIED = {
     "absence_penalised": "Absence cost honest peers their membership or stake.",
     "deadline_doubtful": "A given deadline may be too short.",
     "deadline_lengthened": "A given deadline was too short, and has been lengthened.",
+    "exact_rollbacks": "With checkers, a number in `protocol.rollback_steps` acts like `auto`.",
     "fallbacks": "Steps of the partitioned exchange fell back to whole updates.",
     "fewer_checkers": "There are fewer other peers than `protocol.checks` asks for.",
     "frozen_stakes": "Stakes stayed frozen in disputes that lack evidence or votes.",

@@ -221,17 +221,22 @@ class FreeVoter(FreePeer):
             player.tape.put(strike, (int(steps_left),))
         if "shields" not in player.rates:
             if player.rng.random() < 0.8:
-                player.rates |= dict.fromkeys(vars(Behaviour), 0.0)
+                player.rates |= dict.fromkeys([*vars(Behaviour), "calls and messages"], 0.0)
             player.rates["gradient"] = float(player.rng.choice([0.05, 0.2, 0.5]))
             player.rates["votes"] = float(player.rng.choice([0.0, 0.5, 1.0, 1.0]))
             player.rates["attests"] = float(player.rng.choice([0.0, 0.0, 0.1]))
-            player.rates["shields"] = float(player.rng.choice([0.0, 0.05, 0.2]))
+            player.rates["shields"] = float(player.rng.choice([0.0, 0.2, 1.0]))
+
+    def _first_step(self) -> int:
+        """Return the step in which this peer begins to cheat and to challenge."""
+        assert self.player is not None
+        steps = self._powers.deployment.terms.steps
+        return steps - self.player.tape.at(f"peer {self.index} waits to cheat").pick(steps + 1)
 
     def gradient(self, turn: Turn) -> np.ndarray:
         """Be honest until the step that the tape names, cheat in it, and then decide anew in each step."""
         assert self.player is not None
-        steps = self._powers.deployment.terms.steps
-        first = steps - self.player.tape.at(f"peer {self.index} waits to cheat").pick(steps + 1)
+        first = self._first_step()
         if turn.step < first:
             return turn.own_gradient()
         if turn.step > first:
@@ -258,7 +263,7 @@ class FreeVoter(FreePeer):
         assert self.player is not None
         moment = f"step {turn.step}, peer {self.index}: shields"
         row = self.row(moment, "shields")
-        if row.pick(2) and turn.step:
+        if row.pick(2) and turn.step >= max(1, self._first_step()):
             kind, step = 1 + row.pick(2), turn.step - 1 - row.pick(min(turn.step, 8))
             accomplices = sorted(self.accomplices() - {self.index})
             suspects = accomplices if accomplices and row.pick(2) else list(turn.roster)

@@ -99,7 +99,7 @@ def _long_outage(player: Player, n: int, b: int, m: int, steps: int) -> str:
     spare = n - (2 * b + 1 + (m > 0))
     count = choose(player, "honest peers that crash", spare, 0, min(1, spare))
     step = choose(player, "step of the crash", *range(1, steps))
-    back = choose(player, "seconds until they return", "{return_after_s: 2500}", "{}", "{return_after_s: 300}")
+    back = choose(player, "seconds until they return", "{return_after_s: 1000}", "{}", "{return_after_s: 300}")
     crash = f"{{name: crash, peers: {list(range(count))}, start_step: {step}, params: {back}}}"
     return f"faults=[{crash if count else ''}]"
 
@@ -121,7 +121,8 @@ def make_kind(player: Player, pauses: bool = False, has_sums: bool = False, chec
     in_channel = choose(player, "contracts run among the peers", False, True) and not (pauses or has_sums)
     outputs = choose(player, "outputs of an epoch", 16, 8) * (1 + in_channel)  # there, steps are short
     waits = deepest_fork + max(deepest_fork, finality)
-    chain = choose(player, "chain", *CHAINS) or (
+    chains = CHAINS[:-1] if checks_all else CHAINS  # outside demand makes the hours of an outage slow to simulate
+    chain = choose(player, "chain", *chains) or (
         f"chain.block_time_s={block_s}",
         f"chain.finality_blocks={finality}",
     )
@@ -164,7 +165,7 @@ def make_kind(player: Player, pauses: bool = False, has_sums: bool = False, chec
     if has_sums:
         changes.append("protocol.exchange=partitioned")
     if pauses:
-        changes += ["contracts.absence=pause", "contracts.pause_s=4000"]
+        changes += ["contracts.absence=pause", f"contracts.pause_s={1200 if checks_all else 4000}"]
     if checks_all:
         changes += [*CHECKED, *choose(player, "updates without evidence", *UPDATES_WITHOUT_EVIDENCE)]
         changes.append(_long_outage(player, n - n_moving, b, m, steps))

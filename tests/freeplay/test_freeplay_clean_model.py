@@ -9,7 +9,7 @@ from tests.freeplay.campaign import search
 from tests.freeplay.clean_model import checked_world
 
 PLAYS = 25
-FEW = range(10, 14)
+FEW = range(2, 6)
 
 
 def test_a_few_free_plays_leave_a_clean_model():

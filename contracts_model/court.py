@@ -110,8 +110,8 @@ class Court(Contract):
         only long enough to disclose the evidence for one gradient. A sampled validator's attestation still opens
         one.
 
-        With exact rollbacks no gradient needs evidence. A peer may then challenge one gradient of each step at a
-        time, whoever sent it. That suffices, as one invalid gradient undoes its whole step.
+        Jobs with exact rollbacks have no bulky evidence. There a peer may challenge one gradient of each step at
+        a time, whoever sent it. That suffices, as one invalid gradient undoes its whole step.
         """
         accuser = self.registry.member(ctx)
         require(kind in list(Kind), "unknown kind of case")

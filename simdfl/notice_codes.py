@@ -163,6 +163,7 @@ _VERIFIED = {
     "too_few_peers": "Too few peers were left for the job to go on.",
     "unchallenged_gradients": "Checkers could not challenge gradients that may have been canaries.",
     "unfinished_checks": "Honest peers did not finish some checks in time for a challenge.",
+    "untallied_challenge": "The run ended while a challenge lacked votes, so its result precedes that gradient.",
 }
 
 _NODES = {

@@ -92,6 +92,10 @@ class Rollbacks:
         """Return the step whose state is the result of a job that has come to step `until`."""
         return until
 
+    def is_result_provisional(self, until: int) -> bool:
+        """Return whether that result leaves out steps only because a challenge has no tally yet."""
+        return False
+
     def spans(self, until: int) -> list[range]:
         """Return the ranges of steps that are not in that result, in order; one within another is left out."""
         ranges = [range(target, at) for at, target in self.targets.items() if at <= until]
@@ -243,7 +247,14 @@ class ExactRollbacks(Rollbacks):
 
     def result(self, until: int) -> int:
         """Return the step of the last state without a rejected or doubted gradient."""
-        unwanted = self._rejected.union(self._doubted.values())
+        return self._before(self._rejected.union(self._doubted.values()), until)
+
+    def is_result_provisional(self, until: int) -> bool:
+        """Return whether a doubted gradient precedes all rejected ones."""
+        return self.result(until) < self._before(self._rejected, until)
+
+    def _before(self, unwanted: set[int], until: int) -> int:
+        """Return the last state before any of these steps that are unsettled when step `until` opens."""
         found = unwanted.intersection(self._unsettled.get(until, ()))
         return self._origin(min(found)) if found else until
 

@@ -294,9 +294,11 @@ def make_terms(settings: Any, run: bytes, owner: bytes, members: Sequence[bytes]
             f"before they are convicted; use at most {(founders - 1) // 3}, or protocol.anchoring.policy: step"
         ).cured_by({"contracts.assumed_byzantine": (founders - 1) // 3})
     longest_s: dict[str, Any] = deadlines(settings)
-    settling_steps = rollback_steps(settings, (founders, len(members)), b)
     checks = count_checkers(settings, len(members), b)
-    exact_rollbacks = in_force().exact_rollbacks and settling_steps > 0 and checks > 0
+    exact_rollbacks = in_force().exact_rollbacks and checks > 0 and p.rollback_steps != 0
+    settling_steps = (
+        WINDOW_STEPS + 1 if exact_rollbacks else rollback_steps(settings, (founders, len(members)), b)
+    )
     try:
         return Terms(
             run=run,
@@ -315,7 +317,7 @@ def make_terms(settings: Any, run: bytes, owner: bytes, members: Sequence[bytes]
             shows=needs_evidence(settings),
             probation_steps=c.probation_steps,
             pause_s=pause_s(settings),
-            rollback_steps=WINDOW_STEPS + 1 if exact_rollbacks else settling_steps,
+            rollback_steps=settling_steps,
             checks=checks,
             exact_rollbacks=exact_rollbacks,
             **longest_s,

@@ -18,7 +18,7 @@ PORT_OF = {"env": "Clock", "transport": "Transport", "chain": "Chain", "base": "
 SIMULATOR = ("simdfl.chain", "simdfl.network", "simdfl.kernel", "simdfl.peers", "simdfl.simulation")
 VALUES = {
     *("Message", "Traffic", "Block", "ChainProfile", "ProofPrices", "SeenPhase", "dear_blocks", "Life", "IsPast"),
-    *("Backlog", "Pauses", "Queue", "ReplayWindow", "fetch", "backoff"),
+    *("Backlog", "Pauses", "Queue", "ReplayWindow", "fetch", "backoff", "ChainHistory", "make_rollbacks"),
     *("Peer", "Seat", "Messenger", "Behaviour", "Turn", "ForesightSource", "DealingView", "overrides"),
 }
 """What may be imported from those packages beside ports and constants: data, and one peer's own mechanisms."""

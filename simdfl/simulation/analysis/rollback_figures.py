@@ -32,9 +32,17 @@ def rollback_figures(world: World) -> Row:
 
 
 def rollback_notices(world: World) -> Iterator[Notice]:
-    """Yield a notice if checkers make K meaningless, or if the job is too short to settle any trained weights."""
-    if world.job is None:
+    """Yield a notice if an open challenge shortens the result, if K means nothing, or if nothing can settle."""
+    if world.job is None or world.chain is None:
         return
+    rollbacks, end = world.chain.history.rollbacks, max(world.observer.steps, default=-1) + 1
+    if rollbacks.is_result_provisional(end):
+        yield Notice(
+            f"the result is the model before step {rollbacks.result(end)}, as the run ended while a challenge "
+            "still lacked votes; the later steps count as undone, although they may be valid.",
+            "untallied_challenge",
+            "protocol.rollback_steps",
+        )
     terms, declared = world.job.terms, world.scenario.protocol.rollback_steps
     if terms.exact_rollbacks:
         if declared not in ("auto", terms.rollback_steps):

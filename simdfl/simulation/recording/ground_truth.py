@@ -68,8 +68,9 @@ def _is_valid(finisher: VerifiedPeer, contributor: VerifiedPeer, record: StepRec
     root = finisher.history.roots[step][index]
     if job.shows_rounds:  # the commitment also binds checkpoints, which do not enter the weights
         sent = contributor.own_gradients.get(step)
-        is_committed = sent is not None and sent.root(job.terms.run, step, index) == root
-        return is_committed and sent is not None and sent.parts[: len(owed.parts)] == owed.parts
+        if sent is None or sent.root(job.terms.run, step, index) != root:
+            return False
+        return sent.parts[: len(owed.parts)] == owed.parts
     if owed.root(job.terms.run, step, index) != root:
         return False
     return record.header is None or job.is_reported(record.header, record.contributors.index(index), root, owed)

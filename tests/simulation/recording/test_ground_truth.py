@@ -88,8 +88,8 @@ def test_a_gradient_that_is_not_included_counts_only_once_its_residual_is(more, 
     [
         (attack("sign_flip"),),
         (attack("false_remainder", 2), TOP_K, "contracts.assumed_byzantine=2"),
-        (attack("lying_projections"), PARTITIONED),
-        (*ROLLING_BACK, "protocol.steps=20", "adversaries=[{name: sign_flip, count: 2, period: 19}]"),
+        (attack("aggregation_shift", 2, size=0.1), PARTITIONED),
+        (*ROLLING_BACK, "protocol.steps=20", "adversaries=[{name: sign_flip, count: 2, start_step: 19}]"),
     ],
     ids=["spot checks", "residuals", "sums", "rollbacks"],
 )

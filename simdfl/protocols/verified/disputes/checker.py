@@ -104,20 +104,12 @@ class Checker:
         if record is None:
             return
         for contributor in assigned:
-            if self._may_challenge(step) and not self._is_moot(step, contributor):
+            if self._may_challenge(step) and not self._checks.is_moot(step, contributor):
                 is_valid = yield from self._checks.check(record, contributor)
                 if peer.behaviour.attests(peer.turn(record), contributor, is_valid) is False:
                     peer.also(self._challenge(record, contributor, is_valid))
             if self._may_challenge(step):
                 self.unfinished -= 1
-
-    def _is_moot(self, step: int, suspect: int) -> bool:
-        """Return whether a challenge of a gradient could neither slash a peer nor undo a step."""
-        history = self._peer.history
-        if suspect not in history.banned:
-            return False
-        is_in_model = suspect in history.counted[step] and step not in history.rollbacks.undone(history.open_step)
-        return not (self._peer.job.terms.exact_rollbacks and is_in_model)
 
     def _must_wait(self, step: int, suspect: int) -> bool:
         """Return whether the contract refuses this peer's challenge of a gradient until another dispute ends."""
@@ -143,7 +135,7 @@ class Checker:
         if not is_valid and (yield from self._checks.may_be_canary(record, suspect)):
             return
         while self._may_challenge(step):
-            if self._is_moot(step, suspect) or storage.is_disputed(step, suspect):
+            if self._checks.is_moot(step, suspect) or storage.is_disputed(step, suspect):
                 return
             has_stake = storage.deposit_wei(peer.index) == peer.job.terms.deposit_wei
             if has_stake and not self._must_wait(step, suspect):

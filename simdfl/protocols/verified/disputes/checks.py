@@ -183,6 +183,14 @@ class Checks:
         found = yield from self._examine(record, contributor, now_s, ACCUSATION_MARGIN, ACCUSATION_MARGIN)
         return found == Finding.NOT_GUILTY
 
+    def is_moot(self, step: int, suspect: int) -> bool:
+        """Return whether a dispute over a gradient could neither slash a peer nor undo a step."""
+        history = self._peer.history
+        if suspect not in history.banned:
+            return False
+        is_in_model = suspect in history.counted[step] and step not in history.rollbacks.undone(history.open_step)
+        return not (self._peer.job.terms.exact_rollbacks and is_in_model)
+
     def may_be_canary(self, record: StepRecord, suspect: int) -> Life:
         """Wait for the canary seeds of a step; return whether voters could excuse a mismatching gradient.
 

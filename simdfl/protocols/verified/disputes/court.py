@@ -223,7 +223,7 @@ class Court:
 
         def check_all() -> None:
             for suspect in read_mask(unchecked["suspects"]):
-                if not peer.chain.storage.is_disputed(step, suspect) and suspect not in peer.history.banned:
+                if not peer.chain.storage.is_disputed(step, suspect) and not self._checks.is_moot(step, suspect):
                     peer.chain.submit("court", "check", step, suspect)
 
         yield from peer.share_duty(("check", step), lambda: peer.index not in peer.history.banned, check_all)

@@ -8,6 +8,7 @@ from contracts_model.court import Kind
 from contracts_model.draw import draw_checkers
 from simdfl.peers.behaviour import Byzantine
 from simdfl.protocols.verified.disputes.substitutes import Attendance, with_substitutes
+from simdfl.simulation.recording.observer import RunStopped
 from tests.protocols.verified.disputes.test_checkers import CHECKED, SLOW_GRADIENTS, codes, striking
 from tests.support.audited_run import audit_with_head
 from tests.support.plain_job import plain_weights
@@ -149,9 +150,10 @@ def test_lazy_validators_are_slashed_and_undo_nothing():
     assert (result.summary["undone_steps"], result.summary["invalid_gradients_kept"]) == (0, 0)
 
 
-def test_a_number_of_steps_acts_like_auto_and_the_run_says_so():
+@pytest.mark.parametrize("steps", [1, 40])
+def test_a_number_of_steps_acts_like_auto_and_the_run_says_so(steps):
     _, auto = calm_run(*CHECKED, striking(3))
-    _, numbered = run_small(*CHECKED, striking(3), "protocol.rollback_steps=40")
+    _, numbered = run_small(*CHECKED, striking(3), f"protocol.rollback_steps={steps}")
     assert np.array_equal(numbered.params, auto.params)
     assert codes(numbered) - codes(auto) == {"exact_rollbacks"}
     assert "nothing_settled" not in codes(auto)
@@ -215,6 +217,32 @@ def test_after_a_strike_in_the_last_step_the_result_is_the_state_before_it(more)
         (result.accuracy, result.loss) == (last["accuracy"], last["loss"]) == (before["accuracy"], before["loss"])
     )
     assert (last["rolled_back_to"], last["state"], last["invalid_gradients_kept"]) == (7, before["state"], 0)
+
+
+def test_a_run_that_ends_during_a_dispute_precedes_the_challenged_gradient_and_says_so():
+    accusing = "adversaries=[{name: false_accusation, peers: [9], start_step: 3, stop_step: 4}]"
+    world = build_small(*CHECKED, accusing)
+    for peer in world.peers:
+        peer.court._send = lambda number: None
+
+    def stop(step):
+        if step == 6:
+            raise RunStopped("enough")
+
+    world.observer.step_begins = stop
+    result = world.run()
+    assert result.params == pytest.approx(plain_weights(world, range(2)), abs=1e-5)
+    assert "untallied_challenge" in codes(result)
+    assert "untallied_challenge" not in codes(calm_run(*CHECKED, striking(7))[1])
+
+
+def test_a_challenged_canary_whose_sender_has_crashed_is_undone_as_nobody_can_clear_it():
+    job = (*CHECKED, "protocol.validators=3", "protocol.canary_permille=1000", "protocol.steps=30")
+    world, result = run_small(*job, "faults=[{name: crash, peers: [0, 1], start_step: 4}]")
+    [adjourned, *_] = events(world, "Adjourned")
+    step = world.chain.history.cases[adjourned["case"]]["step"]
+    assert list(world.chain.history.rollbacks.targets.values()) == [step]
+    assert (result.completed, world.chain.history.banned) == (True, set())
 
 
 # ---- state sync

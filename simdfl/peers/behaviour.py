@@ -223,16 +223,20 @@ class Behaviour:
     def has_crashed(self, turn: Turn) -> bool:
         """Return whether the peer falls silent for ever before this step.
 
-        The protocol ``verified`` asks :meth:`goes_down` instead. Override both, and leave :meth:`down_s` at None,
-        for a crash that is final in every protocol.
+        Overriding this alone makes a final crash in every protocol. If you override :meth:`goes_down` too, the
+        protocol ``verified`` asks only that.
         """
         return False
 
     # ---- messages
 
     def goes_down(self, turn: Turn) -> bool:
-        """Return whether the machine crashes as this step begins, for :meth:`down_s`."""
-        return False
+        """Return whether the machine crashes as this step begins, for :meth:`down_s`.
+
+        Unless it is overridden, it answers as :meth:`has_crashed` does.
+        """
+        # It also serves as the honest answer beside an override, and must then make no further decision.
+        return not overrides(self, "goes_down") and self.has_crashed(turn)
 
     def drops_out(self, turn: Turn, sent: int) -> bool:
         """Return whether a message stays unsent that follows `sent` others in this step."""

@@ -110,6 +110,12 @@ def test_other_protocols_have_the_same_past_too(protocol, becomes):
     assert old.trace_digest != new.trace_digest
 
 
+def test_who_leaves_a_verified_job_gives_notice_and_does_not_crash():
+    world, _ = run("adversaries=[]", turning("leave"))
+    assert not world.peers[1].has_crashed
+    assert "leave" in {receipt.function for block in world.chain.blocks for receipt in block.receipts}
+
+
 def test_who_begins_to_lie_is_convicted_as_a_liar():
     _, result = run("protocol={steps: 14, validators: 3}", "adversaries=[]", turning("sign_flip", step=4))
     [removal] = result.removals

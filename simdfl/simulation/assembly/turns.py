@@ -31,6 +31,10 @@ class Leave(Fault):
         """Return whether the peer has left; without contracts, leaving looks like a crash."""
         return turn.step >= self.start_step
 
+    def goes_down(self, turn: Any) -> bool:
+        """Return False: where contracts can be told, the peer stays until it may withdraw its stake."""
+        return False
+
 
 CHANGES: dict[str, type[Behaviour]] = {**ADVERSARIES, **FAULTS, "leave": Leave}
 """What a peer can become."""

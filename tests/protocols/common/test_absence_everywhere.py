@@ -4,6 +4,7 @@ import numpy as np
 import pytest
 
 import simdfl
+from adversaries.faults import Fault
 from simdfl.plugins.protocols import SHIPPED
 from simdfl.results.metrics.overhead import why_times_mislead
 from simdfl.results.text.opening_costs import opening_costs
@@ -127,3 +128,17 @@ def test_the_findings_of_a_sweep_leave_out_ratios_to_such_a_twin(calm):
     said = " ".join(study.findings)
     assert f"leave out 1 of {1 + len(calm)} runs" in said
     assert "takes between" not in said
+
+
+class FallsSilent(Fault):
+    def has_crashed(self, turn):
+        return turn.step >= self.start_step
+
+
+@pytest.mark.parametrize("protocol", ["verified", "btard", "parameter_server"])
+def test_a_fault_that_overrides_only_has_crashed_acts_like_the_shipped_crash(protocol):
+    small = {"peers.count": 10} | ({"beacon.group": "ideal"} if protocol == "verified" else {})
+    own, shipped = (run(protocol, small, fault(kind, stop_step=None)) for kind in (FallsSilent, "crash"))
+    assert own.summary["fault_steps"] == shipped.summary["fault_steps"] == 1
+    assert own.peers[3]["gradients_computed"] == shipped.peers[3]["gradients_computed"] < STEPS
+    assert "never_acted" not in codes(own)

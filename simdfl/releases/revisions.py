@@ -342,6 +342,13 @@ CORRECTIONS: tuple[Correction, ...] = (
             and bool(scenario.protocol.checks and scenario.protocol.rollback_steps)
         ),
     ),
+    Correction(
+        "0.8.0.dev1",
+        "a fault that overrides only has_crashed crashes its peer in verified too",
+        lambda scenario: (
+            scenario.protocol.name == "verified" and any(":" in name for name in _behaviours(scenario))
+        ),
+    ),
 )
 """Every change of results since :data:`FIRST`, oldest first. In doubt, `affects` says yes."""
 

@@ -1,5 +1,7 @@
 """Jobs with checkers and rollbacks: exactly the steps from an invalid gradient on are undone."""
 
+from copy import deepcopy
+
 import numpy as np
 import pytest
 
@@ -7,7 +9,7 @@ from adversaries.gradient import SignFlip
 from contracts_model.court import Kind
 from contracts_model.draw import draw_checkers
 from simdfl.peers.behaviour import Byzantine
-from simdfl.protocols.verified.disputes.substitutes import Attendance, with_substitutes
+from simdfl.protocols.verified.disputes.substitutes import Attendance, assign_with_substitutes, with_substitutes
 from simdfl.simulation.recording.observer import RunStopped
 from tests.protocols.verified.disputes.test_checkers import CHECKED, SLOW_GRADIENTS, codes, striking
 from tests.support.audited_run import audit_with_head
@@ -173,6 +175,22 @@ def test_a_checker_that_has_missed_the_step_before_its_checks_were_due_does_not_
     assert with_substitutes(range(5), 3, 2, [Attendance(everybody, everybody), Attendance({0}, {0})]) == {1, 2}
 
 
+def test_a_checker_that_acts_only_in_the_due_step_and_then_vanishes_gets_a_substitute():
+    job = (*CHECKED, "protocol.checks=1")
+    world, _ = calm_run(*job)
+    [checker] = checkers_of(9, 1, 1, *job)
+
+    def owing(*missed):
+        history = deepcopy(world.chain.history)
+        for step in missed:
+            del history.posted[step][checker]
+        assigned = assign_with_substitutes(history, world.job.terms, 1, [3, 5])
+        return [peer for peer, checked in assigned.items() if 9 in checked]
+
+    assert owing(4, 5) == [checker]
+    assert len(owing(2, 4, 5)) == 2
+
+
 def test_peers_outside_the_ring_take_over_if_too_few_of_it_are_left():
     assert with_substitutes(range(4), 3, 2, [Attendance({2, 3, 7, 8}, {2, 3})]) == {1, 2, 7}
 
@@ -272,6 +290,7 @@ def test_a_peer_that_has_synced_past_an_invalid_step_fetches_the_state_before_it
     assert_undone(world, result, range(5, at))
     assert weights_agree(world, result)
     assert 0 in world.chain.history.counted[at]
+    assert [step in world.peers[1].records for step in (4, 5)] == [False, True]  # for peers that still lag
     sizes = [size_bytes for topic, size_bytes in fetched if topic == "STATE"]
     assert sizes == pytest.approx([2 * 4 * 650] * len(sizes), rel=0.05)  # one state with its momentum
 

@@ -85,7 +85,7 @@ REFUSED = {
     "churn_at_top": {"seed: 1\n": "seed: 1\nchurn: 0.1\n"},
     "scale": {"    params:\n      scale: 1000\n": "    scale: 10\n"},
     "partitioned_tolerant": under("protocol", "exchange: partitioned") | {"name: portable": "name: tolerant"},
-    "short_rollback": {"rollback_steps: auto": "rollback_steps: 5"},
+    "short_rollback": {"rollback_steps: auto": "rollback_steps: 5", "checks: all": "checks: 0"},
     "pause": under("contracts", "pause: true"),
     "partitioned": under("protocol", "partitioned: true"),
     "not_iid": under("learning", "iid: false"),

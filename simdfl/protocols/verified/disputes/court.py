@@ -114,8 +114,7 @@ class Court:
             peer.judging.append(case["step"])
             found = yield from judge(case, wait_s)
             peer.judging.remove(case["step"])
-            if self._turns:
-                self._turns.popleft().succeed()
+            self._pass_turn()
             if found is not None and found != Finding.NOT_SHOWN:
                 self._submit(number, self._vote(case, found))
                 return
@@ -138,9 +137,14 @@ class Court:
             self._turns.append(turn := peer.env.event())
             yield turn
         is_open = number in peer.history.open_cases
-        if not is_open and self._turns:
-            self._turns.popleft().succeed()
+        if not is_open:
+            self._pass_turn()
         return is_open
+
+    def _pass_turn(self) -> None:
+        """Wake the dispute that has waited longest, if any."""
+        if self._turns:
+            self._turns.popleft().succeed()
 
     def _submit(self, number: int, vote: Finding | None) -> None:
         """Submit a vote, rate-limited so that voters do not fill blocks and bid against each other.

@@ -1,7 +1,8 @@
 """What happens in a phase of the verified protocol, told to somebody who has never heard of it.
 
-There are no symbols and no terms of cryptography here. A gradient is a proposal, a hash a fingerprint, a
-validator a checker, and the beacon's output is a draw.
+There are no symbols and no terms of cryptography here. A gradient is a proposal, a hash a fingerprint, and
+the beacon's output is a draw. Validators and checkers keep their names: a validator is drawn for a spot check,
+and checkers compute every proposal again.
 """
 
 from __future__ import annotations
@@ -66,7 +67,8 @@ def _compute(step: Step, terms: Terms) -> str:
     checks, by_all = _checks(step), ""
     if terms.checks and step.number:
         by_all = (
-            f" Every peer also computes again what up to {terms.checks} others sent in step {step.number - 1}."
+            f" As a checker, every peer also computes again what up to {terms.checks} others sent in step "
+            f"{step.number - 1}."
         )
     if step.number == terms.steps:
         return (f"Training is over. {opened(checks)}." if checks else "Training is over.") + by_all
@@ -80,8 +82,8 @@ def _compute(step: Step, terms: Terms) -> str:
 def _checks(step: Step) -> str:
     """Return who checks whom."""
     if len(step.pairs) > FEW:
-        return f"{len(step.pairs)} checkers compute again what others sent in step {step.number - 1}"
-    texts = [f"peer {checker} checks peer {target}" for checker, target in step.pairs]
+        return f"{len(step.pairs)} validators compute again what others sent in step {step.number - 1}"
+    texts = [f"peer {validator} checks peer {target}" for validator, target in step.pairs]
     computes = "it computes" if len(step.pairs) == 1 else "they compute"
     return f"{listed(texts)}: {computes} the proposal of step {step.number - 1} again" if texts else ""
 
@@ -123,7 +125,7 @@ def _beacon(step: Step, terms: Terms) -> str:
         text = "All peers open their secret numbers. Together they make a random draw."
     else:
         text = "All peers open their secret numbers. Together they make a random draw that nobody can influence."
-    drawn = [f"peer {checker} will check peer {target}" for checker, target in step.drawn]
+    drawn = [f"peer {validator} will check peer {target}" for validator, target in step.drawn]
     if not drawn:
         return text
     return f"{text} It decides: {listed(drawn) if len(drawn) <= FEW else f'{len(drawn)} peers will be checked'}."

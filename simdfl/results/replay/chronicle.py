@@ -9,6 +9,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
+from contracts_model.court import Kind
 from contracts_model.terms import Finding, Phase, Terms
 from simdfl.results.replay.calls import Block, Call
 from simdfl.results.replay.story import SETUP, Case, Pause, Removal, Step, Window
@@ -180,7 +181,11 @@ class Chronicle:
 
     def _on_accused(self, f: dict[str, Any]) -> None:
         number = f["case"]
-        self._cases[number] = Case(number, f["kind"], f["step"], f["suspect"], f["accuser"], [])
+        case = Case(number, f["kind"], f["step"], f["suspect"], f["accuser"], [])
+        # A validator's dispute follows from its attestation; a checker has to open its own.
+        is_challenge = self._call.function == "accuse" and case.kind == Kind.GRADIENT
+        case.by_checker = is_challenge and self.terms.checks > 0
+        self._cases[number] = case
         self._case(number)
 
     def _on_hearing(self, f: dict[str, Any]) -> None:

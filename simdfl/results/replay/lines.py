@@ -29,6 +29,8 @@ WEI_FIELDS = {"amount", "slashed"}
 EXACT_BITS = 53
 """Numbers of a page's script are exact up to here."""
 COMPLETED = "completed"
+HARM = ("attack_success", "invalid_gradients_kept")
+"""Columns of the table of steps that the timeline draws beside the accuracy."""
 
 
 @dataclass(frozen=True)
@@ -56,6 +58,8 @@ class About:
     """Sender and receiver of the links that have a direction."""
     stored_traits: Mapping[str, Any] | None = None
     """Of an own protocol."""
+    others_harm: Mapping[str, Mapping[str, Mapping[int, float]]] = field(default_factory=dict)
+    """By column of :data:`HARM`, what ``others`` is for the accuracy."""
 
     @property
     def traits(self) -> Traits:
@@ -210,6 +214,9 @@ class Lines:
             target = _number(row.get("rolled_back_to"), 0)
             step.rolled_back_to = None if target is None else int(target)
             step.finished_s = _number(row.get("first_finished_s"), 4)
+            step.attack_success = _number(row.get("attack_success"), 4)
+            kept = _number(row.get("invalid_gradients_kept"), 0)
+            step.invalid_gradients_kept = None if kept is None else int(kept)
 
     def _scenes(self, step: Step) -> list[Scene]:
         about = self.about
@@ -230,12 +237,14 @@ class Lines:
 
     def _step(self, step: Step, scenes: Iterable[Scene]) -> dict[str, Any]:
         """Return a step; what a page needs not show is left out."""
-        others = [accuracy.get(step.number) for accuracy in self.about.others.values()]
         told = {
             "number": step.number,
             "accuracy": step.accuracy,
             "finished_s": step.finished_s,
-            "others": others if any(value is not None for value in others) else [],
+            "attack_success": step.attack_success,
+            "invalid_gradients_kept": step.invalid_gradients_kept,
+            "others": _values_at(step.number, self.about.others),
+            **{f"others_{name}": _values_at(step.number, runs) for name, runs in self.about.others_harm.items()},
             "roster": step.roster,
             "pairs": [[validator, target, step.found.get(validator)] for validator, target in step.pairs],
             "drawn": step.drawn,
@@ -248,6 +257,7 @@ class Lines:
             "joined": step.joined,
             "helpers": sorted({helper for _, helper in step.recovered}),
             "cases": [[case.accuser, case.target, case.judges] for case in step.cases],
+            "finders": step.finders,
             "sent": [[peer, *figures] for peer, figures in step.sent.items()],
             "removals": [removal_data(removal) for removal in step.removals],
             "history": self._history(step),
@@ -262,6 +272,12 @@ class Lines:
         self._cases.update(case.number for case in new)
         checks = [[*pair, ""] for pair in step.pairs if step.found.get(pair[0])]
         return checks + [[case.accuser, case.target, CHARGES[Kind(case.kind)]] for case in new]
+
+
+def _values_at(step: int, runs: Mapping[str, Mapping[int, float]]) -> list[float | None]:
+    """Return each run's value in a step; nothing if none of them has one."""
+    values = [by_step.get(step) for by_step in runs.values()]
+    return values if any(value is not None for value in values) else []
 
 
 def _peer(row: Row) -> dict[str, Any]:

@@ -8,7 +8,13 @@ and checkers compute every proposal again.
 from __future__ import annotations
 
 from contracts_model.terms import Terms, Withheld
-from simdfl.results.replay.sentences import comings_and_goings, opinions, pause_sentence, void_checks
+from simdfl.results.replay.sentences import (
+    comings_and_goings,
+    opinions,
+    pause_sentence,
+    success_sentence,
+    void_checks,
+)
 from simdfl.results.replay.story import Step
 from simdfl.results.replay.verdicts import court_sentence
 from simdfl.results.replay.words import FEW, guilty_label, is_or_are, opened, peers_named
@@ -39,9 +45,9 @@ def plainly_written(phase: str, step: Step) -> str:
 
 def accuracy_sentence(step: Step) -> str:
     """Return how good the model is after a step, with a space in front; empty where it was not tested."""
-    return (
-        "" if step.accuracy is None else f" It now gets {100 * step.accuracy:.0f} % of the test examples right."
-    )
+    if step.accuracy is None:
+        return ""
+    return f" It now gets {100 * step.accuracy:.0f} % of the test examples right.{success_sentence(step)}"
 
 
 def _drawn(step: Step) -> str:

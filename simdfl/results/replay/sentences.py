@@ -210,8 +210,16 @@ def _update(step: Step, terms: Terms) -> str:
         text = f"All roll back to earlier weights and optimiser state: x{then} = x{raised(step.rolled_back_to)}."
     if step.accuracy is not None:
         text += f" The model now gets {100 * step.accuracy:.1f} % of the test records right."
+    text += success_sentence(step)
     text += f" Its digest is {short(step.digest)}." if step.digest else ""
     return text + comings_and_goings(step) + _anchor(step)
+
+
+def success_sentence(step: Step) -> str:
+    """Return how well a targeted attack works after a step, with a space in front; empty if not measured."""
+    if step.attack_success is None:
+        return ""
+    return f" The attack succeeds on {100 * step.attack_success:.0f} % of its targets."
 
 
 def comings_and_goings(step: Step) -> str:

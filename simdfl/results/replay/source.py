@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 
 from contracts_model.terms import Terms
@@ -10,13 +10,13 @@ from simdfl.auditing.findings import Unusable
 from simdfl.auditing.published import FIRST_FORMAT, open_published
 from simdfl.errors import UserError
 from simdfl.results.replay.calls import Block, read_blocks, told_blocks
-from simdfl.results.replay.lines import About, Lines, mean_latency_s, one_way_links
+from simdfl.results.replay.lines import HARM, About, Lines, mean_latency_s, one_way_links
 from simdfl.results.replay.own_chain import blocks_by_step
 from simdfl.results.replay.story import SETUP
 from simdfl.results.storage.folder_reader import main_run
 from simdfl.results.storage.migration import RUN_V1
 from simdfl.results.storage.tables import RunTables
-from simdfl.simulation.recording.result import RunResult
+from simdfl.simulation.recording.result import Row, RunResult
 
 MAX_PEERS = 128
 """More peers than this cannot be told apart on the stage."""
@@ -72,7 +72,7 @@ class Recorded:
         """Return what holds for the whole run."""
         tables = self.tables
         about = tables.about(self.run)
-        others = [run for run in tables.runs if run != self.run] if with_others else []
+        others = {run: tables.rows(run, "steps") for run in tables.runs if with_others and run != self.run}
         return About(
             name=name,
             protocol=about["protocol"],
@@ -85,7 +85,8 @@ class Recorded:
             local_epochs=about["setting"].get("local_epochs", 0),
             terms=self.terms,
             is_anchored=self.is_anchored,
-            others={run: _accuracy(tables, run) for run in others},
+            others=_by_step(others, "accuracy"),
+            others_harm={column: _by_step(others, column) for column in HARM},
             one_way=one_way_links(tables.rows(self.run, "topology")),
             stored_traits=about["setting"].get("traits"),
         )
@@ -102,7 +103,7 @@ class Recorded:
         name : str, optional
             What the run is called; its scenario's name unless given.
         with_others : bool
-            Whether the accuracy of the other runs in the tables is told as well.
+            Whether the curves of the other runs in the tables are told as well.
 
         Raises
         ------
@@ -147,8 +148,9 @@ class Recorded:
             )
 
 
-def _accuracy(tables: RunTables, run: str) -> dict[int, float]:
-    """Return a run's accuracy by step, where it was evaluated."""
-    return {
-        row["step"]: round(row["accuracy"], 4) for row in tables.rows(run, "steps") if row["accuracy"] is not None
-    }
+def _by_step(steps: Mapping[str, list[Row]], column: str) -> dict[str, dict[int, float]]:
+    """Return for each run a column of its steps, where that has a value; older runs may lack the column."""
+    found = {}
+    for run, rows in steps.items():
+        found[run] = {row["step"]: round(row[column], 4) for row in rows if row.get(column) is not None}
+    return found

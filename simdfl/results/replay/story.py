@@ -42,6 +42,8 @@ class Case:
     ``guilty``; ``refuted`` (the accuser was wrong); ``clean`` (nobody accused); ``neither``; ``undecided``;
     ``waiting`` (for the suspect or for judges).
     """
+    by_checker: bool = False
+    """Whether the accuser acted as a checker (``protocol.checks``), and not as a drawn validator."""
 
     @property
     def guilty(self) -> list[int]:
@@ -144,3 +146,12 @@ class Step:
     """Digest of the header of the accepted sum; empty if gradients travel whole."""
     rolled_back_to: int | None = None
     """The first step that a rollback at the end of this one undoes."""
+    attack_success: float | None = None
+    """Share of its targets on which the attack succeeds after the step, where that was evaluated."""
+    invalid_gradients_kept: int | None = None
+    """In the model after the step, where the simulator counts them."""
+
+    @property
+    def finders(self) -> list[int]:
+        """The checkers whose challenge has ended in a conviction in this step."""
+        return sorted({case.accuser for case in self.cases if case.by_checker and case.verdict == "guilty"})

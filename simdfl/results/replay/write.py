@@ -27,6 +27,7 @@ SCRIPTS = (
     "panel.js",
     "player.js",
     "curve.js",
+    "curve_names.js",
     "controls.js",
 )
 """In this order they are one script, which does nothing by itself."""

@@ -6,6 +6,7 @@ import json
 import re
 import shutil
 from collections.abc import Callable, Iterable
+from dataclasses import replace
 from itertools import pairwise
 from pathlib import Path
 from typing import Any
@@ -232,6 +233,37 @@ def test_the_chains_box_counts_the_guilty_that_it_cannot_name(chronicle: Chronic
         closed = Event("Closed", {"case": suspect, "finding": int(Finding.GUILTY)})
         calls.append((0, "vote", [accused, hearing, ban(suspect, "a wrong gradient", 0), closed]))
     assert re.findall(r"\d+", label("court", play(chronicle.terms, *calls)[0])) == ["4"]
+
+
+@pytest.mark.parametrize(("cases", "listed"), [(2, 2), (5, 5), (6, 4), (9, 4)])
+def test_several_verdicts_are_a_list_that_counts_what_it_leaves_out(chronicle: Chronicle, cases, listed) -> None:
+    """The first case stays open, and so comes last."""
+    calls = []
+    for suspect in range(1, cases + 1):
+        events = [Event("Accused", {"case": suspect, "kind": 1, "step": 3, "suspect": suspect, "accuser": 0})]
+        closed = Event("Closed", {"case": suspect, "finding": int(Finding.GUILTY)})
+        calls.append((0, "vote", events if suspect == 1 else [*events, ban(suspect, "wrong", 0), closed]))
+    _, *items = sentence("court", play(chronicle.terms, *calls)[0], chronicle.terms).split("\n")
+    suspects = [int(re.findall(r"\d+", item)[1]) for item in items[:listed]]
+    assert suspects == [*range(2, cases + 1), 1][:listed]
+    left_out = [int(count) for item in items[listed:] for count in re.findall(r"\d+", item)]
+    assert listed + sum(left_out) == cases
+
+
+@pytest.mark.parametrize(
+    ("checks", "function", "finding", "finders"),
+    [
+        (2, "accuse", Finding.GUILTY, [3]),
+        (2, "attest", Finding.GUILTY, []),
+        (2, "accuse", Finding.NOT_GUILTY, []),
+        (0, "accuse", Finding.GUILTY, []),
+    ],
+)
+def test_only_a_checker_that_was_right_has_found_a_cheat(chronicle, checks, function, finding, finders) -> None:
+    accused = Event("Accused", {"case": 1, "kind": 1, "step": 3, "suspect": 1, "accuser": 3})
+    closed = Event("Closed", {"case": 1, "finding": int(finding)})
+    [step] = play(replace(chronicle.terms, checks=checks), (3, function, [accused]), (2, "vote", [closed]))
+    assert step.finders == finders
 
 
 def test_who_comes_back_late_loses_its_seat_unpunished(chronicle: Chronicle) -> None:

@@ -134,6 +134,17 @@ def test_who_was_removed_takes_no_part_afterwards() -> None:
     assert "make 8 steps alone" in steps[0]["scenes"][0]["text"][1]
 
 
+def test_the_lines_have_the_invalid_gradients_of_each_run() -> None:
+    results = small_run()[1]
+    run, steps, _ = read(list(Recorded(small_tables(), "main", results["main"]).lines()))
+    kept = [row["invalid_gradients_kept"] for row in results["main"].steps]
+    assert max(kept) > 0
+    assert [step["invalid_gradients_kept"] for step in steps[1:-1]] == kept
+    others = dict(zip(run["others"], steps[1]["others_invalid_gradients_kept"]))
+    assert others == {"verified_honest": 0, "unverified_attacked": None, "unverified_honest_all_reduce": None}
+    assert not any("attack_success" in step for step in steps)
+
+
 def test_gradients_are_compared_with_their_median() -> None:
     rng = np.random.default_rng(1)
     rows = rng.normal(1.0, 0.5, (7, 500)).astype(np.float32)

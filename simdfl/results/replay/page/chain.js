@@ -4,8 +4,8 @@ const BLOCKS_SHOWN = 9; // with calls, or runs of empty ones
 
 function drawBlocks(strip, story, { scene }, show) {
   const cards = [];
-  let empty = 0;
-  for (let k = story.blocks.length - 1; k >= 0 && cards.length < BLOCKS_SHOWN; k -= 1) {
+  let empty = 0, k = story.blocks.length - 1;
+  for (; k >= 0 && cards.length < BLOCKS_SHOWN; k -= 1) {
     const block = story.blocks[k];
     if (block[0] > scene.last) continue;
     if (!block[2].length) {
@@ -17,6 +17,8 @@ function drawBlocks(strip, story, { scene }, show) {
     const isCurrent = scene.calls > 0 && block[0] >= scene.first;
     cards.push(cardOf(story, block, scene, isCurrent, show));
   }
+  const earlier = k + 1 + empty;
+  if (k >= 0) cards.push(make("span", { class: "gap" }, `${earlier} earlier`));
   strip.replaceChildren(...cards); // newest first; the strip runs from right to left
   strip.scrollLeft = 0;
 }

@@ -51,6 +51,7 @@ function controls(root, options = {}) {
     setPlaying(false);
     for (const name of ["place", "news", "phases", "tabs", "curve"]) does[name]?.replaceChildren();
     does.curve?.setAttribute("aria-label", "No run is shown");
+    does.curve?.removeAttribute("data-panels");
     if (does.slider) does.slider.value = does.slider.min;
   }
 
@@ -73,7 +74,7 @@ function controls(root, options = {}) {
   function drawLines() {
     if (does.curve && times.length) {
       stepAt = drawCurve(does.curve, players.map((player, index) =>
-        ({ story: player.story, moment: momentOf(index), title: players.length > 1 ? player.title() : options.name?.() ?? "this run" })));
+        ({ story: player.story, moment: momentOf(index), title: players.length > 1 ? player.title() : options.name?.() ?? "this run" })), look);
     }
   }
 

@@ -29,10 +29,11 @@ function tellPeer(story, peer, moment, look) {
 
 const sentence = (text) => text && `${capital(text)}.`;
 
-function taskText(peer, { step }) {
+function taskText(peer, moment) {
+  const { step } = moment, found = hasFound(peer, moment) ? ["has found a cheat as a checker"] : [];
   const whom = step.pairs.filter(([checker]) => checker === peer).map(([, target]) => `checks peer ${target}`);
   const by = step.pairs.filter(([, target]) => target === peer).map(([checker]) => `is checked by peer ${checker}`);
-  return [...whom, ...by].join(", and ");
+  return [...whom, ...by, ...found].join(", and ");
 }
 
 function sentText(peer, moment, look) {

@@ -14,16 +14,17 @@ function player(root, run, options = {}) {
   const svg = draw(make("div"), "svg", { role: "group", class: "scene", "aria-label": "Peers" });
   const at = (tag, name, attributes = {}) => make(tag, { class: name, ...attributes });
   const heading = at("h2", "title"), legend = at("p", "legend"), rows = at("div", "rows", { hidden: "" });
-  const name = at("h3", "phase"), text = at("p", "text"), why = at("p", "why"), cost = at("p", "cost");
+  const name = at("h3", "phase"), text = at("div", "text"), why = at("p", "why"), cost = at("p", "cost");
   const clock = at("p", "clock");
   const details = at("div", "details", { tabindex: -1, hidden: "" }), strip = at("div", "blocks");
   const hint = make("p", { class: "hint" }, "Press play, or click a peer to see what it does.");
+  const words = make("div", { class: "words" }, name, text, why, clock, cost, details, hint);
   heading.append(options.title ?? run.name);
   root.classList.add("player");
   root.replaceChildren(
     heading,
     make("div", { class: "stage" }, svg, rows, legend),
-    make("div", { class: "words" }, name, text, why, clock, cost, details, hint),
+    words,
     make("div", { class: "chain", role: "group", "aria-label": "Blocks so far" }, strip),
   );
   const stage = makeStage(svg, legend, story);
@@ -35,7 +36,7 @@ function player(root, run, options = {}) {
     [moment, look, part] = [next, now, begun];
     const manner = look.exact ? EXACT : PLAIN, { scene } = moment, phase = run.phases[scene.phase];
     name.textContent = phase.name[manner];
-    text.replaceChildren(...typeset(textOf(story, moment, manner)));
+    drawText(text, textOf(story, moment, manner));
     const isRollback = scene.phase === "update" && moment.step.rolled_back_to != null;
     why.textContent = isRollback ? "A gradient is checked only after it was used, and the cheater may have cheated before." : phase.why[manner];
     clock.textContent = clockOf(story, moment);
@@ -46,6 +47,7 @@ function player(root, run, options = {}) {
   }
 
   function redraw() {
+    if (details.hidden) fitWords(words);
     move = drawStage(stage, moment, chosen, look);
     move(part);
     svg.toggleAttribute("hidden", look.table);
@@ -133,6 +135,21 @@ function player(root, run, options = {}) {
   return self;
 }
 
+function drawText(element, text) {
+  // Whatever follows the first line is a list.
+  const [first, ...items] = text.split("\n");
+  element.replaceChildren(...typeset(first));
+  if (items.length) element.append(" ", make("ul", {}, ...items.map((item) => make("li", {}, ...typeset(item), " "))));
+}
+
+function fitWords(words) {
+  // Use smaller letters until the box holds all. What the smallest leave over can be scrolled to.
+  for (const scale of [1, 0.92, 0.84, 0.76, 0.68]) {
+    words.style.setProperty("--fit", scale);
+    if (words.scrollHeight <= words.clientHeight) return;
+  }
+}
+
 function textOf(story, moment, manner) {
   // How a run was broken off is known when its last scene is over.
   const isLast = story.end && moment === story.moments.at(-1) && moment.scene.phase !== "end";
@@ -166,6 +183,7 @@ function drawRows(root, story, moment, openPeer) {
     const whom = moment.step.pairs.filter(([checker]) => checker === peer).map(([, target]) => `peer ${target}`);
     const sent = sentBy(peer, moment);
     const state = { active: "yes", out: "is out", absent: "no" }[standing(story, peer, moment)];
+    if (hasFound(peer, moment)) whom.push("has found a cheat");
     const cells = [state, sent ? tellSent(sent) : "–", whom.join(", ") || "–"].map((cell) => make("td", {}, cell));
     return make("tr", {}, make("th", { scope: "row" }, button), ...cells);
   });

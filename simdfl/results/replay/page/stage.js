@@ -3,7 +3,9 @@
 
 const CROWD = 32; // from here on peers stand in two rings
 const DECIDED = 0.9; // of a phase's time, until it comes out how it ends
+const LONG_LINE = 20; // letters: what is longer takes two lines in the chain's box
 const LOUD = 3; // times as long as usual: such an arrow is told in figures
+const LENS = "M-7-2A5 5 0 1 0 3-2A5 5 0 1 0-7-2ZM2 2L7 7"; // marks a checker that has found a cheat
 
 const makeStage = (svg, legend, story) => ({ svg, legend, story, width: 0, height: 0 });
 
@@ -13,10 +15,10 @@ function fitStage(stage) {
   if (stage.width === wide / scale && stage.height === high / scale) return;
   const count = stage.story.run.peers.length, width = wide / scale, height = high / scale;
   const most = { x: width / 2 - 92, y: height / 2 - 60 };
-  const reach = { x: Math.min(most.x, 2.2 * most.y), y: Math.min(most.y, 1.2 * most.x) };
+  const reach = { x: Math.min(most.x, Math.max(2.2 * most.y, 230)), y: Math.min(most.y, 1.2 * most.x) };
   const centre = { x: width / 2, y: height / 2 }, places = seats(count, centre, reach);
   const size = Math.max(7, Math.min(20, 0.38 * distance(places[0], places[1 % count]) || 20));
-  const ledger = { width: Math.min(176, 1.15 * reach.x), height: Math.min(66, 0.5 * reach.y) };
+  const ledger = { width: Math.max(110, Math.min(176, 1.15 * reach.x)), height: Math.min(66, 0.5 * reach.y) };
   Object.assign(stage, { width, height, centre, reach, places, size, ledger });
   stage.svg.setAttribute("viewBox", `0 0 ${width} ${height}`);
 }
@@ -74,6 +76,7 @@ function drawPeer(stage, peer, moment, { chosen, look, isNext }) {
   if (chosen === peer) draw(group, "circle", { r: size + 6, class: "chosen" });
   if (task === "target") draw(group, "circle", { r: size + 5, class: "ring" });
   drawBody(group, size, task === "checker");
+  if (hasFound(peer, moment)) drawFinder(group, stage, places[peer], moment);
   if (state === "out") drawCross(group, size);
   draw(group, "text", { "font-size": Math.max(9, size * 0.95) }, peer);
   if (liesBy(story, peer, moment) && (state === "out" || look.lies)) drawFlag(group, stage, places[peer]);
@@ -84,13 +87,24 @@ function labelOf(story, peer, moment) {
   const state = { out: "out", absent: "takes no part" }[standing(story, peer, moment)];
   const task = { checker: "checks another", target: "is checked" }[taskOf(peer, moment)];
   const sent = sentBy(peer, moment);
-  return [`Peer ${peer}`, state ?? task, sent && `sent ${tellSent(sent)}`].filter(Boolean).join(", ");
+  const found = hasFound(peer, moment) && "has found a cheat as a checker";
+  return [`Peer ${peer}`, state ?? task, found, sent && `sent ${tellSent(sent)}`].filter(Boolean).join(", ");
 }
 
 function drawBody(group, size, isChecker) {
   const far = size * 1.24; // a diamond as large as the circle
   if (isChecker) draw(group, "path", { d: `M0-${far}L${far} 0L0 ${far}L-${far} 0Z`, class: "body" });
   else draw(group, "circle", { r: size, class: "body" });
+}
+
+function drawFinder(group, { size, centre }, place, { scene }) {
+  // A halo, and a lens on the inner side, next to where a liar's flag would be.
+  const finder = draw(group, "g", { class: `finder ${scene.phase === "court" ? "late" : ""}` });
+  const angle = Math.atan2(centre.y - place.y, centre.x - place.x) + 0.8, r = Math.max(6, size * 0.6);
+  const at = `translate(${1.3 * size * Math.cos(angle)} ${1.3 * size * Math.sin(angle)}) scale(${r / 12})`;
+  draw(finder, "circle", { r: size + 1, class: "halo" });
+  draw(finder, "circle", { r: 12, transform: at, class: "badge" });
+  draw(finder, "path", { d: LENS, transform: at, class: "lens" });
 }
 
 function drawCross(group, size) {
@@ -108,7 +122,7 @@ function drawFlag(group, { size, centre }, place) {
   draw(group, "text", { x: cx, y: cy, "font-size": r * 1.7, class: "flag-text" }, "!");
 }
 
-function drawSent({ svg, size, places, centre, reach }, peer, moment) {
+function drawSent({ svg, size, places, centre, reach, width }, peer, moment) {
   // An arrow outside the ring: up is with the others, down against them; the longer, the thicker and redder.
   const sent = sentBy(peer, moment);
   if (!sent || sent.includes(null)) return;
@@ -128,21 +142,33 @@ function drawSent({ svg, size, places, centre, reach }, peer, moment) {
   const isAtEdge = Math.abs(x - centre.x) > 0.6 * reach.x, beside = { x: (isRight ? 1 : -1) * (half + 3), y: 5 };
   const below = { x: isRight ? 5 - half : half - 5, y: half + 14 };
   const text = { ...(isAtEdge ? below : beside), "text-anchor": isRight ? "start" : "end", "font-size": 14 };
-  draw(group, "text", text, `${COUNTS.format(Math.round(length))} ×`);
+  keepWithin(draw(group, "text", text, `${COUNTS.format(Math.round(length))} ×`), 2 - at.x, width - 2 - at.x);
 }
 
 function drawCentre({ story: { run }, centre, ledger }, parent, { scene }, look) {
   // The chain, or the server that all must trust; other protocols have nothing in the middle.
   const isServer = run.pattern === "server";
   if (!run.place && !isServer && !run.has_store) return;
-  const written = scene.written[look.exact ? EXACT : PLAIN], { width, height } = ledger;
+  const written = scene.written[look.exact ? EXACT : PLAIN], { width } = ledger;
+  const lines = written.length > LONG_LINE ? halves(written) : [written].filter(Boolean);
+  const height = Math.max(ledger.height, 18 * lines.length + 24);
   const group = draw(parent, "g", { class: `ledger ${written || isServer ? "" : "idle"}` });
   draw(group, "rect", { x: centre.x - width / 2, y: centre.y - height / 2, width, height, rx: 8 });
   const where = { chain: "block", channel: "channel, block" }[run.place];
   const host = isServer ? "the server" : run.has_store && (run.place ? "store and chain" : "the store");
   const name = host || (look.exact ? `${where} ${scene.last}` : "the chain");
-  draw(group, "text", { x: centre.x, y: centre.y + (written ? -9 : 5), class: "number" }, name);
-  draw(group, "text", { x: centre.x, y: centre.y + 14, class: "written" }, written);
+  const pitch = Math.min(23, (height - 6) / (lines.length + 1));
+  [name, ...lines].forEach((line, k) => {
+    const y = centre.y + 5 + pitch * (k - lines.length / 2), kind = k ? "written" : "number";
+    fitText(draw(group, "text", { x: centre.x, y, class: kind }, line), width - 10);
+  });
+}
+
+function halves(text) {
+  // Break a text before its "and", or else at the space that is nearest to its middle.
+  const spaces = [...text.matchAll(text.includes(" and ") ? / and /g : / /g)].map(({ index }) => index);
+  const [at] = spaces.sort((a, b) => Math.abs(a - text.length / 2) - Math.abs(b - text.length / 2));
+  return at ? [text.slice(0, at), text.slice(at + 1)] : [text];
 }
 
 function drawLine(parent, a, b, kind) {

@@ -5,7 +5,7 @@ const SETUP = -1;
 const PLAIN = 0, EXACT = 1; // texts come in plain words, and in the paper's notation
 const STEP = {
   accuracy: null, others: [], roster: [], pairs: [], drawn: [], contributors: [], dealers: [], silent: [],
-  helpers: [], joined: [], cases: [], sent: [], removals: [], history: [],
+  helpers: [], joined: [], cases: [], sent: [], removals: [], history: [], finders: [],
 };
 
 const makeStory = (run) =>
@@ -67,8 +67,10 @@ function sentBy(peer, moment) {
   return found ? found.slice(1) : null;
 }
 
-function accuracyBy(story, moment, of = (step) => step.accuracy) {
-  // Points (step, accuracy) up to a moment.
+const hasFound = (peer, moment) => moment.step.finders.includes(peer) && hasPassed(moment, "court");
+
+function pointsBy(story, moment, of) {
+  // Points (step, value) up to a moment.
   return story.steps.filter((step) => of(step) != null && isOver(step.number, "update", moment))
     .map((step) => [step.number, of(step)]);
 }

@@ -48,6 +48,24 @@ function sizeOf(element) {
   return width && height ? { width, height } : { width: 640, height: 400 };
 }
 
+function fitText(element, room, least = 10) {
+  // Keep an SVG's text within a width: first by smaller letters, then by a cut, which is marked.
+  const whole = element.textContent, length = element.getComputedTextLength();
+  if (length <= room) return element;
+  const size = parseFloat(getComputedStyle(element).fontSize);
+  element.style.fontSize = `${Math.max(least, Math.floor((size * room) / length))}px`;
+  for (let kept = whole.length - 1; kept > 0 && element.getComputedTextLength() > room; kept -= 1) {
+    element.textContent = `${whole.slice(0, kept)}…`;
+  }
+  return element;
+}
+
+function keepWithin(element, from, to) {
+  // Move an SVG's text sideways until it stands between two places.
+  const { x, width } = element.getBBox(), shift = Math.max(0, from - x) - Math.max(0, x + width - to);
+  if (width && shift) element.setAttribute("x", Number(element.getAttribute("x")) + shift);
+}
+
 const distance = (a, b) => Math.hypot(a.x - b.x, a.y - b.y);
 
 function followTheme() {

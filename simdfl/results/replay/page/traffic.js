@@ -136,8 +136,11 @@ function drawLegend({ legend, story }, moment, flights, look) {
     add("what it sent: up agrees with the others", ...arrow);
   }
   if (moment.step.pairs.length) {
-    add(look.exact ? "validates" : "checks", { d: "M0-8L8 0L0 8L-8 0Z", class: "look" });
+    add("validator", { d: "M0-8L8 0L0 8L-8 0Z", class: "look" });
     add(look.exact ? "is validated" : "is checked", { d: SHAPES.gradient, class: "ring", transform: "scale(1.4)" });
+  }
+  if (moment.step.finders.some((peer) => hasFound(peer, moment))) {
+    add("checker that found a cheat", { d: LENS, class: "lens" });
   }
   const gone = removalsBy(story, moment)
     .filter(({ step, phase }) => step < moment.step.number || phase !== scene.phase);

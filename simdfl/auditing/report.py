@@ -262,7 +262,20 @@ def as_text(outcome: Outcome) -> str:
         lines += warnings_of(record["limits"])
     if outcome.is_derived and not outcome.request.head:
         lines.append(ONLY_A_COPY + (MAY_LACK_VERDICTS if outcome.request.level < 2 else ""))
+    if outcome.is_derived and not wrong:
+        lines += ["", _closing(outcome, record)]
     return "\n".join(lines) + "\n"
+
+
+def _closing(outcome: Outcome, record: Mapping[str, Any]) -> str:
+    """Return the verdict of an audit that has found nothing, and what it means."""
+    verdict = verdict_in_words(record)
+    subject = "the record" if outcome.has_given_head else "this copy of the record"
+    if verdict == "clean":
+        meaning = f"every gradient in the model was recomputed from {subject}, and is valid"
+    else:
+        meaning = f"no check of {subject} has failed, but only --level 2 shows whether all gradients are valid"
+    return f"{verdict.upper()}: {meaning}."
 
 
 def _opening(outcome: Outcome, record: Mapping[str, Any]) -> list[str]:

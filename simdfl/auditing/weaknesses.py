@@ -56,6 +56,31 @@ WARNINGS = {
     "channel": "between two anchors, only a majority of the peers vouches for the sidechain's transactions",
 }
 """The printed text of each weakness. It is not signed, and may be reworded."""
+CHOSEN_OUTPUTS = "Beacon outputs select the batches and validators, so these may not have been random."
+KNOWN_OUTPUTS = "Whoever knows an output early also knows the batches, and which gradients will be validated."
+ONLY_RECOMPUTING = "Only an audit that recomputes the gradients (--level 2) shows whether they are valid."
+EXPLANATIONS = {
+    "commit_reveal": CHOSEN_OUTPUTS,
+    "randao": CHOSEN_OUTPUTS,
+    "ideal": CHOSEN_OUTPUTS,
+    "toy group": KNOWN_OUTPUTS,
+    "threshold": KNOWN_OUTPUTS,
+    "validators": ONLY_RECOMPUTING,
+    "tolerance": "A gradient that passed is therefore near the correct one, and need not equal it.",
+    "private": "A correct gradient of poisoned samples is valid, and can implant a backdoor.",
+    "clipping": ONLY_RECOMPUTING,
+    "deposits": f"Peers thus had little reason to be honest. {ONLY_RECOMPUTING}",
+    "planted": "Canaries are the deliberate errors that test validators, and count as valid.",
+    "contribution": "That concerns who was paid, and not the weights.",
+    "data": "An audit shows that the weights follow from these data, even if the data are poisoned.",
+    "steps": "The weights are those of an unfinished training.",
+    "unused": (
+        "That is usual where peers are late or banned. It puts nothing invalid into the model, which has only "
+        "missed those batches."
+    ),
+    "channel": "A Byzantine majority could have left out or reordered them.",
+}
+"""What each weakness means for a reader who wants to rely on the model."""
 
 
 def limits_of(outcome: Outcome) -> list[str]:
@@ -98,4 +123,5 @@ def _least_deposit(outcome: Outcome) -> int:
 def warnings_of(limits: Iterable[str]) -> list[str]:
     """Return a line for the terminal for each of a report's or a certificate's `limits`."""
     names = {signed: name for name, signed in LIMITS.items()}
-    return [f"Warning: {WARNINGS[names[limit]]}." for limit in limits]
+    weaknesses = [names[limit] for limit in limits]
+    return [f"Warning: {WARNINGS[name]}. {EXPLANATIONS[name]}" for name in weaknesses]

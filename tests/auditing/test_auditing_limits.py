@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from simdfl.auditing.report import as_record, premises
+from simdfl.auditing.report import as_record, as_text, premises
 from simdfl.auditing.weaknesses import LIMITS, WARNINGS, limits_of, warnings_of
 from tests.support.audited_run import audit, build_run, publish, run_once
 
@@ -72,3 +72,15 @@ def test_the_report_warns_of_tolerant_arithmetic_and_of_private_data(
     """Under either setting, validators can miss an attack."""
     assert LIMITS[limit] in limits_of(audit(publish(tmp_path / "weak", run_once(setting))))
     assert LIMITS[limit] not in limits_of(audit(publish(tmp_path / "usual", run_once())))
+
+
+def test_every_warning_is_explained() -> None:
+    for name, line in zip(LIMITS, warnings_of(LIMITS.values()), strict=True):
+        assert line.partition(WARNINGS[name])[2].strip(". ")
+
+
+@pytest.mark.parametrize(("level", "verdict"), [(0, "CONSISTENT"), (2, "CLEAN")])
+def test_an_audit_that_finds_nothing_begins_and_ends_with_its_verdict(level, verdict, tmp_path: Path) -> None:
+    first, *_, last = as_text(audit(publish(tmp_path / "run", run_once()), level)).splitlines()
+    assert first.startswith(verdict)
+    assert last.startswith(verdict)

@@ -63,7 +63,7 @@ def simulate(
         returns True the run stops, with the outcome ``stopped``. What it raises, such as Optuna's
         ``TrialPruned``, is passed on.
     twin : bool, optional
-        Whether to run the unverified twin afterwards, for ``run.overhead``. Unless given, it runs if the protocol
+        Whether to run the twin afterwards, for ``run.overhead``. Unless given, it runs if the protocol
         verifies and the job is not large, but not with ``baselines=False`` or `on_evaluation`.
     cores : int, optional
         How many cores the run and its baselines share; all available ones unless given. No result depends on it.

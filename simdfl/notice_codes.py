@@ -206,8 +206,8 @@ _LIVE = {
 _SWEEPS = {
     "costs_estimated": "Work and bytes until the target are estimated, as an earlier release stored the run.",
     "cut_labels": "Some labels of a figure do not fit on its page.",
-    "twin_incomplete": "Overhead is not measured, as the unverified twin did not complete.",
-    "twin_timed_out": "The unverified twin mostly waited for timeouts, so the ratios of times mislead.",
+    "twin_incomplete": "Overhead is not measured, as the twin did not complete.",
+    "twin_timed_out": "The twin mostly waited for timeouts, so the ratios of times mislead.",
 }
 
 BY_SUBJECT: dict[str, dict[str, str]] = {

@@ -66,7 +66,7 @@ def add_run(commands: Any) -> None:
     parser.add_argument(
         "--twin",
         action=argparse.BooleanOptionalAction,
-        help="run the unverified twin, to measure overhead (default: for small jobs that verify)",
+        help="run the twin, to measure overhead (default: for small jobs that verify)",
     )
     parser.add_argument(
         "--show",

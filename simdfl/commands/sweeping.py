@@ -41,7 +41,7 @@ def add_sweep(commands: Any) -> None:
     parser.add_argument(
         "--twin",
         action=argparse.BooleanOptionalAction,
-        help="run unverified twins, to measure overhead (default: the sweep's key unverified_twin)",
+        help="run twins, to measure overhead (default: the sweep's key unverified_twin)",
     )
     parser.add_argument("--json-schema", action="store_true", help="print the sweeps' JSON Schema and stop")
 

@@ -44,7 +44,7 @@ def plan_sentences(plan: Plan, done: Mapping[str, Done], workers: int | None) ->
     left = len(keys) - len(keys & set(done))
     sentences = [f"{plan.sweep.name}: {len(keys)} runs, {len(keys) - left} of them done."]
     if extra := plan.twins.extra:
-        sentences.append(f"Unverified twins, to measure overhead: {len(extra)} more; --no-twin leaves them out.")
+        sentences.append(f"Twins, to measure overhead: {len(extra)} more; --no-twin leaves them out.")
     if plan.refused:
         first = f"The first: {on_one_line(plan.refused[0].reason)}"
         sentences.append(f"{len(plan.refused)} of {plan.n_points} points cannot run, and are marked. {first}.")

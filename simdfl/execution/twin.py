@@ -1,4 +1,4 @@
-"""Running the unverified twin of a scenario, after the scenario itself: it never costs the user a result."""
+"""Running the twin of a scenario, after the scenario itself: it never costs the user a result."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 LONG_S = 60.0
 """After runs of this much real time, the user is told of the twin and may interrupt it."""
 ANNOUNCEMENT = (
-    "simdfl: note: The unverified twin runs now, to measure overhead, and can take as long again. Ctrl-C skips "
+    "simdfl: note: The twin runs now, to measure overhead, and can take as long again. Ctrl-C skips "
     "it and keeps the results; --no-twin, or twin=False, leaves it out."
 )
 

@@ -48,7 +48,7 @@ class Run(TablesByName):
         The values in effect by their keys, defaults and derived ones included, such as ``protocol.rule.params.f``
         and ``contracts.reveal_s``. Empty for a folder that does not record them.
     overhead : dict
-        Ratios to the unverified twin, such as ``time_to_target_ratio`` and ``bytes_ratio``; None where a target
+        Ratios to the twin, such as ``time_to_target_ratio`` and ``bytes_ratio``; None where a target
         is unreached. Empty if no twin was run.
     baselines : dict of str to Run
         The runs that the scenario is compared with.

@@ -1,4 +1,4 @@
-"""The unverified twin of a scenario: the same training on the same network and seed, by plain all-reduce.
+"""The twin of a scenario: the same training on the same network and seed, by plain all-reduce.
 
 Overhead is a ratio to it. It has no attackers, as it would not survive them, but it keeps the faults of honest
 peers, which belong to the conditions.

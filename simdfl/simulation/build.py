@@ -261,7 +261,7 @@ def _make_training(scenario: Scenario, byzantine: frozenset[int], rng: Rng) -> t
         engine.sizes = nominal_sizes(
             model, engine.records_a_round, section.nominal_parameters, section.nominal_flops
         )
-    engine.charges_portable &= traits.is_checked  # so the unverified twin learns the same, at the ordinary cost
+    engine.charges_portable &= traits.is_checked  # so the twin learns the same, at the ordinary cost
     differing = engine.test_devices(rng.stream("self-test"))
     kind, rate = section.optimiser, learning_rate(scenario)
     devices_differ = scenario.protocol.arithmetic.name == "tolerant" and not own_states

@@ -24,7 +24,7 @@ def test_summary_and_plot_show_the_undone_steps():
     last = int(run.steps.dropna(subset="rolled_back_to")["step"].max())
     assert f"{last + 1} of the 12" in rollback_sentence(run._tables)
     [shade] = run.plot("accuracy").patches
-    assert (shade.get_x(), shade.get_width()) == (0, last)
+    assert (shade.get_x(), shade.get_width()) == (0, last + 1)
 
 
 def test_a_rollback_of_one_seed_puts_no_spike_into_the_mean_curve():

@@ -5,7 +5,7 @@
 * ``columns``: all of them by name
 * ``measures``, ``key_labels``: headings and scales of those columns, and of varied keys
 * ``run_metrics``: one run's figures as a row of a sweep
-* ``overhead``, ``run_overhead``: targets and all ratios to the unverified twin; what a single run keeps and says
+* ``overhead``, ``run_overhead``: targets and all ratios to the twin; what a single run keeps and says
   of them
 * ``intervals``: confidence intervals and tests over seeds
 

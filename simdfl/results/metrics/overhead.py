@@ -1,4 +1,4 @@
-"""Overhead as ratios to the unverified twin: until a target is reached, and per step.
+"""Overhead as ratios to the twin: until a target is reached, and per step.
 
 A run has reached a target from the moment after which no evaluation misses it, so a model that an attack ruins
 later has not. Between two evaluations, that moment is interpolated linearly. Work and bytes are those
@@ -162,7 +162,7 @@ def why_times_mislead(row: Mapping[str, Any]) -> str:
     if (row.get("twin_timeout_share") or 0.0) <= MOSTLY:
         return ""
     return (
-        "The unverified twin mostly waits out contracts.reveal_s for absent peers, so a ratio to its time is no "
+        "The twin mostly waits out contracts.reveal_s for absent peers, so a ratio to its time is no "
         "overhead of verification; measure that without the absence."
     )
 

@@ -77,12 +77,14 @@ def open_run(folder: Path) -> RunTables:
 
 
 def find_beside(run: Recorded, folder: Path, beside: str) -> Recorded:
-    """Return the baseline with this name, or else the run in this folder."""
+    """Return the baseline with this name, the run in this folder, or for ``twin`` the baseline that is one."""
     baselines = run.tables.runs[1:]
     if beside in baselines:
         return Recorded(run.tables, beside, folder)
     if Path(beside).is_dir():
         return Recorded(open_run(Path(beside)), "", Path(beside))
+    if beside == "twin" and (twin := run.tables.overhead.get("twin")) in baselines:
+        return Recorded(run.tables, str(twin), folder)
     raise unknown_name("--beside", beside, baselines)
 
 

@@ -6,7 +6,8 @@ import numpy as np
 import pandas as pd
 from matplotlib.axes import Axes
 
-from simdfl.results.report.drawing import Picture, canvas, label, line_look
+from simdfl.results.report.drawing import Picture, canvas, label
+from simdfl.results.report.step_curves import run_look
 from simdfl.results.storage.tables import RunTables
 from simdfl.results.text.model_sheets import tested_on
 from simdfl.results.text.twin_words import run_label
@@ -27,7 +28,7 @@ def breakdown_picture(tables: RunTables) -> Picture | None:
     if not panels:
         return None
     figure, axes = canvas(len(panels))
-    told = [draw(one, rows, tables.runs) for one, (draw, rows) in zip(axes, panels)]
+    told = [draw(one, rows, tables) for one, (draw, rows) in zip(axes, panels)]
     lines = {str(line.get_label()): line for one in axes for line in one.lines}
     names = [run_label(tables, run) for run in lines]
     figure.legend(lines.values(), names, loc="outside lower center", ncols=4, fontsize=9)
@@ -37,11 +38,11 @@ def breakdown_picture(tables: RunTables) -> Picture | None:
     return Picture("breakdown", title, caption, " ".join(told), figure, data)
 
 
-def _draw_peers(axes: Axes, peers: pd.DataFrame, runs: list[str]) -> str:
+def _draw_peers(axes: Axes, peers: pd.DataFrame, tables: RunTables) -> str:
     for run, rows in peers.groupby("run", sort=False):
         ranked = np.sort(100.0 * rows["accuracy"].to_numpy(dtype=float))
         ranks = np.linspace(0, len(ranked) - 1, min(len(ranked), MOST_POINTS)).round().astype(int)
-        look, every = line_look(runs.index(str(run))), 1 + len(ranks) // 60
+        look, every = run_look(tables, str(run)), 1 + len(ranks) // 60
         axes.plot(100.0 * (ranks + 0.5) / len(ranked), ranked[ranks], label=run, markevery=every, **look)
     axes.axvspan(0.0, 10.0, color="#e4e4e8", zorder=0)
     axes.set_xlim(0.0, 100.0)
@@ -49,13 +50,14 @@ def _draw_peers(axes: Axes, peers: pd.DataFrame, runs: list[str]) -> str:
     return f"Peers' accuracies range from {_range(peers['accuracy'])}."
 
 
-def _draw_classes(axes: Axes, classes: pd.DataFrame, runs: list[str]) -> str:
+def _draw_classes(axes: Axes, classes: pd.DataFrame, tables: RunTables) -> str:
+    runs = tables.runs
     least = classes.groupby("name", sort=False)["recall"].min()
     names = least.index[least.rank(method="first") <= MOST_CLASSES]
     for run, rows in classes.groupby("run", sort=False):
         index, recall = runs.index(str(run)), rows.groupby("name")["recall"].min().reindex(names)
         places = np.arange(len(names)) + 0.6 * ((index + 0.5) / len(runs) - 0.5)
-        look = line_look(index)
+        look = run_look(tables, str(run))
         axes.plot(places, 100.0 * recall, look["marker"], color=look["color"], label=run)
     texts = [str(name)[:NAME_LENGTH] for name in names]
     axes.set_xticks(range(len(names)), texts, rotation=90 if len(texts) * max(map(len, texts)) > 36 else 0)

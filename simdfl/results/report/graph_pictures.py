@@ -16,11 +16,14 @@ from matplotlib.lines import Line2D
 from simdfl.results.report.drawing import BLUE, RED, Picture, canvas
 from simdfl.results.storage.tables import RunTables
 from simdfl.results.text.bottleneck import bottleneck_sentence
+from simdfl.results.text.run_sentences import routing_sentence
 from simdfl.units import format_bytes
 
 MOST_LABELS = 64
 MOST_HOSTS = 10_000
 SPRING_ROUNDS = 200
+LARGE, SMALL = (6.2, 9.0), (3.2, 6.0)
+"""Height and width in inches of a graph that carries gradients, and of one that does not."""
 WIDEST = 7.0
 """Points of the line that has carried most."""
 
@@ -44,7 +47,7 @@ def topology_picture(tables: RunTables) -> Picture | None:
     if links.empty:
         return None
     places = _layout(links, len(peers))
-    figure, [axes] = canvas(1, height=6.2)
+    figure, [axes] = canvas(1, *_size(tables))
     _draw_links(axes, links, places)
     _draw_peers(axes, peers, places)
     axes.set_axis_off()
@@ -59,11 +62,21 @@ def topology_picture(tables: RunTables) -> Picture | None:
         "topology",
         "Topology",
         f"Run {run}, every peer as it stands at the end. Dark lines are short links, light lines long ones; "
-        f"a cross marks a banned peer.",
+        f"a cross marks a banned peer.{routing_sentence(tables)}",
         f"Graph of {len(peers)} peers and {len(links)} links: {counts}.",
         figure,
         links[["peer", "neighbour", "latency_s"]],
     )
+
+
+def _size(tables: RunTables) -> tuple[float, float]:
+    is_direct = tables.settings(tables.main).get("network.routing") not in (None, "overlay")
+    return SMALL if is_direct and tables.traits(tables.main).pattern == "all" else LARGE
+
+
+def _scale(axes: Axes) -> float:
+    """Return the factor on the area of a peer's mark, which shrinks with its figure."""
+    return float(axes.figure.bbox.height / axes.figure.dpi / LARGE[0])
 
 
 def _layout(links: pd.DataFrame, count: int) -> np.ndarray:
@@ -94,7 +107,7 @@ def _draw_links(axes: Axes, links: pd.DataFrame, places: np.ndarray) -> None:
 
 
 def _draw_peers(axes: Axes, peers: pd.DataFrame, places: np.ndarray) -> None:
-    size = 260.0 if len(peers) <= MOST_LABELS else 30.0
+    size = _scale(axes) * (260.0 if len(peers) <= MOST_LABELS else 30.0)
     fates = peers["standing"].map(FATES).fillna("")
     for look, (name, marker, fill, edge) in LOOKS.items():
         rows = peers[(peers["byzantine"] == look[0]) & (fates == look[1])]
@@ -132,9 +145,9 @@ def links_picture(tables: RunTables) -> Picture | None:
     highest = pd.concat([hosts, edges])["percent"].max()
     colours = ScalarMappable(Normalize(0.0, highest if highest > 0 else 100.0), "plasma_r")
     colours.set_cmap(colours.get_cmap().with_extremes(bad="0.75"))
-    figure, [axes] = canvas(1, height=6.2)
+    figure, [axes] = canvas(1, *_size(tables))
     _draw_loads(axes, edges, hosts, places, colours, count)
-    figure.colorbar(colours, ax=axes, label="utilisation over the run, busier direction, %", shrink=0.7)
+    figure.colorbar(colours, ax=axes, label="utilisation over the run,\nbusier direction, %", shrink=0.7)
     widest = f" The widest carried {format_bytes(edges['bytes'].max())}." if len(edges) else ""
     return Picture(
         "links",
@@ -157,7 +170,8 @@ def _draw_loads(
     on_edges, on_hosts = (colours.to_rgba(rows["percent"].to_numpy(dtype=float)) for rows in (edges, hosts))
     axes.add_collection(LineCollection(list(lines), colors=on_edges, linewidths=list(widths), zorder=1))
     x, y = places[: len(hosts)].T
-    axes.scatter(x, y, s=380 if is_small else 30, c=on_hosts, edgecolors="black", linewidths=0.8, zorder=2)
+    size = _scale(axes) * (380 if is_small else 30)
+    axes.scatter(x, y, s=size, c=on_hosts, edgecolors="black", linewidths=0.8, zorder=2)
     for host in range(len(hosts)) if is_small else ():
         name, ink = "S" if host == server else str(host), "black" if on_hosts[host, 1] > 0.4 else "white"
         axes.text(x[host], y[host], name, ha="center", va="center", fontsize=8, color=ink, weight="bold")

@@ -15,24 +15,20 @@ from simdfl.results.report.drawing import (
     BLUE,
     PALETTE,
     RED,
-    TIME_AXIS,
     Picture,
     canvas,
     cap_loss,
-    falls_within,
     label,
     legend,
-    line_look,
-    mark_attack,
     number_powers,
     stack,
-    step_start_s,
 )
 from simdfl.results.report.graph_pictures import links_picture, topology_picture
 from simdfl.results.report.leakage_picture import leakage_picture
 from simdfl.results.report.partition_picture import partition_picture
+from simdfl.results.report.step_curves import draw_steps, run_look
 from simdfl.results.storage.tables import RunTables, each
-from simdfl.results.text.model_sheets import is_regression, score, score_name
+from simdfl.results.text.model_sheets import score, score_name
 from simdfl.results.text.twin_words import run_label
 from simdfl.units import format_bytes
 
@@ -54,78 +50,6 @@ REMOVAL_LOOKS = {
     (False, "unseated"): ("honest, ejected", "o", BLUE),
     (False, "fined"): ("honest, fined", "^", BLUE),
 }
-
-
-STEP_FIGURES = {
-    "accuracy": ("Accuracy on the test set", "accuracy, %", 100.0),
-    "loss": ("Loss on the test set", "mean cross-entropy, nats", 1.0),
-    "attack_success": ("Attack success", "attack success rate, %", 100.0),
-    "accuracy_worst": ("Accuracy of the worst honest peer", "accuracy, %", 100.0),
-    "removed": ("Removed peers so far", "peers", 1.0),
-}
-"""Columns of ``steps`` with a title, a unit and its factor; the others are drawn as they are."""
-REGRESSION_FIGURES = STEP_FIGURES | {
-    "accuracy": ("R² on the test set", "R²", 1.0),
-    "loss": ("Loss on the test set", "mean loss", 1.0),
-    "accuracy_worst": ("R² of the worst honest peer", "R²", 1.0),
-}
-
-
-def draw_steps(axes: Axes, tables: RunTables, column: str, over_time: bool = False) -> None:
-    """Draw a column of ``steps`` over the steps or simulated time, a line for each run that has it."""
-    figures = REGRESSION_FIGURES if is_regression(tables) else STEP_FIGURES
-    title, unit, factor = figures.get(column, (column, column, 1.0))
-    starts = {}
-    evaluated = tables.frames["steps"].dropna(subset=[column])["step"]
-    is_stairs = any(falls_within(_attack_step(tables, run), evaluated) for run in tables.runs)
-    for index, run in enumerate(tables.runs):
-        steps, look = tables.of(run, "steps"), _run_look(index)
-        look["drawstyle"] = "steps-post" if is_stairs else "default"
-        rows = steps.dropna(subset=[column])
-        if len(rows):
-            look["markevery"] = max(1, len(rows) // 12)
-            axes.plot(rows["finished_s" if over_time else "step"], factor * rows[column], label=run, **look)
-            start = _attack_step(tables, run)
-            if start <= steps["step"].max():
-                ends_s = steps.set_index("step")["finished_s"]
-                starts[look["color"]] = step_start_s(ends_s, start) if over_time else start
-    _shade_undone(axes, tables, over_time)
-    mark_attack(axes, starts)
-    label(axes, title, TIME_AXIS if over_time else "step", unit)
-    if not over_time:
-        axes.xaxis.set_major_locator(MaxNLocator("auto", integer=True, steps=[1, 2, 5, 10]))
-    if factor == 100.0:
-        axes.set_ylim(0.0, 100.0)
-    elif unit == "R²" and tables.frames["steps"][column].min() < -1.0:  # a ruined run would flatten the others
-        axes.set_yscale("symlog", linthresh=1.0, linscale=3.0)
-        axes.set_ylim(top=1.0)
-    elif tables.frames["steps"][column].dtype.kind == "i":
-        axes.yaxis.set_major_locator(MaxNLocator(integer=True))
-
-
-def _shade_undone(axes: Axes, tables: RunTables, over_time: bool) -> None:
-    """Shade the steps of the main run that rollbacks have undone."""
-    rows = tables.rows(tables.main, "steps")
-    lasts = {row["rolled_back_to"]: row["step"] for row in rows if row.get("rolled_back_to") is not None}
-    ends_s = {row["step"]: row["finished_s"] for row in rows}
-    for number, (first, last) in enumerate(lasts.items()):
-        span = (ends_s.get(first - 1, 0.0), ends_s[last]) if over_time else (first, last)
-        axes.axvspan(*span, color=BLUE, alpha=0.12, linewidth=0, label=None if number else "undone steps")
-
-
-def _run_look(index: int) -> dict[str, Any]:
-    """Return the look of a run's line; the main run lies on top of its baselines."""
-    return line_look(index) | ({} if index else {"zorder": 2.4})
-
-
-def _attack_step(tables: RunTables, run: str) -> float:
-    """Return the first step in which a peer attacks; infinite if none does."""
-    setting = tables.about(run)["setting"]
-    byzantine = {row["peer"] for row in tables.rows(run, "peers") if row["byzantine"]}
-    starts = [attack["start_step"] for attack in setting["attacks"] if attack["peers"]]
-    return float(
-        min(starts + [turn["step"] for turn in setting["turns"] if turn["peer"] in byzantine], default=np.inf)
-    )
 
 
 def learning_picture(tables: RunTables) -> Picture:
@@ -328,13 +252,13 @@ def latency_picture(tables: RunTables) -> Picture:
     links = tables.of(tables.main, "topology")
     figure, (*left, right) = canvas(2 if len(links) else 1)
     for axes in left:
-        _ecdf(axes, 1e3 * links["latency_s"].to_numpy(dtype=float), tables.main, 0)
+        _ecdf(axes, 1e3 * links["latency_s"].to_numpy(dtype=float), tables, tables.main)
         label(axes, "Overlay links", "one-way latency without jitter, ms", "share of links, %")
     frames = []
-    for index, run in enumerate(tables.runs):
+    for run in tables.runs:
         steps = tables.of(run, "steps")
         duration_s = steps["finished_s"].diff().dropna()
-        _ecdf(right, duration_s.to_numpy(), run, index)
+        _ecdf(right, duration_s.to_numpy(), tables, run)
         frames.append(pd.DataFrame({"of": f"step of {run}", "seconds": duration_s}))
     label(right, "Steps", "time between the ends of successive steps, s", "share of steps, %")
     right.set_xlim(0.0, 1.05 * right.get_xlim()[1])  # equal steps would spread their rounding errors over it
@@ -352,12 +276,12 @@ def latency_picture(tables: RunTables) -> Picture:
     )
 
 
-def _ecdf(axes: Axes, values: np.ndarray, name: str, index: int) -> None:
+def _ecdf(axes: Axes, values: np.ndarray, tables: RunTables, run: str) -> None:
     ordered = np.sort(values)
     if len(ordered):
-        look = _run_look(index) | {"marker": None}
+        look = run_look(tables, run) | {"marker": None}
         shares = 100.0 * np.arange(1, len(ordered) + 1) / len(ordered)
-        axes.step(np.append(ordered[:1], ordered), np.append(0.0, shares), where="post", label=name, **look)
+        axes.step(np.append(ordered[:1], ordered), np.append(0.0, shares), where="post", label=run, **look)
 
 
 def _shown(peers: pd.DataFrame) -> tuple[pd.DataFrame, str]:

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import os
-from dataclasses import replace
 from pathlib import Path
 
 from simdfl.errors import UserError, WrongPlace
 from simdfl.results.metrics.run_overhead import until_target_sentence
 from simdfl.results.notices import sweep_notes
+from simdfl.results.report.answer_pictures import answer_pictures
 from simdfl.results.report.data_section import data_section
 from simdfl.results.report.drawing import Picture, report_style
 from simdfl.results.report.run_pictures import run_pictures
@@ -18,8 +18,9 @@ from simdfl.results.storage.tables import PLANNED_RUNS, RunTables, SweepTables
 from simdfl.results.sweeps.conditions import condition_cells
 from simdfl.results.sweeps.estimates import has_values, twin_of
 from simdfl.results.sweeps.sweep_setup import setup_sentences, setup_sheets
-from simdfl.results.text.headline import finding
+from simdfl.results.text.answers import answers
 from simdfl.results.text.html import render
+from simdfl.results.text.next_steps import is_published
 from simdfl.results.text.opening_costs import opening_costs
 from simdfl.results.text.rollback import rollback_sentence
 from simdfl.results.text.run_sentences import (
@@ -33,14 +34,20 @@ from simdfl.results.text.run_sentences import (
 from simdfl.results.text.run_sheets import all_sheets
 from simdfl.results.text.sweep_findings import findings
 from simdfl.results.text.sweep_sheets import break_sheets, cost_sheets, report_sheets
-from simdfl.results.text.twin_words import in_one_word, run_label, twin_definition
+from simdfl.results.text.twin_words import twin_definition
 from simdfl.results.text.worst_cases import worst_sheets
 from simdfl.scenario.sweeps.sweep_file import FACTOR, VARIANTS
 from simdfl.support.folders import write_whole
 
-TEMPLATE = "report.html.j2"
 SAID_FIRST = (removal_sentence, rollback_sentence, overhead_sentence, attack_sentence)
-"""What the findings and the table of costs have said."""
+"""What the answers and the table of costs have said."""
+ILLUSTRATIONS = {
+    "clean": ("clean",),
+    "quality": ("quality",),
+    "cost": ("costs",),
+    "losses": ("earnings", "removals", "weights"),
+}
+"""For each answer, the pictures that can illustrate it. The first that the run has does."""
 
 
 def write_report(folder: Path, page: Path) -> str:
@@ -71,8 +78,8 @@ def write_report(folder: Path, page: Path) -> str:
                 pictures = sweep_pictures(tables)
                 text = render_sweep(tables, pictures)
             else:
-                pictures = run_pictures(tables)
-                text = render_run(tables, pictures)
+                pictures = [*answer_pictures(tables), *run_pictures(tables)]
+                text = render_run(tables, pictures, is_published(folder))
         try:
             _write(page, text, pictures)
         except OSError as error:
@@ -96,25 +103,28 @@ def _check_place(page: Path) -> None:
             raise UserError(f"{folder}: is a link, and figures would go where it leads; delete it")
 
 
-def render_run(tables: RunTables, pictures: list[Picture]) -> str:
+def render_run(tables: RunTables, pictures: list[Picture], can_be_audited: bool = False) -> str:
     """Return the page of a run as HTML, every figure embedded."""
-    labels = {run: run_label(tables, run) for run in tables.runs}
-    costs = opening_costs(tables)
-    topics = {"Notices": [in_one_word(notice) for notice in tables.notices], **by_topic(tables, but=SAID_FIRST)}
+    topics = by_topic(tables, but=SAID_FIRST)
     if until_target := until_target_sentence(tables.overhead, tables.figures(tables.main)):
         topics.setdefault("Time and money", []).insert(0, until_target)
+    unused = {picture.name: picture for picture in pictures}
+    illustrated = []
+    for answer in answers(tables, can_be_audited):
+        fitting = [name for name in ILLUSTRATIONS[answer.name] if name in unused]
+        illustrated.append((answer, unused.pop(fitting[0]) if fitting else None))
     return render(
-        TEMPLATE,
+        "run_report.html.j2",
         name=tables.title,
         about=headline(tables),
         warning=threat_model_sentence(tables),
         setup=list(filter(None, [twin_definition(tables)])),
-        findings=list(filter(None, [finding(tables, labels), rollback_sentence(tables)])),
-        costs=replace(costs, note=in_one_word(costs.note)),
+        answers=illustrated,
+        notices=tables.notices,
         topics=topics,
-        pictures=pictures,
+        pictures=list(unused.values()),
         data=data_section(tables),
-        sheets=all_sheets(tables),
+        sheets=[opening_costs(tables), *all_sheets(tables)],
     )
 
 
@@ -125,15 +135,13 @@ def render_sweep(tables: SweepTables, pictures: list[Picture]) -> str:
     if twin_of(tables.runs) is None and has_values(tables.runs, "step_ratio"):
         about += ". The twin is the same training without verification or attackers"
     return render(
-        TEMPLATE,
+        "sweep_report.html.j2",
         name=tables.name,
         about=about,
         warning=_unfinished(tables),
         setup=setup_sentences(tables),
         findings=findings(tables),
-        costs=None,
-        data=None,
-        topics={"Notices": [note.removeprefix("Note: ") for note in sweep_notes(tables.runs)]},
+        notices=[note.removeprefix("Note: ") for note in sweep_notes(tables.runs)],
         pictures=pictures,
         sheets=[
             *break_sheets(condition_cells(tables)),

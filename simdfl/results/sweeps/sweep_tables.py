@@ -167,7 +167,7 @@ def _run_row(plan: Plan, index: int, results: Mapping[str, Row]) -> Row:
     if row.get("costs_counted") == 0:
         row["notices"].append(Notice(ESTIMATED, "costs_estimated"))
     if twin is not None and twin["outcome"] != "completed" and not plan.sweep.twins and twin is not result:
-        lacking = f"Overhead is not measured, as the unverified twin {twin['outcome']}: {twin['reason']}."
+        lacking = f"Overhead is not measured, as the twin {twin['outcome']}: {twin['reason']}."
         row["notices"].append(Notice(lacking, "twin_incomplete"))
     return {key: "" if value is None and key in TEXTS else value for key, value in row.items()}
 

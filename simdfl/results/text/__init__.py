@@ -2,6 +2,7 @@
 
 * ``first_screen``, ``sweep_screen``, ``next_steps``: the short summaries of the commands, and what to type next
 * ``headline``: a run's finding and cost, at the top of summary and report
+* ``answers``, ``cleanness``: the four answers with which a run's report opens; whether its model is clean
 * ``summary``: the full summary, from ``run_sentences``, ``bottleneck`` and ``privacy``
 * ``run_sheets``, ``model_sheets``, ``sweep_sheets``: the shown tables of a run, of its model, and of a sweep
 * ``data_sheet``: the table of a run's data

@@ -19,7 +19,7 @@ from simdfl.results.storage.tables import RunTables
 from simdfl.results.text.bottleneck import exchange_sentence
 from simdfl.results.text.headline import cost, finding
 from simdfl.results.text.model_sheets import metrics_sheet, samples_sheet, score_name
-from simdfl.results.text.next_steps import after_run, print_next_steps
+from simdfl.results.text.next_steps import after_run, is_published, print_next_steps
 from simdfl.results.text.privacy import privacy_sentence
 from simdfl.results.text.rollback import rollback_sentence
 from simdfl.results.text.run_sentences import (
@@ -30,12 +30,14 @@ from simdfl.results.text.run_sentences import (
 )
 from simdfl.results.text.run_sheets import outcome_sheet
 from simdfl.results.text.summary import has_room, print_paragraph, print_sheet, print_summary
+from simdfl.results.text.twin_words import run_label
 from simdfl.support.formatting import NONE, format_duration
 
 LINES = 30
 COLUMNS = 80
 FEWEST_ROWS = 4
 """A table is cut to this many rows before any notice is."""
+WHY_AUDIT = "Only the simulator knows which gradients are valid; an audit lets anyone check."
 OPTIONAL = ("aggregator", "routing", "attack", "protocol", "Byzantine removed", "step time")
 """Columns in the order in which they get room; those that tell runs apart come first."""
 
@@ -112,13 +114,25 @@ def print_run(console: Console, tables: RunTables, folder: Path, details: bool =
         opening=[f"{tables.title}: {what_ran(tables)}", finding(tables)],
         sheet=_runs_sheet(console, tables),
         extras=[extra for make in (metrics_sheet, samples_sheet, _worst_step) if (extra := make(tables))],
-        closing=[rollback_sentence(tables), cost(tables), exchange_sentence(tables), *_guarantees(tables)],
+        closing=[
+            rollback_sentence(tables),
+            _why_audit(tables, folder),
+            cost(tables),
+            exchange_sentence(tables),
+            *_guarantees(tables),
+        ],
         notices=[*ended, *tables.notices],
         footer=[f"Trace digest {tables.about(tables.main)['trace_digest']}"],
         rest="The full summary is in summary.txt; --details prints it.",
         folder=folder,
         commands=commands,
     ).show(console)
+
+
+def _why_audit(tables: RunTables, folder: Path) -> str:
+    """Return what the suggested audit adds, if the summary has found no invalid gradient."""
+    is_clean = tables.figures(tables.main).get("invalid_gradients_kept") == 0
+    return WHY_AUDIT if is_clean and is_published(folder) else ""
 
 
 def _worst_step(tables: RunTables) -> str:
@@ -142,7 +156,7 @@ def _runs_sheet(console: Console, tables: RunTables) -> Sheet:
     rows = []
     for run, row in zip(tables.runs, sheet.rows):
         step_s, outcome = tables.figures(run)["step_s"], tables.about(run)["outcome"].partition(":")[0]
-        rows.append((*row, NONE if step_s is None else f"{step_s:,.2f} s", outcome))
+        rows.append((run_label(tables, run), *row[1:], NONE if step_s is None else f"{step_s:,.2f} s", outcome))
     headings, numeric = (*sheet.headings, "step time", "outcome"), (*sheet.numeric, True, False)
     sheet = replace(sheet, headings=headings, rows=rows, numeric=numeric)
     columns = list(zip(headings, zip(*rows)))[1:]

@@ -19,8 +19,9 @@ from simdfl.results.reasons import readable
 from simdfl.results.storage.tables import RunTables
 from simdfl.results.text.acts import idle_attacks, idle_sentence, is_attack_absent
 from simdfl.results.text.attack_cost import attack_cost, attack_free_run, has_fair_twin, target_reached
+from simdfl.results.text.cleanness import clean_sentence
 from simdfl.results.text.model_sheets import is_regression, score
-from simdfl.results.text.rollback import invalid_gradients_sentence
+from simdfl.results.text.twin_words import run_label
 from simdfl.support.formatting import format_duration, listed, number, percent
 from simdfl.units import ETHER, format_bytes
 
@@ -30,15 +31,20 @@ SMALL_JOB = f"Gradients take under {percent(NEGLIGIBLE, 0)} of a step here; open
 
 def finding(tables: RunTables, names: Mapping[str, str] | None = None) -> str:
     """Return what the main run has learned beside its baselines, and who was removed; `names` renames these."""
-    compared = [make(tables, names or {}) for make in (_learned, _attack_success)]
     said = [
         idle_sentence(tables),
-        *compared,
-        invalid_gradients_sentence(tables),
-        _removed(tables),
-        _absent(tables),
+        quality(tables, names),
+        clean_sentence(tables),
+        removed_sentence(tables),
+        absent_sentence(tables),
     ]
     return " ".join(filter(None, said))
+
+
+def quality(tables: RunTables, names: Mapping[str, str] | None = None) -> str:
+    """Return the main run's score and any attack's success, beside those of its baselines."""
+    names = names or {run: run_label(tables, run) for run in tables.runs}
+    return " ".join(filter(None, [_learned(tables, names), _attack_success(tables, names)]))
 
 
 def _learned(tables: RunTables, names: Mapping[str, str]) -> str:
@@ -94,7 +100,8 @@ def _attack_success(tables: RunTables, names: Mapping[str, str]) -> str:
     return f"The attack succeeds on {percent(success)} of its targets{contrast}."
 
 
-def _removed(tables: RunTables) -> str:
+def removed_sentence(tables: RunTables) -> str:
+    """Return how many peers of either side were removed; nothing if the protocol removes nobody."""
     removals = [row for row in tables.rows(tables.main, "removals") if row["kind"] != "fined"]
     if not removals and not tables.traits(tables.main).can_remove:
         return ""
@@ -108,14 +115,15 @@ def _removed(tables: RunTables) -> str:
     if len(byzantine) == 1:
         who = "The attacker was" if caught else "The attacker was not"
     elif caught == len(byzantine):
-        who = f"All {caught} attackers were"
+        who = "Both attackers were" if caught == 2 else f"All {caught} attackers were"
     else:
         who = f"{caught or 'None'} of the {len(byzantine)} attackers {'were' if caught > 1 else 'was'}"
     how = "" if not slashed else " and slashed" if len(slashed) == caught else f", and {len(slashed)} slashed"
     return f"{who} removed{how}; {honest}"
 
 
-def _absent(tables: RunTables) -> str:
+def absent_sentence(tables: RunTables) -> str:
+    """Return how many honest peers were offline or suspended; nothing if none was."""
     honest = [row for row in tables.rows(tables.main, "peers") if not row["byzantine"]]
     counts = {
         what: sum(bool(row.get(column)) for row in honest)
@@ -169,7 +177,7 @@ def _spending(tables: RunTables) -> str:
         return ""
     if why_times_mislead(overhead):
         time = None
-    slower = "" if time is None else f", {number(time)} times as long as in the unverified twin"
+    slower = "" if time is None else f", {number(time)} times as long as in the twin"
     more_bytes = "" if traffic is None else f" ({number(traffic)} times the twin's)"
     more_work = "" if work is None or has_negligible_gradients(figures) else f" ({number(work)} times)"
     who = "honest peer" if "honest_bytes" in figures else "peer"

@@ -6,6 +6,7 @@ from functools import cache
 from typing import TYPE_CHECKING, Any
 
 from simdfl import __version__
+from simdfl.results.text.plain_text import with_units
 
 if TYPE_CHECKING:
     import jinja2
@@ -15,13 +16,15 @@ if TYPE_CHECKING:
 def _environment() -> jinja2.Environment:
     import jinja2  # no run needs it
 
-    return jinja2.Environment(
+    environment = jinja2.Environment(
         loader=jinja2.PackageLoader("simdfl.results", "templates"),
         autoescape=True,
         undefined=jinja2.StrictUndefined,
         trim_blocks=True,
         lstrip_blocks=True,
     )
+    environment.filters["with_units"] = with_units
+    return environment
 
 
 def render(template: str, **values: Any) -> str:

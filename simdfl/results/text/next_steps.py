@@ -44,13 +44,23 @@ def after_run(folder: Path, tables: RunTables) -> list[str]:
     commands = [f"simdfl report {place}"]
     if about["setting"]["peers"] <= MAX_PEERS:
         commands.append(f"simdfl replay {place}")
-    if (folder / "manifest.json").exists():  # only a run that was published for auditors has one
-        level = " --level 2" if _anybody_can_recompute(tables) else ""
-        commands.append(f"simdfl audit {place}{level} --head {about['head']}")
+    if is_published(folder):
+        commands.append(audit_command(place, tables))
     return commands
 
 
-def _anybody_can_recompute(tables: RunTables) -> bool:
+def is_published(folder: Path) -> bool:
+    """Return whether a run's folder has the record that an audit needs."""
+    return (folder / "manifest.json").exists()
+
+
+def audit_command(place: str, tables: RunTables) -> str:
+    """Return the fullest audit that anybody can make of the run at `place`."""
+    level = " --level 2" if anybody_can_recompute(tables) else ""
+    return f"simdfl audit {place}{level} --head {tables.about(tables.main)['head']}"
+
+
+def anybody_can_recompute(tables: RunTables) -> bool:
     """Return whether level 2 works on any machine, without the user's own code, files or private data."""
     settings = tables.settings(tables.main)
     names = [str(name) for key, name in settings.items() if key.startswith("learning.") and key.endswith(".name")]

@@ -1,4 +1,4 @@
-"""The small table of costs on a report's first screen: each cost once, beside the twin's."""
+"""A report's table of costs: each cost once, beside the twin's."""
 
 from __future__ import annotations
 
@@ -30,7 +30,9 @@ def opening_costs(tables: RunTables) -> Sheet:
     rows = [row for row in every if row[1] != NONE]
     headings = ("cost", tables.main, str(calm), "twin", f"{tables.main} against twin")
     empty = {heading for heading, *cells in zip(headings, *rows) if set(cells) <= {NONE}}
-    return Sheet("costs", "Costs", headings, rows, (False, True, True, True, True), _note(tables)).without(empty)
+    return Sheet(
+        "costs", "Costs at a glance", headings, rows, (False, True, True, True, True), _note(tables)
+    ).without(empty)
 
 
 def _shown(value: float | None, text: Callable[[float], str]) -> str:

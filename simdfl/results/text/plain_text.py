@@ -111,3 +111,8 @@ def _paragraph(lines: list[str], indent: str, width: int) -> Iterator[str]:
     ):
         is_item = item[:2] in ("* ", "- ")
         yield from wrapped(re.sub(r"::$", ":", item), width, indent, indent + (INDENT if is_item else ""))
+
+
+def with_units(text: str) -> str:
+    """Return a text in which no line can break between a number and its unit."""
+    return re.sub(r"(?<=\d) (?=%|(?:m?s|h|[kMGT]?B|ETH)\b)", "\N{NO-BREAK SPACE}", text)

@@ -1,4 +1,4 @@
-"""The sentences on the invalid gradients that remain in the model, and on what rollbacks have undone."""
+"""The sentence on what rollbacks have undone, and on what they have not."""
 
 from __future__ import annotations
 
@@ -8,14 +8,6 @@ TOO_LATE = {
     "final": "; the last invalid gradients were not undone, and simdfl export --settled gives earlier weights.",
     "settled": "; invalid gradients were already in the settled weights: {cure}.",
 }
-
-
-def invalid_gradients_sentence(tables: RunTables) -> str:
-    """Return how many invalid gradients the main run's model has; nothing if it has none, or nobody counted."""
-    kept = tables.figures(tables.main).get("invalid_gradients_kept")
-    if not kept:
-        return ""
-    return f"The model is not clean: it has {kept:,} invalid {'gradient' if kept == 1 else 'gradients'}."
 
 
 def rollback_sentence(tables: RunTables) -> str:

@@ -86,7 +86,7 @@ def setting_sentence(tables: RunTables) -> str:
         if overlay["links"] and not traits.is_star
         else f"The clients are linked to the {'store' if traits.only_store else 'server'} only."
     )
-    sentence += _routing(tables)
+    sentence += routing_sentence(tables)
     if traits.uses("protocol.rule"):
         sentence += f" Aggregation uses {', then '.join(_aggregators(tables))}."
     if not tables.rows(tables.main, "calls"):
@@ -95,8 +95,8 @@ def setting_sentence(tables: RunTables) -> str:
     return f"{sentence} Their chain is {setting['chain']}{beacon}."
 
 
-def _routing(tables: RunTables) -> str:
-    """Return what the links carry, where every peer sends to every other."""
+def routing_sentence(tables: RunTables) -> str:
+    """Return, after a space, what the links carry where every peer sends to every other."""
     routing = tables.settings(tables.main).get("network.routing")
     traits = tables.traits(tables.main)
     if routing is None or traits.pattern != "all":

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import io
-import re
 import shutil
 from collections.abc import Callable
 from dataclasses import replace
@@ -19,7 +18,7 @@ from simdfl.results.sheet import Sheet
 from simdfl.results.storage.tables import RunTables
 from simdfl.results.text.headline import finding
 from simdfl.results.text.html import render
-from simdfl.results.text.plain_text import wrapped
+from simdfl.results.text.plain_text import with_units, wrapped
 from simdfl.results.text.run_sentences import headline, leading, sentences
 from simdfl.results.text.run_sheets import summary_sheets
 
@@ -49,8 +48,7 @@ def print_summary(console: Console, tables: RunTables) -> None:
 
 def print_paragraph(console: Console, text: str) -> None:
     """Print a text as it is written, without markup or emoji codes, and keep numbers with their units."""
-    joined = re.sub(r"(?<=\d) (?=%|(?:m?s|h|[kMGT]?B|ETH)\b)", "\N{NO-BREAK SPACE}", text)
-    console.print(Text("\n".join(wrapped(joined, console.width))))
+    console.print(Text("\n".join(wrapped(with_units(text), console.width))))
 
 
 def _hashes(tables: RunTables) -> list[str]:

@@ -1,4 +1,4 @@
-"""A report calls the twin by that one word, also where it is a baseline with a name of its own."""
+"""Summaries and reports call the twin by that one word, also where it is a baseline with a name of its own."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ WORD = "twin"
 
 
 def run_label(tables: RunTables, run: str) -> str:
-    """Return what a report's findings and legends call a run."""
+    """Return what findings and legends call a run."""
     is_twin = run != tables.main and run == tables.overhead.get("twin")
     return WORD if is_twin and WORD not in tables.runs else run
 
@@ -19,8 +19,3 @@ def twin_definition(tables: RunTables) -> str:
         return ""
     baseline = f"; tables list it as the baseline {name}" if name in tables.runs and name != WORD else ""
     return f"The twin is the same training without verification or attackers{baseline}."
-
-
-def in_one_word(text: str) -> str:
-    """Return a sentence of the terminal's summary for a page that has defined the twin."""
-    return text.replace("he unverified twin", "he twin")

@@ -86,7 +86,7 @@ class RefusedPoint:
 
 @dataclass(frozen=True)
 class Twins:
-    """The unverified twins of a sweep. They have no rows in its tables, and no part in its digest.
+    """The twins of a sweep. They have no rows in its tables, and no part in its digest.
 
     Parameters
     ----------

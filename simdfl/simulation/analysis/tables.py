@@ -295,7 +295,7 @@ def time_split(world: World, steps: list[Row], step_s: float) -> dict[str, float
     """Return where a step's time goes, and the work behind it, in simulated seconds a step.
 
     Computing, sending, the chain and waiting add up to the step's time. Overhead is the difference of each to
-    that of the unverified twin on the same seed.
+    that of the twin on the same seed.
 
     Parameters
     ----------

@@ -1,6 +1,6 @@
 """What assurance costs for models of 10^9 to 10^12 parameters: all that ``docs/results/cost.md`` says in numbers.
 
-Every point is a verified run and its unverified twin: the same training, network and seed. A round of the first
+Every point is a verified run and its twin: the same training, network and seed. A round of the first
 takes longer, and that is the price of assurance in time. The sweep ``overhead`` measures it until a target.
 """
 

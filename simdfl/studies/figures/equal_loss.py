@@ -1,4 +1,4 @@
-"""Time to equal loss of verified rounds, as a ratio to the unverified twin, which keeps AdamW's moments.
+"""Time to equal loss of verified rounds, as a ratio to the twin, which keeps AdamW's moments.
 
 The job is ``open_model`` without attackers, cut to eight peers with one validator and to a context of 16. Each
 method gets its best learning rate out of one grid. Times are simulated, and include the job's set-up.

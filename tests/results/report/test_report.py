@@ -28,13 +28,14 @@ from simdfl.results.report.run_pictures import (
 from simdfl.results.report.sweep_pictures import bands_picture, facets_picture
 from simdfl.results.storage.folder_reader import read_folder
 from simdfl.results.storage.tables import RunTables, SweepTables
-from simdfl.results.text.headline import finding
-from simdfl.results.text.rollback import rollback_sentence
 from simdfl.results.text.run_sheets import all_sheets
 from simdfl.results.text.sweep_sheets import points_sheet
 from tests.results.recorded_run import small_run, small_tables, write_small
 
+ANSWERS = {"clean": "clean", "quality": "quality", "cost": "costs", "losses": "earnings"}
+"""The picture of each answer."""
 PICTURES = (
+    *ANSWERS.values(),
     "learning",
     "breakdown",
     "overhead",
@@ -47,6 +48,7 @@ PICTURES = (
     "latency",
 )
 SHEETS = (
+    "costs",
     "breakdown",
     "outcome",
     "cost",
@@ -140,30 +142,33 @@ def test_every_peer_of_the_overlay_is_drawn_and_named() -> None:
     assert "honest" in texts
 
 
-def test_every_section_is_there(page: ET.Element) -> None:
-    first, *sections = [section.attrib["id"] for section in page.findall(f".//{HTML}section")]
-    assert first == "findings"
+def test_all_but_the_answers_and_notices_is_folded_away(page: ET.Element) -> None:
+    folds = page.findall(f".//{HTML}details")
+    assert not any("open" in fold.attrib for fold in folds)
+    sections = {fold.find(f"{HTML}section").attrib["id"] for fold in folds}
     topics = {name for name in sections if name.startswith("topic-")}
     assert {"topic-set-up", "topic-guarantees"} <= topics
-    assert set(sections) - topics == {f"figure-{name}" for name in PICTURES[1:]} | {
-        f"table-{name}" for name in (*SHEETS, "data")
-    }
-    links = {link.attrib["href"] for link in page.findall(f".//{HTML}a")}
-    assert links == {f"#{section}" for section in sections}
+    figures = {f"figure-{name}" for name in PICTURES if name not in ANSWERS.values()}
+    assert sections - topics == figures | {f"table-{name}" for name in (*SHEETS, "data")}
 
 
-def test_the_page_opens_with_finding_cost_and_chart(page: ET.Element) -> None:
-    first = page.find(f".//{HTML}section")
-    assert [item.text for item in first.iter(f"{HTML}li")] == [
-        finding(small_tables()),
-        rollback_sentence(small_tables()),
-    ]
-    assert first.find(f".//*[@id='figure-learning']//{HTML}img") is not None
+def test_the_page_opens_with_four_answers_and_their_pictures(page: ET.Element) -> None:
+    in_sight = page.findall(f".//{HTML}main/{HTML}section")
+    assert [section.attrib["id"] for section in in_sight[:4]] == [f"answer-{name}" for name in ANSWERS]
+    assert [section.attrib["id"] for section in in_sight[4:]] == ["topic-notices"] * bool(small_tables().notices)
+    for section, picture in zip(in_sight, ANSWERS.values()):
+        assert section.find(f".//*[@id='figure-{picture}']//{HTML}img") is not None
+
+
+def test_the_page_says_how_to_audit_its_folder(page: ET.Element, folder: Path) -> None:
+    command = page.find(f".//*[@id='answer-clean']//{HTML}code").text.split()
+    assert command[:3] == ["simdfl", "audit", "FOLDER"]
+    assert command[-1] == read_folder(folder).about("main")["head"]
 
 
 def test_tables_name_their_columns_and_rows(page: ET.Element) -> None:
     tables = page.findall(f".//{HTML}table")
-    assert len(tables) == len(SHEETS) + 2  # and those of the data and of the costs on the first screen
+    assert len(tables) == len(SHEETS) + 1  # and that of the data
     for table in tables:
         headings = table.findall(f"{HTML}thead/{HTML}tr/{HTML}th")
         assert {heading.attrib["scope"] for heading in headings} == {"col"}

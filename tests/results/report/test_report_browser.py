@@ -26,7 +26,7 @@ def test_no_console_error_and_no_request_beside_the_page(page: Path, tmp_path: P
     ended, asked = visit(page, tmp_path)
     assert asked == ["/"]
     assert "CONSOLE" not in ended.stderr
-    assert ended.stdout.count("<section") == 27
+    assert ended.stdout.count("<section") == page.read_text(encoding="utf-8").count("<section") > 20
 
 
 def test_a_request_would_be_noticed(page: Path, tmp_path: Path) -> None:
@@ -52,17 +52,19 @@ def test_all_figures_are_drawn(page: Path, tmp_path: Path) -> None:
 @pytest.mark.parametrize("theme", [0, 1])
 @pytest.mark.parametrize("window", ["1366,768", "390,844"])
 def test_nobody_is_shut_out(page: Path, tmp_path: Path, window: str, theme: int) -> None:
-    assert complaints(page, tmp_path, window, theme) == []
+    script = "document.querySelectorAll('details').forEach((fold) => { fold.open = true; }); await look()"
+    assert complaints(page, tmp_path, window, theme, script) == []
 
 
-def test_a_laptop_shows_the_first_chart_and_all_accounts(page: Path, tmp_path: Path) -> None:
+def test_two_screens_have_the_four_answers_and_a_link_opens_a_fold(page: Path, tmp_path: Path) -> None:
     script = """
-    const chart = document.querySelector("#findings img"), box = document.querySelector("#table-accounts div");
     await new Promise((loaded) => addEventListener("load", loaded));
-    if (chart.getBoundingClientRect().bottom > 768) found.push("the chart is cut");
+    const last = document.querySelector("#answer-losses"), box = document.querySelector("#table-accounts div");
+    if (last.getBoundingClientRect().bottom + scrollY > 2 * 768) found.push("the answers need a third screen");
+    if (!box.closest("details").open) found.push("the link has not opened the accounts");
     if (box.scrollWidth > box.clientWidth) found.push("the accounts are cut")
     """
-    assert complaints(page, tmp_path, "1366,768", 1, script) == []
+    assert complaints(page, tmp_path, "1366,768", 1, script, "#table-accounts") == []
 
 
 def test_it_prints(page: Path, tmp_path: Path) -> None:

@@ -1,16 +1,22 @@
-"""A run's report opens with the answer, the picture and one table of costs, and says each of these once."""
+"""A run's report has one table of costs, shows its notices, and has one word for the twin."""
 
+import io
 import re
+from dataclasses import replace
 from html import unescape
 
 import pytest
+from rich.console import Console
 
+from simdfl.results.replay.source import Recorded
+from simdfl.results.replay.write import find_beside
 from simdfl.results.report.run_pictures import learning_picture
 from simdfl.results.report.write import render_run
+from simdfl.results.text.first_screen import WHY_AUDIT, print_run
 from simdfl.results.text.opening_costs import opening_costs
 from simdfl.support.formatting import format_duration
 from simdfl.units import format_bytes
-from tests.results.recorded_run import small_tables
+from tests.results.recorded_run import small_tables, write_small
 
 TWIN = "unverified_honest_all_reduce"
 
@@ -35,20 +41,13 @@ def test_the_costs_are_those_of_the_runs(tables):
         assert cells["an honest peer sends in a step"][heading] == format_bytes(sent[run].mean())
 
 
-def test_no_sentence_repeats_a_cost_and_the_rest_stands_under_headings(tables):
-    page = render_run(tables, [])
-    opening = page[page.index("<header>") : page.index("<nav")]
-    assert opening.count("<table") == 1
-    assert "<p>" not in opening.partition('id="findings"')[2]
-    prose = words(" ".join(re.findall(r"<(?:p|li)>.*?</(?:p|li)>", page)))
-    sheet = opening_costs(tables)
-    for cost in (
-        sheet.rows[0][-1].removesuffix(" more"),
-        sheet.rows[1][-1].removesuffix(" ×"),
-        sheet.rows[-1][1],
-    ):
-        assert cost not in prose
-    assert all(str(notice) in words(page) for notice in tables.notices)
+def test_notices_are_not_folded_away(tables):
+    about = tables.about("main")
+    about = about | {"figures": about["figures"] | {"notices": ["a <b>remark"]}}
+    page = render_run(
+        replace(tables, provenance=tables.provenance | {"runs": {"main": about}, "overhead": {}}), []
+    )
+    assert "a <b>remark" in words(page.partition("<details")[0])
 
 
 @pytest.mark.extended
@@ -59,3 +58,27 @@ def test_text_and_legend_say_twin_and_the_first_mention_explains_it(tables):
     assert TWIN not in names
     text = words(render_run(tables, []).partition("<body>")[2])
     assert text.index("twin") == text.index("twin is the same training")
+
+
+def test_the_summary_and_the_replay_know_the_twin_by_that_name(tables, tmp_path):
+    screen = io.StringIO()
+    print_run(Console(file=screen, width=120), tables, tmp_path)
+    assert TWIN not in screen.getvalue()
+    assert any(line.startswith("twin ") for line in screen.getvalue().splitlines())
+    folder = write_small(tmp_path / "run")
+    assert find_beside(Recorded(tables, "", folder), folder, "twin").run == TWIN
+
+
+@pytest.mark.parametrize(
+    ("kept", "has_record", "is_said"), [(0, True, True), (0, False, False), (1, True, False)]
+)
+def test_the_summary_says_why_to_audit_a_clean_model(kept, has_record, is_said, tmp_path):
+    tables = small_tables().alone("verified_honest")
+    about = tables.about(tables.main)
+    about = about | {"figures": about["figures"] | {"invalid_gradients_kept": kept}}
+    tables = replace(tables, provenance=tables.provenance | {"runs": {tables.main: about}})
+    if has_record:
+        (tmp_path / "manifest.json").touch()
+    screen = io.StringIO()
+    print_run(Console(file=screen, width=120), tables, tmp_path)
+    assert (WHY_AUDIT in screen.getvalue()) == is_said

@@ -1,0 +1,143 @@
+"""The four questions with which a run's report opens, each with its answer."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from simdfl.results.metrics.overhead import moves_bytes, step_costs, why_times_mislead
+from simdfl.results.metrics.run_overhead import rounded_fees, twin_step_s
+from simdfl.results.storage.tables import RunTables, short_name
+from simdfl.results.text.acts import idle_sentence
+from simdfl.results.text.cleanness import clean_sentence, is_attacked, is_ruined, reservation
+from simdfl.results.text.headline import absent_sentence, quality, removed_sentence
+from simdfl.results.text.next_steps import anybody_can_recompute, audit_command
+from simdfl.results.text.opening_costs import opening_costs
+from simdfl.results.text.rollback import rollback_sentence
+from simdfl.support.formatting import format_duration
+from simdfl.units import ETHER, format_bytes
+
+CLEAN, HARMED = "clean", "harmed"
+OWN_KNOWLEDGE = "Which gradients are invalid is the simulator's knowledge, which no peer has."
+FULL_AUDIT = "A stranger can recompute every gradient from the run's folder, given the real chain's head:"
+PARTIAL_AUDIT = (
+    "A stranger can check the run's record, given the real chain's head. With the same code, data and "
+    "arithmetic, --level 2 also recomputes every gradient:"
+)
+NO_RECORD = "This folder has no record for an audit."
+
+
+@dataclass(frozen=True)
+class Answer:
+    """A question and its answer. `remark` and `command` are small print; `tone` is CLEAN, HARMED or empty."""
+
+    name: str
+    question: str
+    sentence: str
+    remark: str = ""
+    command: str = ""
+    tone: str = ""
+
+
+def answers(tables: RunTables, can_be_audited: bool) -> list[Answer]:
+    """Return whether the model is clean, how good it is, what it cost, and what the attackers lost."""
+    return [_clean(tables, can_be_audited), _quality(tables), _cost(tables), _losses(tables)]
+
+
+def _joined(*sentences: str) -> str:
+    return " ".join(filter(None, sentences))
+
+
+def _clean(tables: RunTables, can_be_audited: bool) -> Answer:
+    counted = clean_sentence(tables)
+    if not can_be_audited:
+        how, command = NO_RECORD, ""
+    else:
+        how = FULL_AUDIT if anybody_can_recompute(tables) else PARTIAL_AUDIT
+        command = audit_command("FOLDER", tables)
+    remark = _joined(rollback_sentence(tables), OWN_KNOWLEDGE if counted else "", how)
+    sentence = counted or _uncounted(tables)
+    return Answer("clean", "Is the model clean?", sentence, remark, command, _tone(tables))
+
+
+def _uncounted(tables: RunTables) -> str:
+    """Return what is known of a model whose invalid gradients the simulator has not counted."""
+    if tables.figures(tables.main).get("harm_remains"):
+        return "The model is not clean: a peer has failed a validation, and its gradients were not undone."
+    if not is_attacked(tables):
+        return "No peer has attacked it."
+    protocol = short_name(tables.about(tables.main)["protocol"])
+    if tables.traits(tables.main).has_stakes:
+        return "That is not known: peers have attacked, and this run has not counted invalid gradients."
+    return f"That is not known: peers have attacked, and {protocol} keeps no proof that updates are valid."
+
+
+def _tone(tables: RunTables) -> str:
+    figures = tables.figures(tables.main)
+    kept = figures.get("invalid_gradients_kept")
+    if kept or figures.get("harm_remains") or is_ruined(tables):
+        return HARMED
+    return CLEAN if kept == 0 and not reservation(tables) else ""
+
+
+def _quality(tables: RunTables) -> Answer:
+    tone = HARMED if is_ruined(tables) else ""
+    return Answer("quality", "How good is it?", quality(tables), idle_sentence(tables), tone=tone)
+
+
+def twin_costs(tables: RunTables) -> tuple[float | None, float | None]:
+    """Return the time of the twin's step and a peer's bytes in it; None where no fair comparison is known."""
+    figures, overhead = tables.figures(tables.main), tables.overhead
+    if not overhead.get("step_ratio"):
+        return None, None
+    twin_s = None if why_times_mislead(overhead) else twin_step_s(overhead, figures)
+    _, _, sent = step_costs(figures)
+    ratio = overhead.get("bytes_ratio")
+    return twin_s, sent / ratio if sent and ratio else None
+
+
+def _cost(tables: RunTables) -> Answer:
+    figures = tables.figures(tables.main)
+    step_s, _, sent = step_costs(figures)
+    twin_s, twin_sent = twin_costs(tables)
+    parts = []
+    if step_s is None:
+        parts.append(f"The run lasts {format_duration(figures['simulated_s'])}, too briefly to time a step")
+    else:
+        twin = "" if twin_s is None else f" (the twin's: {format_duration(twin_s)})"
+        parts.append(f"A step takes {format_duration(step_s)}{twin}")
+    if sent is not None:
+        twin = "" if twin_sent is None else f" (in the twin: {format_bytes(twin_sent)})"
+        who = "an honest peer" if "honest_bytes" in figures else "a peer"
+        parts.append(f"{who} {moves_bytes(figures)} {format_bytes(sent)} per step{twin}")
+    if fees_wei := int(figures["fees_wei"] or 0):
+        parts.append(f"the whole run pays {rounded_fees(fees_wei / ETHER)} in fees")
+    if len(parts) > 1:
+        parts[-1] = f"and {parts[-1]}"
+    return Answer("cost", "What did it cost?", f"{', '.join(parts)}.", opening_costs(tables).note)
+
+
+def _losses(tables: RunTables) -> Answer:
+    removed = removed_sentence(tables)
+    if not tables.figures(tables.main)["byzantine"]:
+        sentence, remark = "This run has no attackers.", removed
+    elif money := _money(tables):
+        sentence, remark = money, removed
+    elif removed:
+        sentence, remark = removed, ""
+    else:
+        protocol = short_name(tables.about(tables.main)["protocol"])
+        sentence, remark = f"They lost nothing: {protocol} takes no stakes and removes nobody.", ""
+    return Answer("losses", "What did the attackers lose?", sentence, _joined(remark, absent_sentence(tables)))
+
+
+def _money(tables: RunTables) -> str:
+    """Return what the Byzantine peers have lost or gained together; nothing if no account says so."""
+    accounts = [row for row in tables.rows(tables.main, "accounts") if row["where"] == "chain"]
+    nets_wei = [row["net_wei"] for row in accounts if row["byzantine"]]
+    if not nets_wei or None in nets_wei:
+        return ""
+    net_wei = sum(map(int, nets_wei))
+    amount = rounded_fees(abs(net_wei) / ETHER)
+    who = "The attacker" if len(nets_wei) == 1 else f"Together, the {len(nets_wei)} attackers"
+    result = f"lost {amount}" if net_wei < 0 else f"lost nothing, and gained {amount}"
+    return f"{who} {result}, counting stakes, rewards and fees."

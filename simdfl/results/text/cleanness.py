@@ -1,0 +1,47 @@
+"""Whether a run's model is clean, that is, has no invalid gradient, and what that does not rule out."""
+
+from __future__ import annotations
+
+from simdfl.results.storage.tables import RunTables
+from simdfl.results.text.acts import is_attack_absent
+from simdfl.results.text.run_sentences import threat_model_sentence
+
+RUINED = ("exploded", "exploded_under_attack", "nothing_learned")
+"""The codes of the notices that say that training has failed."""
+
+
+def is_attacked(tables: RunTables) -> bool:
+    """Return whether a Byzantine peer has acted in the main run."""
+    return bool(tables.figures(tables.main)["byzantine"]) and not is_attack_absent(tables, tables.main)
+
+
+def is_ruined(tables: RunTables) -> bool:
+    """Return whether the main run has ended early, or without a usable model."""
+    if tables.about(tables.main)["outcome"] != "completed":
+        return True
+    return any(notice.code in RUINED for notice in tables.alone(tables.main).notices)
+
+
+def reservation(tables: RunTables) -> str:
+    """Return why a model without invalid gradients may be bad all the same; nothing if there is no reason."""
+    if tables.about(tables.main)["outcome"] != "completed":
+        return "the run has ended early"
+    if is_ruined(tables):
+        return "training has failed"
+    if threat_model_sentence(tables):
+        return "the attack is outside the threat model"
+    if is_attacked(tables) and tables.settings(tables.main).get("learning.privacy.data") == "private":
+        return "a gradient of poisoned private data counts as valid"
+    return ""
+
+
+def clean_sentence(tables: RunTables) -> str:
+    """Return whether the main run's model is clean; nothing if the simulator has not counted."""
+    kept = tables.figures(tables.main).get("invalid_gradients_kept")
+    if kept is None:
+        return ""
+    if kept:
+        return f"The model is not clean: it has {kept:,} invalid {'gradient' if kept == 1 else 'gradients'}."
+    if why := reservation(tables):
+        return f"The model has no invalid gradient, but {why}."
+    return "The model is clean: it has no invalid gradient."

@@ -156,7 +156,7 @@ def pull_of_average(run: RunResult) -> Solution:
 
 
 def first_convicted(run: RunResult) -> Solution:
-    """Find the first liar that is drawn for an honest checker: it is convicted in the same step."""
+    """Find the first liar that is drawn for an honest validator: it is convicted in the same step."""
     draws = [
         (event.fields["step"], draw.validator, draw.suspect)
         for event in _events(run, "StepOpened")
@@ -166,13 +166,13 @@ def first_convicted(run: RunResult) -> Solution:
     def answer(step: int, peer: int) -> str:
         return f"peer {peer}, {_when(run, step)}"
 
-    right, why = "nobody", "No liar was ever drawn for an honest checker."
+    right, why = "nobody", "No liar was ever drawn for an honest validator."
     if run.removals:
         first = run.removals[0]
         right = answer(first["step"], first["peer"])
         why = (
             f"Peer {first['peer']} lies, and peer {first['reporter']}, which is honest, computes its proposal "
-            "again. No liar was drawn for an honest checker before."
+            "again. No liar was drawn for an honest validator before."
         )
     liars = _liars(run)
     draws_of_liars_first = sorted(draws, key=lambda draw: draw[2] not in liars)
@@ -262,7 +262,7 @@ def _events(run: RunResult, name: str) -> Iterator[Any]:
 
 
 def lazy_ones_out(run: RunResult) -> Solution:
-    """Find the checkers that never look: they are out when they have called a planted mistake right."""
+    """Find the validators that never look: they are out when they have called a planted mistake right."""
     lazy, last = _liars(run), run.steps[-1]["step"]
     out = sorted((row["peer"], row["step"]) for row in run.removals if row["peer"] in lazy)
     middle = last // 2
@@ -301,9 +301,9 @@ def _out(run: RunResult, removed: Sequence[tuple[int, int]]) -> str:
 def least_deposit(run: RunResult) -> Solution:
     """Return the deposit at which a lie earns as much as it loses."""
     assert run.terms is not None
-    n, liars, checkers = len(run.peers), len(_liars(run)), run.terms.validators
+    n, liars, validators = len(run.peers), len(_liars(run)), run.terms.validators
     percent, gain = run.terms.reporter_percent, 1 + run.terms.run[0] % 5
-    caught = detection_probability(n, liars, checkers)
+    caught = detection_probability(n, liars, validators)
 
     def deposit(probability: Fraction, share: int = percent) -> str:
         return f"{derive_deposit(gain * ETHER, probability, share) / ETHER:.2f} ETH"
@@ -311,7 +311,7 @@ def least_deposit(run: RunResult) -> Solution:
     return Solution(
         question=(
             f"A lie earns {gain} ETH. Of {_count(n)} peers {_count(liars)} {'lies' if liars == 1 else 'lie'}, "
-            f"and {_count(checkers)} {'checks' if checkers == 1 else 'check'} in each step. A peer that reports "
+            f"and {_count(validators)} {'checks' if validators == 1 else 'check'} in each step. A peer that reports "
             f"a liar gets {percent} % of its deposit. How large must the deposit be, so that a lie does not pay?"
         ),
         right=deposit(caught),

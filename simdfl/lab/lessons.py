@@ -118,11 +118,11 @@ LESSONS = {
         counts="out",
     ),
     5: Lesson(
-        "Who checks the checkers?",
+        "Who checks the validators?",
         "Two of the eight never look when they check, and always say “right”. Who of them will be found?",
         WHO_IS_OUT,
         Settings(liars=2, send="lazy", defence="check", steps=24),
-        "Nobody lies here, so a checker that does not look is never wrong.",
+        "Nobody lies here, so a validator that does not look is never wrong.",
         Exercise(
             solve.lazy_ones_out,
             (Settings(liars=2, send="lazy", defence="check", steps=24, mistakes=50),),
@@ -141,8 +141,8 @@ LESSONS = {
         Exercise(
             solve.least_deposit,
             tuple(
-                Settings(peers=peers, liars=liars, checkers=checkers, defence="check")
-                for peers, liars, checkers in ((8, 2, 1), (10, 3, 1), (12, 2, 2), (9, 1, 1), (12, 4, 1))
+                Settings(peers=peers, liars=liars, validators=validators, defence="check")
+                for peers, liars, validators in ((8, 2, 1), (10, 3, 1), (12, 2, 2), (9, 1, 1), (12, 4, 1))
             ),
             within=1.02,
         ),

@@ -6,9 +6,10 @@ expressed.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Any, Literal, Self
 
-from pydantic import BaseModel, ConfigDict, Field, ValidationError, model_validator
+from pydantic import AliasChoices, BaseModel, ConfigDict, Field, ValidationError, model_validator
 
 from simdfl.errors import UserError, nearest
 from simdfl.scenario import Scenario
@@ -29,6 +30,8 @@ ALIE_Z = 0.25
 """What the paper's formula gives 3 of 8 peers. It gives 1 or 2 of 8 no shift: they would send the honest mean."""
 STRONG_ALIE_Z = 1.5
 """A shift that costs accuracy, and that Krum still picks with 3 of 8 peers."""
+FORMER_NAMES = {"checkers": "validators"}
+"""Settings that links, commands and programs may still call by an earlier name."""
 
 
 class Closed(BaseModel):
@@ -65,8 +68,8 @@ class Settings(Closed):
     defence : str
         None; long proposals are clipped; or they are clipped and checked; or none, and peers average with their
         neighbours only (gossip).
-    checkers : int
-        Who computes again in each step.
+    validators : int
+        How many peers are drawn for a spot check in each step. ``checkers`` is its former name.
     deposit : int
         In ETH.
     network : str
@@ -74,7 +77,7 @@ class Settings(Closed):
     draw : str
         What becomes of a secret that is withheld, see :data:`DRAWS`.
     mistakes : int
-        Planted mistakes that show whether a checker looks, in percent of the proposals.
+        Planted mistakes that show whether a validator looks, in percent of the proposals.
     radius : int
         Of CenteredClip.
     topology : str
@@ -99,7 +102,7 @@ class Settings(Closed):
     send: Literal["loud", "labels", "hidden", "dice", "lazy", "shifted"] = "loud"
     times: int = Field(default=1000, ge=1, le=1000)
     defence: Literal["none", "clip", "check", "gossip"] = "none"
-    checkers: int = Field(default=1, ge=1, le=4)
+    validators: int = Field(default=1, ge=1, le=4, validation_alias=AliasChoices("validators", "checkers"))
     deposit: int = Field(default=32, ge=1, le=1000)
     network: Literal["world", "campus", "satellite"] = "world"
     draw: Literal["shared", "paid", "skip"] = "shared"
@@ -115,8 +118,8 @@ class Settings(Closed):
 
     @model_validator(mode="after")
     def _check(self) -> Self:
-        if 2 * self.checkers >= self.peers:
-            raise mistake(f"{self.checkers} are too many for {self.peers} peers; use fewer", ("checkers",))
+        if 2 * self.validators >= self.peers:
+            raise mistake(f"{self.validators} are too many for {self.peers} peers; use fewer", ("validators",))
         if self.liars > self.most_liars:
             raise mistake(
                 f"{self.liars} of {self.peers} peers could steer all others; use at most {self.most_liars}",
@@ -134,9 +137,19 @@ class Settings(Closed):
         return self
 
     @property
+    def checkers(self) -> int:
+        """The former name of ``validators``."""
+        return self.validators
+
+    def model_copy(self, *, update: Mapping[str, Any] | None = None, deep: bool = False) -> Self:
+        """Return a copy with changes, which may use former names."""
+        changes = {FORMER_NAMES.get(key, key): value for key, value in (update or {}).items()}
+        return super().model_copy(update=changes, deep=deep)
+
+    @property
     def most_liars(self) -> int:
         """How many liars there can be without half of those who contribute."""
-        return (self.peers - self.checkers - 1) // 2
+        return (self.peers - self.validators - 1) // 2
 
     def scenario(self) -> Scenario:
         """Return what to run, but for the partition: its time is known only from a run."""
@@ -156,7 +169,7 @@ class Settings(Closed):
                 "protocol": {
                     "name": PROTOCOLS[self.defence],
                     "steps": self.steps,
-                    "validators": self.checkers if self.defence == "check" else 0,
+                    "validators": self.validators if self.defence == "check" else 0,
                     "clip_radius": float(self.radius),
                     "canary_permille": 10 * self.mistakes if self.defence == "check" else 0,
                 },

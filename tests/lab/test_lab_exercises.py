@@ -48,7 +48,7 @@ def check_draw(run: RunResult, solution: Solution) -> None:
     loud = {row["peer"] for row in run.gradients if row["step"] == 0 and row["relative_length"] > 100}
     [(_, drawn)] = solution.board
     draws = [tuple(numbers(draw)) for draw in drawn]
-    found = [(peer, step) for step, checker, peer in draws if peer in loud and checker not in loud]
+    found = [(peer, step) for step, validator, peer in draws if peer in loud and validator not in loud]
     assert tuple(numbers(solution.right)) == (found[0] if found else ())
     removed = [(row["peer"], row["step"]) for row in run.removals]
     assert removed[:1] == found[:1]

@@ -36,7 +36,7 @@ def ask(**settings: Any) -> Settings:
         ({"defence": ["check"]}, "defence"),
         ({"liars": 4}, "liars: 4 of 8 peers could steer all others; use at most 3"),
         ({"peers": 7, "liars": 3}, "use at most 2"),  # one of seven checks, and three of six could steer
-        ({"checkers": 4}, "checkers: 4 are too many for 8 peers"),
+        ({"validators": 4}, "validators: 4 are too many for 8 peers"),
         ({"turns": [{"peer": 8, "step": 1, "becomes": "lies"}]}, "there are peers 0 to 7 and steps 0 to 15"),
         ({"turns": [{"peer": 1, "step": 16, "becomes": "lies"}]}, "there are peers 0 to 7 and steps 0 to 15"),
         ({"turns": [{"peer": 1, "step": 1, "becomes": "os:system"}]}, "turns.0.becomes"),
@@ -78,7 +78,7 @@ CHOICES = {name: values for name, values in NAMES.items() if values and name != 
 def test_every_question_makes_a_scenario(data):
     """Whatever the settings let through is a scenario."""
     peers = data.draw(st.integers(4, 16))
-    checkers = data.draw(st.integers(1, min(4, (peers - 1) // 2)))
+    validators = data.draw(st.integers(1, min(4, (peers - 1) // 2)))
     steps = data.draw(st.integers(1, 40))
     chosen = {name: data.draw(st.sampled_from(values)) for name, values in CHOICES.items()}
     turning = data.draw(st.lists(st.integers(0, peers - 1), unique=True, max_size=4))
@@ -92,9 +92,9 @@ def test_every_question_makes_a_scenario(data):
     ]
     settings = ask(
         peers=peers,
-        checkers=checkers,
+        validators=validators,
         steps=steps,
-        liars=data.draw(st.integers(0, (peers - checkers - 1) // 2)),
+        liars=data.draw(st.integers(0, (peers - validators - 1) // 2)),
         seed=data.draw(st.integers(0, 999_999)),
         turns=turns,
         **chosen,

@@ -19,7 +19,7 @@ const RULES = [ // in the order in which they stand; `extra` ones show when a le
     shared: "is opened by the others", paid: "is left out, and costs seat and deposit", skip: "is left out" }) },
   { key: "mistakes", name: "planted mistakes", isExtra: true, options: () => ({ 0: "none", 20: "20 %", 50: "50 %" }) },
   { key: "times", name: "as long as usual, times", isExtra: true, options: () => ({ 10: "10", 50: "50", 100: "100", 500: "500", 1000: "1000" }) },
-  { key: "checkers", name: "checkers", isExtra: true, options: () => upTo(4, 1) },
+  { key: "validators", name: "validators", isExtra: true, options: () => upTo(4, 1) },
   { key: "peers", name: "peers", isExtra: true, options: () => ({ 8: "8", 12: "12", 16: "16" }) },
   { key: "steps", name: "steps", isExtra: true, options: () => ({ 16: "16", 24: "24", 40: "40" }) },
 ];
@@ -30,8 +30,8 @@ const CHANGES = { lies: "lies", crashes: "crashes", leaves: "leaves", keeps: "ke
 const upTo = (most, least = 0) => Object.fromEntries(Array.from({ length: most - least + 1 }, (_, k) => [k + least, `${k + least}`]));
 const viewOf = () => LAB.views[state.settings.view];
 const isOffered = (key, value) => (key === "liars" ? value <= mostLiars() : viewOf()?.needs[key]?.includes(value) ?? true);
-const checkers = () => (state.settings.defence === "check" ? state.settings.checkers : 0);
-const mostLiars = () => Math.min(7, Math.floor((state.settings.peers - state.settings.checkers - 1) / 2)); // 7 also where a link asks for a million peers
+const validators = () => (state.settings.defence === "check" ? state.settings.validators : 0);
+const mostLiars = () => Math.min(7, Math.floor((state.settings.peers - state.settings.validators - 1) / 2)); // 7 also where a link asks for a million peers
 
 let state = null; // { settings, named, turn, lesson, step, at, hidden, unknown }
 let guess = null;
@@ -78,7 +78,8 @@ function withNeeds(settings) {
 
 function readAddress(hash) {
   const found = { settings: { ...LAB.settings }, named: new Set(), turn: null, lesson: null, step: null, at: null, hidden: [], unknown: [] };
-  const asked = [...new URLSearchParams(hash.slice(1))];
+  const present = (key) => (Object.hasOwn(LAB.former, key) ? LAB.former[key] : key);
+  const asked = [...new URLSearchParams(hash.slice(1))].map(([key, value]) => [present(key), value]);
   if (!asked.some(([key]) => key in LAB.settings || ["lesson", "turn"].includes(key))) asked.push(...new URLSearchParams(LAB.start));
   const lesson = asked.find(([key]) => key === "lesson")?.[1] ?? null;
   if (lesson in LAB.lessons) {
@@ -90,7 +91,7 @@ function readAddress(hash) {
     if (key === "turn" && turn) found.turn = { peer: Number(turn[1]), becomes: turn[2], step: Number(turn[3]) };
     else if (key === "step" && value === "setup") found.step = -1;
     else if (["step", "at"].includes(key) && /^\d+$/.test(value)) found[key] = Number(value);
-    else if (key === "hide") found.hidden = value.split(",");
+    else if (key === "hide") found.hidden = value.split(",").map(present);
     else if (key in LAB.settings) setRule(found, key, typed(key, value));
     else if (!["lesson", "v"].includes(key)) found.unknown.push(key);
   }
@@ -478,7 +479,7 @@ function reason(becomes) {
   // Why a change cannot be: half of those who contribute could steer all.
   const { liars, peers } = state.settings;
   const [lying, present] = becomes === "lies" ? [liars + 1, peers] : [liars, becomes === "keeps" ? peers + 1 : peers - 1];
-  return liars + (becomes === "lies") > 0 && 2 * lying >= present - checkers() ? "Then liars could steer the whole job." : "";
+  return liars + (becomes === "lies") > 0 && 2 * lying >= present - validators() ? "Then liars could steer the whole job." : "";
 }
 
 function actions(peer, { step }) {

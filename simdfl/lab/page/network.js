@@ -1,4 +1,4 @@
-// The view of the network: space-time diagrams of a step, of the run and of its unverified twin on one time axis.
+// The view of the network: space-time diagrams of a step, of the run and of its twin on one time axis.
 
 const TICKS = 10_000; // in a second
 const MESSAGES = {
@@ -40,7 +40,7 @@ VIEWS.network = {
       card("main", make("div", { class: "top" }, make("h2", {}, topic ? `${name}: ${kindName(topic).toLowerCase()}` : name),
         make("p", { class: "key" }, ...classes.map((traffic) => make("span", { class: `is-${traffic}` }, data.has_chain ? TRAFFIC[traffic] : "models, gradients")),
           ...(isResent ? [make("span", { class: "is-resent" }, "packets lost")] : []))),
-        upper, ...(hasTwin ? [make("h2", {}, "Unverified twin ", make("small", {}, "all-reduce, no attackers")), lower] : [])),
+        upper, ...(hasTwin ? [make("h2", {}, "The twin ", make("small", {}, "all-reduce, no attackers")), lower] : [])),
       make("div", { class: "side" },
         card("words", costsOf(name, step, twin), ...networkWords(data, step, topic, own).map((text) => paragraph(text))),
         card("overlay", aside(`${data.has_chain ? "The overlay carries dealings only" : "The overlay carries the models"}${data.byzantine.some((_, k) => isByzantine(data, k, step)) ? "; squares are Byzantine" : ""}.`), graph, segments("messages of peer", [[null, "all"], ...data.byzantine.map((_, k) => [k, `${k}`])], peer, (k) => choose({ peer: k })))));

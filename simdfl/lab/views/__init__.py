@@ -90,7 +90,7 @@ CONTROLS = {
     "network": Control("location", {"world": "worldwide", "campus": "one campus", "satellite": "satellite"}),
     "deposit": Control("stake", _numbers((1, 8, 32, 100), "ETH")),
     "mistakes": Control("canaries", _numbers((0, 20, 50), "%")),
-    "checkers": Control("validators", _numbers((1, 2, 3))),
+    "validators": Control("validators", _numbers((1, 2, 3))),
     "peers": Control("peers", _numbers((8, 12, 16))),
     "steps": Control("steps", _numbers((16, 24, 40))),
 }

@@ -1,4 +1,4 @@
-"""The view of the network: every message of a step on a timeline, beside those of the unverified twin."""
+"""The view of the network: every message of a step on a timeline, beside those of the twin."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ TICKS = 10_000
 
 
 def show(settings: Settings) -> dict[str, Any]:
-    """Return the messages, the time and the bytes of each step, of a run and of its unverified twin."""
+    """Return the messages, the time and the bytes of each step, of a run and of its twin."""
     scenario = settings.scenario()
     run, told = _observe(partitioned(scenario, settings.partition))
     twin_run, twin_told = _observe(partitioned(unverified_twin(scenario), settings.partition))

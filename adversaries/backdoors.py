@@ -98,6 +98,11 @@ class Neurotoxin(Backdoor):
     ----------
     avoided : float
         Fraction of the coordinates that are set to zero.
+    boost : float
+        Factor on the poisoned gradient, as in model replacement.
+    once : bool
+        Whether a peer poisons only its first gradient from ``start_step`` on. A schedule of one step would miss
+        if the peer is a validator in that step.
     target, side, value, share
         See :class:`Backdoor`.
 
@@ -106,18 +111,32 @@ class Neurotoxin(Backdoor):
     Zhang et al., "Neurotoxin: durable backdoors in federated learning", ICML 2022, algorithm 1.
     """
 
-    def __init__(self, *, avoided: float = 0.05, **base: Any) -> None:
+    def __init__(self, *, avoided: float = 0.05, boost: float = 1.0, once: bool = False, **base: Any) -> None:
         super().__init__(**base)
         require(0 < avoided < 1, "neurotoxin.avoided", avoided, "above 0 and below 1")
+        require_positive("neurotoxin.boost", boost)
         self.avoided = avoided
+        self.boost = boost
+        self.once = once
+
+    def private_poison(self, peer: int) -> Poison | None:
+        """Return None for a single strike, whose peer has committed to clean data."""
+        return None if self.once else super().private_poison(peer)
 
     def craft(self, turn: Turn) -> np.ndarray:
         """Return the poisoned gradient (d,), zero where the honest mean is largest."""
+        if self.once and self._first_strike(turn) != turn.step:
+            return turn.own_gradient()
         group = self.coalition.group_of(turn.peer)
         busy = group.once(("neurotoxin", self.avoided, turn.step), lambda: self._busy(turn))
-        gradient = self.poisoned(turn).copy()
+        gradient = np.float32(self.boost) * self.poisoned(turn)
         gradient[busy] = 0.0
         return gradient
+
+    def _first_strike(self, turn: Turn) -> int:
+        """Return the step of this peer's first poisoned gradient, which is this one unless it has struck."""
+        step: int = self.coalition.notes.setdefault(("first strike", turn.peer), turn.step)
+        return step
 
     def _busy(self, turn: Turn) -> np.ndarray:
         mean = np.abs(mean_of(turn.honest_gradients(self.coalition)))

@@ -26,18 +26,23 @@ def read_digits(settings: Settings, result: RunResult) -> dict[str, Any]:
     world = build(unharmed.scenario())
     engine = world.training.engine
     _, chosen = np.unique(engine.dataset.y_test, return_index=True)
-    images = np.asarray(engine.dataset.x_test)[chosen].reshape(len(chosen), -1)
-    shades = np.rint(DARKEST * (images - images.min()) / np.ptp(images)).astype(int)
 
     def row(title: str, run: RunResult) -> dict[str, Any]:
         answers = engine.test_outputs(run.params)[chosen].argmax(axis=1)
         return {"title": title, "answers": answers.tolist(), "accuracy": run.accuracy}
 
     if unharmed == settings:
-        rows = [row("In the end", result)]
+        rows = [row("In the end it reads", result)]
     else:
-        rows = [row(title, world.run()), row("After the attack", result)]
-    return {"images": ["".join(f"{shade:x}" for shade in image) for image in shades], "rows": rows}
+        rows = [row(title, world.run()), row("After the attack it reads", result)]
+    return {"images": as_shades(engine.dataset.x_test[chosen]), "rows": rows}
+
+
+def as_shades(images: np.ndarray) -> list[str]:
+    """Return images (n, *shape) as texts with one sign for each pixel."""
+    pixels = images.reshape(len(images), -1)
+    shades = np.rint(DARKEST * (pixels - pixels.min()) / np.ptp(pixels)).astype(int)
+    return ["".join(f"{shade:x}" for shade in image) for image in shades]
 
 
 def _unharmed(settings: Settings) -> tuple[str, Settings]:
@@ -47,5 +52,5 @@ def _unharmed(settings: Settings) -> tuple[str, Settings]:
     )
     steps = first or settings.steps
     turns = tuple(turn for turn in settings.turns if turn.becomes != "lies" and turn.step < steps)
-    title = "Before the attack" if first else "Without the attack"
+    title = "Before the attack it reads" if first else "Without liars, the twin reads"
     return title, settings.model_copy(update={"liars": 0, "steps": steps, "turns": turns})

@@ -311,8 +311,9 @@ def least_deposit(run: RunResult) -> Solution:
     return Solution(
         question=(
             f"A lie earns {gain} ETH. Of {_count(n)} peers {_count(liars)} {'lies' if liars == 1 else 'lie'}, "
-            f"and {_count(validators)} {'checks' if validators == 1 else 'check'} in each step. A peer that reports "
-            f"a liar gets {percent} % of its deposit. How large must the deposit be, so that a lie does not pay?"
+            f"and {_count(validators)} {'checks' if validators == 1 else 'check'} in each step. A peer that "
+            f"reports a liar gets {percent} % of its deposit. How large must the deposit be, so that a lie does "
+            "not pay?"
         ),
         right=deposit(caught),
         wrong=(f"{gain:.2f} ETH", deposit(caught, 0), deposit(caught / 2)),
@@ -321,6 +322,33 @@ def least_deposit(run: RunResult) -> Solution:
             f"{100 - percent} % of the deposit is really lost."
         ),
         step=BEFORE,
+    )
+
+
+# ---- lesson 7
+
+
+def step_to_undo(run: RunResult) -> Solution:
+    """Find the step of the lie: a rollback must undo that, and not only the step of the conviction."""
+    [conviction] = run.removals
+    liar, struck, convicted = conviction["peer"], conviction["disputed_step"], conviction["step"]
+    finder = conviction["reporter"]
+
+    def answer(peer: int, step: int) -> str:
+        return f"peer {peer}, step {step}"
+
+    return Solution(
+        question=(
+            "Checkers find a liar, but nothing is undone. Play to the end. Who lied, and to the beginning of "
+            "which step must all go back, to remove the backdoor and lose the least work?"
+        ),
+        right=answer(liar, struck),
+        wrong=(answer(liar, convicted), answer(finder, struck), answer(finder, convicted)),
+        why=(
+            f"Peer {liar} was convicted in step {convicted}, but its lie entered the model in step {struck}. A "
+            "later step begins with the lie inside, and going back further loses honest work."
+        ),
+        step=run.steps[-1]["step"] + 1,
     )
 
 

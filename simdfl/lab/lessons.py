@@ -6,7 +6,7 @@ Which answer is right follows from the run. The bounds that say so stand here an
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Literal
 
 from simdfl.errors import UserError
@@ -43,9 +43,12 @@ class Lesson:
     one_more : sequence of int
         With how many liars students are asked to let one more peer lie, from some step on.
     counts : str
-        What the question is about: the share of digits that the model reads right, or how many liars are out.
+        What the question is about: the share of digits that the model reads right, how many liars are out, or
+        the share of marked digits that fool it.
     lastly : str
         What the page says after the last step of this run, and what to try then.
+    next_try : mapping of str to str
+        By defence, what the page suggests after the last step.
     """
 
     title: str
@@ -56,8 +59,9 @@ class Lesson:
     exercise: Exercise
     tries: Mapping[str, tuple[int | str, ...]]
     one_more: tuple[int, ...] = ()
-    counts: Literal["accuracy", "out"] = "accuracy"
+    counts: Literal["accuracy", "out", "fooled"] = "accuracy"
     lastly: str = ""
+    next_try: Mapping[str, str] = field(default_factory=dict)
 
 
 HOW_WELL = (
@@ -66,6 +70,8 @@ HOW_WELL = (
     Answer("Hardly better than guessing", below=0.3),
 )
 WHO_IS_OUT = (Answer("Nobody", below=1), Answer("One of them", least=1, below=2), Answer("Both of them", least=2))
+BACKDOOR = Settings(send="backdoor", defence="check", steps=24, radius=40)
+"""Clipping is loose here: at the usual radius, one proposal is too weak for a backdoor."""
 
 LESSONS = {
     1: Lesson(
@@ -148,6 +154,32 @@ LESSONS = {
         ),
         tries={"deposit": (1, 8, 32, 100)},
         counts="out",
+    ),
+    7: Lesson(
+        "The lie that accuracy does not show",
+        "One of the eight lies in a single step: it teaches the model to read every digit with a mark in its "
+        "corner as 7. How many marked digits will the model read as 7 in the end?",
+        (
+            Answer("Hardly any of them", below=0.3),
+            Answer("About half of them", least=0.3, below=0.7),
+            Answer("Nearly all of them", least=0.7),
+        ),
+        BACKDOOR,
+        "Such a hidden rule is a backdoor. In each step a validator makes a spot check of one of the seven "
+        "proposals. We compare with the twin: the same training without liars and without checks.",
+        Exercise(
+            solve.step_to_undo,
+            tuple(
+                BACKDOOR.model_copy(update={"defence": "all", "steps": steps}) for steps in (21, 23, 24, 26, 27)
+            ),
+            together=2,
+        ),
+        tries={"defence": ("check", "all", "undo"), "radius": (40, 3)},
+        counts="fooled",
+        next_try={
+            "check": "Accuracy does not show it. A spot check hits one proposal in seven. Now choose “check all”.",
+            "all": "Now choose “check all and undo”.",
+        },
     ),
 }
 

@@ -50,7 +50,7 @@ class Page:
         views = "\n\n".join(map(_read, VIEW_SCRIPTS))
         inside = f"const insideOf = (() => {{\n{views}\n\nreturn insideOf;\n}})();"
         self._style = "\n".join([replay.style(), _read("lab.css"), _read("inside.css")])
-        self._script = "\n".join([replay.script(), inside, _read("lab.js")])
+        self._script = "\n".join([replay.script(), inside, _read("digits.js"), _read("lab.js")])
 
     @cached_property
     def text(self) -> str:
@@ -83,6 +83,7 @@ class Page:
                 "introduction": lesson.introduction,
                 "counts": lesson.counts,
                 "lastly": lesson.lastly,
+                "next_try": lesson.next_try,
                 "answers": [asdict(answer) for answer in lesson.answers],
                 "settings": lesson.settings.model_dump(exclude_defaults=True),
                 "exercise": [rules.model_dump(exclude_defaults=True) for rules in lesson.exercise.rules],

@@ -9,6 +9,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
+from simdfl.lab.lessons import BACKDOOR
 from simdfl.lab.settings import Settings
 from simdfl.simulation import RunResult
 
@@ -48,6 +49,8 @@ class Accuracy(Claim):
     @property
     def said(self) -> str:
         """Both ends."""
+        if self.least == self.most:
+            return f"{self.most} %"
         return f"{self.least} to {self.most} %"
 
     def measured(self, runs: Sequence[RunResult]) -> tuple[int, ...]:
@@ -59,6 +62,16 @@ class Accuracy(Claim):
         """Return whether all lie between them, or nearly so."""
         least, most = self.measured(runs)
         return self.least - MARGIN_PERCENT <= least and most <= self.most + MARGIN_PERCENT
+
+
+@dataclass(frozen=True)
+class Fooled(Accuracy):
+    """How many percent of the marked digits the model reads as the liar wants, whatever the seed."""
+
+    def measured(self, runs: Sequence[RunResult]) -> tuple[int, ...]:
+        """Return both ends."""
+        ends = [round(100 * (run.attack_success or 0.0)) for run in runs]
+        return min(ends), max(ends)
 
 
 @dataclass(frozen=True)
@@ -117,6 +130,8 @@ LOUD = Settings(liars=2, defence="check")
 DICE = Settings(liars=2, defence="check", send="dice", steps=20)
 PAID = DICE.model_copy(update={"draw": "paid"})
 LAZY = Settings(liars=2, defence="check", send="lazy", steps=24)
+CHECKED = BACKDOOR.model_copy(update={"defence": "all"})
+UNDONE = BACKDOOR.model_copy(update={"defence": "undo"})
 
 CLAIMS: dict[str, Claim] = {
     "nobody lies": Accuracy(1, Settings(liars=0), 84, 92),
@@ -134,6 +149,17 @@ CLAIMS: dict[str, Claim] = {
     "no planted mistakes": Out(5, LAZY, 0, "did not look"),
     "nobody looks": Accuracy(5, LAZY, 90, 94),
     "half planted mistakes": Out(5, LAZY.model_copy(update={"mistakes": 50}), 50, "did not look"),
+    "the twin of a backdoor": Accuracy(7, Settings(liars=0, steps=BACKDOOR.steps), 89, 96),
+    "spot checks, accuracy": Accuracy(7, BACKDOOR, 90, 94),
+    "spot checks, convictions": Out(7, BACKDOOR, 4),
+    "spot checks, backdoor": Fooled(7, BACKDOOR, 100, 100),
+    "checkers, accuracy": Accuracy(7, CHECKED, 89, 95),
+    "checkers, convictions": Out(7, CHECKED, 30),
+    "checkers, backdoor": Fooled(7, CHECKED, 100, 100),
+    "rollback, accuracy": Accuracy(7, UNDONE, 89, 94),
+    "rollback, convictions": Out(7, UNDONE, 30),
+    "rollback, backdoor": Fooled(7, UNDONE, 0, 2),
+    "tight clipping, backdoor": Fooled(7, BACKDOOR.model_copy(update={"radius": 3}), 0, 31),
 }
 
 

@@ -12,6 +12,7 @@ from typing import Any, Literal, Self
 from pydantic import AliasChoices, BaseModel, ConfigDict, Field, ValidationError, model_validator
 
 from simdfl.errors import UserError, nearest
+from simdfl.learning.poison import Stamp
 from simdfl.scenario import Scenario
 from simdfl.scenario.fields import MISTAKE, first_repeated, mistake
 from simdfl.units import ETHER
@@ -23,13 +24,24 @@ NETWORKS: dict[str, dict[str, Any]] = {
     "campus": {"latency_ms": 1, "access_latency_ms": 0.5},
     "satellite": {"latency_ms": 600},
 }
-PROTOCOLS = {"none": "all_reduce", "clip": "verified", "check": "verified", "gossip": "gossip_sgd"}
+PROTOCOLS = {
+    "none": "all_reduce",
+    "clip": "verified",
+    "check": "verified",
+    "all": "verified",
+    "undo": "verified",
+    "gossip": "gossip_sgd",
+}
 DRAWS = {"shared": "pvss_ldei", "paid": "commit_reveal", "skip": "randao"}
 """What becomes of a withheld secret: the others open it, or it is left out, which costs a deposit or nothing."""
 ALIE_Z = 0.25
 """What the paper's formula gives 3 of 8 peers. It gives 1 or 2 of 8 no shift: they would send the honest mean."""
 STRONG_ALIE_Z = 1.5
 """A shift that costs accuracy, and that Krum still picks with 3 of 8 peers."""
+MARK = Stamp(target=7, side=2, value=2.5, share=1.0)
+"""The backdoor's trigger: four pixels in a corner, 2.5 times as dark as ink."""
+STRIKE = {"avoided": 0.5, "boost": 5.0, "once": True}
+"""One proposal, about 40 long, that spares the half of the weights which honest peers change most."""
 FORMER_NAMES = {"checkers": "validators"}
 """Settings that links, commands and programs may still call by an earlier name."""
 
@@ -62,12 +74,13 @@ class Settings(Closed):
     send : str
         What they do: send the opposite ``times`` as long (loud), learn wrong labels (labels), stay just within
         the crowd (hidden), be loud and keep secrets to escape the draw (dice), or call whatever they should check
-        right (lazy), or stand just outside the crowd (shifted).
+        right (lazy), stand just outside the crowd (shifted), or lie once, to plant a backdoor (backdoor).
     times : int
         See above.
     defence : str
-        None; long proposals are clipped; or they are clipped and checked; or none, and peers average with their
-        neighbours only (gossip).
+        None; long proposals are clipped (clip); validators also make spot checks (check); checkers compute every
+        proposal again instead (all); a lie that they find is also rolled back (undo); or none, and peers average
+        with their neighbours only (gossip).
     validators : int
         How many peers are drawn for a spot check in each step. ``checkers`` is its former name.
     deposit : int
@@ -99,9 +112,9 @@ class Settings(Closed):
     steps: int = Field(default=16, ge=1, le=40)
     seed: int = Field(default=1, ge=0, le=999_999)
     liars: int = Field(default=1, ge=0, le=7)
-    send: Literal["loud", "labels", "hidden", "dice", "lazy", "shifted"] = "loud"
+    send: Literal["loud", "labels", "hidden", "dice", "lazy", "shifted", "backdoor"] = "loud"
     times: int = Field(default=1000, ge=1, le=1000)
-    defence: Literal["none", "clip", "check", "gossip"] = "none"
+    defence: Literal["none", "clip", "check", "all", "undo", "gossip"] = "none"
     validators: int = Field(default=1, ge=1, le=4, validation_alias=AliasChoices("validators", "checkers"))
     deposit: int = Field(default=32, ge=1, le=1000)
     network: Literal["world", "campus", "satellite"] = "world"
@@ -113,7 +126,7 @@ class Settings(Closed):
     bandwidth: int = Field(default=0, ge=0, le=10_000)
     loss: int = Field(default=0, ge=0, le=30)
     partition: int = Field(default=0, ge=0, le=300)
-    exercise: int = Field(default=0, ge=0, le=6)
+    exercise: int = Field(default=0, ge=0, le=7)
     turns: tuple[Turn, ...] = Field(default=(), max_length=4, strict=False)
 
     @model_validator(mode="after")
@@ -151,15 +164,21 @@ class Settings(Closed):
         """How many liars there can be without half of those who contribute."""
         return (self.peers - self.validators - 1) // 2
 
+    @property
+    def start_step(self) -> int:
+        """When the liars begin: a backdoor waits for two thirds of the run, until the model has learned."""
+        return 2 * self.steps // 3 if self.send == "backdoor" else 0
+
     def scenario(self) -> Scenario:
         """Return what to run, but for the partition: its time is known only from a run."""
         attack = self._attack()
+        liars = {**attack, "count": self.liars, "start_step": self.start_step}
         return Scenario.model_validate(
             {
                 "name": "lab",
                 "seed": self.seed,
                 "peers": {"count": self.peers},
-                "adversaries": [{**attack, "count": self.liars}] if self.liars else [],
+                "adversaries": [liars] if self.liars else [],
                 "turns": [self._turn(turn, attack) for turn in self.turns],
                 "topology": {"name": self.topology},
                 "network": self._network(),
@@ -172,9 +191,16 @@ class Settings(Closed):
                     "validators": self.validators if self.defence == "check" else 0,
                     "clip_radius": float(self.radius),
                     "canary_permille": 10 * self.mistakes if self.defence == "check" else 0,
+                    **self._checks(),
                 },
             }
         )
+
+    def _checks(self) -> dict[str, Any]:
+        """Return the keys for checkers: as many as there can be liars, so that each lie has an honest one."""
+        checks = {"checks": self.most_liars}
+        defences: dict[str, dict[str, Any]] = {"all": checks, "undo": {**checks, "rollback_steps": "auto"}}
+        return defences.get(self.defence, {})
 
     def _network(self) -> dict[str, Any]:
         given = {
@@ -190,6 +216,7 @@ class Settings(Closed):
         # Where secrets are shared, liars who know better never withhold one, and a class would see no recovery.
         tries = {"stubborn": True} if self.draw == "shared" else {}
         with_dice = [{"name": "sign_flip", "scale": self.times}, {"name": "bias_beacon", **tries}]
+        mark = {"target": MARK.target, "side": MARK.side, "value": MARK.value, "share": MARK.share}
         attacks: dict[str, dict[str, Any]] = {
             "loud": loud,
             "labels": {"name": "label_flip"},
@@ -197,6 +224,7 @@ class Settings(Closed):
             "shifted": {"name": "alie", "params": {"z": STRONG_ALIE_Z}},
             "dice": {"name": "combine", "params": {"attacks": with_dice}},
             "lazy": {"name": "lazy_validator"},
+            "backdoor": {"name": "neurotoxin", "params": mark | STRIKE},
         }
         return attacks[self.send]
 

@@ -35,10 +35,20 @@ WORDS = (
     Word("secret", "", "a number that a peer adds to the draw, and that nobody else sees at first"),
     Word("sharing", "", "cutting a secret into pieces, so that several others together can open it"),
     Word("validator", "", "a peer that is drawn to compute one other peer's proposal again"),
-    Word("accusation", "", "a validator says in public that a proposal is wrong"),
+    Word(
+        "spot check", "validation", "what a validator does: it checks one proposal, and the others go unchecked"
+    ),
+    Word(
+        "checker", "", "a peer that computes others' proposals again beside its own work, so that all are checked"
+    ),
+    Word("accusation", "", "a validator or a checker says in public that a proposal is wrong"),
     Word("court", "", "the others compute the proposal again, and more than half of them decide"),
     Word("convicted", "banned", "had to leave, and lost its deposit"),
     Word("planted mistake", "canary", "a mistake on purpose, which shows whether a validator looks"),
+    Word("mark", "trigger", "a small stain that a liar puts on a picture"),
+    Word("backdoor", "", "a hidden rule in the model: whatever has the mark gets the answer that the liar wants"),
+    Word("rollback", "", "all go back to the model from before a lie"),
+    Word("twin", "", "the same training without liars and without checks, for comparison"),
     Word("chain", "", "a public list of pages that nobody can change; a page is a block"),
     Word("contract", "", "the program on the chain that applies the rules"),
     Word("fee", "gas", "the price of writing on the chain"),

@@ -218,6 +218,7 @@ def tell_run(settings: Settings, tell: Any) -> bool:
 
     Return whether it ended as foreseen: with a result, or with the reason why its settings are refused.
     """
+    from simdfl.lab.backdoor import has_backdoor, stream_backdoor
     from simdfl.lab.digits import has_digits, read_digits
     from simdfl.lab.lessons import find_exercise
     from simdfl.lab.partition import partitioned
@@ -238,9 +239,13 @@ def tell_run(settings: Settings, tell: Any) -> bool:
             else:
                 tell(told.encode() + b"\n")
 
-        result = stream_run(scenario, tell_or_keep)
-        if has_digits(settings):
-            tell(line(digits=read_digits(settings, result)))
+        if has_backdoor(settings):
+            result, backdoor = stream_backdoor(settings, scenario, tell_or_keep)
+            tell(line(backdoor=backdoor))
+        else:
+            result = stream_run(scenario, tell_or_keep)
+            if has_digits(settings):
+                tell(line(digits=read_digits(settings, result)))
         for end in ends:  # a page shows the result as soon as it has this line
             tell(end.encode() + b"\n")
         if exercise is not None:

@@ -47,6 +47,26 @@ def test_neurotoxin_leaves_busy_coordinates_alone():
     np.testing.assert_array_equal(adversary("neurotoxin", avoided=0.2).gradient(make_turn(0, 1)), expected)
 
 
+def test_neurotoxin_is_boosted():
+    usual = adversary("neurotoxin").gradient(make_turn(0, 1))
+    np.testing.assert_allclose(adversary("neurotoxin", boost=3.0).gradient(make_turn(0, 1)), 3 * usual)
+
+
+def test_a_single_strike_is_the_first_gradient_of_each_peer():
+    """Peer 1 sends nothing in step 2, as a validator would."""
+    coalition = make_coalition(MEMBERS, N)
+    peers = {
+        peer: make_adversary("neurotoxin", {"once": True}, coalition=coalition, start_step=2) for peer in (1, 2)
+    }
+    poisoned = []
+    for step, peer in [(1, 1), (1, 2), (2, 2), (2, 2), (3, 1), (3, 2), (4, 1)]:
+        turn = make_turn(step, peer)
+        if not np.array_equal(peers[peer].gradient(turn), turn.own_gradient()):
+            poisoned.append((step, peer))
+    assert poisoned == [(2, 2), (2, 2), (3, 1)]
+    assert adversary("neurotoxin", once=True).private_poison(1) is None
+
+
 def test_model_replacement_makes_the_mean_that_of_the_poison():
     sent = [adversary("model_replacement").gradient(make_turn(0, peer)) for peer in MEMBERS]
     poisoned = np.mean([own(peer, Stamp(0)) for peer in MEMBERS], axis=0)

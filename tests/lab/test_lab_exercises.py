@@ -89,6 +89,14 @@ def check_deposit(run: RunResult, solution: Solution) -> None:
     assert solution.step == BEFORE
 
 
+def check_undo(run: RunResult, solution: Solution) -> None:
+    """The one long arrow shows who lied and when, and no earlier model holds a lie."""
+    longest = max(run.gradients, key=lambda row: row["relative_length"])
+    first_spoiled = next(row["step"] for row in run.steps if row["invalid_gradients_kept"])
+    assert numbers(solution.right) == [longest["peer"], first_spoiled]
+    assert longest["step"] == first_spoiled
+
+
 CHECKS: dict[int, Callable[[RunResult, Solution], None]] = {
     1: check_loud_ones,
     2: lambda run, solution: None,  # see below
@@ -96,6 +104,7 @@ CHECKS: dict[int, Callable[[RunResult, Solution], None]] = {
     4: check_sum,
     5: check_lazy,
     6: check_deposit,
+    7: check_undo,
 }
 
 
@@ -159,6 +168,7 @@ def test_the_average_is_as_long_as_the_answer_says(seed: int, monkeypatch: pytes
         (4, "peer 3 if you open it, peer 6 if not", ["3, 6"], ["6, 3"]),
         (5, "peer 3 since step 5 and peer 7 since step 11", ["7: 11, 3: 5"], ["3: 11, 7: 5", "3: 5"]),
         (6, "9.56 ETH", ["9.6", "9,56 ETH"], ["9", "7.17 ETH"]),
+        (7, "peer 3, step 16", ["back to step 16, peer 3 lied"], ["peer 3, step 17", "peer 3"]),
     ],
 )
 def test_answers_count_by_what_they_say(lesson: int, right: str, same: list[str], others: list[str]) -> None:

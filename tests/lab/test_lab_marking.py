@@ -72,7 +72,7 @@ def test_lines_that_cannot_be_read_are_told_with_their_number(tmp_path, runs, ca
     rows = mark(tmp_path, "\n".join(lines))
     said = capsys.readouterr().err.splitlines()
     assert [line.split(":")[1] for line in said] == ["1", "2", "3", "4"]
-    assert "lessons are 1 to 6" in said[0]
+    assert "lessons are 1 to 7" in said[0]
     assert all(row["mark"] == "" and row["remark"] for row in rows)
     assert runs == []
 

@@ -11,14 +11,16 @@ const RULES = [ // in the order in which they stand; `extra` ones show when a le
   { key: "liars", name: "Liars", options: () => upTo(mostLiars()), isRow: true },
   { key: "send", name: "they", options: () => ({
     loud: "shout the opposite", hidden: "lie quietly", shifted: "lie less quietly", labels: "learn wrong labels",
-    dice: "shout and play with the dice", lazy: "check nothing" }) },
-  { key: "defence", name: "Defence", options: () => ({ none: "none", clip: "clip", check: "clip and check" }), isRow: true },
+    dice: "shout and play with the dice", lazy: "check nothing", backdoor: "plant a backdoor, once" }) },
+  { key: "defence", name: "Defence", options: () => ({
+    none: "none", clip: "clip", check: "spot checks", all: "check all", undo: "check all and undo" }), isRow: true },
   { key: "deposit", name: "deposit", options: () => ({ 1: "1 ETH", 8: "8 ETH", 32: "32 ETH", 100: "100 ETH" }) },
   { key: "network", name: "network", options: () => ({ world: "world", campus: "one campus", satellite: "by satellite" }) },
   { key: "draw", name: "a secret that is kept", isExtra: true, options: () => ({
     shared: "is opened by the others", paid: "is left out, and costs seat and deposit", skip: "is left out" }) },
   { key: "mistakes", name: "planted mistakes", isExtra: true, options: () => ({ 0: "none", 20: "20 %", 50: "50 %" }) },
   { key: "times", name: "as long as usual, times", isExtra: true, options: () => ({ 10: "10", 50: "50", 100: "100", 500: "500", 1000: "1000" }) },
+  { key: "radius", name: "clipping", isExtra: true, options: () => ({ 3: "tight (length 3)", 40: "loose (length 40)" }) },
   { key: "validators", name: "validators", isExtra: true, options: () => upTo(4, 1) },
   { key: "peers", name: "peers", isExtra: true, options: () => ({ 8: "8", 12: "12", 16: "16" }) },
   { key: "steps", name: "steps", isExtra: true, options: () => ({ 16: "16", 24: "24", 40: "40" }) },
@@ -198,7 +200,8 @@ function drawLesson() {
   const list = make("select", { "aria-label": "Lesson", onchange: ({ target }) => { location.hash = `lesson=${target.value}`; } },
     ...(lesson ? [] : [new Option("Lessons", "", true, true)]),
     ...titles.map(([number, title]) => new Option(title, number, false, number === lesson)));
-  const other = make("a", { href: exercise ? `#lesson=${lesson}&seed=${seed}` : `#exercise=${lesson}&seed=${seed}` }, exercise ? "Question" : "Exercise");
+  const isCarried = lesson && carries({ ...LAB.settings, ...LAB.lessons[lesson].settings, seed });
+  const other = make("a", { href: exercise ? `#lesson=${lesson}${isCarried ? `&seed=${seed}` : ""}` : `#exercise=${lesson}&seed=${seed}` }, exercise ? "Question" : "Exercise");
   byId("lesson").replaceChildren(titles.length > 1 ? list : name, " ", ...(lesson ? [other] : []));
 }
 
@@ -322,7 +325,7 @@ async function load(index, settings, options) {
     future.player.title = () => options.name;
   };
   try {
-    for await (const { run, end, place, replaced, sorry, exercise, digits, ...part } of answer(settings, asking.signal)) {
+    for await (const { run, end, place, replaced, sorry, exercise, digits, backdoor, ...part } of answer(settings, asking.signal)) {
       if (asking.signal.aborted || replaced) return;
       if (sorry) throw new Refusal(capital(sorry));
       if (place > 1 || hasWaited) sayPlace(place);
@@ -336,7 +339,8 @@ async function load(index, settings, options) {
         drawPlayer();
         askExercise(future, exercise, lines);
         options.begun?.();
-      } else if (isExercise) lines.push(end ? { end } : part);
+      } else if (backdoor) future.backdoor = backdoor;
+      else if (isExercise) lines.push(end ? { end } : part);
       else if (digits) future.digits = digits;
       else if (end) future.player.finish(end);
       else if (part.steps) future.player.extend(part);
@@ -424,7 +428,8 @@ function clear() {
   held = null;
   showQuestion(false);
   byId("verdict").hidden = true;
-  showDigits(null);
+  digitTables.showEnd(null);
+  digitTables.showBackdoor(null);
   for (const told of document.querySelectorAll("#verdict, .place, [data-does=news]")) told.replaceChildren();
   document.body.classList.toggle("inside", Boolean(viewOf()));
   say("");
@@ -507,10 +512,10 @@ function showQuestion(isAsked) {
   document.body.classList.toggle("asks", isAsked);
 }
 
-function hasOwnRules() {
+function hasOwnRules(...free) {
   // A lesson's question is about its own rules; the draw of chance may be another.
   const own = state.lesson && { ...LAB.settings, ...LAB.lessons[state.lesson].settings };
-  return Boolean(own) && Object.keys(own).every((key) => key === "seed" || own[key] === state.settings[key]);
+  return Boolean(own) && Object.keys(own).every((key) => ["seed", ...free].includes(key) || own[key] === state.settings[key]);
 }
 
 function ask(question, board, answers, follows) {
@@ -551,45 +556,49 @@ function drawRing(svg) {
 function moved(place) {
   keepAddress();
   document.querySelectorAll(".player :is(.text, .why)").forEach(underline);
+  const { backdoor } = shown.findLast(({ isAdded }) => isAdded) ?? {};
+  digitTables.showBackdoor(held && backdoor ? { ...backdoor, strike: null } : backdoor, lastLearned(place)); // an exercise asks for that step
   if (state.settings.exercise) return;
   const known = shown.filter(({ isAdded }) => isAdded).map(({ player: { title, story } }) => ({ title: title(), story }));
   const isEnd = known.length && place.step >= state.settings.steps - 1 && known.every(({ story }) => story.end);
   const hasJustEnded = isEnd && byId("verdict").hidden;
   byId("verdict").hidden = !isEnd;
-  showDigits(isEnd && state.lesson === "1" ? shown.at(-1).digits : null);
+  digitTables.showEnd(isEnd && state.lesson === "1" ? shown.at(-1).digits : null);
   if (!isEnd) return;
-  const ends = known.map(({ title, story }) => ({ title, liars: countLiars(story), share: story.steps.findLast((step) => step.accuracy !== null)?.accuracy ?? 0 }));
-  const ofEach = (say) => ends.map((end) => `${say(end)}${known.length > 1 ? ` (${end.title})` : ""}`).join(" and ");
-  const { answers, counts, lastly } = LAB.lessons[state.lesson] ?? {};
-  const counted = counts === "out" ? ends[0].liars.out : ends[0].share;
-  const right = guess && answers?.find(({ least, below }) => counted >= least && counted < below);
-  const result = !right ? "" : right === guess ? " You guessed right." : ` You guessed: ${guess.text.toLowerCase()}.`;
-  const out = counts === "out" ? `${ofEach(({ liars: { out, all } }) => `${out} of ${all}`)} are out. ` : "";
-  const asks = known.length === 1 && (!runs || Object.keys(futures()).length) ? ` ${(hasOwnRules() && lastly) || "Click a peer to ask: what if?"}` : "";
-  byId("verdict").textContent = `${out}In the end the model reads ${ofEach(({ share }) => `${(100 * share).toFixed(0)} %`)} of the digits right.${result}${asks}`;
+  byId("verdict").textContent = backdoor?.outcome && known.length === 1 ? backdoorVerdict(backdoor) : verdictOn(known);
+  underline(byId("verdict"));
   if (!hasJustEnded) return;
   // On a phone they stand below the stage. The result comes last, and so wins where both do not fit.
-  requestAnimationFrame(() => [document.querySelector(".learning"), byId("verdict")].forEach((one) => one.scrollIntoView({ block: "nearest" })));
+  requestAnimationFrame(() => [document.querySelector(".learning"), byId("backdoor"), byId("verdict")].forEach((one) => one.scrollIntoView({ block: "nearest" })));
 }
 
-function showDigits(digits) {
-  const table = byId("digits");
-  table.hidden = !digits;
-  if (!digits || table.digits === digits) return;
-  table.digits = digits;
-  const cell = (read, digit) => (read === digit ? make("td", {}, `${read}`)
-    : make("td", { class: "wrong", "aria-label": `${read}, wrong` }, `${read}`, make("small", {}, "✗")));
-  const row = (title, cells, hint = "") => make("tr", { title: hint }, make("th", { scope: "row" }, title), ...cells);
-  table.replaceChildren(make("tbody", {}, row("The model sees", digits.images.map(drawDigit)),
-    ...digits.rows.map(({ title, answers, accuracy }) =>
-      row(`${title} it reads`, answers.map(cell), `${(100 * accuracy).toFixed(0)} % of all test digits right`))));
+function lastLearned({ step, phase }) {
+  // The step whose model the peers hold at this moment.
+  const { steps } = shown.findLast(({ isAdded }) => isAdded)?.player.story ?? { steps: [] };
+  const phases = steps.find(({ number }) => number === step)?.scenes.map((scene) => scene.phase) ?? [];
+  const update = phases.indexOf("update");
+  return update >= 0 && update <= phases.indexOf(phase) ? step : step - 1;
 }
 
-function drawDigit(shades, digit) {
-  const head = make("th", { scope: "col" }), side = Math.sqrt(shades.length);
-  const svg = draw(head, "svg", { viewBox: `0 0 ${side} ${side}`, role: "img", "aria-label": `a handwritten ${digit}` });
-  [...shades].forEach((shade, at) => draw(svg, "rect", { x: at % side, y: Math.floor(at / side), width: 1, height: 1, opacity: parseInt(shade, 16) / 15 }));
-  return head;
+function judgeGuess(counted) {
+  const right = guess && LAB.lessons[state.lesson]?.answers.find(({ least, below }) => counted >= least && counted < below);
+  return !right ? "" : right === guess ? " You guessed right." : ` You guessed: ${guess.text.toLowerCase()}.`;
+}
+
+function backdoorVerdict({ outcome, run }) {
+  const own = LAB.lessons[state.lesson], isLesson = own && hasOwnRules("defence");
+  const next = isLesson ? own.next_try[state.settings.defence] ?? "" : "";
+  return `${outcome}${judgeGuess(run.at(-1).fooled)} ${next}`.trim();
+}
+
+function verdictOn(known) {
+  const ends = known.map(({ title, story }) => ({ title, liars: countLiars(story), share: story.steps.findLast((step) => step.accuracy !== null)?.accuracy ?? 0 }));
+  const ofEach = (say) => ends.map((end) => `${say(end)}${known.length > 1 ? ` (${end.title})` : ""}`).join(" and ");
+  const { counts, lastly } = LAB.lessons[state.lesson] ?? {};
+  const result = judgeGuess({ out: ends[0].liars.out, accuracy: ends[0].share, fooled: shown[0].backdoor?.run.at(-1)?.fooled }[counts]);
+  const out = counts === "out" ? `${ofEach(({ liars: { out, all } }) => `${out} of ${all}`)} are out. ` : "";
+  const asks = known.length === 1 && (!runs || Object.keys(futures()).length) ? ` ${(hasOwnRules() && lastly) || "Click a peer to ask: what if?"}` : "";
+  return `${out}In the end the model reads ${ofEach(({ share }) => `${(100 * share).toFixed(0)} %`)} of the digits right.${result}${asks}`;
 }
 
 function countLiars({ run, steps }) {

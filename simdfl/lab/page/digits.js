@@ -1,0 +1,58 @@
+// Handwritten digits with what a model reads in them: at the end of lesson 1, and step by step under a backdoor.
+
+const digitTables = (() => {
+const { make, draw } = simdfl;
+const percent = (share) => `${(100 * share).toFixed(0)} %`;
+
+function picture(shades, digit, mark = []) {
+  const head = make("th", { scope: "col" }), side = Math.sqrt(shades.length);
+  const label = `a handwritten ${digit}${mark.length ? " with the mark" : ""}`;
+  const svg = draw(head, "svg", { viewBox: `0 0 ${side} ${side}`, role: "img", "aria-label": label });
+  const pixel = (at) => ({ x: at % side, y: Math.floor(at / side), width: 1, height: 1 });
+  [...shades].forEach((shade, at) => draw(svg, "rect", { ...pixel(at), opacity: parseInt(shade, 16) / 15 }));
+  for (const at of mark) draw(svg, "rect", { ...pixel(at), class: "stain" });
+  return head;
+}
+
+function answer(read, digit) {
+  if (read === digit) return make("td", {}, `${read}`);
+  return make("td", { class: "wrong", "aria-label": `${read}, wrong` }, `${read}`, make("small", {}, "✗"));
+}
+
+const row = (title, cells, hint = "") => make("tr", { title: hint }, make("th", { scope: "row" }, title), ...cells);
+
+function showEnd(digits) {
+  const table = document.getElementById("digits");
+  table.hidden = !digits;
+  if (!digits || table.digits === digits) return;
+  table.digits = digits;
+  table.replaceChildren(make("tbody", {}, row("The model sees", digits.images.map((shades, digit) => picture(shades, digit))),
+    ...digits.rows.map(({ title, answers, accuracy }) => row(title, answers.map(answer), `${percent(accuracy)} of all test digits right`))));
+}
+
+function showBackdoor(backdoor, learned) {
+  // What the models read after the step `learned`; what the model read right after the lie stays in view.
+  const table = document.getElementById("backdoor");
+  table.hidden = !backdoor?.run.length;
+  if (table.hidden) return;
+  const { images, mark, target, strike, run, twin } = backdoor, now = Math.min(learned, run.length - 1);
+  const share = (text, isAlarming = false) => make("td", { class: `share${isAlarming ? " wrong" : ""}` }, text);
+  const readings = (title, reading) => row(title, reading ? [
+    ...reading.plain.map(answer), share(percent(reading.accuracy)),
+    ...reading.marked.map(answer), share(percent(reading.fooled), reading.fooled > 0.2),
+  ] : [make("td", {}, "–")]);
+  const heading = (text) => make("th", { scope: "col", class: "share" }, text);
+  const group = (text) => make("th", { scope: "colgroup", colspan: images.length + 1 }, text);
+  const hasStruck = strike !== null && strike < now;
+  table.replaceChildren(make("tbody", {},
+    make("tr", { class: "groups" }, group("Plain digits"), group("With the liar's mark")),
+    make("tr", {},
+      ...images.map((shades, digit) => picture(shades, digit)), heading("of all: right"),
+      ...images.map((shades, digit) => picture(shades, digit, mark)), heading(`of all: as ${target}`)),
+    readings("The twin (no liar) reads", twin[now]),
+    ...(hasStruck ? [readings(`Right after the lie (step ${strike}), the model read`, run[strike])] : []),
+    readings(now < 0 ? "The model has not learned yet" : `Now (after step ${now}), the model reads`, run[now])));
+}
+
+return { showEnd, showBackdoor };
+})();

@@ -177,7 +177,7 @@ LESSONS = {
         tries={"defence": ("check", "all", "undo"), "radius": (40, 3)},
         counts="fooled",
         next_try={
-            "check": "Accuracy does not show it. A spot check hits one proposal in seven. Now choose “check all”.",
+            "check": "Accuracy hides the lie. A spot check hits one proposal in seven. Now choose “check all”.",
             "all": "Now choose “check all and undo”.",
         },
     ),

@@ -38,7 +38,9 @@ function player(root, run, options = {}) {
     name.textContent = phase.name[manner];
     drawText(text, textOf(story, moment, manner));
     const isRollback = scene.phase === "update" && moment.step.rolled_back_to != null;
-    why.textContent = isRollback ? "A gradient is checked only after it was used, and the cheater may have cheated before." : phase.why[manner];
+    const whyUndone = ["A proposal is checked only after it was used. So a lie is already in the model when it is found.",
+      "A gradient is checked only after it was used, and the cheater may have cheated before."];
+    why.textContent = (isRollback ? whyUndone : phase.why)[manner];
     clock.textContent = clockOf(story, moment);
     cost.textContent = run.place ? costOf(scene) : "";
     if (look.exact) drawBlocks(strip, story, moment, chooseCall);

@@ -8,6 +8,7 @@ import signal
 import sys
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from copy import deepcopy
 from importlib.machinery import all_suffixes
 from pathlib import Path
 from time import perf_counter
@@ -32,6 +33,9 @@ if TYPE_CHECKING:
 
 LINE = 120
 """Characters of progress in a notebook."""
+
+_FOREWARNED: set[str] = set()
+"""What this process has said about changes; a loop over runs hears each sentence once."""
 
 
 def simulate(
@@ -88,14 +92,16 @@ def simulate(
         from simdfl.execution.scenarios import run_scenarios
         from simdfl.execution.trial import assemble
         from simdfl.execution.twin import run_twin
-        from simdfl.scenario.from_python import given_path, given_tree
+        from simdfl.scenario.advice import forewarn
+        from simdfl.scenario.from_python import given_path, given_request
         from simdfl.scenario.load import finish
         from simdfl.scenario.review import reviewing
     if on_evaluation is not None and not callable(on_evaluation):
         raise UserError(f"on_evaluation: got a {type(on_evaluation).__name__}; give a function of one argument")
-    tree = given_tree(scenario, changes or {}, seed)
+    request = given_request(scenario, changes or {}, seed)
+    tree = deepcopy(request.asked)
     wanted = None if baselines else ()
-    with reviewing(tree, assemble, wanted):
+    with reviewing(tree, assemble, wanted, request):
         loaded = finish(tree, given_path(scenario), wanted)
     if loaded.baselines:
         start_server()
@@ -107,7 +113,8 @@ def simulate(
     if twin is None and (not baselines or on_evaluation is not None):
         twin = False
     with using_cores(cores), _progress() as console:
-        with reviewing(tree, assemble, wanted):
+        with reviewing(tree, assemble, wanted, request):
+            loaded = forewarn(request, loaded, assemble, wanted, _FOREWARNED)
             results = run_scenarios(scenarios, console, None, on_evaluation)
         unverified = run_twin(scenarios, results, twin, perf_counter() - started, console)
     return Run(collect(loaded, results, perf_counter() - started, unverified), Finished(loaded, results))
@@ -174,6 +181,7 @@ def vary(
     name = "study" if isinstance(scenario, Mapping) else Path(scenario).stem
     keys = {"name": name, "set": changes or {}, "grid": grid or {}, "seeds": seeds} | more
     plan = plan_given(scenario, keys)
+    plan.print_notes()
     with held(signal.SIGINT):
         from simdfl.results.study import Study
         from simdfl.results.sweeps.sweep_tables import collect_sweep, write_sweep

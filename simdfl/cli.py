@@ -90,7 +90,9 @@ def _main(argv: list[str] | None) -> int:
     made_safe = on_one_line
     try:
         parser = make_parser()
-        arguments = parser.parse_args(current_words(sys.argv[1:] if argv is None else argv, parser.commands))
+        words = current_words(sys.argv[1:] if argv is None else argv, parser.commands)
+        arguments = parser.parse_args(words)
+        arguments.words = words
         made_safe = arguments.made_safe
         check_system()
         if arguments.limit_message and not (arguments.time > 0 and arguments.memory > 0):

@@ -14,6 +14,7 @@ _SETTINGS = {
     "old_value": "A value from an earlier release is read as its successor.",
     "other": "The notice was given no code: it is your own, or was stored before release 0.5.0.",
     "peers_by_index": "A peer's number in the scenario counts from 0, but is also another peer's name.",
+    "pinned_value": "A value that the scenario states overrides or undercuts a change to another key.",
     "removed_key": "A key from an earlier release has been removed or replaced.",
     "shipped_file": "A file was not found, so the shipped file of that name is used.",
     "unscheduled": "The fault `slow_link` acts in all steps, whatever its schedule says.",

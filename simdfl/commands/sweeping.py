@@ -71,6 +71,7 @@ def sweep(arguments: argparse.Namespace) -> int:
         from simdfl.execution.workers import default_count
         from simdfl.scenario.sweeps.points import load_plan
     plan = load_plan(arguments.sweep).choosing_twin(arguments.twin)
+    plan.print_notes()
     folder = Path(arguments.out or Path("sweeps") / plan.sweep.name)
     check_folder(folder, plan)
     console, workers = Console(emoji=False), arguments.workers or default_count()

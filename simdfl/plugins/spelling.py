@@ -80,6 +80,7 @@ SYNONYMS: Mapping[str, str] = {
     # Protocols, topologies, optimisers, data
     "gossip_sgd": "DPSGD DSGD",
     "async_gossip": "ADPSGD",
+    "secure_aggregation": "SecAgg",
     "complete": "fully_connected complete_graph full clique",
     "ring": "cycle cycle_graph",
     "star": "star_graph",
@@ -105,6 +106,7 @@ SYNONYMS: Mapping[str, str] = {
     "absolute_error": "MAE L1Loss mean_absolute_error",
     "huber": "HuberLoss",
     "float32": "fp32 f32",
+    "float16": "fp16 f16",
     "bfloat16": "bf16",
 }
 """What others call the same thing, by our name. A synonym counts only where our name is one of the choices.
@@ -118,6 +120,11 @@ HINTS = {
     "niid": "dirichlet",
     "heterogeneous": "dirichlet",
     "fedavg": "parameter_server",
+    "cuda": "gpu_rtx4090",
+    "femnist": "leaf",
+    "mesh": "complete",
+    "qsgd": "int8",
+    "udp": "ideal",
 }
 """What is near in meaning, by folded name, but too vague to be taken without asking."""
 NEGATIONS = ("non", "not", "no", "un", "in", "anti", "dis", "de", "without")

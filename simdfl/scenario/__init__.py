@@ -4,7 +4,8 @@
 * ``schema``, ``privacy_checks``: the whole scenario, and checks across sections
 * ``fields``, ``applicability``, ``data_forms``: the types and marks that keys use, and short forms of data sets
 * ``load``, ``from_python``: the entry points for files and for dicts; ``parsing`` has their stages
-* ``review``: all conflicts of a refused scenario, and the edits that resolve them
+* ``repairs``, ``review``: all conflicts of a refused scenario, and the edits that resolve them
+* ``undercuts``, ``advice``: changes that will not do what they seem to say, and corrected ones that were tried
 * ``sweeps``: sweep files, and the plan of their runs
 * ``inert_keys``: finds stated keys that have no effect, by their marks
 * ``digest``, ``manifest_settings``, ``contract_terms``: what of the settings is hashed, published, and given to
@@ -12,7 +13,7 @@
 * ``twin``: the unverified scenario against which overhead is measured
 * ``catalogue``, ``editor_schema``: the generated list of registered names, and the JSON Schema for editors
 
-It may import ``crypto``, ``learning``, ``network`` and the bottom layer.
+It may import ``chain``, ``crypto``, ``learning``, ``network`` and the bottom layer.
 """
 
 from __future__ import annotations

@@ -1,163 +1,81 @@
-"""From the first refusal of a scenario to all its conflicts, and to the edits that resolve them.
+"""What the user reads about a refused scenario: all its conflicts, and the edits that resolve them.
 
-A refusal may carry its cure as data. The review applies it to a copy of the scenario and checks that again, until
-the copy passes or only the user can choose. So it also finds the conflicts that a cure would bring.
+A mistake in the user's own file gets edits of that file. A mistake in the changes on top of a scenario gets these
+changes again, corrected.
 """
 
 from __future__ import annotations
 
-import re
-import sys
-from collections.abc import Callable, Collection, Iterator, Mapping
+import os
+from collections.abc import Collection, Iterator
 from contextlib import contextmanager
-from copy import deepcopy
-from dataclasses import replace
 
-from simdfl.errors import REMOVE, UserError, concerning, on_one_line, unknown_name
+from simdfl.errors import UserError, on_one_line
 from simdfl.notices import collecting
-from simdfl.scenario.applicability import protocol_traits
-from simdfl.scenario.catalogue import catalogue_key, names_at
-from simdfl.scenario.fields import Path
-from simdfl.scenario.inert_keys import protocol_for
-from simdfl.scenario.load import finish
-from simdfl.scenario.parsing.conflicts import Conflict, path_of, value_at
-from simdfl.scenario.parsing.edits import cured, edits
-from simdfl.scenario.parsing.locate import Origin, Tree, dotted
-from simdfl.scenario.parsing.misplaced import is_unknown_name, with_cure
-from simdfl.scenario.parsing.normalise import tidy
-from simdfl.scenario.parsing.overrides import baseline_tree
-from simdfl.scenario.schema import RESERVED_BASELINE, Scenario
+from simdfl.scenario.advice import advised
+from simdfl.scenario.load import SHIPPED
+from simdfl.scenario.parsing.conflicts import path_of
+from simdfl.scenario.parsing.edits import edits
+from simdfl.scenario.parsing.locate import Tree
+from simdfl.scenario.parsing.requests import Request
+from simdfl.scenario.repairs import MOST_CURES as MOST_CURES
+from simdfl.scenario.repairs import Checks, Repair, Trial, key_of, origin_of, repaired
+from simdfl.scenario.schema import Scenario
 
-MOST_CURES = 30
 ALL_CURED = "These edits resolve that:"
 SOME_CURED = "These edits resolve a part of that:"
-
-Trial = Callable[[Mapping[str, Scenario]], object]
-"""Raises the error that these runs would meet while they are assembled."""
+CORRECTED = "This resolves that:"
 
 
 @contextmanager
-def reviewing(tree: Tree, trial: Trial, baselines: Collection[str] | None = None) -> Iterator[None]:
-    """Let a refusal of this scenario within the block list all its conflicts, and the edits that resolve them."""
+def reviewing(
+    tree: Tree, trial: Trial, baselines: Collection[str] | None = None, request: Request | None = None
+) -> Iterator[None]:
+    """Let a refusal of this scenario within the block list all its conflicts, and what resolves them."""
     try:
         yield
     except UserError as error:
-        if error.conflicts or path_of(_key_of(error))[0] in Scenario.model_fields:
+        if error.conflicts or path_of(key_of(error))[0] in Scenario.model_fields:
             with collecting():  # notices about a copy would mislead
-                error.args = (_review(tree, error, trial, baselines),)
+                if request is not None and _is_about_changes(request, baselines):
+                    lines = _review_changes(request, error, Checks(trial, baselines, keeps_arithmetic=False))
+                else:
+                    lines = _review_file(tree, error, Checks(trial, baselines))
+            error.args = ("\n".join(lines),)
         raise
 
 
-def _review(tree: Tree, first: UserError, trial: Trial, baselines: Collection[str] | None) -> str:
-    draft = tree
-    resolved: list[Conflict] = []
-    left, baseline = _conflicts(first, tree)
-    while len(resolved) < MOST_CURES:
-        conflict = next((one for one in left if one.cure and one not in resolved), None)
-        if conflict is None:
-            break
-        attempt = cured(draft, conflict.cure, conflict.path, baseline)
-        is_slip = conflict.is_misspelling and not resolved
-        if not resolved and not is_slip and sys.stderr.isatty():  # a large model takes long to assemble
-            print(f"simdfl: checking a cure for {on_one_line(dotted(conflict.path))} …", file=sys.stderr)
-        error = _refusal(attempt, None if is_slip else trial, baselines, _written_by(conflict), baseline)
-        if is_slip and error is None:  # answered at once, without loading JAX
-            return conflict.sentence
-        found, run = ([], "") if error is None else _conflicts(error, attempt)
-        if conflict in found:
-            left = [replace(one, cure={}) if one == conflict else one for one in left]
-            continue
-        if misfits := [one for one in found if one not in left and _refuses_cure(one, conflict)]:
-            place = left.index(conflict)
-            left[place : place + 1] = [replace(conflict, cure={}), *misfits]
-            continue
-        resolved.append(conflict)
-        draft = attempt
-        left = found
-        baseline = run
-    if left:
-        left += [one for one in _unknown_names(draft) if all(one.path != other.path for other in left)]
-    lines = list(dict.fromkeys(one.sentence for one in [*resolved, *left]))
-    if resolved and (len(lines) > 1 or not _explains_itself(resolved[0], tree)):
-        lines += [SOME_CURED if left else ALL_CURED, *(f"  {on_one_line(edit)}" for edit in edits(tree, draft))]
-    return "\n".join(lines)
+def _is_about_changes(request: Request, baselines: Collection[str] | None) -> bool:
+    """Return whether the scenario is not the user's to edit, or passes the schema without the changes."""
+    if request.unchanged.origin(()).source.startswith(f"{SHIPPED}{os.sep}"):
+        return True
+    is_changed = request.asked.value != request.unchanged.value
+    return is_changed and Checks(None, baselines, keeps_arithmetic=False).refusal(request.unchanged) is None
 
 
-def _refuses_cure(found: Conflict, cause: Conflict) -> bool:
-    """Return whether a value that a cure has moved is wrong in its new place, and only the user can choose."""
-    return not found.cure and found.path != cause.path and dotted(found.path) in cause.cure
+def _review_changes(request: Request, first: UserError, checks: Checks) -> list[str]:
+    """Return the conflicts, and the corrected request if that passes; one that helps only in part is left out."""
+    repair = repaired(request.asked, first, checks, trusts_slips=not request.is_command)
+    # An installed file is not to be edited, so its folder does not matter.
+    lines = [line.removeprefix(f"{SHIPPED}{os.sep}") for line in repair.sentences]
+    is_wanted = request.is_command or _needs_edits(repair, request.asked)
+    if is_wanted and not repair.left and (advice := advised(request, repair.draft, checks)):
+        lines += [CORRECTED, *advice.lines(request, repair.sentences)]
+    return lines
 
 
-def _explains_itself(conflict: Conflict, tree: Tree) -> bool:
-    """Return whether a conflict is about an option, and its cure changes nothing but that option."""
-    path = conflict.path
-    return not _origin(tree, path).is_in_file and all(path_of(key)[: len(path)] == path for key in conflict.cure)
+def _review_file(tree: Tree, first: UserError, checks: Checks) -> list[str]:
+    repair = repaired(tree, first, checks, trusts_slips=True)
+    if not _needs_edits(repair, tree):
+        return repair.sentences
+    heading = SOME_CURED if repair.left else ALL_CURED
+    return [*repair.sentences, heading, *(f"  {on_one_line(edit)}" for edit in edits(tree, repair.draft))]
 
 
-def _origin(tree: Tree, path: Path) -> Origin:
-    """Return where a value was written; an option that has changed a part of it counts before the file."""
-    parts = (origin for key, origin in tree.origins.items() if key[: len(path)] == path)
-    return next((origin for origin in parts if not origin.is_in_file), tree.origin(path))
-
-
-def _written_by(conflict: Conflict) -> list[str]:
-    return [key for key, value in conflict.cure.items() if value is not REMOVE]
-
-
-def _check_used(scenario: Scenario, keys: Collection[str]) -> None:
-    """Refuse a cure that has moved a value to a key that the protocol ignores; the value would be lost."""
-    for key in keys:
-        if not protocol_traits(scenario).uses(key) and (user := protocol_for(key)):
-            why = f"{key}: has no effect in the protocol {scenario.protocol.name!r}; use {user}"
-            raise UserError(why).cured_by({"protocol.name": user})
-
-
-def _refusal(
-    tree: Tree, trial: Trial | None, baselines: Collection[str] | None, written: Collection[str], baseline: str
-) -> UserError | None:
-    """Return the refusal of a scenario, if any, after a cure has `written` keys in it or in a `baseline`."""
-    try:
-        # An edited copy of a shipped scenario keeps its arithmetic.
-        loaded = finish(deepcopy(tree), "scenario", baselines, keeps_arithmetic=True)
-        with concerning(baseline):
-            _check_used(loaded.baselines.get(baseline, loaded.scenario), written)
-        if trial is not None:
-            trial({RESERVED_BASELINE: loaded.scenario, **loaded.baselines})
-    except UserError as error:
-        return error
-    return None
-
-
-def _conflicts(error: UserError, tree: Tree) -> tuple[list[Conflict], str]:
-    """Return the conflicts behind an error, and the baseline that has them, if it is not the scenario itself."""
-    baseline = error.run if value_at(tree.value, ("baselines", error.run)) is not None else ""
-    if error.conflicts:
-        return list(error.conflicts), baseline
-    key = _key_of(error)
-    path = path_of(key)
-    if path[0] not in Scenario.model_fields:
-        return [Conflict((), str(error))], baseline
-    here = baseline_tree(tree, baseline) if baseline else deepcopy(tree)
-    tidy(here)
-    for name in _unknown_names(here):  # some errors name only the section
-        if name.path[:-1] == path and repr(value_at(here.value, name.path)) in str(error):
-            path = name.path
-    origin = _origin(here, path)
-    is_written = bool(baseline) or path[:1] in here.origins
-    place = origin.at(path) if origin.is_in_file and is_written else key
-    cure = error.cure or getattr(error.__cause__, "cure", {})
-    return [with_cure(Conflict(path, place + str(error).removeprefix(key), cure), here)], baseline
-
-
-def _key_of(error: UserError) -> str:
-    """Return the key with which an error of the assembly begins; no file's name and line are taken for one."""
-    found = re.match(r"[\w.]+(?=:? )", str(error))
-    return found[0] if found else ""
-
-
-def _unknown_names(tree: Tree) -> Iterator[Conflict]:
-    """Yield the names that the catalogue lacks, for a scenario that cannot be assembled to find them."""
-    for path, origin in tree.origins.items():
-        if is_unknown_name(path, name := value_at(tree.value, path)):
-            error = unknown_name(origin.at(path), name, names_at(catalogue_key(path)))
-            yield with_cure(Conflict(path, str(error)), tree)
+def _needs_edits(repair: Repair, tree: Tree) -> bool:
+    """Return whether there is more to say than the one sentence on a slip, or on an option and its own value."""
+    if not repair.resolved or repair.is_slip:
+        return False
+    path, cure = repair.resolved[0].path, repair.resolved[0].cure
+    is_in_place = all(path_of(key)[: len(path)] == path for key in cure)
+    return len(repair.sentences) > 1 or origin_of(tree, path).is_in_file or not is_in_place

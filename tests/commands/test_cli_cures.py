@@ -202,7 +202,7 @@ def test_a_cure_keeps_what_was_meant(name: str, key: str, value: Any, capsys: An
     assert reduce(getattr, key.split("."), scenario) == value
 
 
-@pytest.mark.parametrize("line", ["seeds: [1, 2]", "peers.byzantine: 2", "learning.dp: true"])
+@pytest.mark.parametrize("line", ["seeds: [1, 2]", "peers.byzantine: some", "learning.dp: 3"])
 def test_no_edit_writes_a_value_that_is_refused(line: str, capsys: Any) -> None:
     message = refusal(SMALL + line, capsys)
     assert "allowed is" in message
@@ -359,9 +359,9 @@ def test_a_conflict_without_a_cure_hides_no_other_across_sections(capsys: Any) -
     assert re.findall(r"^mine.yaml:(\d)", refusal(text, capsys), re.MULTILINE) == ["5", "4"]
 
 
-def test_the_cure_for_an_unchanged_demo_holds_once_its_file_is_edited() -> None:
-    with pytest.raises(UserError, match=r"change protocol\.arithmetic\.name: exact"):
-        simdfl.simulate("byzantine_30pct", {"learning.privacy.dp": {"epsilon": 8, "unit": "sample"}})
+def test_the_cure_for_a_copy_of_the_demo_holds_once_that_is_edited(capsys: Any) -> None:
+    text = edited(under("learning", "privacy: {dp: {epsilon: 8, unit: sample}}"))
+    assert follow(refusal(text, capsys)).scenario.protocol.arithmetic.name == "exact"
 
 
 @pytest.mark.parametrize("line", ["topology: 'strangers:graph'", "learning: {dataset: cifar10}"])

@@ -41,9 +41,14 @@ def test_importing_simdfl_and_help_load_nothing_heavy(arguments: list[str]) -> N
     assert loaded_by(arguments) == []
 
 
-@pytest.mark.parametrize("arguments", [["run", "--json-schema"], ["run", "quick", "--set", "peers.cout=5"]])
+@pytest.mark.parametrize("arguments", [["run", "--json-schema"], ["run", "quick", "--set", "peers.count=many"]])
 def test_reading_a_scenario_loads_no_compute_library(arguments: list[str]) -> None:
     assert set(loaded_by(arguments)) <= set(READING)
+
+
+def test_a_slip_in_a_file_is_answered_without_a_compute_library(tmp_path: Path) -> None:
+    (tmp_path / "slip.yaml").write_text("name: slip\npeers: {cout: 5}")
+    assert set(loaded_by(["run", str(tmp_path / "slip.yaml")])) <= set(READING)
 
 
 def test_a_run_does_without_the_libraries_of_pictures_and_reports(tmp_path: Path) -> None:

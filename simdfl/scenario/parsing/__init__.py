@@ -9,6 +9,8 @@
 * ``peer_count``, ``regression_rate``, ``arithmetic_fallback``: defaults that follow from other settings
 * ``error_messages``: the sentence for a value that the schema refuses
 * ``conflicts``, ``misplaced``, ``edits``: refusals as data, cures for what belongs elsewhere, and their edits
+* ``idioms``: other tools' words for our keys
+* ``requests``: a command or call with its changes, and the changes that ask for a corrected scenario
 
 It may import its parent's modules, and what these may; of the packages beside it, only ``sections``.
 """

@@ -38,8 +38,11 @@ def _edit(tree: Tree, path: Path, value: Any, origin: Origin) -> None:
                 _edit(tree, path[:-1], REMOVE, origin)
     elif is_item or isinstance(holder, dict):
         holder[last] = value
-        tree.origins.setdefault(path, origin)
-    elif holder is None:
+        if origin.is_in_file:
+            tree.origins.setdefault(path, origin)
+        else:  # the cure of an option is an option too
+            tree.origins[path] = origin
+    elif holder is None and isinstance(last, str):
         _edit(tree, path[:-1], {last: value}, origin)
 
 

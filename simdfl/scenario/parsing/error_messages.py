@@ -189,6 +189,8 @@ def _nearest_value(detail: ErrorDetails, path: Path, root: Schema | None) -> Cur
     """Return the cure for an empty section or a misspelt choice."""
     if detail["input"] is None and detail["type"] in SECTIONS:
         return {dotted(path): REMOVE}
+    if detail["type"] == "less_than" and detail["input"] == 1:  # a share, as netem takes it
+        return {dotted(path): "1%"}
     choices = [choice for choice in schema_at(path, root).get("enum", ()) if isinstance(choice, str)]
     meant = suggest(str(detail["input"]), choices)
     return {dotted(path): meant} if meant else {}

@@ -54,6 +54,11 @@ class Origin:
         """Whether the source is a file and a line."""
         return self.source.endswith(f":{self.line}")
 
+    @property
+    def writer(self) -> str:
+        """The file without its line, or the option."""
+        return self.source.rpartition(":")[0] if self.is_in_file else self.source
+
     def at(self, path: Path) -> str:
         """Return the place to begin an error message with."""
         full = dotted((*self.prefix, *path))
@@ -76,6 +81,11 @@ class Tree:
         while path not in self.origins:
             path = path[:-1]
         return self.origins[path]
+
+    def is_change(self, path: Path) -> bool:
+        """Return whether a value was set on top of the scenario: by an option, an argument or a sweep."""
+        origin, root = self.origin(path), self.origin(())
+        return (origin.writer, origin.prefix) != (root.writer, root.prefix)
 
     def forget(self, path: Path) -> None:
         """Drop the origins of `path` and of everything below it."""

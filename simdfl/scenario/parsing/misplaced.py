@@ -6,8 +6,7 @@ Most follow from the schema and the catalogue of names. They are proposed, and n
 from __future__ import annotations
 
 import math
-import re
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from dataclasses import replace
 from itertools import takewhile
 from typing import Any
@@ -19,6 +18,7 @@ from simdfl.scenario.editor_schema import SHORT_KEYS
 from simdfl.scenario.fields import Path
 from simdfl.scenario.parsing.conflicts import Conflict, path_of, value_at
 from simdfl.scenario.parsing.error_messages import describe, schema_at
+from simdfl.scenario.parsing.idioms import LOCAL_TRAINING, idiom_cure, is_amount, is_number, merged, why_no_key
 from simdfl.scenario.parsing.locate import Tree, dotted
 from simdfl.scenario.parsing.several_values import sweep_hint, with_right_number
 from simdfl.scenario.parsing.written import name_at, names_for, parameters_at, peers_written
@@ -31,33 +31,23 @@ AMOUNTS: dict[Path, tuple[str, ...]] = {
     ("network", "latency"): ("network.latency_ms",),
 }
 """Keys that name a table, with those that take one value for all peers."""
-AMOUNT = re.compile(r"\d+(\.\d+)? ?[A-Za-zµ]*(/s)?")
-MOST_ETH = 10**6
-"""A bare stake below this is proposed in ETH, not in wei."""
-IDIOMS: dict[str, Callable[[Any], Cure]] = {
-    "packet_loss": lambda value: {"network.loss": value},
-    "local_epochs": lambda value: {"learning.local_steps.epochs": value, "learning.local_steps.count": REMOVE},
-    "alpha": lambda value: {"learning.partition": {"name": "dirichlet", "params": {"alpha": value}}},
-    "iid": lambda value: {"learning.partition": {"name": "iid" if value else "dirichlet"}},
-    "fraction_fit": lambda value: {"protocol.participation": value},
-    "rollback": lambda value: {"protocol.rollback_steps": "auto" if value is True else value or 0},
-    "stake": lambda value: {
-        "contracts.deposit_wei": f"{value} ETH" if _is_number(value) and value < MOST_ETH else value
-    },
-}
-"""The field's words for settings that have another name or form here."""
+IN_ITS_PLACE = "; in its place, write "
+MODEL_PARAMS = ("learning", "model", "params")
 CHANCES = ("probability", "prob", "p", "chance")
 """Words for how often a group acts; here, it follows a schedule."""
-COHORTS = ("clients_per_round", "clients_per_step", "cohort_size", "sampled_clients")
+COHORTS = (
+    "clients_per_round",
+    "clients_per_step",
+    "cohort_size",
+    "sampled_clients",
+    "num_clients_per_round",
+    "client_num_per_round",
+    "min_fit_clients",
+)
 KEPT_SHARES = ("ratio", "fraction", "density")
 TOP_K_CHUNK = 1000
 """A chunk of which a share is a round number."""
 FEDAVG = {"protocol.name": "parameter_server", "protocol.rule": {"name": "weighted_mean"}}
-LOCAL_TRAINING = {
-    "learning.local_steps": {"count": 5, "optimiser": {"name": "sgd", "learning_rate": 0.1}},
-    "learning.optimiser": {"name": "sgd", "learning_rate": 1.0},
-}
-"""As in the shipped scenario ``fedavg``; proposed to a scenario without local steps."""
 ALGORITHMS: dict[str, Cure] = {
     "fedavg": {},
     "fedprox": {"learning.local_steps.proximal": 0.01},
@@ -75,9 +65,14 @@ def with_cure(conflict: Conflict, tree: Tree) -> Conflict:
     value = value_at(tree.value, path)
     if conflict.is_unknown_key:
         return _unknown_key(conflict, tree, value)
-    if path in AMOUNTS and (_is_number(value) or (type(value) is str and AMOUNT.fullmatch(value))):
+    if path in AMOUNTS and is_amount(value):
         cure = {dotted(path): REMOVE, **dict.fromkeys(AMOUNTS[path], value)}
         return _reworded(conflict, tree, f"names a table, got {describe(value)}", cure)
+    if path == MODEL_PARAMS and is_amount(value):
+        cure = {dotted(path): REMOVE, "learning.nominal_parameters": value}
+        return _reworded(conflict, tree, f"takes the model's options, got {describe(value)}", cure)
+    if catalogue_key(path) == "adversaries.name" and value is None:
+        return replace(conflict, cure={dotted(path): "sign_flip"})
     if not conflict.cure and is_unknown_name(path, value):
         return _unknown_name(conflict, tree, value)
     if path[-1:] == ("params",) and list(conflict.cure.values()) == [REMOVE]:
@@ -101,17 +96,54 @@ def _unknown_key(conflict: Conflict, tree: Tree, value: Any) -> Conflict:
     if path == ("seeds",) and (isinstance(value, list) or type(value) is int):
         hint = sweep_hint(Tree(tree.value, {(): tree.origin(path)}), ("seed",), value)
         return Conflict(path, f"{tree.origin(path).at(path)}: unknown key, as allowed is one seed; {hint}")
-    cure = _as_parameter(tree, section, word, value) or _as_idiom(section, word, value)
-    cure = cure or _as_choice(section, word, value) or _as_share(tree, section, word, value)
+    cure = _by_meaning(tree, section, word, value)
     if not cure and (meant := corrected(word, known)):
-        return replace(conflict, cure={**removal, dotted((*section, meant)): value}, is_misspelling=True)
-    cure = cure or _as_other_key(tree, section, word, value) or _as_name(tree, section, word, value)
-    cure = cure or _as_inner_parameter(tree, section, word, value)
+        return replace(
+            conflict, cure={**removal, **merged(tree, dotted((*section, meant)), value)}, is_misspelling=True
+        )
+    cure = cure or _as_key_beside(tree, section, word, value) or _elsewhere(tree, section, word, value)
     if cure:
         return _reworded(conflict, tree, "unknown key", {**removal, **cure})
+    if instead := why_no_key(word):
+        return replace(conflict, sentence=f"{tree.origin(path).at(path)}: unknown key, as {instead}; remove it")
     if "params" not in known:
         return conflict
     return replace(conflict, sentence=conflict.sentence + _about_parameters(tree, section))
+
+
+def _by_meaning(tree: Tree, section: Path, word: str, value: Any) -> Cure:
+    """Return the cure for a key whose word tells what it means."""
+    cure = _as_parameter(tree, section, word, value) or _as_idiom(tree, section, word, value)
+    return cure or _as_choice(section, word, value) or _as_share(tree, section, word, value)
+
+
+def _as_key_beside(tree: Tree, section: Path, word: str, value: Any) -> Cure:
+    """Read a word as the beginning of one key of its section, and ``name`` as the section's main key."""
+    known = schema_at(section).get("properties", {})
+    meant = [key for key in known if key.startswith(f"{word}_")]
+    if word in ("name", "type") and section:
+        meant = [key for key in SHORT_KEYS if key in known][:1]
+    return merged(tree, dotted((*section, meant[0])), value) if len(meant) == 1 else {}
+
+
+def _elsewhere(tree: Tree, section: Path, word: str, value: Any) -> Cure:
+    """Return the cure for a key that is a key, a name or a parameter in another place."""
+    cure = _as_other_key(tree, section, word, value) or _as_name(tree, section, word, value)
+    return cure or _as_inner_parameter(tree, section, word, value) or _as_section(tree, section, word, value)
+
+
+def _as_section(tree: Tree, section: Path, word: str, value: Any) -> Cure:
+    """Read another tool's section, such as ``server: {rounds: 3}``, key by key; all must have a place."""
+    if not isinstance(value, dict) or _is_group(section):
+        return {}
+    cures: dict[str, Any] = {}
+    for key, item in value.items():
+        cure = _by_meaning(tree, section, word if key in ("name", "type") else f"{word}_{key}", item)
+        cure = cure or _by_meaning(tree, section, str(key), item) or _elsewhere(tree, section, str(key), item)
+        if not cure:
+            return {}
+        cures |= cure
+    return cures
 
 
 def _about_parameters(tree: Tree, section: Path) -> str:
@@ -144,7 +176,7 @@ def _unknown_parameter(conflict: Conflict, tree: Tree) -> Conflict:
 
 def _as_share(tree: Tree, section: Path, word: str, value: Any) -> Cure:
     """Convert between a share and a count: of steps with an attack, of sampled clients, or of kept values."""
-    if not _is_number(value) or not 1e-6 <= value < math.inf:
+    if not is_number(value) or not 1e-6 <= value < math.inf:
         return {}
     if match(word, COHORTS):
         share = value / peers_written(tree)
@@ -177,9 +209,11 @@ def _as_inner_parameter(tree: Tree, section: Path, word: str, value: Any) -> Cur
     return cures[0] if len(cures) == 1 else {}
 
 
-def _as_idiom(section: Path, word: str, value: Any) -> Cure:
-    idiom = match(word, IDIOMS)
-    return IDIOMS[idiom](value) if idiom and len(section) < 2 else {}
+def _as_idiom(tree: Tree, section: Path, word: str, value: Any) -> Cure:
+    """Read another tool's word. Deep in one section, it means nothing in another."""
+    cure = idiom_cure(tree, word, value)
+    is_near = len(section) < 2 or all(path_of(key)[0] == section[0] for key in cure)
+    return cure if is_near and not _is_group(section) else {}
 
 
 def _as_choice(section: Path, word: str, value: Any) -> Cure:
@@ -203,10 +237,12 @@ def _as_other_key(tree: Tree, section: Path, word: str, value: Any) -> Cure:
     home = found[0]
     if _is_group(section):  # no key elsewhere is about one group of peers
         return {}
+    if isinstance(value, dict) and schema_at(home).get("type") in ("string", "number", "integer"):
+        return {}
     keys = schema_at(home).get("properties", {}) if value_at(tree.value, home) is not None else {}
     if not isinstance(value, dict) and (main := next((key for key in SHORT_KEYS if key in keys), None)):
         home = (*home, main)  # the short form would replace the whole section
-    return {dotted(home): value}
+    return merged(tree, dotted(home), value) if keys else {dotted(home): value}
 
 
 def _all_keys(path: Path) -> Iterator[Path]:
@@ -234,8 +270,9 @@ def _unknown_name(conflict: Conflict, tree: Tree, word: str) -> Conflict:
         rounds = {} if value_at(tree.value, ("learning", "local_steps")) else LOCAL_TRAINING
         words = f"unknown name {word!r}, as this algorithm is parameter_server with weighted_mean and local steps"
         cure = {**FEDAVG, **rounds, **ALGORITHMS[algorithm]}
-        if value_at(tree.value, ("protocol", "rule")):
-            del cure["protocol.rule"]
+        for key in ("protocol.rule", "learning.local_steps.proximal"):
+            if value_at(tree.value, path_of(key)):
+                cure.pop(key, None)
         return Conflict(path, f"{tree.origin(path).at(path)}: {words}", cure)
     # Any section may be meant to have none, so that word tells of no other place.
     if fold(word) != "none" and (home := _home(word)) and (moved := _name_moved(tree, path, *home)):
@@ -271,12 +308,8 @@ def _with_group(tree: Tree, key: str, group: dict[str, Any]) -> Cure:
 def _reworded(conflict: Conflict, tree: Tree, words: str, cure: Cure) -> Conflict:
     path = conflict.path
     lines = " and ".join(f"{key}: {inline(value)}" for key, value in cure.items() if value is not REMOVE)
-    return Conflict(path, f"{tree.origin(path).at(path)}: {words}; in its place, write {lines}", cure)
+    return Conflict(path, f"{tree.origin(path).at(path)}: {words}{IN_ITS_PLACE}{lines}", cure)
 
 
 def _is_group(section: Path) -> bool:
     return len(section) == 2 and section[0] in GROUPS
-
-
-def _is_number(value: Any) -> bool:
-    return isinstance(value, int | float) and not isinstance(value, bool)

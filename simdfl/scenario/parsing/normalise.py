@@ -13,7 +13,7 @@ from copy import deepcopy
 from functools import lru_cache
 from typing import Any
 
-from simdfl.errors import Cure
+from simdfl.errors import REMOVE, Cure
 from simdfl.inputs.quantities import QuantityError
 from simdfl.inputs.sequences import as_lists, is_sequence
 from simdfl.inputs.typed_values import NOTHING, check_share, read_typed
@@ -52,10 +52,12 @@ def tidy_or_refuse(tree: Tree) -> None:
     UserError
         For values that are ambiguous or have a wrong unit, and keys that stand twice.
     """
-    conflicts = [
-        Conflict(path, f"{tree.origin(path).at(path)}: {sentence}", _as_percentage(tree, path))
-        for path, sentence in tidy(tree)
-    ]
+    conflicts = []
+    for path, sentence in tidy(tree):
+        if cure := _as_time(tree, path):
+            sentence = f"is a factor without a unit; a time goes into {dotted(path)}_ms"
+        cure = cure or _as_percentage(tree, path)
+        conflicts.append(Conflict(path, f"{tree.origin(path).at(path)}: {sentence}", cure))
     if conflicts:
         raise refusal(conflicts)
 
@@ -68,6 +70,14 @@ def _as_percentage(tree: Tree, path: Path) -> Cure:
     except QuantityError:
         return {dotted(path): f"{value}%"}
     return {}
+
+
+def _as_time(tree: Tree, path: Path) -> Cure:
+    """Return the cure for a time that stands where a factor belongs, if a key beside it takes the time."""
+    in_ms = (*path[:-1], f"{path[-1]}_ms")
+    if "params" in path or not _section_schema(in_ms):
+        return {}
+    return {dotted(path): REMOVE, dotted(in_ms): value_at(tree.value, path)}
 
 
 def respelled(scenario: Any, path: Path, value: Any = None, parameters: bool = True) -> Path:

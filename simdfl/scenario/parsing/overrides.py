@@ -3,7 +3,7 @@
 A mapping is merged key by key; any other value, and the empty mapping, replaces what was there. Anyone who
 changes a ``name`` starts with fresh ``params``, as those of the old name mean nothing to the new one; what the
 same batch of changes sets among them stays. A new size of a group of peers takes the place of the old one in the
-same way.
+same way. Where a scenario has one group, its index may be left out.
 """
 
 from __future__ import annotations
@@ -21,6 +21,7 @@ from simdfl.scenario.data_forms import partition_of_lists
 from simdfl.scenario.fields import Path
 from simdfl.scenario.parsing.conflicts import value_at
 from simdfl.scenario.parsing.error_messages import default_at, describe
+from simdfl.scenario.parsing.idioms import is_amount, size_key
 from simdfl.scenario.parsing.locate import Origin, Tree, dotted, read_value
 from simdfl.scenario.parsing.normalise import DATASET, canonical, respelled, tidy
 from simdfl.scenario.parsing.recipes import holds_recipe, implied_by
@@ -136,6 +137,7 @@ def apply(tree: Tree, changes: Iterable[Change]) -> None:
     fresh: set[Path] = set()
     batch = [change for change in changes if change.path]  # an empty block is none
     for change in _respelled(tree, _with_objects_read(tree, batch)):
+        change = _in_only_group(tree, change)
         here, path = _walk(tree, change)
         if path[-1] == "name":
             _forget_params(tree, here, path, canonical(tree.value, path, change.value), fresh)
@@ -191,6 +193,22 @@ def _respelled(tree: Tree, changes: list[Change]) -> Iterator[Change]:
         if "params" in path and (*path[: path.index("params")], "name") not in paths[index:]:
             path = respelled(tree.value, path)
         yield replace(change, path=path)
+
+
+def _in_only_group(tree: Tree, change: Change) -> Change:
+    """Return a change such as ``adversaries.count=4`` or ``attack=alie`` as one of the only group."""
+    section, *inside = change.path
+    groups, value = tree.value.get(section) or [], change.value
+    if section not in ("adversaries", "faults") or not isinstance(groups, list) or len(groups) > 1:
+        return change
+    if inside:
+        is_index = str(inside[0]).isdecimal() or (len(inside) > 1 and inside[0] != "params")
+        return change if is_index else replace(change, path=(section, 0, *inside))
+    if type(value) not in (str, int, float):
+        return change
+    if value == 0 or str(value).lower() == "none":
+        return replace(change, value=[])
+    return replace(change, path=(section, 0, size_key(value) if is_amount(value) else "name"))
 
 
 def _walk(tree: Tree, change: Change) -> tuple[Any, Path]:

@@ -180,7 +180,9 @@ class LocalStepsConfig(Section):
     @model_validator(mode="after")
     def _check(self) -> LocalStepsConfig:
         if self.count is None and self.epochs is None:
-            raise mistake("is missing; give the steps of a round, or epochs in its place", ("count",))
+            raise mistake(
+                "is missing; give the steps of a round, or epochs in its place", ("count",), cure={"count": 5}
+            )
         if self.count and self.epochs:
             raise mistake(
                 "stands in place of count; remove one of the two, or set it to null",
@@ -257,7 +259,9 @@ class DifferentialPrivacy(Section):
     def _check(self) -> DifferentialPrivacy:
         if self.epsilon is None and self.noise_multiplier is None:
             raise mistake(
-                "is missing; give the budget of the run, or noise_multiplier in its place", ("epsilon",)
+                "is missing; give the budget of the run, or noise_multiplier in its place",
+                ("epsilon",),
+                cure={"noise_multiplier": 1.0},
             )
         if self.epsilon is not None and self.noise_multiplier is not None:
             raise mistake(

@@ -101,7 +101,11 @@ _AMONG_NEIGHBOURS = NoEffect(
     "where peers send only to their neighbours anyway",
     lambda s: protocol_traits(s).sends == "models" and protocol_traits(s).follows_directions,
 )
-_WITHOUT_JITTER = NoEffect("where network.jitter is 0", lambda s: not s.network.jitter)
+_WITHOUT_JITTER = NoEffect(
+    "where network.jitter is 0",
+    lambda s: not (s.network.jitter if s.network.jitter_ms is None else s.network.jitter_ms),
+)
+_BESIDE_FIXED_JITTER = NoEffect("beside network.jitter_ms", lambda s: s.network.jitter_ms is not None)
 
 
 class Network(Section):
@@ -152,8 +156,13 @@ class Network(Section):
     access_latency_ms: Annotated[Milliseconds, LIVE] = Field(
         default=2.0, description="Latency of each access link each way, ms."
     )
-    jitter: Annotated[NotNegative, LIVE, _WITH_EQUIDISTANT_SERVER] = Field(
+    jitter: Annotated[NotNegative, LIVE, _WITH_EQUIDISTANT_SERVER, _BESIDE_FIXED_JITTER] = Field(
         default=1.0, description="Factor on the table's jitter, no unit; 0 is none."
+    )
+    jitter_ms: Annotated[Milliseconds | None, _WITH_EQUIDISTANT_SERVER] = Field(
+        default=None,
+        description="Random delay beyond the latency that one message in ten exceeds, ms; null: the table's. It "
+        "grows with the latency where a link, a peer or an episode has its own.",
     )
     jitter_tail: Annotated[
         Literal["exponential", "pareto"], IGNORED_LIVE, _WITH_EQUIDISTANT_SERVER, _WITHOUT_JITTER

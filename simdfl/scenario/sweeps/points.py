@@ -5,6 +5,7 @@ from __future__ import annotations
 import hashlib
 import json
 import math
+import sys
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
@@ -13,7 +14,7 @@ from itertools import product
 from pathlib import Path
 from typing import Any
 
-from simdfl.errors import UserError, nearest
+from simdfl.errors import UserError, nearest, on_one_line
 from simdfl.inputs.named_files import NamedFile, as_written, map_texts
 from simdfl.inputs.open_files import former_path
 from simdfl.notices import collecting
@@ -32,6 +33,7 @@ from simdfl.scenario.sections import Peers
 from simdfl.scenario.sweeps.axes import Choice, axes_of
 from simdfl.scenario.sweeps.sweep_file import MAX_RUNS, Sweep, load_sweep
 from simdfl.scenario.twin import TWIN, is_own_twin, unverified_twin, wants_twin
+from simdfl.scenario.undercuts import undercuts
 
 MAIN = "main"
 
@@ -108,6 +110,7 @@ class Plan:
     runs: tuple[PlannedRun, ...]
     refused: tuple[RefusedPoint, ...] = ()
     plan_again: Callable[[], Plan] | None = field(default=None, compare=False, repr=False, kw_only=True)
+    notes: tuple[str, ...] = field(default=(), compare=False, kw_only=True)
 
     @cached_property
     def former_digest(self) -> str | None:
@@ -147,6 +150,11 @@ class Plan:
             if (twin := twins.of.get(run.key)) in twins.extra:
                 jobs[twin] = twins.extra[twin]
         return jobs
+
+    def print_notes(self) -> None:
+        """Say before the runs where a value of the base scenario undercuts what the sweep sets."""
+        for note in self.notes:
+            print(f"simdfl: note: {on_one_line(note)}", file=sys.stderr)
 
     def choosing_twin(self, choice: bool | None) -> Plan:
         """Return the plan with this ``unverified_twin`` in place of its file's, unless that is None.
@@ -249,6 +257,7 @@ def _combine(sweep: Sweep, tree: Tree, base: Tree, axes: list[list[Choice]]) -> 
     runs: list[PlannedRun] = []
     refused: list[tuple[tuple[Choice, ...], RefusedPoint, str]] = []
     running: set[Choice] = set()
+    notes: dict[str, str] = {}
     for point, choices in enumerate(product(*axes)):
         here = Tree(_copy(base.value), dict(base.origins))
         apply(here, [change for choice in choices for change in choice.changes])
@@ -261,10 +270,13 @@ def _combine(sweep: Sweep, tree: Tree, base: Tree, axes: list[list[Choice]]) -> 
             refused.append((choices, RefusedPoint(point, varied, str(error)), in_full(error)))
         else:
             running.update(choices)
+            main = next(run for run in reversed(runs) if run.run == MAIN)
+            pinned = (one for one in undercuts(here, main.scenario) if one.is_pin)
+            notes = {one.key: f"In point {point}: {one.sentence}" for one in pinned} | notes
     for choices, one, message in refused:
         if not runs or not running.issuperset(choices):
             raise _with_values(replace(one, reason=message), tree)
-    return Plan(sweep, tuple(runs), tuple(one for _, one, _ in refused))
+    return Plan(sweep, tuple(runs), tuple(one for _, one, _ in refused), notes=tuple(notes.values()))
 
 
 def _columns(choice: Choice, here: Tree) -> Values:

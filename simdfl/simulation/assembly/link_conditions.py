@@ -103,7 +103,7 @@ def draw_conditions(
     return Conditions(
         regions=regions,
         region_latency_s=one_way_s,
-        region_jitter=jitter * section.jitter / EXPONENTIAL_P90,
+        region_jitter=_relative_jitter(section, jitter, one_way_s) / EXPONENTIAL_P90,
         access_latency_s=with_given(np.full(n, section.access_latency_ms * 1e-3), devices, "access_s"),
         up_bps=with_given(_fixed(up_bps, section.uplink_mbps), devices, "up_bps"),
         down_bps=with_given(_fixed(down_bps, section.downlink_mbps), devices, "down_bps"),
@@ -115,6 +115,19 @@ def draw_conditions(
         socket_buffer_bytes=section.socket_buffer_mb * MEBIBYTE,
         connections=section.connections,
     )
+
+
+def _relative_jitter(section: NetworkSection, of_table: np.ndarray, one_way_s: np.ndarray) -> np.ndarray:
+    """Return the 90th percentile of the jitter between regions, as a share of the latency."""
+    if section.jitter_ms is None:
+        return of_table * section.jitter
+    latency_s = one_way_s + 2 * section.access_latency_ms * 1e-3
+    if not latency_s.all():
+        raise UserError(
+            "network.jitter_ms: links without any latency have no jitter; set network.access_latency_ms above 0"
+        ).cured_by({"network.access_latency_ms": 0.1})
+    shares: np.ndarray = section.jitter_ms * 1e-3 / latency_s
+    return shares
 
 
 def _draw_regions(regions: tuple[str, ...], section: NetworkSection, n: int, rng: Rng) -> np.ndarray:

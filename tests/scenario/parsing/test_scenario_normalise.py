@@ -150,7 +150,7 @@ def test_a_sweep_holds_the_values_that_were_meant():
         ("adversaries: [{name: zero, count: 300%}]", "count", "is a share"),
         ("contracts: {vote_s: 1500ms}", "vote_s", "1.5 s"),
         ("learning: {optimiser: sgd, optimizer: adam}", "optimizer", "keep one"),
-        ("optimizer: adam", "optimizer", "write learning.optimiser: adam"),
+        ("optimizer: adam", "optimizer", "write learning.optimiser.name: adam"),
         ("Peers: {Count: 2}", "peers.count", "at least 4"),
     ],
 )

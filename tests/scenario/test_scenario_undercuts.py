@@ -1,0 +1,141 @@
+"""A change that a value of the scenario works against is noted; one that does what it says is not."""
+
+from __future__ import annotations
+
+import ast
+from typing import Any
+
+import numpy as np
+import pytest
+
+import simdfl
+from simdfl.errors import UserError
+from simdfl.network.conditions import JITTER_ONE
+from simdfl.network.links import Links
+from simdfl.rng import Rng
+from simdfl.scenario.from_python import given_request, load_given, plan_given
+from simdfl.scenario.load import SHIPPED, finish
+from simdfl.scenario.sweeps.points import load_plan
+from simdfl.scenario.undercuts import undercuts
+from simdfl.simulation import build
+
+DEMO = "byzantine_30pct"
+SCHEDULE = "learning.optimiser.schedule"
+KRUM = {
+    "protocol": {
+        "name": "parameter_server",
+        "rule": {"name": "nnm", "then": {"name": "krum", "params": {"f": 2}}},
+    },
+    "adversaries": [{"name": "sign_flip", "count": 2}],
+}
+
+
+def keys_in_the_way(scenario: Any, changes: dict[str, Any]) -> list[str]:
+    request = given_request(scenario, changes, None)
+    tree = request.tree_with_changes()
+    return [one.key for one in undercuts(tree, finish(request.asked, "scenario", ()).scenario)]
+
+
+@pytest.mark.parametrize(
+    ("scenario", "changes", "key"),
+    [
+        (DEMO, {"chain.profile": "ethereum_l1"}, "chain.block_time_s"),
+        (DEMO, {"peers.count": 24}, "contracts.assumed_byzantine"),
+        (DEMO, {"adversaries.count": 7}, "contracts.assumed_byzantine"),
+        (DEMO, {"protocol.steps": 20}, "adversaries.0.start_step"),
+        (DEMO, {"topology": "ring"}, "network.routing"),
+        (DEMO, {"learning.optimiser": "adam"}, "learning.optimiser.learning_rate"),
+        (DEMO, {"network.jitter": 10}, "network.jitter"),
+        (DEMO, {"protocol.participation": 0.5}, "protocol.participation"),
+        ("fedavg", {"learning.optimiser.learning_rate": 0.01}, "learning.local_steps.optimiser"),
+        ("assurance", {"learning.nominal_parameters": 10**9}, "learning.nominal_flops"),
+        ("home_dsl", {"network.bandwidth": "gervais2016"}, "network.uplink_mbps network.downlink_mbps"),
+        (KRUM, {"adversaries.count": 3}, "protocol.rule.then.params.f"),
+        (
+            {SCHEDULE: {"name": "cosine", "params": {"steps": 100}}},
+            {"protocol.steps": 300},
+            f"{SCHEDULE}.params.steps",
+        ),
+        (
+            {SCHEDULE: {"name": "milestones", "params": {"at": [5, 80]}}},
+            {"protocol.steps": 30},
+            f"{SCHEDULE}.params.at",
+        ),
+    ],
+)
+def test_an_undercut_change_names_the_key_in_its_way(scenario: Any, changes: dict[str, Any], key: str) -> None:
+    assert keys_in_the_way(scenario, changes) == [key]
+
+
+@pytest.mark.parametrize(
+    ("scenario", "changes"),
+    [
+        (DEMO, {"chain.profile": "optimism"}),  # whose blocks take 2 s too
+        (DEMO, {"chain.profile": "ethereum_l1", "chain.block_time_s": 2}),
+        (DEMO, {"chain.block_time_s": 12}),
+        (DEMO, {"peers.count": 21}),
+        (DEMO, {"peers.count": 50, "contracts.assumed_byzantine": 6}),
+        (DEMO, {"protocol.steps": 21}),
+        (DEMO, {"protocol.name": "all_reduce", "peers.count": 50}),
+        (DEMO, {"topology": "ring", "network.routing": "direct"}),
+        (DEMO, {"network.jitter": 0}),
+        ("fedavg", {"learning.optimiser": {"name": "fedadam", "learning_rate": 0.01}}),
+        ("gossip_learning", {"topology": "ring"}),
+    ],
+)
+def test_a_change_that_does_what_it_says_gets_no_note(scenario: Any, changes: dict[str, Any]) -> None:
+    assert keys_in_the_way(scenario, changes) == []
+
+
+@pytest.mark.extended
+def test_shipped_scenarios_get_no_note() -> None:
+    noted = {file.stem: keys_in_the_way(file.stem, {"seed": 2}) for file in SHIPPED.glob("*.yaml")}
+    assert len(noted) > 30
+    assert not any(noted.values()), noted
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", sorted(file.stem for file in (SHIPPED / "sweeps").glob("*.yaml")))
+def test_shipped_sweeps_get_no_note(name: str) -> None:
+    assert load_plan(name).notes == ()
+
+
+def test_a_sweep_notes_each_pinned_key_once() -> None:
+    plan = plan_given(DEMO, {"name": "x", "grid": {"chain.profile": ["app_chain", "ethereum_l1", "arbitrum"]}})
+    [note] = plan.notes
+    assert "chain.block_time_s" in note
+
+
+@pytest.mark.extended
+def test_python_prints_the_note_once_and_keeps_it_with_the_run(capsys: Any) -> None:
+    small = {
+        "peers": 4,
+        "protocol": {"steps": 1, "validators": 1},
+        "beacon.group": "ideal",
+        "chain.block_time_s": 3,
+    }
+    changes = {"chain.profile": "ethereum_l1", "learning.model": "logistic"}
+    for _ in range(2):
+        run = simdfl.simulate(small, changes, twin=False)
+    [advised] = [line for line in capsys.readouterr().err.splitlines() if "changes=" in line]
+    assert ast.literal_eval(advised.partition("=")[2])["chain.block_time_s"] is None
+    assert [one.key for one in run.notices if one.code == "pinned_value"] == ["chain.block_time_s"]
+
+
+@pytest.mark.extended
+def test_python_gets_corrected_changes_for_a_shipped_scenario() -> None:
+    with pytest.raises(UserError) as refused:
+        simdfl.simulate("quick", {"num_rounds": 10, "network.bandwidth": "5 Mbit/s"})
+    changes = ast.literal_eval(str(refused.value).rpartition("changes=")[2])
+    scenario = load_given("quick", changes, None, ()).scenario
+    assert (scenario.protocol.steps, scenario.network.uplink_mbps) == (10, 5)
+
+
+@pytest.mark.extended
+def test_jitter_in_milliseconds_is_exceeded_by_one_message_in_ten() -> None:
+    conditions = build(load_given("quick", {"network.jitter_ms": 10}, None, ()).scenario).network.conditions
+    links = Links(conditions, Rng(1))
+    draws = np.array(links.jitter) / JITTER_ONE
+    for source, target in [(0, 1), (2, 5), (3, 4)]:
+        delays_ms = links.between(source, target)[1] * draws / 1e6
+        assert np.mean(delays_ms > 10) == pytest.approx(0.1, abs=0.02)

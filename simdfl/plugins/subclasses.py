@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import difflib
 import inspect
+from types import CodeType
 from typing import Any
 
 from simdfl.errors import UserError, place_of
@@ -39,7 +40,9 @@ def check_methods(where: str, own: type, kind: type, hooks: tuple[str, ...] = ()
                 continue
             if name in known:
                 _check_signature(where, value, getattr(kind, name))
-            elif name not in inherited and (near := difflib.get_close_matches(name, known, 1, ALMOST)):
+            elif name in inherited or _is_helper(name, theirs):
+                continue
+            elif near := difflib.get_close_matches(name, known, 1, ALMOST):
                 raise UserError(
                     f"{where}: {place_of(value)} is never called (did you mean {near[0]!r}?); "
                     "begin the name of a helper with an underscore"
@@ -52,6 +55,23 @@ def check_methods(where: str, own: type, kind: type, hooks: tuple[str, ...] = ()
         raise UserError(f"{where}: {own.__name__} changes nothing of {kind.__name__}; {cure}")
     for sentence in gone:
         warn_once(f"{own.__name__}.{sentence}.")
+
+
+def _is_helper(name: str, classes: list[type]) -> bool:
+    """Return whether another method of these classes uses the name.
+
+    Such a method is no misspelling, even if a later release gives the base one with a similar name.
+    """
+    for owner in classes:
+        for other, value in vars(owner).items():
+            if other != name and inspect.isfunction(value) and _mentions(value.__code__, name):
+                return True
+    return False
+
+
+def _mentions(code: CodeType, name: str) -> bool:
+    nested = [constant for constant in code.co_consts if isinstance(constant, CodeType)]
+    return name in code.co_names or any(_mentions(inner, name) for inner in nested)
 
 
 def _check_signature(where: str, method: Any, base: Any) -> None:

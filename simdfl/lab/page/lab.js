@@ -12,8 +12,7 @@ const RULES = [ // in the order in which they stand; `extra` ones show when a le
   { key: "send", name: "they", options: () => ({
     loud: "shout the opposite", hidden: "lie quietly", shifted: "lie less quietly", labels: "learn wrong labels",
     dice: "shout and play with the dice", lazy: "check nothing", backdoor: "plant a backdoor, once" }) },
-  { key: "defence", name: "Defence", options: () => ({
-    none: "none", clip: "clip", check: "spot checks", all: "check all", undo: "check all and undo" }), isRow: true },
+  { key: "defence", name: "Defence", options: () => ({ none: "none", clip: "clip", check: "spot checks", ...checkerDefences() }), isRow: true },
   { key: "deposit", name: "deposit", options: () => ({ 1: "1 ETH", 8: "8 ETH", 32: "32 ETH", 100: "100 ETH" }) },
   { key: "network", name: "network", options: () => ({ world: "world", campus: "one campus", satellite: "by satellite" }) },
   { key: "draw", name: "a secret that is kept", isExtra: true, options: () => ({
@@ -33,6 +32,8 @@ const upTo = (most, least = 0) => Object.fromEntries(Array.from({ length: most -
 const viewOf = () => LAB.views[state.settings.view];
 const isOffered = (key, value) => (key === "liars" ? value <= mostLiars() : viewOf()?.needs[key]?.includes(value) ?? true);
 const validators = () => (state.settings.defence === "check" ? state.settings.validators : 0);
+const CHECKER_DEFENCES = { all: "check all", undo: "check all and undo" }; // offered against a backdoor: elsewhere they would cost a second row
+const checkerDefences = () => (state.settings.send === "backdoor" || state.settings.defence in CHECKER_DEFENCES ? CHECKER_DEFENCES : {});
 const mostLiars = () => Math.min(7, Math.floor((state.settings.peers - state.settings.validators - 1) / 2)); // 7 also where a link asks for a million peers
 
 let state = null; // { settings, named, turn, lesson, step, at, hidden, unknown }

@@ -4,6 +4,7 @@ description: The bandwidth of every peer's access link.
 base: ../assurance.yaml
 set:
   protocol.steps: 4
+  learning.nominal_flops: 6.336e16 # for every size of the model, so that a step takes equally long
 grid:
   learning.nominal_parameters: [1_000_000_000, 10_000_000_000, 70_000_000_000]
 zip:

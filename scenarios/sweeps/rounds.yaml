@@ -6,6 +6,7 @@ description: >-
 base: ../assurance.yaml
 set:
   protocol.steps: 4
+  learning.nominal_flops: 6.336e16 # for every size of the model, so that a step takes equally long
 grid:
   learning.nominal_parameters: [1_000_000_000, 10_000_000_000, 70_000_000_000, 1_000_000_000_000]
   learning.local_steps.count: [3, 9, 30, 90, 180, 360, 540]

@@ -13,6 +13,7 @@ from typing import Any
 
 from simdfl.errors import REMOVE, Cure
 from simdfl.notices import Notice
+from simdfl.plugins.registry import is_own
 from simdfl.scenario.applicability import is_routed, is_within, protocol_traits
 from simdfl.scenario.fields import Path
 from simdfl.scenario.inert_keys import inert_keys, protocol_for
@@ -93,6 +94,10 @@ class Edited:
         """Return the value that the scenario or a change gives a key, or None."""
         return value_at(self.tree.value, path_of(key))
 
+    def former(self, key: str) -> Any:
+        """Return the value that a change has replaced, or None."""
+        return self.tree.former.get(path_of(key))
+
     def pins(self, key: str) -> bool:
         """Return whether the scenario states a key, and no change touches it."""
         return self.written(key) is not None and not self.changes(key)
@@ -101,28 +106,39 @@ class Edited:
 def undercuts(tree: Tree, scenario: Scenario) -> list[Undercut]:
     """Return what keeps the changes in `tree` from doing what they seem to say."""
     edited = Edited(tree, scenario)
-    found = [undercut for check in CHECKS for undercut in check(edited)]
-    return found + list(_without_effect(edited))
+    # To learn the traits of a user's protocol, its code would have to be imported.
+    checks = CHECKS if is_own(scenario.protocol.name) else CHECKS + BY_PROTOCOL
+    return [undercut for check in checks for undercut in check(edited)]
 
 
 def _overridden(edited: Edited) -> Iterator[Undercut]:
     for key, others in OVERRIDDEN_BY.items():
-        if not edited.changes(key) or edited.written(key) is None or not _is_used(edited, key):
+        is_new = edited.written(key) not in (None, edited.former(key))
+        if not edited.changes(key) or not is_new or not _is_used(edited, key):
             continue
-        pins = [other for other in others if edited.pins(other) and not _agrees(edited, key, other)]
         if key == "learning.model.name" and edited.changes("learning.nominal_parameters"):
             continue  # the model is known to be a stand-in
+        pins = [other for other in others if edited.pins(other) and not _agrees(edited, key, other)]
         if pins:
             values = listed([f"{pin}: {inline(edited.written(pin))}" for pin in pins])
             sentence = (
                 f"The scenario states {values}, which overrides what follows from the new {key}; "
-                f"remove {listed(pins)} to let it follow."
+                f"change or remove {listed(pins)} too."
             )
-            yield Undercut(" ".join(pins), sentence, dict.fromkeys(pins, REMOVE), is_pin=True)
+            cure = {pin: _following(edited, key, pin) for pin in pins}
+            yield Undercut(" ".join(pins), sentence, cure, is_pin=True)
+
+
+def _following(edited: Edited, key: str, pin: str) -> Any:
+    """Return the value with which `pin` follows `key`: work grows with the parameters, and all else is unset."""
+    former = edited.former(key)
+    if key != "learning.nominal_parameters" or not is_number(former) or former <= 0:
+        return REMOVE
+    return float(f"{edited.written(pin) * edited.written(key) / former:.4g}")
 
 
 def _is_used(edited: Edited, key: str) -> bool:
-    return protocol_traits(edited.scenario).uses(key)
+    return is_own(edited.scenario.protocol.name) or protocol_traits(edited.scenario).uses(key)
 
 
 def _agrees(edited: Edited, key: str, pin: str) -> bool:
@@ -220,31 +236,37 @@ def _rate_of_sgd(edited: Edited) -> Iterator[Undercut]:
         yield Undercut(rate_key, sentence, {rate_key: ADAM_RATE}, is_pin=edited.pins(rate_key))
 
 
-def _other_optimiser(edited: Edited) -> Iterator[Undercut]:
-    """Yield where a change reaches one of the two optimisers of a round, and may be meant for the other."""
+def _outer_for_local(edited: Edited) -> Iterator[Undercut]:
+    """Yield where a change reaches the outer optimiser of a round, and may be meant for the peers' own."""
     rounds, outer = edited.scenario.learning.local_steps, edited.scenario.learning.optimiser
-    if rounds is None or edited.changes(LOCAL) or outer.name.startswith("fed"):
+    if rounds is None or not edited.pins(LOCAL) or not edited.changes(OUTER) or outer.name.startswith("fed"):
         return
-    if edited.pins(LOCAL) and edited.changes(OUTER):
-        changed = {key: value for key, value in edited.written(OUTER).items() if edited.changes(f"{OUTER}.{key}")}
-        cure: dict[str, Any] = {f"{LOCAL}.{key}": value for key, value in changed.items()}
-        if "name" in changed and "params" not in changed:
-            cure[f"{LOCAL}.params"] = REMOVE
-        sentence = (
-            f"With local steps, {OUTER} only applies each round's update; the peers still train with {LOCAL} "
-            f"({rounds.optimiser.name} at {rounds.optimiser.learning_rate:g})."
-        )
-        yield Undercut(LOCAL, sentence, cure | {OUTER: LOCAL_TRAINING[OUTER]})
-    elif edited.written(LOCAL) is None and edited.tree.is_change(("learning", "local_steps")):
-        if outer.learning_rate == 1:
-            return
-        stated = edited.written(OUTER) or LOCAL_TRAINING["learning.local_steps"]["optimiser"]
-        local = {"name": outer.name, "learning_rate": outer.learning_rate} | stated
-        sentence = (
-            f"The new local steps take {rounds.optimiser.name} at {rounds.optimiser.learning_rate:g}, and "
-            f"{OUTER} then shrinks each round's update by its rate of {outer.learning_rate:g}, unlike FedAvg."
-        )
-        yield Undercut(LOCAL, sentence, {LOCAL: local, OUTER: LOCAL_TRAINING[OUTER]})
+    changed = {key: value for key, value in edited.written(OUTER).items() if edited.changes(f"{OUTER}.{key}")}
+    cure: dict[str, Any] = {f"{LOCAL}.{key}": value for key, value in changed.items()}
+    if "name" in changed and "params" not in changed:
+        cure[f"{LOCAL}.params"] = REMOVE
+    sentence = (
+        f"With local steps, {OUTER} only applies each round's update; the peers still train with {LOCAL} "
+        f"({rounds.optimiser.name} at {rounds.optimiser.learning_rate:g})."
+    )
+    yield Undercut(LOCAL, sentence, cure | {OUTER: LOCAL_TRAINING[OUTER]})
+
+
+def _shrunk_rounds(edited: Edited) -> Iterator[Undercut]:
+    """Yield where new local steps make an optimiser that was meant for gradients the outer one."""
+    rounds, outer = edited.scenario.learning.local_steps, edited.scenario.learning.optimiser
+    if rounds is None or not edited.tree.is_change(("learning", "local_steps")):
+        return
+    given = edited.written(LOCAL) or {}
+    if outer.learning_rate == 1 or outer.name.startswith("fed") or (given and edited.changes(OUTER)):
+        return
+    stated = edited.written(OUTER) or LOCAL_TRAINING["learning.local_steps"]["optimiser"]
+    inherited = {} if "name" in given else {"name": outer.name, "learning_rate": outer.learning_rate} | stated
+    sentence = (
+        f"The new local steps take {rounds.optimiser.name} at {rounds.optimiser.learning_rate:g}, and "
+        f"{OUTER} then shrinks each round's update by its rate of {outer.learning_rate:g}, unlike FedAvg."
+    )
+    yield Undercut(OUTER, sentence, {LOCAL: inherited | given, OUTER: LOCAL_TRAINING[OUTER]})
 
 
 def _unrouted_graph(edited: Edited) -> Iterator[Undercut]:
@@ -302,14 +324,15 @@ def _giving_effect(edited: Edited, key: str) -> Cure:
     return {"protocol.name": user} if user else {}
 
 
-CHECKS: tuple[Callable[[Edited], Iterator[Undercut]], ...] = (
+Check = Callable[[Edited], Iterator[Undercut]]
+CHECKS: tuple[Check, ...] = (
     _overridden,
-    _too_many_attackers,
     _after_the_end,
     _schedule_cut_off,
-    _other_optimiser,
+    _outer_for_local,
+    _shrunk_rounds,
     _rate_of_sgd,
-    _unrouted_graph,
     _jitter_as_time,
-    _ether_as_wei,
 )
+BY_PROTOCOL: tuple[Check, ...] = (_too_many_attackers, _unrouted_graph, _ether_as_wei, _without_effect)
+"""The checks that depend on what the protocol does."""

@@ -59,6 +59,14 @@ PYTORCH: list[Edit] = [
         "learning.model.parameters=1B",
         {"learning.nominal_parameters": 10**9, "learning.model.params": {"hidden": [16]}},
     ),
+    (
+        "quick",
+        "epochs=2 lr=0.01",
+        {f"{LOCAL}.name": "sgd", f"{LOCAL}.learning_rate": 0.01, "learning.optimiser.learning_rate": 1},
+    ),
+    ("fedavg", "lr_decay=0.9", {f"{LOCAL}.schedule.params": {"every": 1, "factor": 0.9}}),
+    ("fedavg", "clients.per_round=5", {"sampled_count": 5}),
+    ("fedavg", "clients.fraction=0.5", {"sampled_count": 25}),
     ("quick", "batch-size=64", {"learning.batch_size": 64}),
     (
         "quick",

@@ -155,6 +155,15 @@ def test_a_value_that_is_stated_again_stays(capsys: Any) -> None:
     assert scenario_of(followed(typed, capsys)).chain.block_time_s == 2
 
 
+def test_show_imports_no_protocol_to_look_for_notes(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.syspath_prepend(Path.cwd())
+    Path("strangers_protocol.py").write_text("open('imported', 'w').close()")
+    assert (
+        cli.main(shown("quick", "protocol.name=strangers_protocol:Node", "topology=ring", "network.loss=1%")) == 0
+    )
+    assert not Path("imported").exists()
+
+
 def test_the_note_comes_before_the_run(capsys: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     def interrupt(*_: Any) -> None:
         raise KeyboardInterrupt

@@ -79,6 +79,7 @@ def test_an_undercut_change_names_the_key_in_its_way(scenario: Any, changes: dic
         (DEMO, {"protocol.name": "all_reduce", "peers.count": 50}),
         (DEMO, {"topology": "ring", "network.routing": "direct"}),
         (DEMO, {"network.jitter": 0}),
+        ("cross_silo", {"learning.model": "logistic"}),  # as it was
         ("fedavg", {"learning.optimiser": {"name": "fedadam", "learning_rate": 0.01}}),
         ("gossip_learning", {"topology": "ring"}),
     ],
@@ -98,6 +99,12 @@ def test_shipped_scenarios_get_no_note() -> None:
 @pytest.mark.parametrize("name", sorted(file.stem for file in (SHIPPED / "sweeps").glob("*.yaml")))
 def test_shipped_sweeps_get_no_note(name: str) -> None:
     assert load_plan(name).notes == ()
+
+
+def test_nominal_work_is_advised_to_grow_with_the_parameters() -> None:
+    tree = given_request("assurance", {"learning.nominal_parameters": "5B"}, None).asked
+    [undercut] = undercuts(tree, finish(tree, "scenario", ()).scenario)
+    assert undercut.cure == {"learning.nominal_flops": 6.336e16 / 2}
 
 
 def test_a_sweep_notes_each_pinned_key_once() -> None:

@@ -81,6 +81,7 @@ WITHOUT_KEY = {
     "timeout round_timeout": "deadlines follow from the job, unless contracts.commit_s and the like give them",
     "grad_clip gradient_clipping clip_grad_norm gradient_clip_val": "gradients are clipped by the aggregator "
     "(protocol.clip_radius, or protocol.rule: norm_clip) or for privacy (learning.privacy.dp.clip)",
+    "sample_rate": "the sampling rate is learning.batch_size over a peer's number of samples",
     "gas_price base_fee": "fees follow from chain.profile and chain.demand",
     "slash slashing slash_fraction slashing_rate": "a convicted peer loses its whole contracts.deposit_wei",
 }
@@ -270,6 +271,9 @@ REPHRASED: dict[str, Idiom] = {
     ),
     "server_lr server_learning_rate outer_lr global_lr": partial(_of_server, "learning_rate"),
     "server_optimiser server_opt outer_optimiser": partial(_of_server, "name"),
+    "lr_decay learning_rate_decay lr_gamma": lambda tree, value: {
+        f"{_trainer(tree)}.schedule": {"name": "step", "params": {"every": 1, "factor": value}}
+    },
     "momentum": partial(_of_optimiser, "momentum"),
     "weight_decay wd": partial(_of_optimiser, "weight_decay"),
     "nesterov": partial(_of_optimiser, "nesterov"),

@@ -75,6 +75,8 @@ class Tree:
 
     value: Any
     origins: dict[Path, Origin] = field(default_factory=dict)
+    former: dict[Path, Any] = field(default_factory=dict, compare=False)
+    """What stood at a path before a change first replaced it."""
 
     def origin(self, path: Path) -> Origin:
         """Return the origin of `path`, or of the nearest part around it that was written."""

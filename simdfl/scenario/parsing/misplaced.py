@@ -43,6 +43,7 @@ COHORTS = (
     "num_clients_per_round",
     "client_num_per_round",
     "min_fit_clients",
+    "per_round",
 )
 KEPT_SHARES = ("ratio", "fraction", "density")
 TOP_K_CHUNK = 1000
@@ -183,6 +184,8 @@ def _as_share(tree: Tree, section: Path, word: str, value: Any) -> Cure:
         return {"protocol.participation": share} if share <= 1 else {"peers.count": math.ceil(value)}
     if value > 1:
         return {}
+    if section == ("peers",) and word == "fraction":
+        return {"protocol.participation": value}
     if _is_group(section) and match(word, CHANCES):
         period = round(1 / value)
         return {dotted((*section, "period")): period} if math.isclose(period * value, 1, rel_tol=0.05) else {}

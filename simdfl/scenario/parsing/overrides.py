@@ -257,6 +257,7 @@ def _step(here: Any, part: str | int, path: Path, change: Change) -> str | int:
 def _put(tree: Tree, here: Any, path: Path, change: Change) -> None:
     if isinstance(here, list) and path[-1] == len(here):
         here.append(None)
+    tree.former.setdefault(path, _get(here, path[-1]))
     here[path[-1]] = deepcopy(change.value)
     tree.forget(path)
     tree.origins.update(dict.fromkeys(_parts(path, change.value), change.origin))

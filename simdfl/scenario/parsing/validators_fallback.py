@@ -22,11 +22,12 @@ VALIDATORS = ("protocol", "validators")
 
 def lacks_validators(tree: Tree, scenario: Scenario, shipped: pathlib.Path) -> bool:
     """Return whether a scenario has inherited its lack of validators, and can no longer do without them."""
-    protocol, traits = scenario.protocol, protocol_traits(scenario)
+    protocol = scenario.protocol
     if protocol.validators or not is_inherited(tree, shipped, VALIDATORS):
         return False
     if not yaml.safe_load(origin_file(tree, VALIDATORS).read_text("utf-8"))["protocol"].get("checks"):
         return False  # it is meant to verify nothing
+    traits = protocol_traits(scenario)  # only now, as it imports a protocol of the user's own
     has_checkers = traits.uses("protocol.checks") and protocol.checks and not needs_evidence(scenario)
     return not has_checkers or protocol.canary_permille > 0
 

@@ -71,17 +71,19 @@ function layOut(svg, { width, height }, panels) {
 
 function fieldOf(svg, box, { isCount, most }, first, last) {
   const left = box.x + FIELD.left, right = box.x + box.width - ROOM.value - (box.hasNames ? ROOM.name : 0);
-  const top = box.y + FIELD.top, bottom = box.y + box.height - FIELD.bottom;
+  const hasLane = box.height >= 115; // for remarks, between the title and the curves; else they stand inside
+  const top = box.y + FIELD.top + (hasLane ? ROOM.line : 0), bottom = box.y + box.height - FIELD.bottom;
+  const lane = hasLane ? top - 6 : top + 13;
   const highest = isCount ? Math.max(2, 2 * Math.ceil(most / 2)) : 1;
   const x = (step) => left + ((step - first) / (last - first)) * (right - left);
   const y = (value) => bottom - (value / highest) * (bottom - top);
-  return { svg, box, x, y, left, right, top, bottom, first, last, highest };
+  return { svg, box, x, y, left, right, top, bottom, lane, first, last, highest };
 }
 
 function drawPanel(field, panel, shown, now) {
   const group = draw(field.svg, "g", { "data-measure": panel.column }), own = { ...field, svg: group };
-  const { left, top, box } = field;
-  fitText(draw(group, "text", { x: left, y: top - 7, class: "measure" }, panel.title), box.x + box.width - left - 2);
+  const { left, box } = field;
+  fitText(draw(group, "text", { x: left, y: box.y + 13, class: "measure" }, panel.title), box.x + box.width - left - 2);
   drawGrid(own, panel.tell);
   shown.forEach((player) => drawUndone(own, player));
   drawUnplayed(own, now);

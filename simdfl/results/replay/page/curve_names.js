@@ -3,7 +3,7 @@
 const ROOM = { value: 66, name: 140, line: 14 }; // pixels
 const MOST_NAMED = 6; // peers in one label of removals; more are counted
 
-function nameLines({ svg, box, y, left, right, top, bottom }, { lines, lacking, tell }) {
+function nameLines({ svg, box, y, left, right, top, bottom, lane }, { lines, lacking, tell }) {
   // Last values stand at the right, each at the height of its line, moved apart where these meet.
   const { kept, rest } = firstOf(lines, Math.floor((bottom - top) / ROOM.line) + 1);
   const ends = kept.map((line) => ({ ...line, at: y(line.points.at(-1)[1]) })).sort((a, b) => a.at - b.at);
@@ -17,8 +17,8 @@ function nameLines({ svg, box, y, left, right, top, bottom }, { lines, lacking, 
   }
   if (rest) fitText(draw(svg, "text", { x: right + 16, y: bottom + 16 }, `+${rest} more`), room + 10, 9);
   if (lines.length && lacking.length) {
-    const note = draw(svg, "text", { x: left + 4, y: top + 13, class: "note" }, `not measured in ${lacking.join(", ")}`);
-    fitText(note, right - left - 8);
+    const note = draw(svg, "text", { x: left, y: lane, class: "note" }, `not measured in ${lacking.join(", ")}`);
+    fitText(note, right - left);
   }
 }
 
@@ -51,7 +51,7 @@ function drawKey(svg, lines, width, height) {
 
 function drawRemovals(fields, [first, second = []]) {
   // A line in every panel at each step with removals, and in the first panel who is out since then.
-  const labels = [], { svg, x, left, right, bottom } = fields[0];
+  const labels = [], { svg, x, left, right, lane } = fields[0];
   for (const step of new Set([...first, ...second].map((removal) => removal.step).sort((a, b) => a - b))) {
     for (const field of fields) draw(svg, "path", { d: `M${field.x(step)} ${field.top}V${field.bottom}`, class: "removal" });
     const peersOf = (list) => list.filter((removal) => removal.step === step).map(({ peer }) => peer);
@@ -60,7 +60,7 @@ function drawRemovals(fields, [first, second = []]) {
     mergeLast(labels, right);
   }
   for (const label of labels) {
-    const text = draw(svg, "text", { x: label.at - 4, y: bottom - 5, class: "gone" }, "×");
+    const text = draw(svg, "text", { x: label.at - 4, y: lane, class: "gone" }, "×");
     const [both, more] = namesIn(label);
     draw(text, "tspan", {}, both);
     draw(text, "tspan", { class: "second" }, more); // those of the second run alone

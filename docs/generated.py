@@ -320,7 +320,9 @@ PARTS: dict[str, Callable[[], Iterator[str]]] = {
         "simdfl.results.audit.Audit:",
         "simdfl.UserError:",
     ),
-    "arrays": partial(described, "adversaries.make_attack", "simdfl.aggregation.make_rule"),
+    "arrays": partial(
+        described, "adversaries.make_attack", "simdfl.aggregation.make_rule", "simdfl.aggregation.report_weights"
+    ),
     "own attack": partial(
         described,
         "simdfl.peers.behaviour.Behaviour",

@@ -3,6 +3,7 @@
 ``contract`` says what an aggregator is, and ``rules`` registers them by name; most other files hold one family.
 ``neighbourhood``, ``mixing`` and ``gossip`` are the same for gossip learning. ``clipping`` and ``same_bits``
 compute CenteredClip, ``checked_sum`` does so for a partitioned exchange, and ``tolerance`` chooses f.
+``weights`` is how a rule reports whom it has kept.
 
 It may import ``crypto`` and the bottom layer.
 """
@@ -31,6 +32,7 @@ from simdfl.aggregation.neighbourhood import GossipContext, GossipRule
 from simdfl.aggregation.preaggregation import PreAggregated, PreAggregator
 from simdfl.aggregation.rows import NoUsableRowsError
 from simdfl.aggregation.rules import PRE_AGGREGATORS, RULES, Mean, make_rule
+from simdfl.aggregation.weights import report_weights
 
 __all__ = [
     "GOSSIP_RULES",
@@ -62,4 +64,5 @@ __all__ = [
     "make_rule",
     "metropolis_weights",
     "needs_root",
+    "report_weights",
 ]

@@ -7,9 +7,10 @@ from dataclasses import dataclass
 import numpy as np
 
 from simdfl.aggregation.contract import RowRule
-from simdfl.aggregation.coordinatewise import Median, check_f, mean_nearest
+from simdfl.aggregation.coordinatewise import Median, check_f, mean_nearest, nearest_coefficients
 from simdfl.aggregation.krum import KrumScore, lowest_of_least, rounding_errors
 from simdfl.aggregation.span import centred_gram, distances_of
+from simdfl.aggregation.weights import listening, report_by_column
 
 
 @dataclass(frozen=True)
@@ -44,7 +45,17 @@ class Bulyan(RowRule):
         selected = max(1, len(rows) - 2 * self.f)
         chosen = np.sort(select_by_krum(centred_gram(rows), self.f, selected))
         ordered = np.sort(rows[chosen], axis=0)
-        return mean_nearest(ordered, Median().combine(ordered), max(1, selected - 2 * self.f))
+        with listening(None):
+            median = Median().combine(ordered)
+        count = max(1, selected - 2 * self.f)
+
+        def coefficients_in(columns: np.ndarray) -> np.ndarray:
+            values, coefficients = rows[np.ix_(chosen, columns)], np.zeros((len(rows), len(columns)))
+            coefficients[chosen] = nearest_coefficients(values, ordered[:, columns], median[columns], count)
+            return coefficients
+
+        report_by_column(rows, coefficients_in)
+        return mean_nearest(ordered, median, count)
 
 
 def select_by_krum(gram: np.ndarray, f: int, count: int) -> list[int]:

@@ -13,6 +13,7 @@ from simdfl.aggregation.contract import ContextRule, Outcome, RowRule, RuleConte
 from simdfl.aggregation.coordinatewise import Median
 from simdfl.aggregation.rows import present_rows
 from simdfl.aggregation.span import clip_factors, combine_rows, row_norms
+from simdfl.aggregation.weights import report, weighted_sum
 from simdfl.errors import UserError
 
 
@@ -93,8 +94,11 @@ class MomentumClip(ContextRule):
         rows = present_rows(x, weights)
         is_from_zero = self.start == "zero" and context.previous is None
         v = np.zeros_like(rows[0]) if is_from_zero else start_of(rows, context)
+        coefficients = np.zeros(len(rows))
         for _ in range(self.iterations):
-            v = v + clipped_step(rows, v, self.tau)
+            step, shares = _pull(rows, v, self.tau)
+            v, coefficients = v + step, coefficients * (1.0 - shares.sum()) + shares
+        report(coefficients)
         return Outcome(v)
 
 
@@ -135,9 +139,14 @@ class SequentialClip(ContextRule):
         rows = present_rows(x, weights)
         v = start_of(rows, context)
         dealt = context.generator("groups").permutation(len(rows))
+        coefficients = np.zeros(len(rows))
         for at in range(0, len(rows), self.group):
-            mean = rows[dealt[at : at + self.group]].mean(axis=0, dtype=np.float64).astype(np.float32)
-            v = v + clipped_step(mean[None], v, self.tau)
+            members = dealt[at : at + self.group]
+            mean = rows[members].mean(axis=0, dtype=np.float64).astype(np.float32)
+            step, [share] = _pull(mean[None], v, self.tau)
+            v, coefficients = v + step, coefficients * (1.0 - share)
+            coefficients[members] = share / len(members)
+        report(coefficients)
         return Outcome(v)
 
 
@@ -168,7 +177,7 @@ class NormClip(RowRule):
 
     def combine(self, rows: np.ndarray) -> np.ndarray:
         """Map the present rows (m, d) to (d,)."""
-        return combine_rows(clip_factors(row_norms(rows), self.radius) / len(rows), rows)
+        return weighted_sum(clip_factors(row_norms(rows), self.radius) / len(rows), rows)
 
 
 def start_of(rows: np.ndarray, context: RuleContext) -> np.ndarray:
@@ -180,8 +189,14 @@ def start_of(rows: np.ndarray, context: RuleContext) -> np.ndarray:
 
 def clipped_step(rows: np.ndarray, v: np.ndarray, tau: float) -> np.ndarray:
     """Return the mean (d,) of the rows' differences from v, each shortened to tau at most."""
+    return _pull(rows, v, tau)[0]
+
+
+def _pull(rows: np.ndarray, v: np.ndarray, tau: float) -> tuple[np.ndarray, np.ndarray]:
+    """Return :func:`clipped_step`, and each row's coefficient (m,) in it."""
     about = rows - v
-    return combine_rows(clip_factors(row_norms(about), tau) / len(rows), about)
+    shares = clip_factors(row_norms(about), tau) / len(rows)
+    return combine_rows(shares, about), shares
 
 
 def _check_radius(name: str, radius: float) -> None:

@@ -28,6 +28,7 @@ import numpy as np
 
 from simdfl.aggregation.rows import row_weights
 from simdfl.aggregation.span import clip_factors, combine_rows, row_norms
+from simdfl.aggregation.weights import report
 from simdfl.errors import UserError
 
 TOLERANCE = 1e-6  # the next step's length, in units of the rows, at which it stops
@@ -106,6 +107,7 @@ def _solve(rows: np.ndarray, w: np.ndarray, tau: float, eps: float, limit: int) 
         stalled = stalled + 1 if PROGRESS * best.residual <= residual <= NEARLY * enough else 0
         if residual < best.residual:
             best = ClipResult(v, residual, count)
+            report(coefficients if len(rows) <= MOST_IN_SPAN else pull / weight)
         centre = pulled / weight
     return ClipResult(best.value, best.residual, count)
 

@@ -10,7 +10,8 @@ import scipy
 
 from simdfl.aggregation.contract import ContextRule, Outcome, RuleContext
 from simdfl.aggregation.rows import present_rows
-from simdfl.aggregation.span import clip_factors, combine_rows, cosines, gram_matrix
+from simdfl.aggregation.span import clip_factors, cosines, gram_matrix
+from simdfl.aggregation.weights import weighted_sum
 from simdfl.errors import UserError
 
 ROUNDING = 4e-6
@@ -41,7 +42,7 @@ class ClippedClustering(ContextRule):
         seen = norms if context.memory is None else np.concatenate([context.memory, norms])
         chosen = larger_half(1.0 - cosines(gram))
         factors = clip_factors(norms, float(np.median(seen)))
-        return Outcome(combine_rows(chosen / chosen.sum() * factors, rows), seen)
+        return Outcome(weighted_sum(chosen / chosen.sum() * factors, rows), seen)
 
 
 @dataclass(frozen=True)
@@ -80,7 +81,7 @@ class Flame(ContextRule):
         norms = np.sqrt(np.diagonal(gram))
         middle = float(np.median(norms))
         chosen = densest_majority(1.0 - cosines(gram))
-        value = combine_rows(chosen / chosen.sum() * clip_factors(norms, middle), rows)
+        value = weighted_sum(chosen / chosen.sum() * clip_factors(norms, middle), rows)
         if self.noise > 0:
             draw = context.generator("flame").standard_normal(rows.shape[1], dtype=np.float32)
             value = value + np.float32(self.noise * middle) * draw

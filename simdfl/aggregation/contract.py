@@ -22,7 +22,16 @@ from typing import Any, ClassVar, NamedTuple, Protocol
 
 import numpy as np
 
-from simdfl.aggregation.rows import NoUsableRowsError, present_rows
+from simdfl.aggregation.rows import NoUsableRowsError, is_usable, present_rows
+from simdfl.aggregation.weights import (
+    SAMPLED_ENTRIES,
+    Listener,
+    Weights,
+    is_users,
+    listening,
+    of_all_rows,
+    summarised,
+)
 from simdfl.errors import UserError, has_shape, wrong_return
 from simdfl.rng import Rng
 
@@ -192,6 +201,11 @@ class RuleSession:
         self._memory: Any = None
         self.stack: Callable[[list[np.ndarray]], np.ndarray] = np.stack
         """Makes the matrix of a step's rows."""
+        self.watch: Callable[[int, Weights | None], None] | None = None
+        """Gets the step and the weights of the rows that have arrived; None if the rule reports none."""
+        self.sampled_entries = SAMPLED_ENTRIES
+        """On how many numbers a coordinate-wise rule reports."""
+        self._has_reported = False
 
     def aggregate(
         self,
@@ -233,9 +247,31 @@ class RuleSession:
         weights = None if all(present) else np.array(present, dtype=np.float32)
         seed = self._seed_of(step)
         context = RuleContext(step, seed, self._previous, root, self._memory, self._layers, samples, peers)
+        listener = None if self.watch is None else Listener(is_users(self.rule), self.sampled_entries, step)
         try:
-            value, self._memory = aggregate(self.rule, x, weights, context)
+            with listening(listener):
+                value, self._memory = aggregate(self.rule, x, weights, context)
         except NoUsableRowsError:
+            if self._has_reported:
+                self._show(np.zeros(len(x)), x, weights, context)
             return np.zeros_like(blank)
+        if listener is not None:
+            self._show(listener.heard, x, weights, context)
         self._previous = value = np.asarray(value, dtype=np.float32)
         return value
+
+    def _show(
+        self, heard: np.ndarray | None, x: np.ndarray, weights: np.ndarray | None, context: RuleContext
+    ) -> None:
+        """Pass on what the rule has reported; a row that has arrived, but is not usable, has no weight."""
+        assert self.watch is not None
+        if heard is None:
+            self.watch(context.step, None)
+            return
+        self._has_reported = True
+        arrived = np.arange(len(x)) if weights is None else np.flatnonzero(weights)
+        if len(heard) == len(x):
+            heard = heard[arrived]
+        coefficients = of_all_rows(heard, len(arrived), lambda: is_usable(x)[arrived])
+        peers = arrived if context.peers is None else np.array(context.peers)[arrived]
+        self.watch(context.step, summarised(peers, coefficients))

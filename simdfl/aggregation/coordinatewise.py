@@ -12,6 +12,7 @@ import numpy as np
 
 from simdfl.aggregation.contract import RowRule
 from simdfl.aggregation.sorting import mean_of_middle, sort_columns
+from simdfl.aggregation.weights import report_by_column, window_coefficients
 from simdfl.errors import UserError
 from simdfl.releases.old_modules import moved_from
 
@@ -56,7 +57,7 @@ class Median(RowRule):
 
     def combine(self, rows: np.ndarray) -> np.ndarray:
         """Map the present rows (m, d) to (d,)."""
-        return mean_of_middle(rows, (len(rows) - 1) // 2)
+        return _mean_of_middle(rows, (len(rows) - 1) // 2)
 
 
 @dataclass(frozen=True)
@@ -92,7 +93,7 @@ class TrimmedMean(RowRule):
     def combine(self, rows: np.ndarray) -> np.ndarray:
         """Map the present rows (m, d) to (d,)."""
         f = self.f if self.fraction is None else int(self.fraction * len(rows))
-        return mean_of_middle(rows, min(f, (len(rows) - 1) // 2))
+        return _mean_of_middle(rows, min(f, (len(rows) - 1) // 2))
 
 
 @dataclass(frozen=True)
@@ -122,7 +123,7 @@ class MeanAroundMedian(RowRule):
     def combine(self, rows: np.ndarray) -> np.ndarray:
         """Map the present rows (m, d) to (d,)."""
         ordered = sort_columns(rows)
-        return mean_nearest(ordered, _median_of(ordered), _kept(len(rows), self.f))
+        return _mean_around(rows, ordered, _median_of(ordered), _kept(len(rows), self.f))
 
 
 @dataclass(frozen=True)
@@ -150,7 +151,7 @@ class Phocas(RowRule):
     def combine(self, rows: np.ndarray) -> np.ndarray:
         """Map the present rows (m, d) to (d,)."""
         ordered = sort_columns(rows)
-        return mean_nearest(ordered, _trimmed(ordered, self.f), _kept(len(rows), self.f))
+        return _mean_around(rows, ordered, _trimmed(ordered, self.f), _kept(len(rows), self.f))
 
 
 @dataclass(frozen=True)
@@ -185,13 +186,45 @@ class AdaptiveMedian(RowRule):
         result = np.empty(rows.shape[1], dtype=np.float32)
         for at in range(0, rows.shape[1], TILE):
             tile = ordered[:, at : at + TILE]
-            deviation = np.abs(tile - _median_of(tile))
-            reach = self.k * MAD_TO_SIGMA * _median_of(np.sort(deviation, axis=0))
-            counts = deviation <= np.maximum(
-                reach, deviation[(len(rows) - 1) // 2 : len(rows) // 2 + 1].max(axis=0)
-            )
+            counts = self._is_near(tile, tile)
             result[at : at + TILE] = _sum_where(tile, counts) / counts.sum(axis=0)
+
+        def coefficients_in(columns: np.ndarray) -> np.ndarray:
+            counts = self._is_near(rows[:, columns], ordered[:, columns])
+            return counts / counts.sum(axis=0)
+
+        report_by_column(rows, coefficients_in)
         return result
+
+    def _is_near(self, values: np.ndarray, ordered: np.ndarray) -> np.ndarray:
+        """Return which values (m, c) count; `ordered` has the same, each column sorted."""
+        m, median = len(ordered), _median_of(ordered)
+        deviation = np.abs(ordered - median)
+        reach = self.k * MAD_TO_SIGMA * _median_of(np.sort(deviation, axis=0))
+        reach = np.maximum(reach, deviation[(m - 1) // 2 : m // 2 + 1].max(axis=0))
+        return (deviation if values is ordered else np.abs(values - median)) <= reach
+
+
+def _mean_of_middle(rows: np.ndarray, trimmed: int) -> np.ndarray:
+    """Return each coordinate's mean without `trimmed` values at either end, and report whose values these are."""
+
+    def coefficients_in(columns: np.ndarray) -> np.ndarray:
+        values = rows[:, columns]
+        return window_coefficients(values, np.sort(values, axis=0), trimmed, len(rows) - 2 * trimmed)
+
+    report_by_column(rows, coefficients_in)
+    return mean_of_middle(rows, trimmed)
+
+
+def _mean_around(rows: np.ndarray, ordered: np.ndarray, centre: np.ndarray, count: int) -> np.ndarray:
+    """Return :func:`mean_nearest`, and report whose values it averages."""
+    report_by_column(rows, lambda at: nearest_coefficients(rows[:, at], ordered[:, at], centre[at], count))
+    return mean_nearest(ordered, centre, count)
+
+
+def nearest_coefficients(values: np.ndarray, ordered: np.ndarray, centre: np.ndarray, count: int) -> np.ndarray:
+    """Return the coefficients (m, c) of values in :func:`mean_nearest` of the same, `ordered`."""
+    return window_coefficients(values, ordered, _first_nearest(ordered, centre, count), count)
 
 
 def check_f(f: int) -> None:
@@ -223,9 +256,13 @@ def mean_nearest(ordered: np.ndarray, centre: np.ndarray, count: int) -> np.ndar
     return result
 
 
-def _mean_nearest(tile: np.ndarray, centre: np.ndarray, count: int) -> np.ndarray:
+def _first_nearest(tile: np.ndarray, centre: np.ndarray, count: int) -> np.ndarray:
     # A window moves up while the value it would gain is nearer than the one it would lose.
-    first = np.count_nonzero(tile[count:] - centre < centre - tile[: len(tile) - count], axis=0)
+    return np.count_nonzero(tile[count:] - centre < centre - tile[: len(tile) - count], axis=0)
+
+
+def _mean_nearest(tile: np.ndarray, centre: np.ndarray, count: int) -> np.ndarray:
+    first = _first_nearest(tile, centre, count)
     order = np.arange(len(tile))[:, None]
     chosen = (order >= first) & (order < first + count)
     return _sum_where(tile, chosen) / count

@@ -14,11 +14,11 @@ from simdfl.aggregation.span import (
     about_centre,
     apply_gram,
     centred_gram,
-    combine_rows,
     gram_matrix,
     mean_of_rows,
     row_norms,
 )
+from simdfl.aggregation.weights import mean_of_kept, weighted_sum
 from simdfl.errors import UserError
 
 SMALL = 64  # matrices up to this size are decomposed whole
@@ -60,7 +60,7 @@ class MoNNA(RowRule):
         """Map the present rows (m, d) to (d,)."""
         pivot = rows[min(self.pivot, len(rows) - 1)]
         nearest = np.argsort(row_norms(rows - pivot), kind="stable")
-        return mean_of_rows(rows, nearest[: max(1, len(rows) - self.f)])
+        return mean_of_kept(rows, nearest[: max(1, len(rows) - self.f)])
 
 
 @dataclass(frozen=True)
@@ -91,7 +91,7 @@ class ComparativeElimination(RowRule):
     def combine(self, rows: np.ndarray) -> np.ndarray:
         """Map the present rows (m, d) to (d,)."""
         shortest = np.argsort(row_norms(rows), kind="stable")
-        return mean_of_rows(rows, shortest[: max(1, len(rows) - self.f)])
+        return mean_of_kept(rows, shortest[: max(1, len(rows) - self.f)])
 
 
 @dataclass(frozen=True)
@@ -121,7 +121,7 @@ class CovarianceFilter(RowRule):
 
     def combine(self, rows: np.ndarray) -> np.ndarray:
         """Map the present rows (m, d) to (d,)."""
-        return combine_rows(filter_weights(centred_gram(rows), self.f), rows)
+        return weighted_sum(filter_weights(centred_gram(rows), self.f), rows)
 
 
 def filter_weights(gram: np.ndarray, f: int) -> np.ndarray:
@@ -195,7 +195,7 @@ class DivideAndConquer(ContextRule):
             drawn = np.sort(rng.choice(d, self.sample, replace=False)) if self.sample < d else slice(None)
             scores = outlier_scores(rows[:, drawn])
             dropped[np.argsort(scores, kind="stable")[m - count :]] += 1
-        return Outcome(mean_of_rows(rows, dropped == dropped.min()))
+        return Outcome(mean_of_kept(rows, dropped == dropped.min()))
 
 
 def outlier_scores(rows: np.ndarray) -> np.ndarray:

@@ -13,7 +13,8 @@ import numpy as np
 
 from simdfl.aggregation.contract import RowRule
 from simdfl.aggregation.coordinatewise import check_f
-from simdfl.aggregation.span import centred_gram, distances_of, mean_of_rows
+from simdfl.aggregation.span import centred_gram, distances_of
+from simdfl.aggregation.weights import mean_of_kept, report
 from simdfl.errors import UserError, unknown_name
 
 Neighbours = Literal["n-f-2", "n-f-1", "n-f"]
@@ -134,7 +135,9 @@ class Krum(RowRule):
 
     def combine(self, rows: np.ndarray) -> np.ndarray:
         """Map the present rows (m, d) to (d,): a copy of one of them."""
-        return rows[self.score().best(rows)[0]]
+        best = self.score().best(rows)[0]
+        report((np.arange(len(rows)) == best).astype(np.float64))
+        return rows[best]
 
 
 @dataclass(frozen=True)
@@ -182,4 +185,4 @@ class MultiKrum(RowRule):
     def combine(self, rows: np.ndarray) -> np.ndarray:
         """Map the present rows (m, d) to (d,)."""
         absent = 0 if self.out_of is None else self.out_of - len(rows)
-        return mean_of_rows(rows, np.array(self.score().best(rows, max(1, self.m - absent))))
+        return mean_of_kept(rows, np.array(self.score().best(rows, max(1, self.m - absent))))

@@ -9,6 +9,7 @@ import numpy as np
 from simdfl.aggregation.contract import ContextRule, Outcome, RuleContext
 from simdfl.aggregation.rows import present_rows
 from simdfl.aggregation.span import clip_factors, combine_rows, row_norms
+from simdfl.aggregation.weights import report_by_column
 from simdfl.errors import UserError
 
 FLAT = 1e-6  # a spread below this part of the largest value is none
@@ -58,10 +59,14 @@ class LayerAdaptive(ContextRule):
         factors = clip_factors(norms, float(np.median(norms)))
         least = self._least_kept(rows)
         value = np.empty(rows.shape[1], dtype=np.float32)
-        for layer in layer_slices(context.layers, rows.shape[1]):
+        layers, by_layer = layer_slices(context.layers, rows.shape[1]), []
+        for layer in layers:
             part = rows[:, layer]
             chosen = self._ordinary(part, least, factors)
-            value[layer] = combine_rows(chosen / chosen.sum() * factors, part)
+            by_layer.append(chosen / chosen.sum() * factors)
+            value[layer] = combine_rows(by_layer[-1], part)
+        ends = [layer.stop for layer in layers]
+        report_by_column(rows, lambda at: np.transpose(by_layer)[:, np.searchsorted(ends, at, side="right")])
         return Outcome(value)
 
     def _least_kept(self, rows: np.ndarray) -> np.ndarray:

@@ -11,7 +11,8 @@ import numpy as np
 from simdfl.aggregation.clipping import centered_clip
 from simdfl.aggregation.contract import ContextRule, Outcome, RowRule, RuleContext
 from simdfl.aggregation.rows import present_rows, row_weights
-from simdfl.aggregation.span import apply_gram, centred_gram, combine_rows, group_means, row_norms
+from simdfl.aggregation.span import apply_gram, centred_gram, group_means, row_norms
+from simdfl.aggregation.weights import by_groups, listener_for, listening, report, weighted_sum
 from simdfl.errors import UserError
 
 
@@ -94,7 +95,7 @@ class RFA:
             is_at_zero = step == 0 and self.start == "zero"
             pull = w / np.maximum(self.nu, row_norms(rows) if is_at_zero else distances_to(gram, beta))
             beta = pull / pull.sum()
-        return combine_rows(beta, rows)
+        return weighted_sum(beta, rows)
 
 
 @dataclass(frozen=True)
@@ -129,7 +130,12 @@ class MedianOfMeans(ContextRule):
         rows = present_rows(x, weights)
         k = min(self.k, len(rows))
         dealt = context.generator("groups").permutation(len(rows))
-        return Outcome(GeometricMedian()(group_means(rows, (dealt[group::k] for group in range(k)))))
+        groups, median = [dealt[group::k] for group in range(k)], GeometricMedian()
+        with listening(listener := listener_for(median)):
+            value = median(group_means(rows, groups))
+        if listener is not None:
+            report(by_groups(groups, len(rows))(listener.heard[:, None]))
+        return Outcome(value)
 
 
 @dataclass(frozen=True)
@@ -174,7 +180,7 @@ class AutoGM(RowRule):
             beta = weiszfeld(gram, a)
             if rests:
                 break
-        return combine_rows(beta, rows)
+        return weighted_sum(beta, rows)
 
 
 def distances_to(gram: np.ndarray, beta: np.ndarray) -> np.ndarray:

@@ -19,7 +19,7 @@ from simdfl.aggregation.contract import (
     needs_root,
 )
 from simdfl.aggregation.coordinatewise import check_f
-from simdfl.aggregation.rows import count_rows
+from simdfl.aggregation.rows import count_rows, is_usable
 from simdfl.aggregation.span import (
     about_centre,
     clip_factors,
@@ -29,6 +29,7 @@ from simdfl.aggregation.span import (
     nearest_rows,
     row_norms,
 )
+from simdfl.aggregation.weights import by_groups, listener_for, listening, mixing_of, of_all_rows, report
 from simdfl.errors import UserError, has_shape, wrong_return
 
 MIXED_COLUMNS = 4096
@@ -83,6 +84,7 @@ class NearestNeighbourMixing(PreAggregator):
         for at in range(0, rows.shape[1], MIXED_COLUMNS):
             columns = slice(at, at + MIXED_COLUMNS)
             np.matmul(share, rows[:, columns], out=work[:, columns])
+        report(share)
         return work
 
 
@@ -116,7 +118,9 @@ class Bucketing(PreAggregator):
     def prepare(self, rows: np.ndarray, context: RuleContext) -> np.ndarray:
         """Map (m, d) to (ceil(m / size), d); `context.seed` deals the buckets."""
         dealt = context.generator("bucketing").permutation(len(rows))
-        return group_means(rows, (dealt[at : at + self.size] for at in range(0, len(rows), self.size)))
+        buckets = [dealt[at : at + self.size] for at in range(0, len(rows), self.size)]
+        report(by_groups(buckets, len(rows)))
+        return group_means(rows, buckets)
 
     def count_after(self, n: int) -> int:
         """Return ceil(n / size)."""
@@ -186,8 +190,11 @@ class AdaptiveClip(PreAggregator):
 def shorten(rows: np.ndarray, norms: np.ndarray, radius: float) -> np.ndarray:
     """Return the rows (m, d), each shortened to norm `radius` at most; the same array if none is longer."""
     if math.isinf(radius) or (norms <= radius).all():
+        report(np.ones(len(rows)))
         return rows
-    return rows * clip_factors(norms, radius).astype(np.float32)[:, None]
+    factors = clip_factors(norms, radius)
+    report(factors)
+    return rows * factors.astype(np.float32)[:, None]
 
 
 @dataclass(frozen=True)
@@ -224,7 +231,19 @@ class PreAggregated(ContextRule):
         """Aggregate x : (n, d) float32; weights are 0 or one common value."""
         x = np.asarray(x, dtype=np.float32)
         present = count_rows(x, weights)
-        prepared = self.first.prepare(x if present.all() else x[present], context.of_rows(present))
+        with listening(before := listener_for(self.first)):
+            prepared = self.first.prepare(x if present.all() else x[present], context.of_rows(present))
+        with listening(after := listener_for(self.then)):
+            outcome = self._hand_on(prepared, x, present, context)
+        if before is not None and after is not None and before.heard is not None and after.heard is not None:
+            is_spread = self.first.keeps_peers and len(after.heard) == len(x)
+            heard = after.heard[present] if is_spread else after.heard
+            of_prepared = of_all_rows(heard, len(prepared), lambda: is_usable(prepared))
+            report(mixing_of(before.heard, int(present.sum()), len(prepared))(of_prepared))
+        return outcome
+
+    def _hand_on(self, prepared: np.ndarray, x: np.ndarray, present: np.ndarray, context: RuleContext) -> Outcome:
+        """Apply the next rule to what has become of the `present` (n,) rows of x."""
         shape = (int(present.sum()), x.shape[1])
         if self.first.keeps_peers and not present.all() and not has_shape(prepared, shape):
             raise wrong_return(self.first.prepare, prepared, f"an array of shape {shape}")

@@ -47,6 +47,7 @@ from simdfl.aggregation.subsets import (
     SmallestEigenvalueAveraging,
 )
 from simdfl.aggregation.trust import AdaptiveAveraging, FLTrust, FoolsGold
+from simdfl.aggregation.weights import report
 from simdfl.errors import UserError
 from simdfl.plugins.foreign import in_our_terms
 from simdfl.plugins.registry import (
@@ -75,8 +76,10 @@ def _mean(x: np.ndarray, w: np.ndarray) -> np.ndarray:
     """Return the mean of x : (n, d) by weights (n,) float32, which are zero for absent rows."""
     if not w.any():
         raise NoUsableRowsError(f"none of {len(x)} rows has any weight")
-    rows, w = (x, w) if (w > 0).all() else (x[w > 0], w[w > 0])
-    return combine_rows(w / w.sum(dtype=np.float64), rows)
+    rows, positive = (x, w) if (w > 0).all() else (x[w > 0], w[w > 0])
+    total = positive.sum(dtype=np.float64)
+    report(w / total)
+    return combine_rows(positive / total, rows)
 
 
 @dataclass(frozen=True)

@@ -26,13 +26,18 @@ STANDSTILL = 1e-6
 
 def clip_to_same_bits(rows: np.ndarray, tau: float) -> np.ndarray:
     """Return CenteredClip (d,) float32 of rows (n, d) float32."""
+    return clip_with_shares(rows, tau)[0]
+
+
+def clip_with_shares(rows: np.ndarray, tau: float) -> tuple[np.ndarray, np.ndarray]:
+    """Return :func:`clip_to_same_bits`, and the rows' coefficients (n,) float64 in it."""
     factors, _ = factors_and_lengths(rows, tau)
     shares = (factors / _add(factors))[:, None]
 
     def weigh(part: np.ndarray) -> np.ndarray:
         return _add(np.multiply(part, shares, out=part)).astype(np.float32)
 
-    return np.concatenate(list(_by_blocks(weigh, rows)))
+    return np.concatenate(list(_by_blocks(weigh, rows))), shares[:, 0]
 
 
 def factors_and_lengths(rows: np.ndarray, tau: float) -> tuple[np.ndarray, np.ndarray]:

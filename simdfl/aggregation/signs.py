@@ -9,7 +9,8 @@ import scipy
 
 from simdfl.aggregation.contract import ContextRule, Outcome, RowRule, RuleContext
 from simdfl.aggregation.rows import present_rows
-from simdfl.aggregation.span import clip_factors, combine_rows, mean_of_rows, row_norms
+from simdfl.aggregation.span import clip_factors, mean_of_rows, row_norms
+from simdfl.aggregation.weights import weighted_sum
 from simdfl.errors import UserError
 
 
@@ -112,7 +113,7 @@ class SignGuard(ContextRule):
         drawn = np.sort(context.generator("sign_guard").choice(rows.shape[1], size, replace=False))
         both = ordinary & largest_cluster(sign_shares(rows[:, drawn]))
         chosen = both if both.any() else ordinary
-        return Outcome(combine_rows(chosen / chosen.sum() * clip_factors(norms, middle), rows))
+        return Outcome(weighted_sum(chosen / chosen.sum() * clip_factors(norms, middle), rows))
 
 
 def sign_sums(rows: np.ndarray) -> np.ndarray:

@@ -16,7 +16,8 @@ import numpy as np
 from simdfl.aggregation.contract import RowRule
 from simdfl.aggregation.coordinatewise import check_f
 from simdfl.aggregation.cover import smallest_diameter
-from simdfl.aggregation.span import centred_gram, mean_of_rows, squared_distances
+from simdfl.aggregation.span import centred_gram, squared_distances
+from simdfl.aggregation.weights import mean_of_kept
 from simdfl.errors import UserError
 
 MOST_SUBSETS = 200_000
@@ -50,7 +51,7 @@ class MinimumDiameterAveraging(RowRule):
 
     def combine(self, rows: np.ndarray) -> np.ndarray:
         """Map the present rows (m, d) to (d,)."""
-        return mean_of_rows(rows, smallest_diameter(squared_distances(rows), min(self.f, len(rows) - 1)))
+        return mean_of_kept(rows, smallest_diameter(squared_distances(rows), min(self.f, len(rows) - 1)))
 
 
 @dataclass(frozen=True)
@@ -85,7 +86,7 @@ class MinimumVarianceAveraging(RowRule):
             np.put_along_axis(members, subsets, 1.0, axis=1)
             return np.einsum("sn,sn->s", members @ squares, members)
 
-        return mean_of_rows(rows, _least("mva", len(rows), self.f, spread))
+        return mean_of_kept(rows, _least("mva", len(rows), self.f, spread))
 
 
 @dataclass(frozen=True)
@@ -122,7 +123,7 @@ class SmallestEigenvalueAveraging(RowRule):
             part -= part.mean(axis=2, keepdims=True)
             return np.linalg.eigvalsh(part)[:, -1]
 
-        return mean_of_rows(rows, _least("smea", len(rows), self.f, spread))
+        return mean_of_kept(rows, _least("smea", len(rows), self.f, spread))
 
 
 def _least(name: str, m: int, f: int, spread: Callable[[np.ndarray], np.ndarray]) -> np.ndarray:

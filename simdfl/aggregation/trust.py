@@ -11,6 +11,7 @@ import scipy
 from simdfl.aggregation.contract import ContextRule, Outcome, RuleContext
 from simdfl.aggregation.rows import count_rows, present_rows
 from simdfl.aggregation.span import TINY, apply_gram, combine_rows, cosines, gram_matrix, row_norms
+from simdfl.aggregation.weights import report, weighted_sum
 from simdfl.errors import UserError
 
 
@@ -44,8 +45,9 @@ class FLTrust(ContextRule):
         norms, length = row_norms(rows), float(row_norms(root[None])[0])
         scores = np.maximum(0.0, rows @ root / np.maximum(norms * length, TINY))
         if scores.sum() <= 0:
+            report(np.zeros(len(rows)))
             return Outcome(np.zeros_like(root))
-        return Outcome(combine_rows(scores / scores.sum() * length / np.maximum(norms, TINY), rows))
+        return Outcome(weighted_sum(scores / scores.sum() * length / np.maximum(norms, TINY), rows))
 
 
 @dataclass(frozen=True)
@@ -78,7 +80,7 @@ class FoolsGold(ContextRule):
         share = np.zeros(len(x))
         share[present] = unlikeness(cosines(gram_matrix(sums if present.all() else sums[present])))
         total = share.sum()
-        return Outcome(combine_rows(share / total if total > 0 else share, clean), sums)
+        return Outcome(weighted_sum(share / total if total > 0 else share, clean), sums)
 
 
 def unlikeness(likeness: np.ndarray) -> np.ndarray:
@@ -153,6 +155,7 @@ class AdaptiveAveraging(ContextRule):
         judged_good[used[kept]] += 1.0
         judged_bad[used[~kept]] += 1.0
         share = np.where(kept, p, 0.0)
+        report(np.bincount(used, share / share.sum(), len(x)))
         return Outcome(combine_rows(share / share.sum(), rows), Reputation(judged_good, judged_bad))
 
     def _keep(self, gram: np.ndarray, p: np.ndarray) -> np.ndarray:

@@ -12,6 +12,7 @@ import numpy as np
 from simpy.events import Process
 
 from contracts_model.formats import message_digest
+from simdfl.aggregation.weights import Weights
 from simdfl.chain.channel import make_client
 from simdfl.chain.client import ChainClient
 from simdfl.crypto.hashing import sha256
@@ -249,6 +250,11 @@ class Peer(Actor):
         if self.tally is not None:
             self.tally.aggregated(step, inputs)
             self.tally.collected(step, due, inputs)
+
+    def show_weights(self, step: int, weights: Callable[[], Weights]) -> None:
+        """Let those who watch the run see a step's `weights`, which are the same at all peers."""
+        if self.tally is not None and not self.tally.weights.has(step):
+            self.tally.weights.add(step, weights())
 
     def charge(self, work: str, duration_s: float) -> None:
         """Book work that is done, without occupying the device."""

@@ -8,6 +8,7 @@ from collections.abc import Collection, Iterable, Iterator
 import numpy as np
 
 from simdfl.aggregation.rows import is_usable
+from simdfl.peers.weight_log import WeightLog
 
 FATES = USED, LATE, SKIPPED = "updates_used", "updates_late", "updates_skipped"
 
@@ -31,6 +32,8 @@ class UpdateTally:
         """By step, the least number of usable inputs on which an aggregator ran."""
         self.crashes: set[tuple[int, int]] = set()
         """The step and the peer of each crash with a return."""
+        self.weights = WeightLog()
+        """What the aggregators have made of the updates that they had."""
         self._sent: dict[int, set[int]] = defaultdict(set)
         self._dropped: dict[int, set[int]] = defaultdict(set)
         self._dropped_out: set[tuple[int, int]] = set()

@@ -7,6 +7,7 @@ same with relays that add (:mod:`~simdfl.protocols.partial_sums`), or an all-gat
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 
 import numpy as np
 
@@ -17,7 +18,7 @@ from simdfl.learning.optimisation.compression import bounded
 from simdfl.network import Message, Traffic
 from simdfl.peers.peer import Seat
 from simdfl.protocols.baseline import BaselineJob, BaselinePeer
-from simdfl.protocols.parts import make_aggregate, own_first, part_size, split_parts
+from simdfl.protocols.parts import filled_entries, make_aggregate, own_first, part_size, split_parts
 from simdfl.support.memo import Memo
 
 
@@ -37,6 +38,9 @@ class AllReducePeer(BaselinePeer):
     def __init__(self, seat: Seat, job: BaselineJob) -> None:
         super().__init__(seat, job)
         self._session = job.session(seat.index)
+        own_entries = filled_entries(job.training.n_parameters, job.n_peers)[seat.index]
+        self._session.watch = partial(job.tally.weights.add, size=own_entries)
+        self._session.sampled_entries //= job.n_peers
         self.incomplete_steps = 0
         """Steps in which a partition of the aggregate did not arrive."""
         self.scatter: Callable[[Message, list[int]], None] = self.network.scatter

@@ -66,7 +66,9 @@ class BaselineJob:
         """Return one aggregator's use of the rule; every aggregator and step has randomness of its own."""
         partition = self.training.partition
         samples = None if partition is None else np.array([len(records) for records in partition])
-        return RuleSession(self.rule, lambda step: self.rng.key("rule", aggregator, step), layers, samples)
+        session = RuleSession(self.rule, lambda step: self.rng.key("rule", aggregator, step), layers, samples)
+        session.watch = self.tally.weights.add
+        return session
 
     def root(self, state: ModelState, step: int) -> np.ndarray | None:
         """Return the gradient (d,) of a public batch for rules that trust one, else None.

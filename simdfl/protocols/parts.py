@@ -8,12 +8,14 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
-from functools import cached_property
+from functools import cache, cached_property, partial
 
 import numpy as np
 
 from contracts_model.merkle import merkle_root
 from simdfl.aggregation.clipping import centered_clip
+from simdfl.aggregation.rows import is_usable
+from simdfl.aggregation.weights import Listener, listening, of_all_rows
 from simdfl.crypto.encoding import canonical_float32
 from simdfl.crypto.hashing import digest, sha256, xof
 from simdfl.learning.optimisation.compression import bounded
@@ -63,6 +65,16 @@ def part_size(n_parameters: int, n_parts: int) -> int:
     3
     """
     return -(-n_parameters // n_parts)
+
+
+def filled_entries(n_parameters: int, n_parts: int) -> np.ndarray:
+    """Return how many entries (p,) of each part are no padding.
+
+    >>> filled_entries(5, 4)
+    array([2, 2, 1, 0])
+    """
+    size = part_size(n_parameters, n_parts)
+    return np.clip(n_parameters - size * np.arange(n_parts), 0, size)
 
 
 def split_parts(gradient: np.ndarray, n_parts: int) -> np.ndarray:
@@ -243,19 +255,32 @@ class PartMath:
     def aggregate(self, commitments: Sequence[Commitment]) -> list[Aggregate]:
         """Return all p parts, each aggregated over the contributors by CenteredClip to its fixed point."""
         key = tuple(commitment.root for commitment in commitments)
-        return self._aggregates.get(key, lambda: self._aggregate(commitments))
+        return self._aggregates.get(key, lambda: self._aggregate(commitments))[0]
 
-    def _aggregate(self, commitments: Sequence[Commitment]) -> list[Aggregate]:
+    def shares(self, commitments: Sequence[Commitment]) -> np.ndarray:
+        """Return the contributors' coefficients (p, c) in each part of :meth:`aggregate`."""
+        key = tuple(commitment.root for commitment in commitments)
+        return self._aggregates.get(key, lambda: self._aggregate(commitments))[1]
+
+    def _aggregate(self, commitments: Sequence[Commitment]) -> tuple[list[Aggregate], np.ndarray]:
         shape = commitments[0].parts.shape
         roots = [commitment.root for commitment in commitments]
-        raw = self.store.get("aggregates", roots, lambda: self._clip(commitments).tobytes())
-        return [make_aggregate(row) for row in np.frombuffer(raw, dtype=np.float32).reshape(shape)]
+        clip = cache(lambda: self._clip(commitments))
+        raw = self.store.get("aggregates", roots, lambda: clip()[0].tobytes())
+        shares = np.frombuffer(self.store.get("shares of parts", roots, lambda: clip()[1].tobytes()))
+        aggregates = [make_aggregate(row) for row in np.frombuffer(raw, dtype=np.float32).reshape(shape)]
+        return aggregates, shares.reshape(shape[0], -1)
 
-    def _clip(self, commitments: Sequence[Commitment]) -> np.ndarray:
-        """Return all aggregated parts (p, d_part)."""
+    def _clip(self, commitments: Sequence[Commitment]) -> tuple[np.ndarray, np.ndarray]:
+        """Return all aggregated parts (p, d_part), and the contributors' coefficients (p, c) in them."""
         settings, parts = self.settings, zip(*[commitment.parts for commitment in commitments], strict=True)
         limits = (settings.radius, settings.tolerance, settings.iterations)
-        return np.stack([centered_clip(np.stack(rows), None, *limits).value for rows in parts])
+        values, shares = [], []
+        for rows in map(np.stack, parts):
+            with listening(listener := Listener()):
+                values.append(centered_clip(rows, None, *limits).value)
+            shares.append(of_all_rows(listener.heard, len(rows), partial(is_usable, rows))[:, 0])
+        return np.stack(values), np.array(shares, dtype=np.float64)
 
     def owners(self, roster: Sequence[int]) -> tuple[int, ...]:
         """Return the owners of the parts as one tuple for all peers: comparing it with itself costs nothing."""

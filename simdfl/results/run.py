@@ -36,6 +36,8 @@ class Run(TablesByName):
     ----------
     steps, peers, gradients, removals, calls, traffic, assurance, accounts, topology, links, partition : DataFrame
         The tables of the run. Amounts in wei are Python's integers, as they exceed 64 bits.
+    aggregation : DataFrame
+        The weight that the aggregator gave to each peer's update in each step.
     classes : DataFrame
         Recall, precision, F1 and AUC of the final model by class.
     events : DataFrame
@@ -66,6 +68,7 @@ class Run(TablesByName):
     steps: pd.DataFrame
     peers: pd.DataFrame
     gradients: pd.DataFrame
+    aggregation: pd.DataFrame
     removals: pd.DataFrame
     calls: pd.DataFrame
     traffic: pd.DataFrame

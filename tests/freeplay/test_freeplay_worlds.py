@@ -9,7 +9,7 @@ import pytest
 
 from contracts_model import Finding
 from contracts_model.ledger import StepLedger
-from simdfl.aggregation.same_bits import clip_to_same_bits
+from simdfl.aggregation.same_bits import clip_to_same_bits, clip_with_shares
 from simdfl.auditing import learning
 from simdfl.auditing.inspection import Outcome
 from simdfl.protocols.verified import job
@@ -160,8 +160,8 @@ def give_up_soon(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def clip_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
     """Let peers and audit take the plain mean of all gradients."""
-    for module in (job, learning):
-        monkeypatch.setattr(module, "clip_to_same_bits", lambda rows, radius: clip_to_same_bits(rows, math.inf))
+    monkeypatch.setattr(job, "clip_with_shares", lambda rows, radius: clip_with_shares(rows, math.inf))
+    monkeypatch.setattr(learning, "clip_to_same_bits", lambda rows, radius: clip_to_same_bits(rows, math.inf))
 
 
 @pytest.mark.slow
@@ -261,8 +261,8 @@ def test_it_finds_a_job_that_does_not_end(monkeypatch: pytest.MonkeyPatch) -> No
 def test_it_finds_a_slip_that_run_and_audit_share(monkeypatch: pytest.MonkeyPatch) -> None:
     """With both of them clipping at half the radius, the audit is content with its own mistake."""
     monkeypatch.setattr(folder_stage, "published", folder_stage.published.__wrapped__)
-    for module in (job, learning):
-        monkeypatch.setattr(module, "clip_to_same_bits", lambda rows, radius: clip_to_same_bits(rows, radius / 2))
+    monkeypatch.setattr(job, "clip_with_shares", lambda rows, radius: clip_with_shares(rows, radius / 2))
+    monkeypatch.setattr(learning, "clip_to_same_bits", lambda rows, radius: clip_to_same_bits(rows, radius / 2))
     assert broken_rule(folders, {"folder": (2, 0)}) == "U1"
 
 

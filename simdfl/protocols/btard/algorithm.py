@@ -24,6 +24,7 @@ from __future__ import annotations
 
 import numpy as np
 
+from simdfl.aggregation.weights import Weights, summarised
 from simdfl.crypto.hashing import digest
 from simdfl.errors import ProtocolAborted
 from simdfl.kernel.actor import Life
@@ -34,7 +35,7 @@ from simdfl.protocols.btard.coin_toss import CoinToss, choose_targets
 from simdfl.protocols.btard.participant import Participant, StepRecord
 from simdfl.protocols.btard.verification import Verifier
 from simdfl.protocols.events import PeerLeft, StepFinished
-from simdfl.protocols.parts import Commitment, part_size
+from simdfl.protocols.parts import Commitment, filled_entries, part_size
 from simdfl.protocols.training import ModelState
 from simdfl.releases.old_modules import moved_from
 
@@ -151,8 +152,16 @@ class BtardPeer(Participant):
             if aggregate is not None and owner not in record.wrong_owners:
                 vector[position], hashes[position] = aggregate.values, aggregate.hash
         self.show_inputs(record.step, record.contributors, set(record.owners).difference(record.targets))
+        if record.contributors:
+            self.show_weights(record.step, lambda: self._weights(record))
         aggregate_digest = digest("simdfl/aggregate", *hashes)
         self.state = self.job.training.update(record.state, vector.reshape(-1)[:n_parameters], aggregate_digest)
         self.inbox.forget(("",), record.step)
         self.repeated = {slot: messages for slot, messages in self.repeated.items() if slot[1] >= record.step}
         self.job.trace(self.env.now, StepFinished(record.step, self.index, self.state.digest))
+
+    def _weights(self, record: StepRecord) -> Weights:
+        """Return the contributors' weights, averaged over the coordinates of all parts."""
+        shares = self.job.math.shares([record.commitments[peer] for peer in record.contributors])
+        sizes = filled_entries(self.job.training.n_parameters, len(shares))
+        return summarised(record.contributors, np.average(shares, axis=0, weights=sizes))

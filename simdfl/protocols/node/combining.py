@@ -9,6 +9,7 @@ import numpy as np
 
 from simdfl.aggregation import GossipContext, Rule, RuleContext, RuleSession, needs_root
 from simdfl.aggregation.rows import is_usable
+from simdfl.aggregation.weights import Weights
 from simdfl.errors import UserError
 from simdfl.kernel.actor import Life
 from simdfl.learning.optimisation.compression import bounded
@@ -53,6 +54,7 @@ class Combiner:
             seed = partial(job.rng.key, "shared-rule")
             samples = job.training.sample_counts(everyone)
             self._shared[name] = RuleSession(rule, seed, job.training.layers, samples, everyone)
+            self._watch(self._shared[name], name)
         self._count(name, vectors, vectors)
         if not name and self._peer.tally is not None:
             self._peer.tally.chosen(self._peer.step, vectors)
@@ -174,7 +176,19 @@ class Combiner:
             else:
                 rule, samples = job.rules.for_peers(size), job.training.sample_counts(peers)
                 self._sessions[key] = RuleSession(rule, self._seed, job.training.layers, samples, tuple(peers))
+                self._watch(self._sessions[key], name)
         return self._sessions[key]
+
+    def _watch(self, session: RuleSession, name: str) -> None:
+        """Tell the run what weights a session gives to the updates."""
+        if not name:
+            session.watch = self._note_weights
+
+    def _note_weights(self, step: int, weights: Weights | None) -> None:
+        """Only the server and honest peers count, as an attacker's own aggregate defends nobody."""
+        peer = self._peer
+        if peer.tally is not None and (peer is self._job.server or not peer.behaviour.accomplices()):
+            peer.tally.weights.add(step, weights)
 
     def _seed(self, step: int) -> bytes:
         return self._job.rng.key("rule", self._peer.index, step)

@@ -59,6 +59,7 @@ from __future__ import annotations
 from functools import partial
 
 from contracts_model import Phase
+from simdfl.aggregation.weights import summarised
 from simdfl.errors import ProtocolAborted
 from simdfl.kernel.actor import Life
 from simdfl.peers.behaviour import Behaviour, Turn
@@ -312,7 +313,10 @@ class VerifiedPeer(Member):
             return None
         yield self.spend("aggregation", self.durations.clipping_s(len(counted)))
         roots = [self.history.roots[record.step][contributor] for contributor in counted]
-        return self.job.aggregate(roots, lambda: self.arrived_gradients(record.step, counted))
+        gradients = partial(self.arrived_gradients, record.step, counted)
+        found = self.job.aggregate(roots, gradients)
+        self.show_weights(record.step, lambda: summarised(counted, self.job.shares(roots, gradients)))
+        return found
 
     def take_sum(self, record: StepRecord) -> Life:
         """Return the accepted aggregate (d,) and its digest; None if it is no longer stored."""
@@ -320,6 +324,7 @@ class VerifiedPeer(Member):
             return None
         header, aggregate = found
         record.header = header
+        self.show_weights(record.step, lambda: summarised(record.contributors, header.plan.shares))
         return aggregate, header.aggregate
 
     def close(self, record: StepRecord) -> Life:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
-from functools import cached_property
+from functools import cache, cached_property
 from itertools import islice
 from typing import Any
 
@@ -14,7 +14,7 @@ from contracts_model import Terms
 from contracts_model.formats import WORD_BYTES, gradient_root, part_leaf, remainder_hash
 from contracts_model.merkle import merkle_path, verify_path
 from simdfl.aggregation.checked_sum import Header, first_sketch
-from simdfl.aggregation.same_bits import clip_to_same_bits
+from simdfl.aggregation.same_bits import clip_with_shares
 from simdfl.chain.rollback import make_rollbacks
 from simdfl.crypto.beacon import RandomBeacon
 from simdfl.crypto.encoding import same_bits
@@ -299,16 +299,24 @@ class Job:
         self, roots: Sequence[bytes], gradients: Callable[[], Sequence[Gradient]]
     ) -> tuple[np.ndarray, bytes]:
         """Return the CenteredClip aggregate (d,) of the gradients with these commitments, and its digest."""
-        return self._aggregates.get(tuple(roots), lambda: self._clip(roots, gradients()))
+        return self._aggregates.get(tuple(roots), lambda: self._clip(roots, gradients()))[:2]
 
-    def _clip(self, roots: Sequence[bytes], gradients: Sequence[Gradient]) -> tuple[np.ndarray, bytes]:
-        def clip() -> bytes:
+    def shares(self, roots: Sequence[bytes], gradients: Callable[[], Sequence[Gradient]]) -> np.ndarray:
+        """Return the gradients' coefficients (c,) in :meth:`aggregate`."""
+        return self._aggregates.get(tuple(roots), lambda: self._clip(roots, gradients()))[2]
+
+    def _clip(
+        self, roots: Sequence[bytes], gradients: Sequence[Gradient]
+    ) -> tuple[np.ndarray, bytes, np.ndarray]:
+        @cache
+        def clip() -> tuple[np.ndarray, np.ndarray]:
             rows = self._rows[: len(gradients)]
             np.stack([self.values(gradient) for gradient in gradients], out=rows)
-            return clip_to_same_bits(rows, self.clip_radius).tobytes()
+            return clip_with_shares(rows, self.clip_radius)
 
-        values = np.frombuffer(self.store.get("aggregate", roots, clip), dtype=np.float32)
-        return values, digest("simdfl/aggregate", *roots)
+        values = np.frombuffer(self.store.get("aggregate", roots, lambda: clip()[0].tobytes()), dtype=np.float32)
+        shares = np.frombuffer(self.store.get("shares", roots, lambda: clip()[1].tobytes()))
+        return values, digest("simdfl/aggregate", *roots), shares
 
 
 @dataclass

@@ -337,6 +337,24 @@ OF_RUN = (
         dtype="Int64",
     ),
     Column(
+        "honest_dropped_share",
+        "false-positive rate of the aggregator, 0 to 1: the mean of dropped in the table aggregation, over the "
+        "updates of peers that never attack",
+        label="honest updates dropped",
+        unit="%",
+        bounds=SHARE,
+    ),
+    Column(
+        "byzantine_dropped_share",
+        "true-positive rate of the aggregator, 0 to 1: the same over the poisoned updates, so without an "
+        "attacker's honest ones; 1 less it is the false-negative rate",
+        label="Byzantine updates dropped",
+        unit="%",
+        bounds=SHARE,
+        more_is_better=True,
+    ),
+    Column("no_weights_reason", "why the table aggregation has no rows; empty if it has", dtype="str"),
+    Column(
         "fallback_steps",
         "steps that sent whole updates, as no sum was accepted (protocol.exchange: partitioned)",
         label="fallbacks",

@@ -227,6 +227,22 @@ OF_TABLE: dict[str, tuple[Column, ...]] = {
             may_be_empty=True,
         ),
     ),
+    "aggregation": (
+        Column("step", "training step in which the update was aggregated"),
+        Column("peer", "whose update the aggregator had"),
+        Column(
+            "weight",
+            "its coefficient in the aggregate, averaged over coordinates and aggregators; the mean of m updates "
+            "gives each 1/m",
+            may_be_empty=True,
+        ),
+        Column(
+            "dropped",
+            "share of its coordinates whose coefficient is 0, averaged over aggregators: 1 if it was left out",
+            may_be_empty=True,
+        ),
+        Column("poisoned", "whether an attack has replaced the peer's honest update"),
+    ),
     "removals": (
         Column("time_s", "simulated time of the block, or when the first honest peer knew it, s"),
         Column("step", "training step then open"),

@@ -27,6 +27,7 @@ from simdfl.results.report.graph_pictures import links_picture, topology_picture
 from simdfl.results.report.leakage_picture import leakage_picture
 from simdfl.results.report.partition_picture import partition_picture
 from simdfl.results.report.step_curves import draw_steps, run_look
+from simdfl.results.report.weights_picture import weights_picture
 from simdfl.results.storage.tables import RunTables, each
 from simdfl.results.text.model_sheets import score, score_name
 from simdfl.results.text.twin_words import run_label
@@ -307,6 +308,7 @@ def run_pictures(tables: RunTables) -> list[Picture]:
         learning_picture(tables),
         partition_picture(tables),
         breakdown_picture(tables),
+        weights_picture(tables),
         leakage_picture(tables),
         overhead_picture(tables),
         removals_picture(tables),

@@ -30,7 +30,7 @@ from simdfl.scenario.load import read_text
 if TYPE_CHECKING:
     pass
 
-LATER_TABLES = ("partition", "classes", "links", "recorded", "events")
+LATER_TABLES = ("partition", "classes", "links", "recorded", "events", "aggregation")
 """Tables that older folders of the same format lack."""
 CONTROLS = r"[^\PC\n\t]"
 """Characters that would not only be shown."""

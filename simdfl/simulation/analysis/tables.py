@@ -17,6 +17,7 @@ from simdfl.network import Traffic
 from simdfl.plugins.own_code import loaded_sources
 from simdfl.scenario.contract_terms import deadlines
 from simdfl.simulation.analysis.accuracy_breakdown import add_peer_accuracy, class_breakdown
+from simdfl.simulation.analysis.aggregation_weights import aggregation_rows, dropped_figures
 from simdfl.simulation.analysis.books import account_rows, call_rows, event_rows, standings
 from simdfl.simulation.analysis.books import keep_accounts as keep_accounts
 from simdfl.simulation.analysis.check_figures import check_figures, check_notices
@@ -79,7 +80,8 @@ def collect_result(world: World, outcome: str) -> RunResult:
     classes, of_classes = class_breakdown(world, final)
     leaked, images = measure_leakage(world)
     totals |= leaked | of_classes | add_peer_accuracy(world, final, peers)
-    totals |= add_epsilon(world, steps, peers)
+    aggregation = aggregation_rows(world)
+    totals |= add_epsilon(world, steps, peers) | dropped_figures(world, aggregation)
     totals["speed_up"] = speed_up(world, fates, step_time_s(steps))
     totals["net_speed_up"] = speed_up(world, fates, step_time_s(steps), lost_steps(world))
     return RunResult(
@@ -95,6 +97,7 @@ def collect_result(world: World, outcome: str) -> RunResult:
         steps=steps,
         peers=peers,
         gradients=observer.gradients.rows,
+        aggregation=aggregation,
         removals=observer.removals,
         calls=call_rows(world),
         traffic=traffic_rows(world),

@@ -53,6 +53,8 @@ class Acts:
         self._finished, self._steps = finished, steps
         self._groups: list[Group] = []
         self._has_unfinished_step = True
+        self.on_update: Callable[[int, int, bool], None] | None = None
+        """Gets the step and the peer of an attacker's update, and whether it differs from the honest one."""
 
     @property
     def present_step(self) -> int:
@@ -155,7 +157,7 @@ class CountedGradient(Counted):
 
     def __call__(self, turn: Turn) -> Any:
         """Return the behaviour's gradient (d,)."""
-        if turn.step in self._group.steps:
+        if turn.step in self._group.steps and not self._group.is_attack:
             return self._decide(turn)
         read = []
 
@@ -166,8 +168,11 @@ class CountedGradient(Counted):
             return gradient
 
         answer = self._decide(replace(turn, gradient_of=gradient_of))
-        if not read or not _is_same(answer, read[0]):
+        has_acted = not read or not _is_same(answer, read[0])
+        if has_acted:
             self._group.steps.add(turn.step)
+        if self._group.is_attack and self._acts.on_update is not None:
+            self._acts.on_update(turn.step, turn.peer, has_acted)
         return answer
 
 

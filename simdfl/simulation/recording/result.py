@@ -75,6 +75,7 @@ class RunResult:
     publication: Publication | None = None
     partition: list[Row] = field(default_factory=list, kw_only=True)
     classes: list[Row] = field(default_factory=list, kw_only=True)
+    aggregation: list[Row] = field(default_factory=list, kw_only=True)
     links: list[Row] = field(default_factory=list, kw_only=True)
     leaked_images: np.ndarray | None = field(default=None, kw_only=True)
     """See :func:`~simdfl.simulation.privacy.leakage.measure_leakage`."""

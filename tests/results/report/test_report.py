@@ -38,6 +38,7 @@ PICTURES = (
     *ANSWERS.values(),
     "learning",
     "breakdown",
+    "weights",
     "overhead",
     "removals",
     "topology",

@@ -16,7 +16,7 @@ from contracts_model import Finding
 from contracts_model.court import Court, Kind
 from contracts_model.draw import random_numbers
 from contracts_model.storage import members
-from simdfl.aggregation.same_bits import clip_to_same_bits
+from simdfl.aggregation.same_bits import clip_with_shares
 from simdfl.peers.behaviour import Byzantine, Turn
 from simdfl.peers.powers import Powers
 from simdfl.protocols.verified import job
@@ -114,7 +114,7 @@ class Giant(Byzantine):
 
 
 def clip_nothing(patch: pytest.MonkeyPatch) -> None:
-    patch.setattr(job, "clip_to_same_bits", lambda rows, radius: clip_to_same_bits(rows, math.inf))
+    patch.setattr(job, "clip_with_shares", lambda rows, radius: clip_with_shares(rows, math.inf))
 
 
 def one_huge_message_ruins_the_model() -> None:

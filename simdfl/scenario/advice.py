@@ -15,8 +15,10 @@ from dataclasses import dataclass, replace
 from simdfl.errors import UserError, on_one_line
 from simdfl.notices import collecting
 from simdfl.scenario.load import SHIPPED, Loaded, finish
+from simdfl.scenario.parsing.conflicts import path_of, value_at
 from simdfl.scenario.parsing.edits import cured
 from simdfl.scenario.parsing.locate import Tree
+from simdfl.scenario.parsing.normalise import tidy
 from simdfl.scenario.parsing.requests import Request, Settings
 from simdfl.scenario.repairs import Checks, Trial, repaired
 from simdfl.scenario.undercuts import Undercut, undercuts
@@ -73,12 +75,22 @@ def _without_undercuts(request: Request, advice: Advice, checks: Checks) -> Advi
     gone: set[str] = set()
     while undercut := next((one for one in advice.undercuts if one.cure and one.key not in tried), None):
         tried.add(undercut.key)
-        better = _passing(request, cured(advice.tree, undercut.cure, ()), checks)
-        if better is None or any(one.key in {*gone, undercut.key} for one in better.undercuts):
+        draft = cured(advice.tree, undercut.cure, ())
+        better = _passing(request, draft, checks)
+        if better is None or _is_undone(undercut, draft, better.tree):
+            continue
+        if any(one.key in {*gone, undercut.key} for one in better.undercuts):
             continue
         gone.add(undercut.key)
         advice = replace(better, reasons=[*advice.reasons, undercut.sentence, *better.reasons])
     return advice
+
+
+def _is_undone(undercut: Undercut, draft: Tree, passing: Tree) -> bool:
+    """Return whether a number or a name of a cure had to be changed again, for the scenario to pass."""
+    tidy(draft)
+    paths = [path_of(key) for key, value in undercut.cure.items() if isinstance(value, int | float | str)]
+    return any(value_at(draft.value, path) != value_at(passing.value, path) for path in paths)
 
 
 def forewarn(

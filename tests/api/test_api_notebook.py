@@ -19,7 +19,7 @@ ROOT = Path(__file__).resolve().parents[2]
 TIMEOUT_S = 1200
 SMALL = (
     '"protocol.steps": 3, "peers.count": 8, "contracts.assumed_byzantine": 2, "beacon.group": "ideal", '
-    '"learning.evaluate_every": 1, '
+    '"learning.evaluate_every": 1, "adversaries.0.start_step": 1, '
 )
 """What makes the README's run a short one."""
 

@@ -117,6 +117,20 @@ def test_advice_holds_for_the_runs_that_are_asked_for(capsys: Any) -> None:
     assert scenario_of(words).protocol.name == "parameter_server"
 
 
+def test_a_baseline_that_is_left_out_does_not_prevent_advice(capsys: Any) -> None:
+    Path("small.yaml").write_text(SMALL + "baselines: {broken: {peers.device: abacus}}")
+    words = followed([*shown("small.yaml", "num_rounds=3"), "--no-baselines"], capsys)
+    assert scenario_of(words).protocol.steps == 3
+
+
+def test_a_cure_that_would_be_refused_is_not_advised(capsys: Any) -> None:
+    """A sidechain of eight peers cannot be set for three attackers."""
+    assert cli.main(shown("small.yaml", "protocol.anchoring=epoch", "adversaries.count=3")) == 0
+    printed = capsys.readouterr().err
+    assert "contracts.assumed_byzantine" in printed
+    assert advice_in(printed) is None
+
+
 def test_a_shipped_file_is_never_to_be_edited(capsys: Any) -> None:
     assert cli.main(shown("quick", "peers.count=2", "num_rounds=3")) == 2
     printed = capsys.readouterr().err

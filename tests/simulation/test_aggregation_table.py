@@ -93,9 +93,9 @@ def test_an_attacker_that_sends_honest_updates_has_no_share() -> None:
 def test_a_stale_update_is_poisoned_by_the_step_that_made_it() -> None:
     changes = (
         "protocol.name=fedbuff",
-        "protocol.steps=10",
         "protocol.rule={name: norm_clip, params: {radius: 9}}",
     )
+    changes += ("protocol.params.buffer_size=2", "protocol.steps=24")
     result = world_of(*changes, "adversaries.0.params.scale=100000").run()
     by_label = defaultdict(list)
     for row in result.aggregation:

@@ -26,6 +26,7 @@ from simdfl.results.text.rollback import rollback_sentence
 from simdfl.results.text.run_sentences import (
     attack_sentence,
     by_topic,
+    dropped_sentence,
     headline,
     overhead_sentence,
     removal_sentence,
@@ -39,7 +40,7 @@ from simdfl.results.text.worst_cases import worst_sheets
 from simdfl.scenario.sweeps.sweep_file import FACTOR, VARIANTS
 from simdfl.support.folders import write_whole
 
-SAID_FIRST = (removal_sentence, rollback_sentence, overhead_sentence, attack_sentence)
+SAID_FIRST = (removal_sentence, dropped_sentence, rollback_sentence, overhead_sentence, attack_sentence)
 """What the answers and the table of costs have said."""
 ILLUSTRATIONS = {
     "clean": ("clean",),

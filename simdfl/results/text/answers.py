@@ -13,6 +13,7 @@ from simdfl.results.text.headline import absent_sentence, quality, removed_sente
 from simdfl.results.text.next_steps import anybody_can_recompute, audit_command
 from simdfl.results.text.opening_costs import opening_costs
 from simdfl.results.text.rollback import rollback_sentence
+from simdfl.results.text.run_sentences import dropped_sentence
 from simdfl.support.formatting import format_duration
 from simdfl.units import ETHER, format_bytes
 
@@ -54,7 +55,8 @@ def _clean(tables: RunTables, can_be_audited: bool) -> Answer:
     else:
         how = FULL_AUDIT if anybody_can_recompute(tables) else PARTIAL_AUDIT
         command = audit_command("FOLDER", tables)
-    remark = _joined(rollback_sentence(tables), OWN_KNOWLEDGE if counted else "", how)
+    is_known = bool(counted or _poisoned_updates_used(tables))
+    remark = _joined(rollback_sentence(tables), OWN_KNOWLEDGE if is_known else "", how)
     sentence = counted or _uncounted(tables)
     return Answer("clean", "Is the model clean?", sentence, remark, command, _tone(tables))
 
@@ -65,16 +67,28 @@ def _uncounted(tables: RunTables) -> str:
         return "The model is not clean: a peer has failed a validation, and its gradients were not undone."
     if not is_attacked(tables):
         return "No peer has attacked it."
+    if used := _poisoned_updates_used(tables):
+        updates = "update" if used == 1 else "updates"
+        return f"The model is not clean: the aggregator has given weight to {used:,} poisoned {updates}."
+    if tables.figures(tables.main).get("byzantine_dropped_share") == 1:
+        return "The aggregator has dropped every poisoned update, but no peer can prove that."
     protocol = short_name(tables.about(tables.main)["protocol"])
     if tables.traits(tables.main).has_stakes:
         return "That is not known: peers have attacked, and this run has not counted invalid gradients."
     return f"That is not known: peers have attacked, and {protocol} keeps no proof that updates are valid."
 
 
+def _poisoned_updates_used(tables: RunTables) -> int:
+    """Return how many poisoned updates have entered an aggregate, in a protocol that cannot undo them."""
+    if tables.traits(tables.main).uses("protocol.rollback_steps"):
+        return 0
+    return sum(row["poisoned"] and row["dropped"] < 1 for row in tables.rows(tables.main, "aggregation"))
+
+
 def _tone(tables: RunTables) -> str:
     figures = tables.figures(tables.main)
     kept = figures.get("invalid_gradients_kept")
-    if kept or figures.get("harm_remains") or is_ruined(tables):
+    if kept or figures.get("harm_remains") or _poisoned_updates_used(tables) or is_ruined(tables):
         return HARMED
     return CLEAN if kept == 0 and not reservation(tables) else ""
 
@@ -127,7 +141,8 @@ def _losses(tables: RunTables) -> Answer:
     else:
         protocol = short_name(tables.about(tables.main)["protocol"])
         sentence, remark = f"They lost nothing: {protocol} takes no stakes and removes nobody.", ""
-    return Answer("losses", "What did the attackers lose?", sentence, _joined(remark, absent_sentence(tables)))
+    remark = _joined(remark, dropped_sentence(tables), absent_sentence(tables))
+    return Answer("losses", "What did the attackers lose?", sentence, remark)
 
 
 def _money(tables: RunTables) -> str:

@@ -20,6 +20,7 @@ from simdfl.results.text.checks import checks_sentence, probability_text, speed_
 from simdfl.results.text.model_sheets import score
 from simdfl.results.text.privacy import privacy_sentence
 from simdfl.results.text.rollback import rollback_sentence
+from simdfl.support.formatting import percent
 from simdfl.units import format_wei
 
 __getattr__ = moved_from(__name__)
@@ -58,7 +59,7 @@ def by_topic(tables: RunTables, but: Collection[SentenceWriter] = ()) -> dict[st
     writers: dict[str, tuple[SentenceWriter, ...]] = {
         "Set-up": (setting_sentence, bottleneck_sentence, exchange_sentence, speed_up_sentence),
         "Peers": (
-            *(removal_sentence, rollback_sentence, acts_sentence),
+            *(removal_sentence, rollback_sentence, acts_sentence, dropped_sentence),
             *(resting_sentence, leaving_sentence, absence_sentence, gossip_sentence),
         ),
         "Time and money": (overhead_sentence, attack_sentence, sequencer_sentence, accounts_sentence),
@@ -126,6 +127,21 @@ def removal_sentence(tables: RunTables) -> str:
         f"{figures['honest_banned']} honest {'peer was' if figures['honest_banned'] == 1 else 'peers were'} "
         f"banned, and {figures['honest_unseated']} ejected."
     )
+
+
+def dropped_sentence(tables: RunTables) -> str:
+    """Return the shares of updates that the main run's aggregator has dropped, or why these are not known."""
+    figures = tables.figures(tables.main)
+    if why := figures.get("no_weights_reason"):
+        is_robust = tables.about(tables.main)["setting"]["rule"] != "mean"
+        return f"Whom the aggregator kept is not recorded: {why}." if is_robust else ""
+    parts = []
+    for side, name in (("byzantine", "poisoned"), ("honest", "honest")):
+        if (share := figures.get(f"{side}_dropped_share")) is not None:
+            parts.append((share, f"{percent(share)} of the {name} updates"))
+    if not any(share for share, _ in parts):
+        return ""
+    return f"The aggregator dropped {' and '.join(words for _, words in parts)}."
 
 
 def resting_sentence(tables: RunTables) -> str:

@@ -63,6 +63,7 @@ DETAILS = {
             *("worst_step_s", "last_ban_s", "attack_success"),
         ),
     ),
+    "dropped": ("Updates that the aggregator dropped", ("honest_dropped_share", "byzantine_dropped_share")),
     "breakdown": ("Accuracy in detail", tuple(BREAKDOWN)),
     "leakage": ("Leakage", tuple(LEAKAGE)),
     "overhead": ("Overhead in numbers", ("overhead_step_s", *PARTS["overhead_step_s"])),

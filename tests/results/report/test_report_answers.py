@@ -15,6 +15,7 @@ from simdfl.results.report.step_curves import run_look
 from simdfl.results.text.answers import CLEAN, HARMED, answers
 from simdfl.results.text.cleanness import clean_sentence
 from simdfl.results.text.headline import finding
+from simdfl.results.text.run_sentences import dropped_sentence
 from tests.results.recorded_run import small_tables
 
 TWIN = "unverified_honest_all_reduce"
@@ -171,3 +172,16 @@ def test_a_short_run_needs_no_close_up():
 def test_a_graph_is_large_only_if_it_carries_gradients(draw):
     overlay = changed(small_tables(), settings={"network.routing": "overlay"})
     assert draw(small_tables()).figure.get_figheight() < 0.6 * draw(overlay).figure.get_figheight()
+
+
+@pytest.mark.parametrize(("shares", "said"), [((0.75, 0.125), [75, 12.5]), ((None, 0.5), [50]), ((0.0, 0.0), [])])
+def test_the_shares_of_dropped_updates_are_said_if_there_are_any(shares, said):
+    tables = changed(small_tables(), byzantine_dropped_share=shares[0], honest_dropped_share=shares[1])
+    assert numbers(dropped_sentence(tables)) == said
+    assert dropped_sentence(tables) in answer(tables, "losses").remark
+
+
+def test_poisoned_updates_that_a_mean_has_taken_make_the_model_unclean():
+    """Three attackers send one in each of six steps."""
+    found = answer(small_tables().alone("unverified_attacked"), "clean")
+    assert (found.tone, numbers(found.sentence)) == (HARMED, [18])

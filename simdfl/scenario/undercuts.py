@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from functools import cached_property
+from itertools import permutations
 from typing import Any
 
 from simdfl.errors import REMOVE, Cure
@@ -269,6 +270,16 @@ def _shrunk_rounds(edited: Edited) -> Iterator[Undercut]:
     yield Undercut(OUTER, sentence, {LOCAL: inherited | given, OUTER: LOCAL_TRAINING[OUTER]})
 
 
+def _one_direction(edited: Edited) -> Iterator[Undercut]:
+    """Yield where one direction of symmetric links is widened, so that the other one limits them."""
+    for key, other in permutations(("network.uplink_mbps", "network.downlink_mbps")):
+        new, kept = edited.written(key), edited.written(other)
+        was_symmetric = edited.pins(other) and edited.former(key) == kept
+        if was_symmetric and is_number(new) and is_number(kept) and new > kept:
+            sentence = f"The scenario states {other}: {inline(kept)}, which still limits what peers exchange."
+            yield Undercut(other, sentence, {other: new}, is_pin=True)
+
+
 def _unrouted_graph(edited: Edited) -> Iterator[Undercut]:
     scenario = edited.scenario
     if not edited.changes("topology") or edited.changes("network.routing") or is_routed(scenario):
@@ -332,6 +343,7 @@ CHECKS: tuple[Check, ...] = (
     _outer_for_local,
     _shrunk_rounds,
     _rate_of_sgd,
+    _one_direction,
     _jitter_as_time,
 )
 BY_PROTOCOL: tuple[Check, ...] = (_too_many_attackers, _unrouted_graph, _ether_as_wei, _without_effect)

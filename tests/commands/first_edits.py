@@ -140,6 +140,10 @@ NETWORKING: list[Edit] = [
     ("quick", "degree=3", {"topology.params": {"degree": 3}, "network.routing": "overlay"}),
     ("fedavg", "topology=ring", {"topology.name": "ring", "protocol.name": "gossip_sgd"}),
     ("data_centre", "network.latency=aws_2025", {"network.latency_ms": None}),
+    ("open_training", "network.uplink_mbps=1000", {"network.uplink_mbps": 1000, "network.downlink_mbps": 1000}),
+    ("open_training", "network.downlink_mbps=1Gbps", {"network.uplink_mbps": 1000}),
+    ("open_training", "network.uplink_mbps=20", {"network.uplink_mbps": 20, "network.downlink_mbps": 100}),
+    ("home_dsl", "network.uplink_mbps=40", {"network.uplink_mbps": 40, "network.downlink_mbps": 16}),
     ("home_dsl", "network.bandwidth=unlimited", {"network.uplink_mbps": None, "network.downlink_mbps": None}),
 ]
 BLOCKCHAIN: list[Edit] = [

@@ -100,7 +100,7 @@ def _draw_invalid(axes: Axes, tables: RunTables, steps: pd.DataFrame) -> None:
     removals = tables.of(tables.main, "removals")
     banned_in = removals.loc[removals["kind"] == "banned", "step"].unique()
     if len(banned_in):
-        axes.scatter(banned_in, [0.93 * top] * len(banned_in), marker="X", color="black", label="peers banned")
+        axes.scatter(banned_in, [0.93 * top] * len(banned_in), marker="X", color="black", label="step with bans")
     axes.set_ylim(-0.05 * top, top)
     axes.xaxis.set_major_locator(MaxNLocator("auto", integer=True, steps=[1, 2, 5, 10]))
     axes.yaxis.set_major_locator(MaxNLocator(5, integer=True))

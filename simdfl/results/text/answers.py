@@ -8,8 +8,10 @@ from simdfl.results.metrics.overhead import moves_bytes, step_costs, why_times_m
 from simdfl.results.metrics.run_overhead import rounded_fees, twin_step_s
 from simdfl.results.storage.tables import RunTables, short_name
 from simdfl.results.text.acts import idle_sentence
+from simdfl.results.text.attack_cost import attack_free_run
 from simdfl.results.text.cleanness import clean_sentence, is_attacked, is_ruined, reservation
 from simdfl.results.text.headline import absent_sentence, quality, removed_sentence
+from simdfl.results.text.model_sheets import score
 from simdfl.results.text.next_steps import anybody_can_recompute, audit_command
 from simdfl.results.text.opening_costs import opening_costs
 from simdfl.results.text.rollback import rollback_sentence
@@ -19,11 +21,12 @@ from simdfl.units import ETHER, format_bytes
 
 CLEAN, HARMED = "clean", "harmed"
 OWN_KNOWLEDGE = "Which gradients are invalid is the simulator's knowledge, which no peer has."
-FULL_AUDIT = "A stranger can recompute every gradient from the run's folder, given the real chain's head:"
+FULL_AUDIT = "A stranger can recompute every gradient from the run's folder."
 PARTIAL_AUDIT = (
-    "A stranger can check the run's record, given the real chain's head. With the same code, data and "
-    "arithmetic, --level 2 also recomputes every gradient:"
+    "A stranger can check the run's record. With the same code, data and arithmetic, --level 2 also recomputes "
+    "every gradient."
 )
+HEAD = "The head is the hash of the chain's last block; take it from the chain, as this page is unsigned."
 NO_RECORD = "This folder has no record for an audit."
 
 
@@ -53,7 +56,7 @@ def _clean(tables: RunTables, can_be_audited: bool) -> Answer:
     if not can_be_audited:
         how, command = NO_RECORD, ""
     else:
-        how = FULL_AUDIT if anybody_can_recompute(tables) else PARTIAL_AUDIT
+        how = _joined(FULL_AUDIT if anybody_can_recompute(tables) else PARTIAL_AUDIT, HEAD)
         command = audit_command("FOLDER", tables)
     is_known = bool(counted or _poisoned_updates_used(tables))
     remark = _joined(rollback_sentence(tables), OWN_KNOWLEDGE if is_known else "", how)
@@ -95,7 +98,22 @@ def _tone(tables: RunTables) -> str:
 
 def _quality(tables: RunTables) -> Answer:
     tone = HARMED if is_ruined(tables) else ""
-    return Answer("quality", "How good is it?", quality(tables), idle_sentence(tables), tone=tone)
+    remark = _joined(idle_sentence(tables), _without_attackers(tables))
+    return Answer("quality", "How good is it?", quality(tables), remark, tone=tone)
+
+
+def _without_attackers(tables: RunTables) -> str:
+    """Return the scores of the baselines that are the same job without attackers, and the twin."""
+    meanings = {
+        attack_free_run(tables): "The same job without attackers ({run})",
+        tables.overhead.get("twin"): "The twin",
+    }
+    said = []
+    for run in tables.runs[1:]:
+        accuracy = tables.figures(run)["accuracy"]
+        if run in meanings and accuracy is not None and tables.figures(tables.main)["byzantine"]:
+            said.append(f"{meanings[run].format(run=run)} ends at {score(tables, accuracy)}.")
+    return " ".join(said)
 
 
 def twin_costs(tables: RunTables) -> tuple[float | None, float | None]:

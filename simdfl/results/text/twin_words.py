@@ -17,5 +17,5 @@ def twin_definition(tables: RunTables) -> str:
     """Return what the twin is; nothing if none has run."""
     if not (name := tables.overhead.get("twin")):
         return ""
-    baseline = f"; tables list it as the baseline {name}" if name in tables.runs and name != WORD else ""
+    baseline = f" (in the tables: {name})" if name in tables.runs and name != WORD else ""
     return f"The twin is the same training without verification or attackers{baseline}."

@@ -185,3 +185,9 @@ def test_poisoned_updates_that_a_mean_has_taken_make_the_model_unclean():
     """Three attackers send one in each of six steps."""
     found = answer(small_tables().alone("unverified_attacked"), "clean")
     assert (found.tone, numbers(found.sentence)) == (HARMED, [18])
+
+
+def test_the_scores_without_attackers_stand_beside_that_under_attack():
+    tables = small_tables()
+    expected = [100 * tables.figures(run)["accuracy"] for run in ("verified_honest", TWIN)]
+    assert numbers(answer(tables, "quality").remark) == pytest.approx(expected, abs=0.05)

@@ -165,6 +165,68 @@ def test_the_lesson_plays_without_a_server(browser, tmp_path) -> None:
     asyncio.run(play())
 
 
+OVERLAPS = """(() => {
+  const found = [];
+  for (const scene of document.querySelectorAll(".player .scene")) {
+    const shapes = [...scene.querySelectorAll(".peer .body, .ledger rect")];
+    const boxes = shapes.map((one) => one.getBoundingClientRect());
+    const meet = (a, b) => a.left < b.right && b.left < a.right && a.top < b.bottom && b.top < a.bottom;
+    boxes.forEach((a, k) => boxes.slice(0, k).forEach((b, other) => meet(a, b) && found.push([other, k])));
+    if (boxes.length !== 9) found.push("eight peers and the chain are expected");
+  }
+  return found;
+})()"""
+NARROWEST_GAP = """(() => {
+  const inkOf = (cell) => {
+    const range = document.createRange();
+    range.selectNodeContents(cell);
+    return range.getBoundingClientRect();
+  };
+  const areInOneLine = (a, b) => a.bottom > b.top + 2 && b.bottom > a.top + 2;
+  const gap = (a, b) => (areInOneLine(a, b) ? Math.max(a.left - b.right, b.left - a.right) : 999);
+  const inks = (selector) => [...document.querySelectorAll(selector)].map(inkOf);
+  const shares = inks("#backdoor td.share"), digits = inks("#backdoor td:not(.share)");
+  return Math.min(...shares.flatMap((a) => digits.map((b) => gap(a, b))));
+})()"""
+
+
+@pytest.mark.slow
+@needs_chromium
+@pytest.mark.parametrize("width, height", [(1366, 768), (1280, 640), (390, 844)])
+def test_nothing_overlaps_in_the_exercise(visit, width: int, height: int) -> None:
+    async def play(tab: Tab) -> None:
+        await tab.start(f"{ADDRESS}#exercise=7&seed=7", "#backdoor:not([hidden])", width, height)
+        await tab.until("document.querySelector('#answers button') && document.querySelector('.peer')")
+        await tab.run("document.activeElement.blur()")
+        await tab.press("End")
+        await tab.until("document.querySelector('.gone')")
+        assert await tab.run(OVERLAPS) == []
+        assert await tab.run(NARROWEST_GAP) >= 8
+        assert await tab.texts(".gone") == ["peer 3 out"]
+        for _ in range(80):  # back to the conviction, phase by phase
+            await tab.press("ArrowLeft")
+            assert await tab.run(OVERLAPS) == []
+            if await tab.texts(".ledger .written") == ["guilty: peer 3"]:
+                return
+        pytest.fail("the chain never names the convicted peer")
+
+    visit(play)
+
+
+@pytest.mark.slow
+@needs_chromium
+def test_a_wrong_answer_is_handed_in_as_the_students_own(visit) -> None:
+    async def play(tab: Tab) -> None:
+        await tab.start(f"{ADDRESS}#exercise=7&seed=7", "#answers button")
+        chosen = await tab.text("#answers button")
+        await tab.click("#answers button")
+        correction, _, line = (await tab.text("#verdict")).partition("Your own answer")
+        assert chosen not in correction
+        assert line.endswith(f"lesson 7, seed 7: {chosen}")
+
+    visit(play)
+
+
 @pytest.mark.slow
 @needs_chromium
 def test_a_link_that_says_checkers_still_sets_the_validators(visit) -> None:

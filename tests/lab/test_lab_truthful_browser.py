@@ -26,7 +26,7 @@ EVERY_MOMENT = """(() => {
     seen.push({ place: text(".place"), phase: text(".words .phase"), text: text(".words .text"),
       why: text(".why"),
       shares: document.querySelectorAll(".token.share").length, out: peers(".peer.out:not(.falling)"),
-      looks: document.querySelectorAll(".arrow.look:not(.late)").length, checkers: peers(".peer.checker") });
+      looks: document.querySelectorAll(".arrow.look:not(.late)").length, validators: peers(".peer.validator") });
     press("ArrowRight");
   } while (seen.at(-1).phase !== "End" && seen.length < 400);
   return seen;
@@ -76,7 +76,7 @@ def test_a_peer_that_is_out_checks_nobody(visit) -> None:
     async def play(tab: Tab) -> None:
         seen = await every_moment(tab, 3)
         [void, *_] = [moment for moment in seen if "would have had to check" in moment["text"]]
-        assert (void["looks"], void["checkers"]) == (0, [])
+        assert (void["looks"], void["validators"]) == (0, [])
         for moment in seen:
             assert not {int(peer) for peer in re.findall(r"peer (\d) checks", moment["text"])} & {*moment["out"]}
 

@@ -36,10 +36,12 @@ function showBackdoor(backdoor, learned) {
   table.hidden = !backdoor?.run.length;
   if (table.hidden) return;
   const { images, mark, target, strike, run, twin } = backdoor, now = Math.min(learned, run.length - 1);
-  const share = (text, isAlarming = false) => make("td", { class: `share${isAlarming ? " wrong" : ""}` }, text);
+  const right = "read right", fooled = `read as ${target}`; // a phone has these beside each share, not above them
+  const share = (value, meaning, isAlarming = false) =>
+    make("td", { class: `share${isAlarming ? " wrong" : ""}`, "data-meaning": ` of all ${meaning}` }, percent(value));
   const readings = (title, reading) => row(title, reading ? [
-    ...reading.plain.map(answer), share(percent(reading.accuracy)),
-    ...reading.marked.map(answer), share(percent(reading.fooled), reading.fooled > 0.2),
+    ...reading.plain.map(answer), share(reading.accuracy, right),
+    ...reading.marked.map(answer), share(reading.fooled, fooled, reading.fooled > 0.2),
   ] : [make("td", {}, "–")]);
   const heading = (text) => make("th", { scope: "col", class: "share" }, text);
   const group = (text) => make("th", { scope: "colgroup", colspan: images.length + 1 }, text);
@@ -47,8 +49,8 @@ function showBackdoor(backdoor, learned) {
   table.replaceChildren(make("tbody", {},
     make("tr", { class: "groups" }, group("Plain digits"), group("With the liar's mark")),
     make("tr", {},
-      ...images.map((shades, digit) => picture(shades, digit)), heading("of all: right"),
-      ...images.map((shades, digit) => picture(shades, digit, mark)), heading(`of all: as ${target}`)),
+      ...images.map((shades, digit) => picture(shades, digit)), heading(`test digits ${right}`),
+      ...images.map((shades, digit) => picture(shades, digit, mark)), heading(`test digits ${fooled}`)),
     readings("The twin (no liar) reads", twin[now]),
     ...(hasStruck ? [readings(`Right after the lie (step ${strike}), the model read`, run[strike])] : []),
     readings(now < 0 ? "The model has not learned yet" : `Now (after step ${now}), the model reads`, run[now])));

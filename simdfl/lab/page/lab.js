@@ -369,8 +369,8 @@ function askExercise(future, { question, board, choices, right, why, step }, lin
     arrange();
     drawViews();
     const { exercise, seed } = state.settings;
-    const verdict = !chosen ? `The answer is: ${right}.` : chosen === right ? "Right." : `No: ${right}.`;
-    const line = chosen ? ` To hand in: lesson ${exercise}, seed ${seed}: ${chosen}` : "";
+    const verdict = !chosen ? `The answer is: ${right}.` : chosen === right ? "Right." : `No, the right answer is: ${right}.`;
+    const line = chosen ? ` Your own answer to hand in: lesson ${exercise}, seed ${seed}: ${chosen}` : "";
     byId("verdict").textContent = `${verdict} ${why}${line}`;
     byId("verdict").hidden = false;
     if (isAnswered) return;

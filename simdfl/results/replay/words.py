@@ -199,10 +199,10 @@ def peers_named(peers: Sequence[int]) -> str:
 def guilty_label(peers: Sequence[int]) -> str:
     """Return a step's convictions in so few words that they fit the chain's box.
 
-    >>> guilty_label([4, 7]), guilty_label([1, 10, 11, 12])
-    ('guilty: 4 and 7', 'guilty: 4 peers')
+    >>> guilty_label([4]), guilty_label([4, 7]), guilty_label([1, 10, 11, 12])
+    ('guilty: peer 4', 'guilty: peers 4 and 7', 'guilty: 4 peers')
     """
-    return f"guilty: {listed(peers)}" if len(peers) < FEW else f"guilty: {len(peers)} peers"
+    return f"guilty: {peers_named(peers)}" if len(peers) < FEW else f"guilty: {len(peers)} peers"
 
 
 def is_or_are(peers: Sequence[int]) -> str:

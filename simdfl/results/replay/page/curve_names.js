@@ -51,36 +51,52 @@ function drawKey(svg, lines, width, height) {
 
 function drawRemovals(fields, [first, second = []]) {
   // A line in every panel at each step with removals, and in the first panel who is out since then.
-  const labels = [], { svg, x, left, right, lane } = fields[0];
-  for (const step of new Set([...first, ...second].map((removal) => removal.step).sort((a, b) => a - b))) {
+  const { svg, left, right, lane } = fields[0];
+  const steps = [...new Set([...first, ...second].map((removal) => removal.step))].sort((a, b) => a - b);
+  for (const step of steps) {
     for (const field of fields) draw(svg, "path", { d: `M${field.x(step)} ${field.top}V${field.bottom}`, class: "removal" });
-    const peersOf = (list) => list.filter((removal) => removal.step === step).map(({ peer }) => peer);
-    const both = peersOf(first);
-    labels.push({ at: x(step), both, more: peersOf(second).filter((peer) => !both.includes(peer)) });
-    mergeLast(labels, right);
   }
-  for (const label of labels) {
-    const text = draw(svg, "text", { x: label.at - 4, y: lane, class: "gone" }, "×");
-    const [both, more] = namesIn(label);
-    draw(text, "tspan", {}, both);
+  const [worded, brief] = [inWords, inBrief].map((tell) => labelsOf(fields[0], steps, [first, second], tell));
+  const hasRoom = worded.length === brief.length && worded.every(({ width }) => width <= right - left);
+  for (const { at, pieces: [start, both, more, end] } of hasRoom ? worded : brief) {
+    const text = draw(svg, "text", { x: at, y: lane, class: "gone" }, start + both);
     draw(text, "tspan", { class: "second" }, more); // those of the second run alone
+    draw(text, "tspan", both ? {} : { class: "second" }, end);
     keepWithin(text, left, right);
   }
 }
 
-function namesIn({ both, more }) {
-  const isCounted = both.length + more.length > MOST_NAMED;
-  const count = ({ length }) => (length === 1 ? "1 peer" : `${length} peers`);
-  return [both, more].map((peers) => (peers.length ? ` ${isCounted ? count(peers) : peers.join(" ")}` : ""));
+function labelsOf({ x, right }, steps, [first, second], tell) {
+  // Return a label beside each step's line. One that would overprint the one before continues it.
+  const labels = [], startOf = ({ at, width }) => Math.min(at, right - width);
+  const makeLabel = (at, both, more) => {
+    const pieces = tell(both, more);
+    return { at, both, more, pieces, width: 4 + 8 * pieces.join("").length };
+  };
+  for (const step of steps) {
+    const peersOf = (list) => list.filter((removal) => removal.step === step).map(({ peer }) => peer);
+    const both = peersOf(first);
+    let label = makeLabel(x(step) + 3, both, peersOf(second).filter((peer) => !both.includes(peer)));
+    while (labels.length && startOf(label) < startOf(labels.at(-1)) + labels.at(-1).width) {
+      const before = labels.pop();
+      label = makeLabel(before.at, [...before.both, ...label.both], [...before.more, ...label.more]);
+    }
+    labels.push(label);
+  }
+  return labels;
 }
 
-function mergeLast(labels, right) {
-  // A label that would overprint the one before continues it.
-  const widthOf = (label) => 12 + 8 * namesIn(label).join("").length;
-  const startOf = (label) => Math.min(label.at - 4, right - widthOf(label));
-  while (labels.length > 1 && startOf(labels.at(-1)) < startOf(labels.at(-2)) + widthOf(labels.at(-2))) {
-    const { both, more } = labels.pop();
-    labels.at(-1).both.push(...both);
-    labels.at(-1).more.push(...more);
-  }
+function inWords(both, more) {
+  // As "peer 4 out", in the pieces that `drawRemovals` colours.
+  const isCounted = both.length + more.length > MOST_NAMED;
+  const name = (peers) => (isCounted ? countPeers(peers) : `${peers.length === 1 ? "peer" : "peers"} ${peers.join(", ")}`);
+  return ["", ...[both, more].map((peers) => (peers.length ? `${name(peers)} ` : "")), "out"];
 }
+
+function inBrief(both, more) {
+  const isCounted = both.length + more.length > MOST_NAMED;
+  const name = (peers) => (isCounted ? countPeers(peers) : peers.join(" "));
+  return ["×", ...[both, more].map((peers) => (peers.length ? ` ${name(peers)}` : "")), ""];
+}
+
+const countPeers = ({ length }) => (length === 1 ? "1 peer" : `${length} peers`);

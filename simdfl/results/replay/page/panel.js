@@ -31,8 +31,8 @@ const sentence = (text) => text && `${capital(text)}.`;
 
 function taskText(peer, moment) {
   const { step } = moment, found = hasFound(peer, moment) ? ["has found a cheat as a checker"] : [];
-  const whom = step.pairs.filter(([checker]) => checker === peer).map(([, target]) => `checks peer ${target}`);
-  const by = step.pairs.filter(([, target]) => target === peer).map(([checker]) => `is checked by peer ${checker}`);
+  const whom = step.pairs.filter(([validator]) => validator === peer).map(([, target]) => `checks peer ${target}`);
+  const by = step.pairs.filter(([, target]) => target === peer).map(([validator]) => `is checked by peer ${validator}`);
   return [...whom, ...by, ...found].join(", and ");
 }
 
@@ -61,7 +61,7 @@ function postedText(story, peer, { step, scene }) {
 }
 
 function historyOf(story, peer, moment) {
-  // Newest first; what a step's checkers found is known when they have said it.
+  // Newest first; what a step's validators found is known when they have said it.
   const lines = [];
   for (const step of story.steps) {
     const when = step.number === SETUP ? "At the start" : step.number >= story.run.steps ? "After the last step" : `Step ${step.number}`;

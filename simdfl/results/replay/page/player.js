@@ -182,7 +182,7 @@ function drawRows(root, story, moment, openPeer) {
   const heads = ["Peer", "Takes part", "What it sent", "Checks"].map((name) => make("th", { scope: "col" }, name));
   const lines = story.run.peers.map((_, peer) => {
     const button = make("button", { type: "button", onclick: () => openPeer(peer) }, `peer ${peer}`);
-    const whom = moment.step.pairs.filter(([checker]) => checker === peer).map(([, target]) => `peer ${target}`);
+    const whom = moment.step.pairs.filter(([validator]) => validator === peer).map(([, target]) => `peer ${target}`);
     const sent = sentBy(peer, moment);
     const state = { active: "yes", out: "is out", absent: "no" }[standing(story, peer, moment)];
     if (hasFound(peer, moment)) whom.push("has found a cheat");

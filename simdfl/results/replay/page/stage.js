@@ -5,19 +5,22 @@ const CROWD = 32; // from here on peers stand in two rings
 const DECIDED = 0.9; // of a phase's time, until it comes out how it ends
 const LONG_LINE = 20; // letters: what is longer takes two lines in the chain's box
 const LOUD = 3; // times as long as usual: such an arrow is told in figures
+const LEAST_HEIGHT = 240; // of the drawing: below it, the chain's box would touch the peers
 const LENS = "M-7-2A5 5 0 1 0 3-2A5 5 0 1 0-7-2ZM2 2L7 7"; // marks a checker that has found a cheat
 
 const makeStage = (svg, legend, story) => ({ svg, legend, story, width: 0, height: 0 });
 
 function fitStage(stage) {
   // Use the room that there is, with letters and peers large enough to be read and touched.
-  const { width: wide, height: high } = sizeOf(stage.svg), scale = Math.max(0.8, Math.min(wide / 560, high / 380));
+  const { width: wide, height: high } = sizeOf(stage.svg), readable = Math.max(0.8, Math.min(wide / 560, high / 380));
+  const scale = Math.min(readable, high / LEAST_HEIGHT);
   if (stage.width === wide / scale && stage.height === high / scale) return;
   const count = stage.story.run.peers.length, width = wide / scale, height = high / scale;
   const most = { x: width / 2 - 92, y: height / 2 - 60 };
   const reach = { x: Math.min(most.x, Math.max(2.2 * most.y, 230)), y: Math.min(most.y, 1.2 * most.x) };
   const centre = { x: width / 2, y: height / 2 }, places = seats(count, centre, reach);
-  const size = Math.max(7, Math.min(20, 0.38 * distance(places[0], places[1 % count]) || 20));
+  const nearest = Math.min(...places.map((seat, peer) => distance(seat, places[(peer + 1) % count])));
+  const size = Math.max(7, Math.min(20, 0.38 * nearest || 20));
   const ledger = { width: Math.max(110, Math.min(176, 1.15 * reach.x)), height: Math.min(66, 0.5 * reach.y) };
   Object.assign(stage, { width, height, centre, reach, places, size, ledger });
   stage.svg.setAttribute("viewBox", `0 0 ${width} ${height}`);
@@ -75,7 +78,7 @@ function drawPeer(stage, peer, moment, { chosen, look, isNext }) {
   });
   if (chosen === peer) draw(group, "circle", { r: size + 6, class: "chosen" });
   if (task === "target") draw(group, "circle", { r: size + 5, class: "ring" });
-  drawBody(group, size, task === "checker");
+  drawBody(group, size, task === "validator");
   if (hasFound(peer, moment)) drawFinder(group, stage, places[peer], moment);
   if (state === "out") drawCross(group, size);
   draw(group, "text", { "font-size": Math.max(9, size * 0.95) }, peer);
@@ -85,15 +88,15 @@ function drawPeer(stage, peer, moment, { chosen, look, isNext }) {
 function labelOf(story, peer, moment) {
   // What a screen reader says of a peer.
   const state = { out: "out", absent: "takes no part" }[standing(story, peer, moment)];
-  const task = { checker: "checks another", target: "is checked" }[taskOf(peer, moment)];
+  const task = { validator: "checks another", target: "is checked" }[taskOf(peer, moment)];
   const sent = sentBy(peer, moment);
   const found = hasFound(peer, moment) && "has found a cheat as a checker";
   return [`Peer ${peer}`, state ?? task, found, sent && `sent ${tellSent(sent)}`].filter(Boolean).join(", ");
 }
 
-function drawBody(group, size, isChecker) {
+function drawBody(group, size, isValidator) {
   const far = size * 1.24; // a diamond as large as the circle
-  if (isChecker) draw(group, "path", { d: `M0-${far}L${far} 0L0 ${far}L-${far} 0Z`, class: "body" });
+  if (isValidator) draw(group, "path", { d: `M0-${far}L${far} 0L0 ${far}L-${far} 0Z`, class: "body" });
   else draw(group, "circle", { r: size, class: "body" });
 }
 

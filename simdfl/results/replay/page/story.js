@@ -57,7 +57,7 @@ function liesBy({ run }, peer, { step }) {
 }
 
 function taskOf(peer, { step }) {
-  if (step.pairs.some(([checker]) => checker === peer)) return "checker";
+  if (step.pairs.some(([validator]) => validator === peer)) return "validator";
   return step.pairs.some(([, target]) => target === peer) ? "target" : "";
 }
 

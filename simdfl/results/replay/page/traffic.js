@@ -103,15 +103,15 @@ function drawTrail(parent, { from, to, kind }, count) {
 function arrowsOf({ step, scene }) {
   // Return who looks at whom, and who accuses whom: (from, to, kind), and "late" if that comes out at the end.
   if (["compute", "commit"].includes(scene.phase)) {
-    return step.pairs.map(([checker, target, isRight]) =>
-      [checker, target, scene.phase === "commit" && isRight === false ? "accusation" : "look"]);
+    return step.pairs.map(([validator, target, isRight]) =>
+      [validator, target, scene.phase === "commit" && isRight === false ? "accusation" : "look"]);
   }
   if (scene.phase === "court") {
     return step.cases.filter(([accuser]) => accuser >= 0)
       .map(([accuser, target]) => [accuser, target, "accusation"]);
   }
   const isDrawn = scene.phase === (step.silent.length ? "recover" : "beacon");
-  return isDrawn ? step.drawn.map(([checker, target]) => [checker, target, "look", "late"]) : [];
+  return isDrawn ? step.drawn.map(([validator, target]) => [validator, target, "look", "late"]) : [];
 }
 
 function drawArrow(stage, parent, [a, b, kind, late = ""]) {

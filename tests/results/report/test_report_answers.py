@@ -191,3 +191,33 @@ def test_the_scores_without_attackers_stand_beside_that_under_attack():
     tables = small_tables()
     expected = [100 * tables.figures(run)["accuracy"] for run in ("verified_honest", TWIN)]
     assert numbers(answer(tables, "quality").remark) == pytest.approx(expected, abs=0.05)
+
+
+def with_column(tables, table, column, values):
+    rows = tables.tables[table]
+    rows = rows.set_column(rows.column_names.index(column), column, [values])
+    return replace(tables, tables=tables.tables | {table: rows})
+
+
+def test_attackers_that_have_earned_money_are_not_said_to_have_lost_it():
+    tables = small_tables()
+    tables = with_column(tables, "accounts", "net_wei", [str(10**18)] * len(tables.tables["accounts"]))
+    assert "gained 3 ETH" in answer(tables, "losses").sentence
+
+
+def test_poisoned_updates_that_were_all_dropped_do_not_make_the_model_unclean():
+    tables = small_tables().alone("unverified_attacked")
+    tables = with_column(tables, "aggregation", "dropped", [1.0] * len(tables.tables["aggregation"]))
+    assert answer(tables, "clean").tone == ""
+
+
+def test_private_data_are_no_reservation_without_an_attack():
+    calm = changed(without_harm(), settings={"learning.privacy.data": "private"}, byzantine=0)
+    assert answer(calm, "clean").tone == CLEAN
+
+
+@pytest.mark.extended
+def test_the_close_up_is_where_the_harm_begins_even_if_it_stays():
+    tables = defended()
+    kept = [int(step >= 30) for step in tables.tables["steps"]["step"].to_pylist()]
+    assert answer_pictures.close_up(with_column(tables, "steps", "invalid_gradients_kept", kept)) == (25, 43)

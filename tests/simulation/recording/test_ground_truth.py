@@ -4,8 +4,8 @@ import pytest
 
 import simdfl
 from adversaries.gradient import SignFlip
+from simdfl.results.text.cleanness import clean_sentence
 from simdfl.results.text.headline import finding
-from simdfl.results.text.rollback import invalid_gradients_sentence
 from tests.support.audited_run import audit_with_head
 from tests.support.small_runs import (
     DEVICES_DIFFER,
@@ -122,6 +122,6 @@ def test_the_summary_opens_with_the_count_unless_it_is_zero():
         simdfl.simulate(job | {"name": "count", "adversaries": who}, baselines=False)._tables
         for who in (attackers, [])
     )
-    assert "3" in invalid_gradients_sentence(attacked)
-    assert invalid_gradients_sentence(attacked) in finding(attacked)
-    assert not invalid_gradients_sentence(calm)
+    assert "3" in clean_sentence(attacked)
+    assert clean_sentence(attacked) in finding(attacked)
+    assert "not" not in clean_sentence(calm).split()

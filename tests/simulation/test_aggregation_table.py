@@ -189,3 +189,14 @@ def test_recording_moves_no_digest_and_no_bit(make, monkeypatch: pytest.MonkeyPa
     assert recorded.aggregation
     assert not plain.aggregation
     assert (plain.trace_digest, plain.params.tobytes()) == (recorded.trace_digest, recorded.params.tobytes())
+
+
+@pytest.mark.parametrize("local_steps", [None, {"count": 4}])
+def test_a_shortened_round_is_poisoned_only_if_there_are_rounds(local_steps):
+    job = {
+        "protocol": {"name": "parameter_server", "steps": 2},
+        "peers": {"count": 4},
+        "learning": {"model": {"name": "logistic"}, "local_steps": local_steps},
+        "adversaries": [{"name": "fewer_steps", "count": 1}],
+    }
+    assert simdfl.simulate(job).aggregation["poisoned"].sum() == (2 if local_steps else 0)

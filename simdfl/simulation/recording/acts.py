@@ -14,7 +14,7 @@ from typing import Any
 
 import numpy as np
 
-from simdfl.learning.poison import Poison
+from simdfl.learning.poison import Poison, Shortened
 from simdfl.notices import NEVER_ACTED, Notice, as_notice
 from simdfl.peers.behaviour import Behaviour, Byzantine, Turn, overrides
 from simdfl.peers.powers import Powers
@@ -47,10 +47,13 @@ class Acts:
         The steps that the run has finished so far.
     steps : int
         How many it is to make.
+    has_rounds : bool
+        Whether an update comes from local steps.
     """
 
-    def __init__(self, finished: Collection[int], steps: int) -> None:
+    def __init__(self, finished: Collection[int], steps: int, has_rounds: bool = True) -> None:
         self._finished, self._steps = finished, steps
+        self.has_rounds = has_rounds
         self._groups: list[Group] = []
         self._has_unfinished_step = True
         self.on_update: Callable[[int, int, bool], None] | None = None
@@ -163,7 +166,8 @@ class CountedGradient(Counted):
 
         def gradient_of(peer: int, poison: Poison | None = None) -> np.ndarray:
             gradient = turn.gradient_of(peer) if poison is None else turn.gradient_of(peer, poison)
-            if peer == turn.peer and poison is None:
+            is_idle = isinstance(poison, Shortened) and not self._acts.has_rounds
+            if peer == turn.peer and (poison is None or is_idle):
                 read.append(gradient)
             return gradient
 

@@ -53,7 +53,7 @@ def _joined(*sentences: str) -> str:
 
 def _clean(tables: RunTables, can_be_audited: bool) -> Answer:
     counted = clean_sentence(tables)
-    if not can_be_audited:
+    if not can_be_audited or not tables.about(tables.main).get("head"):  # the first format has none
         how, command = NO_RECORD, ""
     else:
         how = _joined(FULL_AUDIT if anybody_can_recompute(tables) else PARTIAL_AUDIT, HEAD)
@@ -74,7 +74,7 @@ def _uncounted(tables: RunTables) -> str:
         updates = "update" if used == 1 else "updates"
         return f"The model is not clean: the aggregator has given weight to {used:,} poisoned {updates}."
     if tables.figures(tables.main).get("byzantine_dropped_share") == 1:
-        return "The aggregator has dropped every poisoned update, but no peer can prove that."
+        return "That is not known: every poisoned update was dropped, but the aggregates could be false."
     protocol = short_name(tables.about(tables.main)["protocol"])
     if tables.traits(tables.main).has_stakes:
         return "That is not known: peers have attacked, and this run has not counted invalid gradients."

@@ -3,6 +3,7 @@
 import re
 from dataclasses import replace
 from functools import cache
+from pathlib import Path
 
 import pytest
 from matplotlib.colors import rgb_to_hsv, to_rgb
@@ -12,6 +13,7 @@ from simdfl.notices import CODES, EXPLODED_UNDER_ATTACK, pack_codes
 from simdfl.results.report import answer_pictures
 from simdfl.results.report.graph_pictures import links_picture, topology_picture
 from simdfl.results.report.step_curves import run_look
+from simdfl.results.storage.folder_reader import read_folder
 from simdfl.results.text.answers import CLEAN, HARMED, answers
 from simdfl.results.text.cleanness import clean_sentence
 from simdfl.results.text.headline import finding
@@ -221,3 +223,8 @@ def test_the_close_up_is_where_the_harm_begins_even_if_it_stays():
     tables = defended()
     kept = [int(step >= 30) for step in tables.tables["steps"]["step"].to_pylist()]
     assert answer_pictures.close_up(with_column(tables, "steps", "invalid_gradients_kept", kept)) == (25, 43)
+
+
+def test_no_audit_is_offered_for_the_first_format_whose_audit_was_withdrawn():
+    tables = read_folder(Path(__file__).parents[2] / "releases" / "42a25db" / "attacked")
+    assert not answer(tables, "clean").command

@@ -187,13 +187,8 @@ def start_of(rows: np.ndarray, context: RuleContext) -> np.ndarray:
     return np.asarray(context.previous, dtype=np.float32)
 
 
-def clipped_step(rows: np.ndarray, v: np.ndarray, tau: float) -> np.ndarray:
-    """Return the mean (d,) of the rows' differences from v, each shortened to tau at most."""
-    return _pull(rows, v, tau)[0]
-
-
 def _pull(rows: np.ndarray, v: np.ndarray, tau: float) -> tuple[np.ndarray, np.ndarray]:
-    """Return :func:`clipped_step`, and each row's coefficient (m,) in it."""
+    """Return the mean (d,) of the rows' differences from v, each at most tau long, and their weights (m,)."""
     about = rows - v
     shares = clip_factors(row_norms(about), tau) / len(rows)
     return combine_rows(shares, about), shares

@@ -35,7 +35,7 @@ LINE = 120
 """Characters of progress in a notebook."""
 
 _FOREWARNED: set[str] = set()
-"""What this process has said about changes; a loop over runs hears each sentence once."""
+"""The keys on which this process has printed a note; a loop over runs hears of each once."""
 
 
 def simulate(

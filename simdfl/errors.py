@@ -52,6 +52,10 @@ class UserError(SimdflError):
         return [f"simdfl: {self}"]
 
 
+class WithoutEffect(UserError):
+    """A scenario sets a key that its protocol ignores. The message begins with that key."""
+
+
 class WrongPlace(UserError):
     """Results cannot go where they were meant to.
 

@@ -48,7 +48,7 @@ from simdfl.aggregation.subsets import (
 )
 from simdfl.aggregation.trust import AdaptiveAveraging, FLTrust, FoolsGold
 from simdfl.aggregation.weights import report
-from simdfl.errors import UserError
+from simdfl.errors import REMOVE, UserError
 from simdfl.plugins.foreign import in_our_terms
 from simdfl.plugins.registry import (
     bind,
@@ -200,7 +200,7 @@ def make_rule(
         known = ", ".join(PRE_AGGREGATORS)
         raise UserError(
             f"{where}.then: {name!r} is no pre-aggregator, nothing can follow it; remove then, or use {known}"
-        )
+        ).cured_by({f"{where}.then": REMOVE})
     if isinstance(found, (RowRule, ContextRule)):
         return found
     if is_function:

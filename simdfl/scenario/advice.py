@@ -102,8 +102,8 @@ def forewarn(
 ) -> Loaded:
     """Print why the changes will not do what they seem to say, and what would; return the run with its notices.
 
-    These are no Python warnings, as a program that turns warnings into errors must go on running. Sentences in
-    `said` are not printed again, and the printed ones are added to it.
+    These are no Python warnings, as a program that turns warnings into errors must go on running. Nothing is
+    printed on the keys in `said`, and those of the printed notes are added to it.
 
     Raises
     ------
@@ -113,10 +113,10 @@ def forewarn(
     said = set() if said is None else said
     tree = request.tree_with_changes()
     found = undercuts(tree, loaded.scenario)
-    if new := [one.sentence for one in found if one.sentence not in said]:
+    if new := [one.sentence for one in found if one.key not in said]:
         with collecting():  # notices about a copy would mislead
             cure = _cure_lines(request, tree, found, Checks(trial, baselines, keeps_arithmetic=False))
-        said.update(new)
+        said.update(one.key for one in found)
         notes = [f"simdfl: note: {on_one_line(sentence)}" for sentence in new]
         print(*notes, *cure, sep="\n", file=sys.stderr, flush=True)
     pinned = [one.notice for one in found if one.is_pin]

@@ -12,7 +12,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 from copy import deepcopy
 from dataclasses import dataclass, field, replace
 
-from simdfl.errors import REMOVE, UserError, concerning, on_one_line, unknown_name
+from simdfl.errors import REMOVE, UserError, WithoutEffect, concerning, on_one_line, unknown_name
 from simdfl.scenario.applicability import is_within, protocol_traits
 from simdfl.scenario.catalogue import catalogue_key, names_at
 from simdfl.scenario.fields import Path
@@ -164,6 +164,9 @@ def _conflicts(error: UserError, tree: Tree) -> tuple[list[Conflict], str]:
     is_written = bool(baseline) or path[:1] in here.origins
     place = origin.at(path) if origin.is_in_file and is_written else key
     cure = error.cure or getattr(error.__cause__, "cure", {})
+    is_left_behind = origin.is_in_file and tree.is_change(("protocol", "name")) and path[0] != "adversaries"
+    if isinstance(error, WithoutEffect) and is_left_behind:
+        cure = {key: REMOVE}
     return [with_cure(Conflict(path, place + str(error).removeprefix(key), cure), here)], baseline
 
 

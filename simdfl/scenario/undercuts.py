@@ -284,6 +284,8 @@ def _unrouted_graph(edited: Edited) -> Iterator[Undercut]:
     scenario = edited.scenario
     if not edited.changes("topology") or edited.changes("network.routing") or is_routed(scenario):
         return
+    if edited.changes("peers.count") and not edited.changes("topology.name"):
+        return  # the graph is only fitted to the new number of peers
     is_own_graph = ":" in scenario.topology.name or scenario.topology.name == "from_file"
     if protocol_traits(scenario).pattern == "all" and scenario.topology.name != "complete" and not is_own_graph:
         sentence = (

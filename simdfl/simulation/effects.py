@@ -11,7 +11,7 @@ from contextlib import suppress
 from dataclasses import replace
 
 from adversaries import ADVERSARIES, FAULTS
-from simdfl.errors import UserError
+from simdfl.errors import UserError, WithoutEffect
 from simdfl.notices import Notice
 from simdfl.peers.behaviour import Behaviour, Byzantine, overrides
 from simdfl.plugins.protocols import SHIPPED, Traits, shipped_with, traits_if_valid, traits_of
@@ -176,7 +176,7 @@ def check_effects(scenarios: Iterable[Scenario]) -> None:
                     known += " or protocol.exchange: partitioned"
                 if sentence not in dict(without_effect(_routed(scenario))):
                     known += " or network.routing: overlay"
-                raise UserError(f"{sentence}; leave it out, or use {known}")
+                raise WithoutEffect(f"{sentence}; leave it out, or use {known}")
 
 
 def _routed(scenario: Scenario) -> Scenario:

@@ -24,6 +24,11 @@ FLOWER: list[Edit] = [
     ),
     (DEMO, "learning.partition=dirichlet learning.alpha=0.5", {"learning.partition.params": {"alpha": 0.5}}),
     ("quick", "learning.dataset=FashionMNIST", {"learning.dataset.name": "fashion_mnist"}),
+    ("quick", "iid=no", {"learning.partition.name": "dirichlet"}),
+    ("quick", "non_iid=off", {"learning.partition.name": "iid"}),
+    ("fedavg", "protocol.name=verified", {"protocol.name": "verified", "protocol.rule.name": "mean"}),
+    ("rules_parameter_server", "protocol.rule=median", {"protocol.rule.name": "median"}),
+    ("gossip_learning", "protocol.name=parameter_server", {"protocol.name": "parameter_server"}),
     ("fedavg", "num-server-rounds=3", {"protocol.steps": 3}),
     ("fedavg", "server.num_rounds=3 client.lr=0.03", {"protocol.steps": 3, f"{LOCAL}.learning_rate": 0.03}),
     ("fedavg", "lr=0.01", {f"{LOCAL}.learning_rate": 0.01, "learning.optimiser.learning_rate": 1}),
@@ -144,6 +149,7 @@ NETWORKING: list[Edit] = [
     ("open_training", "network.downlink_mbps=1Gbps", {"network.uplink_mbps": 1000}),
     ("open_training", "network.uplink_mbps=20", {"network.uplink_mbps": 20, "network.downlink_mbps": 100}),
     ("home_dsl", "network.uplink_mbps=40", {"network.uplink_mbps": 40, "network.downlink_mbps": 16}),
+    (DEMO, "peers.count=6", {"peers.count": 6, "network.routing": "direct"}),
     ("home_dsl", "network.bandwidth=unlimited", {"network.uplink_mbps": None, "network.downlink_mbps": None}),
 ]
 BLOCKCHAIN: list[Edit] = [

@@ -21,6 +21,7 @@ from simdfl.scenario.parsing.written import name_at, names_for, parameters_at, p
 AMOUNT = re.compile(r"\d+(\.\d+)? ?[A-Za-zµ%]*(/s)?")
 MOST_ETH = 10**6
 """A bare amount of money below this is proposed in ETH, not in wei."""
+YES, NO = ("true", "yes", "on", "1"), ("false", "no", "off", "0")
 LOCAL_TRAINING: dict[str, Any] = {
     "learning.local_steps": {"count": 5, "optimiser": {"name": "sgd", "learning_rate": 0.1}},
     "learning.optimiser": {"name": "sgd", "learning_rate": 1.0},
@@ -189,7 +190,10 @@ def _partition(name: str, parameter: str) -> Idiom:
 
 
 def _split(is_even: bool, _: Tree, value: Any) -> Cure:
-    return {"learning.partition": {"name": "iid" if bool(value) == is_even else "dirichlet"}}
+    word = str(value).lower()
+    if word not in (*YES, *NO):
+        return {}
+    return {"learning.partition": {"name": "iid" if (word in YES) == is_even else "dirichlet"}}
 
 
 def _attackers(tree: Tree, value: Any) -> Cure:

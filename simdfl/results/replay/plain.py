@@ -38,7 +38,7 @@ def plainly_written(phase: str, step: Step) -> str:
         "beacon": "a secret is missing" if step.withheld else _drawn(step),
         "recover": _drawn(step),
         "court": guilty_label(guilty) if guilty else "the others judge",
-        "end": f"{len(step.withdrawn)} paid back",
+        "end": f"{len(step.withdrawn)} deposits back",
     }
     return texts.get(phase, "")
 

@@ -66,9 +66,17 @@ def test_release_0_6_keeps_the_runs_of_its_own_sweeps_and_no_earlier_ones(releas
     assert {run.key in finished for run in plan.runs} == {kept}
 
 
-@pytest.mark.parametrize(("release", "stale"), [("670cd9f9", {"committee"}), ("10f87f89", set())])
-def test_release_0_7_computes_again_only_what_it_has_corrected(release, stale, stored, monkeypatch):
-    monkeypatch.setattr(revisions, "CORRECTIONS", tuple(one for one in SHIPPED if one.revision <= "0.7.0.dev2"))
+@pytest.mark.parametrize(
+    ("revision", "release", "stale"),
+    [
+        ("0.7.0.dev2", "670cd9f9", {"committee"}),
+        ("0.7.0.dev2", "10f87f89", set()),
+        ("0.8.0.dev3", "10f87f89", {"verified"}),
+        ("0.8.0.dev3", "2718c212", set()),
+    ],
+)
+def test_a_release_computes_again_only_what_it_has_corrected(revision, release, stale, stored, monkeypatch):
+    monkeypatch.setattr(revisions, "CORRECTIONS", tuple(one for one in SHIPPED if one.revision <= revision))
     folder = stored(release) / "sweep"
     plan = load_plan("small.yaml")
     finished = finished_runs(folder, plan)

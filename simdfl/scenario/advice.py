@@ -20,7 +20,7 @@ from simdfl.scenario.parsing.edits import cured
 from simdfl.scenario.parsing.locate import Tree
 from simdfl.scenario.parsing.normalise import tidy
 from simdfl.scenario.parsing.requests import Request, Settings
-from simdfl.scenario.repairs import Checks, Trial, repaired
+from simdfl.scenario.repairs import Requirements, Trial, repaired
 from simdfl.scenario.undercuts import Undercut, undercuts
 
 MOST_ROUNDS = 4
@@ -43,13 +43,13 @@ class Advice:
         return [f"  {request.worded(self.settings)}", *(f"  ({on_one_line(reason)})" for reason in further)]
 
 
-def advised(request: Request, draft: Tree, checks: Checks) -> Advice | None:
+def advised(request: Request, draft: Tree, requirements: Requirements) -> Advice | None:
     """Return the settings for a repaired scenario; None if no settings can ask for it."""
-    advice = _passing(request, draft, checks, restores=True)
-    return advice and _without_undercuts(request, advice, checks)
+    advice = _passing(request, draft, requirements, restores=True)
+    return advice and _without_undercuts(request, advice, requirements)
 
 
-def _passing(request: Request, draft: Tree, checks: Checks, restores: bool = False) -> Advice | None:
+def _passing(request: Request, draft: Tree, requirements: Requirements, restores: bool = False) -> Advice | None:
     reasons: list[str] = []
     for attempt in range(MOST_ROUNDS):
         try:
@@ -58,10 +58,10 @@ def _passing(request: Request, draft: Tree, checks: Checks, restores: bool = Fal
             tree = request.tree_with(settings)
         except UserError:  # a value has no form as an option
             return None
-        if (error := checks.refusal(tree)) is None:
+        if (error := requirements.refusal(tree)) is None:
             scenario = finish(deepcopy(tree), "scenario", ()).scenario
             return Advice(settings, tree, undercuts(tree, scenario), reasons)
-        repair = repaired(tree, error, checks)
+        repair = repaired(tree, error, requirements)
         if repair.left:
             return None
         draft = repair.draft
@@ -69,14 +69,14 @@ def _passing(request: Request, draft: Tree, checks: Checks, restores: bool = Fal
     return None
 
 
-def _without_undercuts(request: Request, advice: Advice, checks: Checks) -> Advice:
+def _without_undercuts(request: Request, advice: Advice, requirements: Requirements) -> Advice:
     """Add each cure that passes, takes its undercut away, and brings back none that was cured."""
     tried: set[str] = set()
     gone: set[str] = set()
     while undercut := next((one for one in advice.undercuts if one.cure and one.key not in tried), None):
         tried.add(undercut.key)
         draft = cured(advice.tree, undercut.cure, ())
-        better = _passing(request, draft, checks)
+        better = _passing(request, draft, requirements)
         if better is None or _is_undone(undercut, draft, better.tree):
             continue
         if any(one.key in {*gone, undercut.key} for one in better.undercuts):
@@ -115,7 +115,7 @@ def forewarn(
     found = undercuts(tree, loaded.scenario)
     if new := [one.sentence for one in found if one.key not in said]:
         with collecting():  # notices about a copy would mislead
-            cure = _cure_lines(request, tree, found, Checks(trial, baselines, keeps_arithmetic=False))
+            cure = _cure_lines(request, tree, found, Requirements(trial, baselines, keeps_arithmetic=False))
         said.update(one.key for one in found)
         notes = [f"simdfl: note: {on_one_line(sentence)}" for sentence in new]
         print(*notes, *cure, sep="\n", file=sys.stderr, flush=True)
@@ -123,10 +123,10 @@ def forewarn(
     return replace(loaded, notices=(*loaded.notices, *pinned))
 
 
-def _cure_lines(request: Request, tree: Tree, found: list[Undercut], checks: Checks) -> list[str]:
-    advice = _without_undercuts(request, Advice([], tree, found, []), checks)
+def _cure_lines(request: Request, tree: Tree, found: list[Undercut], requirements: Requirements) -> list[str]:
+    advice = _without_undercuts(request, Advice([], tree, found, []), requirements)
     known = {one.sentence for one in found}
     is_plain_cure = set(advice.reasons) == known
-    if not is_plain_cure and (error := checks.refusal(tree)):
+    if not is_plain_cure and (error := requirements.refusal(tree)):
         raise error
     return [MEANT, *advice.lines(request, known)] if advice.reasons else []

@@ -33,7 +33,7 @@ Trial = Callable[[Mapping[str, Scenario]], object]
 
 
 @dataclass(frozen=True)
-class Checks:
+class Requirements:
     """All that a copy of a scenario must pass.
 
     Parameters
@@ -88,7 +88,7 @@ class Repair:
         return list(dict.fromkeys(lines))
 
 
-def repaired(tree: Tree, first: UserError, checks: Checks, trusts_slips: bool = False) -> Repair:
+def repaired(tree: Tree, first: UserError, requirements: Requirements, trusts_slips: bool = False) -> Repair:
     """Cure a scenario as far as that goes; with `trusts_slips`, a misspelt key is answered without a trial."""
     draft = tree
     resolved: list[Conflict] = []
@@ -101,7 +101,7 @@ def repaired(tree: Tree, first: UserError, checks: Checks, trusts_slips: bool = 
         is_slip = trusts_slips and conflict.is_misspelling and not resolved
         if not resolved and not is_slip and sys.stderr.isatty():  # a large model takes long to assemble
             print(f"simdfl: checking a cure for {on_one_line(dotted(conflict.path))} …", file=sys.stderr)
-        now = replace(checks, trial=None) if is_slip else checks
+        now = replace(requirements, trial=None) if is_slip else requirements
         error = now.refusal(attempt, _written_by(conflict), baseline)
         if is_slip and error is None:  # answered at once, without loading JAX
             return Repair(attempt, [conflict], [], is_slip=True)

@@ -19,7 +19,7 @@ from simdfl.scenario.parsing.edits import edits
 from simdfl.scenario.parsing.locate import Tree
 from simdfl.scenario.parsing.requests import Request
 from simdfl.scenario.repairs import MOST_CURES as MOST_CURES
-from simdfl.scenario.repairs import Checks, Repair, Trial, key_of, origin_of, repaired
+from simdfl.scenario.repairs import Repair, Requirements, Trial, key_of, origin_of, repaired
 from simdfl.scenario.schema import Scenario
 
 ALL_CURED = "These edits resolve that:"
@@ -38,9 +38,11 @@ def reviewing(
         if error.conflicts or path_of(key_of(error))[0] in Scenario.model_fields:
             with collecting():  # notices about a copy would mislead
                 if request is not None and _is_about_changes(request, baselines):
-                    lines = _review_changes(request, error, Checks(trial, baselines, keeps_arithmetic=False))
+                    lines = _review_changes(
+                        request, error, Requirements(trial, baselines, keeps_arithmetic=False)
+                    )
                 else:
-                    lines = _review_file(tree, error, Checks(trial, baselines))
+                    lines = _review_file(tree, error, Requirements(trial, baselines))
             error.args = ("\n".join(lines),)
         raise
 
@@ -50,22 +52,22 @@ def _is_about_changes(request: Request, baselines: Collection[str] | None) -> bo
     if request.unchanged.origin(()).source.startswith(f"{SHIPPED}{os.sep}"):
         return True
     is_changed = request.asked.value != request.unchanged.value
-    return is_changed and Checks(None, baselines, keeps_arithmetic=False).refusal(request.unchanged) is None
+    return is_changed and Requirements(None, baselines, keeps_arithmetic=False).refusal(request.unchanged) is None
 
 
-def _review_changes(request: Request, first: UserError, checks: Checks) -> list[str]:
+def _review_changes(request: Request, first: UserError, requirements: Requirements) -> list[str]:
     """Return the conflicts, and the corrected request if that passes; one that helps only in part is left out."""
-    repair = repaired(request.asked, first, checks, trusts_slips=not request.is_command)
+    repair = repaired(request.asked, first, requirements, trusts_slips=not request.is_command)
     # An installed file is not to be edited, so its folder does not matter.
     lines = [line.removeprefix(f"{SHIPPED}{os.sep}") for line in repair.sentences]
     is_wanted = request.is_command or _needs_edits(repair, request.asked)
-    if is_wanted and not repair.left and (advice := advised(request, repair.draft, checks)):
+    if is_wanted and not repair.left and (advice := advised(request, repair.draft, requirements)):
         lines += [CORRECTED, *advice.lines(request, repair.sentences)]
     return lines
 
 
-def _review_file(tree: Tree, first: UserError, checks: Checks) -> list[str]:
-    repair = repaired(tree, first, checks, trusts_slips=True)
+def _review_file(tree: Tree, first: UserError, requirements: Requirements) -> list[str]:
+    repair = repaired(tree, first, requirements, trusts_slips=True)
     if not _needs_edits(repair, tree):
         return repair.sentences
     heading = SOME_CURED if repair.left else ALL_CURED

@@ -9,6 +9,7 @@ import pytest
 from contracts_model.draw import lot_output
 from contracts_model.terms import most_liars
 from simdfl.auditing.inspection import Outcome, Request
+from simdfl.chain.history import ChainHistory
 from simdfl.learning.sampling import batch_seed
 from simdfl.releases import old_names
 from simdfl.releases.old_modules import home_of
@@ -92,3 +93,11 @@ def test_what_was_called_checks_still_answers():
 def test_a_job_is_built_with_its_former_keywords():
     job = dataclasses.replace(build(load("quick").scenario).job, checks=[(1, 2, 3, True)], unchallenged={(4, 5)})
     assert (job.validation_results, job.unchallenged) == ([(1, 2, 3, True)], {(4, 5)})
+
+
+def test_posted_before_warns_of_the_order_of_its_arguments():
+    history = ChainHistory()
+    history.roots[2][1], history.at_work[2] = b"root", [1]
+    with pytest.warns(old_names.OldNameWarning, match="residual_step"):
+        assert history.posted_before(3, 1) == 2
+    assert history.posted_before(step=3, maker=1) == 2

@@ -114,15 +114,19 @@ class RunTables:
         return list(map(restorer(self.provenance.get(CODES)), self.about(run).get("own_notices", ())))
 
     @property
+    def main_notices(self) -> list[Notice]:
+        """The notices of the main run alone."""
+        return list(map(restorer(self.provenance.get(CODES)), self.figures(self.main)["notices"]))
+
+    @property
     def notices(self) -> list[Notice]:
         """The notices of the main run, and what its baselines add to them."""
-        restore = restorer(self.provenance.get(CODES))
         said: dict[Notice, list[str]] = {}
         for run in self.runs[1:]:
             for notice in self.own_notices(run):
                 said.setdefault(notice, []).append(run)
         others = [notice.reworded(f"In {', '.join(runs)}: {notice}") for notice, runs in said.items()]
-        return [*map(restore, self.figures(self.main)["notices"]), *others]
+        return [*self.main_notices, *others]
 
     @cached_property
     def overhead(self) -> dict[str, Any]:

@@ -19,7 +19,7 @@ def is_ruined(tables: RunTables) -> bool:
     """Return whether the main run has ended early, or without a usable model."""
     if tables.about(tables.main)["outcome"] != "completed":
         return True
-    return any(notice.code in RUINED for notice in tables.alone(tables.main).notices)
+    return any(notice.code in RUINED for notice in tables.main_notices)
 
 
 def reservation(tables: RunTables) -> str:

@@ -8,9 +8,11 @@ import json
 import sys
 from pathlib import Path
 
+import simdfl  # before NumPy, whose BLAS would otherwise round as its number of threads has it
+
+# isort: split
 import numpy as np
 
-import simdfl
 from simdfl.scenario import load
 from simdfl.simulation import build
 

@@ -2,6 +2,8 @@
 
 import os
 import shutil
+import subprocess
+import sys
 
 import pytest
 import yaml
@@ -61,6 +63,12 @@ def test_new_versions_of_numpy_do_not_turn_exact_digests_into_tolerances():
     if kernel is None or kernel.split()[-1] not in ("Haswell", "SkylakeX"):
         pytest.skip("digests are recorded for x86-64 with AVX2 or AVX-512")
     assert [name for name in BY_BLAS if kernel not in recorded()[name]["weights"]] == []
+
+
+def test_digests_are_recorded_with_the_threads_of_a_run():
+    unset = {name: value for name, value in os.environ.items() if not name.endswith("_THREADS")}
+    code = "import tests.digests.record, simdfl; assert simdfl.SETTINGS_HOLD"
+    assert subprocess.run([sys.executable, "-c", code], cwd=CHECKOUT, env=unset, check=False).returncode == 0
 
 
 def test_every_record_is_compared_and_has_steps():

@@ -233,7 +233,7 @@ def test_a_spreadsheet_computes_nothing_that_a_folder_asks_for(folder: Path) -> 
     steps = pd.read_parquet(folder / "steps.parquet")
     steps.assign(protocol="=HYPERLINK(A1);=A1").to_parquet(folder / "steps.parquet")
     assert main(["report", str(folder)]) == 0
-    with next((folder / "report" / "figures").glob("*.csv")).open(newline="") as file:
+    with (folder / "report" / "figures" / "learning.csv").open(newline="") as file:
         assert {row["protocol"] for row in csv.DictReader(file)} == {"'=HYPERLINK(A1) =A1"}
 
 

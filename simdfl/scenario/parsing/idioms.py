@@ -12,6 +12,7 @@ from typing import Any
 
 from simdfl.errors import REMOVE, Cure
 from simdfl.inputs.quantities import QuantityError, read_number
+from simdfl.inputs.typed_values import FLAGS
 from simdfl.plugins.spelling import fold, match
 from simdfl.scenario.parsing.conflicts import path_of, value_at
 from simdfl.scenario.parsing.locate import Tree, dotted
@@ -21,7 +22,7 @@ from simdfl.scenario.parsing.written import name_at, names_for, parameters_at, p
 AMOUNT = re.compile(r"\d+(\.\d+)? ?[A-Za-zµ%]*(/s)?")
 MOST_ETH = 10**6
 """A bare amount of money below this is proposed in ETH, not in wei."""
-YES, NO = ("true", "yes", "on", "1"), ("false", "no", "off", "0")
+SWITCHES = FLAGS | {"1": True, "0": False}
 LOCAL_TRAINING: dict[str, Any] = {
     "learning.local_steps": {"count": 5, "optimiser": {"name": "sgd", "learning_rate": 0.1}},
     "learning.optimiser": {"name": "sgd", "learning_rate": 1.0},
@@ -190,10 +191,10 @@ def _partition(name: str, parameter: str) -> Idiom:
 
 
 def _split(is_even: bool, _: Tree, value: Any) -> Cure:
-    word = str(value).lower()
-    if word not in (*YES, *NO):
+    is_on = SWITCHES.get(str(value).lower())
+    if is_on is None:
         return {}
-    return {"learning.partition": {"name": "iid" if (word in YES) == is_even else "dirichlet"}}
+    return {"learning.partition": {"name": "iid" if is_on == is_even else "dirichlet"}}
 
 
 def _attackers(tree: Tree, value: Any) -> Cure:

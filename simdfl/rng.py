@@ -69,6 +69,10 @@ class Rng:
         prefix = b"simdfl.rng.v1" + str(self.seed).encode() + b"/"
         return hashlib.sha256(prefix + _address(name, parts)).digest()
 
+    def batch_randomness(self, step: int, *parts: int) -> bytes:
+        """Return the 32 bytes that select a step's batches in every protocol whose peers do not draw them."""
+        return self.key("baseline-batches", step, *parts)
+
     def stream(self, name: str, *parts: str | int) -> np.random.Generator:
         """Return a fresh generator for this address (Philox, keyed by :meth:`key`)."""
         key = np.frombuffer(self.key(name, *parts)[:16], dtype="<u8").astype(np.uint64)

@@ -67,6 +67,7 @@ COVERED: dict[str, tuple[Any, ...]] = {
     "protocol.canary_permille": (None,),
     "protocol.rollback_steps": (None,),
     "beacon.scheme": ("pvss_ldei", "pvss_scrape", "pvss_schoenmakers"),
+    "beacon.paired": (None,),
     "learning.dataset.name": ("digits", "synthetic"),
     "learning.augmentation.name": (None, "crop_flip", "crop", "flip"),
     "learning.model.name": ("mlp", "logistic"),

@@ -22,7 +22,7 @@ from simdfl.auditing.published import Header, Published, SignedCall
 from simdfl.chain.block import first_hash
 from simdfl.chain.ethereum import EthereumJob, Fields
 from simdfl.chain.host import ChainHost
-from simdfl.crypto.beacon import make_beacon
+from simdfl.crypto.beacon import job_beacon
 from simdfl.crypto.hashing import digest
 from simdfl.crypto.signatures import recover
 from simdfl.scenario.contract_terms import name_manifest
@@ -61,12 +61,12 @@ class Chain:
     def __init__(self, published: Published, name: str, findings: Findings | None = None) -> None:
         self._published, self.name = published, name
         self._findings = Findings() if findings is None else findings
-        terms, beacon = published.terms, published.settings.beacon
+        terms = published.terms
         balances = dict.fromkeys((*terms.members, terms.owner), FUNDS_WEI)
         self._is_channel = published.is_anchored and name == "chain"
         if self._is_channel:  # on the sidechain, members own only their stakes
             balances |= dict.fromkeys(terms.members, terms.deposit_wei)
-        host = ChainHost(make_beacon(beacon.scheme, beacon.group))
+        host = ChainHost(job_beacon(published.settings))
         self.job: Deployment = (
             AnchorJob(terms, host, balances, 0, anchor_window_s(terms))
             if name == "base"

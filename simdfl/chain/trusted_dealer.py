@@ -8,6 +8,8 @@ Peers report missing gradients on chain; the contracts then ask the dealer for t
 
 from __future__ import annotations
 
+from functools import partial
+
 from contracts_model import Phase
 from contracts_model.gas import TX_GAS_CAP
 from simdfl.chain.account import Owner
@@ -27,15 +29,18 @@ class TrustedDealer:
         Submits its transactions.
     rng : Rng
         Where its outputs come from.
+    is_paired : bool
+        Whether they are the twin's batch randomness (``beacon.paired``).
     """
 
-    def __init__(self, chain: Blockchain, owner: Owner, rng: Rng) -> None:
-        self._owner, self._rng = owner, rng
+    def __init__(self, chain: Blockchain, owner: Owner, rng: Rng, *, is_paired: bool = False) -> None:
+        self._owner = owner
+        self._value_of = rng.batch_randomness if is_paired else partial(rng.key, "trusted-dealer")
         chain.on_block.append(self._watch)
 
     def _watch(self, block: Block) -> None:
         for event in block.events:
             if event.name == "Phase" and event.fields["phase"] == Phase.RECOVER:
                 output = event.fields["round"]
-                value = self._rng.key("trusted-dealer", output)
+                value = self._value_of(output)
                 self._owner.call("beacon", "publish", output, value, gas_limit=TX_GAS_CAP)

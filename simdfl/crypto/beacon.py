@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Sequence
+from typing import Any
 
 from simdfl.crypto.dleq import prove_possession, verify_possession
 from simdfl.crypto.groups import Group, Point, get_group
@@ -16,6 +17,7 @@ from simdfl.crypto.hashing import digest, sha256
 from simdfl.crypto.keys import derive_secret_key, public_key
 from simdfl.crypto.sharing import SHARINGS, Dealing, opening
 from simdfl.errors import CryptoError
+from simdfl.rng import Rng
 from simdfl.support.memo import Memo
 from simdfl.support.store import NOTHING, Nothing
 
@@ -40,6 +42,8 @@ class RandomBeacon(ABC):
         self.name = name
         self.group: Group = get_group(group)
         self._points = Memo(1 << 14)
+        self.paired_output: Callable[[int], bytes] | None = None
+        """If set, it gives each output by its index, whatever the secrets are: see :func:`job_beacon`."""
 
     # ---- keys
 
@@ -128,6 +132,8 @@ class RandomBeacon(ABC):
 
     def output(self, run: bytes, index: int, secret_sum: int, recovered: Sequence[bytes]) -> bytes:
         """Return H("BEACON", run, index, product of all secrets)."""
+        if self.paired_output is not None:
+            return self.paired_output(index)
         points = [self.group.decode(encoded) for encoded in recovered]
         total = opening.combine_secrets(self.group, [secret_sum], points)
         return opening.beacon_output(self.group, run, index, total)
@@ -366,6 +372,18 @@ def make_beacon(name: str, group: str) -> RandomBeacon:
     6
     """
     return CommitScheme(name, group) if name in COMMIT_SCHEMES else BeaconScheme(name, group)
+
+
+def job_beacon(settings: Any) -> RandomBeacon:
+    """Return the beacon of a verified job, from its scenario or from its declared settings.
+
+    With ``beacon.paired``, PVSS outputs are the twin's batch randomness; simulated peers could not bias them
+    anyway. Commit-reveal and RANDAO keep the hash of the secrets, so that withholding still steers them.
+    """
+    beacon = make_beacon(settings.beacon.scheme, settings.beacon.group)
+    if settings.beacon.paired and isinstance(beacon, BeaconScheme):
+        beacon.paired_output = Rng(settings.seed).batch_randomness
+    return beacon
 
 
 def _setting(

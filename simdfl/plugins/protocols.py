@@ -221,7 +221,7 @@ _CHECKED_KEYS = WAITING_KEYS | {
 }
 _BASELINE_KEYS = UNCHECKED_KEYS | {"learning.compression.error_feedback"}
 _STAKE_KEYS = frozenset({"contracts.deposit_wei", "contracts.reward_wei"})
-BEACON_KEYS = frozenset({"beacon.scheme", "beacon.group", "beacon.threshold_percent"})
+BEACON_KEYS = frozenset({"beacon.scheme", "beacon.group", "beacon.threshold_percent", "beacon.paired"})
 _SERVER_KEYS = frozenset({"protocol.participation", "protocol.download"})
 _GOSSIP = Traits(
     sends="models",
@@ -287,7 +287,7 @@ REGISTERED: Mapping[str, tuple[str, Traits]] = {
             pattern="all",
             sends="parts",
             is_checked=True,
-            keys=_CHECKED_KEYS | {"protocol.max_deviation"},
+            keys=_CHECKED_KEYS | {"protocol.max_deviation", "beacon.paired"},
             decisions=OF_SENDERS | OF_CHECKS | OF_AGGREGATORS | OF_REPORTS,
             peer_steps_per_s=40.0,
         ),

@@ -60,7 +60,7 @@ class BaselineJob:
 
     def randomness(self, step: int) -> bytes:
         """Return the public randomness that names a step's batches: nobody needs to trust it here."""
-        return self.rng.key("baseline-batches", step)
+        return self.rng.batch_randomness(step)
 
     def session(self, aggregator: int, layers: tuple[int, ...] = ()) -> RuleSession:
         """Return one aggregator's use of the rule; every aggregator and step has randomness of its own."""

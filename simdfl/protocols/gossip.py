@@ -83,7 +83,7 @@ class GossipJob:
 
     def batch_seed(self, step: int, peer: int) -> BatchSeed:
         """Return the public seed of a peer's batch: the one that it has in the other unverified protocols."""
-        return batch_seed(self.rng.key("baseline-batches", step), step, peer)
+        return batch_seed(self.rng.batch_randomness(step), step, peer)
 
     def neighbours(self, step: int, peer: int) -> Sequence[int]:
         """Return whom an attacker takes a peer to hear: the step's draw, or its neighbours in the overlay."""

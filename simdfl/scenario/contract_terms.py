@@ -62,7 +62,10 @@ def name_run(
     all of the manifest: see :func:`name_manifest`.
 
     It leaves out :data:`.BESIDE_CONTRACTS` too, so that a job has the same draws with these keys and without.
+    With ``beacon.paired`` only the address is left, as the manifest's deadlines follow from links and devices.
     """
+    if manifest.get("configuration", {}).get("beacon", {}).get("paired"):
+        manifest, chain = {}, ""
     job = {key: value for key, value in manifest.items() if key not in ("version", "arithmetic", "code")}
     if unnamed := BESIDE_CONTRACTS.intersection(job.get("configuration", {}).get("protocol", {})):
         sections = job["configuration"] = deepcopy(job["configuration"])

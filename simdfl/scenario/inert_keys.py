@@ -109,7 +109,8 @@ def inert_keys(scenario: Scenario) -> Iterator[tuple[str, str]]:
         elif found := next((c for c in CONDITIONS if key in c.keys.split() and c.holds(scenario)), None):
             is_declared = traits.has_stakes and not is_within(key, marked(Scenario, UNDECLARED))
             is_drawn_from = is_declared and key.removeprefix("protocol.") not in BESIDE_CONTRACTS
-            caveat = ", though the job's random draws may follow from it" if is_drawn_from else ""
+            redraws = is_drawn_from and not scenario.beacon.paired
+            caveat = ", though the job's random draws may follow from it" if redraws else ""
             yield key, found.words + caveat
 
 

@@ -36,6 +36,7 @@ def scenario(*changes: str):
         "learning.compression.error_feedback=0.5",
         "beacon.scheme=randao",
         "beacon.group=ideal",
+        "beacon.paired=true",
         "beacon.threshold_percent=66",
         "contracts.contribution={}",
         "chain.finality_blocks=2",

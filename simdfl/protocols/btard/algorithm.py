@@ -99,7 +99,8 @@ class BtardPeer(Participant):
         checkable = [] if previous is None else previous.contributors
         targets = choose_targets(coin, self.active, checkable, self.job.validators)
         contributors = [peer for peer in self.active if peer not in targets]
-        return StepRecord(step, self.state, coin, list(self.active), targets, contributors)
+        randomness = self.job.rng.batch_randomness(step) if self.job.is_paired else coin
+        return StepRecord(step, self.state, randomness, list(self.active), targets, contributors)
 
     # ---- COMPUTE and COMMIT
 

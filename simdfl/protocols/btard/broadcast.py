@@ -59,6 +59,8 @@ class BtardJob:
     report_s: float
     vote_s: float
     genuine: Memo = field(default_factory=lambda: Memo(1 << 10), repr=False)
+    is_paired: bool = False
+    """Whether the batches are those of the unverified protocols; the coin then draws only the validators."""
 
     def is_genuine(self, message: Message) -> bool:
         """Return whether a broadcast is signed by its sender and holds what was signed."""

@@ -51,10 +51,14 @@ class Draw:
 class NodeBeacon:
     """The beacon of a run; all peers' public keys are known from the start, like their addresses."""
 
-    def __init__(self, job: NodeJob, scheme: RandomBeacon, threshold_percent: int) -> None:
+    def __init__(
+        self, job: NodeJob, scheme: RandomBeacon, threshold_percent: int, is_paired: bool = False
+    ) -> None:
         self.job = job
         self.scheme = scheme
         self.threshold_percent = threshold_percent
+        self.is_paired = is_paired and isinstance(scheme, BeaconScheme)
+        """Whether outputs follow from the seed alone; without PVSS they must follow from who reveals."""
         self._rounds: Counter[tuple[int, int]] = Counter()
 
     @cached_property
@@ -64,7 +68,8 @@ class NodeBeacon:
 
     def draw(self, peer: NodePeer, dealers: Sequence[int], validators: int) -> Life:
         """Return the draw of a peer's next round in this step."""
-        self.job.used |= {"beacon.scheme"} if self.scheme.name == "ideal" else BEACON_KEYS | OF_BEACON
+        keys = BEACON_KEYS if self.is_paired else BEACON_KEYS - {"beacon.paired"}
+        self.job.used |= {"beacon.scheme"} if self.scheme.name == "ideal" else keys | OF_BEACON
         number = self._rounds[peer.index, peer.step]
         self._rounds[peer.index, peer.step] += 1
         if not dealers:
@@ -120,6 +125,8 @@ class _Round:
         return Draw(output, self._drawn(output), tuple(one for one in self._dealers if one not in opened))
 
     def _output(self, secrets: Collection[int], recovered: Sequence[bytes] = ()) -> bytes:
+        if self._beacon.is_paired:
+            return self._name
         return self.scheme.output(self._name, self._step, sum(secrets) % self.scheme.group.order, recovered)
 
     def _drawn(self, output: bytes) -> tuple[int, ...]:

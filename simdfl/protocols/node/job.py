@@ -129,7 +129,7 @@ class NodeJob:
         `repeat` counts the peer's earlier updates in this step.
         """
         labels = (batch, repeat) if repeat else (batch,) if batch else ()
-        return batch_seed(self.rng.key("baseline-batches", step, *labels), step, peer)
+        return batch_seed(self.rng.batch_randomness(step, *labels), step, peer)
 
     def allow(self, wait_s: float) -> float:
         """Return a duration that a node has chosen, and keep the run from taking it for a deadlock.

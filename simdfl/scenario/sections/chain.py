@@ -62,6 +62,13 @@ class Beacon(Section):
             "contract, before accepting each (on_chain, pvss_ldei only)."
         ),
     )
+    paired: bool = Field(
+        default=False,
+        description=(
+            "Common random numbers: all runs of one seed draw the same validators, and the twin's batches. "
+            "The beacon costs the same, but an audit warns that its outputs were predictable."
+        ),
+    )
 
 
 class Contribution(Section):

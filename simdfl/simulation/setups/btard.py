@@ -89,6 +89,7 @@ def add_btard(world: World, rng: Rng, seats: list[Seat], store: Nothing) -> None
         reveal_s=float(longest_s["reveal_s"]),
         report_s=float(longest_s["reveal_s"]),
         vote_s=float(longest_s["vote_s"]),
+        is_paired=scenario.beacon.paired,
     )
     world.peers.extend(BtardPeer(seat, job) for seat in seats)
     let_relays_meddle(world)

@@ -164,7 +164,7 @@ def beacon_of(world: World, job: NodeJob, cache: Nothing) -> NodeBeacon:
     if isinstance(scheme, BeaconScheme):
         scheme.store = cache
     percent = threshold_percent(world.scenario, len(job.peers)) if section.threshold_percent else HALF_PERCENT
-    return NodeBeacon(job, scheme, percent)
+    return NodeBeacon(job, scheme, percent, section.paired)
 
 
 def _uses_pool(contracts: OwnDeployment) -> bool:

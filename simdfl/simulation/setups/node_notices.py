@@ -26,6 +26,7 @@ USED_THROUGH = {
     **{key: f"reads terms.{name}" for name, key in KEYS_OF_TERMS.items()},
     **dict.fromkeys(EVM_KEYS, "deploys a compiled contract"),
     **dict.fromkeys(sorted(BEACON_KEYS), "calls beacon"),
+    "beacon.paired": "draws from a PVSS beacon",
 }
 """Sections that have an effect only if the user's code does something."""
 ASKED_THROUGH = {

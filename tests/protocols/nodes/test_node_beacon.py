@@ -50,6 +50,14 @@ def test_each_round_has_a_new_output_and_distinct_validators(scheme):
     assert len({draw.validators for draw in draws}) > 1
 
 
+def test_paired_outputs_do_not_depend_on_who_deals():
+    paired = {"beacon.paired": True}
+    result, draws = drawing(paired)
+    assert outputs(draws) == outputs(drawing(paired, peers=[1, 4, 6])[1]) != outputs(drawing()[1])
+    assert "beacon.paired" not in noticed_keys(result)
+    assert "beacon.paired" in noticed_keys(drawing(paired, COMMIT_REVEAL)[0])
+
+
 def test_a_round_takes_two_blocks_and_two_transactions_of_each_dealer():
     result, _ = drawing({"chain.block_time_s": 5})
     assert [row["calls"] for row in result.calls] == [2 * N * STEPS]

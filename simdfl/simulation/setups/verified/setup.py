@@ -5,7 +5,7 @@ from __future__ import annotations
 from contracts_model import Withheld
 from simdfl.chain.account import Owner
 from simdfl.chain.trusted_dealer import TrustedDealer
-from simdfl.crypto.beacon import BeaconScheme, make_beacon
+from simdfl.crypto.beacon import BeaconScheme, job_beacon
 from simdfl.crypto.signatures import Keypair
 from simdfl.errors import UserError
 from simdfl.peers.local import LocalKnowledge
@@ -51,7 +51,7 @@ class Verified(Setup):
     def add_peers(self, world: World, rng: Rng, seats: list[Seat], store: Nothing) -> None:
         """Add contracts, chain and peers; aggregates and sharings of an earlier process are read back."""
         scenario = world.scenario = with_grace_times(world, seats)
-        scheme = make_beacon(scenario.beacon.scheme, scenario.beacon.group)
+        scheme = job_beacon(scenario)
         if isinstance(scheme, BeaconScheme):
             scheme.store = store
         world.manifest = make_manifest(scenario, world.training)
@@ -96,7 +96,7 @@ class Verified(Setup):
         for chain, payer in zip(chains.all, owners):
             fund_rewards(chain, payer)
         if contracts.terms.withheld == Withheld.TRUSTED:
-            TrustedDealer(chains.main, owners[0], rng)
+            TrustedDealer(chains.main, owners[0], rng, is_paired=scenario.beacon.paired)
 
 
 def _publish(world: World, peers: list[VerifiedPeer]) -> None:

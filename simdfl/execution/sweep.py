@@ -117,7 +117,9 @@ def run_one(scenario: Scenario, is_private: bool = False) -> Done:
 
     started = time.perf_counter()
     try:
-        result = build(scenario).run()
+        world = build(scenario)
+        world.shows_data = False
+        result = world.run()
     except UserError as error:
         return failure(scenario.protocol.name, reason_without_quotations(error) if is_private else str(error))
     summary = without_quotations(result.summary, scenario) if is_private else result.summary

@@ -11,6 +11,7 @@ from PIL import Image
 
 from simdfl.cli import main
 from simdfl.errors import UserError
+from simdfl.execution.sweep import run_one
 from simdfl.learning.data import Dataset, TargetScale
 from simdfl.results.folder import write_run
 from simdfl.results.report.write import render_run
@@ -18,6 +19,7 @@ from simdfl.results.storage.collecting import collect
 from simdfl.results.storage.folder_reader import read_folder
 from simdfl.results.text.data_sheet import overview_sheet
 from simdfl.results.text.summary import summary_text
+from simdfl.scenario import load
 from simdfl.scenario.from_python import load_given
 from simdfl.scenario.private_data import without_quotations
 from simdfl.simulation import build
@@ -109,3 +111,9 @@ def test_dark_images_stay_dark_and_large_ones_are_thinned_out_wherever_their_cha
     x[:, 0] = 0
     images = data_overview(Dataset("", x, y, x, y, 2, channels_first=True), False).images
     assert (images.shape, images[0, 0, 0].tolist()) == ((3, 64, 48, 3), [0, 5, 5])
+
+
+def test_a_run_of_a_sweep_computes_no_overview(monkeypatch):
+    monkeypatch.setattr("simdfl.simulation.analysis.tables.data_overview", lambda *_: pytest.fail("computed"))
+    scenario = load("quick", ["protocol.name=all_reduce", "protocol.steps=1"]).scenario
+    assert run_one(scenario)["outcome"] == "completed"

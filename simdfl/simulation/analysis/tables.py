@@ -84,6 +84,7 @@ def collect_result(world: World, outcome: str) -> RunResult:
     totals |= add_epsilon(world, steps, peers) | dropped_figures(world, aggregation)
     totals["speed_up"] = speed_up(world, fates, step_time_s(steps))
     totals["net_speed_up"] = speed_up(world, fates, step_time_s(steps), lost_steps(world))
+    is_private = scenario.learning.privacy.data == "private"
     return RunResult(
         name=scenario.name,
         protocol=str(scenario.protocol.name),
@@ -111,7 +112,7 @@ def collect_result(world: World, outcome: str) -> RunResult:
         partition=count_classes(world.training.engine.dataset, world.training.partition),
         classes=classes,
         leaked_images=images,
-        data=data_overview(world.training.engine.dataset, scenario.learning.privacy.data == "private"),
+        data=data_overview(world.training.engine.dataset, is_private) if world.shows_data else None,
         summary=summarise(world, steps) | totals | quality_figures(world, final.params),
         params=final.params,
         terms=None if world.job is None else world.job.terms,

@@ -21,6 +21,8 @@ from simdfl.results.metrics.error_bars import ErrorBarChoice
 from simdfl.results.metrics.key_labels import key_measure
 from simdfl.results.notices import sweep_notices
 from simdfl.results.storage.tables import SweepTables
+from simdfl.results.sweeps.design import design_of
+from simdfl.results.sweeps.effects import effects
 from simdfl.results.sweeps.estimates import (
     AGAINST_TWINS_TIME,
     as_shown,
@@ -33,14 +35,14 @@ from simdfl.results.sweeps.estimates import (
     unreached_points,
     worst_of,
 )
-from simdfl.results.sweeps.facets import Facets, Keys, arranged, checked_keys, selected
+from simdfl.results.sweeps.facets import Facets, Keys, arranged, checked_keys, layout_of, selected
 from simdfl.results.sweeps.point_labels import independent
 from simdfl.results.sweeps.presentation import presented
 from simdfl.results.sweeps.sweep_tables import WHOLE_NUMBERS, points_frame, with_whole_numbers
 from simdfl.results.text.latex import latex_table
 from simdfl.results.text.paper_table import crossed, decimals_of
 from simdfl.results.text.summary import screen_text
-from simdfl.results.text.sweep_findings import findings
+from simdfl.results.text.sweep_findings import answers, sentences_of
 from simdfl.results.text.sweep_sheets import RESULTS, print_study, sheet_of, study_html
 from simdfl.scenario.sweeps.points import MAIN
 from simdfl.support.folders import write_whole
@@ -93,8 +95,8 @@ class Study(TablesByName):
 
     @property
     def findings(self) -> list[str]:
-        """The sentences with which the report opens."""
-        return findings(self._tables)
+        """The sentences that answer the report's questions, one for each, and then the remarks on them."""
+        return sentences_of(answers(self._tables))
 
     def plot(
         self,
@@ -111,8 +113,9 @@ class Study(TablesByName):
     ) -> Axes:
         """Draw a column of ``runs`` over one of the varied keys: means over completed seeds with error bars.
 
-        Every setting is drawn, and no key is averaged over. Keys that you do not place make lines if these are
-        eight at most and no ``hue`` is given, and otherwise panels.
+        Every setting is drawn, and no key is averaged over. If you place no key, the axis and the lines are those
+        of the report. Otherwise the keys that are left make lines if these are eight at most and no ``hue`` is
+        given, and else panels.
 
         Parameters
         ----------
@@ -120,7 +123,7 @@ class Study(TablesByName):
             For instance ``accuracy``, ``step_s`` or ``gas``; also ``step_ratio`` and ``bytes_ratio`` (to the
             first twin), ``removed_share`` (of the Byzantine peers) and ``honest_removed``.
         over : str, optional
-            The key along the axis; unless given, the first that varies and has no other place. With ``time`` or
+            The key along the axis; unless given, the condition that the report would choose. With ``time`` or
             ``step``, a column of ``steps`` is drawn over simulated time or steps, and the attack's start is
             marked.
         ax : Axes, optional
@@ -386,6 +389,11 @@ class Study(TablesByName):
             if not free and (placed or where):
                 raise UserError(f"{method}: no varied key is left for the axis; give over='step', or free a key")
             over = self._across(method, "over", None, runs, free)
+            design = design_of(self._tables, runs)
+            if layout := layout_of(design, effects(design, column), placed):
+                over = next((key for key in layout.across.keys if key in free), over)
+                if may_split and not placed:
+                    given["hue"] = [key for axis in layout.lines for key in axis.keys]
             across = [over]
         facets = arranged(runs, keys, Facets(**given), across, may_split)
         grid = Grid(self._tables, runs, column, over, facets, style)

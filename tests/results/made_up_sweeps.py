@@ -2,7 +2,11 @@
 
 import pandas as pd
 
+from simdfl.results.report.effect_picture import effect_picture
 from simdfl.results.storage.tables import SweepTables
+from simdfl.results.sweeps.design import design_of
+from simdfl.results.sweeps.effects import effects
+from simdfl.results.sweeps.estimates import drawable
 
 
 def sweep_of(keys, points, twins=None):
@@ -15,3 +19,14 @@ def sweep_of(keys, points, twins=None):
                 row = place | {"outcome": "completed"} | dict(zip(figures, cells))
                 rows.append(row | {"reason": "" if row["outcome"] == "completed" else "diverged"})
     return SweepTables("made_up", pd.DataFrame(rows), pd.DataFrame())
+
+
+def picture_of(tables, column):
+    """Return the report's picture of a column."""
+    design = design_of(tables, drawable(tables))
+    return effect_picture(design, column, effects(design, column))
+
+
+def verdicts(tables, column="accuracy"):
+    """Return {(subject, name of the axis): verdict}; the subject is None where subjects are compared."""
+    return {(one.subject, one.name): one.verdict for one in effects(design_of(tables, drawable(tables)), column)}

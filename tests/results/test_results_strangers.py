@@ -22,7 +22,6 @@ from simdfl.cli import main
 from simdfl.errors import UserError
 from simdfl.results.report import write
 from simdfl.results.report.run_pictures import run_pictures
-from simdfl.results.report.sweep_pictures import growth_picture
 from simdfl.results.run import Run
 from tests.results.recorded_run import write_small
 
@@ -93,24 +92,18 @@ def test_names_in_figures_are_no_latex(folder: Path, monkeypatch: pytest.MonkeyP
     assert main(["report", str(folder)]) == 0
 
 
-def test_the_key_of_a_sweep_is_no_way_to_another_folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """A figure's name contains the key. Without the defence, a key with a slash could make a report overwrite the
-    reader's files.
-    """
-    folder, mine = tmp_path / "sweep", tmp_path / "mine" / "figure.svg"
+@pytest.mark.usefixtures("blank_pictures")
+def test_the_key_of_a_sweep_is_no_way_to_another_folder(tmp_path: Path) -> None:
+    """In a figure's name, a key with a slash could make a report overwrite the reader's files."""
+    folder = tmp_path / "sweep"
     runs = pd.DataFrame(
         {"point": [0, 1, 2], "/figure": [1, 2, 3], "seed": 1, "run": "main", "gas": [1.0, 2.0, 3.0]}
-    )
+    ).assign(outcome="completed", reason="")
     (folder / "report" / "figures").mkdir(parents=True)
     for name in ("runs", "steps"):
         runs.to_parquet(folder / f"{name}.parquet")
-    mine.parent.mkdir()
-    mine.write_text("mine")
-    (folder / "report" / "figures" / "growth-").symlink_to(mine.parent)
-    monkeypatch.setattr(write, "sweep_pictures", lambda tables: [growth_picture(tables, "/figure")])
-    monkeypatch.setattr(write, "render_sweep", lambda tables, pictures: "")
     assert main(["report", str(folder)]) == 0
-    assert mine.read_text() == "mine"
+    assert {file.stem for file in (folder / "report" / "figures").iterdir()} == {"gas"}
 
 
 @pytest.mark.usefixtures("one_figure", "blank_pictures")

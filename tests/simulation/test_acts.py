@@ -126,7 +126,8 @@ def test_findings_open_with_the_runs_whose_attack_never_acted() -> None:
     fixed = {"protocol.name": "all_reduce", "adversaries": [{"name": "sign_flip", "count": 1}]}
     study = simdfl.vary(SMALL | fixed, {"adversaries.0.start_step": [1, 9]}, seeds=1)
     assert list(study.runs["attack_steps"]) == [3, 0]
-    assert study.findings[0].startswith("In 1 of 2 runs (first step of the attack 9), an attack never acted")
+    assert "1 had an attack that never acted" in study.findings[0]
+    assert "first step of the attack 9" in " ".join(repr(study).split())
 
 
 def test_findings_name_a_varied_key_without_effect() -> None:

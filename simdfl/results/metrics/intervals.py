@@ -9,14 +9,8 @@ succession, and statistical inference*, JASA 22 (1927), equation 4.
 from __future__ import annotations
 
 import math
-from collections.abc import Collection, Sequence
-from typing import TYPE_CHECKING, NamedTuple
-
-if TYPE_CHECKING:
-    import numpy as np
-    from numpy.typing import NDArray
-
-    Sample = NDArray[np.float64]
+from collections.abc import Sequence
+from typing import NamedTuple
 
 LEVEL = 0.95
 
@@ -61,34 +55,6 @@ def mean_interval(values: Sequence[float], level: float = LEVEL) -> Interval:
     deviation = math.sqrt(math.fsum((value - mean) ** 2 for value in values) / (n - 1))
     half = float(stdtrit(n - 1, (1 + level) / 2)) * deviation / math.sqrt(n)
     return Interval(mean, mean - half, mean + half)
-
-
-def differ(a: Sample, b: Sample, pool: Collection[Sample], comparisons: int | None = None) -> bool | None:
-    """Return whether two samples differ by more than their seeds do; None if one has a single value.
-
-    Their ranges must be disjoint, and a t test with Bonferroni's correction must reject equal means. It takes
-    the variance pooled over all samples, or that of these two where it is greater. The degrees of freedom are
-    those of these two alone: settings share their seeds, so that the others are no independent evidence.
-
-    Parameters
-    ----------
-    a, b : ndarray
-    pool : collection of ndarray
-        All samples among which the two were chosen.
-    comparisons : int, optional
-        How many comparisons are made; one fewer than `pool` has samples unless given.
-    """
-    from scipy.special import stdtrit
-
-    if min(len(a), len(b)) < 2:
-        return None
-    gap = abs(a.mean() - b.mean())
-    if (a.min() <= b.max() and b.min() <= a.max()) or gap <= 1e-6 * abs(a.mean()):
-        return False
-    pooled = sum(len(values) * values.var() for values in pool) / sum(len(values) - 1 for values in pool)
-    error = math.sqrt(max(pooled / len(a) + pooled / len(b), a.var(ddof=1) / len(a) + b.var(ddof=1) / len(b)))
-    tail = (1 - LEVEL) / 2 / (comparisons or len(pool) - 1)
-    return bool(gap > stdtrit(len(a) + len(b) - 2, 1 - tail) * error)
 
 
 def proportion_interval(hits: int, n: int, level: float = LEVEL) -> Interval:

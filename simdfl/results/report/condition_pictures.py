@@ -39,10 +39,10 @@ KEY = (
 
 
 def conditions_picture(cells: pd.DataFrame) -> Picture:
-    """Return :func:`.condition_cells` as the figure with which the report opens."""
+    """Return :func:`.condition_cells` as a figure of the report."""
     is_cut = cells[CONDITION].nunique() > MOST_CONDITIONS or len(_arms(cells)) > MOST_ARMS
     return Picture(
-        "findings",
+        "conditions",
         "Cost and failure by condition",
         KEY + (" Not all points are drawn; the figure's CSV file holds them all." if is_cut else ""),
         f"Time to {cells['target'].iloc[0]} over the twin's, from {number(cells[RATIO].min())} to "
@@ -50,27 +50,6 @@ def conditions_picture(cells: pd.DataFrame) -> Picture:
         draw_conditions(cells),
         cells,
     )
-
-
-def accuracy_picture(cells: pd.DataFrame) -> Picture:
-    """Return the final accuracy in the same layout."""
-    texts = [WORDS[way] if np.isnan(share) and way else _or_dash(100 * share) for share, way in _pairs(cells)]
-    is_partial = cells["accuracy"].notna() & (cells["failed"] + cells["aborted"] > 0)
-    texts = [text + ("*" if lacks else "") for text, lacks in zip(texts, is_partial)]
-    fills = [FILLS["failed"] if np.isnan(share) else _blue(1.0 - share) for share in cells["accuracy"]]
-    return Picture(
-        "accuracy",
-        "Final accuracy by condition",
-        "Means over completed seeds; darker is worse."
-        + (" A star marks a mean that lacks some seeds." if any(is_partial) else ""),
-        f"From {_or_dash(100 * cells['accuracy'].min())} to {_or_dash(100 * cells['accuracy'].max())} %.",
-        _table(cells.assign(text=texts, fill=fills), "Final accuracy, %", {}),
-        cells[[CONDITION, "subject", "level", "accuracy"]],
-    )
-
-
-def _pairs(cells: pd.DataFrame) -> list[tuple[float, str]]:
-    return list(zip(cells["accuracy"], how_broken(cells)))
 
 
 def draw_conditions(cells: pd.DataFrame) -> Figure:
@@ -107,10 +86,6 @@ def _look(cell: dict[Any, Any], broken: int) -> tuple[str, Any]:
 
 def _blue(darkness: float) -> Any:
     return colormaps["Blues"](0.05 + 0.9 * min(1.0, max(0.0, darkness)))
-
-
-def _or_dash(value: float) -> str:
-    return "–" if np.isnan(value) else number(value)
 
 
 def _arms(cells: pd.DataFrame) -> list[tuple[str, str]]:

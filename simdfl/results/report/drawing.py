@@ -32,7 +32,6 @@ from simdfl.support.folders import write_whole
 MOST_SVG_BYTES = 400_000
 """Above that a figure is embedded as PNG, so that the page stays small."""
 PNG_DPI, PAGE_DPI = 150, 105
-TALL_INCHES = 3.5
 PALETTE = (
     "#0b4f8a",
     "#e08214",
@@ -109,6 +108,8 @@ class Picture:
         The drawing.
     data : DataFrame
         The numbers drawn.
+    narrow : Picture, optional
+        The same, drawn for a phone.
     """
 
     name: str
@@ -117,16 +118,12 @@ class Picture:
     alt: str
     figure: Figure
     data: pd.DataFrame
+    narrow: Picture | None = None
 
     @property
     def width_px(self) -> int:
         """The width on a page that has room for it, at which all figures have text of one size."""
         return round(PAGE_DPI * self.figure.get_figwidth())
-
-    @property
-    def is_tall(self) -> bool:
-        """Whether it would leave a laptop's first screen if it stood below the findings, not beside them."""
-        return self.figure.get_figheight() > TALL_INCHES
 
     @cached_property
     def svg(self) -> bytes:

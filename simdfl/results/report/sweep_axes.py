@@ -24,7 +24,6 @@ from simdfl.results.report.drawing import (
 from simdfl.results.report.fitting import SLANTED, wrapped
 from simdfl.results.storage.tables import SweepTables
 from simdfl.results.sweeps.estimates import as_shown, counted, estimate
-from simdfl.results.sweeps.facets import MOST_LINES
 from simdfl.results.sweeps.point_labels import group_names, is_quantity, short_names
 from simdfl.results.sweeps.presentation import USUAL, Presentation
 from simdfl.results.sweeps.sweep_tables import ATTACK_STARTS
@@ -38,6 +37,7 @@ ROW_CHARACTERS, TICK_CHARACTERS = 40, 32
 """Longer names of a heat map's rows, and along an axis, are wrapped."""
 SPREAD = 10.0
 """Numeric values whose largest is more than this times the smallest stand on a logarithmic axis."""
+MOST_TICKS = 16
 DIVERGED = 100.0
 """Curves whose largest value is more than this times their smallest stand on a logarithmic axis."""
 ROUNDING = 0.005
@@ -57,7 +57,7 @@ def points_of(
     column: str,
     across: str,
     lines: list[str],
-    panels: pd.Series | None = None,
+    panels: pd.Series,
     style: Presentation = USUAL,
 ) -> pd.DataFrame:
     """Return a row per drawn point: its line, its place, the name of its panel, mean and interval."""
@@ -65,27 +65,19 @@ def points_of(
     order = {name: float(place) for place, name in enumerate(dict.fromkeys(names))}
     places = runs[across].astype(float) if is_quantity(runs[across]) else [order[name] for name in names]
     drawn = pd.DataFrame({"line": group_names(runs, lines), "x": names, "place": places}, index=runs.index)
-    drawn["row"] = "all" if panels is None else panels
+    drawn["row"] = panels
     groups = runs.groupby([drawn[name] for name in drawn.columns], sort=False)
     rows = [(*where, *_shown(members, column, style)) for where, members in groups]
     return pd.DataFrame(rows, columns=["line", "x", "place", "row", "mean", "low", "high"])
 
 
-def draw_points(
-    axes: Axes,
-    points: pd.DataFrame,
-    column: str,
-    wide: bool,
-    row: str = "all",
-    most_lines: int | None = MOST_LINES,
-    names: Mapping[str, str] | None = None,
-) -> None:
+def draw_points(axes: Axes, points: pd.DataFrame, column: str, row: str, names: Mapping[str, str]) -> None:
     """Draw the points of one panel; places and looks are the same in all, and a missing value leaves a gap.
 
     `names` has what to write along the axis in place of ``x``.
     """
     is_number = pd.to_numeric(points["x"], errors="coerce").eq(points["place"]).all()
-    lines = list(points.groupby("line", sort=False))[:most_lines]
+    lines = list(points.groupby("line", sort=False))
     for index, (line, members) in enumerate(lines):
         members = members[members["row"] == row].sort_values("place")
         if members["mean"].isna().all():
@@ -102,10 +94,10 @@ def draw_points(
             axes.update_datalim(np.stack([places, edge * members["mean"]], axis=1))
     if points.loc[points["row"] == row, "mean"].isna().all():
         _say_empty(axes)
-    if wide:
-        axes.set_xscale("log")
     ticks = points.drop_duplicates("place")
-    written = [wrapped(name, TICK_CHARACTERS) for name in (ticks["x"].map(names) if names else ticks["x"])]
+    if is_number:
+        ticks = ticks[ticks["place"].isin(scale_numbers(axes, ticks["place"]))]
+    written = [wrapped(name, TICK_CHARACTERS) for name in ticks["x"].map(names)]
     axes.set_xticks(ticks["place"], written, **_turned(written, len(axes.figure.axes) > 2))
     axes.minorticks_off()
     if not is_number:
@@ -130,9 +122,22 @@ def _turned(names: Sequence[str], is_narrow: bool = False) -> dict[str, Any]:
     return SLANTED if is_crowded else {}
 
 
-def is_wide(values: pd.Series) -> bool:
-    """Return whether values are better shown on a logarithmic axis."""
-    return is_quantity(values) and bool(values.min() > 0 and values.max() > SPREAD * values.min())
+def scale_numbers(axes: Axes, values: Collection[float], most_ticks: int = MOST_TICKS) -> list[float]:
+    """Give the x axis the scale that suits some values; return those that are far enough apart for a tick."""
+    ordered = np.unique(list(values))
+    positive = ordered[ordered > 0]
+    if ordered[0] >= 0 and len(positive) and positive[-1] > SPREAD * positive[0]:
+        if ordered[0] > 0:
+            axes.set_xscale("log")
+        else:
+            axes.set_xscale("symlog", linthresh=positive[0], linscale=0.7)
+    axes.autoscale(axis="x")
+    places = axes.xaxis.get_transform().transform(ordered)
+    kept = [0]
+    for index, place in enumerate(places):
+        if place - places[kept[-1]] > np.ptp(places) / most_ticks:
+            kept.append(index)
+    return list(ordered[kept])
 
 
 def curves_of(tables: SweepTables, column: str, style: Presentation = USUAL) -> pd.DataFrame:

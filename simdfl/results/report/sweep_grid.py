@@ -15,7 +15,7 @@ from matplotlib.figure import Figure, SubFigure
 from simdfl.releases.old_modules import moved_from
 from simdfl.results.report.drawing import ATTACK_MARK
 from simdfl.results.report.fitting import characters, wrapped
-from simdfl.results.report.sweep_axes import curves_of, draw_curves, draw_points, is_wide, points_of
+from simdfl.results.report.sweep_axes import curves_of, draw_curves, draw_points, points_of
 from simdfl.results.storage.tables import SweepTables
 from simdfl.results.sweeps.facets import Facets
 from simdfl.results.sweeps.point_labels import group_names, independent, short_names
@@ -80,7 +80,7 @@ class Grid:
         else:
             along = self.runs[self.over]
             names = dict(zip(short_names(along), self.style.values(self.runs, self.over)))
-            draw_points(axes, self.data, self.column, is_wide(along), title, most_lines=None, names=names)
+            draw_points(axes, self.data, self.column, title, names)
             axes.set_xlabel(self.style.key(self.over))
         axes.set_ylabel(self.style.column(self.column))
 

@@ -6,6 +6,7 @@ import os
 from pathlib import Path
 
 from simdfl.errors import UserError, WrongPlace
+from simdfl.results.metrics.key_labels import key_measure
 from simdfl.results.metrics.run_overhead import until_target_sentence
 from simdfl.results.notices import sweep_notes
 from simdfl.results.report.answer_pictures import answer_pictures
@@ -15,7 +16,6 @@ from simdfl.results.report.run_pictures import run_pictures
 from simdfl.results.report.sweep_pictures import sweep_pictures
 from simdfl.results.storage.folder_reader import read_folder, reading
 from simdfl.results.storage.tables import PLANNED_RUNS, RunTables, SweepTables
-from simdfl.results.sweeps.conditions import condition_cells
 from simdfl.results.sweeps.estimates import has_values, twin_of
 from simdfl.results.sweeps.sweep_setup import setup_sentences, setup_sheets
 from simdfl.results.text.answers import answers
@@ -33,11 +33,11 @@ from simdfl.results.text.run_sentences import (
     threat_model_sentence,
 )
 from simdfl.results.text.run_sheets import all_sheets
-from simdfl.results.text.sweep_findings import findings
-from simdfl.results.text.sweep_sheets import break_sheets, cost_sheets, report_sheets
+from simdfl.results.text.sweep_findings import answers as sweep_answers
+from simdfl.results.text.sweep_sheets import cost_sheets, growth_sheets, report_sheets
 from simdfl.results.text.twin_words import twin_definition
 from simdfl.results.text.worst_cases import worst_sheets
-from simdfl.scenario.sweeps.sweep_file import FACTOR, VARIANTS
+from simdfl.scenario.sweeps.sweep_file import FACTOR
 from simdfl.support.folders import write_whole
 
 SAID_FIRST = (removal_sentence, dropped_sentence, rollback_sentence, overhead_sentence, attack_sentence)
@@ -49,6 +49,7 @@ ILLUSTRATIONS = {
     "losses": ("earnings", "removals", "weights"),
 }
 """For each answer, the pictures that can illustrate it. The first that the run has does."""
+SWEEP_SHEETS = (report_sheets, worst_sheets, cost_sheets, growth_sheets, setup_sheets)
 
 
 def write_report(folder: Path, page: Path) -> str:
@@ -131,8 +132,10 @@ def render_run(tables: RunTables, pictures: list[Picture], can_be_audited: bool 
 
 def render_sweep(tables: SweepTables, pictures: list[Picture]) -> str:
     """Return the page of a sweep as HTML, every figure embedded."""
-    keys = [key.removeprefix(f"{VARIANTS}.") for key in tables.keys if key != FACTOR]
-    about = f"Sweep of {len(tables.runs)} runs over {', '.join(keys) or 'seeds'}"
+    names = [key_measure(key).name for key in tables.keys if key != FACTOR]
+    about = f"Sweep of {len(tables.runs)} runs over {', '.join(names) or 'seeds'}"
+    unused = {picture.name: picture for picture in pictures}
+    illustrated = [(answer, unused.pop(answer.column, None)) for answer in sweep_answers(tables)]
     if twin_of(tables.runs) is None and has_values(tables.runs, "step_ratio"):
         about += ". The twin is the same training without verification or attackers"
     return render(
@@ -141,16 +144,10 @@ def render_sweep(tables: SweepTables, pictures: list[Picture]) -> str:
         about=about,
         warning=_unfinished(tables),
         setup=setup_sentences(tables),
-        findings=findings(tables),
+        answers=illustrated,
         notices=[note.removeprefix("Note: ") for note in sweep_notes(tables.runs)],
-        pictures=pictures,
-        sheets=[
-            *break_sheets(condition_cells(tables)),
-            *worst_sheets(tables),
-            *report_sheets(tables),
-            *cost_sheets(tables),
-            *setup_sheets(tables),
-        ],
+        pictures=list(unused.values()),
+        sheets=[sheet for make in SWEEP_SHEETS for sheet in make(tables)],
     )
 
 

@@ -2,6 +2,7 @@
 
 * ``sweep_tables``: makes and writes ``runs``, ``steps`` and ``points``
 * ``estimates``: means and intervals by point
+* ``design``, ``effects``: the axes that a sweep varies, and which of them matter
 * ``conditions``: sweeps that vary one factor at a time: what each condition costs, and which ones break training
 * ``cost_split``: one-off and recurring costs
 * ``facets``: the runs that a figure shows, and the keys of its lines and panels

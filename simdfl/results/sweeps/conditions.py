@@ -18,7 +18,6 @@ from simdfl.results.sweeps.estimates import drawable, estimate, target_of
 from simdfl.results.sweeps.point_labels import group_names, independent, short_names
 from simdfl.scenario.sweeps.points import MAIN
 from simdfl.scenario.sweeps.sweep_file import BASE, CONDITION, FACTOR, VARIANTS
-from simdfl.support.formatting import number
 
 RATIO = TO_TARGET[0]
 MEANS = (
@@ -82,22 +81,6 @@ def loses_honest(cells: pd.DataFrame) -> pd.Series:
     return cells["honest_banned"].fillna(0.0) + cells["honest_unseated"].fillna(0.0) > 0
 
 
-def condition_findings(cells: pd.DataFrame) -> list[str]:
-    """Return for each subject what it costs at its first level, and under how many conditions it breaks."""
-    return [
-        f"{_cost(str(subject), own)} {_count_breaks(own)}"
-        for subject, own in cells.groupby("subject", sort=False)
-    ]
-
-
-def _count_breaks(own: pd.DataFrame) -> str:
-    broken, losing = int((how_broken(own) != "").sum()), int(loses_honest(own).sum())
-    said = f"It breaks in {broken or 'none'} of its {len(own)} settings"
-    if rarely := int((broken_seeds(own) > 0).sum()) - broken:
-        said += f" (in {rarely}{' more' if broken else ''}, some seeds do)"
-    return said + (f", and removes honest peers in {losing}" if losing else "") + "."
-
-
 def break_rows(cells: pd.DataFrame) -> pd.DataFrame:
     """Return where :func:`condition_cells` break in most seeds, or lose honest peers in any.
 
@@ -152,32 +135,8 @@ def _why(alike: pd.DataFrame) -> str:
     return "; ".join(words for words, holds in seen.items() if holds) or "training ends before it is reached"
 
 
-def _cost(subject: str, own: pd.DataFrame) -> str:
-    first = own[own["level"] == own["level"].iloc[0]].dropna(subset=[RATIO]).set_index(CONDITION)[RATIO]
-    if first.empty:
-        return f"{subject}:"
-    if level := own["level"].iloc[0]:
-        subject += f" ({_named_levels(own, [level])})"
-    if (first == 1.0).all():
-        return f"{subject} takes the twin's time."
-    start = BASE if BASE in first.index else first.idxmin()
-    parts = [f"{_times(first[start])} times the twin's time under {_named_condition(start)}"]
-    if _times(first.max()) != _times(first[start]):
-        parts.append(f"and up to {_times(first.max())} times under {_named_condition(first.idxmax())}")
-    return f"{subject} takes {', '.join(parts)}."
-
-
 def _named_levels(own: pd.DataFrame, levels: list[str]) -> str:
     return f"{own['level_name'].iloc[0]}: {' or '.join(levels)}".removeprefix(": ")
-
-
-def _named_condition(label: object) -> str:
-    """Quote a condition: its label is the user's text, and need not fit a sentence."""
-    return "the base condition" if label == BASE else f'"{label}"'
-
-
-def _times(ratio: float) -> str:
-    return f"{ratio:.2f}" if 0.1 <= ratio < 10 else number(ratio)
 
 
 def with_level(own: pd.DataFrame, level: str) -> str:

@@ -6,6 +6,7 @@ The words are seaborn's: ``hue`` for lines, ``col`` and ``row`` for panels. Unli
 from __future__ import annotations
 
 import json
+import math
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
@@ -13,9 +14,12 @@ from typing import Any
 import pandas as pd
 
 from simdfl.errors import UserError, unknown_name
+from simdfl.results.sweeps.design import Axis, Design
+from simdfl.results.sweeps.effects import CLEAR, SMALL, Effect
 from simdfl.results.sweeps.estimates import other_keys
 from simdfl.results.sweeps.point_labels import group_names, short_names
 
+MOST_PANELS = 4
 MOST_LINES = 8
 """More lines than this in one panel are hard to tell apart."""
 Keys = str | Sequence[str] | None
@@ -28,6 +32,53 @@ class Facets:
     hue: Sequence[str] = ()
     col: Sequence[str] = ()
     row: Sequence[str] = ()
+
+
+@dataclass(frozen=True)
+class Layout:
+    """The axis that runs `across` a figure, those of its `lines` (one at most) and `panels`, and the `rest`."""
+
+    across: Axis
+    lines: list[Axis]
+    panels: list[Axis]
+    rest: list[Axis]
+
+
+def layout_of(design: Design, found: list[Effect], taken: Sequence[str] = ()) -> Layout | None:
+    """Return where the axes go, given a column's effects and the keys that have a place; None without any axis.
+
+    A condition runs across: one that changes something, numbers before names, and then the widest clear effect.
+    The subjects get lines, and run across only if they are too many for that.
+    """
+
+    def is_idle(axis: Axis) -> bool:
+        return axis is not design.subjects and {one.verdict for one in found if one.axis is axis} == {SMALL}
+
+    def importance(axis: Axis) -> tuple[bool, float, int]:
+        gaps = [one.gap for one in found if one.axis is axis and one.verdict == CLEAR]
+        return not is_idle(axis), max(gaps, default=0.0), len(axis.levels)
+
+    def is_free(axis: Axis) -> bool:
+        return bool(axis.keys) and set(axis.keys).isdisjoint(taken)
+
+    subjects = list(filter(is_free, [design.subjects]))
+    conditions = sorted(filter(is_free, design.conditions), key=importance, reverse=True)
+    if not (subjects or conditions):
+        return None
+    if subjects and (not conditions or len(design.subjects.levels) > MOST_LINES):
+        across = design.subjects
+    else:
+        across = max(conditions, key=lambda axis: (not is_idle(axis), axis.has_factors, axis.is_quantity))
+    layout = Layout(across, [], [], [])
+    for axis in (axis for axis in [*subjects, *conditions] if axis is not across):
+        if is_idle(axis):
+            layout.rest.append(axis)
+        elif not layout.lines and len(axis.levels) <= MOST_LINES:
+            layout.lines.append(axis)
+        else:
+            panels = math.prod(len(one.levels) for one in [*layout.panels, axis])
+            (layout.panels if panels <= MOST_PANELS else layout.rest).append(axis)
+    return layout
 
 
 def checked_keys(method: str, known: Sequence[str], **arguments: Keys) -> dict[str, list[str]]:

@@ -12,7 +12,7 @@ from simdfl.results.sweeps.estimates import counted, has_values
 from simdfl.results.text.first_screen import FEWEST_ROWS, LINES, Screen
 from simdfl.results.text.next_steps import after_sweep, print_next_steps
 from simdfl.results.text.summary import has_room
-from simdfl.results.text.sweep_findings import findings
+from simdfl.results.text.sweep_findings import answers, sentences_of
 from simdfl.results.text.sweep_sheets import print_study, reasons, sheet_of
 from simdfl.results.text.worst_cases import UNDER, worst_sheets
 
@@ -21,8 +21,6 @@ SHOWN = (
     *("time_to_target_ratio", "step_s", "bytes_ratio", "loss"),
 )
 """The figures of the table; the last ones give way first."""
-LEADING = 2
-"""Findings above the table; the others follow it if there is room."""
 
 
 def print_sweep(
@@ -33,24 +31,25 @@ def print_sweep(
         print_study(console, tables)
         print_next_steps(console, folder, after_sweep(folder))
         return
-    runs, found = counted(tables), findings(tables)
+    runs, answered = counted(tables), answers(tables)
+    found = sentences_of(answered)
     shown = [column for column in SHOWN if has_values(runs, column)]
     sheet = sheet_of(tables, runs, shown)
     for _ in shown[1:]:
         if not has_room(console, sheet):
             sheet = sheet.without({sheet.headings[-1]})
-    opening = " ".join(found[:LEADING])
-    extras = found[LEADING:]
+    opening = found[: len(answered)]
+    extras = found[len(answered) :]
     fewest_rows = FEWEST_ROWS
     # The first of many points say little. But an accuracy under differential privacy needs its ε beside it.
     if len(sheet.rows) > LINES and "epsilon" not in shown and (worst := worst_sheets(tables)):
         sheet = worst[0] if has_room(console, worst[0]) else worst[0].without({UNDER})
-        opening = f"{sheet.title}:"
+        opening = [f"{sheet.title}:"]
         extras = found
         fewest_rows = lines // 2
     failures = [reasons(group) for _, group in runs[~runs["completed"]].groupby(["outcome", "reason"])]
     Screen(
-        opening=[opening],
+        opening=opening,
         sheet=sheet,
         extras=extras,
         closing=[sheet.note.removesuffix(reasons(runs))],

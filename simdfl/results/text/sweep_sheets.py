@@ -14,15 +14,15 @@ from rich.text import Text
 
 from simdfl.results.metrics.columns import BREAKDOWN, LEAKAGE
 from simdfl.results.metrics.error_bars import ErrorBar
-from simdfl.results.metrics.intervals import Interval
+from simdfl.results.metrics.intervals import LEVEL, Interval
 from simdfl.results.metrics.measures import PARTS, SHARES, Measure, measure_of
 from simdfl.results.metrics.overhead import IF_REACHED, TO_TARGET
 from simdfl.results.notices import sweep_notes
 from simdfl.results.reasons import readable
 from simdfl.results.sheet import Sheet
 from simdfl.results.storage.tables import SweepTables, each
-from simdfl.results.sweeps.conditions import break_rows, condition_cells, condition_findings
 from simdfl.results.sweeps.cost_split import costs_by_point
+from simdfl.results.sweeps.design import design_of
 from simdfl.results.sweeps.environments import differences
 from simdfl.results.sweeps.estimates import as_shown, counted, estimate, has_values, target_of
 from simdfl.results.sweeps.point_labels import group_names, independent
@@ -30,6 +30,7 @@ from simdfl.results.sweeps.presentation import USUAL, Presentation
 from simdfl.results.text.html import render
 from simdfl.results.text.privacy import privacy_note
 from simdfl.results.text.summary import has_room, print_sheet
+from simdfl.results.text.sweep_findings import answers, sentences_of
 from simdfl.results.text.worst_cases import worst_sheets
 from simdfl.support.formatting import NONE, number
 
@@ -52,6 +53,7 @@ RESULTS = (
     *("accuracy", "loss", "epsilon", "time_to_target_ratio"),
     *("step_s", "step_ratio", "bytes_ratio", "simulated_s"),
 )
+COSTS = ("step_s", "gradient_bytes", "control_bytes", "beacon_bytes", "chain_bytes", "gas", "gradients_per_step")
 UNREACHED = "unreached"
 DETAILS = {
     "target": ("Overhead until the target", ("target_reached", "target_s", *TO_TARGET, "fees_eth")),
@@ -123,12 +125,32 @@ def cost_sheets(tables: SweepTables) -> list[Sheet]:
     return [Sheet("one_off_costs", "One-off and recurring costs", ("setting", *columns), rows, numeric, note)]
 
 
-def break_sheets(cells: pd.DataFrame) -> list[Sheet]:
-    """Return the table of the conditions under which training breaks, if there are any."""
-    rows = [tuple(row) for row in each(break_rows(cells))] if len(cells) else []
-    note = "Settings that break in most seeds, or remove an honest peer in any. A reason is the first run's."
-    headings = ("variant", "condition", "what happens", "why")
-    return [Sheet("breaks", "Where training breaks", headings, rows, (False,) * 4, note)] if rows else []
+def growth_sheets(tables: SweepTables) -> list[Sheet]:
+    """Return the exponents with which each subject's costs grow in the numeric keys, if any is defined."""
+    design = design_of(tables, counted(tables))
+    costs = [cost for cost in COSTS if has_values(design.runs, cost)]
+    rows = []
+    for axis in (axis for axis in design.conditions if axis.is_quantity):
+        for subject, own in design.runs.groupby(design.subjects.labels, sort=False):
+            cells = [_exponent(own[axis.keys[0]], own[cost]) for cost in costs]
+            if set(cells) - {NONE}:
+                rows.append((f"{axis.name}, {subject}".removesuffix(", "), *cells))
+    headings = ("axis", *(measure_of(cost, alone=True).name for cost in costs))
+    note = "The exponent k in cost ∝ keyᵏ, by least squares on logarithms; ± is its 95 % interval."
+    return (
+        [Sheet("growth", "Growth of costs", headings, rows, (False, *[True] * len(costs)), note)] if rows else []
+    )
+
+
+def _exponent(x: pd.Series, y: pd.Series) -> str:
+    from scipy import stats
+
+    usable = (x > 0) & (y > 0)
+    if x[usable].nunique() < 3:
+        return NONE
+    fit = stats.linregress(x[usable].map(math.log), y[usable].map(math.log))
+    error = 0.0 if math.isnan(fit.stderr) else fit.stderr  # a constant has none
+    return f"{fit.slope:z.2f} ± {stats.t.ppf(0.5 + LEVEL / 2, usable.sum() - 2) * error:.2f}"
 
 
 def sheet_of(
@@ -275,10 +297,10 @@ def print_study(console: Console, tables: SweepTables) -> None:
         sheet = replace(sheet, note=f"{sheet.note} {left_out} more columns are left out for lack of room.")
     for shown in (sheet, *worst_sheets(tables)):
         print_sheet(console, shown)
-    cells = condition_cells(tables)
-    for note in [*sweep_notes(tables.runs), *(condition_findings(cells) if len(cells) else ())]:
+    answered = answers(tables)
+    for note in [*sentences_of(answered), *sweep_notes(tables.runs)]:
         console.print(note, markup=False, highlight=False)
-    for breaks in break_sheets(cells):
+    if breaks := answered[0].sheet:
         table = Table(*breaks.headings, title=breaks.title, title_justify="left", box=SIMPLE_HEAD)
         for row in breaks.rows:  # all columns are prose, and share the width
             table.add_row(*map(Text, row))

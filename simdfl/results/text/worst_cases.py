@@ -8,9 +8,9 @@ from simdfl.results.metrics.key_labels import key_measure
 from simdfl.results.metrics.measures import SHARES, measure_of
 from simdfl.results.sheet import Sheet
 from simdfl.results.storage.tables import SweepTables
+from simdfl.results.sweeps.design import sections_of
 from simdfl.results.sweeps.estimates import STAR, as_shown, counted, estimates, has_values, worst_of
 from simdfl.results.sweeps.point_labels import independent, short_names
-from simdfl.results.text.sweep_findings import defences_and_attacks
 from simdfl.scenario.sweeps.points import MAIN
 from simdfl.scenario.sweeps.sweep_file import CONDITION
 from simdfl.support.formatting import NONE, number
@@ -23,7 +23,9 @@ def worst_sheets(tables: SweepTables) -> list[Sheet]:
     runs = counted(tables)
     main = runs[runs["run"] == MAIN]
     keys = independent(main, tables.keys)
-    defences, attacks = defences_and_attacks(tables, keys)
+    changed = {key: sections_of(tables, key) for key in keys}
+    defences = [key for key in keys if "protocol" in changed[key] and "adversaries" not in changed[key]]
+    attacks = [key for key in keys if changed[key] == {"adversaries"}]
     if not defences or not attacks or CONDITION in keys or not has_values(main, "byzantine"):
         return []
     names = pd.DataFrame({key: short_names(main[key]) for key in keys}, main["point"]).groupby("point").first()

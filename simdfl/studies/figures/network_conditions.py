@@ -42,7 +42,7 @@ def swept(name: str, trials: int, seed: int, folder: Path) -> SweepTables:
 
 
 def draw(table: pd.DataFrame) -> Figure:
-    """Return the figure with which the sweep's report opens, without the columns that would crowd a page."""
+    """Return the report's map of the conditions, without the columns that would crowd a page."""
     with report_style():
         return draw_conditions(table[~table["subject"].isin(NOT_DRAWN)])
 

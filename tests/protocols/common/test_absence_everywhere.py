@@ -127,7 +127,7 @@ def test_the_findings_of_a_sweep_leave_out_ratios_to_such_a_twin(calm):
     )
     said = " ".join(study.findings)
     assert f"leave out 1 of {1 + len(calm)} runs" in said
-    assert "takes between" not in said
+    assert not any("relative time" in finding and "(crash)" in finding for finding in study.findings)
 
 
 class FallsSilent(Fault):

@@ -25,7 +25,7 @@ from simdfl.results.report.run_pictures import (
     topology_picture,
     work_picture,
 )
-from simdfl.results.report.sweep_pictures import bands_picture, facets_picture
+from simdfl.results.report.sweep_pictures import bands_picture
 from simdfl.results.storage.folder_reader import read_folder
 from simdfl.results.storage.tables import RunTables, SweepTables
 from simdfl.results.text.run_sheets import all_sheets
@@ -255,8 +255,6 @@ def test_a_sweep_gets_bands_and_growth(tmp_path: Path) -> None:
     overhead = pd.read_csv(figures / "overhead.csv")
     assert overhead["point"].tolist() == [f"peers {n}" for n in (4, 8, 16)]
     assert (overhead["overhead_chain_s"] == 0.5).all()
-    growth = pd.read_csv(figures / "growth-peers-count.csv").set_index("cost")
-    assert growth.loc["control_bytes", "exponent"] == pytest.approx(2.0)
     assert "2.00 ± 0.00" in (folder / "report.html").read_text(encoding="utf-8")
 
 
@@ -269,29 +267,6 @@ def test_a_sweep_s_accuracy_is_shown_as_what_it_is(tmp_path: Path) -> None:
     sheet = points_sheet(tables)
     assert sheet.headings[:2] == ("peers.count", "accuracy, %")
     assert sheet.rows[0][:2] == ("4", "92 ± 2.5")
-
-
-def test_facets_give_the_second_key_its_panels() -> None:
-    runs = pd.DataFrame(
-        [
-            {"point": 0, "network.latency_ms": lag, "network.jitter": lag / 10, "faults": faults}
-            | {"seed": seed, "run": "main"}
-            | {"step_s": lag + seed, "gas": 0.0, "accuracy": 0.5}
-            for lag in (1.0, 50.0, 200.0)
-            for faults in ("[]", '[{"name": "churn", "count": 2}]')
-            for seed in (1, 3)
-        ]
-    )
-    picture = facets_picture(SweepTables("x", runs, pd.DataFrame()))
-    assert picture is not None
-    assert set(picture.data["measure"]) == {"step_s", "accuracy"}
-    assert set(picture.data["row"]) == {"none", "churn 2"}
-    point = picture.data.query("measure == 'step_s' and row == 'churn 2' and x == '50'").iloc[0]
-    assert (point["mean"], point["high"] - point["mean"]) == (52.0, pytest.approx(12.706205, rel=1e-6))
-    assert len(picture.figure.axes) == 4
-    assert {axes.get_xscale() for axes in picture.figure.axes} == {"log"}
-    one = runs[runs["network.latency_ms"] == 1.0].assign(faults="[]")
-    assert facets_picture(SweepTables("x", one, pd.DataFrame())) is None
 
 
 @pytest.mark.parametrize(

@@ -67,6 +67,21 @@ def test_two_screens_have_the_four_answers_and_a_link_opens_a_fold(page: Path, t
     assert complaints(page, tmp_path, "1366,768", 1, script, "#table-accounts") == []
 
 
+@pytest.mark.parametrize("window", ["1366,768", "390,844"])
+def test_a_sweep_is_short_and_its_plots_are_not_shrunk(tmp_path: Path, window: str) -> None:
+    stored, page = Path(__file__).parents[2] / "releases/2718c212/sweep", tmp_path / "sweep.html"
+    assert main(["report", str(stored), "--out", str(page)]) == 0
+    script = """
+    await new Promise((loaded) => addEventListener("load", loaded));
+    if (innerWidth > 1000 && document.body.scrollHeight > 3000) found.push("too long");
+    const plots = [...document.querySelectorAll(".answer img")];
+    if (!plots.length || plots.some((plot) => plot.width < 0.85 * plot.naturalWidth)) found.push("too small");
+    document.querySelectorAll('details').forEach((fold) => { fold.open = true; });
+    await look()
+    """
+    assert complaints(page, tmp_path, window, 1, script) == []
+
+
 def test_it_prints(page: Path, tmp_path: Path) -> None:
     paper = tmp_path / "paper.pdf"
     browse(tmp_path, f"--print-to-pdf={paper}", page.as_uri())

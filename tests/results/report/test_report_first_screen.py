@@ -11,37 +11,15 @@ from simdfl.errors import UserError
 from simdfl.execution import sweep
 from simdfl.results.metrics.columns import FIGURES
 from simdfl.results.report.drawing import canvas, cap_loss, step_start_s
-from simdfl.results.report.sweep_pictures import robustness_picture
 from simdfl.results.storage.folder_reader import read_folder
 from simdfl.results.sweeps.sweep_setup import setup_of, setup_sentences
 from simdfl.results.sweeps.sweep_tables import collect_sweep, write_sweep, write_unfinished
-from simdfl.results.text.sweep_findings import findings
 from simdfl.scenario.from_python import plan_given
 from simdfl.support.formatting import format_duration
 from simdfl.units import in_one_unit
-from tests.results.made_up_sweeps import sweep_of
+from tests.results.made_up_sweeps import picture_of, sweep_of
 
 KEYS = ["adversaries.0.count", "chain.block_time_s"]
-
-
-@pytest.mark.parametrize(
-    ("effect", "spread", "is_named"), [(1e-5, 0.0, False), (0.05, 0.0, False), (1, 3, False), (5, 0.1, True)]
-)
-def test_a_key_is_named_if_its_effect_exceeds_the_seeds_and_matters(effect, spread, is_named):
-    points = {
-        (count, block_s): {"step_s": [7 * block_s + effect * count + spread * seed for seed in range(3)]}
-        for count in range(3)
-        for block_s in (2, 12)
-    }
-    [said] = findings(sweep_of(KEYS, points))
-    assert said.index("block time 2 s") < said.index("block time 12 s")
-    assert ("Byzantine" in said) == is_named
-
-
-def test_a_certain_but_tiny_gap_names_no_setting():
-    points = {(2,): {"accuracy": [0.900] * 3}, (12,): {"accuracy": [0.905] * 3}}
-    twins = {place: {"accuracy": [0.902] * 3} for place in points}
-    assert "block" not in " ".join(findings(sweep_of(KEYS[1:], points, twins)))
 
 
 @pytest.fixture
@@ -130,10 +108,9 @@ def test_numbers_keep_three_digits_and_columns_one_unit():
 
 @pytest.mark.extended
 def test_the_names_of_eleven_variants_do_not_overlap():
-    columns = ("accuracy", "byzantine", "byzantine_removed", "honest_banned", "honest_unseated", "last_ban_s")
-    points = {(f"clipped, trimmed mean {k}",): {name: [1, 1] for name in columns} for k in range(11)}
-    figure = robustness_picture(sweep_of(["variants.training"], points)).figure
+    points = {(f"clipped, trimmed mean {k}",): {"accuracy": [1, 1]} for k in range(11)}
+    figure = picture_of(sweep_of(["variants.training"], points), "accuracy").narrow.figure
     figure.draw_without_rendering()
-    boxes = [name.get_window_extent() for name in figure.axes[0].get_xticklabels()]
+    boxes = [name.get_window_extent() for name in figure.axes[0].get_yticklabels()]
     assert len(boxes) == 11
     assert not any(left.overlaps(right) for left, right in pairwise(boxes))

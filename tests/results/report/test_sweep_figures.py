@@ -4,10 +4,12 @@ import json
 import re
 from dataclasses import replace
 from decimal import Decimal
+from itertools import pairwise
 
 import numpy as np
 import pandas as pd
 import pytest
+from matplotlib import pyplot as plt
 from matplotlib.collections import LineCollection
 from matplotlib.figure import Figure
 
@@ -20,9 +22,15 @@ from simdfl.results.sweeps.point_labels import short_names
 from simdfl.results.sweeps.sweep_tables import collect_sweep
 from simdfl.results.text.sweep_sheets import points_sheet, report_sheets, rounded_with_total
 from simdfl.scenario.from_python import plan_given
-from tests.results.made_up_sweeps import sweep_of
+from tests.results.made_up_sweeps import picture_of, sweep_of
 
 RULE, ATTACK, COUNT = KEYS = ["protocol.rule.name", "adversaries.0.name", "adversaries.0.count"]
+
+
+@pytest.fixture(autouse=True)
+def _close_figures():
+    yield
+    plt.close("all")
 
 
 def new_axes():
@@ -70,14 +78,13 @@ def test_intervals_stay_within_what_is_possible_but_are_stored_whole():
     figures = {"accuracy": [0.1, 0.6], "byzantine": [2, 2], "byzantine_removed": [1, 2], "step_s": [1.0, 3.0]}
     tables = sweep_of(["peers.count"], {(4,): figures, (5,): figures})
     assert points_sheet(tables).rows[0][1:] == ("35 [0, 100]", "1.5 [0, 2]", "2 [0, 14.7]")
-    assert pictures.findings_picture(tables).data["low"].tolist() == [0.0] * 4
+    assert (
+        min(bar[0, 1] for bar in Study(tables).plot("step_s", ax=new_axes()).collections[0].get_segments()) == 0
+    )
     assert Study(tables).points["accuracy_high"].min() > 1.0
 
 
-def test_a_constant_cost_has_an_exponent_and_no_chart_is_empty():
-    assert pictures.fit_exponent(np.array([1.0, 2.0, 4.0]), np.full(3, 6.0)) == (0.0, 0.0)
-    tables = sweep_of(["protocol.validators"], {(count,): {"step_s": [1.0 + count]} for count in (0, 1, 2)})
-    assert pictures.growth_picture(tables, "protocol.validators") is None
+def test_no_chart_is_empty():
     failed = sweep_of(
         ["k"], {(k,): {"accuracy": [0.5], "byzantine": [1], "outcome": ["aborted"]} for k in (1, 2, 3)}
     )
@@ -93,16 +100,15 @@ def test_names_tell_values_apart_by_what_differs():
 
 def test_a_key_with_a_gap_keeps_all_its_points():
     tables = sweep_of(["protocol.clip_radius"], {(None,): {"accuracy": [0.2]}, (1.0,): {"accuracy": [0.9]}})
-    assert pictures.findings_picture(tables).data[["x", "mean"]].to_numpy().tolist() == [["none", 20], ["1", 90]]
+    assert picture_of(tables, "accuracy").data["value"].tolist() == [20, 90]
 
 
 def test_robustness_has_panels_only_where_somebody_attacks_or_is_removed():
     calm = {"byzantine": [0], "byzantine_removed": [0], "honest_banned": [0], "honest_unseated": [0]}
-    assert pictures.robustness_picture(sweep_of(["k"], {(1,): calm, (2,): calm})) is None
+    assert pictures.sweep_pictures(sweep_of(["k"], {(1,): calm, (2,): calm})) == []
     attacked = calm | {"byzantine": [4], "byzantine_removed": [3]}
-    picture = pictures.robustness_picture(sweep_of(["k"], {(1,): calm, (2,): attacked}))
-    assert picture.figure.axes[-1].get_ylim() == (0.0, 1.0)
-    assert picture.data.query("measure == 'removed_share'")["mean"].tolist() == [75.0]
+    [picture] = pictures.sweep_pictures(sweep_of(["k"], {(1,): calm, (2,): attacked}))
+    assert picture.data["value"].dropna().tolist() == [75.0]
 
 
 def test_accuracy_over_time_marks_the_end_of_the_last_step_before_the_attack():
@@ -179,6 +185,43 @@ def test_mistakes_are_refused_in_a_sentence(study, call):
 
 def test_a_name_has_one_place_in_all_panels():
     points = {(x, y): {"accuracy": [0.5]} for x, y in ("ap", "bp", "bq", "cq")}
-    upper, lower = pictures.facets_picture(sweep_of(["x", "y"], points)).figure.axes
+    upper, lower = Study(sweep_of(["x", "y"], points)).plot(over="x", row="y").figure.axes
     assert [list(axes.containers[0][0].get_xdata()) for axes in (upper, lower)] == [[0, 1], [1, 2]]
     assert [text.get_text() for text in lower.get_xticklabels()] == ["a", "b", "c"]
+
+
+def test_report_and_plot_put_the_condition_that_matters_across_and_protocols_on_lines():
+    keys = ["protocol.name", "network.latency_ms", "network.uplink_mbps"]
+    points = {
+        (name, ms, mbps): {"step_s": [ms + 900 / mbps] * 2}
+        for name in "PQ"
+        for ms in (1, 2, 3, 4)
+        for mbps in (10, 100)
+    }
+    tables = sweep_of(keys, points)
+    for figure in (picture_of(tables, "step_s").figure, Study(tables).plot("step_s").figure):
+        assert figure.axes[-1].get_xlabel() == "uplink, Mbit/s"
+        assert [text.get_text() for text in figure.legends[0].texts] == ["P", "Q"]
+        assert len(figure.axes) == 4
+
+
+def test_an_axis_without_room_is_drawn_at_its_worst():
+    points = {(x, y): {"accuracy": [0.9 - x / 20 - 0.1 * (y == 5)] * 2} for x in range(10) for y in range(9)}
+    drawn = picture_of(sweep_of(["x", "y"], points), "accuracy").data.drop_duplicates("x")
+    assert drawn["value"].tolist() == pytest.approx([80 - 5 * x for x in range(10)])
+
+
+@pytest.mark.parametrize("values", [(0, 0.001, 0.01, 0.05), (100, 101, 500), (-5, 0, 0.1, 90)])
+def test_the_ticks_of_close_values_do_not_overlap(values):
+    tables = sweep_of(["k"], {(value,): {"step_s": [1.0]} for value in values})
+    for axes in (Study(tables).plot("step_s", ax=new_axes()), picture_of(tables, "step_s").narrow.figure.axes[0]):
+        axes.figure.draw_without_rendering()
+        boxes = [name.get_window_extent() for name in axes.get_xticklabels()]
+        assert len(boxes) >= (4 if values[0] == 0 else 2)
+        assert not any(left.overlaps(right) for left, right in pairwise(boxes))
+
+
+def test_too_many_aggregators_for_lines_run_along_the_axis():
+    points = {(f"rule{k}", attack): {"accuracy": [len(attack) / 10]} for k in range(9) for attack in ("a", "bb")}
+    drawn = picture_of(sweep_of([RULE, ATTACK], points), "accuracy").data
+    assert (drawn["x"].nunique(), drawn["line"].nunique()) == (9, 2)

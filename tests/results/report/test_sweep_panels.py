@@ -10,11 +10,11 @@ from matplotlib import pyplot as plt
 from matplotlib.figure import Figure
 
 from simdfl.errors import UserError
-from simdfl.results.report.sweep_pictures import bands_picture, findings_picture
+from simdfl.results.report.sweep_pictures import bands_picture
 from simdfl.results.study import Study
 from simdfl.results.sweeps.facets import selected
 from simdfl.results.sweeps.sweep_tables import ATTACK_STARTS
-from tests.results.made_up_sweeps import sweep_of
+from tests.results.made_up_sweeps import picture_of, sweep_of
 
 ATTACK, RULE, COUNT = KEYS = ["adversaries.0.name", "protocol.rule", "adversaries.0.count"]
 SETTINGS = list(product(["ipm", "$a_$"], ["mean", "median", "krum"], [0, 2, 4]))
@@ -138,18 +138,10 @@ def test_a_crossed_table_has_equal_decimals_and_shows_its_gaps():
 def test_no_figure_has_a_ratio_to_a_twin_that_timed_out():
     points = {(k,): {"step_ratio": [k], "twin_timeout_share": [share]} for k, share in ((2, 0.0), (3, 0.9))}
     tables = sweep_of(["k"], points)
-    assert findings_picture(tables).data["mean"].tolist() == [2]
+    assert picture_of(tables, "step_ratio").data["value"].dropna().tolist() == [2]
     with pytest.warns(UserWarning, match="1 of 2 runs"):
         axes = Study(tables).plot("step_ratio", ax=Figure().subplots())
     assert pd.isna(axes.containers[0][0].get_ydata()).tolist() == [False, True]
-
-
-@pytest.mark.parametrize(("median", "is_tied"), [([0.668, 0.740, 0.546], True), ([0.39, 0.4, 0.41], False)])
-def test_a_finding_names_what_ties_with_its_winner(median, is_tied):
-    """scipy's t test between Krum and the median gives p = 0.83 in the first case, and 0.008 in the second."""
-    seeds = {"mean": [0.1, 0.11, 0.1], "median": median, "krum": [0.738, 0.706, 0.563]}
-    first = Study(sweep_of([RULE], {(rule,): {"accuracy": seeds[rule]} for rule in seeds})).findings[0]
-    assert re.findall("mean|median|krum", first) == ["mean", "krum", *["median"] * is_tied]
 
 
 @pytest.mark.parametrize(
@@ -175,19 +167,7 @@ def test_mistakes_are_refused_in_a_sentence(study, call):
 
 def test_given_axes_hold_all_lines_over_a_key():
     tables = sweep_of(["k", "m"], {at: {"accuracy": [0.5]} for at in product(range(2), range(9))})
-    assert len(Study(tables).plot(ax=Figure().subplots()).containers) == 9
-
-
-def test_an_unsure_setting_in_the_middle_ties_with_neither_end():
-    seeds = {"mean": [0.1, 0.11, 0.1], "median": [0.2, 0.5, 0.85], "krum": [0.9, 0.91, 0.9]}
-    first = Study(sweep_of([RULE], {(rule,): {"accuracy": seeds[rule]} for rule in seeds})).findings[0]
-    assert re.findall("mean|median|krum", first) == ["mean", "krum"]
-
-
-def test_a_sure_gap_of_under_a_point_is_a_tie():
-    means = {"mean": 0.1, "median": 0.9, "krum": 0.905}
-    first = Study(sweep_of([RULE], {(rule,): {"accuracy": [means[rule]] * 3} for rule in means})).findings[0]
-    assert re.findall("mean|median|krum", first) == ["mean", "krum", "median"]
+    assert len(Study(tables).plot(over="k", ax=Figure().subplots()).containers) == 9
 
 
 @pytest.mark.parametrize("caption", ["Accuracy", "Accuracy."])

@@ -19,7 +19,8 @@ from simdfl.results.report.sweep_pictures import sweep_pictures
 from simdfl.results.study import Study
 from simdfl.results.sweeps.conditions import break_rows, condition_cells, how_broken, loses_honest
 from simdfl.results.sweeps.sweep_tables import collect_sweep
-from simdfl.results.text.sweep_sheets import break_sheets, report_sheets
+from simdfl.results.text.sweep_findings import answers
+from simdfl.results.text.sweep_sheets import report_sheets
 from simdfl.scenario.from_python import plan_given
 from simdfl.scenario.sweeps.points import load_plan
 from tests.execution.sweeping import BASE, run_sweep
@@ -158,19 +159,22 @@ def test_cells_tell_cost_and_how_training_breaks(study):
     assert list(checked["how"]) == ["", "", "", "aborted", ""]
     assert list(checked["loses"]) == [False, False, True, True, False]
     assert list(checked["reason"]) == ["", "", "", "too few peers", ""]
-    picture, *others = sweep_pictures(study)
-    assert [other.name for other in others] == ["accuracy", "time"]
+    [picture] = [one for one in sweep_pictures(study) if one.name == "conditions"]
     texts = [text.get_text() for text in picture.figure.axes[0].texts]
     counts = {"6.00": 2, "2.00 †": 2, "aborted †": 2, "1/3 miss": 2, "unreached": 5, "1.00": 5, "2 s": 5}
     assert {text: texts.count(text) for text in counts} == counts
 
 
 def test_findings_name_the_dearest_condition_and_those_that_break(study):
-    checked, plain = Study(study).findings
-    assert checked.index("6.00") < checked.index("link slow")
-    assert checked.index("none") < checked.index("times")  # both ratios are for that level only
-    assert "breaks in 2 of its 10" in checked
-    assert "breaks in 5 of its 10" in plain
+    completion, *_, overhead = answers(study)
+    assert "6 × twin (slow) against 2 × twin (base)" in overhead.sentence
+    assert [row[:3] for row in completion.sheet.rows] == [
+        ("checked", "aborted", "6 of 30"),
+        ("checked", "missed the target", "2 of 30"),
+        ("plain", "missed the target", "15 of 30"),
+        ("checked", "removed honest peers", "12 of 30"),
+    ]
+    assert completion.sheet.rows[2][3] == "attack one"
 
 
 def test_each_failure_has_one_row_with_its_reason(study):
@@ -181,7 +185,6 @@ def test_each_failure_has_one_row_with_its_reason(study):
     assert list(rows["condition"]) == ["network.loss 0.2", "network.loss 0.3", "every condition (attack: one)"]
     assert rows["what"][1].startswith("aborts")
     assert rows["why"][1] == "too few peers"
-    assert break_sheets(cells)[0].rows == list(map(tuple, rows.to_numpy()))
     assert "2 of 3" in break_rows(cells.head(1).assign(unreached=2))["what"][0]
     assert break_rows(cells.head(1)).empty
 

@@ -5,9 +5,8 @@ from dataclasses import replace
 import pandas as pd
 import pytest
 
-from simdfl.results.report.sweep_pictures import findings_picture
-from simdfl.results.text.sweep_findings import findings
-from simdfl.results.text.sweep_sheets import cost_sheets
+from simdfl.results.text.sweep_findings import answers
+from simdfl.results.text.sweep_sheets import cost_sheets, growth_sheets
 from tests.results.made_up_sweeps import sweep_of
 
 
@@ -15,14 +14,6 @@ def ratios(step, seeds=1, **more):
     row = {"accuracy": 0.9, "step_ratio": step, "time_to_target_ratio": 5.0 / step, "target_reached": 1.0}
     row |= {"target_accuracy": 0.8, "target_loss": float("nan")} | more
     return {column: [value] * seeds for column, value in row.items()}
-
-
-@pytest.mark.parametrize(("ratio", "is_named"), [(1.5, False), (3.0, True)])
-def test_one_seed_locates_only_a_wide_gap_in_the_cost_of_a_step(ratio, is_named):
-    first, *rest = findings(sweep_of(["variants.link"], {("fibre",): ratios(1.0), ("modem",): ratios(ratio)}))
-    assert f"{ratio:g}" in first
-    assert ("modem" in first) == is_named
-    assert "modem" not in str(rest)
 
 
 @pytest.mark.parametrize(
@@ -35,7 +26,7 @@ def test_one_seed_locates_only_a_wide_gap_in_the_cost_of_a_step(ratio, is_named)
 )
 def test_the_time_to_the_target_is_charted_with_several_seeds_or_a_miss(seeds, more, column):
     points = {("fibre",): ratios(1.0, seeds), ("modem",): ratios(3.0, seeds, **more)}
-    assert set(findings_picture(sweep_of(["variants.link"], points)).data["measure"]) == {"accuracy", column}
+    assert answers(sweep_of(["variants.link"], points))[-1].column == column
 
 
 def test_one_off_costs_are_averaged_over_completed_seeds_without_twins():
@@ -56,9 +47,9 @@ def test_one_off_costs_are_averaged_over_completed_seeds_without_twins():
     assert not cost_sheets(replace(tables, steps=steps[steps["step"] < 10]))
 
 
-def test_one_seed_names_no_idle_key():
-    steps = {"fibre": 1.0, "modem": 3.0}
-    points = {(link, paint): ratios(step) for link, step in steps.items() for paint in ("green", "blue")}
-    first = findings(sweep_of(["variants.link", "variants.paint"], points))[0]
-    assert "modem" in first
-    assert "paint" not in first
+def test_each_protocol_has_its_own_exponents():
+    powers = {"P": 2, "Q": 0}
+    points = {(name, n): {"step_s": [3.0 * n ** powers[name]]} for name in powers for n in (0, 2, 4, 8)}
+    [sheet] = growth_sheets(sweep_of(["protocol.name", "peers.count"], points))
+    assert sheet.rows == [("peers, P", "2.00 ± 0.00"), ("peers, Q", "0.00 ± 0.00")]
+    assert not growth_sheets(sweep_of(["peers.count"], {(n,): {"step_s": [1.0 + n]} for n in (0, 1, 2)}))

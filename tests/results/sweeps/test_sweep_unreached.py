@@ -8,8 +8,8 @@ import pandas as pd
 from simdfl.results.metrics.run_overhead import lead_sentence
 from simdfl.results.report import sweep_pictures as pictures
 from simdfl.results.study import Study
-from simdfl.results.text.sweep_findings import findings
-from tests.results.made_up_sweeps import sweep_of
+from simdfl.results.text.sweep_findings import answers
+from tests.results.made_up_sweeps import picture_of, sweep_of
 
 RULE, ATTACK = KEYS = ["protocol.rule.name", "adversaries.0.name"]
 RATIO = "time_to_target_ratio"
@@ -38,10 +38,14 @@ def test_an_unreached_target_and_a_diverged_loss_are_the_worst_case():
 
 
 def test_the_opening_figure_has_the_cost_to_the_target_and_marks_who_misses_it():
-    picture = pictures.findings_picture(sweep_of(KEYS, POINTS))
-    assert set(picture.data["measure"]) == {"accuracy", RATIO}
-    texts = [text.get_text() for axes in picture.figure.axes for text in axes.texts]
-    assert texts[4:] == ["1.1", "unreached", "2", "3"]
+    tables = sweep_of(KEYS, POINTS)
+    overhead = answers(tables)[-1]
+    assert overhead.column == RATIO
+    assert overhead.table[1][1][1] == "unclear*"
+    assert "1 of 4 settings" in overhead.remarks[-1]
+    [axes] = picture_of(tables, RATIO).figure.axes
+    crosses = [line.get_xdata().round().tolist() for line in axes.lines if line.get_marker() == "x"]
+    assert crosses == [[1], []]
 
 
 def test_settings_that_miss_are_named_by_the_key_that_explains_them():
@@ -50,16 +54,21 @@ def test_settings_that_miss_are_named_by_the_key_that_explains_them():
         for rule in ("mean", "median", "krum")
         for attack in ("alie", "ipm")
     }
-    assert "(all runs with aggregator mean or aggregator median)" in " ".join(findings(sweep_of(KEYS, points)))
+    rows = answers(sweep_of(KEYS, points))[0].sheet.rows
+    assert [(row[0], row[-1]) for row in rows] == [("mean", "every setting"), ("median", "every setting")]
+
+
+def test_a_figure_of_one_protocol_is_not_told_as_that_of_all():
+    points = {("mean",): seeds(math.nan), ("krum",): seeds(2.0)}
+    assert "krum" in answers(sweep_of([RULE], points))[-1].sentence
 
 
 def test_every_arm_of_the_base_has_a_curve():
     keys = ["condition", "variants.training", "variants.attack"]
     tables = sweep_of(keys, {("base", one, two): {"accuracy": [0.5]} for one in "abcd" for two in "xyz"})
     steps = pd.concat(tables.runs.assign(step=step, finished_s=1.0 + step) for step in (0, 1))
-    drawn = list(pictures._base_pictures(replace(tables, steps=steps)))
-    assert [len(picture.figure.axes[0].lines) for picture in drawn] == [4, 4, 4]
-    assert len({picture.name for picture in drawn}) == 3
+    drawn = pictures.time_picture(replace(tables, steps=steps))
+    assert sum(len(axes.lines) for axes in drawn.figure.axes) == 12
 
 
 def test_huge_ratios_of_a_tiny_model_are_explained():

@@ -1,121 +1,124 @@
-"""The sentences that open a sweep's report are true of its tables, whatever is missing from them."""
+"""The answers of a sweep are true of its tables, and the same in its report, its summary and in Python."""
 
-import numpy as np
+import html
+import io
+from pathlib import Path
+
 import pytest
+from rich.console import Console
 
-from simdfl.results.metrics.intervals import differ
-from simdfl.results.report.sweep_pictures import findings_picture
 from simdfl.results.report.write import render_sweep
-from simdfl.results.text.sweep_findings import findings
+from simdfl.results.study import Study
+from simdfl.results.text.sweep_findings import answers
+from simdfl.results.text.sweep_screen import print_sweep
 from tests.results.made_up_sweeps import sweep_of
 
 LATENCY = ["network.latency_ms"]
+HIGH, LOW = {"accuracy": [0.9, 0.91, 0.92]}, {"accuracy": [0.5, 0.51, 0.52]}
 
 
-def said(points, twins=None):
-    return " ".join(findings(sweep_of(LATENCY, points, twins)))
+def said(points, twins=None, keys=LATENCY):
+    return " ".join(Study(sweep_of(keys, points, twins)).findings)
 
 
-def test_a_clear_difference_names_its_settings():
-    text = said({(10,): {"accuracy": [0.9, 0.91, 0.92]}, (200,): {"accuracy": [0.5, 0.51, 0.52]}})
-    assert "between 51 and 91 %: least with latency 200 ms, most with latency 10 ms" in text
+def test_a_clear_effect_has_its_values_and_settings():
+    text = said({(10,): HIGH, (200,): LOW})
+    assert "51 % at 200 ms against 91 % at 10 ms" in text
+    assert "unclear" not in text
 
 
-@pytest.mark.parametrize(
-    ("first", "second"),
-    [([0.5, 0.9, 0.7], [0.6, 0.95, 0.8]), ([0.5, 0.6], [0.61, 0.7]), ([0.1], [0.9]), ([0.1], [0.9, 0.91])],
-)
-def test_what_seeds_can_explain_is_given_to_no_setting(first, second):
+@pytest.mark.parametrize(("first", "second"), [([0.5, 0.9, 0.7], [0.95, 0.6, 0.8]), ([0.1], [0.9])])
+def test_a_failed_test_says_unclear(first, second):
     text = said({(10,): {"accuracy": first}, (200,): {"accuracy": second}})
-    assert "latency" not in text
-    assert "seed" in text
+    assert "unclear" in text
+    assert ("one seed" in text) == (len(first) == 1)
 
 
-def test_the_extremes_of_equal_settings_rarely_differ():
-    pools = np.random.default_rng(1).normal(size=(300, 12, 3))
-    called = [differ(pool[pool.mean(1).argmin()], pool[pool.mean(1).argmax()], list(pool)) for pool in pools]
-    assert np.mean(called) < 0.05
+def test_the_widest_clear_effect_leads_and_an_idle_axis_has_no_row():
+    points = {
+        (paint, block_s, ms): {"step_s": [block_s + ms + seed / 10 for seed in range(3)]}
+        for paint in ("green", "blue")
+        for block_s in (2, 4)
+        for ms in (1, 30)
+    }
+    answer = answers(sweep_of(["variants.paint", "chain.block_time_s", *LATENCY], points))[1]
+    assert "33.1 s at 30 ms against 4.1 s at 1 ms" in answer.sentence
+    assert [row[0][1] for row in answer.table] == ["latency", "block time", "time of a step, s"]
+    assert "paint" in answer.remarks[0]
 
 
-def test_overlapping_seeds_do_not_differ_however_many_they_are():
-    values = np.linspace(0.0, 1.0, 200)
-    assert differ(values, values + 0.5, [values, values + 0.5]) is False
+def test_an_axis_is_idle_only_if_it_is_for_every_protocol():
+    points = {("P", 10): HIGH, ("P", 200): HIGH, ("Q", 10): HIGH, ("Q", 200): LOW}
+    answer = answers(sweep_of(["protocol.name", *LATENCY], points))[1]
+    assert "for Q, 51 %" in answer.sentence
+    assert [text for _, text, _ in answer.table[1]] == ["latency", "under 1 point", "−40"]
+    assert not any("latency" in remark for remark in answer.remarks)
 
 
 def test_overhead_is_the_ratio_to_the_twin_and_counts_all_bytes():
     mine = {"step_s": [6.0, 12.0], "gradient_bytes": [900.0] * 2, "assurance_bytes": [50.0] * 2}
     theirs = {"step_s": [2.0, 4.0], "gradient_bytes": [100.0] * 2, "assurance_bytes": [0.0] * 2}
-    text = said({(10,): mine}, {(10,): theirs})
-    assert "takes 3 times" in text
-    assert "9.5 times" in text
-    assert "times" not in said({(10,): mine})
-    assert "times" not in said({(10,): mine}, {(10,): theirs | {"outcome": ["aborted"] * 2}})
+    overhead = answers(sweep_of(LATENCY, {(10,): mine}, {(10,): theirs}))[-1]
+    assert "3 × twin" in overhead.sentence
+    assert [row[1][1] for row in overhead.table[1:]] == ["3", "9.5"]
+    assert "× twin" not in said({(10,): mine})
+    assert "× twin" not in said({(10,): mine}, {(10,): theirs | {"outcome": ["aborted"] * 2}})
 
 
-def test_a_gap_to_the_twin_has_its_sign_and_place():
-    low, high = {"accuracy": [0.2, 0.21, 0.22]}, {"accuracy": [0.8, 0.81, 0.82]}
-    text = said({(10,): high, (200,): low}, {(10,): high, (200,): high})
-    assert "below the twin's in 1 of 2 compared settings, by 60 points (latency 200 ms)" in text
-    assert "above" not in text
+def test_a_named_twin_is_compared_and_not_pooled():
+    text = said({(10,): HIGH, (200,): LOW}, {(10,): HIGH, (200,): HIGH})
+    assert "for main, 51 %" in text
+    assert "71 % (main) against 91 % (plain)" in text
+
+
+def test_skipped_updates_stand_beside_the_time_of_a_step():
+    steady = {"step_s": [5.0], "skipped_steps": [0], "update_s": [5.0]}
+    skipping = {"step_s": [5.0], "skipped_steps": [3], "update_s": [20.0]}
+    assert "skipped" not in said({(10,): steady, (200,): steady})
+    text = said({(10,): steady, (200,): skipping})
+    assert "1 of 2 runs skipped" in text
+    assert "20 s" in text
 
 
 def test_runs_that_did_not_complete_are_named_and_count_nowhere():
-    text = said(
-        {(10,): {"accuracy": [0.9, 0.1], "outcome": ["completed", "aborted"]}, (200,): {"accuracy": [0.9]}}
-    )
-    assert "1 of 3 runs did not complete (latency 10 ms)" in text
-    assert "90 % in every setting" in text
-    assert len(findings(sweep_of(LATENCY, {(10,): {"accuracy": [0.1], "outcome": ["failed"]}}))) == 1
-
-
-def test_removals_count_ejected_honest_peers_and_no_twin():
-    clean = {"byzantine": [2, 2], "byzantine_removed": [2, 2], "honest_banned": [0, 0], "honest_unseated": [0, 0]}
-    slow = clean | {"byzantine_removed": [2, 1], "honest_unseated": [3, 0]}
-    text = said({(10,): clean, (200,): slow}, {(10,): clean})
-    assert "7 of 8 Byzantine" in text
-    assert "3 honest peers were banned or ejected (latency 200 ms)" in text
-
-
-def test_the_page_opens_with_findings_in_which_names_are_text():
-    tables = sweep_of(["k"], {("<b>",): {"accuracy": [0.1, 0.11]}, ("c",): {"accuracy": [0.9, 0.91]}})
-    page = render_sweep(tables, [])
-    assert "<b>" not in page
-    assert page.index("least with k &lt;b&gt;") < page.index("<table")
+    points = {(10,): {"accuracy": [0.9, 0.1], "outcome": ["completed", "aborted"]}, (200,): {"accuracy": [0.9]}}
+    completion, quality, _ = answers(sweep_of(LATENCY, points))
+    assert completion.sheet.rows == [("aborted", "1 of 3", "latency 10 ms", "diverged")]
+    assert "is 90 %" in quality.sentence
+    assert len(answers(sweep_of(LATENCY, {(10,): {"accuracy": [0.1], "outcome": ["failed"]}}))) == 1
 
 
 def test_failures_are_told_by_what_their_settings_share():
     points = {
-        (ms, n): {"outcome": ["aborted" if ms > 10 else "completed"]} for ms in (10, 200) for n in (4, 5, 6)
+        (ms, n): {"outcome": ["aborted" if ms > 10 or n == 6 else "completed"]}
+        for ms in (10, 200)
+        for n in (4, 5, 6)
     }
-    assert "(in 3 settings, all with latency 200 ms)" in findings(sweep_of([*LATENCY, "peers.count"], points))[0]
+    [row] = answers(sweep_of([*LATENCY, "peers.count"], points))[0].sheet.rows
+    assert row[1:3] == ("4 of 6", "latency 200 ms; peers 6")
 
 
-def test_defences_are_compared_where_each_does_worst():
-    points = {
-        ("mean", "alie"): {"accuracy": [0.95, 0.96, 0.97]},
-        ("mean", "ipm"): {"accuracy": [0.10, 0.11, 0.12]},
-        ("median", "alie"): {"accuracy": [0.70, 0.71, 0.72]},
-        ("median", "ipm"): {"accuracy": [0.80, 0.81, 0.82]},
-    }
-    [worst] = [
-        one for one in findings(sweep_of(["protocol.rule", "adversaries.0.name"], points)) if "worst" in one
-    ]
-    assert "between 11 and 71 %" in worst
-    assert worst.index("mean") < worst.index("median")
-    assert "worst" not in " ".join(findings(sweep_of(["protocol.rule", "topology.name"], points)))
+def test_removals_are_counted_by_protocol_and_include_honest_peers_of_aborted_runs():
+    kept = {"byzantine": [2, 2], "byzantine_removed": [0, 0], "honest_banned": [0, 0], "honest_unseated": [0, 0]}
+    harsh = kept | {"byzantine_removed": [2, 1], "honest_unseated": [0, 3], "outcome": ["completed", "aborted"]}
+    completion = answers(sweep_of(["protocol.name"], {("P",): harsh, ("Q",): kept}))[0]
+    assert "P 2 of 2; Q 0 of 4" in completion.remarks[0]
+    assert completion.sheet.rows[-1][:3] == ("P", "removed honest peers", "1 of 2")
 
 
-def test_a_benchmark_of_defences_opens_with_the_worst_case_of_each_column():
-    best = {(10, "mean"): 0.1, (10, "median"): 0.9, (0.1, "mean"): 0.1, (0.1, "median"): 0.5}
-    points = {
-        (alpha, rule, attack): {"accuracy": [0.95, 0.96] if attack == "alie" else [low, low], "step_s": [1, 1]}
-        for (alpha, rule), low in best.items()
-        for attack in ("alie", "ipm")
-    }
-    tables = sweep_of(["alpha", "protocol.rule", "adversaries.0.name"], points)
-    first, second, *_ = findings(tables)
-    assert "alpha 10" in first
-    assert "between 10 and 90 %" in first
-    assert "alpha 0.1" in second
-    assert "between 10 and 50 %" in second
-    assert set(findings_picture(tables).data["measure"]) == {"accuracy"}  # a constant cost gets no map
+def test_page_and_terminal_have_the_findings_in_which_names_are_text():
+    points = {("<b>x",): LOW | {"step_s": [9, 9, 9]}, ("c",): HIGH | {"step_s": [1, 1, 1]}}
+    tables, screen = sweep_of(["k"], points), io.StringIO()
+    page = render_sweep(tables, [])
+    assert "<b>x" not in page
+    assert "<script" not in page
+    print_sweep(Console(file=screen, width=80), tables, Path("s"))
+    study = Study(tables)
+    for text in (html.unescape(page), screen.getvalue(), repr(study)):
+        assert all(sentence in " ".join(text.split()) for sentence in study.findings)
+
+
+def test_a_clear_gap_between_protocols_leads_if_no_condition_has_one():
+    noisy = {"accuracy": [0.9, 0.85, 0.92]}
+    points = {("P", 10): HIGH, ("P", 200): noisy, ("Q", 10): LOW, ("Q", 200): LOW}
+    assert "51 % (Q) against 90 % (P)" in answers(sweep_of(["protocol.name", *LATENCY], points))[1].sentence

@@ -9,10 +9,9 @@ from statistics import mean
 import pytest
 from rich.console import Console
 
-from simdfl.results.report.sweep_pictures import findings_picture
 from simdfl.results.report.write import render_sweep
 from simdfl.results.sweeps.sweep_setup import SETUP, setup_of
-from simdfl.results.text.sweep_findings import findings
+from simdfl.results.text.sweep_findings import answers
 from simdfl.results.text.sweep_screen import print_sweep
 from simdfl.results.text.worst_cases import worst_sheets
 from simdfl.scenario.sweeps.points import load_plan
@@ -81,15 +80,15 @@ def test_the_summary_of_many_points_has_a_row_for_every_defence():
     assert {" ".join(row) for row in worst_sheets(tables)[0].rows} <= lines
 
 
-def test_the_findings_compare_backdoors_where_each_defence_does_worst():
+def test_backdoors_are_compared_within_each_defence():
     points = drawn_points(["mean", "krum"], ATTACKS)
     for point, success in zip(product(["mean", "krum"], ATTACKS[2:]), (0.9, 0.1, 0.2, 0.4)):
         points[point]["attack_success"] = [success] * 3
-    assert any("between 40 and 90 %" in sentence for sentence in findings(sweep_of(KEYS, points)))
+    [answer] = [one for one in answers(sweep_of(KEYS, points)) if one.column == "attack_success"]
+    assert [text for _, text, _ in answer.table[-1][1:]] == ["10 to 90", "20 to 40"]
+    assert answer.design.conditions[0].levels == ATTACKS[2:]
 
 
-@pytest.mark.extended
-def test_the_report_has_the_table_and_a_map_of_the_backdoors():
+def test_the_report_has_the_table():
     tables = sweep_of(KEYS, drawn_points(["mean", "krum"], ATTACKS))
-    assert set(findings_picture(tables).data["measure"]) == {"accuracy", "attack_success"}
     assert worst_sheets(tables)[0].title in render_sweep(tables, [])

@@ -26,6 +26,7 @@ with held(signal.SIGINT):
 if TYPE_CHECKING:
     from rich.console import Console
 
+    from simdfl.execution.cluster import Scheduler
     from simdfl.results.audit import Audit
     from simdfl.results.run import Run
     from simdfl.results.study import Study
@@ -128,7 +129,7 @@ def vary(
     changes: Mapping[str, Any] | None = None,
     folder: str | Path | None = None,
     workers: int | None = None,
-    scheduler: str | None = None,
+    scheduler: Scheduler | None = None,
     cores: int | None = None,
     **more: Any,
 ) -> Study:
@@ -148,8 +149,8 @@ def vary(
         Where finished runs and the tables are kept; the same call goes on from there. Without it, nothing is.
     workers : int, optional
         How many processes; one for each core unless given.
-    scheduler : str, optional
-        The address of a Dask scheduler whose workers are to be used.
+    scheduler : str, distributed.Client or cluster, optional
+        The Dask cluster whose workers are to be used, or its scheduler's address. It stays open.
     cores : int, optional
         How many cores the workers share; all available ones unless given.
     **more

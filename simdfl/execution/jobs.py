@@ -5,6 +5,7 @@ A batch that is interrupted or killed goes on where it was: what is kept is not 
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import FIRST_COMPLETED, BrokenExecutor, CancelledError, Executor, Future, wait
 from contextlib import contextmanager
@@ -25,6 +26,8 @@ from simdfl.support.temporary_copies import COPIES
 if TYPE_CHECKING:
     from rich.console import Console
 
+    from simdfl.execution.cluster import Scheduler
+
 AHEAD = 2
 """Jobs submitted for each worker: one runs, one waits."""
 LOOK_EVERY_S = 2.0
@@ -44,7 +47,7 @@ def run_jobs(
     kept: ResultCache | None = None,
     console: Console | None = None,
     workers: int | None = None,
-    scheduler: str | None = None,
+    scheduler: Scheduler | None = None,
     lost: Work | None = None,
     on_cpu: bool = False,
     found: Mapping[str, Result] | None = None,
@@ -65,8 +68,8 @@ def run_jobs(
         Shows the progress.
     workers : int, optional
         Processes; one for each GPU, or else for each core, unless given. A TPU allows only one.
-    scheduler : str, optional
-        Address of a Dask scheduler, whose workers are used instead.
+    scheduler : str, distributed.Client or cluster, optional
+        A Dask cluster or its address, whose workers are used instead.
     lost : callable, optional
         Gives the result of a job whose process was ended by the system twice; it is not kept, so that the next
         start tries it again. Without it that is an error.
@@ -92,7 +95,7 @@ def run_jobs(
 
             say = partial(_say, console)
             if scheduler is not None:
-                ended = _run_on_cluster(work, missing, report, scheduler, say)
+                ended = _run_on_cluster(work, missing, report, scheduler, partial(_warn, console))
             elif on_cpu:
                 ended = _run_in_workers(work, missing, report, workers or usable_cores(), _use_cpu)
             elif is_owned_here():
@@ -113,6 +116,13 @@ def run_jobs(
 def _say(console: Console | None, sentence: str) -> None:
     if console is not None and sentence:
         console.print(sentence, soft_wrap=True, highlight=False, markup=False)
+
+
+def _warn(console: Console | None, sentence: str) -> None:
+    """Say something that a script without a console must see too."""
+    if console is None and sentence:
+        print(f"simdfl: note: {sentence}", file=sys.stderr)
+    _say(console, sentence)
 
 
 def _count(workers: int | None, say: Callable[[str], None]) -> int:
@@ -137,17 +147,26 @@ def _run_here(work: Work, jobs: Mapping[str, Any], report: Report) -> list[str]:
 
 
 def _run_on_cluster(
-    work: Work, jobs: Mapping[str, Any], report: Report, scheduler: str, say: Callable[[str], None]
+    work: Work, jobs: Mapping[str, Any], report: Report, scheduler: Scheduler, say: Callable[[str], None]
 ) -> list[str]:
     """Run all jobs on a Dask cluster, with the user's modules; return the keys of those that kill workers."""
     from simdfl.execution.cluster import GONE, join
     from simdfl.execution.shipping import gather, with_modules
 
     work = partial(with_modules, gather(jobs.values()), partial(_on_one_core, work))
-    with join(scheduler) as cluster:
+    with join(scheduler, say) as cluster:
+
+        def done(key: str, result: Result, sources: Sources) -> None:
+            cluster.note_progress()
+            report(key, result, sources)
+
+        def lost_among(some: Mapping[str, Any]) -> list[str]:
+            return _run_on(cluster.executor, cluster.threads, work, some, done, cluster.endings)
+
         say(cluster.warning())
         try:
-            return _run_on(cluster.executor, cluster.threads, work, jobs, report, cluster.endings)
+            # Dask blames a worker's death on every job that it held, so each suspect is tried again alone.
+            return [key for key in lost_among(jobs) if lost_among({key: jobs[key]})]
         except CancelledError:
             raise UserError(GONE) from None
         finally:

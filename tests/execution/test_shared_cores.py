@@ -77,8 +77,10 @@ def test_a_process_of_the_lab_or_of_a_live_run_has_one_core(monkeypatch):
 def test_a_job_on_a_cluster_has_one_core(monkeypatch):
     monkeypatch.setenv("SIMDFL_CORES", "64")
     with ThreadPoolExecutor(1) as pool:
-        joined = SimpleNamespace(executor=pool, threads=lambda: 1, endings=(), warning=str, tidy=str)
-        monkeypatch.setattr(cluster, "join", lambda address: nullcontext(joined))
+        joined = SimpleNamespace(
+            executor=pool, threads=lambda: 1, endings=(), warning=str, tidy=str, note_progress=str
+        )
+        monkeypatch.setattr(cluster, "join", lambda address, say: nullcontext(joined))
         done = jobs.run_jobs(lambda job: {"cores": own_cores()}, {"a": 1}, title="runs", scheduler="imitated")
     assert done == {"a": {"cores": 1}}
 

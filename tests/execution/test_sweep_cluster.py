@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import os
 import sys
 import threading
 import time
+from contextlib import contextmanager
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -12,7 +14,7 @@ import pytest
 
 import simdfl
 from simdfl.errors import UserError
-from simdfl.execution import cluster
+from simdfl.execution import cluster, jobs
 from simdfl.execution.shipping import Installed, gather
 from simdfl.plugins.own_code import import_named, loaded_sources
 
@@ -131,3 +133,92 @@ def test_the_end_of_a_sweep_removes_its_modules_once_no_job_uses_them():
         installed.release()
         assert file.exists()
     assert not file.exists()
+
+
+@contextmanager
+def local_cluster(folder, **options):
+    from distributed import LocalCluster
+
+    loopback = {"host": "127.0.0.1", "dashboard_address": None, "worker_dashboard_address": "127.0.0.1:0"}
+    usual = {"n_workers": 1, "threads_per_worker": 1, "memory_limit": 0, "silence_logs": 50}
+    with LocalCluster(local_directory=str(folder), **loopback, **usual | options) as made:
+        yield made
+
+
+def square(job):
+    """Return a number's square; a negative one ends its process once the next job has reached the worker."""
+    from distributed import get_worker
+
+    for _ in range(100 if job < 0 else 0):
+        time.sleep(0.02)
+        if len(get_worker().state.tasks) > 1:
+            break
+    return {"square": job * job} if job >= 0 else os._exit(9)
+
+
+def squares(scheduler, *numbers):
+    found = jobs.run_jobs(
+        square, {str(one): one for one in numbers}, title="t", scheduler=scheduler, lost=lambda job: {}
+    )
+    return [result.get("square") for result in found.values()]
+
+
+@pytest.mark.extended
+def test_a_client_or_a_cluster_serves_and_stays_open(tmp_path):
+    from distributed import Client, default_client
+
+    with local_cluster(tmp_path, processes=False, protocol="tcp") as made, Client(made) as client:
+        for scheduler in (client, made, made.scheduler_address):
+            assert squares(scheduler, 2, 3) == [4, 9]
+            assert default_client() is client
+            assert client.submit(abs, -1, pure=False).result() == 1
+
+
+def test_anything_else_is_no_scheduler():
+    with pytest.raises(UserError, match=r"^scheduler: .*Client"):
+        squares(8786, 2)
+
+
+@pytest.mark.slow
+def test_an_adaptive_cluster_is_waited_for_aloud(tmp_path, monkeypatch, capsys):
+    monkeypatch.setattr(cluster, "QUIET_S", 0.1)
+    monkeypatch.setattr(cluster, "WITHOUT_WORKERS_S", 0.1)
+    with local_cluster(tmp_path, n_workers=0) as made:
+        made.adapt(minimum=0, maximum=1)
+        assert squares(made.scheduler_address, 2, 3) == [4, 9]
+    assert capsys.readouterr().err.count(cluster.WAITING) == 1
+
+
+@pytest.mark.slow
+def test_a_job_that_kills_its_worker_fails_alone(tmp_path):
+    import dask
+
+    patient = {"distributed.scheduler.allowed-failures": 0, "distributed.deploy.lost-worker-timeout": "300s"}
+    with dask.config.set(patient), local_cluster(tmp_path) as made:
+        assert squares(made, -1, 2, 3) == [None, 4, 9]
+
+
+@pytest.mark.slow
+def test_paused_workers_are_named_and_end_the_sweep(tmp_path, monkeypatch, capsys):
+    from distributed import Client, Status
+
+    monkeypatch.setattr(cluster, "QUIET_S", 0.1)
+    monkeypatch.setattr(cluster, "WITHOUT_WORKERS_S", 0.5)
+    with local_cluster(tmp_path, processes=False, protocol="tcp") as made, Client(made) as client:
+        client.run(lambda dask_worker: setattr(dask_worker, "status", Status.paused))
+        with pytest.raises(UserError, match="paused for lack of memory"):
+            squares(client, 2)
+    assert capsys.readouterr().err.count(cluster.PAUSED) == 1
+
+
+def test_a_busy_cluster_with_a_paused_worker_goes_on(monkeypatch):
+    monkeypatch.setattr(cluster, "WITHOUT_WORKERS_S", -1.0)
+    workers = {
+        "paused": {"status": "paused", "nthreads": 4, "metrics": {}},
+        "busy": {"status": "running", "nthreads": 2, "metrics": {"task_counts": {"executing": 1}}},
+    }
+    client = SimpleNamespace(status="running", cluster=None, scheduler_info=lambda **_: {"workers": workers})
+    client.get_executor = client.nthreads = lambda **_: None
+    said = []
+    assert cluster.Cluster(client, said.append).threads() == 2
+    assert said == [cluster.PAUSED]

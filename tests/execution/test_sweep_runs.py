@@ -13,6 +13,7 @@ import psutil
 import pytest
 
 import simdfl
+from simdfl.execution.cluster import WAITING
 from simdfl.execution.sweep import Done, finished_runs
 from simdfl.scenario.sweeps.points import load_plan
 from tests.execution.sweeping import (
@@ -176,12 +177,13 @@ def test_an_existing_scheduler_gives_the_same_bytes(whole: Path, tmp_path: Path)
         str(port),
         "--no-dashboard",
         "--dashboard-address",
-        ":0",
+        "127.0.0.1:0",
     )
     work = ("worker", address.format(port=port), "--nthreads", "1", "--nworkers", "2", "--no-dashboard")
+    work += ("--host", "127.0.0.1", "--dashboard-address", "127.0.0.1:0")
     with started(*dask, *serve, cwd=tmp_path), started(*dask, *work, cwd=tmp_path):
         done = run_sweep("s.yaml", "--out", "out", "--scheduler", address.format(port=port), cwd=tmp_path)
-    assert (done.returncode, done.stderr) == (0, "")
+    assert (done.returncode, done.stderr.replace(f"{WAITING}\n", "")) == (0, "")
     assert tables(tmp_path / "out") == tables(whole)
 
 

@@ -1,9 +1,9 @@
 # yaml-language-server: $schema=../sweep.schema.json
 name: plan_a_job
 description: >-
-  Four designs for one job: 32 peers train a billion parameters over links of 100 Mbit/s, in 40 rounds of half an
-  hour. It gives the calm and the worst round, the chance that an invalid update escapes, and the fees. Set your
-  own sizes in the base.
+  Four designs for one job: 32 peers train a billion parameters over links of 100 Mbit/s, in 40 rounds that
+  compute for four minutes. It gives the calm and the worst round, the whole job's time, the chance that an invalid
+  update escapes, and the fees. Set your own sizes in the base.
 seeds: 1
 
 base:
@@ -11,7 +11,8 @@ base:
   protocol: {steps: 40, exchange: partitioned, rollback_steps: auto}
   # The job tolerates nine Byzantine peers.
   contracts: {assumed_byzantine: 9, absence: pause}
-  peers: {count: 32, device: gpu_h100, speed_spread: 0.05}
+  # Each H100 sustains 40 % of its peak: 396 TFLOP/s in bfloat16.
+  peers: {count: 32, device: gpu_h100_filled, speed_spread: 0.05}
   network: {uplink_mbps: 100, downlink_mbps: 100}
   learning:
     # A small stand-in learns; sizes and durations are those of the large model.
@@ -24,7 +25,7 @@ base:
     nominal_parameters: 1_000_000_000
     # One local step: 6 operations a parameter and token, for 150,000 tokens.
     nominal_flops: 9.0e+14
-  beacon: {group: ideal}
+  beacon: {group: ideal, paired: true}
 
 variants:
   design:

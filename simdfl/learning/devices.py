@@ -14,9 +14,9 @@ multiplication peak of one x86-64 core with AVX2; small dense models sustain abo
 on 4, 32 and 4 small cores gives the CPU rows. GPU rows take 5 % of the data-sheet dense float32/TF32 peak
 (RTX 4090: 83 TFLOP/s; H100 SXM: 495 TFLOP/s in TF32), as small batches leave them mostly idle. In bfloat16 their
 data sheets give twice that (165 and 989 TFLOP/s); the CPUs are taken as ones without instructions for it, which
-gain nothing. ``node_8xh100`` is a machine with eight of them and a model that fills them: 40 % of the peak, as
-large language models reach (Llama 3: 38 to 43 % in bfloat16, arXiv:2407.21783, table 4). A DGX H100 has 112
-cores, 14 for each GPU; the RTX 4090 stands in a desktop with eight.
+gain nothing. ``gpu_h100_filled`` is an H100 with a model that fills it: 40 % of the peak, as large language
+models reach (Llama 3: 38 to 43 % in bfloat16, arXiv:2407.21783, table 4). ``node_8xh100`` is a machine with eight
+of these. A DGX H100 has 112 cores, 14 for each GPU; the RTX 4090 stands in a desktop with eight.
 """
 
 from __future__ import annotations
@@ -92,6 +92,7 @@ DEVICES: dict[str, DeviceProfile] = {
         _scaled("server_cpu", 400e9, 32, 1.0),
         _scaled("gpu_rtx4090", 4e12, 8, 1.2, 2.0),
         _scaled("gpu_h100", 25e12, 14, 1.2, 2.0),
+        _scaled("gpu_h100_filled", 0.4 * 495e12, 14, 1.2, 2.0),
         _scaled("node_8xh100", 8 * 0.4 * 495e12, 112, 1.2, 2.0),
     )
 }

@@ -37,6 +37,8 @@ def compute(trials: int, seed: int, cache: Path) -> pd.DataFrame:
                 "design": run.varied["variants.design"],
                 "twin_step_s": twin["figures"]["step_s"],
                 "step_s": figures["step_s"],
+                "twin_job_s": twin["steps"][-1]["finished_s"],
+                "job_s": ours["steps"][-1]["finished_s"],
                 "worst_step_s": figures["worst_step_s"],
                 "escape_probability": float(1 - found),
                 "stake_eth": stake_wei / ETHER,
@@ -60,7 +62,8 @@ def draw(table: pd.DataFrame) -> Figure:
 
 def tables(table: pd.DataFrame) -> dict[str, str]:
     """Return what stands between this figure's markers in ``docs/run/plan-a-job.md``."""
-    headings = ["design", "calm round", "worst round", "an invalid update escapes", "stake", "fees of the job"]
+    times = ["calm round", "calm job", "worst round"]
+    headings = ["design", *times, "an invalid update escapes", "stake", "fees of the job"]
     return {"designs": markdown(headings, [_cells(design) for design in table.to_dict("records")])}
 
 
@@ -69,6 +72,7 @@ def _cells(design: dict[Any, Any]) -> list[str]:
     return [
         design["design"],
         f"{design['step_s'] / 60:.0f} min ({ratio:.2f} × the twin's)",
+        f"{design['job_s'] / HOUR_S:.1f} h",
         f"{design['worst_step_s'] / HOUR_S:.0f} h",
         f"{100 * design['escape_probability']:.2g} %",
         f"{design['stake_eth']:.3g} ETH" if design["stake_eth"] else "any",

@@ -78,6 +78,7 @@ def plan_run(point: Point) -> Scenario:
     """Return the scenario of a run."""
     changes = {
         "adversaries": "[]",
+        "beacon.paired": "true",
         "peers.count": 8,
         "protocol.validators": 1,
         "protocol.steps": ROUNDS[point.method],

@@ -152,6 +152,15 @@ def _behaviours(scenario: Any) -> list[str]:
     return [*(group.name for group in groups), *(turn.becomes for turn in scenario.turns)]
 
 
+def _has_drifted(result: Mapping[str, Any]) -> bool:
+    """Return whether peers with models of their own were ever over two steps apart."""
+    steps = result.get("steps", [])
+    is_gossip = any(row.get("accuracy_worst") is not None for row in steps)
+    return is_gossip and any(
+        later["first_finished_s"] < row["finished_s"] for row, later in zip(steps, steps[2:])
+    )
+
+
 CORRECTIONS: tuple[Correction, ...] = (
     Correction(
         "0.3.0",
@@ -375,6 +384,11 @@ CORRECTIONS: tuple[Correction, ...] = (
         AS_YIELDED,
         "data sets, samplers and folders are read as their library yields them, each part with draws of its own",
         lambda scenario: "file" in scenario.learning.dataset.params or ":" in scenario.learning.dataset.name,
+    ),
+    Correction(
+        "0.9.0.dev2",
+        "curves over time and the time to a target use the models of one moment where gossip's peers drift apart",
+        shows_in=_has_drifted,
     ),
 )
 """Every change of results since :data:`FIRST`, oldest first. In doubt, `affects` says yes."""

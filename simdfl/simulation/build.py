@@ -185,6 +185,8 @@ def _assemble(scenario: Scenario, progress: Progress | None, store: Nothing, not
     observer.goal = attack_goal(behaviours, training.engine.dataset)
     peers: Any = world.peers
     observer.peer_states = lambda host: (world.others[0] if host == observer.server else peers[host]).state
+    if isinstance(observer, GossipObserver):
+        observer.is_alive = lambda peer: peers[peer].is_alive
     delay_s = 0.0 if world.traits.has_stakes else longest_delay_s(world)
     for peer in world.peers:
         peer.watch_gradient, peer.tally = observer.gradients.note, observer.tally

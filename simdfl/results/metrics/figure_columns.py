@@ -447,7 +447,7 @@ OF_RATIOS = (
     Column("target_accuracy", "test accuracy to reach instead, from output.target_accuracy"),
     Column(
         "target_reached",
-        "1 if the run reaches the target and keeps it, else 0; empty without a twin or a target",
+        "1 if the run reaches the target and keeps it, else 0; empty without a target",
         label="target reached",
         unit="% of seeds",
         bounds=SHARE,
@@ -459,7 +459,8 @@ OF_RATIOS = (
         label="time to target",
         unit="s",
     ),
-    Column("twin_target_s", "the same of the twin, s", label="twin's time to target", unit="s"),
+    Column("target_steps", "steps until then, interpolated; empty if unreached", label="steps to target"),
+    Column("twin_target_s", "the twin's target_s, s", label="twin's time to target", unit="s"),
     Column(
         "time_to_target_ratio",
         "target_s over twin_target_s, which is also the ratio of rent",

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import numpy as np
 
 from simdfl.results.metrics.columns import RATIO_COLUMNS
+from simdfl.results.metrics.snapshots import rows_over_time
 from simdfl.units import ETHER
 
 if TYPE_CHECKING:
@@ -21,7 +22,7 @@ if TYPE_CHECKING:
 
 Row = dict[str, Any]
 TO_TARGET = ("time_to_target_ratio", "work_to_target_ratio", "bytes_to_target_ratio")
-IF_REACHED = ("target_s", "twin_target_s", *TO_TARGET)
+IF_REACHED = ("target_s", "target_steps", "twin_target_s", *TO_TARGET)
 """Columns that are empty where a target is unreached; they have a mean only if all seeds have a value."""
 OVERHEAD = ("step", "compute", "traffic", "chain", "waiting")
 ESTIMATED = (
@@ -82,7 +83,7 @@ def reached(steps: Sequence[Row], target: Target) -> Reached | None:
     >>> reached(steps, Target("loss", 1.5)), reached(steps, Target("loss", 0.5))
     (Reached(steps=2.5, time_s=25.0), None)
     """
-    rows = [row for row in steps if row[target.column] is not None]
+    rows = [row for row in rows_over_time(steps) if row[target.column] is not None]
     first = len(rows)
     while first and target.shortfall(rows[first - 1]) <= 0.0:
         first -= 1
@@ -93,6 +94,17 @@ def reached(steps: Sequence[Row], target: Target) -> Reached | None:
     back = -met / (missed - met) if first else 0.0
     step, time_s = (after[key] - back * (after[key] - before[key]) for key in ("step", "finished_s"))
     return Reached(step + 1.0, time_s)
+
+
+def reaching(steps: Sequence[Row], target: Target) -> Row:
+    """Return the columns that tell a target, and whether and when a completed run has reached it."""
+    end = reached(steps, target)
+    return {
+        f"target_{target.column}": target.value,
+        "target_reached": float(end is not None),
+        "target_s": end and end.time_s,
+        "target_steps": end and end.steps,
+    }
 
 
 def spent(steps: Sequence[Row], column: str, after: float) -> float | None:
@@ -142,8 +154,7 @@ def ratios(run: Mapping[str, Any], twin: Mapping[str, Any], target: Target | Non
     if (target := target or usual_target(twin["steps"])) is None:
         return row
     ours, theirs = reached(run["steps"], target), reached(twin["steps"], target)
-    row |= {f"target_{target.column}": target.value, "target_reached": float(ours is not None)}
-    row |= {"target_s": ours and ours.time_s, "twin_target_s": theirs and theirs.time_s}
+    row |= reaching(run["steps"], target) | {"twin_target_s": theirs and theirs.time_s}
     if ours and theirs:
         costs = [
             (spent(run["steps"], column, ours.steps), spent(twin["steps"], column, theirs.steps))

@@ -95,6 +95,16 @@ OF_TABLE: dict[str, tuple[Column, ...]] = {
             dtype="float64",
             may_be_empty=True,
         ),
+        Column(
+            "snapshot_s",
+            "in gossip whose peers were ever over two steps apart, simulated time at which the evaluated ones "
+            "had on average finished this step, s; empty elsewhere, and where not evaluated",
+            may_be_empty=True,
+        ),
+        *(
+            Column(f"snapshot_{name}", f"{name} of their models at snapshot_s", may_be_empty=True)
+            for name in ("accuracy", "loss", "accuracy_worst", "attack_success")
+        ),
         Column("removed", "peers banned or ejected so far"),
         Column(
             "state",

@@ -8,6 +8,7 @@ import numpy as np
 from matplotlib.axes import Axes
 from matplotlib.ticker import MaxNLocator
 
+from simdfl.results.metrics.snapshots import frame_over_time
 from simdfl.results.report.drawing import (
     BLUE,
     PALETTE,
@@ -50,7 +51,7 @@ def draw_steps(axes: Axes, tables: RunTables, column: str, over_time: bool = Fal
     for run in tables.runs:
         steps, look = tables.of(run, "steps"), run_look(tables, run)
         look["drawstyle"] = "steps-post" if is_stairs else "default"
-        rows = steps.dropna(subset=[column])
+        rows = (frame_over_time(steps, column) if over_time else steps).dropna(subset=[column])
         if len(rows):
             look["markevery"] = max(1, len(rows) // 12)
             axes.plot(rows["finished_s" if over_time else "step"], factor * rows[column], label=run, **look)

@@ -12,6 +12,7 @@ from matplotlib.ticker import MaxNLocator
 
 from simdfl.results.metrics.measures import IN_REGRESSION, MORE_IS_BETTER, SHARES, measure_of
 from simdfl.results.metrics.overhead import TO_TARGET
+from simdfl.results.metrics.snapshots import frame_over_time
 from simdfl.results.report.drawing import (
     MUTED,
     TIME_AXIS,
@@ -140,7 +141,9 @@ def scale_numbers(axes: Axes, values: Collection[float], most_ticks: int = MOST_
     return list(ordered[kept])
 
 
-def curves_of(tables: SweepTables, column: str, style: Presentation = USUAL) -> pd.DataFrame:
+def curves_of(
+    tables: SweepTables, column: str, style: Presentation = USUAL, over_time: bool = False
+) -> pd.DataFrame:
     """Return a row per group of completed seeds and step: a column of ``steps``, and when the step ended.
 
     ``attack_step`` and ``attack_s`` tell when the group's attack starts; they are NaN without one.
@@ -152,7 +155,7 @@ def curves_of(tables: SweepTables, column: str, style: Presentation = USUAL) -> 
         return pd.DataFrame(columns=names)
     runs["group"] = group_names(runs, [*tables.keys, "run"])
     same = ["point", "seed", "run"]
-    steps = tables.steps.reindex(
+    steps = (frame_over_time(tables.steps, stored_as) if over_time else tables.steps).reindex(
         columns=list(dict.fromkeys([*same, "step", "finished_s", "rolled_back_to", stored_as]))
     )
     steps[column] = steps[stored_as]

@@ -64,7 +64,7 @@ class Grid:
         if self.over not in CURVES:
             return points_of(self.runs, self.column, self.over, list(self.facets.hue), titles, self.style)
         tables = replace(self.tables, runs=self.tables.runs.loc[self.runs.index])
-        curves = curves_of(tables, self.column, self.style)
+        curves = curves_of(tables, self.column, self.style, self.over == "time")
         groups = group_names(self.runs, [*self.tables.keys, "run"])
         lines = group_names(self.runs, self.facets.hue)
         return curves.assign(

@@ -74,7 +74,7 @@ def _curves(tables: SweepTables, name: str, over: str, over_time: bool) -> Pictu
         tables, over = replace(tables, runs=tables.runs[tables.runs[CONDITION] == BASE]), f"{over}, at the base"
     shown = as_shown(drawable(tables), LEARNED)
     title = f"{measure_of(shown[0]).name.capitalize()} and loss {over}"
-    found = {column: curves for column in shown if len(curves := curves_of(tables, column))}
+    found = {column: curves for column in shown if len(curves := curves_of(tables, column, over_time=over_time))}
     if not found:
         return None
     figure, drawn = _draw_curves(tables, found, shown[-1], over_time)

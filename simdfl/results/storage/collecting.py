@@ -21,6 +21,7 @@ from simdfl.plugins.protocols import traits_of
 from simdfl.plugins.registry import is_own, load_named
 from simdfl.releases.revisions import RULES, revision_of
 from simdfl.results.metrics.columns import TABLES
+from simdfl.results.metrics.overhead import given_target, reaching
 from simdfl.results.metrics.run_metrics import run_figures
 from simdfl.results.metrics.run_overhead import measured
 from simdfl.results.metrics.table_columns import OF_EVERY_TABLE, OF_TABLE
@@ -114,6 +115,13 @@ def _table(name: str, loaded: Loaded, results: dict[str, RunResult]) -> pa.Table
     return pa.table(columns, metadata={ATTRIBUTES: json.dumps(about)})
 
 
+def _figures(result: RunResult, scenario: Scenario) -> dict[str, Any]:
+    figures = result.summary | run_figures(result)
+    if (target := given_target(scenario.output)) and result.completed:
+        figures |= reaching(result.steps, target)
+    return {key: _plain(value) for key, value in figures.items()}
+
+
 def _provenance(loaded: Loaded, results: dict[str, RunResult], wall_s: float) -> dict[str, Any]:
     """Return what ties results to code, scenario and machine, and every run's figures."""
     scenarios = dict(zip(results, [loaded.scenario, *loaded.baselines.values()]))
@@ -134,7 +142,7 @@ def _provenance(loaded: Loaded, results: dict[str, RunResult], wall_s: float) ->
                 "trace_events": result.trace_events,
                 "setting": setting_of(scenarios[name]),
                 "in_effect": result.settings,
-                "figures": {key: _plain(value) for key, value in (result.summary | run_figures(result)).items()},
+                "figures": _figures(result, scenarios[name]),
             }
             for name, result in results.items()
         },

@@ -34,6 +34,7 @@ def finding(tables: RunTables, names: Mapping[str, str] | None = None) -> str:
     said = [
         idle_sentence(tables),
         quality(tables, names),
+        _target_sentence(tables),
         clean_sentence(tables),
         removed_sentence(tables),
         absent_sentence(tables),
@@ -45,6 +46,18 @@ def quality(tables: RunTables, names: Mapping[str, str] | None = None) -> str:
     """Return the main run's score and any attack's success, beside those of its baselines."""
     names = names or {run: run_label(tables, run) for run in tables.runs}
     return " ".join(filter(None, [_learned(tables, names), _attack_success(tables, names)]))
+
+
+def _target_sentence(tables: RunTables) -> str:
+    """Return when the scenario's target was reached, unless the comparison with a twin tells that."""
+    figures = tables.figures(tables.main)
+    if "target_reached" not in figures or tables.overhead.get("target_reached") is not None:
+        return ""
+    target = target_text(figures, figures)
+    if not figures["target_reached"]:
+        return f"The target, {target}, is unreached."
+    steps, time = number(figures["target_steps"]), format_duration(figures["target_s"])
+    return f"Reaching {target} takes {steps} steps and {time}."
 
 
 def _learned(tables: RunTables, names: Mapping[str, str]) -> str:

@@ -56,7 +56,7 @@ RESULTS = (
 COSTS = ("step_s", "gradient_bytes", "control_bytes", "beacon_bytes", "chain_bytes", "gas", "gradients_per_step")
 UNREACHED = "unreached"
 DETAILS = {
-    "target": ("Overhead until the target", ("target_reached", "target_s", *TO_TARGET, "fees_eth")),
+    "target": ("Until the target", ("target_reached", "target_s", "target_steps", *TO_TARGET, "fees_eth")),
     "robustness": (
         "Robustness in numbers",
         (

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass, field
 
 import numpy as np
@@ -10,6 +11,7 @@ from simdfl.learning.engine.gradients import Evaluation
 from simdfl.protocols.events import StepFinished
 from simdfl.protocols.training import ModelState
 from simdfl.simulation.recording.observer import EVALUATED, FinalModel, Observer
+from simdfl.simulation.recording.result import Row
 
 EVALUATED_PEERS = 16
 TESTED_PEERS = 128
@@ -64,7 +66,13 @@ class GossipObserver(Observer):
     Accuracy, loss and attack success are means over the evaluated peers: all honest ones, or 16 drawn once for
     the run. Each is evaluated when it has made the step, so that peers out of step are compared at equal steps.
     The final model is the mean over the honest peers that made the last step, all of them if nobody did.
+
+    Peers can be any number of steps apart. So the evaluated ones are also evaluated together, at the moment at
+    which they have on average made the step: these are the columns ``snapshot_*``.
     """
+
+    is_alive: Callable[[int], bool] | None = None
+    """Whether a peer has not crashed or ended."""
 
     def draw_sample(self, rng: np.random.Generator) -> None:
         """Draw whose models are evaluated."""
@@ -74,6 +82,10 @@ class GossipObserver(Observer):
         self._test_order: list[int] = rng.permutation(honest).tolist()
         self._snapshots: dict[int, _Snapshot] = {}
         self._done: set[int] = set()
+        self._made = dict.fromkeys(self.sample, 0)
+        self._moments: dict[int, Row] = {}
+        self._next_moment = 0
+        self._last_made_s = 0.0
 
     def _on_step(self, now_s: float, event: StepFinished) -> None:
         if event.peer not in self._honest or self.peer_states is None:
@@ -87,12 +99,40 @@ class GossipObserver(Observer):
         row["finished_s"] = now_s
         self._read_meter(event.step)
         row["models"][event.state] += not is_first
-        if event.step % self._every == 0 or event.step == self._last:
+        if self._is_evaluated(event.step):
             row |= self._figures(event, state)
         if event.step == self._last:
             self._done.add(event.peer)
+        if event.peer in self.sample:
+            self._made[event.peer], self._last_made_s = event.step + 1, now_s
+            self._evaluate_together([peer for peer in sorted(self.sample) if self._takes_part(peer)])
         if is_first and self._progress is not None:
             self._progress(event.step, now_s, row["accuracy"], self.removed_count)
+
+    def _is_evaluated(self, step: int) -> bool:
+        return step % self._every == 0 or step == self._last
+
+    def _takes_part(self, peer: int) -> bool:
+        return peer in self._done or self.is_alive is None or self.is_alive(peer)
+
+    def _evaluate_together(self, peers: list[int]) -> None:
+        """Evaluate the present models of these peers, for each step that they have now made on average."""
+        assert self.peer_states is not None
+        made = sum(self._made[peer] for peer in peers) // max(1, len(peers))
+        for step in filter(self._is_evaluated, range(self._next_moment, made)):
+            figures = self._evaluate([self.peer_states(peer) for peer in peers]) | {"s": self._last_made_s}
+            self._moments[step] = {f"snapshot_{name}": value for name, value in figures.items()}
+        self._next_moment = max(self._next_moment, made)
+
+    def _evaluate(self, states: list[ModelState]) -> dict[str, float | None]:
+        successes = [value for state in states if (value := self.attack_success(state)) is not None]
+        return _summary([self._training.evaluate(state) for state in states], successes)
+
+    def step_rows(self) -> list[Row]:
+        """Return one row per finished step, with the snapshots if peers were ever over two steps apart."""
+        rows = super().step_rows()
+        is_apart = any(later["first_finished_s"] < row["finished_s"] for row, later in zip(rows, rows[2:]))
+        return [row | self._moments.get(row["step"], {}) for row in rows] if is_apart else rows
 
     def _figures(self, event: StepFinished, state: ModelState) -> dict[str, float | None]:
         """Take one more model of this step into account and return the step's figures so far."""
@@ -113,6 +153,7 @@ class GossipObserver(Observer):
 
     def stop_after(self, step: int) -> None:
         """Drop the evaluations of later steps that only some peers have made: they are of the fastest alone."""
+        self._next_moment = self._last + 1
         for unfinished in self._snapshots:
             if unfinished > step:
                 self.steps[unfinished] |= dict.fromkeys(EVALUATED)
@@ -120,6 +161,7 @@ class GossipObserver(Observer):
     def outcome(self) -> FinalModel:
         """Return the mean of the honest models, with the mean metrics of the evaluated ones."""
         assert self.peer_states is not None
+        self._evaluate_together(sorted(self._done & self.sample))  # the others will never catch up
         peers = sorted(self._done or self._honest)
         states = {peer: self.peer_states(peer) for peer in peers}
         spread = Spread(states[peers[0]].params)
@@ -128,8 +170,7 @@ class GossipObserver(Observer):
         chosen = [states[peer] for peer in peers if peer in self.sample] or list(states.values())[
             :EVALUATED_PEERS
         ]
-        successes = [value for state in chosen if (value := self.attack_success(state)) is not None]
-        figures = _summary([self._training.evaluate(state) for state in chosen], successes)
+        figures = self._evaluate(chosen)
         accuracy, loss = figures["accuracy"], figures["loss"]
         assert accuracy is not None
         assert loss is not None

@@ -28,6 +28,7 @@ from simdfl.trace import TraceRecorder
 Progress = Callable[[int, float, float | None, int], None]
 NO_CASE = {"accuser": -1, "suspect": -1, "disputed_step": -1}
 EVALUATED = ("accuracy", "loss", "accuracy_worst", "consensus_distance", "attack_success")
+SNAPSHOT = tuple(f"snapshot_{name}" for name in ("s", "accuracy", "loss", "accuracy_worst", "attack_success"))
 
 
 class RunStopped(SimdflError):
@@ -341,7 +342,7 @@ class Observer:
 
     def step_rows(self) -> list[Row]:
         """Return one row per finished step, in order; a step has ended at the latest when the next one has."""
-        rows = [self.step_row(step) for step in sorted(self.steps)]
+        rows: list[Row] = [self.step_row(step) | dict.fromkeys(SNAPSHOT) for step in sorted(self.steps)]
         for later, row in pairwise(reversed(rows)):
             if row["finished_s"] > later["finished_s"]:
                 row |= {key: later[key] for key in ("finished_s", *COSTS) if key in later}

@@ -37,7 +37,7 @@ def add_sweep(commands: Any) -> None:
     parser.add_argument("--scheduler", metavar="ADDRESS", help="use the Dask cluster there, e.g. tcp://host:8786")
     add_cores(parser)
     add_details(parser)
-    parser.add_argument("--dry-run", action="store_true", help="print the plan and stop")
+    parser.add_argument("--dry-run", action="store_true", help="check the values, print the plan and stop")
     parser.add_argument(
         "--twin",
         action=argparse.BooleanOptionalAction,
@@ -68,6 +68,7 @@ def sweep(arguments: argparse.Namespace) -> int:
 
         from simdfl.execution.forecast import plan_sentences
         from simdfl.execution.sweep import check_folder, finished_runs, kept_entries, reuse_sentences, run_sweep
+        from simdfl.execution.trial import assemble_sweep
         from simdfl.execution.workers import default_count
         from simdfl.scenario.sweeps.points import load_plan
     plan = load_plan(arguments.sweep).choosing_twin(arguments.twin)
@@ -78,6 +79,9 @@ def sweep(arguments: argparse.Namespace) -> int:
     entries = kept_entries(folder, plan)
     planned = plan_sentences(plan, finished_runs(folder, plan, entries), None if arguments.scheduler else workers)
     said = [*planned, *reuse_sentences(folder, plan, entries)]
+    if arguments.dry_run:
+        said += assemble_sweep(plan)
+        said += [f"Note: {plan.unpaired}"] if plan.unpaired else []
     for sentence in said:
         console.print(sentence, soft_wrap=True, highlight=False, markup=False)
     if arguments.dry_run:

@@ -16,14 +16,15 @@ from typing import TYPE_CHECKING, Any
 
 from simdfl import __version__
 from simdfl.errors import UserError, WrongPlace, on_one_line
-from simdfl.execution.cluster import worker_arithmetic
+from simdfl.execution.cluster import Scheduler, worker_arithmetic
 from simdfl.execution.jobs import run_jobs
 from simdfl.execution.result_cache import FAILED, Entry, ResultCache
 from simdfl.notices import CODES, pack_codes
 from simdfl.releases.revisions import COMMITS, FIRST, RULEBOOKS, RULES, revisions
+from simdfl.results.storage.tables import UNFINISHED
 from simdfl.scenario import Scenario
 from simdfl.scenario.private_data import has_private_data, reason_without_quotations, without_quotations
-from simdfl.scenario.sweeps.points import Plan
+from simdfl.scenario.sweeps.points import MAIN, Plan
 from simdfl.scenario.twin import TWIN
 from simdfl.support.folders import locked, write_whole
 
@@ -35,7 +36,7 @@ FORMAT = "simdfl.sweep.v2"
 FINISHED = "finished.sqlite"
 BY_CONTENT = "since 0.3.0, the content of the files that a scenario names is part of a run's identity"
 FILE_CHANGED = "a file that the scenario names has changed"
-KILLED = "its worker process was ended twice, most often for lack of memory"
+KILLED = "its worker process was ended repeatedly, most often for lack of memory"
 
 Done = dict[str, Any]
 """``outcome``, ``reason``, ``protocol``, ``figures``, ``steps``, ``wall_s`` and ``environment`` of a run."""
@@ -47,7 +48,7 @@ def run_sweep(
     folder: Path | None = None,
     *,
     workers: int | None = None,
-    scheduler: str | None = None,
+    scheduler: Scheduler | None = None,
     console: Console | None = None,
     entries: Entries | None = None,
 ) -> dict[str, Done]:
@@ -174,11 +175,29 @@ def check_folder(folder: Path, plan: Plan) -> None:
         why = f"a sweep of commit {COMMITS['v1']}, whose protocol gave other results (load and report open it)"
     elif found_format != FORMAT:
         why = "a sweep of a later release of simdfl"
-    elif facts.get("sweep_digest") == plan.digest or _has_former_meaning(folder, plan):
+    elif facts.get("sweep_digest") == plan.digest or _has_former_meaning(folder, plan) or _corrects(plan, folder):
         return
     else:
         why = "another sweep" + (" of this name, with other values or seeds" if name == plan.sweep.name else "")
     raise WrongPlace(f"{folder}: holds {why}; choose another folder")
+
+
+def _corrects(plan: Plan, folder: Path) -> bool:
+    """Return whether a folder has the tables of a namesake with failed runs, and the plan has all its others."""
+    tables = [path for place in (folder, folder / UNFINISHED) if (path := place / "runs.parquet").is_file()]
+    if not tables or (folder / UNFINISHED).is_symlink():
+        return False
+    import pandas as pd
+
+    try:
+        runs = pd.read_parquet(tables[-1], columns=["run", "outcome", "scenario_digest"])
+    except (OSError, ValueError):
+        return False
+    if runs.attrs.get("sweep") != plan.sweep.name or runs.attrs.get("sweep_digest") == plan.digest:
+        return False
+    is_failed = runs["outcome"] == FAILED
+    results = runs.loc[~is_failed & (runs["run"] == MAIN), "scenario_digest"]
+    return bool(is_failed.any()) and set(results) <= {run.digest for run in plan.runs}
 
 
 def _has_former_meaning(folder: Path, plan: Plan) -> bool:
@@ -267,6 +286,9 @@ def open_folder(folder: Path | None, plan: Plan, entries: Entries | None = None)
             folder.mkdir(parents=True, exist_ok=True)
             _keep_former_tables(folder, kept_entries(folder, plan) if entries is None else entries)
             write_whole(folder / MARKER, (json.dumps(facts, indent=2) + "\n").encode())
+            if _corrects(plan, folder):
+                for table in [*_tables(folder), *_tables(folder / UNFINISHED)]:
+                    table.unlink()
     except OSError as error:
         raise WrongPlace(f"{folder}: cannot be written ({error.strerror}); choose another folder") from error
     return ResultCache(folder / FINISHED)

@@ -9,7 +9,7 @@ import signal
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any
 
-from simdfl.errors import concerning
+from simdfl.errors import UserError, concerning
 from simdfl.inputs.named_files import NamedFile
 from simdfl.plugins.registry import is_own
 from simdfl.scenario.schema import NOT_DIGESTED, Scenario
@@ -18,7 +18,11 @@ from simdfl.support.interrupts import held
 from simdfl.support.temporary_copies import COPIES
 
 if TYPE_CHECKING:
+    from simdfl.scenario.sweeps.points import Plan, PlannedRun
     from simdfl.simulation.world import World
+
+ANY_RUN = " "
+"""Marks the name of a run among varied values, and sorts before them."""
 
 
 def assemble(scenarios: Mapping[str, Scenario], look: Callable[[str, World], None] | None = None) -> list[str]:
@@ -51,6 +55,53 @@ def assemble(scenarios: Mapping[str, Scenario], look: Callable[[str, World], Non
         f"Names and parameters of {', '.join(names)} are checked only in a run, as that would {obstacle}."
         for obstacle, names in skipped.items()
     ]
+
+
+def assemble_sweep(plan: Plan) -> list[str]:
+    """Assemble runs until each varied value has been in one; return a sentence for each reason to skip some.
+
+    Raises
+    ------
+    UserError
+        If every run is refused, or every run with one of the values.
+    """
+    with held(signal.SIGINT, signal.SIGTERM):
+        from simdfl.simulation import build
+        from simdfl.simulation.effects import check_effects
+
+    scenarios = {(run.point, run.run): run.scenario for run in plan.runs}.values()
+    if not any(map(_names_own_code, scenarios)):
+        check_effects(scenarios)
+    passed, obstacles, refusals = set[str](), set[str](), dict[str, UserError]()
+    for run in plan.runs:
+        values = _values_to_try(plan, run)
+        if passed.issuperset(values):
+            continue
+        try:
+            if obstacle := _obstacle(run.scenario):
+                obstacles.add(obstacle)
+            else:
+                with concerning(run.run), COPIES.during_run():
+                    build(run.scenario)
+        except UserError as error:
+            refusals = dict.fromkeys(values, error) | refusals
+        else:
+            passed.update(values)
+    for value, refusal in sorted(refusals.items()):
+        if value not in passed:
+            raise refusal if value.startswith(ANY_RUN) else UserError(f"{refusal} (in every run with {value})")
+    return [
+        f"Some names and parameters are checked only in a run, as that would {why}." for why in sorted(obstacles)
+    ]
+
+
+def _values_to_try(plan: Plan, run: PlannedRun) -> list[str]:
+    """Return a run's name and its varied values, but for numbers drawn at random, which are all different."""
+    shown = plan.shown(run).items()
+    tried = [
+        (key, value) for key, value in shown if key not in plan.sweep.random or not isinstance(value, int | float)
+    ]
+    return [f"{ANY_RUN}{run.run}", *(f"{key}={value}" for key, value in tried)]
 
 
 def _obstacle(scenario: Scenario) -> str:

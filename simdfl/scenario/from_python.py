@@ -10,6 +10,7 @@ from typing import Any
 from simdfl.errors import UserError
 from simdfl.inputs.named_files import NamedFile, as_written, map_texts
 from simdfl.plugins.references import Reference, name_objects
+from simdfl.plugins.spelling import match
 from simdfl.scenario.load import Loaded, find_file, finish, read_text
 from simdfl.scenario.parsing.locate import Origin, Tree, read_tree
 from simdfl.scenario.parsing.overrides import AFTER_ALL_LINES, Change, apply, flatten, option
@@ -99,9 +100,24 @@ def _checked(given: Mapping[str, Any], what: str) -> dict[str, Any]:
     return named
 
 
+def _named(key: str, value: Any) -> Any:
+    """Return a section of a sweep with names for its objects; the names of factors and levels are no keys."""
+    if not match(key, ("one_at_a_time", "variants")) or not isinstance(value, Mapping):
+        return name_objects(value, key)
+    return {
+        factor: {name: name_objects(changes) for name, changes in levels.items()}
+        if isinstance(levels, Mapping)
+        else name_objects({factor: levels}, "grid")[factor]
+        for factor, levels in value.items()
+    }
+
+
 def plan_given(scenario: Given, sweep: Mapping[str, Any]) -> Plan:
     """Plan the runs of a sweep whose keys, all but ``base``, stand in `sweep` as they do in a sweep file."""
     base = _read(scenario).value if isinstance(scenario, Mapping) else str(find_file(scenario).absolute())
     origin = Origin("vary")
-    tree = Tree({**name_objects(sweep), "base": base}, {(): origin, ("base",): origin})
+    tree = Tree(
+        {**{key: _named(key, value) for key, value in sweep.items()}, "base": base},
+        {(): origin, ("base",): origin},
+    )
     return make_plan(check_sweep(tree), tree, Path("vary"))

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from textwrap import shorten
 from typing import Any
 
@@ -37,13 +37,14 @@ def setup_of(plan: Plan) -> dict[str, Any]:
     ``sections`` has, for each axis of variants, the sections of the scenario that it changes.
     """
     scenarios = list({run.point: run.scenario for run in plan.runs if run.run == MAIN}.values())
-    first, *others = map(_settings, scenarios)
+    first = _settings(scenarios[0])
+    identities = [_settings(scenario, _identity) for scenario in scenarios]
     defaults = _settings(Scenario(name="defaults"))
     fixed = {
         key: shorten(value, MOST_CHARACTERS)
         for key, value in first.items()
         if (key in MAIN_KEYS or value != defaults.get(key, "null"))
-        and all(other.get(key) == value for other in others)
+        and len({one.get(key) for one in identities}) == 1
     }
     attacks = [
         f"{short_name(group.name)} from step {group.start_step}"
@@ -59,8 +60,13 @@ def setup_of(plan: Plan) -> dict[str, Any]:
     return {"base": base, "attacks": list(dict.fromkeys(attacks)), "fixed": fixed, "sections": sections}
 
 
-def _settings(scenario: Scenario) -> dict[str, str]:
-    content = map_texts(content_of(scenario, NOT_DIGESTED), as_written)
+def _identity(text: str) -> str:
+    """Return a text that differs for two objects of one name."""
+    return as_written(text) + getattr(text, "digest", "")
+
+
+def _settings(scenario: Scenario, show: Callable[[str], str] = as_written) -> dict[str, str]:
+    content = map_texts(content_of(scenario, NOT_DIGESTED), show)
     return {key: value for key, value in _by_path(content, ()) if key not in ("name", "seed")}
 
 

@@ -38,6 +38,7 @@ from simdfl.results.metrics.overhead import (
     given_target,
     overhead,
     ratios,
+    reaching,
     why_times_mislead,
 )
 from simdfl.results.metrics.table_columns import OF_TABLE
@@ -46,6 +47,7 @@ from simdfl.results.storage.spreadsheets import csv_bytes
 from simdfl.results.storage.tables import PLANNED_RUNS, UNFINISHED, SweepTables
 from simdfl.results.sweeps.sweep_setup import SETUP, setup_of
 from simdfl.scenario import Scenario
+from simdfl.scenario.applicability import protocol_traits
 from simdfl.scenario.inert_keys import inert_notices
 from simdfl.scenario.sweeps.points import MAIN, Plan, PlannedRun
 from simdfl.support.folders import write_whole
@@ -162,6 +164,10 @@ def _run_row(plan: Plan, index: int, results: Mapping[str, Row]) -> Row:
     twin = results.get(plan.twins.of.get(run.key, ""))
     if twin is not None and twin["figures"] and result["figures"]:
         row |= overhead(figures, twin["figures"]) | ratios(result, twin, given_target(run.scenario.output))
+    if (target := given_target(run.scenario.output)) and result["outcome"] == "completed":
+        row |= reaching(result["steps"], target)
+    if plan.unpaired and protocol_traits(run.scenario).has_stakes and not run.scenario.beacon.paired:
+        row["notices"].append(plan.unpaired)
     if why := why_times_mislead(row):
         row["notices"].append(Notice(why, "twin_timed_out", "contracts.reveal_s"))
     if row.get("costs_counted") == 0:
@@ -218,7 +224,7 @@ def _places(plan: Plan, runs: Iterable[PlannedRun]) -> list[Row]:
     return [
         {
             "point": run.point,
-            **{key: _text(value) if key in as_text else value for key, value in run.varied.items()},
+            **{key: _text(value) if key in as_text else value for key, value in plan.shown(run).items()},
             "seed": run.seed,
             "run": run.run,
         }
@@ -227,7 +233,7 @@ def _places(plan: Plan, runs: Iterable[PlannedRun]) -> list[Row]:
 
 
 def _values(plan: Plan, key: str) -> list[Any]:
-    return [run.varied[key] for run in plan.runs] + [one.varied[key] for one in plan.refused]
+    return [plan.shown(run)[key] for run in plan.runs] + [plan.shown(one)[key] for one in plan.refused]
 
 
 def _is_numeric(values: list[Any]) -> bool:

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 from simdfl.scenario.parsing.locate import Tree
 from simdfl.scenario.parsing.overrides import Change, block_changes
+from simdfl.scenario.sweeps.labels import labelled, numbered
 from simdfl.scenario.sweeps.sweep_file import BASE, CONDITION, FACTOR, VARIANTS, Sweep
 
 
@@ -22,15 +23,18 @@ class Choice:
         What it changes in the scenario.
     names : dict of str to str
         Its names by column. A choice without any has a column for each change, which holds the value.
+    labels : dict of str to str
+        What the tables show in place of some of these names, which enter the sweep's digest.
     """
 
     changes: list[Change]
     names: dict[str, str] = field(default_factory=dict)
+    labels: dict[str, str] = field(default_factory=dict)
 
 
 def axes_of(sweep: Sweep, tree: Tree) -> list[list[Choice]]:
     """Return the axes in the order of the sweep's keys; the points are all their combinations."""
-    axes = [list(_conditions(sweep, tree))] if sweep.one_at_a_time else []
+    axes = [_distinct(list(_conditions(sweep, tree)))] if sweep.one_at_a_time else []
     for axis, variants in sweep.variants.items():
         named = {name: block_changes(tree, (VARIANTS, axis, name)) for name in variants}
         axes.append([Choice(changes, {f"{VARIANTS}.{axis}": name}) for name, changes in named.items()])
@@ -53,13 +57,24 @@ def _conditions(sweep: Sweep, tree: Tree) -> Iterator[Choice]:
     yield Choice([], {CONDITION: BASE, FACTOR: BASE})
     for factor, levels in sweep.one_at_a_time.items():
         where = ("one_at_a_time", factor)
+        labels = labelled(factor, list(levels))
         for index, level in enumerate(levels):
             if isinstance(levels, dict):
                 changes = block_changes(tree, (*where, level))
             else:
                 changes = [_change(tree, where, index, level)]
-            name = level if isinstance(level, str) else json.dumps(level, sort_keys=True)
-            yield Choice(changes, {CONDITION: f"{factor} {name}", FACTOR: factor})
+            names = {CONDITION: _condition(factor, level), FACTOR: factor}
+            yield Choice(changes, names, {CONDITION: _condition(factor, labels[index])})
+
+
+def _condition(factor: str, level: Any) -> str:
+    return f"{factor} {level if isinstance(level, str) else json.dumps(level, sort_keys=True)}"
+
+
+def _distinct(conditions: list[Choice]) -> list[Choice]:
+    """Return the conditions with labels that differ, even where two factors with their levels read alike."""
+    labels = numbered([(one.labels or one.names)[CONDITION] for one in conditions])
+    return [replace(one, labels={CONDITION: label}) for one, label in zip(conditions, labels)]
 
 
 def _sample(sweep: Sweep, tree: Tree, sample: int) -> list[Change]:

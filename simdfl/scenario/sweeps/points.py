@@ -17,10 +17,11 @@ from typing import Any
 from simdfl.errors import UserError, nearest, on_one_line
 from simdfl.inputs.named_files import NamedFile, as_written, map_texts
 from simdfl.inputs.open_files import former_path
-from simdfl.notices import collecting
+from simdfl.notices import Notice, collecting
 from simdfl.plugins.references import references_in
 from simdfl.releases.old_names import warn_once
 from simdfl.releases.revisions import FIRST, following
+from simdfl.scenario.applicability import protocol_traits
 from simdfl.scenario.digest import content_of
 from simdfl.scenario.load import SHIPPED, find_file, finish, read_text
 from simdfl.scenario.parsing.conflicts import in_full
@@ -31,11 +32,20 @@ from simdfl.scenario.private_data import seal_samples, without_inputs
 from simdfl.scenario.schema import NOT_DIGESTED, Scenario, content_digest, scenario_digest
 from simdfl.scenario.sections import Peers
 from simdfl.scenario.sweeps.axes import Choice, axes_of
+from simdfl.scenario.sweeps.labels import labelled
 from simdfl.scenario.sweeps.sweep_file import MAX_RUNS, Sweep, load_sweep
 from simdfl.scenario.twin import TWIN, is_own_twin, unverified_twin, wants_twin
 from simdfl.scenario.undercuts import undercuts
 
 MAIN = "main"
+CONDITIONS = {"network", "topology", "chain", "peers"}
+"""The sections that say where a job runs, and not what it learns."""
+UNPAIRED = Notice(
+    "network, chain and devices change the verified protocol's batches and validators, so accuracies differ "
+    "by chance; set beacon.paired: true for the same draws in all runs of a seed.",
+    "unpaired_sweep",
+    "beacon.paired",
+)
 
 Values = dict[str, Any]
 
@@ -111,6 +121,12 @@ class Plan:
     refused: tuple[RefusedPoint, ...] = ()
     plan_again: Callable[[], Plan] | None = field(default=None, compare=False, repr=False, kw_only=True)
     notes: tuple[str, ...] = field(default=(), compare=False, kw_only=True)
+    labels: tuple[Values, ...] = field(default=(), compare=False, repr=False, kw_only=True)
+    """By point, what stands for its varied values in the tables."""
+
+    def shown(self, one: PlannedRun | RefusedPoint) -> Values:
+        """Return the varied values of a run or a point as the tables have them."""
+        return self.labels[one.point] if self.labels else one.varied
 
     @cached_property
     def former_digest(self) -> str | None:
@@ -150,6 +166,17 @@ class Plan:
             if (twin := twins.of.get(run.key)) in twins.extra:
                 jobs[twin] = twins.extra[twin]
         return jobs
+
+    @cached_property
+    def unpaired(self) -> Notice | None:
+        """Return a notice if verified runs differ in conditions that redraw their batches and validators."""
+        scenarios = {run.point: run.scenario for run in self.runs if run.run == MAIN}.values()
+        conditions = {
+            content_digest(scenario.model_dump(include=CONDITIONS, exclude={"peers": {"count"}}))
+            for scenario in scenarios
+            if protocol_traits(scenario).has_stakes and "paired" not in scenario.beacon.model_fields_set
+        }
+        return UNPAIRED if len(conditions) > 1 else None
 
     def print_notes(self) -> None:
         """Say before the runs where a value of the base scenario undercuts what the sweep sets."""
@@ -258,12 +285,14 @@ def _combine(sweep: Sweep, tree: Tree, base: Tree, axes: list[list[Choice]]) -> 
     refused: list[tuple[tuple[Choice, ...], RefusedPoint, str]] = []
     running: set[Choice] = set()
     notes: dict[str, str] = {}
+    shown: list[Values] = []
     for point, choices in enumerate(product(*axes)):
         here = Tree(_copy(base.value), dict(base.origins))
         apply(here, [change for choice in choices for change in choice.changes])
         tidy(here)
         varied = {key: value for choice in choices for key, value in _columns(choice, here).items()}
         varied = without_inputs(varied, seal_samples(here.value))
+        shown.append(varied | {key: label for choice in choices for key, label in choice.labels.items()})
         try:
             runs += _runs(sweep, tree, here, point, varied)
         except UserError as error:
@@ -273,10 +302,14 @@ def _combine(sweep: Sweep, tree: Tree, base: Tree, axes: list[list[Choice]]) -> 
             main = next(run for run in reversed(runs) if run.run == MAIN)
             pinned = (one for one in undercuts(here, main.scenario) if one.is_pin)
             notes = {one.key: f"In point {point}: {one.sentence}" for one in pinned} | notes
+    columns = {key: labelled(key, [values[key] for values in shown]) for key in shown[0]}
+    labels = tuple({key: column[point] for key, column in columns.items()} for point in range(len(shown)))
     for choices, one, message in refused:
         if not runs or not running.issuperset(choices):
-            raise _with_values(replace(one, reason=message), tree)
-    return Plan(sweep, tuple(runs), tuple(one for _, one, _ in refused), notes=tuple(notes.values()))
+            raise _with_values(replace(one, varied=labels[one.point], reason=message), tree)
+    return Plan(
+        sweep, tuple(runs), tuple(one for _, one, _ in refused), notes=tuple(notes.values()), labels=labels
+    )
 
 
 def _columns(choice: Choice, here: Tree) -> Values:

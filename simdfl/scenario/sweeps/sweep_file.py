@@ -47,6 +47,12 @@ MAX_RUNS = 100_000
 
 Values = Annotated[tuple[Any, ...], Field(min_length=1, strict=False)]
 Named = Annotated[dict[str, Params], Field(min_length=1)]
+Block = dict[str, Values]
+
+
+def _as_blocks(value: Any) -> Any:
+    """Take one block of ``zip`` for a list of one."""
+    return [value] if isinstance(value, dict) else value
 
 
 def _check_levels(value: Any) -> Any:
@@ -99,9 +105,11 @@ class Sweep(Section):
     grid: dict[str, Values] = Field(
         default_factory=dict, description="Values by key path of the scenario; all combinations are run."
     )
-    zip: tuple[dict[str, Values], ...] = Field(
-        default=(), strict=False, description="Blocks of equally long lists by key path, walked together."
-    )
+    zip: Annotated[
+        tuple[Block, ...],
+        BeforeValidator(_as_blocks, json_schema_input_type=tuple[Block, ...] | Block),
+        Field(strict=False),
+    ] = Field(default=(), description="Equally long lists by key path, walked together; or several such blocks.")
     random: dict[str, Draw] = Field(default_factory=dict, description="Distributions by key path.")
     samples: Count | None = Field(default=None, description="Draws from the distributions.")
     draw_seed: Whole = Field(default=1, description="Root of these draws.")
@@ -240,6 +248,8 @@ def check_sweep(tree: Tree) -> Sweep:
     """
     for path, sentence in respell_keys(tree, tree.value, (), Sweep.model_fields):
         raise UserError(f"{tree.origin(path).at(path)}: {sentence}")
+    if isinstance(tree.value.get("zip"), dict):
+        tree.origins |= {("zip", 0, *path[1:]): at for path, at in tree.origins.items() if path[:1] == ("zip",)}
     for key in tree.value.keys() & {"seeds", "samples", "draw_seed"}:
         try:
             tree.value[key] = read_typed(tree.value[key], key, {"type": "integer"})
